@@ -73,6 +73,46 @@ impl<K: Copy + Ord> Agenda<K> {
     }
 }
 
+/// An [`Agenda`] for `N` keys that are known beforehand, numbered from 0: it lies within its machine, and allocates nothing.
+#[derive(Debug)]
+pub(crate) struct Timetable<K, const N: usize> {
+    first: Option<(Deadline, K)>,
+    by_key: [Option<(Deadline, K)>; N],
+}
+
+impl<K: Copy, const N: usize> Default for Timetable<K, N> {
+    fn default() -> Self {
+        Self { first: None, by_key: [None; N] }
+    }
+}
+
+impl<K: Copy + Ord + Into<usize>, const N: usize> Timetable<K, N> {
+    /// See [`Agenda::set`].
+    pub(crate) fn set(&mut self, key: K, deadline: Option<Deadline>) {
+        let entry = deadline.map(|deadline| (deadline, key));
+        if self.by_key[key.into()] == entry {
+            return;
+        }
+        self.by_key[key.into()] = entry;
+        self.first = match self.first {
+            Some((_, first)) if first == key => self.by_key.iter().flatten().min().copied(),
+            first => first.into_iter().chain(entry).min(),
+        };
+    }
+
+    /// See [`Agenda::first`].
+    pub(crate) fn first(&self) -> Option<Deadline> {
+        self.first.map(|(deadline, _)| deadline)
+    }
+
+    /// See [`Agenda::pop_due`].
+    pub(crate) fn pop_due(&mut self, now: Now) -> Option<K> {
+        let (_, key) = self.first.filter(|(deadline, _)| deadline.at <= now.instant)?;
+        self.set(key, None);
+        Some(key)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -81,6 +121,20 @@ mod tests {
     #[allow(clippy::unnecessary_wraps, reason = "as an agenda takes it")]
     fn at(nanos: u64) -> Option<Deadline> {
         Some(Deadline { at: Instant::from_nanos(nanos), reason: "test" })
+    }
+
+    #[test]
+    fn a_timetable_does_what_an_agenda_does() {
+        let mut rng = crate::random::Seed([1; 32]).rng();
+        let (mut agenda, mut timetable) = (Agenda::default(), Timetable::<usize, 5>::default());
+        for _ in 0..10_000 {
+            let (key, deadline) = (rng.index(5).unwrap(), at(rng.below(20)).filter(|_| rng.chance(800)));
+            agenda.set(key, deadline);
+            timetable.set(key, deadline);
+            assert_eq!(timetable.first(), agenda.first());
+            let now = Now { instant: Instant::from_nanos(rng.below(8)), ..Now::default() };
+            assert_eq!(timetable.pop_due(now), agenda.pop_due(now));
+        }
     }
 
     #[test]

@@ -26,8 +26,15 @@ macro_rules! ordered_by_bytes {
         impl Ord for $name {
             #[inline]
             fn cmp(&self, other: &Self) -> std::cmp::Ordering {
-                let head = |[a, b, c, d, e, f, g, h, ..]: [u8; 32]| u64::from_be_bytes([a, b, c, d, e, f, g, h]);
-                head(self.0).cmp(&head(other.0)).then_with(|| self.0.cmp(&other.0))
+                let (ours, theirs) = (self.0.as_chunks().0, other.0.as_chunks().0);
+                let word = |at: usize| u64::from_be_bytes(ours[at]).cmp(&u64::from_be_bytes(theirs[at]));
+                word(0).then_with(|| word(1)).then_with(|| word(2)).then_with(|| word(3))
+            }
+        }
+
+        impl $crate::flat::Spread for $name {
+            fn guess(&self) -> u16 {
+                u16::from_be_bytes([self.0[0], self.0[1]])
             }
         }
 

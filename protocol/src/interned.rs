@@ -165,6 +165,20 @@ fn begins_a_block<K: Key>(key: &K) -> bool {
     key.fingerprint().is_multiple_of(BLOCK)
 }
 
+/// The place of the last item that `is_before`, of items that begin with all such; 0 if there is none. It looks at several at a time, which
+/// memory fetches side by side: who halves waits for each.
+fn last_of<T>(items: &[T], is_before: impl Fn(&T) -> bool) -> usize {
+    const WAYS: usize = 8;
+    let (mut first, mut end) = (0, items.len());
+    while end - first > 1 {
+        let step = (end - first).div_ceil(WAYS);
+        let passed = |way: &usize| items[..end].get(first + way * step).is_some_and(&is_before);
+        first += step * (1..WAYS).filter(passed).count();
+        end = end.min(first + step);
+    }
+    first
+}
+
 impl<K: Key, V: Value> Place<K, V> {
     /// A block of these, of which there is at least one.
     fn of(entries: Vec<(K, V)>) -> Self {
@@ -217,7 +231,7 @@ impl<K: Key, V: Value> InternedMap<K, V> {
     fn find(&self, key: &K) -> (usize, Result<usize, usize>) {
         let head = key.head();
         let is_before = |it: &Place<K, V>| it.head < head || (it.head == head && it.first() <= key);
-        let at = self.blocks.partition_point(is_before).saturating_sub(1);
+        let at = last_of(&self.blocks, is_before);
         let place = self.blocks.get(at).map_or(Err(0), |it| it.block.entries.binary_search_by(|(it, _)| it.cmp(key)));
         (at, place)
     }

@@ -45,12 +45,19 @@ pub trait Machine {
 }
 
 /// When a machine wants waking, and why, so that a busy loop names its cause in the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Eq, PartialOrd, Ord)]
 pub struct Deadline {
     /// The moment from which `handle_timeout` has something to do.
     pub at: Instant,
     /// For people only.
     pub reason: &'static str,
+}
+
+impl PartialEq for Deadline {
+    /// After most steps a machine says the deadline that it said before: its reason need not be read to see that.
+    fn eq(&self, other: &Self) -> bool {
+        self.at == other.at && (std::ptr::eq(self.reason, other.reason) || self.reason == other.reason)
+    }
 }
 
 /// The outputs of one step. Catches a driver that forgets to drain. Empty, it holds no memory: a node has one for each of its parts, most

@@ -27,7 +27,7 @@ use self::{
     loading::Loads,
 };
 use crate::{
-    agenda::Agenda,
+    agenda::Timetable,
     away::{self, Away},
     birth::{self, Goal, Host, HostInput, HostOutput, Sponsor, SponsorInput, SponsorOutput},
     caller::{self, Caller, Owner, What},
@@ -156,7 +156,7 @@ pub struct Node {
     fetches: Fetches,
     loads: Loads,
     disk_failed: Option<DiskFault>,
-    agenda: Agenda<Part>,
+    agenda: Timetable<Part, { PARTS.len() }>,
     pending: Outbox<HandOver>,
     outbox: Outbox<Output>,
 }
@@ -209,7 +209,7 @@ impl Node {
             fetches: Fetches::default(),
             loads: Loads::default(),
             disk_failed: None,
-            agenda: Agenda::default(),
+            agenda: Timetable::default(),
             pending: Outbox::default(),
             outbox: Outbox::default(),
             identity,
@@ -757,8 +757,9 @@ impl Node {
     fn settle(&mut self, now: Now) {
         for _ in 0..HAND_OVERS_MAX {
             let Some(hand_over) = self.pending.pop() else { return };
-            let Some(hand_over) = self.keep_waiting(hand_over) else { continue };
-            if let Some(part) = self.deliver(now, hand_over) {
+            if let Some(cell) = self.waits_for(&hand_over) {
+                self.keep_waiting(cell, hand_over);
+            } else if let Some(part) = self.deliver(now, hand_over) {
                 self.drain(part);
             }
         }

@@ -124,8 +124,8 @@ pub struct Market {
     /// The last summary given to membership, and when.
     summed: Option<(Summary, Instant)>,
     summary_due: Instant,
-    /// The last draw of who sums up: in which epoch, among whom (`Inventory::turnover`), and who.
-    drawn: Option<(u64, u64, Vec<NodeId>)>,
+    /// The last draw of who sums up: in which epoch, among whom (`Inventory::turnover`), and whether it fell on this node.
+    drawn: Option<((u64, u64), bool)>,
     /// The newest of each operator and jurisdiction: an operator with many nodes has one voice.
     summaries: BTreeMap<(Jurisdiction, u32, OperatorId), (Shared, Arc<Summary>)>,
     /// The gates of each jurisdiction that summaries are known of.
@@ -311,19 +311,19 @@ impl Market {
     /// Whether it is this node's turn: drawn anew only if others are present than last time, or the epoch has ended.
     fn sums_up(&mut self, wall: Timestamp) -> bool {
         let among = (rendezvous::epoch(wall), self.inventory.turnover());
-        let drawn = self.drawn.take().filter(|(epoch, turnover, _)| (*epoch, *turnover) == among);
-        let (epoch, turnover, nodes) = drawn.unwrap_or_else(|| (among.0, among.1, self.summarisers(wall)));
-        let is_drawn = nodes.contains(&self.identity.node());
-        self.drawn = Some((epoch, turnover, nodes));
+        let drawn = self.drawn.filter(|(before, _)| *before == among);
+        let is_drawn = drawn.map_or_else(|| self.is_drawn(wall), |(_, is_drawn)| is_drawn);
+        self.drawn = Some((among, is_drawn));
         is_drawn
     }
 
-    /// Who sums up now: among the present, and this node even before its own presence came back to it.
-    fn summarisers(&self, wall: Timestamp) -> Vec<NodeId> {
-        let own = (self.identity.node(), self.operator);
-        let others = self.present_here().map(|(node, _, operator)| (node, operator));
-        let all = std::iter::once(own).chain(others.filter(|(node, _)| *node != own.0));
-        rendezvous::chosen("summarise", self.jurisdiction(), wall, all, SUMMARISERS)
+    /// Whether the draw of who sums up falls on this node: among the present, even before its own presence came back to it.
+    fn is_drawn(&self, wall: Timestamp) -> bool {
+        const CHORE: &str = "summarise";
+        let (me, here) = (self.identity.node(), self.jurisdiction());
+        let others = || self.present_here().map(|(node, _, operator)| (node, operator)).filter(|(node, _)| *node != me);
+        !rendezvous::is_outdrawn(CHORE, here, wall, me, others(), SUMMARISERS)
+            && rendezvous::chosen(CHORE, here, wall, others().chain([(me, self.operator)]), SUMMARISERS).contains(&me)
     }
 
     // What others say.

@@ -42,6 +42,22 @@ pub(super) fn chosen(
     chosen
 }
 
+/// Whether `count` operators have a node with a lower draw than `node`, so that it is not [`chosen`]. For most nodes the first few show it.
+pub(super) fn is_outdrawn(
+    chore: &str,
+    jurisdiction: Jurisdiction,
+    wall: Timestamp,
+    node: NodeId,
+    nodes: impl Iterator<Item = (NodeId, OperatorId)>,
+    count: usize,
+) -> bool {
+    let own = draw(chore, jurisdiction, wall, node);
+    let mut operators = std::collections::BTreeSet::new();
+    let lower =
+        nodes.filter(|(other, operator)| draw(chore, jurisdiction, wall, *other) < own && operators.insert(*operator));
+    lower.take(count).count() == count
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -52,6 +68,14 @@ mod tests {
 
     fn fr() -> Jurisdiction {
         "FR".parse().unwrap()
+    }
+
+    #[test]
+    fn most_are_outdrawn_and_none_of_the_chosen() {
+        let seen = nodes(40, 7);
+        let outdrawn = |node: NodeId| is_outdrawn("summarise", fr(), Timestamp(0), node, seen.iter().copied(), 2);
+        assert!(!chosen("summarise", fr(), Timestamp(0), seen.iter().copied(), 2).into_iter().any(outdrawn));
+        assert!(seen.iter().filter(|(node, _)| outdrawn(*node)).count() > 30);
     }
 
     #[test]

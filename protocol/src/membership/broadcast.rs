@@ -12,9 +12,11 @@ use super::{
     Membership, Timer,
     io::Output,
     verdict::Verdict,
+    waiting::Waiting,
     wire::{HEADERS_MAX, Message, Parcel, RECORDS_BYTES_MAX, RECORDS_MAX},
 };
 use crate::{
+    flat::{FlatMap, FlatSet, Spread},
     id::NodeId,
     machine::Deadline,
     record::{Header, Inserted, Kind, Shared, Standing, Subject, Tier},
@@ -76,37 +78,17 @@ struct Missing {
     asked: bool,
 }
 
-/// Headers that wait for company, by who gets them: of each slot the one in force.
-#[derive(Debug, Default)]
-struct Waiting {
-    headers: BTreeMap<NodeId, BTreeMap<(Tier, Kind, u64), Header>>,
-    /// A wake-up is set for them.
-    timed: bool,
-}
-
-impl Waiting {
-    fn add(&mut self, to: NodeId, header: Header) {
-        let headers = self.headers.entry(to).or_default();
-        if headers.get(&header.slot()).is_none_or(|ours| header.outranks(ours)) {
-            headers.insert(header.slot(), header);
-        }
-    }
-
-    /// Whether a wake-up is to be set, now.
-    fn begins(&mut self) -> bool {
-        !self.headers.is_empty() && !std::mem::replace(&mut self.timed, true)
-    }
-}
+impl Spread for (Tier, NodeId) {}
 
 /// Which links are in which tree, and what is about to go down them.
 #[derive(Debug, Default)]
 pub(super) struct Trees {
     /// Links in the tree, to the parent and to children: both ends push.
-    pub(super) eager: BTreeSet<(Tier, NodeId)>,
+    pub(super) eager: FlatSet<(Tier, NodeId)>,
     /// About to be sent.
     pushes: BTreeMap<NodeId, Vec<Parcel>>,
     /// When a neighbour was last sent some.
-    pushed: BTreeMap<NodeId, Instant>,
+    pushed: FlatMap<NodeId, Instant>,
     prunes: BTreeSet<(Tier, NodeId)>,
     /// For neighbours outside the tree.
     announce: Waiting,
@@ -123,8 +105,8 @@ impl Trees {
     fn forget(&mut self, node: NodeId) {
         self.eager.retain(|(_, other)| *other != node);
         self.pushed.remove(&node);
-        self.announce.headers.remove(&node);
-        self.remind.headers.remove(&node);
+        self.announce.forget(node);
+        self.remind.forget(node);
     }
 
     /// A node has a record, for it just said so: it need not be told of it.
@@ -132,11 +114,8 @@ impl Trees {
         if let Some(parcels) = self.pushes.get_mut(&node) {
             parcels.retain(|Parcel(ours)| Header::of(header.tier, ours) != *header);
         }
-        for headers in [&mut self.announce, &mut self.remind].into_iter().filter_map(|it| it.headers.get_mut(&node)) {
-            if headers.get(&header.slot()).is_some_and(|ours| !ours.outranks(header)) {
-                headers.remove(&header.slot());
-            }
-        }
+        self.announce.is_known_to(node, header);
+        self.remind.is_known_to(node, header);
     }
 
     /// Whether records come these days that are more than renewals.
@@ -268,7 +247,7 @@ impl Membership {
         let pushed = how != How::Found || now.wall <= Timestamp(record.body.order.version) + NEWS;
         let one_is_enough = renews && !self.trees.have_news(now.instant);
         let mut beside_the_tree = Vec::new();
-        for (node, jurisdiction) in &self.overlay.active {
+        for (node, jurisdiction) in self.overlay.active.iter() {
             if Some(*node) == from || (tier == Tier::Home && *jurisdiction != self.home) {
                 continue;
             }
@@ -276,30 +255,31 @@ impl Membership {
             // his own place in it may just be lost.
             if how == How::Own || (pushed && self.trees.eager.contains(&(tier, *node))) {
                 self.trees.pushes.entry(*node).or_default().push(Parcel(record.clone()));
-            } else if one_is_enough {
-                beside_the_tree.push(*node);
             } else {
-                self.trees.announce.add(*node, header);
+                beside_the_tree.push(*node);
             }
         }
         if one_is_enough {
             if let Some(chosen) = self.rng.index(beside_the_tree.len()) {
-                self.trees.announce.add(beside_the_tree[chosen], header);
+                self.trees.announce.add(header, vec![beside_the_tree[chosen]]);
             }
             return;
         }
+        self.trees.announce.add(header, beside_the_tree);
         if !renews {
             self.trees.news_at = now.instant;
         }
-        let beside = |node: &&NodeId| !self.overlay.active.contains_key(node) && self.links.contains_key(node);
-        for node in self.watch.drawn.iter().filter(beside).filter(|node| tier == Tier::Home && Some(**node) != from) {
-            self.trees.remind.add(*node, header);
+        if tier == Tier::Home {
+            let beside = |node: &NodeId| {
+                Some(*node) != from && !self.overlay.active.contains_key(node) && self.links.contains_key(node)
+            };
+            self.trees.remind.add(header, self.watch.drawn.iter().copied().filter(beside).collect());
         }
     }
 
     /// Ends a step: sends what it put on the trees.
     pub(super) fn flush(&mut self, now: Now) {
-        for (tier, node) in std::mem::take(&mut self.trees.prunes) {
+        while let Some((tier, node)) = self.trees.prunes.pop_first() {
             self.send(node, Message::Prune(tier));
         }
         if !self.trees.pushes.is_empty() {
@@ -362,8 +342,7 @@ impl Membership {
     }
 
     fn tell(&mut self, waiting: Waiting) {
-        for (node, headers) in waiting.headers {
-            let headers: Vec<Header> = headers.into_values().collect();
+        for (node, headers) in waiting.by_node() {
             for headers in headers.chunks(HEADERS_MAX) {
                 self.send(node, Message::Announce(headers.to_vec()));
             }

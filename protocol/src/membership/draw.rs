@@ -1,26 +1,26 @@
 //! Who watches whom: rendezvous hashing over the nodes of a field, at most one per operator, so that everybody who sees
 //! the same nodes draws the same observers, and one node more or less moves few of them.
-use std::collections::BTreeMap;
-
 use crate::{
     id::{NodeId, OperatorId},
-    interned::InternedMap,
+    interned::{Fingerprint, InternedMap, both},
     random::mix,
 };
 
-/// The nodes of which some observe others, by operator. Kept up to date as they come and go: it is asked for every verdict.
+/// The nodes of a jurisdiction, of which some observe others. Kept up to date as they come and go: it is asked for every verdict.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Field {
-    operators: BTreeMap<OperatorId, Vec<Seat>>,
-    /// Under which of them each node is.
-    under: InternedMap<NodeId, OperatorId>,
-}
+pub(super) struct Field(InternedMap<NodeId, Seat>);
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 struct Seat {
-    node: NodeId,
+    operator: OperatorId,
     /// Who is down observes nobody, and is observed still.
     up: bool,
+}
+
+impl Fingerprint for Seat {
+    fn fingerprint(&self) -> u128 {
+        both(self.operator.fingerprint(), u128::from(self.up))
+    }
 }
 
 /// A node's key: the first bytes of its public key, which are as good as random.
@@ -35,88 +35,87 @@ fn score(observer: NodeId, about: NodeId) -> u64 {
     mix(key(observer) ^ mix(key(about)))
 }
 
-/// The one of an operator's nodes that would watch `about`, if any is up.
-fn best(seats: &[Seat], about: NodeId) -> Option<(u64, NodeId)> {
-    seats.iter().filter(|seat| seat.up).map(|seat| (score(seat.node, about), seat.node)).max()
+/// Who watches `about`, of operator `of`: the best candidate of each other operator, the first `count` of these, best first.
+pub(super) fn draw<'a>(
+    candidates: impl Iterator<Item = (&'a NodeId, &'a OperatorId)>,
+    about: NodeId,
+    of: OperatorId,
+    count: usize,
+) -> Vec<NodeId> {
+    let mut best: Vec<((u64, &NodeId), &OperatorId)> = Vec::with_capacity(count + 1);
+    for (node, operator) in candidates {
+        let rank = (score(*node, about), node);
+        let place = best.iter().rposition(|(other, _)| *other > rank).map_or(0, |better| better + 1);
+        if place < count && *operator != of && best[..place].iter().all(|(_, other)| *other != operator) {
+            best.retain(|(_, other)| *other != operator);
+            best.insert(place, (rank, operator));
+            best.truncate(count);
+        }
+    }
+    best.into_iter().map(|((_, node), _)| *node).collect()
 }
 
 impl Field {
-    /// Of nodes that are all up.
-    pub(super) fn new(nodes: impl Iterator<Item = (NodeId, OperatorId)>) -> Self {
-        let mut this = Self::default();
-        nodes.for_each(|(node, operator)| this.seat(node, operator, true));
-        this
-    }
-
     /// A node is here, of this operator, and up or not.
     pub(super) fn seat(&mut self, node: NodeId, operator: OperatorId, up: bool) {
-        if self.under.get(&node) == Some(&operator) {
-            let seats = self.operators.get_mut(&operator).into_iter().flatten();
-            seats.filter(|seat| seat.node == node).for_each(|seat| seat.up = up);
-            return;
-        }
-        self.unseat(node);
-        self.under.insert(node, operator);
-        self.operators.entry(operator).or_default().push(Seat { node, up });
+        self.0.insert(node, Seat { operator, up });
     }
 
     /// A node is here no more.
     pub(super) fn unseat(&mut self, node: NodeId) {
-        let Some(operator) = self.under.remove(&node) else { return };
-        if let Some(seats) = self.operators.get_mut(&operator) {
-            seats.retain(|seat| seat.node != node);
-            if seats.is_empty() {
-                self.operators.remove(&operator);
+        self.0.remove(&node);
+    }
+
+    fn up(&self) -> impl Iterator<Item = (&NodeId, &OperatorId)> {
+        self.0.iter().filter(|(_, seat)| seat.up).map(|(node, seat)| (node, &seat.operator))
+    }
+
+    /// See [`draw`].
+    pub(super) fn draw(&self, about: NodeId, of: OperatorId, count: usize) -> Vec<NodeId> {
+        draw(self.up(), about, of, count)
+    }
+
+    /// All whom `me`, of operator `mine`, is among the first `count` to watch, down or not.
+    pub(super) fn drawn_for(&self, me: NodeId, mine: OperatorId, count: usize) -> impl Iterator<Item = NodeId> {
+        let others = self.0.iter().filter(move |(_, seat)| seat.operator != mine);
+        others.filter(move |(about, seat)| self.draws(me, mine, **about, seat.operator, count)).map(|(about, _)| *about)
+    }
+
+    /// Whether `me`, of operator `mine`, is among the first `count` to watch `about`, of operator `of`. Mostly the first few nodes show that it
+    /// is not.
+    pub(super) fn draws(&self, me: NodeId, mine: OperatorId, about: NodeId, of: OperatorId, count: usize) -> bool {
+        let rank = (score(me, about), &me);
+        let mut better = Vec::with_capacity(count);
+        for (_, operator) in self.up().filter(|(node, _)| (score(**node, about), *node) > rank) {
+            if *operator != of && !better.contains(&operator) {
+                better.push(operator);
+            }
+            if *operator == mine || better.len() >= count {
+                return false;
             }
         }
-    }
-
-    /// Each operator's best candidate to watch `about`, best first; its own operator has none.
-    pub(super) fn draw(&self, about: NodeId, of: Option<OperatorId>, count: usize) -> Vec<NodeId> {
-        let others = self.operators.iter().filter(|(operator, _)| Some(**operator) != of);
-        let mut best: Vec<(u64, NodeId)> = others.filter_map(|(_, seats)| best(seats, about)).collect();
-        best.sort_unstable_by(|a, b| b.cmp(a));
-        best.truncate(count);
-        best.into_iter().map(|(_, node)| node).collect()
-    }
-
-    /// All whom `me`, of operator `mine`, is among the first `count` to watch, down or not. As `draw` of each, in one pass and
-    /// without lists.
-    pub(super) fn drawn_for(&self, me: NodeId, mine: OperatorId, count: usize) -> impl Iterator<Item = NodeId> {
-        let others = self.operators.iter().filter(move |(operator, _)| **operator != mine);
-        let all = others.flat_map(|(operator, seats)| seats.iter().map(|seat| (seat.node, *operator)));
-        all.filter(move |(about, of)| self.draws(me, mine, *about, *of, count)).map(|(about, _)| about)
-    }
-
-    /// Whether `me`, of operator `mine`, is among the first `count` to watch `about`, of operator `of`.
-    pub(super) fn draws(&self, me: NodeId, mine: OperatorId, about: NodeId, of: OperatorId, count: usize) -> bool {
-        let score_of_mine = (score(me, about), me);
-        let beats =
-            |seats: &Vec<Seat>| seats.iter().any(|it| it.up && (score(it.node, about), it.node) > score_of_mine);
-        if self.operators.get(&mine).is_some_and(beats) {
-            return false;
-        }
-        let better =
-            self.operators.iter().filter(|(operator, seats)| **operator != of && **operator != mine && beats(seats));
-        better.take(count).count() < count
-    }
-
-    /// Operators other than `of` with a node that is up.
-    pub(super) fn others(&self, of: Option<OperatorId>) -> usize {
-        let others = self.operators.iter().filter(|(operator, _)| Some(**operator) != of);
-        others.filter(|(_, seats)| seats.iter().any(|seat| seat.up)).count()
+        count > 0
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
+
+    /// Of nodes that are all up.
+    fn seated(nodes: impl Iterator<Item = (NodeId, OperatorId)>) -> Field {
+        let mut field = Field::default();
+        nodes.for_each(|(node, operator)| field.seat(node, operator, true));
+        field
+    }
 
     fn field(nodes: u64, operators: u64) -> (Field, Vec<(NodeId, OperatorId)>) {
         let all: Vec<_> = (0..nodes)
             .map(|n| (NodeId::of(&n.to_le_bytes()), OperatorId::of(&(n % operators).to_le_bytes())))
             .collect();
-        (Field::new(all.iter().copied()), all)
+        (seated(all.iter().copied()), all)
     }
 
     #[test]
@@ -124,7 +123,7 @@ mod tests {
         let (field, all) = field(60, 7);
         let operators: BTreeMap<_, _> = all.iter().copied().collect();
         for (about, of) in &all {
-            let mut drawn: Vec<_> = field.draw(*about, Some(*of), 3).into_iter().map(|node| operators[&node]).collect();
+            let mut drawn: Vec<_> = field.draw(*about, *of, 3).into_iter().map(|node| operators[&node]).collect();
             drawn.sort_unstable();
             drawn.dedup();
             assert_eq!(drawn.len(), 3);
@@ -136,7 +135,7 @@ mod tests {
     fn an_observer_knows_by_itself_that_it_was_drawn() {
         let (field, all) = field(60, 7);
         for (about, of) in &all {
-            let drawn = field.draw(*about, Some(*of), 3);
+            let drawn = field.draw(*about, *of, 3);
             for (me, mine) in &all {
                 let knows = field.drawn_for(*me, *mine, 3).any(|node| node == *about);
                 assert_eq!(knows, drawn.contains(me));
@@ -154,14 +153,18 @@ mod tests {
         field.seat(newcomer, OperatorId::of(b"alone"), true);
         field.unseat(all[11].0);
         let there = all.iter().copied().filter(|(it, _)| ![node, all[9].0, all[11].0].contains(it));
-        let there = Field::new(there.chain([(all[9].0, all[10].1), (newcomer, OperatorId::of(b"alone"))]));
+        let there = seated(there.chain([(all[9].0, all[10].1), (newcomer, OperatorId::of(b"alone"))]));
         for (about, of) in &all {
-            assert_eq!(field.draw(*about, Some(*of), 3), there.draw(*about, Some(*of), 3));
+            assert_eq!(field.draw(*about, *of, 3), there.draw(*about, *of, 3));
         }
-        let watcher = there.draw(node, Some(operator), 1)[0];
+        let watcher = there.draw(node, operator, 1)[0];
         let of = all.iter().find(|(it, _)| *it == watcher).map_or(OperatorId::of(b"alone"), |(_, of)| *of);
         assert!(field.drawn_for(watcher, of, 1).any(|it| it == node), "who is down is watched still");
         field.seat(newcomer, OperatorId::of(b"alone"), false);
-        assert_eq!((field.others(None), there.others(None)), (7, 8));
+        assert_eq!(
+            [field, there].map(|it| it.draw(node, operator, 9).len()),
+            [6, 7],
+            "one of each other operator that is up"
+        );
     }
 }

@@ -32,12 +32,8 @@ impl Gates {
     }
 
     /// All gates of the jurisdictions that `wanted` picks.
-    pub(super) fn nodes(&self, wanted: impl Fn(Jurisdiction) -> bool) -> Vec<NodeId> {
-        self.of
-            .iter()
-            .filter(|(it, _)| wanted(**it))
-            .flat_map(|(_, nodes)| nodes.iter().map(|(node, _)| *node))
-            .collect()
+    pub(super) fn nodes(&self, wanted: impl Fn(Jurisdiction) -> bool) -> impl Iterator<Item = NodeId> {
+        self.of.iter().filter(move |(it, _)| wanted(**it)).flat_map(|(_, nodes)| nodes.iter().map(|(node, _)| *node))
     }
 
     /// Whether a node is a gate of its jurisdiction, as far as gates are known of it at all.

@@ -12,6 +12,7 @@ mod io;
 mod overlay;
 mod tree;
 mod broadcast;
+mod waiting;
 mod repair;
 mod own;
 mod draw;
@@ -46,10 +47,12 @@ use self::{
     wants::{Reason, Wants},
 };
 use crate::{
-    agenda::Agenda,
+    agenda::Timetable,
     codec::{Blob, Common},
+    flat::FlatMap,
     id::{DiskId, MeshId, NodeId, OperatorId},
     identity::{Certified, NodeIdentity},
+    interned::InternedMap,
     machine::{Deadline, Machine, Outbox},
     notice::Notice,
     random::{Rng, Seed},
@@ -87,7 +90,16 @@ enum Timer {
     Cache,
     Keys,
     Certificate,
+    /// The last one.
     Detector,
+}
+
+const TIMERS: usize = Timer::Detector as usize + 1;
+
+impl From<Timer> for usize {
+    fn from(timer: Timer) -> Self {
+        timer as Self
+    }
 }
 
 /// A peer with a link.
@@ -114,9 +126,9 @@ pub struct Membership {
     mesh: MeshId,
     rng: Rng,
     outbox: Outbox<Output>,
-    agenda: Agenda<Timer>,
+    agenda: Timetable<Timer, TIMERS>,
     set: RecordSet,
-    links: BTreeMap<NodeId, Link>,
+    links: FlatMap<NodeId, Link>,
     wants: Wants,
     own: Own,
     overlay: Overlay,
@@ -132,7 +144,7 @@ pub struct Membership {
     /// When the record expires for which a wake-up is set.
     expiring: Option<Timestamp>,
     /// Incarnation of each node whose presence is in force here.
-    present: BTreeMap<NodeId, u64>,
+    present: InternedMap<NodeId, u64>,
     /// The nodes of this jurisdiction.
     field: draw::Field,
     double: keys::Double,
@@ -175,9 +187,9 @@ impl Membership {
             mesh,
             rng: seed.split("membership").rng(),
             outbox: Outbox::default(),
-            agenda: Agenda::default(),
+            agenda: Timetable::default(),
             set,
-            links: BTreeMap::new(),
+            links: FlatMap::default(),
             wants: Wants::default(),
             own: Own::open(keyed.get(&Blob::from(own::COUNTERS))),
             overlay: Overlay::default(),
@@ -189,7 +201,7 @@ impl Membership {
             gates: Gates::default(),
             subscriptions: Subscriptions::default(),
             expiring: None,
-            present: BTreeMap::new(),
+            present: InternedMap::default(),
             field: draw::Field::default(),
             double: keys::Double::new(now.instant),
             keys_told: false,

@@ -9,8 +9,8 @@ use std::{
 };
 
 use super::{
-    Membership, Timer,
-    draw::Field,
+    Link, Membership, Timer,
+    draw::draw,
     io::{Draft, Presence},
     tally::{REFUTED_AFTER, RESERVES},
     verdict::{Liveness, Verdict},
@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     codec,
+    flat::{FlatMap, FlatSet},
     id::{NodeId, OperatorId},
     record::{Inserted, Kind, Scope, Shared, Subject, Tier, lifetime_max},
     resources::Jurisdiction,
@@ -103,7 +104,7 @@ struct Missing {
 /// Whom this node watches, and who is missing.
 #[derive(Debug, Default)]
 pub(super) struct Watches {
-    watched: BTreeMap<NodeId, Watched>,
+    watched: FlatMap<NodeId, Watched>,
     /// When those who are missing are looked at next.
     next_look: Option<Instant>,
     looks: u64,
@@ -114,7 +115,7 @@ pub(super) struct Watches {
     field_changed: bool,
     /// Whom this node watches inside its jurisdiction, and who watches it: the draw gives them, so nobody chooses to be
     /// among them, and headers go to them as to neighbours.
-    pub(super) drawn: BTreeSet<NodeId>,
+    pub(super) drawn: FlatSet<NodeId>,
     /// Of these, who watches this node.
     pub(super) inner: Vec<NodeId>,
     /// Drawn outside to watch this node, since when without a link.
@@ -190,7 +191,7 @@ impl Membership {
         for node in over {
             self.stop_watching(node);
         }
-        self.watch.inner = self.field.draw(self.me, Some(self.operator), count);
+        self.watch.inner = self.field.draw(self.me, self.operator, count);
         self.watch.drawn = drawn.iter().chain(&self.watch.inner).copied().collect();
         for node in drawn {
             self.watch_node(now, node, self.home, Post::Drawn);
@@ -256,30 +257,31 @@ impl Membership {
         }
     }
 
-    /// How many observers outside a node draws: as many as it lacks inside, too.
-    pub(super) fn outer_wanted(&self, inner: usize) -> usize {
-        self.config.observers.saturating_sub(inner.min(inner_of(self.config.observers)))
-    }
-
-    /// Who may watch nodes of this jurisdiction from outside: gates, and linked nodes where no gates are known.
-    pub(super) fn outside(&self) -> Field {
-        let mut candidates = self.gates.nodes(|jurisdiction| jurisdiction != self.home);
-        candidates.extend(self.links.iter().filter(|(_, link)| link.jurisdiction != self.home).map(|(node, _)| *node));
-        candidates.sort_unstable();
-        candidates.dedup();
-        candidates.retain(|node| !self.watch.shunned.contains_key(node) && !self.tally.is_down(node));
-        let linked = |node: &NodeId| self.links.get(node);
-        candidates.retain(|node| linked(node).is_none_or(|it| self.gates.may_be_gate(it.jurisdiction, *node)));
+    /// Who would watch a node of this jurisdiction from outside: gates, and linked nodes where no gates are known. As many as it lacks
+    /// beside its `inner` observers.
+    pub(super) fn outside(&self, about: NodeId, of: OperatorId, inner: usize) -> Vec<NodeId> {
+        let unlinked =
+            self.gates.nodes(|jurisdiction| jurisdiction != self.home).filter(|node| !self.links.contains_key(node));
+        let is_gate = |(node, link): &(&NodeId, &Link)| {
+            link.jurisdiction != self.home && self.gates.may_be_gate(link.jurisdiction, **node)
+        };
+        let linked = self.links.iter().filter(is_gate).map(|(node, _)| *node);
+        let fit =
+            unlinked.chain(linked).filter(|node| !self.watch.shunned.contains_key(node) && !self.tally.is_down(node));
         // Of a gate that was never met the operator is not known: each counts as one until it is.
-        let operator = |node: &NodeId| self.set.certificate(node).map_or(OperatorId(node.0), |it| it.operator);
-        Field::new(candidates.iter().map(|node| (*node, operator(node))))
+        let candidates: Vec<_> = fit.map(|node| (node, self.operator_of(node).unwrap_or(OperatorId(node.0)))).collect();
+        draw(
+            candidates.iter().map(|(node, operator)| (node, operator)),
+            about,
+            of,
+            self.config.observers.saturating_sub(inner),
+        )
     }
 
     /// Draws who watches this node from outside, and asks them.
     fn draw_outer(&mut self, now: Now) {
         self.shun_unlinked(now);
-        let count = self.outer_wanted(self.field.others(Some(self.operator)));
-        let drawn = self.outside().draw(self.me, Some(self.operator), count);
+        let drawn = self.outside(self.me, self.operator, self.watch.inner.len());
         let gone: Vec<NodeId> = self.watch.outer.keys().filter(|node| !drawn.contains(node)).copied().collect();
         for node in gone {
             self.watch.outer.remove(&node);

@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     codec::{self, Blob, Common},
+    flat::{FlatMap, FlatSet},
     id::{NodeId, OperatorId},
     record::{Kind, Settled, Subject, Tier},
     resources::Jurisdiction,
@@ -88,20 +89,20 @@ const TOLD_SHARE: usize = 4;
 #[derive(Debug, Default)]
 pub(super) struct Overlay {
     /// Neighbours, each with its jurisdiction.
-    pub(super) active: BTreeMap<NodeId, Jurisdiction>,
+    pub(super) active: FlatMap<NodeId, Jurisdiction>,
     /// Neighbours that this node asked, and not they it.
-    chosen: BTreeSet<NodeId>,
+    chosen: FlatSet<NodeId>,
     /// Neighbours of the last run.
     anchors: Vec<NodeId>,
     /// Who told of a contact that was not met yet.
-    told: BTreeMap<NodeId, NodeId>,
+    told: FlatMap<NodeId, NodeId>,
     /// Known, neighbours included: at most `passive_max` beside neighbours.
-    pub(super) contacts: BTreeMap<NodeId, Contact>,
+    pub(super) contacts: FlatMap<NodeId, Contact>,
     /// Asked, or about to be once linked.
-    pending: BTreeMap<NodeId, Courted>,
+    pending: FlatMap<NodeId, Courted>,
     /// With candidates of other jurisdictions, and of this one.
     patience: [Patience; 2],
-    pub(super) failed: BTreeMap<NodeId, Instant>,
+    pub(super) failed: FlatMap<NodeId, Instant>,
     /// When contacts were last written to disk, and a digest of who was a neighbour then, and where.
     cached: Option<(Instant, blake3::Hash)>,
     /// No neighbour is new since it was last looked whether they have to be written.
@@ -183,34 +184,30 @@ impl Membership {
         Contact { node: self.me, addresses: self.addresses.clone(), jurisdiction: self.home, seen: now.wall }
     }
 
-    /// Nodes that could become neighbours, of this jurisdiction or of others, in order of their ids.
-    fn candidates(&self, home: bool) -> BTreeSet<NodeId> {
-        self.candidates_up_to(home, usize::MAX)
+    /// Nodes that could become neighbours, of this jurisdiction or of others; some of them more than once.
+    fn candidates(&self, home: bool) -> impl Iterator<Item = NodeId> {
+        let presences = home.then_some(Tier::Home).into_iter().flat_map(|tier| self.set.of_kind(tier, Kind::PRESENCE));
+        let all = self.heard_of(home).chain(presences.map(|known| NodeId(known.body.subject.0)));
+        let is_member = !self.is_outside();
+        all.filter(move |node| is_member && self.may_court(*node))
     }
 
     /// How many there are or could be of a class: `have`, and as many more as make a difference. It is asked often, and a
     /// jurisdiction may be large.
     fn possible(&self, home: bool, have: usize) -> usize {
         let enough = SMALL.max(self.config.active_max);
-        have + self.candidates_up_to(home, enough.saturating_sub(have)).len()
+        have + self.candidates_up_to(home, enough.saturating_sub(have))
     }
 
-    fn candidates_up_to(&self, home: bool, max: usize) -> BTreeSet<NodeId> {
-        let mut found = BTreeSet::new();
-        if self.is_outside() {
-            return found;
-        }
-        let presences = home.then(|| self.set.of_kind(Tier::Home, Kind::PRESENCE)).into_iter().flatten();
-        let presences = presences.map(|known| NodeId(known.body.subject.0));
-        for node in self.heard_of(home).chain(presences) {
-            if found.len() >= max {
-                break;
-            }
-            if self.may_court(node) {
-                found.insert(node);
-            }
-        }
-        found
+    /// How many candidates there are, if fewer than `max`.
+    fn candidates_up_to(&self, home: bool, max: usize) -> usize {
+        let mut found = Vec::with_capacity(max);
+        let is_new = |node: &NodeId| {
+            let is_new = !found.contains(node);
+            found.extend(is_new.then_some(*node));
+            is_new
+        };
+        self.candidates(home).filter(is_new).take(max).count()
     }
 
     /// Nodes of this jurisdiction, or of others, that are known otherwise than by their presence.
@@ -254,14 +251,16 @@ impl Membership {
         let chosen =
             self.overlay.chosen.iter().filter(|node| self.overlay.active.get(node) == Some(&self.home)).count();
         let own_choice = CHOSEN_MIN.min(room.home_target).saturating_sub(chosen);
-        let own_choice = own_choice.min(self.candidates_up_to(true, own_choice).len());
+        let own_choice = self.candidates_up_to(true, own_choice);
         let lacking = [
             room.abroad_target.saturating_sub(room.abroads),
             room.home_target.saturating_sub(room.homes).max(own_choice),
         ];
         self.seek(now, true, lacking[1]);
         self.seek(now, false, lacking[0]);
-        self.shrink();
+        if self.overlay.active.len() > room.capacity {
+            self.shrink();
+        }
         let seeking = lacking.iter().zip(self.overlay.patience).filter(|(lacking, _)| **lacking > 0);
         let again = seeking.map(|(_, patience)| patience.wait(now).clamp(FILL_AGAIN, SHUFFLE)).min().unwrap_or(CALM);
         let wait = if self.overlay.pending.is_empty() { again } else { FILL_AGAIN };
@@ -312,9 +311,9 @@ impl Membership {
         if count == 0 || (waits && !self.overlay.active.is_empty()) {
             return;
         }
-        let candidates = self.candidates(home).into_iter();
+        let candidates: FlatSet<NodeId> = self.candidates(home).collect();
         let (under_way, mut candidates): (Vec<NodeId>, Vec<NodeId>) =
-            candidates.partition(|node| self.overlay.pending.contains_key(node));
+            candidates.iter().partition(|node| self.overlay.pending.contains_key(node));
         if under_way.len() >= count {
             return;
         }
@@ -322,7 +321,7 @@ impl Membership {
         // Whoever is linked already answers soonest: what a newcomer without a neighbour needs. Then who was a neighbour
         // in the last run; then who is known by its presence, of an operator that is no neighbour yet.
         let alone = self.overlay.active.is_empty();
-        let near: BTreeSet<_> = self.overlay.active.keys().filter_map(|node| self.operator_of(*node)).collect();
+        let near: FlatSet<_> = self.overlay.active.keys().filter_map(|node| self.operator_of(*node)).collect();
         let met = |node: &NodeId| self.operator_of(*node).is_some_and(|operator| !near.contains(&operator));
         candidates.sort_by_cached_key(|node| {
             (!self.overlay.anchors.contains(node), alone && !self.links.contains_key(node), !met(node))
@@ -555,7 +554,7 @@ impl Membership {
         let overlay = &mut self.overlay;
         while overlay.contacts.len() > self.config.passive_max + overlay.active.len() {
             let chosen = self.rng.index(overlay.contacts.len());
-            let Some(node) = chosen.and_then(|chosen| overlay.contacts.keys().nth(chosen)).copied() else { return };
+            let Some(node) = chosen.and_then(|chosen| overlay.contacts.nth_key(chosen)) else { return };
             // Unless it is a neighbour.
             overlay.forget(&node);
         }
@@ -580,8 +579,8 @@ impl Membership {
 
     /// Linked nodes are seen now.
     fn freshen(&mut self, wall: Timestamp) {
-        for (node, contact) in &mut self.overlay.contacts {
-            if self.links.contains_key(node) {
+        for node in self.links.keys() {
+            if let Some(contact) = self.overlay.contacts.get_mut(node) {
                 contact.seen = contact.seen.max(wall);
             }
         }
@@ -648,7 +647,7 @@ impl Membership {
     fn best_contacts(&mut self, now: Now) -> Vec<Contact> {
         self.freshen(now.wall);
         let mut best: Vec<&Contact> = self.overlay.contacts.values().collect();
-        best.sort_by_key(|it| {
+        best.sort_by_cached_key(|it| {
             let (neighbour, linked) = (self.overlay.active.contains_key(&it.node), self.links.contains_key(&it.node));
             let chosen = self.overlay.chosen.contains(&it.node);
             (!chosen, !neighbour, !linked, std::cmp::Reverse(it.seen), it.node)

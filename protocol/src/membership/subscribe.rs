@@ -12,6 +12,7 @@ use super::{
     wire::{CONTACTS_MAX, Contact, Message, Parcel, SUBJECTS_MAX},
 };
 use crate::{
+    flat::{FlatMap, FlatSet},
     id::NodeId,
     record::{Kind, Scope, Shared, Subject, Tier},
     resources::Jurisdiction,
@@ -43,42 +44,46 @@ pub(super) struct Roster {
 /// What a peer wants to hear: whenever it asks, it names all.
 #[derive(Debug, Default)]
 struct Subscriber {
-    subjects: BTreeSet<Subject>,
+    subjects: FlatSet<Subject>,
     until: Instant,
 }
 
 /// Who wants to hear what.
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
-    ours: BTreeSet<Subject>,
+    ours: FlatSet<Subject>,
     /// New ones are about to be said.
     due: bool,
-    theirs: BTreeMap<NodeId, Subscriber>,
+    theirs: FlatMap<NodeId, Subscriber>,
     /// The same by subject.
-    by_subject: BTreeMap<Subject, BTreeSet<NodeId>>,
+    by_subject: FlatMap<Subject, FlatSet<NodeId>>,
     /// When lapsed subscriptions were last swept out.
     swept: Instant,
     pub(super) rosters: BTreeMap<NodeId, Roster>,
     /// Who watches this node, as its subscribers were told last.
-    named: BTreeSet<NodeId>,
+    named: FlatSet<NodeId>,
 }
 
 impl Subscriptions {
     /// A peer names all that it wants to hear. Of these subjects it has heard nothing yet, or not since it let them lapse.
-    fn renew(&mut self, now: Instant, peer: NodeId, named: BTreeSet<Subject>) -> Vec<Subject> {
+    fn renew(&mut self, now: Instant, peer: NodeId, named: &FlatSet<Subject>) -> Vec<Subject> {
+        if let Some(same) = self.theirs.get_mut(&peer).filter(|it| it.until > now && it.subjects == *named) {
+            same.until = now + ASKED_FOR;
+            return Vec::new();
+        }
         let before = self.theirs.remove(&peer).unwrap_or_default();
         let lapsed = before.until <= now;
-        self.release(peer, before.subjects.difference(&named));
-        let mut held: usize = self.by_subject.values().map(BTreeSet::len).sum();
+        self.release(peer, before.subjects.iter().filter(|subject| !named.contains(subject)));
+        let mut held: usize = self.by_subject.values().map(FlatSet::len).sum();
         let mut unheard = Vec::new();
-        let mut subjects = BTreeSet::new();
-        for subject in named {
+        let mut subjects = FlatSet::default();
+        for subject in named.iter().copied() {
             let is_held = before.subjects.contains(&subject);
             if !is_held && held >= SUBSCRIBERS_MAX {
                 continue;
             }
             if !is_held {
-                self.by_subject.entry(subject).or_default().insert(peer);
+                self.by_subject.get_or_insert_with(subject, FlatSet::default).insert(peer);
                 held += 1;
             }
             if !is_held || lapsed {
@@ -111,7 +116,7 @@ impl Subscriptions {
 
     /// Who wants to hear of a subject, lapsed ones among them until the next sweep.
     fn subscribers(&self, subject: Subject) -> impl Iterator<Item = NodeId> {
-        self.by_subject.get(&subject).into_iter().flatten().copied()
+        self.by_subject.get(&subject).into_iter().flat_map(FlatSet::iter).copied()
     }
 }
 
@@ -135,7 +140,7 @@ impl Membership {
     }
 
     /// Whoever was asked says no more of it, and says all again if he is asked again.
-    fn give_up_subscription(&mut self, subject: Subject, asked: BTreeSet<NodeId>) {
+    fn give_up_subscription(&mut self, subject: Subject, asked: Vec<NodeId>) {
         for node in asked {
             if !self.is_home(node) || subject.0 == node.0 {
                 self.send(node, Message::Subscribe(self.subjects_for(node)));
@@ -158,26 +163,24 @@ impl Membership {
 
     /// A link came up: perhaps to somebody who can say what this node wants to hear.
     pub(super) fn ask_if_it_knows(&mut self, node: NodeId) {
-        if !self.subscriptions.ours.is_empty() && self.whom_to_ask().contains(&node) {
+        if !self.subscriptions.ours.is_empty() && self.is_asked(node) {
             self.say_subscriptions_to(node);
         }
     }
 
-    /// The linked nodes that are asked: those whom the subscriptions are about, those who watch them, and some of each other
+    fn whom_to_ask(&self) -> Vec<NodeId> {
+        self.links.keys().copied().filter(|node| self.is_asked(*node)).collect()
+    }
+
+    /// Of linked nodes these are asked: those whom the subscriptions are about, those who watch them, and the nearest by id of each other
     /// jurisdiction, to which its tree brings all that is said there.
-    fn whom_to_ask(&self) -> BTreeSet<NodeId> {
-        let mut asked: BTreeSet<NodeId> = self.subscriptions.ours.iter().map(|subject| NodeId(subject.0)).collect();
-        asked.extend(self.wants.of(Reason::Subscribed));
-        asked.retain(|node| self.links.contains_key(node));
-        let mut abroad: BTreeMap<Jurisdiction, Vec<(NodeId, NodeId)>> = BTreeMap::new();
-        for (node, link) in self.links.iter().filter(|(_, link)| link.jurisdiction != self.home) {
-            abroad.entry(link.jurisdiction).or_default().push((node.distance(self.me), *node));
-        }
-        for mut nodes in abroad.into_values() {
-            nodes.sort_unstable();
-            asked.extend(nodes.into_iter().take(ASKED_ABROAD).map(|(_, node)| node));
-        }
-        asked
+    fn is_asked(&self, node: NodeId) -> bool {
+        let Some(there) = self.links.get(&node).map(|link| link.jurisdiction) else { return false };
+        let fellows = self.links.iter().filter(|(_, link)| link.jurisdiction == there);
+        let nearer = fellows.filter(|(other, _)| other.distance(self.me) < node.distance(self.me));
+        self.subscriptions.ours.contains(&Subject(node.0))
+            || self.wants.has(node, Reason::Subscribed)
+            || (there != self.home && nearer.take(ASKED_ABROAD).count() < ASKED_ABROAD)
     }
 
     fn say_subscriptions_to(&mut self, node: NodeId) {
@@ -207,7 +210,7 @@ impl Membership {
     pub(super) fn on_subscribe(&mut self, now: Now, from: NodeId, subjects: Vec<Subject>) {
         self.sweep_subscriptions(now);
         let me = Subject(self.me.0);
-        for subject in self.subscriptions.renew(now.instant, from, subjects.into_iter().collect()) {
+        for subject in self.subscriptions.renew(now.instant, from, &subjects.into_iter().collect()) {
             let parcels = self.known_about(subject);
             self.send_found(from, parcels);
         }
@@ -277,15 +280,16 @@ impl Membership {
 
     /// Tells a subscriber of this node who watches it.
     fn name_observers(&mut self, now: Now, to: NodeId) {
-        let [inner, outer] = self.watchers(now);
+        let inner = self.watch.inner.iter().map(|node| self.contact_of(now, *node, self.home)).collect();
+        let outer = self.met_outside().map(|(node, law)| self.contact_of(now, node, law)).collect();
         self.send(to, Message::Observers { inner, outer });
     }
 
     /// Others watch this node than a moment ago, perhaps. A subscriber counts the verdicts of those whom it was told, and no others:
     /// if this node died before it said the new ones, its death would never be known there.
     pub(super) fn name_observers_anew(&mut self, now: Now) {
-        let [inner, outer] = self.watchers(now);
-        let named: BTreeSet<NodeId> = inner.iter().chain(&outer).map(|contact| contact.node).collect();
+        let outer = self.met_outside().map(|(node, _)| node);
+        let named: FlatSet<NodeId> = self.watch.inner.iter().copied().chain(outer).collect();
         if named == self.subscriptions.named {
             return;
         }
@@ -293,16 +297,14 @@ impl Membership {
         let lasts = |node: &NodeId| self.subscriptions.theirs.get(node).is_some_and(|it| it.until > now.instant);
         let told: Vec<NodeId> = self.subscriptions.subscribers(Subject(self.me.0)).filter(lasts).collect();
         for node in told {
-            self.send(node, Message::Observers { inner: inner.clone(), outer: outer.clone() });
+            self.name_observers(now, node);
         }
     }
 
-    /// Who watches this node: within its jurisdiction, and from others.
-    fn watchers(&self, now: Now) -> [Vec<Contact>; 2] {
-        let inner = self.watch.inner.iter().copied();
-        let law = |node: &NodeId| self.set.certificate(node).map(|it| it.certificate.jurisdiction);
-        let outer = self.outer_observers().into_iter().filter_map(|node| Some(self.contact_of(now, node, law(&node)?)));
-        [inner.map(|node| self.contact_of(now, node, self.home)).collect(), outer.take(CONTACTS_MAX).collect()]
+    /// Who watches this node from other jurisdictions, as far as it is known from which.
+    fn met_outside(&self) -> impl Iterator<Item = (NodeId, Jurisdiction)> {
+        let met = |node: NodeId| Some((node, self.set.certificate(&node)?.certificate.jurisdiction));
+        self.outer_observers().into_iter().filter_map(met).take(CONTACTS_MAX)
     }
 
     pub(super) fn on_observers(&mut self, now: Now, from: NodeId, inner: Vec<Contact>, outer: Vec<Contact>) {
@@ -347,8 +349,9 @@ impl Membership {
         self.rng.shuffle(&mut there);
         if there.is_empty() {
             let gates = self.gates.nodes(|it| it == jurisdiction);
-            let gates = gates.into_iter().filter(|gate| gate.0 != about.0).take(TOLD_ABROAD);
-            gates.for_each(|gate| self.want(gate, Reason::Gate));
+            for gate in gates.filter(|gate| gate.0 != about.0).take(TOLD_ABROAD).collect::<Vec<_>>() {
+                self.want(gate, Reason::Gate);
+            }
         }
         for node in there.into_iter().take(TOLD_ABROAD) {
             self.send(node, Message::Found(vec![Parcel(record.clone())]));

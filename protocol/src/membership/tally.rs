@@ -13,6 +13,7 @@ use super::{
     verdict::{Liveness, Verdict},
 };
 use crate::{
+    flat::FlatMap,
     id::{NodeId, OperatorId},
     identity::Signed,
     notice::Notice,
@@ -44,7 +45,7 @@ pub(super) struct Tally {
     /// By whom they are about, then by observer.
     votes: BTreeMap<NodeId, BTreeMap<NodeId, Shared>>,
     /// Of those who are not alive.
-    states: BTreeMap<NodeId, Liveness>,
+    states: FlatMap<NodeId, Liveness>,
     /// Who accused this node and was refuted, and until when it is not again.
     refuted: BTreeMap<NodeId, Instant>,
 }
@@ -55,7 +56,6 @@ struct Panel {
     inner_count: usize,
     /// `None`: any gate of another jurisdiction.
     outer: Option<BTreeSet<NodeId>>,
-    outer_count: usize,
 }
 
 impl Tally {
@@ -207,11 +207,13 @@ impl Membership {
         let Some(panel) = self.panel(about, of) else { return nothing };
         let (inner, outer) = self.sorted_votes(&votes, &panel, of);
         let quorum = |count: usize| QUORUM_MIN.max(count / 2 + 1);
+        let drawn_outside = || self.outside(about, of, panel.inner_count).len();
+        let outer_count = || panel.outer.as_ref().map_or_else(drawn_outside, BTreeSet::len);
         if panel.inner_count >= QUORUM_MIN {
             if inner.len() >= quorum(panel.inner_count) {
                 return (Liveness::Down, inner.into_values().collect());
             }
-            if outer.len() >= quorum(panel.outer_count) {
+            if outer.len() >= quorum(outer_count()) {
                 return (unreachable_by(&outer), outer.into_values().collect());
             }
             return nothing;
@@ -219,7 +221,7 @@ impl Membership {
         let state = unreachable_by(&outer);
         let mut all = outer;
         all.extend(inner);
-        if all.len() >= quorum(panel.inner_count + panel.outer_count) {
+        if all.len() >= quorum(panel.inner_count + outer_count()) {
             return (state, all.into_values().collect());
         }
         nothing
@@ -259,16 +261,13 @@ impl Membership {
     fn panel(&self, about: NodeId, of: OperatorId) -> Option<Panel> {
         let most = inner_of(self.config.observers);
         if self.set.find(Tier::Home, Kind::PRESENCE, Subject(about.0)).is_some() {
-            let inner_count = self.field.others(Some(of)).min(most);
-            let inner = self.field.draw(about, Some(of), most + RESERVES).into_iter().collect();
-            let outer_count = self.outer_wanted(inner_count).min(self.outside().others(Some(of)));
-            return Some(Panel { inner, inner_count, outer: None, outer_count });
+            let inner: BTreeSet<_> = self.field.draw(about, of, most + RESERVES).into_iter().collect();
+            return Some(Panel { inner_count: inner.len().min(most), inner, outer: None });
         }
         let roster = self.subscriptions.rosters.get(&about)?;
         let (inner, outer): (BTreeSet<_>, BTreeSet<_>) =
             (roster.inner.iter().copied().collect(), roster.outer.iter().copied().collect());
-        let (inner_count, outer_count) = (inner.len(), outer.len());
-        Some(Panel { inner, inner_count, outer: Some(outer), outer_count })
+        Some(Panel { inner_count: inner.len(), inner, outer: Some(outer) })
     }
 }
 

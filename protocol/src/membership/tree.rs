@@ -17,6 +17,7 @@ use std::{
 
 use super::{Membership, Timer, broadcast::IN_TIME, wire::Message};
 use crate::{
+    flat::{FlatMap, FlatSet},
     id::NodeId,
     random::mix,
     record::Tier,
@@ -52,12 +53,12 @@ pub(super) struct Tree {
     /// `None` at the root, or with no neighbour.
     parent: Option<NodeId>,
     /// Who brought the last wide beat.
-    brought: BTreeMap<NodeId, Way>,
+    brought: FlatMap<NodeId, Way>,
     heard: Instant,
     /// How often in a row the parent did not bring what others had.
     failures: u32,
     /// Neighbours that brought what others said.
-    tried: BTreeSet<NodeId>,
+    tried: FlatSet<NodeId>,
     /// Brings records while the tree is on trial.
     understudy: Option<NodeId>,
     /// Since when others bring records and a parent that is not tried brings none.
@@ -157,7 +158,7 @@ impl Membership {
             if tree.root.is_none() || lost {
                 tree.root = Some(me);
                 // The first one is wide.
-                (tree.hops, tree.brought, tree.narrow) = (0, BTreeMap::new(), WIDE_EVERY);
+                (tree.hops, tree.brought, tree.narrow) = (0, FlatMap::default(), WIDE_EVERY);
                 self.set_parent(tier, None);
             }
             let tree = self.tree(tier);
@@ -177,17 +178,17 @@ impl Membership {
         let wide = is_wide(self.tree(tier).number);
         let hears = |node: &NodeId| Some(*node) != except && (wide || self.trees.eager.contains(&(tier, *node)));
         let to: Vec<NodeId> = self.overlay.active.keys().copied().filter(hears).collect();
-        for node in to {
-            self.pass_on_to(tier, node);
-        }
+        self.pass_on_to(tier, &to);
     }
 
-    fn pass_on_to(&mut self, tier: Tier, node: NodeId) {
+    fn pass_on_to(&mut self, tier: Tier, nodes: &[NodeId]) {
         let tree = self.tree(tier);
         let (Some(root), number, hops) = (tree.root, tree.number, tree.hops) else { return };
         let untried = tree.is_on_trial().then_some(true);
-        if self.shares(tier, node) {
-            self.send(node, Message::Beat { tier, root, number, hops, untried });
+        for node in nodes {
+            if self.shares(tier, *node) {
+                self.send(*node, Message::Beat { tier, root, number, hops, untried });
+            }
         }
     }
 
@@ -206,7 +207,7 @@ impl Membership {
         let tree = self.tree(tier);
         if same && number == tree.number {
             if is_wide(number) {
-                tree.brought.entry(from).or_insert(way);
+                tree.brought.get_or_insert_with(from, || way);
                 self.try_tree(tier);
             }
             return;
@@ -231,7 +232,8 @@ impl Membership {
         let parent = if keeps { tree.parent } else { successor.or(Some(from)) };
         (tree.root, tree.number, tree.heard) = (Some(root), number, now.instant);
         tree.hops = way.hops.saturating_add(1);
-        tree.brought = BTreeMap::from([(from, way)]);
+        tree.brought.clear();
+        tree.brought.insert(from, way);
         self.set_parent(tier, parent);
         self.pass_on(tier, Some(from));
     }
@@ -380,7 +382,7 @@ impl Membership {
             if tree.parent.is_none() && tree.root != Some(me) {
                 self.set_parent(tier, Some(node));
             }
-            self.pass_on_to(tier, node);
+            self.pass_on_to(tier, &[node]);
         }
     }
 

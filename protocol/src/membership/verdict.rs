@@ -5,7 +5,7 @@ use crate::{
     codec,
     id::NodeId,
     identity::NodeCertificate,
-    record::{Known, RecordBody, Subject},
+    record::{Content, Kind, Known, RecordBody, Subject},
     resources::Jurisdiction,
 };
 
@@ -40,6 +40,11 @@ pub enum Liveness {
     UnreachableFrom(#[n(0)] Jurisdiction),
 }
 
+impl Content for Verdict {
+    const KIND: Kind = Kind::VERDICT;
+    const NAME: &'static str = "verdict";
+}
+
 impl Verdict {
     /// The subject of the record: each observer has one verdict on each node.
     #[must_use]
@@ -52,7 +57,7 @@ impl Verdict {
 
     /// Reads the content of a record of kind `VERDICT`.
     pub(super) fn read(known: &Known) -> Option<Self> {
-        codec::decode("verdict", &known.body.content).ok()
+        known.content::<Self>().as_deref().cloned()
     }
 
     /// The rule of the kind: an observer speaks for itself, never about itself, and says in the record's order which

@@ -1,8 +1,6 @@
 //! Which links membership wants, and why. Asks for each once however many reasons there are, and gives it up with the
 //! last of them. Whom this node observes is asked for apart: it matters at once that he lives.
-use std::collections::{BTreeMap, BTreeSet};
-
-use crate::id::NodeId;
+use crate::{flat::FlatMap, id::NodeId};
 
 /// Why a link is wanted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,35 +22,51 @@ impl Reason {
     pub(super) const fn observes(self) -> bool {
         matches!(self, Self::Observe)
     }
+
+    const fn bit(self) -> u8 {
+        1 << self as u8
+    }
+
+    /// The bits of all reasons that are asked for together with this one.
+    const fn kind(self) -> u8 {
+        if self.observes() { Self::Observe.bit() } else { !Self::Observe.bit() }
+    }
 }
 
 /// See the top of this file. Each reason has its own bound where it is given.
 #[derive(Debug, Default)]
 pub(super) struct Wants {
-    reasons: BTreeMap<NodeId, BTreeSet<Reason>>,
+    /// A bit for each.
+    reasons: FlatMap<NodeId, u8>,
 }
 
 impl Wants {
     /// Adds a reason; true if it is the first of its kind.
     pub(super) fn add(&mut self, node: NodeId, reason: Reason) -> bool {
-        let reasons = self.reasons.entry(node).or_default();
-        let first = !reasons.iter().any(|other| other.observes() == reason.observes());
-        reasons.insert(reason);
+        let reasons = self.reasons.get_or_insert_with(node, || 0);
+        let first = *reasons & reason.kind() == 0;
+        *reasons |= reason.bit();
         first
     }
 
     /// Takes a reason away; true if it was the last of its kind.
     pub(super) fn remove(&mut self, node: NodeId, reason: Reason) -> bool {
         let Some(reasons) = self.reasons.get_mut(&node) else { return false };
-        let last = reasons.remove(&reason) && !reasons.iter().any(|other| other.observes() == reason.observes());
-        if reasons.is_empty() {
+        let last = *reasons & reason.kind() == reason.bit();
+        *reasons &= !reason.bit();
+        if *reasons == 0 {
             self.reasons.remove(&node);
         }
         last
     }
 
+    /// Whether a node is wanted for a reason.
+    pub(super) fn has(&self, node: NodeId, reason: Reason) -> bool {
+        self.reasons.get(&node).is_some_and(|reasons| reasons & reason.bit() != 0)
+    }
+
     /// All nodes that are wanted for a reason, in order of their ids.
     pub(super) fn of(&self, reason: Reason) -> Vec<NodeId> {
-        self.reasons.iter().filter(|(_, reasons)| reasons.contains(&reason)).map(|(node, _)| *node).collect()
+        self.reasons.iter().filter(|(_, reasons)| *reasons & reason.bit() != 0).map(|(node, _)| *node).collect()
     }
 }

@@ -39,18 +39,15 @@ impl Node {
         }
     }
 
-    /// What must wait until a replica is in memory stays here. The rest is given back.
-    pub(super) fn keep_waiting(&mut self, hand_over: HandOver) -> Option<HandOver> {
-        let Some(cell) = needed_by(&hand_over).filter(|cell| self.cells.is_resting(*cell)) else {
-            return Some(hand_over);
-        };
-        if self.loads.count >= WAITING_MAX {
-            return Some(hand_over);
-        }
+    /// The cell whose replica has to be read back before this is handed over.
+    pub(super) fn waits_for(&self, hand_over: &HandOver) -> Option<CellId> {
+        needed_by(hand_over).filter(|cell| self.cells.is_resting(*cell) && self.loads.count < WAITING_MAX)
+    }
+
+    pub(super) fn keep_waiting(&mut self, cell: CellId, hand_over: HandOver) {
         self.loads.count += 1;
         self.loads.waiting.entry(cell).or_default().push(hand_over);
         self.hand(HandOver::Cells(cells::Input::Rouse(cell)));
-        None
     }
 
     /// All who keep what a cell said last keep it so.

@@ -13,6 +13,12 @@ use crate::{
     time::Now,
 };
 
+impl From<Part> for usize {
+    fn from(part: Part) -> Self {
+        part as Self
+    }
+}
+
 impl Node {
     /// What is known here of a cell, for its instances here.
     fn view(&self, cell: CellId) -> Option<View> {
@@ -21,10 +27,9 @@ impl Node {
     }
 
     pub(super) fn deliver(&mut self, now: Now, hand_over: HandOver) -> Option<Part> {
-        let me = self.identity.node();
         Some(match hand_over {
-            HandOver::Reach(reach::Input::Send { to, frame: Frame::Birth(message) }) if to == me => {
-                self.on_birth(me, message);
+            HandOver::Reach(reach::Input::Send { to, frame: Frame::Birth(message) }) if to == self.identity.node() => {
+                self.on_birth(to, message);
                 return None;
             }
             HandOver::Reach(input) => {

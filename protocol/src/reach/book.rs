@@ -3,10 +3,10 @@
 //! Three sources count differently. What a node signed itself replaces what it signed before, so that a move is a move.
 //! Where a link was made worked, and goes first. What others say is a hint: few are kept, they go behind, and whoever lies
 //! costs a bounded number of dials and no more, for a dial reaches only the node with that key.
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use super::address;
-use crate::{codec::Common, id::NodeId, membership::Address};
+use crate::{codec::Common, flat::FlatMap, id::NodeId, membership::Address};
 
 /// Nodes in the book; of more, the one heard of first is forgotten.
 const NODES_MAX: usize = 4_096;
@@ -81,7 +81,7 @@ impl Entry {
 
 #[derive(Debug, Default)]
 pub(super) struct AddressBook {
-    entries: BTreeMap<NodeId, Entry>,
+    entries: FlatMap<NodeId, Entry>,
     /// Oldest first.
     heard: VecDeque<NodeId>,
 }
@@ -169,7 +169,7 @@ impl AddressBook {
             }
             self.heard.push_back(node);
         }
-        self.entries.entry(node).or_default()
+        self.entries.get_or_insert_with(node, Entry::default)
     }
 }
 

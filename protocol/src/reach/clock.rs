@@ -21,12 +21,12 @@ impl Reach {
     #[must_use]
     pub fn clock_off_ms(&self) -> i64 {
         let mut offsets: Vec<i64> = self.peers.values().filter_map(|peer| peer.clock_off_ms).collect();
-        let is_member = self.admitted.counts(&self.identity.certificate().operator_id());
-        if offsets.len() < if is_member { CLOCK_PEERS_MIN } else { 1 } {
+        let is_member = || self.admitted.counts(&self.identity.certificate().operator_id());
+        if offsets.is_empty() || (offsets.len() < CLOCK_PEERS_MIN && is_member()) {
             return 0;
         }
-        offsets.sort_unstable();
-        -offsets[offsets.len() / 2]
+        let middle = offsets.len() / 2;
+        -*offsets.select_nth_unstable(middle).1
     }
 
     pub(super) fn judge_clock(&mut self) {

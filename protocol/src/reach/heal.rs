@@ -25,7 +25,7 @@ impl Peer {
 impl Reach {
     /// Whether a link to this peer, if it comes up now, is a sign that a cut heals.
     pub(super) fn was_cut_off(&self, id: NodeId) -> bool {
-        self.peers.get(&id).is_some_and(Peer::was_cut_off)
+        self.peers.get(&id).is_some_and(|peer| peer.was_cut_off())
     }
 
     /// Dials those again soon who were dialled in vain, or still are.

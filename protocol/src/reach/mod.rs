@@ -44,6 +44,7 @@ use self::{
 };
 use crate::{
     agenda::Agenda,
+    flat::FlatMap,
     frame::{Frame, Hello},
     id::{DiskId, MeshId, NodeId},
     identity::{Admitted, Certified, Envelope, NodeCertificate, NodeIdentity},
@@ -124,7 +125,7 @@ pub struct Reach {
     mesh: MeshId,
     disk: (DiskId, u64),
     wire: WireRange,
-    peers: BTreeMap<NodeId, Peer>,
+    peers: FlatMap<NodeId, Box<Peer>>,
     agenda: Agenda<Timer>,
     book: AddressBook,
     own: Own,
@@ -159,7 +160,7 @@ impl Reach {
             mesh,
             disk,
             wire: config.wire,
-            peers: BTreeMap::new(),
+            peers: FlatMap::default(),
             agenda: Agenda::default(),
             book: AddressBook::default(),
             own: Own::new(config.announce),
@@ -195,7 +196,7 @@ impl Reach {
     /// Whether frames of this peer may enter the other parts.
     #[must_use]
     pub fn admits(&self, peer: NodeId) -> bool {
-        matches!(self.peers.get(&peer), Some(Peer { state: State::Linked, .. }))
+        self.wire(peer).is_some()
     }
 
     /// Where this node says that it can be reached, best first.
@@ -251,7 +252,7 @@ impl Reach {
     }
 
     fn peer(&mut self, id: NodeId, now: Instant) -> &mut Peer {
-        self.peers.entry(id).or_insert_with(|| Peer::new(now))
+        self.peers.get_or_insert_with(id, || Box::new(Peer::new(now)))
     }
 
     fn want(&mut self, now: Now, by: Wanter, id: NodeId, addresses: &[Address], wanted: bool) {
@@ -458,7 +459,7 @@ impl Reach {
             let operator = peer.certificate.as_ref()?.operator;
             Some(Candidate { node: *node, operator, round_trip: peer.round_trip.unwrap_or(ROUND_TRIP_UNKNOWN) })
         });
-        let candidates: Vec<Candidate> = if wanted == 0 { Vec::new() } else { linked.collect() };
+        let candidates: Vec<Candidate> = (wanted > 0).then_some(linked).into_iter().flatten().collect();
         for step in self.relays.mind(wanted, &candidates, now.instant) {
             let (relay, wanted) = match step {
                 Step::Reserve(relay) => (relay, true),
@@ -513,7 +514,7 @@ impl Reach {
 
     fn on_hello(&mut self, now: Now, from: NodeId, hello: &Hello) {
         // The link it came over may have gone while it was read. Nobody would ever say that this one is down.
-        if !self.peers.get(&from).is_some_and(Peer::has_link) {
+        if !self.peers.get(&from).is_some_and(|peer| peer.has_link()) {
             return;
         }
         let theirs = i64::try_from(hello.wall.0).unwrap_or(i64::MAX);
@@ -593,7 +594,7 @@ impl Reach {
                 "{OUTSIDERS_MAX} peers that are not admitted are linked already: it may try another node"
             ));
         }
-        let is_needed = self.peers.get(&from).is_some_and(Peer::is_needed) || self.admits(from);
+        let is_needed = self.peers.get(&from).is_some_and(|peer| peer.is_needed()) || self.admits(from);
         let is_own = operator == self.identity.certificate().operator_id();
         if !is_needed && !is_own && self.introduced().filter(|it| it.operator == operator).count() >= OPERATOR_PEERS_MAX
         {
@@ -604,7 +605,7 @@ impl Reach {
     }
 
     fn introduced(&self) -> impl Iterator<Item = &Peer> {
-        self.peers.values().filter(|peer| matches!(peer.state, State::Linked))
+        self.peers.values().map(Box::as_ref).filter(|peer| matches!(peer.state, State::Linked))
     }
 
     fn outsiders(&self) -> usize {
@@ -625,7 +626,9 @@ impl Reach {
     /// A frame for somebody who is not linked: it waits for him, if he may come.
     fn wait_for(&mut self, now: Now, to: NodeId, frame: Frame) {
         let under_way = |peer: &Peer| matches!(peer.state, State::Greeting | State::Dialling { .. });
-        let may_come = self.book.knows(to) || self.peers.get(&to).is_some_and(under_way) || self.is_looked_for(now, to);
+        let may_come = self.book.knows(to)
+            || self.peers.get(&to).is_some_and(|peer| under_way(peer))
+            || self.is_looked_for(now, to);
         let is_first = self.peers.get(&to).is_none_or(|peer| peer.waiting.is_empty());
         let others_wait = || self.peers.values().filter(|peer| !peer.waiting.is_empty()).count();
         if !may_come || (is_first && others_wait() >= WAITING_PEERS_MAX) {

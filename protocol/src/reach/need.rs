@@ -67,7 +67,7 @@ impl Reach {
     fn is_of_use(&self, id: NodeId) -> bool {
         let relays = |peer: &Peer| peer.over == Some(Over::Relay(id));
         let anybody_better = || self.peers.values().any(|peer| peer.has_link() && peer.is_wanted_for_good());
-        self.relays.holds(id) || self.peers.values().any(relays) || !anybody_better()
+        self.relays.holds(id) || self.peers.values().any(|peer| relays(peer)) || !anybody_better()
     }
 
     /// A link is needed from now on: the other end hears of it if it was told otherwise, and one that was let go is made anew.
@@ -96,7 +96,7 @@ impl Reach {
 
     /// The last link is gone: whoever was let go is worth one again.
     pub(super) fn fall_back(&mut self, now: Now) {
-        if self.peers.values().any(Peer::has_link) {
+        if self.peers.values().any(|peer| peer.has_link()) {
             return;
         }
         let alone = self.peers.iter().filter(|(_, peer)| peer.left_alone && peer.is_needed());

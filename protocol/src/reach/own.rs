@@ -71,6 +71,8 @@ pub(super) struct Own {
     in_vain: BTreeSet<NodeId>,
     observed: BTreeMap<NodeId, Address>,
     said: Vec<Address>,
+    /// The addresses through relays that `said` was worked out with; `None` if any other has changed since.
+    said_with: Option<Vec<Address>>,
 }
 
 impl Own {
@@ -81,6 +83,7 @@ impl Own {
     pub(super) fn listens(&mut self, address: Address) {
         if self.listening.len() < KNOWN_MAX {
             self.listening.insert(address);
+            self.said_with = None;
         }
     }
 
@@ -88,6 +91,7 @@ impl Own {
     pub(super) fn is_deaf(&mut self, address: &Address) {
         if self.listening.remove(address) {
             self.tested.clear();
+            self.said_with = None;
             self.in_vain.clear();
             self.observed.clear();
         }
@@ -106,6 +110,7 @@ impl Own {
         self.in_vain.remove(&by);
         if self.tested.len() < KNOWN_MAX || self.tested.contains_key(&address) {
             self.tested.entry(address).or_default().insert(by);
+            self.said_with = None;
         }
     }
 
@@ -211,6 +216,10 @@ impl Own {
     /// sockets say, and last where others relay for it.
     pub(super) fn news(&mut self, relayed: &[Address]) -> Option<Vec<Address>> {
         let relayed = &relayed[..relayed.len().min(RELAYED_MAX)];
+        if self.said_with.as_deref() == Some(relayed) {
+            return None;
+        }
+        self.said_with = Some(relayed.to_vec());
         let mut found: Vec<Address> = self.tested.keys().chain(&self.listening).cloned().collect();
         address::sort(&mut found);
         let mut all: Vec<Address> = Vec::new();

@@ -1,12 +1,9 @@
 //! What reach keeps of one peer: how far it has come with it, who wants it, what waits for it, and how it is reached.
-use std::{
-    collections::{BTreeSet, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use super::{io::Wanter, twins::Processes};
 use crate::{
+    flat::{FlatSet, Spread},
     frame::Frame,
     id::{DiskId, OperatorId},
     identity::Certified,
@@ -57,7 +54,7 @@ pub(super) enum State {
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) state: State,
-    pub(super) wanted_by: BTreeSet<Wanter>,
+    pub(super) wanted_by: FlatSet<Wanter>,
     /// When its link came up, and when this node last introduced itself over it.
     pub(super) up_at: Instant,
     pub(super) greeted: Instant,
@@ -116,11 +113,13 @@ pub(super) struct Peer {
     pub(super) punch_failed: Option<String>,
 }
 
+impl Spread for Wanter {}
+
 impl Peer {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             state: State::Idle { dial_at: now },
-            wanted_by: BTreeSet::new(),
+            wanted_by: FlatSet::default(),
             up_at: now,
             greeted: now,
             failures: 0,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     Output, Reach, Timer, Wanter, address,
     find::{self, Message, Place},
-    peer::{Peer, State},
+    peer::State,
 };
 use crate::{frame::Frame, id::NodeId, resources::Jurisdiction, time::Now};
 
@@ -37,7 +37,7 @@ impl Reach {
         for node in self.finds.next(target, now.instant) {
             if self.admits(node) {
                 self.ask(node, target);
-            } else if !self.peers.get(&node).is_some_and(Peer::seems_dead) {
+            } else if !self.peers.get(&node).is_some_and(|peer| peer.seems_dead()) {
                 let gates = self.gates.iter().flat_map(|(_, gates)| gates.iter());
                 let addresses = gates.filter(|(gate, _)| *gate == node).flat_map(|(_, addresses)| addresses.clone());
                 self.want(now, Wanter::Find(target), node, &addresses.collect::<Vec<_>>(), true);

@@ -251,7 +251,7 @@ fn what_waits_for_an_unreachable_peer_is_bounded() {
         let frame = Frame::Route(crate::route::Message::Unknown { cell });
         step(&mut reach, at(0), Input::Send { to: other, frame });
     }
-    assert_eq!(reach.peers[&other].waiting.len(), WAITING_MAX);
+    assert_eq!(reach.peers.get(&other).unwrap().waiting.len(), WAITING_MAX);
 }
 
 fn revocation(of: u8) -> Arc<Keyring> {

@@ -155,7 +155,9 @@ impl Totals {
     pub(super) fn remove(&mut self, key: Key, known: &Known) {
         let Some(sums) = self.sums.get_mut(key.tier as usize) else { return };
         count(sums, known, u64::wrapping_sub);
-        self.young.remove(&(known.body.order.version, key));
+        if known.body.order.version > self.young_from {
+            self.young.remove(&(known.body.order.version, key));
+        }
     }
 
     /// Time goes on.
@@ -202,8 +204,10 @@ impl RecordSet {
         buckets: &'a [u8],
         settled: Settled,
     ) -> impl Iterator<Item = &'a Shared> + 'a {
-        self.of_tier(tier)
-            .filter(move |known| buckets.contains(&bucket(&known.body.subject)) && settled.includes(known))
+        let all = self.range(Key { tier, kind: Kind(0), subject: Subject([0; 32]) }..=Key { tier, ..LAST });
+        let is_meant =
+            move |(key, known): &(&Key, &Shared)| buckets.contains(&bucket(&key.subject)) && settled.includes(known);
+        all.filter(is_meant).map(|(_, known)| known)
     }
 
     /// The record in force in a header's slot.

@@ -180,6 +180,10 @@ impl Keyring {
     /// # Errors
     /// When its operator has replaced the key that signed, or revoked it.
     pub fn counts(&self, certificate: &NodeCertificate, signer: PublicKey) -> Result<(), Void> {
+        // An operator's id is a hash, which nobody need work out where no key ever changed.
+        if self.is_empty() {
+            return Ok(());
+        }
         let operator = certificate.operator_id();
         if let Some(held) = self.lineages.get(&PartyId::from(operator))
             && held.descent.key() != signer

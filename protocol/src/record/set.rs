@@ -17,6 +17,7 @@ use super::{
     digest::Totals,
 };
 use crate::{
+    flat::FlatSet,
     id::{MeshId, NodeId, OperatorId},
     identity::{Admitted, CertificateError, Certified, NodeCertificate},
     interned::{self, Fingerprint, InternedMap, both},
@@ -143,10 +144,12 @@ pub struct RecordSet {
     floors: BTreeMap<Key, Floor>,
     /// When entries and floors end.
     expiry: InternedMap<(Timestamp, Key), ()>,
+    /// The first of these times: it is asked for after every step.
+    next_expiry: Option<Timestamp>,
     pub(super) totals: Totals,
     certificates: InternedMap<NodeId, Arc<Certified>>,
     /// Certificates to keep though the node has no record here: linked peers.
-    pinned: BTreeSet<NodeId>,
+    pinned: FlatSet<NodeId>,
     by_signer: InternedMap<NodeId, Share>,
     by_operator: InternedMap<OperatorId, Held>,
     by_jurisdiction: BTreeMap<Jurisdiction, Held>,
@@ -207,9 +210,10 @@ impl RecordSet {
             entries: InternedMap::default(),
             floors: BTreeMap::new(),
             expiry: InternedMap::default(),
+            next_expiry: None,
             totals: Totals::default(),
             certificates: InternedMap::default(),
-            pinned: BTreeSet::new(),
+            pinned: FlatSet::default(),
             by_signer: InternedMap::default(),
             by_operator: InternedMap::default(),
             by_jurisdiction: BTreeMap::new(),
@@ -266,7 +270,7 @@ impl RecordSet {
         let mut gone = Vec::with_capacity(keys.len());
         for key in keys {
             let Some(entry) = self.take(&key) else { continue };
-            self.expiry.remove(&(entry.record.body.expires, key));
+            self.ends_not(entry.record.body.expires, key);
             self.account(NodeId(entry.record.signer().0), held_by(&entry.record), Held::default());
             gone.push(entry.record);
         }
@@ -334,15 +338,16 @@ impl RecordSet {
     pub fn insert(&mut self, record: &Shared, wall: Timestamp) -> Inserted {
         self.totals.age(wall);
         let key = Key::of(self.tier(record.body.scope), &record.body);
-        let before = self.entries.get(&key).cloned();
-        if let Some(entry) = &before
+        let before = self.entries.get(&key);
+        if let Some(entry) = before
             && (entry.record.hash == record.hash || entry.other.as_ref().is_some_and(|it| it.hash == record.hash))
         {
             return Inserted::Duplicate;
         }
-        if self.outranked(&key, record, before.as_ref()) {
+        if self.outranked(&key, record, before) {
             return Inserted::Stale;
         }
+        let before = before.cloned();
         match self.accept(key, record, before.as_ref(), wall) {
             Ok(()) => self.replace(key, record, before),
             Err(reason) => Inserted::Refused(reason),
@@ -447,6 +452,10 @@ impl RecordSet {
     fn room(&self, record: &Known, before: Option<&Entry>, signer: NodeId, by: &Certified) -> Result<(), Refused> {
         let old = before.filter(|old| old.record.signer() == record.signer());
         let old = old.map_or(Held::default(), |old| held_by(&old.record));
+        // A renewal takes the room that it had.
+        if old == held_by(record) {
+            return Ok(());
+        }
         let fits = |held: Option<Held>, records_max: usize, bytes_max: usize| {
             let held = held.unwrap_or_default();
             held.records.saturating_sub(old.records) < records_max
@@ -469,7 +478,7 @@ impl RecordSet {
     fn replace(&mut self, key: Key, record: &Shared, before: Option<Entry>) -> Inserted {
         let mut returns_until = record.body.expires;
         if let Some(floor) = self.floors.remove(&key) {
-            self.expiry.remove(&(floor.until, key));
+            self.ends_not(floor.until, key);
             returns_until = returns_until.max(floor.until);
             self.account(floor.signer, FLOOR, Held::default());
         }
@@ -495,7 +504,7 @@ impl RecordSet {
         let (signer, come) = (NodeId(entry.record.signer().0), held_by(&entry.record));
         let mut gone = Held::default();
         if let Some(old) = old {
-            self.expiry.remove(&(old.body.expires, key));
+            self.ends_not(old.body.expires, key);
             self.totals.remove(key, old);
             if old.signer() == entry.record.signer() {
                 gone = held_by(old);
@@ -504,7 +513,7 @@ impl RecordSet {
             }
         }
         self.account(signer, gone, come);
-        self.expiry.insert((entry.record.body.expires, key), ());
+        self.ends(entry.record.body.expires, key);
         self.totals.add(key, &entry.record);
         self.entries.insert(key, entry);
     }
@@ -548,7 +557,7 @@ impl RecordSet {
         while let Some((at, key)) = self.expiry.first_key()
             && at <= wall
         {
-            self.expiry.remove(&(at, key));
+            self.ends_not(at, key);
             if let Some(floor) = self.floors.remove(&key) {
                 self.account(floor.signer, FLOOR, Held::default());
                 self.forget_signer(floor.signer);
@@ -559,7 +568,7 @@ impl RecordSet {
                     self.account(signer, held_by(&entry.record), FLOOR);
                     let floor = Floor { order: entry.record.body.order, until: entry.returns_until, signer };
                     self.floors.insert(key, floor);
-                    self.expiry.insert((floor.until, key), ());
+                    self.ends(floor.until, key);
                 } else {
                     self.account(signer, held_by(&entry.record), Held::default());
                     self.forget_signer(signer);
@@ -578,8 +587,22 @@ impl RecordSet {
 
     /// When `expire` next has something to do.
     #[must_use]
-    pub fn next_expiry(&self) -> Option<Timestamp> {
-        self.expiry.first_key().map(|(at, _)| at)
+    pub const fn next_expiry(&self) -> Option<Timestamp> {
+        self.next_expiry
+    }
+
+    /// An entry or a floor ends then.
+    fn ends(&mut self, at: Timestamp, key: Key) {
+        self.expiry.insert((at, key), ());
+        self.next_expiry = Some(self.next_expiry.map_or(at, |next| next.min(at)));
+    }
+
+    /// One that was to end then is gone.
+    fn ends_not(&mut self, at: Timestamp, key: Key) {
+        self.expiry.remove(&(at, key));
+        if self.next_expiry == Some(at) {
+            self.next_expiry = self.expiry.first_key().map(|(at, _)| at);
+        }
     }
 
     /// Keeps a linked peer's certificate for as long as the link is up.
@@ -612,7 +635,10 @@ impl RecordSet {
 
     /// Has a record that just came, and that nobody else holds, share what is here of its signer.
     pub fn share(&self, record: &mut Shared) {
-        if let (Some(known), Some(record)) = (self.certificates.get(&NodeId(record.signer().0)), Arc::get_mut(record)) {
+        if Arc::strong_count(record) == 1
+            && let Some(record) = Arc::get_mut(record)
+            && let Some(known) = self.certificates.get(&NodeId(record.signer().0))
+        {
             record.share_certificate(known);
         }
     }

@@ -25,6 +25,7 @@ use crate::{
     codec::Blob,
     command::AppShown,
     context::Context,
+    flat::FlatMap,
     id::{CellId, InstanceId, NodeId, RequestId, TenantId},
     machine::{Deadline, Machine, Outbox},
     membership::Draft,
@@ -252,7 +253,7 @@ pub struct Router {
     /// Nodes of instances to which a link is wanted.
     ties: Ties,
     serving: BTreeSet<InstanceId>,
-    peers: BTreeMap<NodeId, Option<Duration>>,
+    peers: FlatMap<NodeId, Option<Duration>>,
     agenda: Agenda<Due>,
     outbox: Outbox<Output>,
 }
@@ -275,7 +276,7 @@ impl Router {
             published: BTreeMap::new(),
             ties: Ties::default(),
             serving: BTreeSet::new(),
-            peers: BTreeMap::new(),
+            peers: FlatMap::default(),
             agenda: Agenda::default(),
             outbox: Outbox::default(),
         }
@@ -617,10 +618,13 @@ impl Router {
         for cell in touched {
             self.order_anew(cell);
         }
+        if self.peers.contains_key(&peer) {
+            return;
+        }
         let lost_voter: Vec<CellId> = self
             .apps
             .iter()
-            .filter(|(_, known)| known.local.is_none() && !self.peers.contains_key(&peer))
+            .filter(|(_, known)| known.local.is_none())
             .filter(|(_, known)| known.heard.as_ref().is_some_and(|update| update.voters.contains(&peer)))
             .map(|(cell, _)| *cell)
             .collect();
@@ -664,7 +668,7 @@ impl Machine for Router {
             Input::Named(names) => self.on_named(names),
             Input::Locate(cell) => self.locate(now, cell),
             Input::PeerUp(peer) => {
-                self.peers.entry(peer).or_insert(None);
+                self.peers.get_or_insert_with(peer, || None);
                 self.on_link(now, peer);
             }
             Input::PeerDown(peer) => {

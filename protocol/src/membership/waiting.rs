@@ -1,0 +1,96 @@
+//! Headers that wait for company before they are told. Most go to several nodes, so each is kept once, with those who are to get it.
+use std::collections::BTreeMap;
+
+use crate::{
+    id::NodeId,
+    record::{Header, Order},
+};
+
+/// See the module. Of each slot a node gets one header, the one in force. Emptied whenever its wake-up comes.
+#[derive(Debug, Default)]
+pub(super) struct Waiting {
+    headers: BTreeMap<Header, Vec<NodeId>>,
+    /// A wake-up is set for them.
+    timed: bool,
+}
+
+impl Waiting {
+    pub(super) fn add(&mut self, header: Header, mut to: Vec<NodeId>) {
+        for (ours, nodes) in self.in_slot(&header) {
+            if header.outranks(ours) {
+                nodes.retain(|node| !to.contains(node));
+            } else {
+                to.retain(|node| !nodes.contains(node));
+            }
+        }
+        if !to.is_empty() {
+            self.headers.entry(header).and_modify(|nodes| nodes.extend(&to)).or_insert(to);
+        }
+    }
+
+    /// A node has this record: it is told of none that is no newer.
+    pub(super) fn is_known_to(&mut self, node: NodeId, header: &Header) {
+        for (_, nodes) in self.in_slot(header).filter(|(ours, _)| !ours.outranks(header)) {
+            nodes.retain(|it| *it != node);
+        }
+    }
+
+    /// A node is told nothing.
+    pub(super) fn forget(&mut self, node: NodeId) {
+        self.headers.retain(|_, nodes| {
+            nodes.retain(|it| *it != node);
+            !nodes.is_empty()
+        });
+    }
+
+    /// Whether a wake-up is to be set, now.
+    pub(super) fn begins(&mut self) -> bool {
+        !self.headers.is_empty() && !std::mem::replace(&mut self.timed, true)
+    }
+
+    /// What each node is told, by slot.
+    pub(super) fn by_node(self) -> BTreeMap<NodeId, Vec<Header>> {
+        let mut told = BTreeMap::<NodeId, Vec<Header>>::new();
+        for (header, nodes) in self.headers {
+            for node in nodes {
+                told.entry(node).or_default().push(header);
+            }
+        }
+        told
+    }
+
+    fn in_slot(&mut self, header: &Header) -> impl Iterator<Item = (&Header, &mut Vec<NodeId>)> {
+        let first = Header { order: Order { line: 0, generation: 0, version: 0 }, hash: 0, ..*header };
+        self.headers.range_mut(first..).take_while(move |(ours, _)| ours.slot() == first.slot())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::{Kind, Tier};
+
+    fn header(subject: u64, version: u64) -> Header {
+        Header {
+            tier: Tier::Home,
+            kind: Kind::OFFER,
+            subject,
+            order: Order { line: 0, generation: 0, version },
+            hash: 7,
+        }
+    }
+
+    #[test]
+    fn each_node_is_told_the_newest_that_was_meant_for_it_unless_it_has_that() {
+        let [ada, bob, cid] = [1, 2, 3].map(|byte| NodeId([byte; 32]));
+        let mut waiting = Waiting::default();
+        waiting.add(header(5, 2), vec![ada, bob, cid]);
+        waiting.add(header(5, 3), vec![ada]);
+        waiting.add(header(5, 1), vec![ada, bob]);
+        waiting.add(header(6, 1), vec![cid]);
+        waiting.is_known_to(ada, &header(5, 2));
+        waiting.is_known_to(cid, &header(5, 2));
+        let told = [(ada, vec![header(5, 3)]), (bob, vec![header(5, 2)]), (cid, vec![header(6, 1)])];
+        assert_eq!(waiting.by_node(), told.into());
+    }
+}
