@@ -4,7 +4,7 @@ use bocage_protocol::time::{Instant, Now, Timestamp};
 /// The world's time 0 by a right clock: 2026-01-01, 00:00 UTC.
 pub(crate) const EPOCH_MS: u64 = 1_767_225_600_000;
 
-const MILLION: i128 = 1_000_000;
+const MILLION: u64 = 1_000_000;
 
 /// The clocks of one node. `Instant` starts anew with each start of the process; the wall clock goes on.
 #[derive(Clone, Copy, Debug, Default)]
@@ -36,9 +36,7 @@ impl Clock {
 
     /// The first world time at which the node's `Instant` reads `deadline` or more.
     pub(crate) fn world_time(&self, deadline: Instant) -> u64 {
-        let nanos = i128::from(deadline.as_nanos());
-        let elapsed = nanos * MILLION / (MILLION + i128::from(self.drift_ppm));
-        let mut elapsed = u64::try_from(elapsed).unwrap_or(u64::MAX);
+        let mut elapsed = scaled(deadline.as_nanos(), MILLION, self.rate());
         while elapsed < u64::MAX && self.drifted(elapsed) < deadline.as_nanos() {
             elapsed += 1;
         }
@@ -46,12 +44,18 @@ impl Clock {
     }
 
     fn drifted(&self, elapsed: u64) -> u64 {
-        if self.drift_ppm == 0 {
-            return elapsed;
-        }
-        let nanos = i128::from(elapsed) * (MILLION + i128::from(self.drift_ppm)) / MILLION;
-        u64::try_from(nanos).unwrap_or(u64::MAX)
+        scaled(elapsed, self.rate(), MILLION)
     }
+
+    /// How far it goes while a right clock goes a million.
+    const fn rate(&self) -> u64 {
+        MILLION.saturating_add_signed(self.drift_ppm)
+    }
+}
+
+/// `nanos · times / by`, rounded down. In two parts, so that it needs no 128 bits, which are slow to divide.
+const fn scaled(nanos: u64, times: u64, by: u64) -> u64 {
+    (nanos / by).saturating_mul(times).saturating_add(nanos % by * times / by)
 }
 
 #[cfg(test)]

@@ -30,6 +30,11 @@ impl Drop for Busy {
     }
 }
 
+/// How many cores this process may use.
+pub(crate) fn all() -> usize {
+    *CORES
+}
+
 /// Whether there is a second core for each run under way.
 pub(crate) fn is_one_free() -> bool {
     2 * RUNS.load(Ordering::Relaxed) <= *CORES

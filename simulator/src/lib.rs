@@ -84,7 +84,7 @@ pub fn run_before<D: Daemon>(
     spectator: &mut dyn Spectator,
 ) -> Option<(Report, Option<Tape>)> {
     if let Some(broadcast) = &scenario.broadcast {
-        return Some((crowd::run(scenario, broadcast, seed, spectator)?, None));
+        return Some((crowd::run(scenario, broadcast, seed, options.cores, spectator)?, None));
     }
     let began = Instant::now();
     let world = ended::<D>(scenario, seed, options, spectator)?;
@@ -106,7 +106,7 @@ pub fn measure_before<D: Daemon>(
     spectator: &mut dyn Spectator,
 ) -> Option<Measured> {
     if let Some(broadcast) = &scenario.broadcast {
-        let report = crowd::run(scenario, broadcast, seed, spectator)?;
+        let report = crowd::run(scenario, broadcast, seed, options.cores, spectator)?;
         return Some(Measured { report, rows: Vec::new(), rows_left_out: 0 });
     }
     let began = Instant::now();

@@ -62,7 +62,6 @@ impl Samples {
     }
 
     /// All of them, in the order they were taken.
-    #[cfg(test)]
     pub(crate) fn iter(&self) -> impl Iterator<Item = u64> {
         self.nanos.iter().copied()
     }

@@ -2,7 +2,7 @@
 //!
 //! A link behaves like the daemon's long-lived streams: frames arrive in the order they were sent or not at all, and those
 //! under way are lost when it goes down. Each end learns by itself, and late, that it went down.
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bocage_protocol::{
     random::{Rng, Seed, mix},
@@ -24,12 +24,12 @@ use lanes::Lanes;
 const MILLI: u64 = 1_000_000;
 
 /// The network of a world.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Network {
     settings: scenario::Network,
-    places: Vec<Place>,
+    places: Arc<Vec<Place>>,
     /// Cities and lines, if any node stands in one or has one.
-    ground: Option<Box<Ground>>,
+    ground: Option<Arc<Ground>>,
     /// What waits at lines, if any node has one or is throttled.
     lanes: Option<Box<Lanes>>,
     bursts: Option<Box<Bursts>>,
@@ -103,6 +103,17 @@ pub(crate) enum Sent {
     QueueFull,
 }
 
+impl Sent {
+    /// No sooner than the last one on its link, which it is from now on.
+    pub(crate) fn behind(mut self, last: &mut u64) -> Self {
+        if let Self::Arrives(at) | Self::AtLine(at) = &mut self {
+            *last = (*last).max(*at);
+            *at = *last;
+        }
+        self
+    }
+}
+
 /// Some frames from or to these do not get through.
 #[derive(Clone, Debug)]
 struct Loss {
@@ -115,7 +126,7 @@ impl Network {
     pub(crate) fn new(settings: scenario::Network, seed: Seed) -> Self {
         let bursts = settings.burst.clone().map(|burst| Box::new(Bursts::new(burst, seed.split("bursts").rng())));
         Self {
-            places: Vec::new(),
+            places: Arc::default(),
             ground: None,
             lanes: None,
             shaped: bursts.is_some(),
@@ -130,9 +141,16 @@ impl Network {
         }
     }
 
+    /// The same network for some of its nodes alone, with random streams of their own.
+    pub(crate) fn with_draws_of(&self, seed: Seed) -> Self {
+        let mut this = Self { twice: seed.split("duplicates").rng(), rng: seed.split("network").rng(), ..self.clone() };
+        this.bursts.iter_mut().for_each(|bursts| bursts.rng = seed.split("bursts").rng());
+        this
+    }
+
     /// Nodes stand in cities and have lines, as the population says.
     pub(crate) fn stand(&mut self, population: &[scenario::Population]) {
-        self.ground = Ground::new(population, &self.settings).map(Box::new);
+        self.ground = Ground::new(population, &self.settings).map(Arc::new);
         if population.iter().any(|group| group.access.is_some()) {
             self.lanes = Some(Box::default());
             self.shaped = true;
@@ -155,9 +173,9 @@ impl Network {
             late.from.push(from);
             late.to.push(to);
         }
-        let line = self.ground.as_mut().and_then(|ground| ground.join(&place));
+        let line = self.ground.as_mut().and_then(|ground| Arc::make_mut(ground).join(&place));
         self.lanes.iter_mut().for_each(|lanes| lanes.join(line));
-        self.places.push(place);
+        Arc::make_mut(&mut self.places).push(place);
     }
 
     pub(crate) fn place(&self, node: u32) -> &Place {
@@ -276,6 +294,21 @@ impl Network {
         delay + self.late.iter().filter(touched).map(|late| late.nanos).sum::<u64>()
     }
 
+    /// Nothing gets from one site to another sooner, in nanoseconds; `None` if there is only one.
+    pub(crate) fn least_delay_between_sites(&self) -> Option<u64> {
+        // Two sites stand for all that are like them.
+        let mut some: Vec<(u32, &Place)> = Vec::new();
+        let kind = |place: &Place| (place.jurisdiction, place.city, place.access);
+        for (node, place) in (0..).zip(self.places.iter()) {
+            let alike = || some.iter().filter(|(_, other)| kind(other) == kind(place));
+            if alike().count() < 2 && alike().all(|(_, other)| other.site != place.site) {
+                some.push((node, place));
+            }
+        }
+        let pairs = some.iter().flat_map(|from| some.iter().map(move |to| (from, to)));
+        pairs.filter(|(from, to)| from.1.site != to.1.site).map(|(from, to)| self.delay(from.0, to.0)).min()
+    }
+
     fn delay_over_ground(&self, from: u32, to: u32) -> u64 {
         let (here, there) = (from, to);
         let (from, to) = (self.place(from), self.place(to));
@@ -337,16 +370,18 @@ impl Network {
         Duration::from_nanos(self.delay(a, b) + self.delay(b, a))
     }
 
-    /// When a frame sent at `at` on an open link arrives: behind the one before it.
-    pub(crate) fn arrival(&mut self, from: u32, to: u32, at: u64) -> u64 {
-        let sampled = at + self.delay_now(from, to) + self.settings.frame_us * 1_000;
-        let last = &mut self.link(from, to).last[end(from, to)];
-        *last = sampled.max(*last);
-        *last
+    /// When a frame arrives that leaves at `at`.
+    fn arrival(&mut self, from: u32, to: u32, at: u64) -> u64 {
+        at + self.delay_now(from, to) + self.settings.frame_us * 1_000
     }
 
-    /// What becomes of a frame of so many bytes that is handed over at `at`.
+    /// What becomes of a frame of so many bytes that is handed over at `at`, on an open link.
     pub(crate) fn sent(&mut self, from: u32, to: u32, at: u64, size_bytes: u64) -> Sent {
+        self.sent_alone(from, to, at, size_bytes).behind(&mut self.link(from, to).last[end(from, to)])
+    }
+
+    /// What would become of it, were no other on its link before it.
+    pub(crate) fn sent_alone(&mut self, from: u32, to: u32, at: u64, size_bytes: u64) -> Sent {
         if !self.shaped || self.place(from).site == self.place(to).site {
             return Sent::Arrives(self.arrival(from, to, at));
         }
@@ -371,11 +406,15 @@ impl Network {
         per_mille > 0 && self.twice.chance(per_mille)
     }
 
-    /// A dial at `at` gets through, with these delays there and back: the epoch of the new link, and when it is up at the end that dialled
-    /// and at the other.
-    pub(crate) fn open(&mut self, from: u32, to: u32, at: u64, [there, back]: [u64; 2]) -> (u32, [u64; 2]) {
-        let shaken = at + self.handshakes() * (there + back);
-        let (here_at, there_at) = (shaken + there + back, shaken + 2 * there + back);
+    /// A dial at `at` gets through, with these delays there and back: when the link is up at the end that dialled, and at the other.
+    pub(crate) fn handshake(&self, at: u64, [there, back]: [u64; 2]) -> [u64; 2] {
+        let here_at = at + self.settings.handshake_round_trips.max(1) * (there + back);
+        [here_at, here_at + there]
+    }
+
+    /// Opens a link by a [handshake](Self::handshake): its epoch, and when it is up at each end.
+    pub(crate) fn open(&mut self, from: u32, to: u32, at: u64, delays: [u64; 2]) -> (u32, [u64; 2]) {
+        let [here_at, there_at] = self.handshake(at, delays);
         let link = self.link(from, to);
         link.epoch += 1;
         link.coming = [true; 2];
@@ -419,11 +458,6 @@ impl Network {
     /// Whether a time worked out from this still holds.
     pub(crate) fn flows_since(&self, ticket: u32) -> bool {
         self.lanes.as_ref().is_some_and(|lanes| lanes.ticket == ticket)
-    }
-
-    /// So many round trips come before the one that opens a link.
-    fn handshakes(&self) -> u64 {
-        self.settings.handshake_round_trips.saturating_sub(1)
     }
 
     /// How long until silence is noticed.
@@ -546,7 +580,7 @@ mod tests {
         let mut network = network();
         let mut last = 0;
         for sent in (0..1_000_000_000).step_by(100_000) {
-            let arrival = network.arrival(0, 2, sent);
+            let Sent::Arrives(arrival) = network.sent(0, 2, sent, 1) else { panic!("nothing is lost here") };
             assert!(arrival >= last && arrival >= sent + 20 * MILLI && arrival <= sent + 25 * MILLI + MILLI);
             last = arrival;
         }

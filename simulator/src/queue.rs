@@ -5,7 +5,7 @@
 //! fixed bucket width is ours, for a mesh's delays all lie between microseconds and seconds).
 use std::{
     cmp::Ordering,
-    collections::{BTreeMap, BTreeSet, BinaryHeap},
+    collections::{BTreeMap, BinaryHeap},
     mem,
 };
 
@@ -13,7 +13,10 @@ use std::{
 const WIDTH_BITS: u32 = 17;
 
 /// So many buckets lie ahead: 0.54 s, a round of the ring. What is due later waits for its round.
-const BUCKETS: u64 = 4_096;
+const BUCKETS: u64 = 64 * WORDS as u64;
+
+/// So many words have a bit for each bucket.
+const WORDS: usize = 64;
 
 /// Among fewer events an early one is put in its place, behind more it waits aside.
 const FEW: usize = 64;
@@ -35,8 +38,10 @@ pub(crate) struct Queue<E> {
     /// Pushed for the current bucket, or for one before, when it held many.
     late: BinaryHeap<Entry<E>>,
     ring: Vec<Vec<Entry<E>>>,
-    /// Buckets of the ring that hold events, by their numbers since the start of time: in a small mesh most are empty.
-    filled: BTreeSet<u64>,
+    /// Buckets of the ring that hold events, a bit each: in a small mesh most are empty.
+    filled: [u64; WORDS],
+    /// The room of buckets that are done. The last of them is still in the processor's cache, and taken first.
+    spare: Vec<Vec<Entry<E>>>,
     /// By round; of later ones than the current.
     far: BTreeMap<u64, Vec<Entry<E>>>,
     /// The number of the current bucket since the start of time.
@@ -51,7 +56,8 @@ impl<E> Default for Queue<E> {
             current: Vec::new(),
             late: BinaryHeap::new(),
             ring,
-            filled: BTreeSet::new(),
+            filled: [0; WORDS],
+            spare: Vec::new(),
             far: BTreeMap::new(),
             turn: 0,
             sequence: 0,
@@ -79,17 +85,29 @@ impl<E> Queue<E> {
 
     /// The earliest event with its time and node.
     pub(crate) fn pop(&mut self) -> Option<(u64, u32, E)> {
-        while self.current.is_empty() && self.late.is_empty() {
-            self.advance()?;
-        }
+        self.fill()?;
         // Both are ordered so that the earlier is the greater.
         let entry = if self.late.peek() > self.current.last() { self.late.pop() } else { self.current.pop() };
         entry.map(|entry| (entry.at, entry.node, entry.event))
     }
 
+    /// When the earliest event is due.
+    pub(crate) fn next_at(&mut self) -> Option<u64> {
+        self.fill()?;
+        self.late.peek().max(self.current.last()).map(|entry| entry.at)
+    }
+
+    /// Goes on until the earliest event is at hand, if there is any.
+    fn fill(&mut self) -> Option<()> {
+        while self.current.is_empty() && self.late.is_empty() {
+            self.advance()?;
+        }
+        Some(())
+    }
+
     /// Puts so many of the next events in their order, if there are as many in this round.
     pub(crate) fn foresee(&mut self, count: usize) {
-        while self.current.len() < count && !self.filled.is_empty() {
+        while self.current.len() < count && self.next_filled().is_some() {
             self.advance();
         }
     }
@@ -106,19 +124,32 @@ impl<E> Queue<E> {
     }
 
     fn lay(&mut self, entry: Entry<E>) {
-        let number = entry.at >> WIDTH_BITS;
-        let bucket = &mut self.ring[Self::index(number)];
+        let index = Self::index(entry.at >> WIDTH_BITS);
+        let bucket = &mut self.ring[index];
         if bucket.is_empty() {
-            self.filled.insert(number);
+            self.filled[index / 64] |= 1 << (index % 64);
+            *bucket = self.spare.pop().unwrap_or_default();
         }
         bucket.push(entry);
+    }
+
+    /// The first bucket of the ring that holds events, by its number since the start of time.
+    fn next_filled(&self) -> Option<u64> {
+        let mut number = self.turn;
+        while number < self.turn + BUCKETS {
+            match self.filled[Self::index(number) / 64] >> (number % 64) {
+                0 => number = (number + 1).next_multiple_of(64),
+                bits => return Some(number + u64::from(bits.trailing_zeros())),
+            }
+        }
+        None
     }
 
     /// Goes on to the next bucket with events or the next round, or straight to the first round with one when the ring is empty.
     fn advance(&mut self) -> Option<()> {
         let next_round = (self.turn / BUCKETS + 1) * BUCKETS;
-        self.turn = match self.filled.first() {
-            Some(filled) => next_round.min(*filled),
+        self.turn = match self.next_filled() {
+            Some(filled) => next_round.min(filled),
             None => self.far.keys().next()? * BUCKETS,
         };
         if self.turn.is_multiple_of(BUCKETS)
@@ -128,14 +159,16 @@ impl<E> Queue<E> {
                 self.lay(entry);
             }
         }
-        if !self.filled.remove(&self.turn) {
+        let index = Self::index(self.turn);
+        let mut bucket = mem::take(&mut self.ring[index]);
+        if bucket.is_empty() {
             return Some(());
         }
-        let bucket = &mut self.ring[Self::index(self.turn)];
+        self.filled[index / 64] &= !(1 << (index % 64));
         bucket.sort_unstable();
-        // What is there already is due sooner. The room of the bucket that is done goes to the one whose turn it is.
+        // What is there already is due sooner.
         bucket.append(&mut self.current);
-        mem::swap(&mut self.current, bucket);
+        self.spare.push(mem::replace(&mut self.current, bucket));
         Some(())
     }
 }

@@ -9,14 +9,14 @@ use crate::{chance, scenario};
 const MILLI: u64 = 1_000_000;
 
 /// The weather of all links.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Bursts {
     settings: scenario::Burst,
     links: FxHashMap<(u32, u32), Weather>,
     /// What each link's times follow from.
     base: u64,
     /// Which frames of a burst are lost.
-    rng: Rng,
+    pub(super) rng: Rng,
 }
 
 /// Of one direction of a link.

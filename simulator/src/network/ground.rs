@@ -13,12 +13,12 @@ use crate::{
 const NOWHERE: u16 = u16::MAX;
 
 /// Cities and lines of a world.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Ground {
     /// Of each node: its city, by number among those of this world.
     city: Vec<u16>,
-    /// Of each node: its line; without delay, bound or queue if none was said.
-    line: Vec<Option<Line>>,
+    /// Of each node: the class of its line; without delay, bound or queue if none was said.
+    access: Vec<Option<Access>>,
     /// The numbers of this world's cities in the table of all.
     cities: Vec<u16>,
     /// One way, in nanoseconds, from each to each.
@@ -51,16 +51,19 @@ impl Ground {
         let said =
             |class: &Access| settings.access.iter().map(|line| *line.get_ref()).find(|line| line.class == *class);
         let lines = Access::ALL.iter().map(|class| said(class).unwrap_or_else(|| class.line())).collect();
-        Some(Self { city: Vec::new(), line: Vec::new(), cities, delay, jitter, lines })
+        Some(Self { city: Vec::new(), access: Vec::new(), cities, delay, jitter, lines })
     }
 
     /// A node joins; gives back its line.
     pub(super) fn join(&mut self, place: &Place) -> Option<Line> {
         let number = place.city.and_then(|city| self.cities.binary_search(&city).ok());
         self.city.push(number.and_then(|number| u16::try_from(number).ok()).unwrap_or(NOWHERE));
-        let line = place.access.and_then(|class| self.lines.iter().find(|line| line.class == class));
-        self.line.push(line.copied());
-        line.copied()
+        self.access.push(place.access);
+        self.of_class(place.access?).copied()
+    }
+
+    fn of_class(&self, class: Access) -> Option<&Line> {
+        self.lines.iter().find(|line| line.class == class)
     }
 
     /// Between the cities of two nodes, if both stand in one.
@@ -86,7 +89,7 @@ impl Ground {
     }
 
     pub(super) fn line(&self, node: u32) -> Option<&Line> {
-        self.line[node as usize].as_ref()
+        self.of_class(self.access[node as usize]?)
     }
 
     fn pair(&self, from: u32, to: u32) -> Option<usize> {

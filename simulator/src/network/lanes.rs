@@ -7,7 +7,7 @@
 use crate::geo::Line;
 
 /// The lines of all nodes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Lanes {
     nodes: Vec<Lane>,
     flows: Vec<Flow>,

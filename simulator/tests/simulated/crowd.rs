@@ -1,5 +1,6 @@
 //! A crowd: the overlay and the broadcast that ship, in meshes larger than whole nodes could be.
-use bocage_simulator::{Ended, Property, Report, Scenario, run};
+use bocage_protocol::node::Node;
+use bocage_simulator::{Cores, Ended, Options, Property, Report, Scenario, run, run_with};
 
 const FOUR_HUNDRED: &str = r#"
 name = "four-hundred"
@@ -36,6 +37,20 @@ fn what_one_node_says_comes_to_all_soon_and_hardly_twice() {
 fn a_seed_gives_one_run_and_another_seed_another() {
     let hashes: Vec<String> = [2, 2, 3].map(|seed| told("", seed).trace_hash).to_vec();
     assert!(hashes[0] == hashes[1] && hashes[1] != hashes[2], "{hashes:?}");
+}
+
+#[test]
+fn a_crowd_on_two_cores_is_the_crowd_on_one() {
+    let scenario = Scenario::parse(&format!("{FOUR_HUNDRED}dark_per_mille = 200\n")).unwrap();
+    let [one, two] = [Cores::One, Cores::Two]
+        .map(|cores| run_with::<Node>(&scenario, 1, &Options { cores, ..Options::default() }).0);
+    assert_eq!((one.trace_hash, one.measures, one.counts), (two.trace_hash, two.measures, two.counts));
+}
+
+#[test]
+fn sites_without_a_delay_between_them_hear_everything_too() {
+    let report = told("[network]\ninside_ms = 0\n", 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
 }
 
 #[test]
