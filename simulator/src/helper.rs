@@ -1,21 +1,25 @@
-//! Another core for the steps of nodes. It takes whichever waits longest, and so does the run itself while it waits for one. Its queues need no
-//! bound of their own: the run asks for a handful of steps (`world/early.rs`) and takes each back in its turn.
+//! Another core for the steps of nodes. It takes whichever waits longest, and so does the run itself while it waits for one. The run
+//! asks for a handful of steps (`world/early.rs`) and takes each back in its turn.
 use std::{any::Any, hint, thread};
 
 use bocage_protocol::{
     io::{Input, Output},
     time::Now,
 };
-use crossbeam_channel::{Receiver, Sender, TryRecvError, unbounded};
+use crossbeam_channel::{Receiver, Sender, TryRecvError, bounded};
 
 use crate::{
     alike,
     host::{self, Daemon, Stepped},
     tape::Step,
+    trace::FrameMark,
 };
 
 /// Whoever has nothing to do looks so often before he leaves his core to others: several steps' time.
 const LOOKS: u32 = 2_000;
+
+/// So many steps are under way or wait to be taken back; whoever asked for more might wait for ever.
+pub(crate) const STEPS_MAX: usize = 8;
 
 /// A node that is to take a step.
 pub(crate) struct Work<D> {
@@ -31,13 +35,20 @@ pub(crate) struct Done<D> {
     node: u32,
     pub(crate) daemon: Box<D>,
     pub(crate) stepped: Result<Stepped<Output>, Box<dyn Any + Send>>,
+    /// Of the frames that it sends, in their order: made where these are still in the cache.
+    pub(crate) marks: Vec<FrameMark>,
 }
 
 impl<D: Daemon> Work<D> {
     fn take_step(self) -> Done<D> {
         let Self { node, mut daemon, now, step, outputs } = self;
         let stepped = host::step(&mut *daemon, now, step, outputs);
-        Done { node, daemon, stepped }
+        let mark = |output: &Output| match output {
+            Output::Send { wire, frame, .. } => Some(FrameMark::of(*wire, frame)),
+            _ => None,
+        };
+        let marks = stepped.iter().flat_map(|stepped| &stepped.outputs).filter_map(mark).collect();
+        Done { node, daemon, stepped, marks }
     }
 }
 
@@ -51,8 +62,8 @@ pub(crate) struct Helper<D> {
 
 impl<D: Daemon> Helper<D> {
     pub(crate) fn begin(nodes: u64) -> Self {
-        let (ask, asked) = unbounded::<Work<D>>();
-        let (tell, told) = unbounded();
+        let (ask, asked) = bounded::<Work<D>>(STEPS_MAX);
+        let (tell, told) = bounded(STEPS_MAX);
         let waiting = asked.clone();
         thread::spawn(move || {
             let _gathered = alike::gathered(nodes);

@@ -10,14 +10,14 @@ use std::{
 use bocage_protocol::{
     codec::Blob,
     config::Config,
-    id::{ContentHash, InstanceId, NodeId},
+    id::{CellId, ContentHash, InstanceId, NodeId},
     identity::NodeIdentity,
     io::{Input, Output},
     machine::{Deadline, Machine},
     node::Node,
     random::Seed,
     route::Table,
-    store::{Boot, Store},
+    store::{Boot, Store, StoreOp, WriteBatch},
     time::Now,
     vigil::Vigils,
 };
@@ -66,8 +66,9 @@ pub(crate) struct Host<D> {
     /// The next wake-up that is on its way, for the node and its store.
     pub(crate) armed: u64,
     pub(crate) store_armed: u64,
-    /// Since it last described its cells, which apps those are of. As long as it writes nothing it would say the same again.
-    pub(crate) has_written: bool,
+    /// Since it last described its cells: of one that it wrote nothing of it would say the same again.
+    pub(crate) written: Written,
+    /// Which apps those cells are of.
     pub(crate) described: Vec<u32>,
     /// Timeouts in a row at one time.
     pub(crate) spins: u32,
@@ -101,6 +102,33 @@ pub(crate) enum State {
     Up,
     /// It never comes back.
     Gone,
+}
+
+/// Which cells a node wrote something of.
+#[derive(Debug)]
+pub(crate) enum Written {
+    Of(BTreeSet<CellId>),
+    Anything,
+}
+
+impl Default for Written {
+    fn default() -> Self {
+        Self::Of(BTreeSet::new())
+    }
+}
+
+impl Written {
+    pub(crate) fn add(&mut self, batch: &WriteBatch) {
+        for op in &batch.ops {
+            let Self::Of(cells) = self else { return };
+            match op {
+                StoreOp::Append { cell, .. } | StoreOp::HardState { cell, .. } | StoreOp::Snapshot { cell, .. } => {
+                    cells.insert(*cell);
+                }
+                StoreOp::DropCell { .. } | StoreOp::Put { .. } | StoreOp::Delete { .. } => *self = Self::Anything,
+            }
+        }
+    }
 }
 
 /// An instance on a host.
@@ -143,7 +171,7 @@ impl<D: Daemon> Host<D> {
             pairs: 0,
             armed: UNARMED,
             store_armed: UNARMED,
-            has_written: false,
+            written: Written::default(),
             described: Vec::new(),
             spins: 0,
             tail: Tail::default(),

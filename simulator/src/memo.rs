@@ -1,13 +1,12 @@
 //! Signatures that were checked and records that were seen, shared by the whole world: each distinct envelope is verified
 //! once, however many nodes receive it, and few of those that an honest node of this world signed.
-use std::collections::HashMap;
-
 use bocage_protocol::{
     codec,
     frame::Frame,
     identity::{BadSignature, Envelope, Envelopes, PublicKey, Statement, Verified},
     record::{Kind, RecordBody},
 };
+use rustc_hash::FxHashMap;
 
 use crate::trace::Mixer;
 
@@ -34,7 +33,7 @@ pub(crate) struct RecordSeen {
 /// The world's memo.
 #[derive(Debug, Default)]
 pub(crate) struct Memo {
-    checked: HashMap<u128, Seen>,
+    checked: FxHashMap<u128, Seen>,
     pub(crate) records: Vec<RecordSeen>,
 }
 
@@ -59,12 +58,15 @@ impl Memo {
         })
     }
 
-    /// A frame leaves an honest node: what it carries under that node's key was signed here, by the code that ships.
+    /// A frame leaves an honest node: what it carries under that node's key was signed here, by the code that ships. So its
+    /// records have their numbers before they arrive, in whichever order frames are checked then.
     pub(crate) fn vouch(&mut self, signer: PublicKey, frame: &Frame) {
         let mut see = |envelope: &Envelope| {
             if envelope.key == signer {
                 let digest = digest(envelope);
-                if !self.checked.contains_key(&digest) && !digest.is_multiple_of(CHECKED_ONE_IN) {
+                if !self.checked.contains_key(&digest)
+                    && (!digest.is_multiple_of(CHECKED_ONE_IN) || envelope.check().is_ok())
+                {
                     self.see(digest, envelope);
                 }
             }

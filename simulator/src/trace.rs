@@ -7,7 +7,7 @@ use bocage_protocol::{
     command::{Command, Reply},
     frame::Frame,
     id::NodeId,
-    io::{Input, LinkChange, Output},
+    io::{Input, Output},
     notice::Notice,
     route::RouteDelta,
     store,
@@ -225,11 +225,6 @@ pub(crate) fn of_input(input: &Input, mark: Option<FrameMark>) -> u128 {
             mixer.word(2);
             mixer.word(write.0);
         }
-        Input::Link { peer, change: LinkChange::RoundTrip(round_trip) } => {
-            mixer.word(3);
-            mixer.bytes(&peer.0);
-            mixer.words([round_trip.as_secs(), u64::from(round_trip.subsec_nanos())]);
-        }
         Input::Command { context, command } if is_of_a_guest(command) => {
             mixer.words([4, context.request.0, context.deadline.as_nanos()]);
             mixer.value(&context.op);
@@ -243,8 +238,11 @@ pub(crate) fn of_input(input: &Input, mark: Option<FrameMark>) -> u128 {
             mixer.words([6, read.0]);
             mixer.value(boot);
         }
-        Input::Link { .. }
-        | Input::PersistFailed(..)
+        Input::Link { peer, change } => {
+            mixer.word(8);
+            mixer.value(&(peer, change));
+        }
+        Input::PersistFailed(..)
         | Input::Loaded { .. }
         | Input::Transferred { .. }
         | Input::Instance { .. }
@@ -319,8 +317,11 @@ pub(crate) fn of_output(output: &Output, mark: Option<FrameMark>) -> u128 {
                 mixer.word(peer.round_trip_us);
             }
         }
+        Output::Herald(record) => {
+            mixer.word(12);
+            mixer.bytes(&record.hash);
+        }
         Output::Dial { .. }
-        | Output::Herald(_)
         | Output::Reserve { .. }
         | Output::Hangup { .. }
         | Output::Vigil { .. }

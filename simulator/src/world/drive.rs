@@ -12,7 +12,7 @@ use bocage_protocol::{
 use super::{Bug, Event, World};
 use crate::{
     blocks::Cost,
-    host::{self, Daemon, State, Stepped, UNARMED},
+    host::{self, Daemon, State, Stepped, UNARMED, Written},
     population::{address, address_at_home},
     report::Property,
     tape::{Step, Tape},
@@ -83,9 +83,10 @@ impl<D: Daemon> World<D> {
         let host = self.host(node);
         host.daemon = Some(Box::new(daemon));
         host.state = State::Up;
-        host.has_written = true;
+        host.written = Written::Anything;
         host.disturbed_at = at;
-        self.act(node, outputs);
+        self.up.insert(self.up.partition_point(|other| *other < node), node);
+        self.act(node, outputs, &[]);
         self.arm(node, deadline);
         let id = self.hosts[node as usize].id;
         let at_home = self.network.place(node).at_home;
@@ -116,6 +117,7 @@ impl<D: Daemon> World<D> {
             host.disk.crash(rng);
         }
         host.die();
+        self.up.retain(|other| *other != node);
         self.end_vigils(node);
         self.is_amiss_now();
         self.edges_lost(node, silently);
@@ -197,7 +199,7 @@ impl<D: Daemon> World<D> {
             Some(daemon) if !planted => host::step(&mut **daemon, now, step, self.scratch.pop().unwrap_or_default()),
             _ => Err(Box::new("planted") as _),
         };
-        self.stepped(node, stepped);
+        self.stepped(node, stepped, &[]);
     }
 
     /// A node takes a step now.
@@ -209,8 +211,13 @@ impl<D: Daemon> World<D> {
         host.spins = if taken.way == Way::Timeout { host.spins + 1 } else { 0 };
     }
 
-    /// A node has taken a step, and wants something.
-    pub(super) fn stepped(&mut self, node: u32, stepped: Result<Stepped<Output>, Box<dyn Any + Send>>) {
+    /// A node has taken a step, and wants something. `marks` are those of its frames, if they were made already.
+    pub(super) fn stepped(
+        &mut self,
+        node: u32,
+        stepped: Result<Stepped<Output>, Box<dyn Any + Send>>,
+        marks: &[FrameMark],
+    ) {
         let stepped = match stepped {
             Ok(stepped) => stepped,
             Err(panic) => {
@@ -226,7 +233,7 @@ impl<D: Daemon> World<D> {
         {
             tape.outputs(stepped.outputs.iter());
         }
-        self.act(node, stepped.outputs);
+        self.act(node, stepped.outputs, marks);
         self.arm(node, stepped.deadline);
     }
 
@@ -253,10 +260,14 @@ impl<D: Daemon> World<D> {
     }
 
     /// Does what a node asks for.
-    fn act(&mut self, node: u32, mut outputs: Vec<Output>) {
+    fn act(&mut self, node: u32, mut outputs: Vec<Output>, marks: &[FrameMark]) {
+        let mut marks = marks.iter();
         for output in outputs.drain(..) {
             if let Output::Send { to, wire, frame } = output {
-                self.send(node, to, wire, frame);
+                match marks.next() {
+                    Some(mark) => self.carry_marked(node, to, wire, frame, *mark),
+                    None => self.send(node, to, wire, frame),
+                }
                 continue;
             }
             self.trace.note(self.at, node, Way::Output, trace::of_output(&output, None));
@@ -270,7 +281,7 @@ impl<D: Daemon> World<D> {
                 Output::Hangup { peer } => self.hang_up(node, peer),
                 Output::Vigil { peer, wire } => self.keep_vigil(node, peer, wire.is_some()),
                 Output::Persist { write, batch } => {
-                    self.host(node).has_written = true;
+                    self.host(node).written.add(&batch);
                     self.store_step(node, store::Input::Persist { write, batch });
                 }
                 Output::Load { read, key } => self.store_step(node, store::Input::Load { read, key }),

@@ -18,21 +18,18 @@ use bocage_protocol::io::Input;
 use super::{Cores, Event, Options, World};
 use crate::{
     cores,
-    helper::{Done, Helper, Work},
+    helper::{Done, Helper, STEPS_MAX, Work},
     host::Daemon,
     memo::Carried,
     network::end,
     scenario::Scenario,
     tape::Step,
-    trace::Way,
+    trace::{FrameMark, Way},
     world::drive::Taken,
 };
 
 /// So many of the next events are looked at.
 const LOOKED_AT: usize = 12;
-
-/// So many steps are under way or wait for their turn.
-const EARLY_MAX: usize = 6;
 
 /// A step that waits for its turn.
 struct Early {
@@ -40,7 +37,7 @@ struct Early {
     node: u32,
     taken: Taken,
     /// What the frame brought, if it was one.
-    carried: Carried,
+    carried: Option<Carried>,
 }
 
 /// Steps under way and done, in the order of the calendar.
@@ -91,7 +88,7 @@ impl<D: Daemon> World<D> {
         // While the mesh is read in the end the world itself speaks to whomever it likes.
         let steady = !self.tally.clients_stopped && self.slow_nodes == 0;
         let apart = steady && self.relayed.is_empty() && event.is_of_one_node();
-        if !apart || self.steps.early.len() == EARLY_MAX || !self.steps.has_a_core() {
+        if !apart || self.steps.early.len() == STEPS_MAX || !self.steps.has_a_core() {
             return;
         }
         self.queue.foresee(LOOKED_AT);
@@ -112,21 +109,45 @@ impl<D: Daemon> World<D> {
                 !happens_before.iter().any(reached) && self.hosts[node as usize].stalled_until <= at
             };
             let begun = match *event {
-                // Frames are checked in their order, so none is left out.
-                Event::Frame { from, epoch, slot } if !is_early => {
-                    if !may || happens_before.contains(&from) || !self.frame_early(at, node, (from, epoch, slot)) {
-                        return;
-                    }
-                    true
+                Event::Frame { from, epoch, slot } if may && !happens_before.contains(&from) => {
+                    self.frame_early(at, node, (from, epoch, slot))
                 }
                 Event::Wake { life } if may => self.wake_early(at, node, life),
                 _ => is_early,
             };
             early += usize::from(begun);
-            if early == EARLY_MAX {
+            if early == STEPS_MAX {
                 return;
             }
             before[ahead + 1] = node;
+        }
+    }
+
+    /// Gives each of these nodes a frame of the world's own, and does something after each that reaches no other node at once.
+    pub(super) fn give_each(
+        &mut self,
+        nodes: &[u32],
+        mut frame: impl FnMut(&mut Self, u32) -> (Input, FrameMark),
+        mut then: impl FnMut(&mut Self, u32),
+    ) {
+        let helped = self.steps.early.is_empty() && self.steps.has_a_core();
+        let mut ahead = nodes.iter().copied();
+        for node in nodes.iter().copied() {
+            if helped {
+                for node in ahead.by_ref().take(STEPS_MAX - self.steps.early.len()) {
+                    let (input, mark) = frame(self, node);
+                    let step = Step::Input(input);
+                    self.step_early(
+                        Early { at: self.at, node, taken: Taken::of(&step, Some(mark)), carried: None },
+                        step,
+                    );
+                }
+                self.take_turn(node, Way::Input);
+            } else {
+                let (input, mark) = frame(self, node);
+                self.give_frame(node, input, mark);
+            }
+            then(self, node);
         }
     }
 
@@ -151,7 +172,7 @@ impl<D: Daemon> World<D> {
         let from = self.hosts[from as usize].id;
         let step = Step::Input(Input::Received { from, frame });
         let taken = Taken::of(&step, Some(mark));
-        self.step_early(Early { at, node, taken, carried }, step);
+        self.step_early(Early { at, node, taken, carried: Some(carried) }, step);
         true
     }
 
@@ -162,7 +183,7 @@ impl<D: Daemon> World<D> {
         let due = deadline.is_some_and(|deadline| host.clock.world_time(deadline.at) <= at);
         if due {
             let taken = Taken::of(&Step::Timeout, None);
-            self.step_early(Early { at, node, taken, carried: Carried::default() }, Step::Timeout);
+            self.step_early(Early { at, node, taken, carried: None }, Step::Timeout);
         }
         due
     }
@@ -186,14 +207,14 @@ impl<D: Daemon> World<D> {
             return true;
         }
         let helper = self.steps.helper.as_mut().expect("somebody stepped early");
-        let Done { daemon, stepped, .. } = helper.wait_for(node);
+        let Done { daemon, stepped, marks, .. } = helper.wait_for(node);
         self.host(node).daemon = Some(daemon);
-        if way == Way::Input {
+        if let Some(carried) = &early.carried {
             self.tally.count("frames_received");
-            self.carried_to(node, &early.carried);
+            self.carried_to(node, carried);
         }
         self.takes(node, &early.taken);
-        self.stepped(node, stepped);
+        self.stepped(node, stepped, &marks);
         self.drain_inbox();
         true
     }
@@ -210,6 +231,9 @@ impl Event {
                 | Self::Wake { .. }
                 | Self::StoreWake { .. }
                 | Self::Look { .. }
+                | Self::LinkUp { .. }
+                | Self::LinkLost { .. }
+                | Self::Later { .. }
         )
     }
 }

@@ -1,7 +1,7 @@
 //! A warm start. That a thousand nodes find each other and hear of everybody takes longer to compute than a quarter of an hour of quiet, and it
 //! grows with the square of the nodes. A mesh that stood long before has done it: so until this one stands, a herald goes round and tells
 //! each node what the others said. Links, neighbours, observers and apps come about as ever.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::{
     command::Command,
@@ -60,16 +60,16 @@ impl<D: Daemon> World<D> {
                 return;
             }
         }
-        let mut told = BTreeMap::new();
-        for node in self.running() {
-            let law = self.network.place(node).jurisdiction;
-            let (input, mark) = told.entry(law).or_insert_with(|| self.heralded(law, &said)).clone();
-            self.give_frame(node, input, mark);
+        let nodes = self.running();
+        let laws: BTreeSet<_> = nodes.iter().map(|node| self.network.place(*node).jurisdiction).collect();
+        let told: BTreeMap<_, _> = laws.into_iter().map(|law| (law, self.heralded(law, &said))).collect();
+        let offer = |this: &mut Self, node| {
             // Who offers before it knows among how many does so anew in a minute.
-            if self.at == FIRST {
-                self.ask(node, Waiting::Offered, None, Command::Offer(Some(terms())), ASK_MAX);
+            if this.at == FIRST {
+                this.ask(node, Waiting::Offered, None, Command::Offer(Some(terms())), ASK_MAX);
             }
-        }
+        };
+        self.give_each(&nodes, |this, node| told[&this.network.place(node).jurisdiction].clone(), offer);
     }
 }
 

@@ -225,6 +225,11 @@ impl<D: Daemon> World<D> {
     /// A frame goes on its way.
     pub(super) fn carry(&mut self, node: u32, to: NodeId, wire: u16, frame: Frame) {
         let mark = FrameMark::of(wire, &frame);
+        self.carry_marked(node, to, wire, frame, mark);
+    }
+
+    /// As `carry`, a frame whose mark is known.
+    pub(super) fn carry_marked(&mut self, node: u32, to: NodeId, wire: u16, frame: Frame, mark: FrameMark) {
         self.tally.sent(traffic::kind(&frame), mark.size_bytes);
         self.observer.iter_mut().for_each(|observer| observer.sent(node, traffic::Sent::one(mark.size_bytes)));
         self.trace.sent(self.at, node, to, mark);

@@ -266,7 +266,7 @@ pub struct Options {
 /// How many cores a run takes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Cores {
-    /// A second one while there is one for each run of this process.
+    /// A second one while there is one for each run of this process; a crowd takes all.
     #[default]
     Free,
     /// One.
@@ -283,6 +283,8 @@ pub(crate) struct World<D> {
     queue: Queue<Event>,
     events: u64,
     hosts: Vec<Host<D>>,
+    /// Those that run, by number.
+    up: Vec<u32>,
     numbers: FxHashMap<NodeId, u32>,
     population: Population,
     network: Network,
@@ -362,6 +364,7 @@ impl<D: Daemon> World<D> {
             queue: Queue::default(),
             events: 0,
             hosts: Vec::new(),
+            up: Vec::new(),
             numbers: FxHashMap::default(),
             network: Network::new(scenario.network.clone(), seed),
             streams: Streams {
@@ -525,7 +528,7 @@ impl<D: Daemon> World<D> {
 
     /// Nodes that run, by number.
     fn running(&self) -> Vec<u32> {
-        (0u32..).zip(&self.hosts).filter(|(_, host)| host.runs()).map(|(number, _)| number).collect()
+        self.up.clone()
     }
 
     /// Gives a command to a node, whose reply is waited for.

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     check::{convergence::View, exactly_once::ExactlyOnce, strangers},
-    host::Daemon,
+    host::{Daemon, Written},
     measure::{Measures, Samples, ms, ratio},
     report::{FaultShown, Property},
     scenario::{Sight, Sometimes},
@@ -327,14 +327,18 @@ impl<D: Daemon> World<D> {
         let at = self.at;
         for node in self.running() {
             let host = &mut self.hosts[node as usize];
-            if std::mem::take(&mut host.has_written) {
+            let Written::Of(cells) = std::mem::take(&mut host.written) else {
+                host.described.clear();
                 self.ask(node, Waiting::Described, None, Command::Cells(None), ASK_MAX);
                 continue;
-            }
+            };
             for app in &host.described {
                 if let Some((said, _)) = self.apps[*app as usize].described.get_mut(&node) {
                     *said = at;
                 }
+            }
+            for cell in cells {
+                self.ask(node, Waiting::Described, None, Command::Cells(Some(cell)), ASK_MAX);
             }
         }
     }
@@ -392,7 +396,7 @@ impl<D: Daemon> World<D> {
 
     fn described(&mut self, node: u32, result: Result<Reply, Refusal>) {
         let Ok(Reply::Cells(descriptions)) = result else { return };
-        let mut of = Vec::new();
+        let mut of = std::mem::take(&mut self.host(node).described);
         for description in descriptions {
             let found = self.checks.fencing.described(&description);
             self.note(Property::Fencing, Some(node), found);
@@ -411,6 +415,8 @@ impl<D: Daemon> World<D> {
                 of.push(number);
             }
         }
+        of.sort_unstable();
+        of.dedup();
         self.host(node).described = of;
     }
 
@@ -475,13 +481,14 @@ impl<D: Daemon> World<D> {
             let node = self.numbers.get(&lease.node).copied();
             lease.state == InstanceState::Running && node.is_some_and(|node| self.runs(node))
         };
+        let honest = self.honest();
         let lacking = |app: &App| {
             let (_, newest) = app.newest()?;
             let at_home = |node: &&u32| app.is_home(self.network.place(**node).jurisdiction);
-            let wanted = newest.policy.scale.min.min(u32::try_from(self.honest().iter().filter(at_home).count()).ok()?);
+            let wanted = honest.iter().filter(at_home).take(newest.policy.scale.min as usize).count();
             let there = newest.leases.iter().filter(serves).count();
             let what = || format!("{}: {there} of {wanted} instances serve: {}", app.name, self.explain(app));
-            (there < wanted as usize).then(what)
+            (there < wanted).then(what)
         };
         let owing = self.apps.iter().filter(|app| !self.checks.convergence.is_excused(&app.name));
         owing.filter_map(lacking).take(EXPLAINED_MAX).collect()
