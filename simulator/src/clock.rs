@@ -13,13 +13,15 @@ pub(crate) struct Clock {
     started: u64,
     /// The wall clock is ahead by so much.
     wall_offset_ms: i64,
+    /// And by so much more while a fault lasts.
+    jumped_ms: i64,
     /// Both clocks run so much too fast.
     drift_ppm: i64,
 }
 
 impl Clock {
     pub(crate) const fn new(wall_offset_ms: i64, drift_ppm: i64) -> Self {
-        Self { started: 0, wall_offset_ms, drift_ppm }
+        Self { started: 0, wall_offset_ms, jumped_ms: 0, drift_ppm }
     }
 
     /// The process starts at `at`.
@@ -27,10 +29,21 @@ impl Clock {
         self.started = at;
     }
 
+    /// The wall clock is set ahead, or back.
+    pub(crate) const fn jump(&mut self, by_ms: i64) {
+        self.jumped_ms += by_ms;
+    }
+
+    /// Whether it was, and was not set right since.
+    pub(crate) const fn has_jumped(&self) -> bool {
+        self.jumped_ms != 0
+    }
+
     /// What the node's clocks read at world time `at`.
     pub(crate) fn now(&self, at: u64) -> Now {
         let instant = self.drifted(at.saturating_sub(self.started));
-        let wall = i128::from(EPOCH_MS + self.drifted(at) / 1_000_000) + i128::from(self.wall_offset_ms);
+        let wall =
+            i128::from(EPOCH_MS + self.drifted(at) / 1_000_000) + i128::from(self.wall_offset_ms + self.jumped_ms);
         Now { instant: Instant::from_nanos(instant), wall: Timestamp(u64::try_from(wall).unwrap_or(0)) }
     }
 

@@ -58,6 +58,8 @@ pub(crate) struct Host<D> {
     pub(crate) peers: BTreeSet<u32>,
     /// Nothing reaches the process before.
     pub(crate) stalled_until: u64,
+    /// By then it has computed for all frames that came.
+    pub(crate) computes_until: u64,
     /// Whom the node relies on, by number, and whether its driver looks now and then whether they live.
     pub(crate) vigils: Vigils<u32>,
     pub(crate) looks: bool,
@@ -166,6 +168,7 @@ impl<D: Daemon> Host<D> {
             table: Table::default(),
             peers: BTreeSet::new(),
             stalled_until: 0,
+            computes_until: 0,
             vigils: Vigils::new(look_every),
             looks: false,
             pairs: 0,
@@ -201,6 +204,7 @@ impl<D: Daemon> Host<D> {
         self.table = Table::default();
         self.peers.clear();
         self.stalled_until = 0;
+        self.computes_until = 0;
         self.looks = false;
         self.armed = UNARMED;
         self.store_armed = UNARMED;

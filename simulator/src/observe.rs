@@ -28,6 +28,8 @@ pub(crate) struct Observer {
     /// Operations answered within the interval, by kind and jurisdiction of their edge.
     acknowledged: BTreeMap<(&'static str, Jurisdiction), u64>,
     failed: BTreeMap<Jurisdiction, u64>,
+    /// Bytes that transfers brought there within the interval.
+    fetched: BTreeMap<Jurisdiction, u64>,
     /// Attempts by when they began, in intervals, and where: answered, and all.
     attempts: BTreeMap<(u64, Jurisdiction), (u64, u64)>,
     /// Frames and bytes that each node sent: in all, and until the interval began.
@@ -48,6 +50,7 @@ impl Observer {
             left_out: 0,
             acknowledged: BTreeMap::new(),
             failed: BTreeMap::new(),
+            fetched: BTreeMap::new(),
             attempts: BTreeMap::new(),
             sent: Vec::new(),
         }
@@ -62,6 +65,7 @@ impl Observer {
     pub(crate) fn begin(&mut self, at: u64) {
         self.stood = Some(at);
         self.next = at + self.every;
+        self.fetched.clear();
         self.sent.iter_mut().for_each(|sent| *sent = [(0, 0); 2]);
     }
 
@@ -137,6 +141,11 @@ impl Observer {
         *bytes += sent.bytes;
     }
 
+    /// A snapshot or a component came to a node there from another one.
+    pub(crate) fn fetched(&mut self, law: Jurisdiction, size_bytes: u64) {
+        *self.fetched.entry(law).or_default() += size_bytes;
+    }
+
     pub(crate) fn died(&mut self, at: u64, node: u32, law: Jurisdiction) {
         self.keep(self.row(at, "death", 1.0).on(node).within(law));
     }
@@ -205,6 +214,8 @@ impl Observer {
             let (frames, bytes) = (by_node_and_second(frames), by_node_and_second(bytes));
             self.keep(self.row(at, "sent_bytes_per_node_s", bytes).within(*law));
             self.keep(self.row(at, "sent_frames_per_node_s", frames).within(*law));
+            let fetched = count_of(self.fetched.remove(law).unwrap_or(0));
+            self.keep(self.row(at, "recovery_bytes_per_s", fetched / (ms(self.every) / 1_000.0)).within(*law));
         }
         self.sent.iter_mut().for_each(|sent| sent[1] = sent[0]);
         for (kind, by, shares) in shares {

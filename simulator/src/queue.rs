@@ -18,6 +18,9 @@ const BUCKETS: u64 = 64 * WORDS as u64;
 /// So many words have a bit for each bucket.
 const WORDS: usize = 64;
 
+/// Room for more events is given back when their bucket is done: else each bucket would in time have as much as the fullest.
+const SPARE_MAX: usize = 16;
+
 /// Among fewer events an early one is put in its place, behind more it waits aside.
 const FEW: usize = 64;
 
@@ -168,7 +171,10 @@ impl<E> Queue<E> {
         bucket.sort_unstable();
         // What is there already is due sooner.
         bucket.append(&mut self.current);
-        self.spare.push(mem::replace(&mut self.current, bucket));
+        let done = mem::replace(&mut self.current, bucket);
+        if done.capacity() <= SPARE_MAX {
+            self.spare.push(done);
+        }
         Some(())
     }
 }

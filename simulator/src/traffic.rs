@@ -41,9 +41,44 @@ impl Traffic {
     }
 }
 
+/// All that [`kind`] says.
+pub(crate) const KINDS: &[&str] = &[
+    "birth",
+    "cell proof of age",
+    "cell propose",
+    "cell read",
+    "cell sleep",
+    "cell, other",
+    "converge",
+    "gossip announce",
+    "gossip beat",
+    "gossip fetch",
+    "gossip found",
+    "gossip graft or prune",
+    "gossip neighbours",
+    "gossip observers",
+    "gossip probe",
+    "gossip records",
+    "gossip repair",
+    "gossip shuffle",
+    "gossip subscribe",
+    "gossip watch",
+    "hello",
+    "mark",
+    "raft append",
+    "raft append answer",
+    "raft commit",
+    "raft heartbeat",
+    "raft heartbeat answer",
+    "raft vote or snapshot",
+    "reach",
+    "route",
+    "route subscribe",
+];
+
 /// What a frame counts as.
-pub(crate) const fn kind(frame: &Frame) -> &'static str {
-    match frame {
+pub(crate) fn kind(frame: &Frame) -> &'static str {
+    let kind = match frame {
         Frame::Hello(_) => "hello",
         Frame::Gossip(message) => gossip(message),
         Frame::Cell { message, .. } => of_cell(message),
@@ -53,7 +88,9 @@ pub(crate) const fn kind(frame: &Frame) -> &'static str {
         Frame::Reach(_) => "reach",
         Frame::Mark(_) => "mark",
         Frame::Converge { .. } => "converge",
-    }
+    };
+    debug_assert!(KINDS.contains(&kind), "{kind} stands in KINDS");
+    kind
 }
 
 const fn gossip(message: &membership::Message) -> &'static str {

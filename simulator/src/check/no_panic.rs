@@ -29,7 +29,7 @@ impl Tail {
     pub(crate) fn complaint(&self, panic: &(dyn Any + Send)) -> String {
         let said = panic.downcast_ref::<&str>().copied().map(str::to_owned);
         let said = said.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "without a word".into());
-        let steps: Vec<String> = self.steps.iter().map(|(at, what)| format!("{what} at {at} ns")).collect();
+        let steps: Vec<String> = self.steps().map(|(at, what)| format!("{what} at {at} ns")).collect();
         format!("it panicked: {said}; its last steps: {}", steps.join(", "))
     }
 }

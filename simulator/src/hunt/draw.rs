@@ -172,6 +172,7 @@ fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
         | What::Delay
         | What::Throttle
         | What::Slow
+        | What::ClockJump
         | What::Blackout
         | What::Fire
         | What::Crowd

@@ -69,6 +69,19 @@ pub(crate) fn all(variants: &[OfVariant]) -> Vec<Figure> {
         }),
         counted(variants, "leaders", "Leader changes", "leader_change", "leader changes", &marks),
         counted(variants, "repairs", "Replicas opened to mend cells", "repair", "repairs", &marks),
+        over_time(variants, "recovery", "Recovery bandwidth", "recovery_bytes_per_s", Label::Law, &marks).map(|figure| Figure {
+            caption: "Snapshots and components that came to the nodes of a jurisdiction; mean over the runs.".into(),
+            y: axis("fetched", "B/s"),
+            ..figure
+        }),
+        counted(variants, "stale-reads", "Stale reads", "stale_read_ms", "stale reads", &marks),
+        samples(
+            variants,
+            "staleness",
+            "How stale these reads were",
+            "How old a copy that was cut off from its home said that its answer may be.",
+            &[("stale_read_ms", "")],
+        ),
         over_time(variants, "largest-share", "Concentration: the largest share", "largest_share", Label::Held, &marks)
             .map(|figure| Figure {
                 caption: "Of nodes, votes and leases, how much the largest operator and the largest jurisdiction hold.".into(),

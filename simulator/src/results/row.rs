@@ -53,7 +53,7 @@ impl Row {
 }
 
 /// Every measure with its unit and what it says.
-pub const MEASURES: [(&str, &str, &str); 23] = [
+pub const MEASURES: [(&str, &str, &str); 25] = [
     ("operation_ms", "ms", "A client's operation (kind: write, read), from its first attempt to its answer."),
     ("acknowledged", "1", "Operations answered within the interval (kind: write, read), by the edge's jurisdiction."),
     (
@@ -88,6 +88,16 @@ pub const MEASURES: [(&str, &str, &str); 23] = [
     ("offer_known_ms", "ms", "From an offer's change until 99 % of the honest nodes concerned knew it."),
     ("rejoin_ms", "ms", "From a process's start until it had its first peer."),
     ("repair", "1", "A replica was opened to mend a cell: one row each, on its node."),
+    (
+        "recovery_bytes_per_s",
+        "B/s",
+        "Snapshots and components that came to a jurisdiction's nodes within the interval, by second.",
+    ),
+    (
+        "stale_read_ms",
+        "ms",
+        "A copy that is cut off from its home answered a read: how old it said that it may be. One row each.",
+    ),
     ("largest_share", "1", "The largest party's share (kind: nodes, votes, leases; by: operator, jurisdiction)."),
     ("herfindahl", "1", "The sum of the squares of all shares: 1 if one party has all."),
     ("nakamoto", "1", "How few parties together hold more than half."),

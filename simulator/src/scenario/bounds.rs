@@ -3,8 +3,8 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 
 use bocage_protocol::{id::ContentHash, record::CONTENT_BYTES_MAX};
 
-use super::{App, Broadcast, Burst, Population, Scenario, ScenarioError, Start, source::Places};
-use crate::policy;
+use super::{App, Broadcast, Burst, Population, Scenario, ScenarioError, Start, nearest, source::Places};
+use crate::{policy, traffic};
 
 /// No scenario has more nodes: their complete state must fit in memory.
 const NODES_MAX: u64 = 20_000;
@@ -20,6 +20,9 @@ const SETTLE_S_MIN: u64 = 45;
 
 /// No scenario lasts longer than 30 days.
 const DURATION_S_MAX: u64 = 30 * 24 * 3_600;
+
+/// A node that computes for longer than a second for a frame hears nothing in time.
+const CPU_US_MAX: u64 = 1_000_000;
 
 /// A share of a thousand.
 const PER_MILLE: RangeInclusive<u64> = 0..=1_000;
@@ -39,6 +42,7 @@ impl Scenario {
             return Err(places.wrong("start", what.into(), Some(help)));
         }
         self.validate_numbers(places)?;
+        self.validate_kinds(places)?;
         self.validate_apps(places)?;
         for (kind, name) in self.knobs.policies() {
             if let Some(help) = policy::help(kind, name.get_ref()) {
@@ -97,6 +101,7 @@ impl Scenario {
             ("network.duplicates_per_mille", network.duplicates_per_mille, PER_MILLE),
             ("network.bandwidth_mbit", network.bandwidth_mbit, SOME),
             ("network.handshake_round_trips", network.handshake_round_trips, 1..=10),
+            ("cpu.frame_us", self.cpu.frame_us, 0..=CPU_US_MAX),
             ("clock.drift_ppm_max", self.clock.drift_ppm_max, 0..=100_000),
             ("workload.reads_per_mille", workload.reads_per_mille, PER_MILLE),
             ("workload.attempt_ms_max", workload.attempt_ms_max, SOME),
@@ -155,6 +160,20 @@ impl Scenario {
         Ok(())
     }
 
+    fn validate_kinds(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
+        for (kind, takes) in &self.cpu.kind_us {
+            let key = format!("cpu.kind_us.{kind}");
+            if !traffic::KINDS.contains(&kind.as_str()) {
+                let what = format!("there is no kind of frame called \"{kind}\"");
+                return Err(places.wrong(&key, what, Some(&nearest(kind, traffic::KINDS))));
+            }
+            if *takes > CPU_US_MAX {
+                return Err(places.wrong(&key, format!("\"{kind}\" = {takes}: it must be at most {CPU_US_MAX}"), None));
+            }
+        }
+        Ok(())
+    }
+
     fn validate_apps(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
         let mut named = BTreeSet::new();
         for (number, app) in self.app.iter().enumerate() {
@@ -204,6 +223,7 @@ impl Scenario {
         let others = [
             ("app", !self.app.is_empty()),
             ("churn", churn.replaced_per_mille + churn.crashed_per_mille > 0 || churn.model.is_some()),
+            ("cpu", !self.cpu.is_free()),
             ("fault", !self.fault.is_empty()),
             ("liar", !self.liar.is_empty()),
             ("sometimes", !self.sometimes.is_empty()),
@@ -249,6 +269,13 @@ name = "a"
         Scenario::parse(SMALL).expect("it is a scenario");
         let impossible = [
             ("[knobs]\nprobe_ms = 0\n", "line 15, column 12: probe_ms = 0: it must be 10 to 600000"),
+            (
+                "[cpu.kind_us]\n\"raft apend\" = 5\n",
+                "line 15, column 16: there is no kind of frame called \"raft apend\"",
+            ),
+            ("[cpu.kind_us]\nhello = 2_000_000\n", "line 15, column 9: \"hello\" = 2000000: it must be at most"),
+            ("[[fault]]\nat_s = 1\nwhat = \"clock-jump\"\n", "by_ms is missing"),
+            ("[[fault]]\nat_s = 1\nwhat = \"clock-jump\"\nby_ms = -90_000_000\n", "at most a day"),
             ("[knobs]\nactive_max = 0\n", "line 15, column 14: active_max = 0"),
             (
                 "[workload]\nreads_per_mille = 5_000\n",

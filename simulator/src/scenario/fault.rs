@@ -1,4 +1,6 @@
 //! A fault of the timeline: what befalls whom, when, for how long.
+use std::num::NonZero;
+
 use bocage_protocol::resources::Jurisdiction;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -42,6 +44,9 @@ pub struct Fault {
     /// Of slow: each frame, answer and wake-up takes so long.
     #[serde(default, skip_serializing_if = "is_none")]
     pub slow_us: u64,
+    /// Of a clock-jump: so far ahead; less than 0: back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by_ms: Option<NonZero<i64>>,
     /// Of a blackout: each node's battery lasts for something within this range.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub battery_s: Option<[u64; 2]>,
@@ -83,6 +88,8 @@ pub enum What {
     Throttle,
     /// The machine is busy with something else: whatever it does takes longer.
     Slow,
+    /// The wall clock is set wrong, and right again when the fault heals. The steady clock goes on.
+    ClockJump,
     /// The power grid fails. Each machine goes on until its battery is empty; power comes back to one site after the other.
     Blackout,
     /// The machines burn and never come back. The other sites of their operator in the same city lose their power at once;
@@ -171,6 +178,7 @@ impl What {
             Self::Delay => "delay",
             Self::Throttle => "throttle",
             Self::Slow => "slow",
+            Self::ClockJump => "clock-jump",
             Self::Blackout => "blackout",
             Self::Fire => "fire",
             Self::Crowd => "crowd",
@@ -204,6 +212,7 @@ impl Fault {
             delay_ms: 0,
             mbit: 0,
             slow_us: 0,
+            by_ms: None,
             battery_s: None,
             back_s: 0,
             times: 0,
@@ -212,7 +221,7 @@ impl Fault {
     }
 
     /// Numbers that belong to some kinds only: whether the fault says one, which kinds it fits, and whether they need it.
-    fn numbers(&self) -> [(&'static str, bool, &'static [What], bool); 10] {
+    fn numbers(&self) -> [(&'static str, bool, &'static [What], bool); 11] {
         [
             ("one_way", self.one_way, &[What::Cut], false),
             ("part_per_mille", self.part_per_mille > 0, &[What::Cut], false),
@@ -221,6 +230,7 @@ impl Fault {
             ("delay_ms", self.delay_ms > 0, &[What::Delay], true),
             ("mbit", self.mbit > 0, &[What::Throttle], true),
             ("slow_us", self.slow_us > 0, &[What::Slow], true),
+            ("by_ms", self.by_ms.is_some(), &[What::ClockJump], true),
             ("battery_s", self.battery_s.is_some(), &[What::Blackout], true),
             ("back_s", self.back_s > 0, &[What::Blackout, What::Fire], false),
             ("times", self.times > 0, &[What::Crowd], true),
@@ -233,6 +243,8 @@ impl Fault {
         const DELAY_MS_MAX: u64 = 60_000;
         /// One that takes longer hears nothing in time.
         const SLOW_US_MAX: u64 = 1_000_000;
+        /// Certificates were made a day before the world begins.
+        const BY_MS_MAX: u64 = 24 * 3_600 * 1_000;
         const TIMES_MAX: u64 = 10_000;
         for (key, said, kinds, needed) in self.numbers() {
             let fits = kinds.contains(&self.what);
@@ -241,7 +253,7 @@ impl Fault {
                 return Err(format!("{key} belongs to {}", names.join(" or ")));
             }
             if fits && needed && !said {
-                return Err(format!("{key} is missing: {} needs it, and more than 0 of it", self.what.name()));
+                return Err(format!("{key} is missing: {} needs it, and not 0", self.what.name()));
             }
         }
         let too_much = [
@@ -253,6 +265,9 @@ impl Fault {
         ];
         if let Some((key, value, most)) = too_much.into_iter().find(|(_, value, most)| value > most) {
             return Err(format!("{key} = {value} must be at most {most}"));
+        }
+        if let Some(by_ms) = self.by_ms.filter(|by_ms| by_ms.get().unsigned_abs() > BY_MS_MAX) {
+            return Err(format!("by_ms = {by_ms} must be at most a day either way, {BY_MS_MAX}"));
         }
         if self.flaps_ms.is_some_and(|[cut, whole]| cut < 10 || whole < 10) {
             return Err("flaps_ms = [cut, whole]: each must be at least 10".into());

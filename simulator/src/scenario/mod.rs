@@ -27,8 +27,8 @@ pub use mistake::Mistake;
 pub use model::{Family, Model};
 pub use sometimes::{Sight, Sometimes};
 pub use tables::{
-    Between, Broadcast, Burst, Checks, Churn, Clocks, Disk, Expect, Knobs, Measuring, Network, Population, Route, Stop,
-    Workload,
+    Between, Broadcast, Burst, Checks, Churn, Clocks, Cpu, Disk, Expect, Knobs, Measuring, Network, Population, Route,
+    Stop, Workload,
 };
 pub use validate::{Layout, Question, Seat, Validate, Way};
 
@@ -66,6 +66,9 @@ pub struct Scenario {
     /// Disks.
     #[serde(default)]
     pub disk: Disk,
+    /// Processors.
+    #[serde(default)]
+    pub cpu: Cpu,
     /// Clocks.
     #[serde(default)]
     pub clock: Clocks,
@@ -206,6 +209,7 @@ impl Scenario {
             absent_founders: 0,
             network: Network::default(),
             disk: Disk::default(),
+            cpu: Cpu::default(),
             clock: Clocks::default(),
             app: Vec::new(),
             workload: Workload::default(),

@@ -1,4 +1,6 @@
 //! The tables of a scenario file, each with its defaults.
+use std::collections::BTreeMap;
+
 use bocage_protocol::resources::Jurisdiction;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
@@ -198,6 +200,28 @@ pub struct Disk {
 impl Default for Disk {
     fn default() -> Self {
         Self { sync_us: [400, 4_000], verb_us: 30 }
+    }
+}
+
+/// How long a node computes for the frames that come to it, one after the other. Left out: no time at all.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Cpu {
+    /// For a frame, in microseconds.
+    pub frame_us: u64,
+    /// For frames of some kinds instead, by the names that a report's traffic has: `"raft append" = 60`.
+    pub kind_us: BTreeMap<String, u64>,
+}
+
+impl Cpu {
+    /// Whether nothing takes any time.
+    pub(crate) fn is_free(&self) -> bool {
+        self.frame_us == 0 && self.kind_us.is_empty()
+    }
+
+    /// What a frame of a kind takes, in nanoseconds.
+    pub(crate) fn takes(&self, kind: &str) -> u64 {
+        self.kind_us.get(kind).unwrap_or(&self.frame_us) * 1_000
     }
 }
 

@@ -379,10 +379,7 @@ impl<D: Daemon> World<D> {
                 }
             },
             Reply::GuestRead { answered, age: None, .. } => self.has_read(client, answered.answers.first()),
-            Reply::GuestRead { age: Some(_), .. } => {
-                self.tally.count("reads_from_copies");
-                self.finish(client);
-            }
+            Reply::GuestRead { age: Some(age), stale, .. } => self.has_read_a_copy(client, stale.then_some(*age)),
             other => {
                 self.violated(Property::ExactlyOnce, None, format!("a guest's command was answered by {other:?}"));
                 self.finish(client);
@@ -504,6 +501,18 @@ impl<D: Daemon> World<D> {
         if self.scenario.check.exactly_once {
             let name = self.apps[app].name.clone();
             self.note(Property::ExactlyOnce, None, found.map_err(|what| format!("app {name}: {what}")));
+        }
+        self.finish(client);
+    }
+
+    /// A copy away has answered; one that is cut off says how `stale` it may be.
+    fn has_read_a_copy(&mut self, client: u32, stale: Option<Duration>) {
+        let Some(Current { edge, began, attempt_began, .. }) = self.clients[client as usize].current else { return };
+        self.tally.count("reads_from_copies");
+        self.observe_answer("read", edge, began, attempt_began);
+        if let Some((observer, age)) = self.observer.as_mut().zip(stale) {
+            let age = u64::try_from(age.as_nanos()).unwrap_or(u64::MAX);
+            observer.sample_of(self.at, "stale_read_ms", age, edge, self.network.place(edge).jurisdiction);
         }
         self.finish(client);
     }

@@ -227,6 +227,7 @@ impl Event {
             self,
             Self::Frame { .. }
                 | Self::AtLine { .. }
+                | Self::AtCpu { .. }
                 | Self::Block { .. }
                 | Self::Wake { .. }
                 | Self::StoreWake { .. }

@@ -218,6 +218,7 @@ impl<D: Daemon> World<D> {
             What::FailSync => self.host(node).disk.failing = true,
             What::DiskFull => self.host(node).disk.full = true,
             What::Slow => self.slow_down(node, spec.slow_us * 1_000),
+            What::ClockJump => self.set_clock(node, spec.by_ms.map_or(0, i64::from)),
             What::Rot => {
                 self.die(node, false);
                 let mut rng = stream.split_for("rot", &node.to_be_bytes()).rng();
@@ -350,7 +351,7 @@ impl<D: Daemon> World<D> {
             return;
         }
         let holds = std::mem::take(&mut fault.holds);
-        let what = fault.spec.what;
+        let (what, by_ms) = (fault.spec.what, fault.spec.by_ms.map_or(0, i64::from));
         self.is_amiss_now();
         let at = self.at;
         self.observer.iter_mut().for_each(|observer| observer.fault(at, what, None));
@@ -368,6 +369,7 @@ impl<D: Daemon> World<D> {
                 self.plan_flows();
             }
             What::Slow => holds.iter().for_each(|node| self.slow_down(*node, 0)),
+            What::ClockJump => holds.iter().for_each(|node| self.set_clock(*node, -by_ms)),
             What::Blackout | What::Fire => self.power_back(number, &holds),
             What::Crowd => self.crowd_goes(),
             What::Crash | What::Power | What::Wipe | What::Rot => {

@@ -9,7 +9,7 @@ use bocage_protocol::{
     wire::WIRE_NEWEST,
 };
 
-use super::{Bug, Event, World};
+use super::{Bug, Event, SECOND, World};
 use crate::{
     host::Daemon,
     network::{Sent, end},
@@ -18,6 +18,9 @@ use crate::{
     trace::{FrameMark, Way},
     traffic,
 };
+
+/// A frame that would wait for longer until its node computes for it is dropped, as by the full send queue of who is not heard.
+const BACKLOG_MAX: u64 = 5 * SECOND;
 
 impl<D: Daemon> World<D> {
     /// A node wants a link. It hears `Up` or `Unreachable`, unless it has the link.
@@ -288,7 +291,7 @@ impl<D: Daemon> World<D> {
         let at = self.at;
         self.recorder.iter_mut().for_each(|recorder| recorder.sent(at, slot));
         let from = node;
-        let event = if at_line { Event::AtLine { from, epoch, slot } } else { Event::Frame { from, epoch, slot } };
+        let event = if at_line { Event::AtLine { from, epoch, slot } } else { self.at_host(from, epoch, slot) };
         self.queue.push(arrival, peer, event);
     }
 
@@ -299,7 +302,28 @@ impl<D: Daemon> World<D> {
         if held {
             self.tally.count("frames_held_back");
         }
-        self.queue.push(through, node, Event::Frame { from, epoch, slot });
+        self.queue.push(through, node, self.at_host(from, epoch, slot));
+    }
+
+    /// A frame comes to its host: to the node at once, unless that has to compute for it.
+    fn at_host(&self, from: u32, epoch: u32, slot: u32) -> Event {
+        if self.scenario.cpu.is_free() {
+            Event::Frame { from, epoch, slot }
+        } else {
+            Event::AtCpu { from, epoch, slot }
+        }
+    }
+
+    /// A node has a frame once it has computed for all that came before, and for this one.
+    pub(super) fn at_cpu(&mut self, node: u32, from: u32, epoch: u32, slot: u32) {
+        let begins = self.hosts[node as usize].computes_until.max(self.at);
+        if begins > self.at + BACKLOG_MAX {
+            self.frames.take(slot);
+            return self.tally.count("frames_cpu_full");
+        }
+        let done = begins + self.scenario.cpu.takes(traffic::kind(&self.frames.see(slot).0));
+        self.host(node).computes_until = done;
+        self.queue.push(done, node, Event::Frame { from, epoch, slot });
     }
 
     pub(super) fn arrive(&mut self, node: u32, from: u32, epoch: u32, slot: u32) {

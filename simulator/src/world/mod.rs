@@ -103,6 +103,8 @@ enum Event {
     Frame { from: u32, epoch: u32, slot: u32 },
     /// A frame arrives at the far end of the node's line.
     AtLine { from: u32, epoch: u32, slot: u32 },
+    /// A frame arrives at the node's processor, where that takes time.
+    AtCpu { from: u32, epoch: u32, slot: u32 },
     /// A block verb's time has come.
     Block { life: u32, op: BlockOp },
     /// A node wanted waking.
@@ -477,6 +479,7 @@ impl<D: Daemon> World<D> {
             Event::Start => self.start(node),
             Event::Frame { from, epoch, slot } => self.arrive(node, from, epoch, slot),
             Event::AtLine { from, epoch, slot } => self.at_line(node, from, epoch, slot),
+            Event::AtCpu { from, epoch, slot } => self.at_cpu(node, from, epoch, slot),
             Event::Block { life, op } => self.block_done(node, life, op),
             Event::Wake { life } => self.wake(node, life),
             Event::StoreWake { life } => self.store_wake(node, life),

@@ -1,4 +1,4 @@
-//! What wears the world down: machines that are slow, crowds of clients, and nodes that come and go as published models of
+//! What wears the world down: machines that are slow, clocks that are set, crowds of clients, and nodes that come and go as published models of
 //! real systems say.
 use bocage_protocol::random::Seed;
 
@@ -33,6 +33,13 @@ impl<D: Daemon> World<D> {
         if let Some(host) = self.hosts.get_mut(node as usize).filter(|host| host.slow > 0) {
             host.stalled_until = host.stalled_until.max(at + host.slow);
         }
+    }
+
+    /// A node's wall clock is set ahead by so much, or back.
+    pub(super) fn set_clock(&mut self, node: u32, by_ms: i64) {
+        let host = &mut self.hosts[node as usize];
+        host.clock.jump(by_ms);
+        host.disturbed_at = host.disturbed_at.max(self.at);
     }
 
     /// Clients come back so many times as soon; those that are away do now.

@@ -142,6 +142,7 @@ impl<D: Daemon> World<D> {
         self.liars.is_honest(node)
             && !self.deaths.of_nodes.contains_key(&node)
             && host.runs()
+            && !host.clock.has_jumped()
             && self.network.is_whole()
             && host.disturbed_at + undisturbed <= self.at
             && self.last_cut_at + undisturbed <= self.at

@@ -90,6 +90,9 @@ impl<D: Daemon> World<D> {
         if let Ok(bytes) = &result {
             self.host(node).content.insert(hash, bytes.clone());
             self.tally.count("transfers");
+            if let Some(observer) = self.observer.as_mut().filter(|_| from != node) {
+                observer.fetched(self.network.place(node).jurisdiction, bytes.len() as u64);
+            }
         }
         let result = result.map(|bytes| hand_over.then_some(bytes));
         self.give(node, Input::Transferred { id, result });

@@ -1,6 +1,6 @@
 //! A cut of the mesh: apps that are at home on one side and away on the other keep what their policies say.
 use bocage_protocol::node::Node;
-use bocage_simulator::{Bug, Options, Property, Report, Scenario, run, run_with};
+use bocage_simulator::{Bug, Options, Property, Report, Scenario, measure, run, run_with};
 
 use crate::common::{count, parsed, shipped, violates};
 
@@ -70,6 +70,18 @@ fn each_app_keeps_its_contract_on_both_sides_and_all_agree_after_healing() {
         soundness(&report);
         assert!(report.measures["converged_after_ms"] <= 5_000.0, "{}", report.to_text());
     }
+}
+
+/// They were left out, and a country whose copies answered all through a cut looked as if nothing did.
+#[test]
+fn reads_of_copies_count_as_answered_and_stale_ones_are_told_with_their_age() {
+    let measured = measure::<Node>(&small(120), 0, &Options::default());
+    let rows = |measure: &'static str| measured.rows.iter().filter(move |row| row.measure == measure);
+    let reads = rows("operation_ms").filter(|row| row.kind.as_deref() == Some("read")).count() as u64;
+    assert!(reads > count(&measured.report, "reads_answered") + 50, "{reads}: {}", measured.report.to_text());
+    assert!(rows("stale_read_ms").count() > 50);
+    assert!(rows("stale_read_ms").all(|row| row.time_s > 60.0), "none before the cut");
+    assert!(rows("stale_read_ms").any(|row| row.value > 100_000.0), "as old as the cut, in its end");
 }
 
 #[test]

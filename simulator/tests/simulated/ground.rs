@@ -3,7 +3,7 @@ use std::{fs, path::Path};
 
 use bocage_simulator::{Experiment, Report, Scenario, run, scenario::What};
 
-use crate::common::{fault, parsed, twelve};
+use crate::common::{count, fault, five, parsed, twelve};
 
 /// Six operators in three cities with three kinds of line.
 const CITIES: &str = "name = \"cities\"\nduration_s = 60\nsettle_s = 60
@@ -236,6 +236,33 @@ fn faults_that_wear_down_are_survived_and_touch_what_they_name() {
         let report = run(&twelve(&format!("[[fault]]\nat_s = 5\nfor_s = 20\nwhat = \"{what}\"\n{rest}\n")), 4);
         clean(&report);
         assert_eq!(report.faults[0].touched, touched, "{what}");
+    }
+}
+
+#[test]
+fn what_a_kind_of_frame_costs_is_waited_for_by_those_who_need_it() {
+    let write_ms = |cpu: &str| {
+        let report = run(&five(30, &format!("[[app]]\nname = \"shop\"\n[cpu.kind_us]\n{cpu}")), 1);
+        clean(&report);
+        report.measures["write_p50_ms"]
+    };
+    let [free, needed, other] = ["", "\"raft append\" = 40_000", "\"gossip shuffle\" = 40_000"].map(write_ms);
+    assert!(needed > free + 30.0 && other < free + 20.0, "{free}, {needed} and {other} ms");
+}
+
+#[test]
+fn a_node_that_cannot_keep_up_drops_frames() {
+    let report = run(&twelve("[cpu]\nframe_us = 500_000\n"), 1);
+    assert!(count(&report, "frames_cpu_full") > 0, "{}", report.to_text());
+}
+
+#[test]
+fn a_node_whose_clock_jumps_by_an_hour_says_so_and_is_well_again_once_it_is_right() {
+    for (by_ms, node) in [3_600_000, -3_600_000].into_iter().flat_map(|by_ms| (0..5).map(move |node| (by_ms, node))) {
+        let jump = fault(10, 30, "clock-jump", &format!("by_ms = {by_ms}\nwho = {{ node = {node} }}"));
+        let report = run(&five(60, &format!("[[app]]\nname = \"shop\"\n{jump}")), 1);
+        clean(&report);
+        assert!(count(&report, "notice_clock_off") > 0, "{}", report.to_text());
     }
 }
 

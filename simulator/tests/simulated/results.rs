@@ -8,7 +8,7 @@ use bocage_simulator::{
     run, write_report,
 };
 
-use crate::common::{parsed, small};
+use crate::common::{five, parsed, small};
 
 fn experiment(more: &str) -> Experiment {
     Experiment::parse(&small(more)).unwrap()
@@ -46,6 +46,7 @@ fn a_run_that_is_measured_is_the_same_run() {
             "detect_first_ms",
             "converge_ms",
             "false_death",
+            "stale_read_ms",
         ];
         assert!(counts.contains_key(name) || rare.contains(&name), "{name} was never taken: {counts:?}");
     }
@@ -57,6 +58,14 @@ fn a_run_that_is_measured_is_the_same_run() {
     let available = rows.iter().filter(|row| row.measure == "availability");
     assert!(available.clone().all(|row| (0.0..=1.0).contains(&row.value)));
     assert!(available.clone().any(|row| row.value < 1.0), "a cut is seen");
+}
+
+#[test]
+fn what_is_fetched_to_mend_cells_is_measured_and_what_founded_them_is_not() {
+    let mesh = "[[app]]\nname = \"a\"\ncount = 4\n[[fault]]\nat_s = 20\nwhat = \"leave\"\nwho = { node = 1 }\n";
+    let rows = measured(&five(60, mesh), 1).rows;
+    let first = rows.iter().find(|row| row.measure == "recovery_bytes_per_s" && row.value > 0.0);
+    assert!(first.is_some_and(|row| row.time_s > 20.0), "{first:?}");
 }
 
 #[test]
