@@ -70,7 +70,17 @@ const CHOSEN_MIN: usize = 2;
 
 /// So many more than `active_max` may come uninvited. Everybody's choices fall on others by chance: were there as many places
 /// as choices, the last ones would be looked for for ever.
-const CALLERS: usize = 2;
+const CALLERS: usize = 4;
+
+/// So many neighbours may be of other jurisdictions, where this one has enough nodes for the other places. Everybody asks for one, which
+/// takes a place at both ends: of two places none would be left.
+const ABROAD: usize = 3;
+
+/// For so long after its start a node asks at home only for the neighbours of its own choice. Mostly the others come by themselves.
+const CALLERS_AWAITED: Duration = Duration::from_secs(10);
+
+/// Contacts in one message: about as many as its receiver keeps of one peer.
+const CONTACTS_TOLD: usize = CONTACTS_MAX / 2;
 
 /// So many candidates in a row may turn this node down before it waits between them: twice as long after each.
 const REFUSALS: u32 = 4;
@@ -94,6 +104,8 @@ pub(super) struct Overlay {
     chosen: FlatSet<NodeId>,
     /// Neighbours of the last run.
     anchors: Vec<NodeId>,
+    /// See [`CALLERS_AWAITED`].
+    awaits_callers_until: Instant,
     /// Who told of a contact that was not met yet.
     told: FlatMap<NodeId, NodeId>,
     /// Known, neighbours included: at most `passive_max` beside neighbours.
@@ -129,6 +141,8 @@ struct Patience {
 
 /// How many neighbours of each class there are, may be, and could be found.
 struct Room {
+    /// All are neighbours of all.
+    small: bool,
     capacity: usize,
     homes: usize,
     abroads: usize,
@@ -156,6 +170,15 @@ impl Patience {
 }
 
 impl Overlay {
+    /// How likely a contact is to have no place for a neighbour: least if it came by itself, most if it did not want this node.
+    fn seems_full(&self, node: &NodeId) -> u8 {
+        if self.failed.contains_key(node) {
+            2
+        } else {
+            u8::from(self.told.contains_key(node) || self.chosen.contains(node))
+        }
+    }
+
     fn forget(&mut self, node: &NodeId) {
         if !self.active.contains_key(node) {
             self.contacts.remove(node);
@@ -235,8 +258,8 @@ impl Membership {
         let home_target = target.saturating_sub(abroad_possible.min(1)).min(home_possible);
         let abroad_target = (target - home_target).min(abroad_possible);
         let home_max = capacity - abroad_possible.min(1);
-        let abroad_max = capacity.saturating_sub(home_possible).max(2);
-        Room { capacity, homes, abroads, home_target, abroad_target, home_max, abroad_max }
+        let abroad_max = capacity.saturating_sub(home_possible).max(ABROAD);
+        Room { small, capacity, homes, abroads, home_target, abroad_target, home_max, abroad_max }
     }
 
     fn classes(&self) -> (usize, usize) {
@@ -252,10 +275,10 @@ impl Membership {
             self.overlay.chosen.iter().filter(|node| self.overlay.active.get(node) == Some(&self.home)).count();
         let own_choice = CHOSEN_MIN.min(room.home_target).saturating_sub(chosen);
         let own_choice = self.candidates_up_to(true, own_choice);
-        let lacking = [
-            room.abroad_target.saturating_sub(room.abroads),
-            room.home_target.saturating_sub(room.homes).max(own_choice),
-        ];
+        let at_home = room.home_target.saturating_sub(room.homes).max(own_choice);
+        let awaited = self.overlay.awaits_callers_until.since(now.instant);
+        let awaits = !room.small && at_home > own_choice && !awaited.is_zero();
+        let lacking = [room.abroad_target.saturating_sub(room.abroads), if awaits { own_choice } else { at_home }];
         self.seek(now, true, lacking[1]);
         self.seek(now, false, lacking[0]);
         if self.overlay.active.len() > room.capacity {
@@ -264,7 +287,7 @@ impl Membership {
         let seeking = lacking.iter().zip(self.overlay.patience).filter(|(lacking, _)| **lacking > 0);
         let again = seeking.map(|(_, patience)| patience.wait(now).clamp(FILL_AGAIN, SHUFFLE)).min().unwrap_or(CALM);
         let wait = if self.overlay.pending.is_empty() { again } else { FILL_AGAIN };
-        let wait = self.jittered(wait);
+        let wait = self.jittered(wait).min(if awaits { awaited } else { Duration::MAX });
         self.wake(Timer::Fill, now.instant + wait, "look for neighbours");
     }
 
@@ -378,23 +401,24 @@ impl Membership {
 
     pub(super) fn unlinked(&mut self, now: Now, node: NodeId) {
         if self.overlay.active.contains_key(&node) {
-            self.drop_neighbour(node);
+            self.neighbour_lost(now, node);
         }
-        self.fill_now(now);
     }
 
     pub(super) fn on_neighbour(&mut self, now: Now, from: NodeId, urgent: bool, me: Contact, contacts: Vec<Contact>) {
         let Some(link) = self.links.get(&from) else { return };
         let jurisdiction = link.jurisdiction;
-        self.meet(now, from, jurisdiction, me, contacts);
+        // Whom callers know, all know: those who were there first, and have no place left.
+        let knows_few = self.overlay.contacts.len() < SMALL;
+        self.meet(now, from, jurisdiction, me, if knows_few { contacts } else { Vec::new() });
         let accepted = self.admit(from, jurisdiction, urgent);
         if accepted {
             self.add_neighbour(now, from, jurisdiction);
+            self.fill_now(now);
         }
-        let contacts = self.sample(now, jurisdiction, from);
+        let contacts = self.sample_by(now, jurisdiction, from, Overlay::seems_full);
         let me = self.me(now);
         self.send(from, Message::Welcome { accepted, me, contacts });
-        self.fill_now(now);
     }
 
     /// Whether there is room for a neighbour; makes some for an urgent one. For one from abroad only if nobody else here is from
@@ -472,6 +496,10 @@ impl Membership {
                 self.lose_patience(now, false);
             }
             self.drop_neighbour(from);
+            // Urged again it would give up another, who would urge it again.
+            if !self.room().small {
+                self.overlay.failed.insert(from, now.instant + FAILED_FOR);
+            }
             self.fill_now(now);
         }
     }
@@ -503,7 +531,7 @@ impl Membership {
         self.leave_trees(node);
     }
 
-    /// A neighbour is down, though its link may stand.
+    /// A neighbour is down, or its link is.
     pub(super) fn neighbour_lost(&mut self, now: Now, node: NodeId) {
         self.drop_neighbour(node);
         self.fill_now(now);
@@ -562,19 +590,27 @@ impl Membership {
 
     /// Some contacts for a peer of a jurisdiction: most of them of its own.
     fn sample(&mut self, now: Now, jurisdiction: Jurisdiction, to: NodeId) -> Vec<Contact> {
+        self.sample_by(now, jurisdiction, to, |_, _| 0)
+    }
+
+    /// The same, those of the lowest rank first.
+    fn sample_by(
+        &mut self,
+        now: Now,
+        jurisdiction: Jurisdiction,
+        to: NodeId,
+        rank: impl Fn(&Overlay, &NodeId) -> u8,
+    ) -> Vec<Contact> {
         self.freshen(now.wall);
-        let mut all: Vec<&Contact> = self
-            .overlay
-            .contacts
-            .values()
-            .filter(|it| it.node != to && now.wall <= it.seen + CONTACT_AGE_MAX)
-            .collect();
+        let known = self.overlay.contacts.values().filter(|it| it.node != to && now.wall <= it.seen + CONTACT_AGE_MAX);
+        let mut all = Vec::with_capacity(self.overlay.contacts.len());
+        all.extend(known.map(|it| (rank(&self.overlay, &it.node), it)));
         self.rng.shuffle(&mut all);
-        let (theirs, others): (Vec<&Contact>, Vec<&Contact>) =
-            all.into_iter().partition(|it| it.jurisdiction == jurisdiction);
-        let others_least = others.len().min(CONTACTS_MAX / 4);
-        let theirs = theirs.into_iter().take(CONTACTS_MAX - others_least);
-        theirs.chain(others).take(CONTACTS_MAX).cloned().collect()
+        all.sort_by_key(|(rank, _)| *rank);
+        let of =
+            |theirs: bool| all.iter().map(|(_, it)| *it).filter(move |it| (it.jurisdiction == jurisdiction) == theirs);
+        let others_least = of(false).take(CONTACTS_TOLD / 4).count();
+        of(true).take(CONTACTS_TOLD - others_least).chain(of(false)).take(CONTACTS_TOLD).cloned().collect()
     }
 
     /// Linked nodes are seen now.
@@ -592,7 +628,7 @@ impl Membership {
         if let Some(chosen) = self.rng.index(neighbours.len()) {
             let (node, jurisdiction) = neighbours[chosen];
             let mut contacts = self.sample(now, jurisdiction, node);
-            contacts.truncate(CONTACTS_MAX - 1);
+            contacts.truncate(CONTACTS_TOLD - 1);
             contacts.push(self.me(now));
             self.send(node, Message::Shuffle { answer: false, contacts });
         }
@@ -660,6 +696,7 @@ impl Membership {
 
     /// Starts from the contacts of an earlier run, whatever their age.
     pub(super) fn recall(&mut self, contacts: Vec<Contact>, now: Now) {
+        self.overlay.awaits_callers_until = now.instant + CALLERS_AWAITED;
         self.overlay.anchors = contacts.iter().take(ANCHORS).map(|contact| contact.node).collect();
         for contact in contacts.into_iter().take(CACHED_MAX) {
             let seen = now.wall - CONTACT_AGE_MAX / 2;

@@ -26,14 +26,14 @@ use bocage_protocol::{
     random::Rng,
     record::{Kind, Scope, Subject},
 };
-use rayon::prelude::*;
+use rayon::{ThreadBuilder, ThreadPool, ThreadPoolBuilder, prelude::*};
 
 use self::{
     roster::Roster,
     sector::{Member, Sector},
 };
 use crate::{
-    Cores, Report, Violation,
+    Cores, Report, Violation, alike,
     chance::seed_of,
     measure::{Measures, Samples, ms, ratio},
     network::Network,
@@ -99,16 +99,22 @@ pub(crate) fn run(
         Cores::One => 1,
         Cores::Two => 2,
     };
-    let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build().expect("threads can be started");
-    let mut crowd = pool.install(|| Crowd::new(scenario, settings.clone(), seed));
-    while !crowd.over {
-        spectator.stays(Duration::from_nanos(crowd.at)).then_some(())?;
-        pool.install(|| (0..WINDOWS_UNASKED).for_each(|_| crowd.go_on()));
-    }
-    let report = crowd.report(scenario, seed, began.elapsed());
-    // Giving back what a hundred thousand nodes held takes seconds.
-    pool.install(|| crowd.sectors.into_par_iter().for_each(drop));
-    Some(report)
+    let work = |thread: ThreadBuilder| {
+        let _gathered = alike::gathered(scenario.nodes());
+        thread.run();
+    };
+    let run = |pool: &ThreadPool| {
+        let mut crowd = pool.install(|| Crowd::new(scenario, settings.clone(), seed));
+        while !crowd.over {
+            spectator.stays(Duration::from_nanos(crowd.at)).then_some(())?;
+            pool.install(|| (0..WINDOWS_UNASKED).for_each(|_| crowd.go_on()));
+        }
+        let report = crowd.report(scenario, seed, began.elapsed());
+        // Giving back what a hundred thousand nodes held takes seconds.
+        pool.install(|| crowd.sectors.into_par_iter().for_each(drop));
+        Some(report)
+    };
+    ThreadPoolBuilder::new().num_threads(threads).build_scoped(work, run).expect("threads can be started")
 }
 
 impl Crowd {

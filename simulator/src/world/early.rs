@@ -160,7 +160,7 @@ impl<D: Daemon> World<D> {
 
     fn frame_early(&mut self, at: u64, node: u32, (from, epoch, slot): (u32, u32, u32)) -> bool {
         // Who was silent is heard first.
-        if !self.is_open(node, from, epoch) || self.hosts[node as usize].vigils.is_silent(from) {
+        if !self.is_open(node, from, epoch) || self.is_silent_to(node, from) {
             return false;
         }
         let (frame, mark) = self.frames.take(slot);

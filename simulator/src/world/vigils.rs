@@ -165,6 +165,12 @@ impl<D: Daemon> World<D> {
         self.later(node, after, Input::Link { peer, change: LinkChange::Heard });
     }
 
+    /// Whether a node was told that a peer is silent. As long as one is, its driver goes on looking.
+    pub(super) fn is_silent_to(&self, node: u32, peer: u32) -> bool {
+        let host = &self.hosts[node as usize];
+        host.looks && host.vigils.is_silent(peer)
+    }
+
     /// A frame came: its sender lives. Whoever was told otherwise hears that first.
     pub(super) fn hears_by_frame(&mut self, node: u32, from: u32) {
         let at = self.at;
