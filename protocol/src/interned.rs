@@ -22,7 +22,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use crate::time::Timestamp;
+use crate::{random::mix, time::Timestamp};
 
 /// Entries of a block, on average. More: whoever differs in one entry has more for itself; fewer: longer lists of blocks.
 const BLOCK: u128 = 32;
@@ -205,10 +205,13 @@ impl<K: Key, V: Value> Place<K, V> {
         if let Some(known) = gathered(print) {
             self.block = known;
         } else {
+            let was_shared = Arc::strong_count(&self.block) > 1;
             let own = Arc::make_mut(&mut self.block);
             change(&mut own.entries);
             own.print = print;
-            gather(&self.block);
+            if was_shared || is_shown() {
+                gather(&self.block);
+            }
         }
         self.head = self.first().head();
     }
@@ -382,10 +385,16 @@ struct Pool {
     blocks: HashMap<u128, Weak<dyn Any + Send + Sync>, BuildHasherDefault<Printed>>,
     /// Those that no map has any more are looked for when there are so many.
     swept_at: usize,
+    /// How often blocks were changed that only one map had.
+    own_changes: u64,
 }
 
 /// Fewer blocks are not worth looking through.
 const SWEPT_MIN: usize = 4_096;
+
+/// A block that one map has for itself and changes is mostly changed again before another map could want it, or is like no other. So it is
+/// gathered only once in so many times: of a thousand maps that come to the same, about so many keep a copy of their own.
+const SHOWN_ONE_IN: u64 = 8;
 
 thread_local! {
     static POOL: RefCell<Option<Pool>> = const { RefCell::new(None) };
@@ -419,6 +428,16 @@ fn gathered<K: Key, V: Value>(print: u128) -> Option<Arc<Block<K, V>>> {
     found.downcast().ok()
 }
 
+/// Whether a block that one map has for itself is gathered this time.
+fn is_shown() -> bool {
+    POOL.with_borrow_mut(|pool| {
+        pool.as_mut().is_some_and(|pool| {
+            pool.own_changes += 1;
+            mix(pool.own_changes).is_multiple_of(SHOWN_ONE_IN)
+        })
+    })
+}
+
 fn gather<K: Key, V: Value>(block: &Arc<Block<K, V>>) {
     POOL.with_borrow_mut(|pool| {
         let Some(pool) = pool else { return };
@@ -448,9 +467,15 @@ mod tests {
     #[test]
     fn maps_that_heard_the_same_in_another_order_lie_in_memory_once() {
         let _gathered = Gathered::begin();
-        let (mut one, mut other) = (Map::default(), Map::default());
+        let heard = || {
+            let mut map = Map::default();
+            (0..1_000).for_each(|key| assert_eq!(map.insert(key, key), None));
+            map
+        };
+        // The first few may keep copies of their own.
+        let _many: Vec<Map> = (0..100).map(|_| heard()).collect();
+        let (mut one, mut other) = (heard(), Map::default());
         for key in 0..1_000 {
-            one.insert(key, key);
             other.insert(999 - key, 0);
             other.insert(999 - key, 999 - key);
         }

@@ -2,7 +2,7 @@
 //!
 //! Records that are still under way in the broadcast, and those about to expire, are left out: both sides would
 //! otherwise differ all the time, and dead records would be passed round.
-use std::{cmp::Ordering, collections::BTreeSet, time::Duration};
+use std::{cmp::Ordering, time::Duration};
 
 use minicbor::{Decode, Encode};
 
@@ -35,8 +35,8 @@ const LAST: Key = Key { tier: Tier::Asked, kind: Kind(u16::MAX), subject: Subjec
 pub(super) struct Totals {
     /// By tier; empty until there is a record.
     sums: [Vec<u64>; 2],
-    /// By version, all that are later than `young_from`.
-    young: InternedMap<(u64, Key), ()>,
+    /// By version, all that are later than `young_from`, each with its [`term`].
+    young: InternedMap<(u64, Key), u64>,
     /// It never goes back: after a clock that was ahead is put right, sets are read whole until its time has come.
     young_from: u64,
 }
@@ -134,10 +134,15 @@ fn bucket(subject: &Subject) -> u8 {
     subject.0[0] / (u8::MAX / BUCKETS + 1)
 }
 
-/// Puts a record into the sum of its bucket, or takes it out again.
-fn count(sums: &mut [u64], known: &Known, add: fn(u64, u64) -> u64) {
-    let sum = &mut sums[usize::from(bucket(&known.body.subject))];
-    *sum = add(*sum, crate::random::mix(prefix(&known.hash)));
+/// What a record adds to the sum of its bucket.
+fn term(known: &Known) -> u64 {
+    crate::random::mix(prefix(&known.hash))
+}
+
+/// Puts a term into the sum of a subject's bucket, or takes it out again.
+fn count(sums: &mut [u64], subject: &Subject, term: u64, add: fn(u64, u64) -> u64) {
+    let sum = &mut sums[usize::from(bucket(subject))];
+    *sum = add(*sum, term);
 }
 
 impl Totals {
@@ -145,16 +150,16 @@ impl Totals {
     pub(super) fn add(&mut self, key: Key, known: &Known) {
         let Some(sums) = self.sums.get_mut(key.tier as usize) else { return };
         sums.resize(usize::from(BUCKETS), 0);
-        count(sums, known, u64::wrapping_add);
+        count(sums, &key.subject, term(known), u64::wrapping_add);
         if known.body.order.version > self.young_from {
-            self.young.insert((known.body.order.version, key), ());
+            self.young.insert((known.body.order.version, key), term(known));
         }
     }
 
     /// It is in force no more.
     pub(super) fn remove(&mut self, key: Key, known: &Known) {
         let Some(sums) = self.sums.get_mut(key.tier as usize) else { return };
-        count(sums, known, u64::wrapping_sub);
+        count(sums, &key.subject, term(known), u64::wrapping_sub);
         if known.body.order.version > self.young_from {
             self.young.remove(&(known.body.order.version, key));
         }
@@ -168,9 +173,9 @@ impl Totals {
         }
     }
 
-    /// Those of later versions than `newest`, if they are known.
-    fn later_than(&self, newest: u64) -> Option<impl Iterator<Item = Key>> {
-        let later = self.young.range((newest, LAST)..=(u64::MAX, LAST)).map(|((_, key), ())| *key);
+    /// Those of later versions than `newest`, with their terms, if they are known.
+    fn later_than(&self, newest: u64) -> Option<impl Iterator<Item = (&Key, u64)>> {
+        let later = self.young.range((newest, LAST)..=(u64::MAX, LAST)).map(|((_, key), term)| (key, *term));
         (newest >= self.young_from).then_some(later)
     }
 }
@@ -182,9 +187,11 @@ impl RecordSet {
         let young = self.totals.later_than(settled.newest);
         let kept = self.totals.sums.get(tier as usize).filter(|sums| !sums.is_empty()).cloned();
         let (Some(young), Some(mut sums)) = (young, kept) else { return self.summed(tier, settled) };
-        let left_out: BTreeSet<Key> = young.chain(self.expiring_by(settled.dying)).collect();
-        for key in left_out.into_iter().filter(|key| key.tier == tier) {
-            self.range(key..=key).for_each(|(_, known)| count(&mut sums, known, u64::wrapping_sub));
+        let dying = self.expiring_by(settled.dying).flat_map(|key| self.range(key..=key));
+        let not_young = dying.filter(|(_, known)| known.body.order.version <= settled.newest);
+        let left_out = young.chain(not_young.map(|(key, known)| (key, term(known))));
+        for (key, term) in left_out.filter(|(key, _)| key.tier == tier) {
+            count(&mut sums, &key.subject, term, u64::wrapping_sub);
         }
         sums
     }
@@ -193,7 +200,7 @@ impl RecordSet {
     pub(super) fn summed(&self, tier: Tier, settled: Settled) -> Vec<u64> {
         let mut sums = vec![0; usize::from(BUCKETS)];
         let included = self.of_tier(tier).filter(|known| settled.includes(known));
-        included.for_each(|known| count(&mut sums, known, u64::wrapping_add));
+        included.for_each(|known| count(&mut sums, &known.body.subject, term(known), u64::wrapping_add));
         sums
     }
 

@@ -664,18 +664,23 @@ impl RecordSet {
 
     /// All in force of a tier, by kind and subject.
     pub fn of_tier(&self, tier: Tier) -> impl Iterator<Item = &Shared> {
-        self.of_kinds(tier, Kind(0), Kind(u16::MAX))
+        self.of_kinds(tier, Kind(0), Kind(u16::MAX)).map(|(_, record)| record)
     }
 
     /// All in force of a kind in a tier, by subject.
     pub fn of_kind(&self, tier: Tier, kind: Kind) -> impl Iterator<Item = &Shared> {
-        self.of_kinds(tier, kind, kind)
+        self.of_kinds(tier, kind, kind).map(|(_, record)| record)
     }
 
-    fn of_kinds(&self, tier: Tier, first: Kind, last: Kind) -> impl Iterator<Item = &Shared> {
+    /// Whom those of a kind in a tier are about, in order: no record is looked into.
+    pub fn subjects(&self, tier: Tier, kind: Kind) -> impl Iterator<Item = Subject> {
+        self.of_kinds(tier, kind, kind).map(|(key, _)| key.subject)
+    }
+
+    fn of_kinds(&self, tier: Tier, first: Kind, last: Kind) -> impl Iterator<Item = (&Key, &Shared)> {
         let from = Key { tier, kind: first, subject: Subject([0; 32]) };
         let to = Key { tier, kind: last, subject: Subject([u8::MAX; 32]) };
-        self.range(from..=to).map(|(_, record)| record)
+        self.range(from..=to)
     }
 
     pub(super) fn range(&self, keys: RangeInclusive<Key>) -> impl Iterator<Item = (&Key, &Shared)> {
