@@ -34,13 +34,14 @@ for_s = 5
 "#;
 
 /// What befalls the small ones, and how their nodes and links are.
-const BEFALLS: [(&str, &str); 7] = [
+const BEFALLS: [(&str, &str); 8] = [
     ("small-stall", "what = \"stall\"\nwho = { any = 2 }"),
     ("small-wipe", "what = \"wipe\"\nwho = { any = 1 }"),
     ("small-cut", "what = \"cut\"\nwho = { jurisdiction = \"DE\" }"),
     ("small-loss", "what = \"loss\"\nper_mille = 200\nwho = { jurisdiction = \"FR\" }"),
     ("small-fail-sync", "what = \"fail-sync\"\nwho = { any = 1 }"),
     ("small-clocks", "what = \"power\"\nwho = { any = 2 }\n[clock]\noffset_ms_max = 2_000\ndrift_ppm_max = 200"),
+    ("small-cpu", "what = \"clock-jump\"\nby_ms = -90_000\nwho = { any = 1 }\n[cpu]\nframe_us = 300"),
     ("small-mixed", "what = \"crash\"\nwho = { any = 1 }\n[knobs]\nprevious_wire_per_mille = 500"),
 ];
 

@@ -209,8 +209,8 @@ impl Membership {
 
     /// Nodes that could become neighbours, of this jurisdiction or of others; some of them more than once.
     fn candidates(&self, home: bool) -> impl Iterator<Item = NodeId> {
-        let presences = home.then_some(Tier::Home).into_iter().flat_map(|tier| self.set.of_kind(tier, Kind::PRESENCE));
-        let all = self.heard_of(home).chain(presences.map(|known| NodeId(known.body.subject.0)));
+        let presences = home.then_some(Tier::Home).into_iter().flat_map(|tier| self.set.subjects(tier, Kind::PRESENCE));
+        let all = self.heard_of(home).chain(presences.map(|subject| NodeId(subject.0)));
         let is_member = !self.is_outside();
         all.filter(move |node| is_member && self.may_court(*node))
     }
@@ -334,12 +334,14 @@ impl Membership {
         if count == 0 || (waits && !self.overlay.active.is_empty()) {
             return;
         }
-        let candidates: FlatSet<NodeId> = self.candidates(home).collect();
-        let (under_way, mut candidates): (Vec<NodeId>, Vec<NodeId>) =
-            candidates.iter().partition(|node| self.overlay.pending.contains_key(node));
-        if under_way.len() >= count {
+        let under_way = self.overlay.pending.values().filter(|courted| courted.home == home).count();
+        if under_way >= count {
             return;
         }
+        let mut candidates: Vec<NodeId> =
+            self.candidates(home).filter(|node| !self.overlay.pending.contains_key(node)).collect();
+        candidates.sort();
+        candidates.dedup();
         self.rng.shuffle(&mut candidates);
         // Whoever is linked already answers soonest: what a newcomer without a neighbour needs. Then who was a neighbour
         // in the last run; then who is known by its presence, of an operator that is no neighbour yet.
@@ -349,7 +351,7 @@ impl Membership {
         candidates.sort_by_cached_key(|node| {
             (!self.overlay.anchors.contains(node), alone && !self.links.contains_key(node), !met(node))
         });
-        for node in candidates.into_iter().take(count - under_way.len()) {
+        for node in candidates.into_iter().take(count - under_way) {
             self.court(now, node, home);
         }
     }

@@ -134,7 +134,7 @@ impl Crowd {
         let apart = network.least_delay_between_sites().filter(|delay| *delay > 0);
         let (count, window) = apart.map_or((1, LOOK_EVERY), |delay| (SECTORS, delay));
         let roster = Roster::new(&population, &places, count, seed);
-        let mut sectors: Vec<Sector> = (0..count).map(|number| Sector::new(number, count, &network, seed)).collect();
+        let mut sectors: Vec<Sector> = (0..count).map(|number| Sector::new(number, &roster, &network, seed)).collect();
         let between = settings.gather_s * SECOND / (places.len() as u64).max(1);
         for node in roster.nodes() {
             sectors[roster.seat(node).sector()].start_at(u64::from(node) * between, node);

@@ -19,6 +19,8 @@ pub(super) struct Roster {
     mesh: MeshId,
     config: Config,
     seed: Seed,
+    /// How many nodes each sector has.
+    pub(super) members: Vec<u32>,
     seats: Vec<Seat>,
     papers: Vec<(NodeIdentity, Arc<Certified>)>,
     numbers: FxHashMap<NodeId, u32>,
@@ -62,6 +64,7 @@ impl Roster {
             config: population.membership(),
             seed,
             seats: places.iter().map(seat).collect(),
+            members,
             numbers: papers.iter().map(|(identity, _)| identity.node()).zip(0..).collect(),
             papers,
             said: BTreeMap::new(),

@@ -133,15 +133,14 @@ impl Tally {
 }
 
 impl Sector {
-    /// One of so many.
-    pub(super) fn new(number: usize, sectors: usize, network: &Network, seed: Seed) -> Self {
+    pub(super) fn new(number: usize, roster: &Roster, network: &Network, seed: Seed) -> Self {
         let seed = seed.split_for("sector", &(number as u64).to_be_bytes());
         Self {
             number,
             at: 0,
-            members: Vec::new(),
+            members: Vec::with_capacity(roster.members[number] as usize),
             queue: Queue::default(),
-            outgoing: (0..sectors).map(|_| None).collect(),
+            outgoing: roster.members.iter().map(|_| None).collect(),
             incoming: Vec::new(),
             network: network.with_draws_of(seed),
             memo: Memo::default(),
@@ -369,6 +368,9 @@ impl Turn<'_> {
 
     fn send(&mut self, to: NodeId, message: Message) {
         let (node, Sector { at, members, network, tally, .. }) = (self.node, &mut *self.sector);
+        if matches!(message, Message::Neighbour { .. }) {
+            tally.count("neighbours_asked");
+        }
         let frame = Frame::Gossip(message);
         let mark = FrameMark::of(WIRE_NEWEST, &frame);
         tally.traffic.sent(traffic::kind(&frame), traffic::Sent::one(mark.size_bytes));

@@ -53,6 +53,14 @@ fn sites_without_a_delay_between_them_hear_everything_too() {
     assert_eq!(report.violations, [], "{}", report.to_text());
 }
 
+/// Where all places were taken each asked some fifteen others.
+#[test]
+fn a_newcomer_to_a_large_mesh_asks_few_others_until_it_has_its_neighbours() {
+    let report = run(&Scenario::parse(&FOUR_HUNDRED.replace("nodes = 10", "nodes = 50")).unwrap(), 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+    assert!(report.counts["neighbours_asked"] < 9 * report.counts["nodes_ever"], "{}", report.to_text());
+}
+
 #[test]
 fn who_hears_nothing_and_what_is_expected_in_vain_are_violations() {
     let report =
