@@ -5,7 +5,7 @@
 //! places (W. W. Peterson, *Addressing for Random-Access Storage*, 1957). That is one fetch, where a B-tree takes several.
 //!
 //! Finding costs O(log n) whatever the keys are. Adding and removing move what lies behind: these are for maps that are bounded by a few
-//! thousand small entries.
+//! thousand small entries, and of which no frame changes many.
 use std::{cmp::Ordering, fmt};
 
 /// So many places are tried one after the other from where a key should be, before the rest is halved.

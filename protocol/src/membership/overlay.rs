@@ -76,7 +76,8 @@ const CALLERS: usize = 4;
 /// takes a place at both ends: of two places none would be left.
 const ABROAD: usize = 3;
 
-/// For so long after its start a node asks at home only for the neighbours of its own choice. Mostly the others come by themselves.
+/// For so long a newcomer asks at home only for the neighbours of its own choice: mostly the others come by themselves. Who starts again
+/// asks for all at once, for some of those that it knew may be gone.
 const CALLERS_AWAITED: Duration = Duration::from_secs(10);
 
 /// Contacts in one message: about as many as its receiver keeps of one peer.
@@ -334,7 +335,8 @@ impl Membership {
         if count == 0 || (waits && !self.overlay.active.is_empty()) {
             return;
         }
-        let under_way = self.overlay.pending.values().filter(|courted| courted.home == home).count();
+        let pending = self.overlay.pending.iter();
+        let under_way = pending.filter(|(node, courted)| courted.home == home && !self.tally.is_down(node)).count();
         if under_way >= count {
             return;
         }
@@ -493,14 +495,15 @@ impl Membership {
     }
 
     pub(super) fn on_part(&mut self, now: Now, from: NodeId) {
-        if let Some(jurisdiction) = self.overlay.active.get(&from) {
-            if *jurisdiction != self.home {
+        if let Some(home) = self.overlay.active.get(&from).map(|jurisdiction| *jurisdiction == self.home) {
+            if !home {
                 self.lose_patience(now, false);
             }
             self.drop_neighbour(from);
-            // Urged again it would give up another, who would urge it again.
-            if !self.room().small {
-                self.overlay.failed.insert(from, now.instant + FAILED_FOR);
+            // Urged again it would give up another, who would urge it again. So others are asked, where there are enough.
+            self.overlay.failed.insert(from, now.instant + FAILED_FOR);
+            if self.room().small || self.candidates(home).next().is_none() {
+                self.overlay.failed.remove(&from);
             }
             self.fill_now(now);
         }
@@ -698,7 +701,9 @@ impl Membership {
 
     /// Starts from the contacts of an earlier run, whatever their age.
     pub(super) fn recall(&mut self, contacts: Vec<Contact>, now: Now) {
-        self.overlay.awaits_callers_until = now.instant + CALLERS_AWAITED;
+        if contacts.is_empty() {
+            self.overlay.awaits_callers_until = now.instant + CALLERS_AWAITED;
+        }
         self.overlay.anchors = contacts.iter().take(ANCHORS).map(|contact| contact.node).collect();
         for contact in contacts.into_iter().take(CACHED_MAX) {
             let seen = now.wall - CONTACT_AGE_MAX / 2;

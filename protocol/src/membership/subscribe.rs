@@ -56,7 +56,7 @@ pub(super) struct Subscriptions {
     due: bool,
     theirs: FlatMap<NodeId, Subscriber>,
     /// The same by subject.
-    by_subject: FlatMap<Subject, FlatSet<NodeId>>,
+    by_subject: BTreeMap<Subject, FlatSet<NodeId>>,
     /// When lapsed subscriptions were last swept out.
     swept: Instant,
     pub(super) rosters: BTreeMap<NodeId, Roster>,
@@ -83,7 +83,7 @@ impl Subscriptions {
                 continue;
             }
             if !is_held {
-                self.by_subject.get_or_insert_with(subject, FlatSet::default).insert(peer);
+                self.by_subject.entry(subject).or_default().insert(peer);
                 held += 1;
             }
             if !is_held || lapsed {

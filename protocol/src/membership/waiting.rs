@@ -1,5 +1,5 @@
 //! Headers that wait for company before they are told. Most go to several nodes, so each is kept once, with those who are to get it.
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use crate::{
     id::NodeId,
@@ -16,13 +16,15 @@ pub(super) struct Waiting {
 
 impl Waiting {
     pub(super) fn add(&mut self, header: Header, mut to: Vec<NodeId>) {
-        for (ours, nodes) in self.in_slot(&header) {
+        let is_spent = |ours: &Header, nodes: &mut Vec<NodeId>| {
             if header.outranks(ours) {
                 nodes.retain(|node| !to.contains(node));
             } else {
                 to.retain(|node| !nodes.contains(node));
             }
-        }
+            nodes.is_empty()
+        };
+        self.headers.extract_if(slot_of(&header), is_spent).for_each(drop);
         if !to.is_empty() {
             self.headers.entry(header).and_modify(|nodes| nodes.extend(&to)).or_insert(to);
         }
@@ -30,7 +32,7 @@ impl Waiting {
 
     /// A node has this record: it is told of none that is no newer.
     pub(super) fn is_known_to(&mut self, node: NodeId, header: &Header) {
-        for (_, nodes) in self.in_slot(header).filter(|(ours, _)| !ours.outranks(header)) {
+        for (_, nodes) in self.headers.range_mut(slot_of(header)).filter(|(ours, _)| !ours.outranks(header)) {
             nodes.retain(|it| *it != node);
         }
     }
@@ -58,11 +60,12 @@ impl Waiting {
         }
         told
     }
+}
 
-    fn in_slot(&mut self, header: &Header) -> impl Iterator<Item = (&Header, &mut Vec<NodeId>)> {
-        let first = Header { order: Order { line: 0, generation: 0, version: 0 }, hash: 0, ..*header };
-        self.headers.range_mut(first..).take_while(move |(ours, _)| ours.slot() == first.slot())
-    }
+/// All versions of a header's record.
+fn slot_of(header: &Header) -> RangeInclusive<Header> {
+    let with = |all: u64| Header { order: Order { line: all, generation: all, version: all }, hash: all, ..*header };
+    with(0)..=with(u64::MAX)
 }
 
 #[cfg(test)]
@@ -78,6 +81,13 @@ mod tests {
             order: Order { line: 0, generation: 0, version },
             hash: 7,
         }
+    }
+
+    #[test]
+    fn who_says_a_thousand_versions_takes_the_room_of_one() {
+        let mut waiting = Waiting::default();
+        (0..1_000).for_each(|version| waiting.add(header(5, version), vec![NodeId([1; 32])]));
+        assert_eq!(waiting.headers.len(), 1);
     }
 
     #[test]

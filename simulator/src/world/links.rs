@@ -316,6 +316,10 @@ impl<D: Daemon> World<D> {
 
     /// A node has a frame once it has computed for all that came before, and for this one.
     pub(super) fn at_cpu(&mut self, node: u32, from: u32, epoch: u32, slot: u32) {
+        if !self.is_open(node, from, epoch) {
+            self.frames.take(slot);
+            return self.tally.count("frames_lost");
+        }
         let begins = self.hosts[node as usize].computes_until.max(self.at);
         if begins > self.at + BACKLOG_MAX {
             self.frames.take(slot);
