@@ -42,6 +42,9 @@ struct KeptHead {
     former: BTreeMap<NodeId, Timestamp>,
     #[n(7)]
     before: Vector,
+    /// Of `before`, what has to come back from others. Left out: nothing.
+    #[n(8)]
+    given_up: Option<Vector>,
 }
 
 /// An op that was done.
@@ -137,8 +140,8 @@ pub(super) fn found(keyed: &BTreeMap<Blob, Blob>, lost: &BTreeSet<Blob>) -> BTre
         found.doubtful |= head.is_none();
         let head = head.map(|kept| {
             found.company = Company { members: kept.members, former: kept.former };
-            let KeptHead { slot, seen, filled, floor, forgotten, before, .. } = kept;
-            Head { slot, seen, filled, floor, forgotten, before }
+            let KeptHead { slot, seen, filled, floor, forgotten, before, given_up, .. } = kept;
+            Head { slot, seen, filled, floor, forgotten, before, given_up: given_up.unwrap_or_default() }
         });
         found.stores = Stores::recall(head.unwrap_or_default(), entries);
         found
@@ -155,9 +158,10 @@ fn of(key: &Blob) -> Option<(CellId, u8)> {
 
 /// What to write down of the keys that changed, and of the head.
 pub(super) fn ops(cell: CellId, stores: &Stores, company: &Company, changed: &BTreeSet<Name>) -> Vec<StoreOp> {
-    let Head { slot, seen, filled, floor, forgotten, before } = stores.head.clone();
+    let Head { slot, seen, filled, floor, forgotten, before, given_up } = stores.head.clone();
+    let given_up = (!given_up.is_empty()).then_some(given_up);
     let Company { members, former } = company.clone();
-    let head = KeptHead { slot, seen, filled, floor, forgotten, members, former, before };
+    let head = KeptHead { slot, seen, filled, floor, forgotten, members, former, before, given_up };
     let mut ops = vec![StoreOp::Put { key: head_key(cell), value: codec::encode(&head) }];
     for name in changed {
         let key = value_key(cell, name);

@@ -213,7 +213,9 @@ impl Sharing {
 
     fn settle_leaving(&mut self) {
         let has = |node: &NodeId| self.peers.get(node).and_then(|peer| peer.has.as_ref());
-        let kept = self.company.members.iter().filter_map(has).any(|has| has.covers(&self.stores.head.seen));
+        let head = &self.stores.head;
+        let kept =
+            self.company.members.iter().filter_map(has).any(|has| has.covers(&head.seen) && has.covers(&head.before));
         self.done |= self.over && self.under_way.is_none() && kept;
     }
 

@@ -65,8 +65,10 @@ pub(super) struct Head {
     pub(super) floor: Option<Stamp>,
     /// The writes that were forgotten tombstones.
     pub(super) forgotten: Vector,
-    /// What was seen before all began anew: seen again once it is filled.
+    /// What was seen before all began anew: seen again once it is filled, and what was given up of it has come back.
     pub(super) before: Vector,
+    /// Of that, what was given up because another had it.
+    pub(super) given_up: Vector,
 }
 
 /// A piece of what somebody lacks.
@@ -255,6 +257,7 @@ impl Stores {
         let follows = upto.iter().all(|(slot, _)| self.head.seen.of(slot) >= basis.of(slot));
         if follows {
             self.head.seen.join(upto);
+            self.see_again();
         }
         Some((changed, follows))
     }
@@ -331,13 +334,16 @@ impl Stores {
                 changed.insert(name);
             }
         }
-        let before = self.head.seen.clone();
+        let (mut before, mut given_up) = (self.head.before.clone(), self.head.given_up.clone());
+        before.join(&self.head.seen);
+        given_up.join(&before.meet(seen));
         self.head = Head {
             slot,
             seen: Vector::default(),
             filled: false,
             forgotten: Vector::default(),
             before,
+            given_up,
             ..self.head.clone()
         };
         changed
@@ -345,9 +351,21 @@ impl Stores {
 
     /// All that some member had is here.
     pub(super) fn fill(&mut self) {
-        let before = std::mem::take(&mut self.head.before);
-        self.head.seen.join(&before);
         self.head.filled = true;
+        self.see_again();
+    }
+
+    /// What was kept when all began anew counts as seen, of each writer whose earlier writes are back. No sooner: nobody sends what is seen.
+    fn see_again(&mut self) {
+        let head = &mut self.head;
+        if !head.filled {
+            return;
+        }
+        for (slot, number) in std::mem::take(&mut head.before).iter() {
+            let is_back = head.seen.of(slot) >= head.given_up.of(slot);
+            if is_back { &mut head.seen } else { &mut head.before }.see(slot, number);
+        }
+        head.given_up = head.given_up.meet(&head.before);
     }
 
     fn replace(&mut self, name: &Name, held: Held) {

@@ -335,6 +335,27 @@ fn whoever_missed_a_forgotten_deletion_begins_anew_and_keeps_what_only_it_wrote(
     }
 }
 
+/// Seed 3 of `converge.toml`: filled by a member that had not heard of its count, a node took for seen what it had given up, and never had it
+/// again.
+#[test]
+fn what_was_given_up_to_begin_anew_comes_back_however_soon_the_node_is_filled_and_however_often_it_begins() {
+    for times in 1..=2 {
+        let mut copies = two();
+        copies.write(1, add(2)).unwrap();
+        copies.take(0, 1);
+        copies.write(1, Write::Set { store: STORE.to_owned(), key: "own".to_owned(), value: "kept".into() }).unwrap();
+        let theirs = copies.stores[0].head.seen.clone();
+        for time in 0..times {
+            copies.stores[1].begin_anew(Slot([9 + time; 16]), &theirs);
+        }
+        copies.stores[1].fill();
+        copies.take(1, 0);
+        copies.take(0, 1);
+        assert_eq!(value(&copies, 1).as_deref(), Some("2"));
+        assert_eq!(copies.values(0), copies.values(1));
+    }
+}
+
 #[test]
 fn a_piece_is_bounded_and_the_next_goes_on_behind_it() {
     let mut copies = two();
