@@ -119,7 +119,7 @@ impl Memo {
 fn digest(envelope: &Envelope) -> u128 {
     let mut mixer = Mixer::default();
     mixer.bytes(envelope.domain.as_bytes());
-    mixer.bytes(&envelope.payload);
+    mixer.blob(&envelope.payload);
     mixer.bytes(&envelope.key.0);
     mixer.bytes(&envelope.signature.0);
     mixer.finish()

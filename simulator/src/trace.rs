@@ -1,6 +1,6 @@
 //! The trace: one hash over every input and output of every node, with its time. Two runs that differ anywhere, if only
 //! by a delivery moved by 1 ns, have different traces; so equal hashes in two processes mean equal runs.
-use std::{convert::Infallible, fmt};
+use std::{cell::RefCell, convert::Infallible, fmt};
 
 use bocage_protocol::{
     codec::Blob,
@@ -14,6 +14,7 @@ use bocage_protocol::{
     wire::{WIRE_NEWEST, Wire},
 };
 use minicbor::{Encode, encode};
+use twox_hash::XxHash3_128;
 
 /// A fast streaming hash of 128 bits, the same on every machine. Not for adversaries: for noticing differences.
 ///
@@ -81,6 +82,11 @@ impl Mixer {
         }
     }
 
+    /// Takes many bytes in, as one piece.
+    pub(crate) fn blob(&mut self, bytes: &[u8]) {
+        self.bytes(&XxHash3_128::oneshot(bytes).to_le_bytes());
+    }
+
     /// Takes the encoding of a value in.
     pub(crate) fn value<T: Encode<()>>(&mut self, value: &T) {
         match minicbor::encode(value, &mut *self) {
@@ -92,11 +98,6 @@ impl Mixer {
     /// Takes a value in as it is shown: for rare ones without an encoding.
     pub(crate) fn shown(&mut self, value: &impl fmt::Debug) {
         fmt::Write::write_fmt(self, format_args!("{value:?}")).expect("a mixer takes every byte");
-    }
-
-    /// Bytes taken in so far.
-    pub(crate) const fn len(&self) -> u64 {
-        self.len
     }
 
     /// The hash of all that was taken in.
@@ -125,8 +126,10 @@ impl fmt::Write for Mixer {
     }
 }
 
-/// Most frames are shorter.
-const FRAME_BYTES_OFTEN: usize = 1 << 10;
+thread_local! {
+    /// The frame that was marked last, encoded.
+    static MARKED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+}
 
 /// A frame's hash and its length on the wire, made once when it is sent and shared by all who receive it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,15 +140,11 @@ pub(crate) struct FrameMark {
 
 impl FrameMark {
     pub(crate) fn of(wire: u16, frame: &Frame) -> Self {
-        // As a whole: encoders write a few bytes at a time, and a mixer takes words.
-        let mut bytes = Vec::with_capacity(FRAME_BYTES_OFTEN);
-        match minicbor::encode_with((wire, frame), &mut bytes, &mut Wire(wire)) {
-            Ok(()) => {}
-            Err(_) => unreachable!("a vector takes every byte"),
-        }
-        let mut mixer = Mixer::default();
-        mixer.bytes(&bytes);
-        Self { digest: mixer.finish(), size_bytes: mixer.len() }
+        MARKED.with_borrow_mut(|bytes| {
+            bytes.clear();
+            minicbor::encode_with((wire, frame), &mut *bytes, &mut Wire(wire)).expect("a vector takes every byte");
+            Self { digest: XxHash3_128::oneshot(bytes), size_bytes: bytes.len() as u64 }
+        })
     }
 }
 
@@ -215,7 +214,7 @@ pub(crate) fn of_input(input: &Input, mark: Option<FrameMark>) -> u128 {
         Input::Datagram { from, bytes } => {
             mixer.word(5);
             mixer.bytes(&from.0);
-            mixer.bytes(bytes);
+            mixer.blob(bytes);
         }
         Input::Herald { frame, among } => {
             mixer.words([7, among.map_or(u64::MAX, u64::from)]);
@@ -270,7 +269,7 @@ pub(crate) fn of_output(output: &Output, mark: Option<FrameMark>) -> u128 {
         Output::Provide { content, bytes } => {
             mixer.word(3);
             mixer.bytes(&content.0);
-            mixer.bytes(bytes);
+            mixer.blob(bytes);
         }
         Output::Notice(Notice::Applied { cell, line, index, digest }) => {
             mixer.words([4, *line, *index]);
@@ -305,7 +304,7 @@ pub(crate) fn of_output(output: &Output, mark: Option<FrameMark>) -> u128 {
         Output::Datagram { to, bytes } => {
             mixer.word(9);
             mixer.bytes(&to.0);
-            mixer.bytes(bytes);
+            mixer.blob(bytes);
         }
         Output::Reply { request, result: Ok(Reply::Status(status)) } => {
             mixer.words([10, request.0]);
@@ -344,7 +343,7 @@ pub(crate) fn of_store_output(output: &store::Output) -> u128 {
     match output {
         store::Output::Write { op, segment, offset, bytes } => {
             mixer.words([1, op.0, segment.0, *offset]);
-            mixer.bytes(bytes);
+            mixer.blob(bytes);
         }
         store::Output::Sync { op, segment } => mixer.words([2, op.0, segment.0]),
         store::Output::Persisted(write) => mixer.words([3, write.0]),
@@ -370,7 +369,7 @@ pub(crate) fn of_store_input(input: &store::Input) -> u128 {
         store::Input::Done { op, bytes } => {
             let bytes = bytes.as_ref().map_or(&[][..], Blob::as_ref);
             mixer.words([1, op.0, bytes.len() as u64]);
-            mixer.bytes(without_zeros(bytes));
+            mixer.blob(without_zeros(bytes));
         }
         store::Input::Persist { write, .. } => mixer.words([2, write.0]),
         store::Input::Load { .. } | store::Input::Failed { .. } => mixer.shown(input),
