@@ -50,6 +50,9 @@ const CANDIDATES: u32 = 16;
 const GATHER_MAX: Duration = Duration::from_millis(1_500);
 /// Grants that do not come so long count as a no.
 const GRANT_MAX: Duration = Duration::from_secs(2);
+/// Who is not in a hurry waits so many times as long for both: a link, an introduction and an answer take four round trips, which is two
+/// seconds where one takes 470 ms.
+const PATIENT_TIMES: u32 = 2;
 /// Bytes are given so long to reach their hosts.
 const STORE_MAX: Duration = Duration::from_secs(20);
 /// A member that has not said that it started is told again after this.
@@ -274,8 +277,14 @@ impl Sponsor {
         for ask in asks {
             self.outbox.push(ask);
         }
-        self.arm(now, id, GATHER_MAX);
+        self.await_strangers(now, id, GATHER_MAX);
         self.plan_if_gathered(now, id);
+    }
+
+    /// Waits for nodes to which there may be no link yet.
+    fn await_strangers(&mut self, now: Now, id: u64, in_a_hurry: Duration) {
+        let times = if self.projects.get(&id).is_some_and(Project::is_urgent) { 1 } else { PATIENT_TIMES };
+        self.arm(now, id, in_a_hurry * times);
     }
 
     fn arm(&mut self, now: Now, id: u64, step: Duration) {
@@ -339,7 +348,7 @@ impl Sponsor {
             let message = Message::Grant { context, purpose, tenant, roles };
             self.outbox.push(Output::Send { to, addresses, message });
         }
-        self.arm(now, id, GRANT_MAX);
+        self.await_strangers(now, id, GRANT_MAX);
     }
 
     fn on_granted(&mut self, now: Now, from: NodeId, id: u64, result: Result<Vec<Signed<Grant>>, Refusal>) {

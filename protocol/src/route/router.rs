@@ -404,6 +404,20 @@ impl Router {
         }
     }
 
+    /// Why a host is not served here. That an app cannot be reached is not that there is none: caches and crawlers believe a 404.
+    fn unresolved(&self, host: &str) -> Refusal {
+        let has_answered =
+            |cell| self.apps.get(&cell).is_some_and(|known| known.local.is_some() || known.heard.is_some());
+        match self.bindings.of_host(host).filter(|binding| !has_answered(binding.cell)) {
+            Some(binding) => {
+                let detail =
+                    format!("no node of {} can be reached from here; try again, or at another edge", binding.app);
+                Refusal::definite(Code::Unreachable, detail)
+            }
+            None => Refusal::definite(Code::NotFound, format!("no app answers for {host} in this mesh")),
+        }
+    }
+
     /// Follows the cell of a binding from now on.
     fn follow(&mut self, now: Now, binding: &Binding) {
         if self.apps.len() >= FOLLOWED_MAX && !self.apps.contains_key(&binding.cell) {
@@ -711,8 +725,7 @@ impl Machine for Router {
                 Due::Waiting(id) => {
                     let Some(waiting) = self.waiting.get(&id) else { continue };
                     debug_assert!(waiting.until <= now.instant, "only what is due is popped");
-                    let detail = format!("no app answers for {} in this mesh", waiting.host);
-                    self.resolved(id, Err(Refusal::definite(Code::NotFound, detail)));
+                    self.resolved(id, Err(self.unresolved(&waiting.host)));
                 }
             }
         }

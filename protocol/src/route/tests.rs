@@ -10,6 +10,7 @@ use crate::{
     identity::{Keypair, Signed},
     machine::Machine,
     record::{Kind, Known, Order, Record, RecordBody, Scope, Shared, lifetime_max},
+    refusal::Code,
     time::{Instant, Now, Timestamp, millis},
 };
 
@@ -81,6 +82,21 @@ fn a_binding_that_nobody_asked_for_makes_no_traffic() {
     let (cell, voter) = (CellId::of(b"cell"), Keypair::from_secret(&[3; 32]));
     let mut router = router();
     assert!(step(&mut router, at(0), Input::Learned(binding(cell, &voter))).is_empty());
+}
+
+#[test]
+fn an_app_whose_nodes_do_not_answer_is_unreachable_and_only_an_unknown_one_is_not_found() {
+    let refused = |app| {
+        let mut router = router();
+        step(&mut router, at(0), Input::Learned(binding(CellId::of(b"cell"), &Keypair::from_secret(&[3; 32]))));
+        let context = Context::until(RequestId(1), at(5_000).instant);
+        step(&mut router, at(0), Input::Resolve { context, host: host_of(app, TenantId::of(b"tenant"), "zone") });
+        router.handle_timeout(at(5_000));
+        std::iter::from_fn(|| router.poll_output()).find_map(|output| {
+            if let Output::Resolved { result: Err(refusal), .. } = output { Some(refusal.code) } else { None }
+        })
+    };
+    assert_eq!((refused("app"), refused("other")), (Some(Code::Unreachable), Some(Code::NotFound)));
 }
 
 /// An app was once looked for at its first cell, whose word had the higher count, until that expired.

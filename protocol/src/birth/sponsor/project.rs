@@ -205,6 +205,11 @@ impl Project {
         }
     }
 
+    /// Whether an app lacks a vote or an instance at home meanwhile.
+    pub(super) const fn is_urgent(&self) -> bool {
+        matches!(self.goal, Goal::Seek { .. }) && self.law().is_none()
+    }
+
     /// The least that a candidate must have free.
     pub(super) fn need(&self) -> Resources {
         match &self.goal {

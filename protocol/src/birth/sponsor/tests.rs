@@ -102,7 +102,7 @@ fn a_gate_that_is_silent_is_planned_without_in_the_end() {
     let asked = story.asked();
     story.market_answers(asked[0].1.request);
     assert_eq!(story.drain(), []);
-    story.sponsor.handle_timeout(after(GATHER_MAX));
+    story.sponsor.handle_timeout(after(GATHER_MAX * PATIENT_TIMES));
     assert!(is_planned(&story.drain()));
 }
 
