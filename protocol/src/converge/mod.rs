@@ -274,7 +274,7 @@ impl Machine for Converge {
             Input::PeerDown(node) => self.link(now, node, false),
             Input::Persisted { cell, write } => {
                 if let Some(sharing) = self.shared.get_mut(&cell) {
-                    sharing.persisted(now, write, &mut self.outbox);
+                    sharing.persisted(write, &mut self.outbox);
                     self.step(now, cell);
                 }
             }

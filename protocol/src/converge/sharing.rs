@@ -41,7 +41,7 @@ const TELL_AFTER: Duration = Duration::from_secs(1);
 const ASK_AFTER: Duration = Duration::from_secs(2);
 /// See [`ASK_AFTER`].
 const ASK_MAX: Duration = Duration::from_mins(1);
-/// What was sent to a member is not sent again before.
+/// What a member says that it lacks is not sent again before. Writes that are pushed meanwhile do not put that off: they may never pause.
 const RESEND_AFTER: Duration = Duration::from_secs(1);
 /// A node that came to an app waits so long for another's state before it serves what it has.
 pub const FILL_MAX: Duration = Duration::from_secs(5);
@@ -300,7 +300,7 @@ impl Sharing {
         }
     }
 
-    pub(super) fn persisted(&mut self, now: Now, write: WriteId, outbox: &mut Outbox<Output>) {
+    pub(super) fn persisted(&mut self, write: WriteId, outbox: &mut Outbox<Output>) {
         let Some((under_way, _)) = &self.under_way else { return };
         if *under_way > write {
             return;
@@ -308,7 +308,7 @@ impl Sharing {
         for answer in self.under_way.take().map(|(_, answers)| answers).unwrap_or_default() {
             outbox.push(answer);
         }
-        self.push_own(now, outbox);
+        self.push_own(outbox);
     }
 
     /// A write never will be durable. What is in memory may be gone after a restart, so nobody hears of it, and whoever waits is
@@ -335,7 +335,7 @@ impl Sharing {
     }
 
     /// What this node wrote goes at once to everybody who was in step with it.
-    fn push_own(&mut self, now: Now, outbox: &mut Outbox<Output>) {
+    fn push_own(&mut self, outbox: &mut Outbox<Output>) {
         let slot = self.stores.head.slot;
         let own = self.stores.head.seen.of(slot);
         for (node, peer) in &mut self.peers {
@@ -345,7 +345,6 @@ impl Sharing {
             }
             let Piece { basis, entries, upto, more } = self.stores.lacking(&peer.sent, Some(slot));
             peer.sent.join(&upto);
-            peer.resend_at = now.instant + RESEND_AFTER;
             outbox.push(Output::Send {
                 to: *node,
                 cell: self.cell,

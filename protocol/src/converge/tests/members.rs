@@ -263,6 +263,19 @@ fn who_cannot_speak_to_the_writer_hears_of_it_from_others() {
 }
 
 #[test]
+fn a_push_that_was_lost_is_made_up_for_while_writes_go_on() {
+    let mut world = World::new();
+    world.cut.extend([(0, 1), (0, 2)]);
+    world.add(0);
+    world.cut.clear();
+    for _ in 0..10 {
+        world.ask(0, None, Write::Increment { store: STORE.into(), key: "other".into(), delta: 1 });
+        world.pass(Duration::from_millis(500));
+    }
+    world.all_count(1);
+}
+
+#[test]
 fn a_retry_that_reaches_the_same_node_counts_once_also_after_a_restart() {
     let mut world = World::new();
     let op = fixture::op("visitor", 1);
