@@ -48,7 +48,8 @@ impl Leases {
         self.set_asleep(now, cell, None);
     }
 
-    /// Stops the clocks of a cell's leases, or starts them as if each had just been renewed.
+    /// Stops the clocks of a cell's leases, or starts them as if each had just been renewed. A nap puts no renewal off: a leader who
+    /// cannot get all to sleep tries again and again, and his time runs on.
     fn set_asleep(&mut self, now: Now, cell: CellId, on: Option<NodeId>) {
         let Some(seen) = self.cells.get_mut(&cell) else { return };
         let was_awake = std::mem::replace(&mut seen.asleep, on).is_none();
@@ -59,7 +60,9 @@ impl Leases {
         for instance in instances {
             if let Some(held) = self.held.get_mut(&instance).filter(|_| on.is_none()) {
                 let every = held.duration / RENEWALS_PER_LEASE;
-                held.renew_at = now.instant + held::until_renewal(now.wall, cell, every);
+                let was_a_nap = now.instant < held.renew_at + every;
+                let anew = now.instant + held::until_renewal(now.wall, cell, every);
+                held.renew_at = if was_a_nap { held.renew_at.max(now.instant) } else { anew };
             }
             self.arm(instance);
         }
