@@ -106,6 +106,8 @@ pub enum Input {
     },
     /// This node is about to stop: others should lead what is led here.
     Depart,
+    /// This node's clock is off its peers', or right again.
+    ClockOff(bool),
     /// What is known of keys changed: for all replicas.
     Keys(Arc<Keyring>),
     /// A replica is needed that is on disk only: see [`Cells::is_resting`].
@@ -351,8 +353,16 @@ impl Cells {
     fn adopt(&mut self, now: Now, cell: CellId, replica: Replica) {
         self.open.insert(cell, replica);
         self.drain(now, cell);
+        self.tell_of_this_node(now, cell);
+    }
+
+    /// What all replicas were told before this one was here.
+    fn tell_of_this_node(&mut self, now: Now, cell: CellId) {
         if !self.keyring.is_empty() {
             self.hand(now, cell, CellInput::Keys(self.keyring.clone()));
+        }
+        if self.said.clock_off {
+            self.hand(now, cell, CellInput::ClockOff(true));
         }
     }
 
@@ -464,6 +474,7 @@ impl Cells {
             | CellInput::Verdict { .. }
             | CellInput::Drain { .. }
             | CellInput::Depart
+            | CellInput::ClockOff(_)
             | CellInput::Keys(_)
             | CellInput::Later { .. }
             | CellInput::Found { .. } => return,
@@ -648,6 +659,10 @@ impl Machine for Cells {
                 self.said.departs = true;
                 self.rouse_those(None, Dormant::can_hand_over);
                 self.hand_to_all(now, &CellInput::Depart);
+            }
+            Input::ClockOff(off) => {
+                self.said.clock_off = off;
+                self.hand_to_all(now, &CellInput::ClockOff(off));
             }
             Input::Keys(keyring) => {
                 let before = std::mem::replace(&mut self.keyring, keyring);

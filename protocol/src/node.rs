@@ -461,7 +461,10 @@ impl Node {
             reach::Output::Reachable(addresses) => {
                 self.hand(HandOver::Membership(membership::Input::Addresses(addresses)));
             }
-            reach::Output::ClockOff(off) => self.hand(HandOver::Membership(membership::Input::ClockOff(off))),
+            reach::Output::ClockOff(off) => {
+                self.hand(HandOver::Membership(membership::Input::ClockOff(off)));
+                self.hand(HandOver::Cells(cells::Input::ClockOff(off)));
+            }
             reach::Output::Doubled(addresses) => {
                 self.hand(HandOver::Membership(membership::Input::Doubled(addresses)));
             }

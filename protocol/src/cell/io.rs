@@ -84,6 +84,8 @@ pub enum Input {
     },
     /// This node is about to stop: another should lead.
     Depart,
+    /// This node's clock is off its peers', so that another should lead; or it is right again.
+    ClockOff(bool),
     /// What is known of keys changed.
     Keys(Arc<Keyring>),
     /// A candidate asked for with `Seek` said yes, or nobody did.

@@ -38,6 +38,8 @@ pub(super) struct Resting {
 pub(super) struct Said {
     verdicts: BTreeMap<NodeId, Vec<Signed<RecordBody>>>,
     pub(super) departs: bool,
+    /// Its clock is off.
+    pub(super) clock_off: bool,
 }
 
 impl Said {
@@ -138,9 +140,7 @@ impl Cells {
 
     /// Tells one that is back how its nodes are, and what was said to all.
     fn brief(&mut self, now: Now, cell: CellId, dormant: &Dormant) {
-        if !self.keyring.is_empty() {
-            self.hand(now, cell, CellInput::Keys(self.keyring.clone()));
-        }
+        self.tell_of_this_node(now, cell);
         let description = dormant.description();
         self.ended.set(cell, ended::forgotten(now, &description));
         let members: BTreeSet<NodeId> = description.members.iter().map(|member| member.node).collect();

@@ -39,6 +39,8 @@ const TOGETHER: Duration = Duration::from_millis(20);
 pub(super) struct Roster {
     pub(super) inner: Vec<NodeId>,
     pub(super) outer: Vec<NodeId>,
+    /// Of these, who is worth a link. Nobody at home is asked about others, and of a node at home the tree brings all that is said.
+    asked: Vec<NodeId>,
 }
 
 /// What a peer wants to hear: whenever it asks, it names all.
@@ -312,7 +314,9 @@ impl Membership {
             return;
         }
         let nodes = |contacts: &[Contact]| contacts.iter().map(|it| it.node).collect();
-        let roster = Roster { inner: nodes(&inner), outer: nodes(&outer) };
+        let is_asked = |it: &&Contact| it.jurisdiction != self.home && !self.is_home(from);
+        let asked = inner.iter().chain(&outer).filter(is_asked).map(|it| it.node).collect();
+        let roster = Roster { inner: nodes(&inner), outer: nodes(&outer), asked };
         let is_news = self.subscriptions.rosters.get(&from) != Some(&roster);
         inner.into_iter().chain(outer).for_each(|contact| self.remember(now, contact));
         if is_news {
@@ -325,7 +329,7 @@ impl Membership {
     fn want_observers(&mut self) {
         let rosters = self.subscriptions.rosters.values();
         let now_wanted: BTreeSet<NodeId> =
-            rosters.flat_map(|it| it.inner.iter().chain(&it.outer)).copied().filter(|it| *it != self.me).collect();
+            rosters.flat_map(|it| &it.asked).copied().filter(|it| *it != self.me).collect();
         for node in self.wants.of(Reason::Subscribed) {
             if !now_wanted.contains(&node) {
                 self.unwant(node, Reason::Subscribed);

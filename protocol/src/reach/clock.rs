@@ -16,6 +16,9 @@ const CLOCK_PEERS_MIN: usize = 2;
 /// A clock that moves by less against the steady one is not set, only corrected.
 const CLOCK_SET_MIN: Duration = Duration::from_secs(1);
 
+/// Peers are told of a clock that was set at once, and so many seconds later: a frame may be lost.
+const TOLD_AGAIN_S: [u64; 5] = [4, 16, 64, 128, 512];
+
 impl Reach {
     /// This node's clock less the median of its peers', in milliseconds.
     #[must_use]
@@ -43,12 +46,16 @@ impl Reach {
         }
     }
 
-    /// This machine's clock was set: what was known of its peers' differs by as much.
+    /// This machine's clock was set: what was known of its peers' differs by as much. So does what they know of this one, and they are told:
+    /// else, where all are set together, each would take its own for wrong as long as its links last.
     pub(super) fn mind_own_clock(&mut self, now: Now) {
         let in_ms = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
         let is = in_ms(now.wall.0).saturating_sub(in_ms(millis(now.instant.as_duration())));
         let set_by = is.saturating_sub(*self.own_clock_ms.get_or_insert(is));
         if set_by.unsigned_abs() < millis(CLOCK_SET_MIN) {
+            if self.tells_clock.pop_if(|at| *at <= now.instant).is_some() {
+                self.greet_all(now);
+            }
             return;
         }
         self.own_clock_ms = Some(is);
@@ -56,5 +63,7 @@ impl Reach {
             *off_ms = off_ms.saturating_sub(set_by);
         }
         self.judge_clock();
+        self.tells_clock = TOLD_AGAIN_S.iter().rev().map(|after| now.instant + Duration::from_secs(*after)).collect();
+        self.greet_all(now);
     }
 }

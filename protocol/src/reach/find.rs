@@ -1,6 +1,7 @@
 //! Where is somebody of whom nobody here knows an address that works? Asks those linked nodes whose ids are closest to his
 //! by exclusive or, then those whom they name, ever closer: [Kademlia]'s lookup, over the address book that is there anyway.
-//! But all nodes of a jurisdiction know where each of them is: so those of his come first, and then one of each other.
+//! But all nodes of a jurisdiction know where each of them is: so those of his come first, and then one of each other. Where his
+//! jurisdiction is known nobody else is dialled for his sake: when it is cut off, all who miss somebody there would dial a dozen strangers.
 //!
 //! It finds addresses and nothing else. It runs in the machine and not in libp2p's `kad`, for that dials whom it likes and
 //! fills tables by itself, and what it decides no simulation would test. Answers are hints, like every word of others.

@@ -64,6 +64,11 @@ impl Reach {
     /// Introduces this node anew to everybody.
     pub(super) fn on_certificate(&mut self, now: Now, identity: NodeIdentity) {
         self.identity = identity;
+        self.greet_all(now);
+    }
+
+    /// Introduces this node again, on every link.
+    pub(super) fn greet_all(&mut self, now: Now) {
         let linked = self.peers.iter().filter(|(_, peer)| peer.has_link());
         for to in linked.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.greet(now, to);

@@ -138,6 +138,8 @@ pub struct Reach {
     clock_off: bool,
     /// This machine's wall clock less its steady one, in milliseconds, when it was last set.
     own_clock_ms: Option<i64>,
+    /// Peers are told of that again at the first step after each of these; the next is the last.
+    tells_clock: Vec<Instant>,
     admitted: Admitted,
     credentials: Option<Vec<Envelope>>,
     turned_away: Option<(NodeId, String)>,
@@ -170,6 +172,7 @@ impl Reach {
             offers_relay: config.relays,
             clock_off: false,
             own_clock_ms: None,
+            tells_clock: Vec::new(),
             admitted: Admitted::everybody(),
             credentials: None,
             turned_away: None,
@@ -536,6 +539,7 @@ impl Reach {
         peer.state = State::Linked;
         peer.failures = 0;
         peer.operator = certificate.operator;
+        peer.stands_in = Some(certificate.certificate.jurisdiction);
         peer.certificate = Some(Arc::clone(&certificate));
         peer.finds = hello.finds == Some(true);
         peer.parts = hello.parts == Some(true);

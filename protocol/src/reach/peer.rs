@@ -71,7 +71,7 @@ pub(super) struct Peer {
     /// What its link speaks, once it is linked.
     pub(super) wire: u16,
     pub(super) operator: OperatorId,
-    /// Where it stands, as those say who want it.
+    /// Where it stands, as it said itself, or those say who want it.
     pub(super) stands_in: Option<Jurisdiction>,
     /// Its introduction was refused: it is not dialled again at once.
     pub(super) refused: bool,

@@ -6,7 +6,7 @@ use super::{
     find::{self, Message, Place},
     peer::State,
 };
-use crate::{frame::Frame, id::NodeId, resources::Jurisdiction, time::Now};
+use crate::{frame::Frame, id::NodeId, membership::Address, resources::Jurisdiction, time::Now};
 
 impl Reach {
     /// Asks others where somebody is, who is wanted and not reached: first those to whom there is a link, and gates of jurisdictions
@@ -19,17 +19,29 @@ impl Reach {
         let certified = linked.filter_map(|(node, peer)| Some((*node, &peer.certificate.as_ref()?.certificate)));
         let mut known: Vec<_> = certified.map(|(node, by)| (node, by.jurisdiction)).collect();
         let met: BTreeSet<Jurisdiction> = known.iter().map(|(_, law)| *law).collect();
-        let strange = self.gates.iter().filter(|(law, _)| !met.contains(law));
-        known.extend(strange.flat_map(|(law, gates)| gates.iter().map(|(gate, _)| (*gate, *law))));
         let stands_in = self.peers.get(&target).and_then(|peer| peer.stands_in);
+        let strange =
+            self.gates.iter().filter(|(law, _)| !met.contains(law) && stands_in.is_none_or(|his| his == *law));
+        known.extend(strange.flat_map(|(law, gates)| gates.iter().map(|(gate, _)| (*gate, *law))));
+        // He may be a gate himself, and the only one.
+        let was_known = self.book.knows(target);
+        self.book.learn(target, &self.gate_addresses(target));
         self.finds.begin(target, stands_in, known);
         self.search(now, target);
+        if !was_known {
+            self.try_again(now, target);
+        }
     }
 
-    /// Whether others are asked where somebody is, from now on or already.
+    fn gate_addresses(&self, node: NodeId) -> Vec<Address> {
+        let gates = self.gates.iter().flat_map(|(_, gates)| gates.iter());
+        gates.filter(|(gate, _)| *gate == node).flat_map(|(_, addresses)| addresses.clone()).collect()
+    }
+
+    /// Whether others are asked where somebody is, from now on or already, or he was found at once.
     pub(super) fn is_looked_for(&mut self, now: Now, target: NodeId) -> bool {
         self.look_for(now, target);
-        self.finds.is_under_way(target)
+        self.finds.is_under_way(target) || self.book.knows(target)
     }
 
     /// Asks the next, if there is anybody left to ask.
@@ -38,9 +50,7 @@ impl Reach {
             if self.admits(node) {
                 self.ask(node, target);
             } else if !self.peers.get(&node).is_some_and(|peer| peer.seems_dead()) {
-                let gates = self.gates.iter().flat_map(|(_, gates)| gates.iter());
-                let addresses = gates.filter(|(gate, _)| *gate == node).flat_map(|(_, addresses)| addresses.clone());
-                self.want(now, Wanter::Find(target), node, &addresses.collect::<Vec<_>>(), true);
+                self.want(now, Wanter::Find(target), node, &self.gate_addresses(node), true);
                 self.arm(node);
             }
         }
@@ -106,7 +116,10 @@ impl Reach {
                 let places = self.closest(target, from);
                 self.say(from, Message::Found { target, places });
             }
-            Message::Found { target, places } => {
+            Message::Found { target, mut places } => {
+                if self.peers.get(&target).is_some_and(|peer| peer.stands_in.is_some()) {
+                    places.retain(|place| place.node == target);
+                }
                 let named = places.iter().map(|place| place.node);
                 if !self.finds.answered(from, target, named) {
                     return;

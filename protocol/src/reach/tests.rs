@@ -374,7 +374,8 @@ fn dials(outputs: &[Output]) -> Vec<PathKind> {
 }
 
 fn tick(reach: &mut Reach) -> (Now, Vec<Output>) {
-    let now = Now { instant: reach.poll_timeout().unwrap().at, wall: WALL };
+    let instant = reach.poll_timeout().unwrap().at;
+    let now = Now { instant, wall: WALL + instant.as_duration() };
     reach.handle_timeout(now);
     (now, drain(reach))
 }
@@ -565,6 +566,29 @@ fn somebody_abroad_is_looked_for_at_the_gates_of_his_country_where_nobody_is_lin
     let outputs = step(&mut reach, at(10), want);
     let dialled = outputs.iter().find_map(|it| if let Output::Dial { peer, .. } = it { Some(*peer) } else { None });
     assert_eq!(dialled, Some(gate), "{outputs:?}");
+}
+
+#[test]
+fn no_stranger_is_dialled_for_somebody_whose_country_is_known() {
+    let (mut reach, friend, lost) = (reach(&[]), identity(2, mesh()), identity(4, mesh()).node());
+    introduce(&mut reach, &friend, WALL);
+    step(&mut reach, at(10), Input::Stands { peer: lost, law: law("CN") });
+    step(&mut reach, at(10), Input::Want { by: Wanter::Routes, peer: lost, addresses: vec![], wanted: true });
+    let mut close = lost;
+    close.0[31] ^= 1;
+    let places = [close, lost].map(|node| Place { node, addresses: vec![PUBLIC.to_owned()] }).to_vec();
+    let message = Message::Found { target: lost, places };
+    let outputs = step(&mut reach, at(11), Input::Received { from: friend.node(), message });
+    assert!(matches!(&outputs[..], [Output::Dial { peer, .. }] if *peer == lost), "{outputs:?}");
+}
+
+#[test]
+fn a_gate_that_is_looked_for_is_dialled_where_its_summary_says() {
+    let (mut reach, gate) = (reach(&[]), identity(3, mesh()).node());
+    step(&mut reach, at(10), Input::Gates(vec![(law("CN"), vec![(gate, vec![PUBLIC.to_owned()])].into())]));
+    let outputs =
+        step(&mut reach, at(10), Input::Want { by: Wanter::Routes, peer: gate, addresses: vec![], wanted: true });
+    assert!(matches!(&outputs[..], [Output::Dial { peer, .. }] if *peer == gate), "{outputs:?}");
 }
 
 #[test]

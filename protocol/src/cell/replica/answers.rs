@@ -362,6 +362,7 @@ impl Replica {
             | Input::Verdict { .. }
             | Input::Drain { .. }
             | Input::Depart
+            | Input::ClockOff(_)
             | Input::Keys(_)
             | Input::Later { .. }
             | Input::Found { .. } => {}

@@ -16,7 +16,7 @@ use crate::{
     id::{InstanceId, NodeId, ReplicaId},
     identity::Signed,
     record::{Keyring, RecordBody},
-    time::Instant,
+    time::{Instant, Now},
 };
 
 /// The leader looks at its cell so often, and whenever something stirred.
@@ -27,6 +27,10 @@ const SEEK_AGAIN: Duration = Duration::from_secs(10);
 const SEEK_LOST: Duration = Duration::from_secs(30);
 /// A repair that did not show in the state is proposed again after so long.
 const REPAIR_AGAIN: Duration = Duration::from_secs(5);
+/// A leader whose clock is off hands over once it has led for so long: if all voters' are, each has the time to end a lease.
+const OFF_LEADS_MAX: Duration = Duration::from_secs(15);
+/// A wall clock that gains so much on the steady one from one step to the next was set.
+const SET_AHEAD_MIN: Duration = Duration::from_secs(1);
 /// Links and verdicts remembered, of members and hosts; the cell has far fewer.
 const NODES_MAX: usize = 256;
 /// Verdicts kept as evidence.
@@ -48,6 +52,8 @@ pub(super) struct Leading {
     draining: BTreeMap<NodeId, Draining>,
     /// This node is about to stop: it hands over whatever it leads.
     departs: bool,
+    /// This node's clock is off. It takes in no offers then, and could replace nobody.
+    clock_off: bool,
     /// Voters that did not take the lead over: not asked again before then.
     unwilling: BTreeMap<ReplicaId, Instant>,
     unlinked: BTreeSet<NodeId>,
@@ -98,6 +104,19 @@ impl Leading {
     /// It leads anew: what was silent while the cell slept was silent for its sake.
     pub(super) fn woke(&mut self, now: Instant) {
         self.since = self.since.map(|(term, _)| (term, now));
+        self.stirred = true;
+    }
+
+    /// If the wall clock was set ahead between two steps, leases look older than they are: their holders get the time to renew them.
+    pub(super) fn mind_clock(&mut self, before: Now, now: Now) {
+        if self.since.is_some() && now.wall.since(before.wall) > now.instant.since(before.instant) + SET_AHEAD_MIN {
+            self.woke(now.instant);
+        }
+    }
+
+    /// This node's clock is off, or right again.
+    pub(super) fn clock(&mut self, off: bool) {
+        self.clock_off = off;
         self.stirred = true;
     }
 
@@ -255,10 +274,12 @@ impl Replica {
             let answers = answered.is_some_and(|at| self.now.instant.since(at) <= self.election_timeout());
             Some((member, Known { matched: progress.matched, committed: progress.committed_index, answers }))
         };
+        let led_for = self.leading.since.map_or(Duration::ZERO, |(_, since)| self.now.instant.since(since));
+        let is_unfit = self.leading.clock_off && led_for > OFF_LEADS_MAX;
         Seen {
             down: Some(&self.leading.down),
             draining: Some(&self.leading.draining),
-            departs: (self.leading.departs || self.leading.is_draining(self.me)).then_some(self.me),
+            departs: (self.leading.departs || is_unfit || self.leading.is_draining(self.me)).then_some(self.me),
             unwilling: self.leading.unwilling.keys().copied().collect(),
             unlinked: Some(&self.leading.unlinked),
             missed: self.missed(state),
@@ -270,7 +291,7 @@ impl Replica {
             joined_by: self.leading.joined_by.map_or(u64::MAX, |(_, index)| index),
             now: self.now.instant,
             stamp: self.now.wall.max(state.time()),
-            led_for: self.leading.since.map_or(Duration::ZERO, |(_, since)| self.now.instant.since(since)),
+            led_for,
         }
     }
 

@@ -51,6 +51,8 @@ pub(super) struct Receiver {
     /// Room for uncommitted entries.
     pub(super) room: bool,
     pub(super) wall: Timestamp,
+    /// Cell time, as far as it has applied.
+    pub(super) time: Timestamp,
     /// Who leads in `term`, as it believes; 0: nobody.
     pub(super) leader: u64,
     /// To whom the leader of `term` has handed over, as it says; 0: to nobody.
@@ -92,7 +94,7 @@ pub(super) fn admit(message: RaftMessage, receiver: &Receiver) -> Result<Message
             if current && !message.entries.is_empty() && !receiver.room {
                 return Err(Untimely);
             }
-            if current && message.entries.iter().any(|entry| ahead(entry, receiver.wall)) {
+            if current && message.entries.iter().any(|entry| ahead(entry, receiver)) {
                 return Err(FromTheFuture);
             }
         }
@@ -248,14 +250,19 @@ pub(super) fn shows_out(message: &RaftMessage) -> bool {
         })
 }
 
-/// Whether an entry is stamped too far ahead of `wall`. Reads only the stamp, the first field of an encoded entry.
-fn ahead(entry: &LogEntry, wall: Timestamp) -> bool {
+/// Whether an entry is stamped too far ahead of the receiver's clock. Reads only the stamp, the first field of an encoded entry.
+///
+/// Cell time never goes back. If it is too far ahead already, clocks were set back since, and it stands in for them: else the cell
+/// could agree on nothing until they had caught up.
+fn ahead(entry: &LogEntry, receiver: &Receiver) -> bool {
     if entry.kind != 0 || entry.data.is_empty() {
         return false;
     }
     let mut decoder = Decoder::new(&entry.data);
     let stamp = decoder.array().and_then(|_| decoder.u64()).map_or(0, |stamp| stamp);
-    Timestamp(stamp) > wall + STAMP_AHEAD_MAX
+    let Receiver { wall, time, .. } = *receiver;
+    let now = if time > wall + STAMP_AHEAD_MAX { time } else { wall };
+    Timestamp(stamp) > now + STAMP_AHEAD_MAX
 }
 
 fn to_raft(kind: MessageType, message: RaftMessage) -> Option<Message> {

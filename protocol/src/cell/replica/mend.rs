@@ -43,7 +43,7 @@ pub(super) struct Seen<'a> {
     pub(super) down: Option<&'a BTreeMap<NodeId, Down>>,
     /// Nodes that say that they drain.
     pub(super) draining: Option<&'a BTreeMap<NodeId, Draining>>,
-    /// This node, if it is about to stop or drains: another should lead.
+    /// This node, if it is about to stop, drains or has a wrong clock: another should lead.
     pub(super) departs: Option<NodeId>,
     /// Voters that lately did not take the lead over.
     pub(super) unwilling: BTreeSet<ReplicaId>,

@@ -224,6 +224,7 @@ impl Replica {
 
     /// Runs one step, containing a panic to this replica.
     fn contained(&mut self, now: Now, step: impl FnOnce(&mut Self)) {
+        self.leading.mind_clock(self.now, now);
         self.now = now;
         let outcome = catch_unwind(AssertUnwindSafe(|| {
             step(self);
@@ -277,6 +278,7 @@ impl Replica {
                 self.leading.drain(node, presence.map(|presence| *presence));
                 self.wake_to_mend();
             }
+            Input::ClockOff(off) => self.leading.clock(off),
             Input::Depart => {
                 self.leading.depart();
                 self.wake_to_mend();
@@ -389,6 +391,7 @@ impl Replica {
             newcomer: self.state.is_none(),
             room: raft.store().bytes() < self.log_bytes_due() * LOG_SNAPSHOTS_MAX,
             wall: self.now.wall,
+            time: self.state.as_ref().map(State::time).unwrap_or_default(),
             leader: raft.leader_id,
             heir: if self.heir.term == raft.term { self.heir.replica } else { 0 },
             installing: raft.raft_log.applied < raft.store().floor(),

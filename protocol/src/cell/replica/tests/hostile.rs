@@ -219,6 +219,7 @@ fn a_newcomer_takes_no_first_state_in_which_it_votes_already() {
         newcomer: true,
         room: true,
         wall: FOUNDED,
+        time: FOUNDED,
         leader: 0,
         heir: 0,
         installing: false,
