@@ -216,6 +216,11 @@ impl Network {
         self.late.push(Late { fault, from, to, nanos });
     }
 
+    /// By how many nanoseconds faults that befall this node hold up its frames.
+    pub(crate) fn lateness(&self, node: u32) -> u64 {
+        self.late.iter().filter(|late| late.from[node as usize]).map(|late| late.nanos).sum()
+    }
+
     /// These nodes carry no more than so much from now on.
     pub(crate) fn throttle(&mut self, fault: usize, whom: &[u32], mbit: u64, at: u64) {
         let nodes = self.places.len();

@@ -1,6 +1,8 @@
 //! A random experiment of the swarm: a cell of five to nine nodes and a mix of faults, or somebody's own experiment and as many faults
 //! as there may be. Each seed takes only some kinds of fault, so that many seeds have much of few (A. Groce and others, *Swarm Testing*,
 //! 2012).
+use std::num::NonZero;
+
 use bocage_protocol::{random::Rng, resources::Jurisdiction};
 use toml::Spanned;
 
@@ -39,9 +41,16 @@ const KINDS: [What; 9] = [
     What::Leave,
 ];
 
+/// Kinds that it draws from besides: with these things go on, badly.
+const AILMENTS: [What; 7] =
+    [What::Delay, What::Throttle, What::Slow, What::ClockJump, What::DiskFull, What::Rot, What::BadRelease];
+
+/// No seed has more of them.
+const AILMENTS_MAX: u64 = 8;
+
 /// What clients do all along.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Load {
+pub enum Load {
     /// At most 200 operations in all.
     Light,
     /// 20 operations a second.
@@ -49,7 +58,17 @@ pub(crate) enum Load {
 }
 
 /// The experiment of a seed.
-pub(crate) fn scenario(seed: u64, load: Load) -> Scenario {
+#[must_use]
+pub fn scenario(seed: u64, load: Load) -> Scenario {
+    let mut scenario = breakdowns(seed, load);
+    let (nodes, voters) = (scenario.nodes(), scenario.app[0].voters);
+    add_ailments(&mut scenario.fault, nodes, voters, &mut seed_of(seed).split("ailments").rng());
+    scenario
+}
+
+/// The same with only those faults by which something stops working.
+#[must_use]
+pub fn breakdowns(seed: u64, load: Load) -> Scenario {
     let mut rng = seed_of(seed).split("hunt").rng();
     let nodes = 5 + rng.below(5);
     let voters = if nodes >= 7 && rng.chance(400) { 5 } else { 3 };
@@ -125,8 +144,7 @@ fn faults(nodes: u64, voters: u32, duration_s: u64, count: Option<u64>, rng: &mu
     let mut faults = Vec::new();
     for _ in 0..count {
         let what = kinds[index(rng, kinds.len())];
-        let takes_a_disk = matches!(what, What::Wipe | What::Replace | What::Leave);
-        if takes_a_disk {
+        if takes_a_disk(what) {
             if disks_left == 0 {
                 continue;
             }
@@ -136,6 +154,27 @@ fn faults(nodes: u64, voters: u32, duration_s: u64, count: Option<u64>, rng: &mu
     }
     faults.sort_by_key(|fault| fault.at_s);
     faults.into_iter().map(|fault| Spanned::new(0..0, fault)).collect()
+}
+
+/// Some of a few kinds, or none. Of the cuts that were drawn some flap, or part only some pairs.
+fn add_ailments(faults: &mut Vec<Spanned<Fault>>, nodes: u64, voters: u32, rng: &mut Rng) {
+    for cut in faults.iter_mut().map(Spanned::get_mut).filter(|fault| fault.what == What::Cut) {
+        cut.flaps_ms = rng.chance(200).then(|| [[300, 700], [3_000, 1_000], [8_000, 8_000]][index(rng, 3)]);
+        cut.part_per_mille = if rng.chance(200) { 500 } else { 0 };
+    }
+    let kinds: Vec<What> = AILMENTS.into_iter().filter(|_| rng.chance(300)).collect();
+    for _ in 0..=rng.below(AILMENTS_MAX) {
+        let Some(what) = rng.index(kinds.len()).map(|kind| kinds[kind]) else { break };
+        let disks = faults.iter().filter(|fault| takes_a_disk(fault.get_ref().what)).count();
+        if !takes_a_disk(what) || disks < (voters as usize - 1) / 2 {
+            faults.push(Spanned::new(0..0, fault(what, nodes, DURATION_S, rng)));
+        }
+    }
+    faults.sort_by_key(|fault| fault.get_ref().at_s);
+}
+
+const fn takes_a_disk(what: What) -> bool {
+    matches!(what, What::Wipe | What::Replace | What::Leave | What::Rot)
 }
 
 fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
@@ -162,22 +201,24 @@ fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
             fault.who = if rng.chance(500) { Select::default() } else { fault.who };
             fault.per_mille = [20, 200, 600][index(rng, 3)];
         }
+        What::BadRelease => fault.who = if rng.chance(500) { Select::default() } else { fault.who },
         What::Replace | What::Leave => fault.for_s = None,
-        What::Crash | What::Power | What::Wipe | What::Stall | What::FailSync => {}
-        What::Drain
-        | What::Revoke
-        | What::Recover
-        | What::RecoverApps
-        | What::BadRelease
-        | What::Delay
-        | What::Throttle
-        | What::Slow
-        | What::ClockJump
-        | What::Blackout
-        | What::Fire
-        | What::Crowd
-        | What::DiskFull
-        | What::Rot => unreachable!("they are not among KINDS"),
+        What::Delay => fault.delay_ms = [100, 700, 4_000][index(rng, 3)],
+        What::Throttle => fault.mbit = 1,
+        What::Slow => fault.slow_us = [1_000, 30_000, 300_000][index(rng, 3)],
+        What::ClockJump => {
+            // Less than anybody minds, between what cells and records put up with, more than both, and a time zone.
+            let by_ms = [10_000, 45_000, 100_000, 3_600_000][index(rng, 4)];
+            fault.by_ms = NonZero::new(if rng.chance(500) { by_ms } else { -by_ms });
+            // All believe one wrong source. Not by an hour: cells could replace nobody until it was over.
+            if by_ms < 3_600_000 && rng.chance(200) {
+                fault.who = Select::default();
+            }
+        }
+        What::Crash | What::Power | What::Wipe | What::Stall | What::FailSync | What::DiskFull | What::Rot => {}
+        What::Drain | What::Revoke | What::Recover | What::RecoverApps | What::Blackout | What::Fire | What::Crowd => {
+            unreachable!("they are not drawn")
+        }
     }
     fault
 }
@@ -195,8 +236,7 @@ mod tests {
             let read = Scenario::parse(&text).unwrap_or_else(|error| panic!("seed {seed}: {error}\n{text}"));
             assert_eq!(read.to_toml(), text, "seed {seed}");
             assert!((5..=9).contains(&drawn.nodes()) && !drawn.fault.is_empty());
-            let disks =
-                |fault: &&Spanned<Fault>| matches!(fault.get_ref().what, What::Wipe | What::Replace | What::Leave);
+            let disks = |fault: &&Spanned<Fault>| takes_a_disk(fault.get_ref().what);
             let voters = drawn.app[0].voters as usize;
             assert!(drawn.fault.iter().filter(disks).count() * 2 < voters, "a majority of disks survives");
             texts.insert(text);

@@ -27,7 +27,7 @@ use crate::{
     run_with,
     scenario::{Fault, Scenario, Sight},
 };
-use draw::Load;
+pub use draw::{Load, breakdowns, scenario as drawn};
 use shrink::{SHRINK_MAX, shrink};
 
 /// So many failing seeds are shrunk; of others only the first violation is told.

@@ -325,6 +325,13 @@ impl<D: Daemon> World<D> {
         touched
     }
 
+    fn end_delay(&mut self, number: u32) {
+        for (_, host) in (0..).zip(&mut self.hosts).filter(|(node, _)| self.network.lateness(*node) > 0) {
+            host.disturbed_at = host.disturbed_at.max(self.at);
+        }
+        self.network.heal(number as usize, self.at);
+    }
+
     /// Who stands on which side of what lies between nodes.
     fn both_sides(&self, spec: &scenario::Fault, stream: Seed) -> (Vec<bool>, Vec<bool>) {
         let mut from = vec![false; self.hosts.len()];
@@ -363,7 +370,7 @@ impl<D: Daemon> World<D> {
                     self.cut_began = None;
                 }
             }
-            What::Delay => self.network.heal(number as usize, self.at),
+            What::Delay => self.end_delay(number),
             What::Throttle => {
                 self.network.heal(number as usize, self.at);
                 self.plan_flows();

@@ -23,7 +23,7 @@ impl<D: Daemon> World<D> {
         let host = self.host(node);
         let (before, now) = (host.slow > 0, takes > 0);
         host.slow = takes;
-        host.disturbed_at = at;
+        host.disturbed_at = host.disturbed_at.max(at);
         self.slow_nodes = self.slow_nodes + u32::from(now) - u32::from(before);
     }
 

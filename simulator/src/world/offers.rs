@@ -20,6 +20,12 @@ const APART: u64 = 2 * SECOND;
 /// After a node came back, from wherever, verdicts against it may stand for so long.
 pub(super) const WELL_AFTER: u64 = 15 * SECOND;
 
+/// Who takes longer for each step may fall behind by seconds, and is not well.
+const WELL_SLOW_MAX: u64 = SECOND / 100;
+
+/// Nor is one whose frames a fault holds up for longer, one way.
+const WELL_LATE_MAX: u64 = SECOND / 4;
+
 /// Who was well for so long is no reason to change a cell.
 const STEADY_AFTER: u64 = 60 * SECOND;
 
@@ -143,6 +149,8 @@ impl<D: Daemon> World<D> {
             && !self.deaths.of_nodes.contains_key(&node)
             && host.runs()
             && !host.clock.has_jumped()
+            && host.slow <= WELL_SLOW_MAX
+            && self.network.lateness(node) <= WELL_LATE_MAX
             && self.network.is_whole()
             && host.disturbed_at + undisturbed <= self.at
             && self.last_cut_at + undisturbed <= self.at

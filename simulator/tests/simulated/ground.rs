@@ -267,6 +267,52 @@ fn a_node_whose_clock_jumps_by_an_hour_says_so_and_is_well_again_once_it_is_righ
 }
 
 #[test]
+fn an_app_goes_on_when_all_clocks_are_set_ahead_and_right_again() {
+    for by_ms in [20_000, 3_600_000] {
+        let jump = fault(20, 30, "clock-jump", &format!("by_ms = {by_ms}"));
+        let report = run(&five(60, &format!("[[app]]\nname = \"shop\"\n{jump}")), 1);
+        clean(&report);
+        assert_eq!(count(&report, "instances_stopped_or_failed"), 0, "{}", report.to_text());
+    }
+}
+
+#[test]
+fn a_leader_whose_clock_is_set_back_hands_over() {
+    let leaders = |more: &str| {
+        // Clients keep the cell awake.
+        let report = run(&five(60, &format!("[workload]\nthink_ms = 200\n[[app]]\nname = \"shop\"\n{more}")), 1);
+        clean(&report);
+        count(&report, "notice_leader")
+    };
+    let jump = |node| fault(20, 30, "clock-jump", &format!("by_ms = -3600000\nwho = {{ node = {node} }}"));
+    let as_ever = leaders("");
+    assert_eq!((0..5).filter(|node| leaders(&jump(*node)) > as_ever).count(), 1, "one of them leads");
+}
+
+#[test]
+fn an_app_is_deployed_at_the_first_try_among_strangers_470_ms_away() {
+    let text = r#"
+        name = "far"
+        start = "warm"
+        duration_s = 5
+        population = [
+            { jurisdiction = "CN", operators = 12 },
+            { jurisdiction = "FR", operators = 12 },
+            { jurisdiction = "DE", operators = 12 },
+            { jurisdiction = "BE", operators = 12 },
+            { jurisdiction = "NL", operators = 12 },
+            { jurisdiction = "ES", operators = 12 },
+            { jurisdiction = "IT", operators = 12 },
+            { jurisdiction = "PL", operators = 12 },
+        ]
+        network = { delay_ms = 235, handshake_round_trips = 2 }
+        app = [{ name = "shop", count = 16, home = ["CN"] }]"#;
+    let report = run(&parsed(text), 1);
+    clean(&report);
+    assert_eq!(count(&report, "deploys_refused"), 0, "{}", report.to_text());
+}
+
+#[test]
 fn a_border_that_flaps_for_some_pairs_breaks_links_again_and_again() {
     let cut = |more: &str| {
         let fault =

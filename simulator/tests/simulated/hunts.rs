@@ -3,8 +3,8 @@ use std::num::NonZero;
 
 use bocage_simulator::{
     Bug, Capsule, Property,
-    hunt::{Hunt, hunt},
-    replay,
+    hunt::{Hunt, Load, breakdowns, drawn, hunt},
+    replay, run,
 };
 
 use crate::common::{parsed, small};
@@ -51,8 +51,19 @@ fn in_an_experiment_of_ones_own_nothing_is_violated_and_a_planted_bug_is() {
 #[test]
 fn what_hunts_found_is_mended() {
     for seed in [59, 142, 360, 562, 924, 1_002, 1_742] {
-        let one = Hunt { within: None, seeds: seed..seed + 1, threads: NonZero::<usize>::MIN, bug: None };
-        let hunted = hunt(&one, &|_, _| {});
-        assert_eq!(hunted.violations, 0, "seed {seed}: {}", hunted.to_text());
+        for load in [Load::Light, Load::Busy] {
+            let report = run(&breakdowns(seed, load), seed);
+            assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+        }
+    }
+}
+
+/// All clocks were set at once, and who had started meanwhile or lost frames took its own for wrong ever after (183, 1546, 1859); hosts that were put to
+/// sleep and woken again and again renewed no lease (3308).
+#[test]
+fn what_hunts_found_among_ailments_is_mended() {
+    for seed in [183, 1_546, 1_859, 3_308] {
+        let report = run(&drawn(seed, Load::Light), seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }
 }
