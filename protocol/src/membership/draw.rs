@@ -6,6 +6,9 @@ use crate::{
     random::mix,
 };
 
+/// Operators that a node holds itself against first when it draws whom it watches. Others count all the same.
+const RIVALS_MAX: usize = 1_024;
+
 /// The nodes of a jurisdiction, of which some observe others. Kept up to date as they come and go: it is asked for every verdict.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Field(InternedMap<NodeId, Seat>);
@@ -45,6 +48,9 @@ pub(super) fn draw<'a>(
     let mut best: Vec<((u64, &NodeId), &OperatorId)> = Vec::with_capacity(count + 1);
     for (node, operator) in candidates {
         let rank = (score(*node, about), node);
+        if best.len() == count && best.last().is_some_and(|((least, _), _)| rank.0 < *least) {
+            continue;
+        }
         let place = best.iter().rposition(|(other, _)| *other > rank).map_or(0, |better| better + 1);
         if place < count && *operator != of && best[..place].iter().all(|(_, other)| *other != operator) {
             best.retain(|(_, other)| *other != operator);
@@ -53,6 +59,16 @@ pub(super) fn draw<'a>(
         }
     }
     best.into_iter().map(|((_, node), _)| *node).collect()
+}
+
+/// Whether more than `count` of these keys, each of another operator, beat `me` for `about`. Then `me` is not drawn, even if one of them is of
+/// `about`'s operator. It settles nearly all nodes of a large field, at a fraction of what looking at operators costs.
+fn is_outdrawn(rivals: &[u64], me: NodeId, about: NodeId, count: usize) -> bool {
+    let (own, salt, mut better) = (score(me, about), mix(key(about)), 0);
+    rivals.chunks(8).any(|some| {
+        better += some.iter().filter(|rival| mix(**rival ^ salt) > own).count();
+        better > count
+    })
 }
 
 impl Field {
@@ -77,20 +93,33 @@ impl Field {
 
     /// All whom `me`, of operator `mine`, is among the first `count` to watch, down or not.
     pub(super) fn drawn_for(&self, me: NodeId, mine: OperatorId, count: usize) -> impl Iterator<Item = NodeId> {
+        let rivals = self.rivals();
         let others = self.0.iter().filter(move |(_, seat)| seat.operator != mine);
-        others.filter(move |(about, seat)| self.draws(me, mine, **about, seat.operator, count)).map(|(about, _)| *about)
+        let likely = others.filter(move |(about, _)| !is_outdrawn(&rivals, me, **about, count));
+        likely.filter(move |(about, seat)| self.draws(me, mine, **about, seat.operator, count)).map(|(about, _)| *about)
+    }
+
+    /// The keys of some nodes that are up, no two of one operator.
+    fn rivals(&self) -> Vec<u64> {
+        let mut taken = [false; RIVALS_MAX];
+        let seat = |operator: &OperatorId| usize::from(u16::from_le_bytes([operator.0[0], operator.0[1]])) % RIVALS_MAX;
+        let firsts = self.up().filter(|(_, operator)| !std::mem::replace(&mut taken[seat(operator)], true));
+        firsts.map(|(node, _)| key(*node)).collect()
     }
 
     /// Whether `me`, of operator `mine`, is among the first `count` to watch `about`, of operator `of`. Mostly the first few nodes show that it
     /// is not.
     pub(super) fn draws(&self, me: NodeId, mine: OperatorId, about: NodeId, of: OperatorId, count: usize) -> bool {
-        let rank = (score(me, about), &me);
-        let mut better = Vec::with_capacity(count);
-        for (_, operator) in self.up().filter(|(node, _)| (score(**node, about), *node) > rank) {
-            if *operator != of && !better.contains(&operator) {
-                better.push(operator);
+        let (own, mut better) = (score(me, about), Vec::with_capacity(count));
+        for (node, seat) in self.0.iter() {
+            let score = score(*node, about);
+            if score < own || (score == own && *node <= me) || !seat.up {
+                continue;
             }
-            if *operator == mine || better.len() >= count {
+            if seat.operator != of && !better.contains(&&seat.operator) {
+                better.push(&seat.operator);
+            }
+            if seat.operator == mine || better.len() >= count {
                 return false;
             }
         }

@@ -350,10 +350,12 @@ impl Membership {
         let alone = self.overlay.active.is_empty();
         let near: FlatSet<_> = self.overlay.active.keys().filter_map(|node| self.operator_of(*node)).collect();
         let met = |node: &NodeId| self.operator_of(*node).is_some_and(|operator| !near.contains(&operator));
-        candidates.sort_by_cached_key(|node| {
-            (!self.overlay.anchors.contains(node), alone && !self.links.contains_key(node), !met(node))
-        });
-        for node in candidates.into_iter().take(count - under_way) {
+        let rank = |node: &NodeId| (!self.overlay.anchors.contains(node), alone && !self.links.contains_key(node));
+        candidates.sort_by_key(rank);
+        // Of a thousand candidates the first few mostly do: the operators of the others are not looked up.
+        let equals = candidates.chunk_by(|one, other| rank(one) == rank(other));
+        let best = equals.flat_map(|nodes| nodes.iter().filter(|it| met(it)).chain(nodes.iter().filter(|it| !met(it))));
+        for node in best.take(count - under_way).copied().collect::<Vec<_>>() {
             self.court(now, node, home);
         }
     }
