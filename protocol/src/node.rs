@@ -341,11 +341,7 @@ impl Node {
         use birth::Message;
         match message {
             Message::Candidates { context, ask } => {
-                let named = self.market.answer(&ask);
-                let withheld = (!named.withheld.is_empty()).then_some(named.withheld);
-                let candidates = named.candidates;
-                let message = Message::CandidatesFound { request: context.request, candidates, withheld };
-                self.send(from, Frame::Birth(message));
+                self.send(from, Frame::Birth(Message::naming(context.request, self.market.answer(&ask))));
             }
             Message::Grant { .. } | Message::Store { .. } | Message::Found { .. } => {
                 self.hand(HandOver::Host(HostInput::Received { from, message }));

@@ -255,11 +255,13 @@ impl Sponsor {
         if let Some(law) = project.law() {
             wanted = BTreeSet::from([law]);
         }
-        let need = project.need();
+        let (need, only) = (project.need(), project.only());
+        // Of this node's too: a mere plan has no salt.
+        let salt = me.0.first_chunk().map(|bytes| project.salt() ^ u64::from_le_bytes(*bytes));
         let mut pending = BTreeSet::new();
         let mut asks = Vec::new();
         for jurisdiction in wanted {
-            let ask = Ask { jurisdiction, need, count: CANDIDATES };
+            let ask = Ask { jurisdiction, need, count: CANDIDATES, salt, only };
             if jurisdiction == here {
                 asks.push(Output::AskHere { request: RequestId(id), ask });
                 pending.insert((here, me));

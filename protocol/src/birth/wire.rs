@@ -2,7 +2,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::{
-    capacity::Ask,
+    capacity::{Ask, Named},
     cell::{Candidate, CellGenesis, Grant, Receipt, Role},
     context::WireContext,
     id::{ContentHash, NodeId, RequestId, TenantId},
@@ -110,6 +110,14 @@ pub enum Message {
         #[n(1)]
         result: Result<(), Refusal>,
     },
+}
+
+impl Message {
+    /// What a gate answers who was asked for candidates.
+    #[must_use]
+    pub fn naming(request: RequestId, Named { candidates, withheld }: Named) -> Self {
+        Self::CandidatesFound { request, candidates, withheld: (!withheld.is_empty()).then_some(withheld) }
+    }
 }
 
 impl Envelopes for Message {

@@ -23,6 +23,12 @@ pub struct Ask {
     /// At most so many, of distinct operators where possible.
     #[n(2)]
     pub count: u32,
+    /// Orders those who ask the same price, so that not everybody is told the same few. Left out: 0.
+    #[n(3)]
+    pub salt: Option<u64>,
+    /// Only this node is of use, whatever it asks. A gate of an earlier release names others too, and perhaps not it.
+    #[n(4)]
+    pub only: Option<NodeId>,
 }
 
 /// Who is there.

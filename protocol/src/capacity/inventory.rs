@@ -15,13 +15,14 @@ use crate::{
     identity::{Admitted, Certified},
     interned::{Fingerprint, InternedMap},
     membership::{Address, Presence},
+    random::mix,
     record::{Keyring, Kind, Known, Record, Scope, Shared, Subject},
     resources::VoterPlace,
     time::Timestamp,
 };
 
-/// Nodes known of each tier; those beyond it are turned away until others expire. A jurisdiction of more than 1,000
-/// nodes is split into districts, so this is never reached by honest peers.
+/// Nodes known of each tier; those beyond it are turned away until others expire. Jurisdictions are not split into districts
+/// yet, so none can have more.
 pub const NODES_MAX: usize = 16_384;
 
 /// Candidates of other jurisdictions kept at once; beyond it the one that expires first makes room.
@@ -120,6 +121,12 @@ impl Fingerprint for Present {
 }
 
 impl Capacity {
+    /// Its place among equals: another one for each salt.
+    #[must_use]
+    pub fn lot(&self, salt: u64) -> u64 {
+        self.offer.node.0.first_chunk().map_or(0, |bytes| mix(salt ^ u64::from_be_bytes(*bytes)))
+    }
+
     /// Its certificate and offer, as a cell checks them before it takes the node.
     #[must_use]
     pub fn candidate(&self) -> Candidate {
@@ -332,16 +339,18 @@ impl Inventory {
     }
 
     /// What a gate answers: nodes of the asked jurisdiction that are up and have so much free, the cheapest for it
-    /// first, but one of each operator before a second of any; and none of an operator that would hold too much.
+    /// first and equal ones by lot, but one of each operator before a second of any; and none of an operator that would hold too much.
     #[must_use]
     pub fn answer(&self, ask: &Ask) -> Named {
         let mut there = self.candidates();
         there.retain(|capacity| capacity.by.standing.jurisdiction == ask.jurisdiction);
         let over = self.dominance_permille.map(|cap| dominating(&there, &ask.need, cap)).unwrap_or_default();
         let fits = |capacity: &&Capacity| capacity.health == Health::Up && capacity.offer.free().covers(&ask.need);
+        let is_meant = |capacity: &&Capacity| ask.only.is_none_or(|node| capacity.offer.node == node);
         let (withheld, mut fitting): (Vec<_>, Vec<_>) =
-            there.iter().filter(fits).partition(|it| over.contains(&it.by.operator));
-        fitting.sort_by_key(|capacity| (capacity.offer.price.per_hour(&ask.need), capacity.offer.node));
+            there.iter().filter(is_meant).filter(fits).partition(|it| over.contains(&it.by.operator));
+        let salt = ask.salt.unwrap_or(0);
+        fitting.sort_by_cached_key(|capacity| (capacity.offer.price.per_hour(&ask.need), capacity.lot(salt)));
         let mut operators = BTreeSet::new();
         let (firsts, seconds): (Vec<_>, Vec<_>) =
             fitting.into_iter().partition(|capacity| operators.insert(capacity.by.standing.operator));

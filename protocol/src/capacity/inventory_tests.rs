@@ -11,7 +11,13 @@ fn ada() -> TestNode {
 }
 
 fn ask(count: u32) -> Ask {
-    Ask { jurisdiction: law("FR"), need: Resources { cpu_millis: 100, memory_bytes: 0, disk_bytes: 0 }, count }
+    Ask {
+        jurisdiction: law("FR"),
+        need: Resources { cpu_millis: 100, memory_bytes: 0, disk_bytes: 0 },
+        count,
+        salt: None,
+        only: None,
+    }
 }
 
 #[test]
@@ -156,7 +162,7 @@ fn from_four_operators_on_nobody_gets_more_than_the_charters_share() {
         let mut here = inventory(nodes);
         here.count_only(Admitted::everybody(), permille);
         let need = Resources { cpu_millis: need, memory_bytes: 0, disk_bytes: 0 };
-        let ask = Ask { jurisdiction: law("FR"), need, count: 8 };
+        let ask = Ask { need, ..ask(8) };
         let named = here.answer(&ask);
         let is_named = named.candidates.iter().any(|(candidate, _)| *candidate == mesh[0].candidate());
         assert_eq!(named.withheld, if is_named { vec![] } else { vec![mesh[0].id()] }, "and whoever asks is told why");
@@ -208,4 +214,15 @@ fn who_contradicted_himself_or_was_revoked_is_no_candidate_until_that_is_explain
     inventory.heed(Arc::new(keyring));
     assert!(inventory.capacity(ada.id()).is_none());
     assert!(matches!(inventory.gather(ada.candidate(), &[ada.address()], WALL), Err(Unusable::Void(_))));
+}
+
+#[test]
+fn of_those_who_ask_the_same_each_is_named_first_to_somebody_and_a_dear_one_to_who_needs_it() {
+    let node = |name: &str, price| TestNode::new(name, name, name, "FR").asking(price);
+    let nodes = [node("ada", 10), node("bob", 10), node("cid", 10), node("dan", 500)];
+    let gate = inventory(&nodes);
+    let first = |ask: Ask| nodes.iter().position(|node| node.candidate() == gate.answer(&ask).candidates[0].0).unwrap();
+    let named: BTreeSet<_> = (0..40).map(|salt| first(Ask { salt: Some(salt), ..ask(1) })).collect();
+    assert_eq!(named, [0, 1, 2].into());
+    assert_eq!(first(Ask { only: Some(nodes[3].id()), ..ask(1) }), 3);
 }

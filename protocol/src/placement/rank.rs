@@ -6,7 +6,6 @@ use super::feasible::Feasible;
 use crate::{
     capacity::{Capacity, Offer},
     id::NodeId,
-    random::mix,
 };
 
 /// A round trip of so many microseconds weighs as much as the price itself: at 100 ms a node must ask half to be as good
@@ -53,9 +52,7 @@ impl Ranked<'_> {
     }
 
     fn key(&self, salt: u64) -> (Score, u64, NodeId) {
-        let node = self.node();
-        let drawn = node.0.first_chunk().map_or(0, |bytes| mix(salt ^ u64::from_be_bytes(*bytes)));
-        (self.score, drawn, node)
+        (self.score, self.of.capacity.lot(salt), self.node())
     }
 }
 

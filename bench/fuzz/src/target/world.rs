@@ -591,7 +591,10 @@ pub(super) fn all_frames() -> Named<Frame> {
     let birth = named([
         (
             "candidates",
-            Birth::Candidates { context: context(1), ask: capacity::Ask { jurisdiction: law, need, count: 3 } },
+            Birth::Candidates {
+                context: context(1),
+                ask: capacity::Ask { jurisdiction: law, need, count: 3, salt: None, only: None },
+            },
         ),
         (
             "candidates-found",

@@ -205,6 +205,19 @@ impl Project {
         }
     }
 
+    /// The one node that can help, if it is one.
+    pub(super) const fn only(&self) -> Option<NodeId> {
+        match &self.goal {
+            Goal::Seek { need, .. } => need.node,
+            Goal::Deploy { .. } | Goal::Plan { .. } | Goal::Release { .. } => None,
+        }
+    }
+
+    /// What orders equal candidates.
+    pub(super) fn salt(&self) -> u64 {
+        self.purpose.0.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
+    }
+
     /// Whether an app lacks a vote or an instance at home meanwhile.
     pub(super) const fn is_urgent(&self) -> bool {
         matches!(self.goal, Goal::Seek { .. }) && self.law().is_none()
@@ -257,7 +270,7 @@ impl Project {
             Goal::Deploy { .. } | Goal::Plan { .. } | Goal::Release { .. } => (Want::All, Vec::new()),
         };
         let exclude = self.exclude.keys().copied().collect();
-        let salt = self.purpose.0.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
+        let salt = self.salt();
         let policy = self.policy.clone();
         let withheld = self.withheld.clone();
         let rejoins = match &self.goal {

@@ -273,7 +273,13 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
             "Birth Candidates",
             Frame::Birth(birth::Message::Candidates {
                 context: context(),
-                ask: Ask { jurisdiction: "FR".parse().unwrap(), need: Resources::default(), count: 4 },
+                ask: Ask {
+                    jurisdiction: "FR".parse().unwrap(),
+                    need: Resources::default(),
+                    count: 4,
+                    salt: None,
+                    only: None,
+                },
             }),
         ),
         (
