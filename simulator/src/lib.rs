@@ -83,8 +83,8 @@ pub fn run_before<D: Daemon>(
     options: &Options,
     spectator: &mut dyn Spectator,
 ) -> Option<(Report, Option<Tape>)> {
-    if let Some(broadcast) = &scenario.broadcast {
-        return Some((crowd::run(scenario, broadcast, seed, options.cores, spectator)?, None));
+    if scenario.is_a_crowd() {
+        return Some((crowd::run(scenario, seed, options.cores, spectator)?, None));
     }
     let began = Instant::now();
     let world = ended::<D>(scenario, seed, options, spectator)?;
@@ -105,8 +105,8 @@ pub fn measure_before<D: Daemon>(
     options: &Options,
     spectator: &mut dyn Spectator,
 ) -> Option<Measured> {
-    if let Some(broadcast) = &scenario.broadcast {
-        let report = crowd::run(scenario, broadcast, seed, options.cores, spectator)?;
+    if scenario.is_a_crowd() {
+        let report = crowd::run(scenario, seed, options.cores, spectator)?;
         return Some(Measured { report, rows: Vec::new(), rows_left_out: 0 });
     }
     let began = Instant::now();

@@ -58,6 +58,12 @@ impl Memo {
         })
     }
 
+    /// As [`Self::check`] where all nodes are honest: few signatures are looked at.
+    pub(crate) fn spot_check(&mut self, frame: Frame) -> Result<Verified<Frame>, BadSignature> {
+        let is_drawn = |envelope: &Envelope| u128::from(envelope.signature.0[0]).is_multiple_of(CHECKED_ONE_IN);
+        frame.check(|envelope| !is_drawn(envelope) || self.look(envelope).is_some())
+    }
+
     /// A frame leaves an honest node: what it carries under that node's key was signed here, by the code that ships. So its
     /// records have their numbers before they arrive, in whichever order frames are checked then.
     pub(crate) fn vouch(&mut self, signer: PublicKey, frame: &Frame) {

@@ -1,5 +1,5 @@
 //! Who there is: operators, sites, nodes, tenants, with keys and certificates that follow from the seed alone.
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bocage_protocol::{
     cell::CellConfig,
@@ -11,6 +11,7 @@ use bocage_protocol::{
         Envelope, Founding, Genesis, Keypair, Lineage, NodeCertificate, NodeIdentity, Party, PublicKey, Signed,
     },
     membership,
+    placement::Placing,
     random::{Rng, Seed},
     resources::{Jurisdiction, Price, Resources, Site},
     time::Timestamp,
@@ -35,6 +36,13 @@ pub(crate) struct Place {
     /// By number in the table of cities.
     pub(crate) city: Option<u16>,
     pub(crate) access: Option<Access>,
+}
+
+impl Place {
+    /// Whether a fire at one of them takes the power of the other: one operator's sites in one city are a campus.
+    pub(crate) fn shares_a_campus(&self, other: &Self) -> bool {
+        self.operator == other.operator && self.city == other.city
+    }
 }
 
 /// All parties of a world.
@@ -261,6 +269,11 @@ impl Population {
             membership: self.membership(),
             policies: self.chosen.policies.clone(),
         }
+    }
+
+    /// Who says where apps go, if not what ships.
+    pub(crate) fn placement(&self) -> Option<Arc<dyn Placing>> {
+        self.chosen.policies.placement.clone()
     }
 
     /// How nodes gossip.

@@ -202,6 +202,20 @@ impl Market {
         self.summaries.values().map(|(_, summary)| &**summary)
     }
 
+    /// The gates that they name.
+    #[must_use]
+    pub fn gates(&self) -> Gates {
+        self.gates.clone().into_iter().collect()
+    }
+
+    /// Knows from now on what the market of a fellow knows, and nothing else: see [`crate::membership::Membership::know_as`].
+    pub fn know_as(&mut self, fellow: &Self) {
+        self.inventory = fellow.inventory.clone();
+        self.summaries = fellow.summaries.clone();
+        self.gates = fellow.gates.clone();
+        self.drawn = None;
+    }
+
     /// What this node offers, and how much of it is used.
     #[must_use]
     pub fn offer(&self) -> Option<(Terms, Resources)> {
@@ -435,7 +449,7 @@ impl Market {
         } else {
             self.gates.insert(jurisdiction, gates.into());
         }
-        self.outbox.push(Output::Gates(self.gates.clone().into_iter().collect()));
+        self.outbox.push(Output::Gates(self.gates()));
     }
 
     fn gather(&mut self, now: Now, from: NodeId, candidates: Vec<(Candidate, Vec<Address>)>) {

@@ -8,14 +8,14 @@ use super::{
 };
 use crate::{id::NodeId, resources::Jurisdiction};
 
-/// Jurisdictions whose gates are kept.
-const JURISDICTIONS_MAX: usize = 64;
+/// Jurisdictions whose gates are kept: more than there are countries.
+const JURISDICTIONS_MAX: usize = 256;
 
 /// Gates kept of each.
 const GATES_MAX: usize = 8;
 
 /// See the top of this file.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Gates {
     of: BTreeMap<Jurisdiction, GatesOf>,
 }

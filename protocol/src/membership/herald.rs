@@ -11,6 +11,23 @@ impl Membership {
         self.take(now, self.me, parcels, How::Heralded);
     }
 
+    /// Knows from now on what a fellow of its jurisdiction knows, to whom the herald has told all that either said: what comes of hearing it
+    /// too, at a cost that hardly grows with the records. Nothing is put out, so whoever listens to this membership has to do likewise.
+    ///
+    /// # Panics
+    /// If one of them has a link or gossips, or they are of different jurisdictions.
+    pub fn know_as(&mut self, now: Now, fellow: &Self) {
+        let waits = |it: &Self| it.heralded.is_some() && it.links.is_empty();
+        assert!(waits(self) && waits(fellow) && self.home == fellow.home, "both know only what a herald told them");
+        self.set = fellow.set.clone();
+        self.present = fellow.present.clone();
+        self.field = fellow.field.clone();
+        self.gates = fellow.gates.clone();
+        self.watch.field_changed = true;
+        self.redraw_soon(now);
+        self.schedule_expiry(now);
+    }
+
     /// Whether others hear of a record without this node. The herald hears of its own.
     pub(super) fn leaves_to_herald(&mut self, record: &Shared, how: How) -> bool {
         if self.heralded.is_some() && how == How::Own {

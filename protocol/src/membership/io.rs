@@ -121,7 +121,7 @@ pub enum Input {
     Silent(NodeId),
     /// Something came again.
     Heard(NodeId),
-    /// The gates that the summaries of each jurisdiction name. Replaces those before. At most 64 jurisdictions of 8.
+    /// The gates that the summaries of each jurisdiction name. Replaces those before. At most 256 jurisdictions of 8.
     Gates(Vec<(Jurisdiction, GatesOf)>),
     /// This node drains since then, or does not any more: its presence says so.
     Drain(Option<Timestamp>),

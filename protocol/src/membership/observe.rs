@@ -112,7 +112,7 @@ pub(super) struct Watches {
     pub(super) spoken_to: Instant,
     redraw_set: bool,
     /// Somebody came, went, fell or rose in this jurisdiction since observers were last drawn.
-    field_changed: bool,
+    pub(super) field_changed: bool,
     /// Whom this node watches inside its jurisdiction, and who watches it: the draw gives them, so nobody chooses to be
     /// among them, and headers go to them as to neighbours.
     pub(super) drawn: FlatSet<NodeId>,

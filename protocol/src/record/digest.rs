@@ -31,7 +31,7 @@ const LAST: Key = Key { tier: Tier::Asked, kind: Kind(u16::MAX), subject: Subjec
 
 /// The sums of all records of the tiers that are compared, kept as records come and go: comparing equal sets costs the same however
 /// many records there are.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Totals {
     /// By tier; empty until there is a record.
     sums: [Vec<u64>; 2],

@@ -136,7 +136,7 @@ struct Held {
 }
 
 /// See the top of this file.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct RecordSet {
     mesh: MeshId,
     home: Jurisdiction,

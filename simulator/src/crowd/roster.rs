@@ -1,23 +1,41 @@
 //! What all sectors of a crowd read and none of them changes: who is there, where, and what was said to all.
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use bocage_protocol::{
+    birth::Sponsor,
+    capacity::Market,
+    command::Terms,
     id::{DiskId, MeshId, NodeId},
     identity::{Certified, NodeIdentity},
     membership::{Config, Membership},
-    random::Seed,
+    placement::Placing,
+    random::{Rng, Seed},
     record::Subject,
-    time::Now,
+    resources::Jurisdiction,
 };
 use rayon::prelude::*;
 use rustc_hash::FxHashMap;
 
-use crate::population::{Place, Population};
+use super::{
+    machines::Machines,
+    member::{Disk, Member},
+};
+use crate::{
+    clock::Clock,
+    population::{Place, Population},
+    scenario::Scenario,
+};
 
-/// See the module. Nodes are numbered in the order in which they start.
+/// See the module. The first nodes are numbered in the order in which they start; those that replace others follow.
 pub(super) struct Roster {
     mesh: MeshId,
     config: Config,
+    placement: Option<Arc<dyn Placing>>,
+    /// Nodes say nothing of themselves, and none starts a second time.
+    pub(super) anonymous: bool,
     seed: Seed,
     /// How many nodes each sector has.
     pub(super) members: Vec<u32>,
@@ -34,24 +52,37 @@ pub(super) struct Seat {
     sector: u8,
     /// Among the members of its sector.
     pub(super) member: u32,
-    /// It has no power any more.
-    pub(super) dark: bool,
+    /// How often it was started or stopped.
+    pub(super) life: u32,
 }
 
 impl Seat {
     pub(super) fn sector(self) -> usize {
         self.sector.into()
     }
+
+    pub(super) const fn runs(self) -> bool {
+        self.life % 2 == 1
+    }
 }
 
 impl Roster {
     /// Of nodes at these places, in so many sectors.
-    pub(super) fn new(population: &Population, places: &[Place], sectors: usize, seed: Seed) -> Self {
+    pub(super) fn new(
+        scenario: &Scenario,
+        population: &Population,
+        places: &[Place],
+        sectors: usize,
+        seed: Seed,
+    ) -> Self {
         let mut members = vec![0; sectors];
+        // Nodes of one jurisdiction know the same and talk mostly to each other: they stay together, if that leaves work for each sector.
+        let laws: BTreeSet<_> = places.iter().map(|place| place.jurisdiction).collect();
+        let laws: BTreeMap<_, _> = laws.into_iter().zip(0..).collect();
         let seat = |place: &Place| {
-            let sector = place.site as usize % sectors;
+            let sector = if laws.len() >= sectors { laws[&place.jurisdiction] } else { place.site as usize } % sectors;
             members[sector] += 1;
-            Seat { sector: u8::try_from(sector).expect("sectors are few"), member: members[sector] - 1, dark: false }
+            Seat { sector: u8::try_from(sector).expect("sectors are few"), member: members[sector] - 1, life: 0 }
         };
         let certify = |(node, place): (u32, &Place)| {
             let identity = population.identity(node, place);
@@ -62,6 +93,8 @@ impl Roster {
         Self {
             mesh: population.mesh,
             config: population.membership(),
+            placement: population.placement(),
+            anonymous: scenario.broadcast.is_some(),
             seed,
             seats: places.iter().map(seat).collect(),
             members,
@@ -71,8 +104,19 @@ impl Roster {
         }
     }
 
-    pub(super) fn nodes(&self) -> impl Iterator<Item = u32> {
-        (0..).take(self.seats.len())
+    /// How many nodes there ever are.
+    pub(super) const fn len(&self) -> usize {
+        self.seats.len()
+    }
+
+    /// How often drivers look whether peers live, in nanoseconds.
+    pub(super) fn look_every(&self) -> u64 {
+        u64::try_from(self.config.probe.as_nanos()).expect("a probe is minutes at most")
+    }
+
+    pub(super) fn any_that_runs(&self, rng: &mut Rng) -> Option<u32> {
+        let running = || (0..).zip(&self.seats).filter(|(_, seat)| seat.runs()).map(|(node, _)| node);
+        running().nth(rng.index(running().count())?)
     }
 
     pub(super) fn seat(&self, node: u32) -> Seat {
@@ -87,18 +131,37 @@ impl Roster {
         &self.papers[node as usize].1
     }
 
-    /// The membership of a node that starts.
-    pub(super) fn open(&self, node: u32, now: Now) -> Membership {
-        let identity = self.papers[node as usize].0.clone();
-        let (seed, disk) = (self.seed.split_for("node", &node.to_be_bytes()), DiskId::of(&node.to_be_bytes()));
-        let mut membership =
-            Membership::open(self.config.clone(), seed, identity, self.mesh, &BTreeMap::new(), disk, 1, now);
-        membership.stay_anonymous();
-        membership
+    pub(super) fn id(&self, node: u32) -> NodeId {
+        self.certificate(node).certificate.node
     }
 
-    /// Takes the power of each node of which this says so.
-    pub(super) fn darken(&mut self, mut loses_it: impl FnMut() -> bool) {
-        self.seats.iter_mut().for_each(|seat| seat.dark |= loses_it());
+    pub(super) fn law(&self, node: u32) -> Jurisdiction {
+        self.certificate(node).certificate.jurisdiction
+    }
+
+    /// A node that starts then, from this disk, and offers this.
+    pub(super) fn open(&self, node: u32, at: u64, disk: Disk, terms: Option<Terms>) -> Member {
+        let mut clock = Clock::default();
+        clock.start(at);
+        let (now, boots) = (clock.now(at), u64::from(self.seat(node).life.div_ceil(2)));
+        let identity = || self.papers[node as usize].0.clone();
+        let seed = self.seed.split_for("node", &node.to_be_bytes()).split_for("boot", &boots.to_be_bytes());
+        let (config, disk_id) = (self.config.clone(), DiskId::of(&node.to_be_bytes()));
+        let mut membership = Membership::open(config, seed, identity(), self.mesh, &disk.0, disk_id, boots, now);
+        if self.anonymous {
+            membership.stay_anonymous();
+        }
+        let market = (!self.anonymous).then(|| Box::new(Market::open(seed, identity(), self.mesh, terms, now)));
+        Member::new(node, Machines::new(membership, market), clock, disk)
+    }
+
+    /// The sponsor of a node. It founds nothing, so it needs no zone.
+    pub(super) fn sponsor(&self, node: u32) -> Sponsor {
+        Sponsor::new(self.papers[node as usize].0.clone(), self.mesh, String::new(), self.placement.clone())
+    }
+
+    /// A node that did not run does, or the other way round.
+    pub(super) fn turn(&mut self, node: u32) {
+        self.seats[node as usize].life += 1;
     }
 }

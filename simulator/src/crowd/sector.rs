@@ -2,26 +2,35 @@
 //!
 //! What stands in for the rest of a node is little. A link that one end wants comes up after a handshake. An end that has not wanted it for a
 //! while says so, and the other hangs up unless it does: no end looks into the other, which may be on another core.
-use std::sync::Arc;
+//! Who dies is noticed when a driver would notice it; what drivers ask each other meanwhile is neither sent nor counted.
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bocage_protocol::{
+    birth::{Goal, SponsorInput},
+    command::Reply,
+    context::Context,
     frame::Frame,
-    id::NodeId,
-    machine::Machine as _,
-    membership::{Draft, Input, Membership, Message, Output},
+    id::{NodeId, RequestId},
+    membership::{Draft, Input, Liveness, Message, Output},
     notice::Notice,
+    placement::Policy,
     random::{Rng, Seed},
+    time::Now,
+    vigil::{ASKED_AFTER, SILENT_AFTER},
     wire::WIRE_NEWEST,
 };
 
-use super::roster::Roster;
+use super::{
+    machines::{Effect, Machines},
+    member::{Disk, End, Member},
+    roster::Roster,
+};
 use crate::{
-    clock::Clock,
     host::UNARMED,
     measure::Samples,
     memo::Memo,
     network::{Network, Sent},
-    population::{acquaintances, address},
+    population::{acquaintances, address, terms},
     queue::Queue,
     trace::{FrameMark, Trace, Way},
     traffic::{self, Traffic},
@@ -31,49 +40,55 @@ use crate::{
 /// An end says after so long that it does not need a link, as `reach` does.
 const SPARE_FOR: u64 = 10 * SECOND;
 
+/// A tenant waits so long for a plan.
+const PLAN_MAX: Duration = Duration::from_secs(30);
+
 /// What may happen to a node; the numbers are its peers'.
 #[derive(Debug)]
-enum Event {
-    Start,
+pub(super) enum Event {
+    Start {
+        life: u32,
+    },
     Wake,
     Say(Box<Draft>),
+    /// A tenant asks for the plan of this number.
+    Plan(u32, Box<Policy>),
     /// A frame is at the far end of its line.
     AtLine(u32, Box<(Frame, FrameMark)>),
     Frame(u32, Box<(Frame, FrameMark)>),
-    Up(u32),
+    /// A handshake is over, which began in these lives of the node and of its peer.
+    Up(u32, [u32; 2]),
+    /// None came about.
+    Unanswered(u32),
     /// Perhaps it does not want the link any more.
     Spare(u32),
     /// The other end does not.
     Unneeded(u32),
-    Down(u32),
+    /// A link to this life of the peer is gone.
+    Down(u32, u32),
+    /// Its driver finds that no answer has come over it for a while.
+    Silent(u32, u32),
+}
+
+/// How a node ends.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Death {
+    /// Its machine closes its links.
+    Heard,
+    Silent,
+}
+
+/// What a node came to, for the programme.
+pub(super) enum News {
+    CalledDown(u32),
+    /// On these nodes.
+    Planned(RequestId, Vec<NodeId>),
 }
 
 /// What one sector has for another after a window: when it happens, to whom, what.
 pub(super) struct Mail {
     first_at: u64,
     events: Vec<(u64, u32, Event)>,
-}
-
-/// A node.
-pub(super) struct Member {
-    pub(super) number: u32,
-    membership: Membership,
-    clock: Clock,
-    ends: Vec<End>,
-    armed: u64,
-    /// Which broadcasts it has heard, a bit each.
-    pub(super) heard: u64,
-}
-
-/// A node's end of a link that is up, or was dialled.
-#[derive(Clone, Copy, Debug)]
-struct End {
-    peer: u32,
-    id: NodeId,
-    up: bool,
-    wanted: bool,
-    /// When the last that was sent from here arrives: nothing later comes before it.
-    last: u64,
 }
 
 /// What a sector counts and measures.
@@ -87,13 +102,18 @@ pub(super) struct Tally {
     pub(super) events: u64,
     /// Records that came, new or not.
     pub(super) copies: u64,
+    pub(super) news: Vec<(u64, u32, News)>,
 }
 
 /// See the module.
 pub(super) struct Sector {
     number: usize,
     at: u64,
-    pub(super) members: Vec<Member>,
+    pub(super) members: Vec<Option<Member>>,
+    /// Of those that were stopped.
+    disks: BTreeMap<u32, Disk>,
+    /// Empty between steps.
+    effects: Vec<Effect>,
     queue: Queue<Event>,
     /// By the sector that it is for.
     outgoing: Vec<Option<Mail>>,
@@ -112,20 +132,6 @@ struct Turn<'a> {
     member: usize,
 }
 
-impl Member {
-    pub(super) fn has_a_neighbour(&self) -> bool {
-        self.membership.neighbours().next().is_some()
-    }
-
-    pub(super) fn links_wanted(&self) -> usize {
-        self.ends.iter().filter(|end| end.wanted).count()
-    }
-
-    fn end(&mut self, peer: u32) -> Option<&mut End> {
-        self.ends.iter_mut().find(|end| end.peer == peer)
-    }
-}
-
 impl Tally {
     fn count(&mut self, what: &'static str) {
         *self.counts.entry(what).or_default() += 1;
@@ -138,7 +144,9 @@ impl Sector {
         Self {
             number,
             at: 0,
-            members: Vec::with_capacity(roster.members[number] as usize),
+            members: (0..roster.members[number]).map(|_| None).collect(),
+            disks: BTreeMap::new(),
+            effects: Vec::new(),
             queue: Queue::default(),
             outgoing: roster.members.iter().map(|_| None).collect(),
             incoming: Vec::new(),
@@ -149,21 +157,38 @@ impl Sector {
         }
     }
 
-    pub(super) fn start_at(&mut self, at: u64, node: u32) {
-        self.queue.push(at, node, Event::Start);
+    pub(super) fn plan(&mut self, at: u64, node: u32, event: Event) {
+        self.queue.push(at, node, event);
     }
 
-    pub(super) fn say_at(&mut self, at: u64, node: u32, draft: Draft) {
-        self.queue.push(at, node, Event::Say(Box::new(draft)));
-    }
-
-    /// Who had links to nodes that lost their power notices by silence.
-    pub(super) fn miss_the_dark(&mut self, roster: &Roster, at: u64) {
-        for member in &self.members {
-            for end in member.ends.iter().filter(|end| roster.seat(end.peer).dark) {
-                self.queue.push(at + self.network.silence_noticed(), member.number, Event::Down(end.peer));
-            }
+    /// A node ends, between two windows.
+    pub(super) fn stop(&mut self, roster: &Roster, at: u64, node: u32, death: Death) {
+        let seat = roster.seat(node);
+        let Some(Member { ends, disk, .. }) = self.members[seat.member as usize].take() else { return };
+        self.disks.insert(node, disk);
+        let look = roster.look_every();
+        for End { peer, .. } in ends {
+            let noticed = match death {
+                Death::Heard => self.network.crash_noticed(),
+                Death::Silent => self.network.silence_noticed(),
+            };
+            self.post(roster, at + noticed, peer, Event::Down(node, seat.life));
+            // Its last answer came just after a look of its peer's driver, so the next question and the silence are each one look later.
+            let answered = self.rng.below(look * u64::from(ASKED_AFTER + 1));
+            let silent = look * u64::from(SILENT_AFTER + 1) - answered;
+            self.post(roster, at + silent, peer, Event::Silent(node, seat.life));
         }
+    }
+
+    /// Something happens then to a node of whichever sector.
+    fn post(&mut self, roster: &Roster, at: u64, node: u32, event: Event) {
+        let there = roster.seat(node).sector();
+        if there == self.number {
+            return self.queue.push(at, node, event);
+        }
+        let mail = self.outgoing[there].get_or_insert_with(|| Mail { first_at: at, events: Vec::new() });
+        mail.first_at = mail.first_at.min(at);
+        mail.events.push((at, node, event));
     }
 
     pub(super) fn mail_for(&mut self, sector: usize) -> Option<Mail> {
@@ -190,10 +215,7 @@ impl Sector {
         {
             self.at = at;
             self.tally.events += 1;
-            let seat = roster.seat(node);
-            if !seat.dark {
-                Turn { sector: self, roster, node, member: seat.member as usize }.happen(event);
-            }
+            Turn { sector: self, roster, node, member: roster.seat(node).member as usize }.happen(event);
         }
         self.at = end;
     }
@@ -202,23 +224,41 @@ impl Sector {
 impl Turn<'_> {
     fn happen(&mut self, event: Event) {
         match event {
-            Event::Start => self.start(),
+            Event::Start { life } if life == self.life(self.node) => self.start(),
+            Event::Start { .. } => {}
+            Event::Up(peer, [life, _]) if life != self.life(self.node) || !self.runs() => {
+                // The other end may be up already.
+                let after = self.sector.network.silence_noticed() + self.sector.network.delay(self.node, peer);
+                self.post(self.sector.at + after, peer, Event::Down(self.node, life));
+            }
+            _ if !self.runs() => {}
             Event::Wake => self.wake(),
             Event::Say(draft) => self.give(Input::Say(*draft)),
+            Event::Plan(number, policy) => self.plan(RequestId(number.into()), policy),
             Event::AtLine(from, frame) => {
                 let (through, _) = self.sector.network.through_line(self.node, self.sector.at, frame.1.size_bytes);
                 self.later(through, Event::Frame(from, frame));
             }
             Event::Frame(from, frame) => self.arrive(from, frame.0, frame.1),
-            Event::Up(peer) => self.up(peer),
+            Event::Up(peer, [_, life]) => self.up(peer, life),
+            Event::Unanswered(peer) => self.unanswered(peer),
             Event::Spare(peer) => self.spare(peer),
             Event::Unneeded(peer) => self.unneeded(peer),
-            Event::Down(peer) => self.down(peer),
+            Event::Down(peer, life) => self.down(peer, life),
+            Event::Silent(peer, life) => self.silent(peer, life),
         }
     }
 
     fn member(&mut self) -> &mut Member {
-        &mut self.sector.members[self.member]
+        self.sector.members[self.member].as_mut().expect("nothing happens to a node that does not run")
+    }
+
+    fn runs(&self) -> bool {
+        self.sector.members[self.member].is_some()
+    }
+
+    fn life(&self, node: u32) -> u32 {
+        self.roster.seat(node).life
     }
 
     /// Something happens to this node then.
@@ -228,122 +268,175 @@ impl Turn<'_> {
 
     /// Something happens to another node then.
     fn post(&mut self, at: u64, peer: u32, event: Event) {
-        let there = self.roster.seat(peer).sector();
-        if there == self.sector.number {
-            return self.sector.queue.push(at, peer, event);
-        }
-        let mail = self.sector.outgoing[there].get_or_insert_with(|| Mail { first_at: at, events: Vec::new() });
-        mail.first_at = mail.first_at.min(at);
-        mail.events.push((at, peer, event));
+        self.sector.post(self.roster, at, peer, event);
     }
 
     fn start(&mut self) {
-        let (number, mut clock) = (self.node, Clock::default());
-        clock.start(self.sector.at);
-        let membership = self.roster.open(number, clock.now(self.sector.at));
-        assert_eq!(self.sector.members.len(), self.member, "nodes start in the order of their numbers");
-        self.sector.members.push(Member { number, membership, clock, ends: Vec::new(), armed: UNARMED, heard: 0 });
-        self.give(Input::Addresses(vec![address(number)]));
-        for peer in acquaintances(&mut self.sector.rng, number) {
+        let (node, roster) = (self.node, self.roster);
+        if !self.runs() {
+            let disk = self.sector.disks.remove(&node).unwrap_or_default();
+            self.sector.members[self.member] = Some(roster.open(node, self.sector.at, disk, Some(terms())));
+        }
+        self.give(Input::Addresses(vec![address(node)]));
+        let mut peers = acquaintances(&mut self.sector.rng, node);
+        if node > 0 && !peers.iter().any(|peer| roster.seat(*peer).runs()) {
+            peers.extend(roster.any_that_runs(&mut self.sector.rng).filter(|peer| *peer != node));
+        }
+        for peer in peers {
             if self.member().end(peer).is_none() {
-                self.dial(peer, self.roster.certificate(peer).certificate.node, false);
+                self.dial(End::to(peer, roster.id(peer)));
             }
         }
     }
 
     fn give(&mut self, input: Input) {
-        let (at, member) = (self.sector.at, self.member());
-        member.membership.handle_input(member.clock.now(at), input);
-        self.act();
+        self.step(|machines, now, effects| machines.give(now, input, effects));
     }
 
     fn wake(&mut self) {
         let (at, member) = (self.sector.at, self.member());
-        if member.armed != at {
-            return;
-        }
-        member.armed = UNARMED;
-        if member.membership.poll_timeout().is_some_and(|deadline| member.clock.world_time(deadline.at) <= at) {
-            member.membership.handle_timeout(member.clock.now(at));
+        if member.armed == at {
+            member.armed = UNARMED;
             self.sector.tally.trace.note(at, self.node, Way::Timeout, 0);
+            self.step(Machines::wake);
         }
-        self.act();
     }
 
-    /// Does what the node asks for, and has it woken when it wants.
-    fn act(&mut self) {
-        while let Some(output) = self.member().membership.poll_output() {
-            match output {
-                Output::Send { to, message } => self.send(to, message),
-                Output::Want { peer, wanted, .. } => self.want(peer, wanted),
-                Output::Learned(record) => {
-                    if let Some((broadcast, said)) = self.roster.said.get(&record.body.subject) {
-                        self.member().heard |= 1 << broadcast;
-                        self.sector.tally.delays.add(self.sector.at - said);
-                    }
-                }
-                Output::Notice(Notice::RecordRefused { .. }) => self.sector.tally.count("records_refused"),
-                _ => {}
+    fn plan(&mut self, request: RequestId, policy: Box<Policy>) {
+        let (node, roster) = (self.node, self.roster);
+        self.step(|machines, now, effects| {
+            if let (None, Some(market)) = (&machines.sponsor, &machines.market) {
+                machines.sponsor = Some(Box::new(roster.sponsor(node)));
+                machines.give_sponsor(now, SponsorInput::Gates(market.gates()), effects);
             }
-        }
-        let (at, member) = (self.sector.at, self.member());
-        let due = member.membership.poll_timeout().map(|deadline| member.clock.world_time(deadline.at).max(at));
+            let (context, goal) = (Context::until(request, now.instant + PLAN_MAX), Box::new(Goal::Plan { policy }));
+            machines.give_sponsor(now, SponsorInput::Start { context, goal }, effects);
+        });
+    }
+
+    /// The node takes a step. Does what it asks for, and has it woken when it wants.
+    fn step(&mut self, step: impl FnOnce(&mut Machines, Now, &mut Vec<Effect>)) {
+        let (at, mut effects, member) = (self.sector.at, std::mem::take(&mut self.sector.effects), self.member());
+        step(&mut member.machines, member.clock.now(at), &mut effects);
+        let due = member.machines.due().map(|due| member.clock.world_time(due).max(at));
         if let Some(due) = due.filter(|due| *due < member.armed) {
             member.armed = due;
             self.later(due, Event::Wake);
         }
+        effects.drain(..).for_each(|effect| self.act(effect));
+        self.sector.effects = effects;
     }
 
-    fn want(&mut self, id: NodeId, wanted: bool) {
-        if let Some(end) = self.member().ends.iter_mut().find(|end| end.id == id) {
-            end.wanted = wanted;
-            let peer = end.peer;
-            if !wanted {
-                self.later(self.sector.at + SPARE_FOR, Event::Spare(peer));
-            }
-        } else if let Some(peer) = self.roster.number(id).filter(|_| wanted) {
-            self.dial(peer, id, true);
+    fn act(&mut self, effect: Effect) {
+        match effect {
+            Effect::Membership(output) => self.on_membership(output),
+            Effect::Birth(to, message) => self.reach(to, Frame::Birth(*message)),
+            Effect::Reply(request, reply) => match *reply {
+                Ok(Reply::Planned(plan)) => {
+                    self.report(News::Planned(request, plan.placed.iter().map(|placed| placed.node).collect()));
+                }
+                _ => self.sector.tally.count("plans_refused"),
+            },
         }
     }
 
-    fn dial(&mut self, peer: u32, id: NodeId, wanted: bool) {
-        let (node, network) = (self.node, &mut self.sector.network);
+    fn on_membership(&mut self, output: Output) {
+        match output {
+            Output::Send { to, message } => self.send(to, Frame::Gossip(message)),
+            Output::Want { peer, wanted, observed, .. } => self.want(peer, wanted, observed),
+            Output::Keep { key, value } if !self.roster.anonymous => self.member().disk.keep(key, value),
+            Output::Learned(record) => {
+                if let Some((broadcast, said)) = self.roster.said.get(&record.body.subject) {
+                    self.member().heard |= 1 << broadcast;
+                    self.sector.tally.delays.add(self.sector.at - said);
+                }
+            }
+            Output::Notice(Notice::Verdict { about, state }) if state != Liveness::Alive => {
+                self.report(News::CalledDown(self.roster.number(about).expect("nobody here makes nodes up")));
+            }
+            Output::Notice(Notice::RecordRefused { .. }) => self.sector.tally.count("records_refused"),
+            _ => {}
+        }
+    }
+
+    fn report(&mut self, news: News) {
+        self.sector.tally.news.push((self.sector.at, self.node, news));
+    }
+
+    fn want(&mut self, id: NodeId, wanted: bool, observed: bool) {
+        if let Some(end) = self.member().ends.iter_mut().find(|end| end.id == id) {
+            *(if observed { &mut end.observes } else { &mut end.gossips }) = wanted;
+            let peer = end.peer;
+            if !end.is_wanted() {
+                self.later(self.sector.at + SPARE_FOR, Event::Spare(peer));
+            }
+        } else if let Some(peer) = self.roster.number(id).filter(|_| wanted) {
+            self.dial(End { gossips: !observed, observes: observed, ..End::to(peer, id) });
+        }
+    }
+
+    /// Sends a frame once there is a link for it.
+    fn reach(&mut self, to: NodeId, frame: Frame) {
+        let Some(peer) = self.roster.number(to) else { return };
+        match self.member().end(peer) {
+            Some(End { up: Some(_), .. }) => return self.send(to, frame),
+            Some(_) => {}
+            None => self.dial(End::to(peer, to)),
+        }
+        self.member().waiting.push((peer, frame));
+    }
+
+    fn dial(&mut self, end: End) {
+        let (node, peer, network) = (self.node, end.peer, &mut self.sector.network);
         let delays = [network.delay_now(node, peer), network.delay_now(peer, node)];
         let [here_at, there_at] = network.handshake(self.sector.at, delays);
-        self.member().ends.push(End { peer, id, up: false, wanted, last: there_at });
-        self.later(here_at, Event::Up(peer));
-        self.post(there_at, peer, Event::Up(node));
-        if !wanted {
+        self.member().ends.push(End { last: there_at, ..end });
+        self.later(here_at, Event::Up(peer, [self.life(node), self.life(peer)]));
+        self.post(there_at, peer, Event::Up(node, [self.life(peer), self.life(node)]));
+        if !end.is_wanted() {
             self.later(here_at + SPARE_FOR, Event::Spare(peer));
         }
     }
 
-    fn up(&mut self, peer: u32) {
-        if self.roster.seat(peer).dark {
-            return;
+    fn up(&mut self, peer: u32, life: u32) {
+        if life != self.life(peer) || !self.roster.seat(peer).runs() {
+            return self.later(self.sector.at + self.sector.network.dial_max(), Event::Unanswered(peer));
         }
-        let certificate = Arc::clone(self.roster.certificate(peer));
-        let id = certificate.certificate.node;
-        match self.member().end(peer) {
+        let id = self.roster.id(peer);
+        match self.member().end(peer).map(|end| end.up.replace(life)) {
             // Both dialled at once.
-            Some(end) if end.up => return,
-            Some(end) => end.up = true,
-            None => self.member().ends.push(End { peer, id, up: true, wanted: false, last: 0 }),
+            Some(Some(before)) if before == life => return,
+            // It is back before it was missed.
+            Some(Some(_)) => self.give(Input::PeerDown(id)),
+            Some(None) => {}
+            None => self.member().ends.push(End { up: Some(life), ..End::to(peer, id) }),
         }
-        self.give(Input::PeerUp { peer: id, certificate });
+        self.give(Input::PeerUp { peer: id, certificate: Arc::clone(self.roster.certificate(peer)) });
         self.give(Input::RoundTrip(id, self.sector.network.round_trip(self.node, peer)));
+        for (_, frame) in self.member().waiting.extract_if(.., |(to, _)| *to == peer).collect::<Vec<_>>() {
+            self.send(id, frame);
+        }
+    }
+
+    /// There is no link, unless one came up meanwhile. Who is wanted is dialled again.
+    fn unanswered(&mut self, peer: u32) {
+        self.member().waiting.retain(|(to, _)| *to != peer);
+        let gone = self.member().ends.extract_if(.., |end| end.peer == peer && end.up.is_none()).next();
+        if let Some(end) = gone.filter(End::is_wanted) {
+            self.dial(end);
+        }
     }
 
     fn spare(&mut self, peer: u32) {
-        if self.member().end(peer).is_some_and(|end| !end.wanted) {
+        if self.member().end(peer).is_some_and(|end| !end.is_wanted()) {
             self.tell(peer, Event::Unneeded(self.node));
         }
     }
 
     fn unneeded(&mut self, peer: u32) {
-        if self.member().end(peer).is_none_or(|end| !end.wanted) {
-            self.tell(peer, Event::Down(self.node));
-            self.down(peer);
+        if self.member().end(peer).is_none_or(|end| !end.is_wanted()) {
+            self.tell(peer, Event::Down(self.node, self.life(self.node)));
+            self.down(peer, self.life(peer));
         }
     }
 
@@ -354,29 +447,35 @@ impl Turn<'_> {
         self.post(at, peer, event);
     }
 
-    fn down(&mut self, peer: u32) {
-        let Some(end) = self.member().end(peer).filter(|end| end.up) else { return };
-        end.up = false;
+    fn down(&mut self, peer: u32, life: u32) {
+        let Some(end) = self.member().end(peer).filter(|end| end.up == Some(life)) else { return };
+        end.up = None;
         let id = end.id;
         self.give(Input::PeerDown(id));
-        let gone = self.member().ends.extract_if(.., |end| end.peer == peer).next();
-        // It may have been wanted again meanwhile.
-        if gone.is_some_and(|end| end.wanted) {
-            self.dial(peer, id, true);
+        self.unanswered(peer);
+    }
+
+    fn silent(&mut self, peer: u32, life: u32) {
+        let (at, look) = (self.sector.at, self.roster.look_every());
+        match self.member().end(peer).filter(|end| end.observes && end.up == Some(life)) {
+            Some(end) if at < end.heard + look * u64::from(SILENT_AFTER) => {
+                self.later(at + look, Event::Silent(peer, life));
+            }
+            Some(_) => self.give(Input::Silent(self.roster.id(peer))),
+            None => {}
         }
     }
 
-    fn send(&mut self, to: NodeId, message: Message) {
+    fn send(&mut self, to: NodeId, frame: Frame) {
         let (node, Sector { at, members, network, tally, .. }) = (self.node, &mut *self.sector);
-        if matches!(message, Message::Neighbour { .. }) {
+        if matches!(frame, Frame::Gossip(Message::Neighbour { .. })) {
             tally.count("neighbours_asked");
         }
-        let frame = Frame::Gossip(message);
         let mark = FrameMark::of(WIRE_NEWEST, &frame);
         tally.traffic.sent(traffic::kind(&frame), traffic::Sent::one(mark.size_bytes));
         tally.trace.sent(*at, node, to, mark);
-        let end = members[self.member].ends.iter_mut().find(|end| end.id == to);
-        let Some(end) = end.filter(|end| end.up && !network.loses(node, end.peer)) else {
+        let end = members[self.member].as_mut().and_then(|member| member.ends.iter_mut().find(|end| end.id == to));
+        let Some(end) = end.filter(|end| end.up.is_some() && !network.loses(node, end.peer)) else {
             return tally.count("frames_lost");
         };
         let (peer, copies) = (end.peer, 1 + usize::from(network.comes_twice()));
@@ -392,15 +491,17 @@ impl Turn<'_> {
     }
 
     fn arrive(&mut self, from: u32, frame: Frame, mark: FrameMark) {
-        let from = self.member().end(from).filter(|end| end.up).map(|end| end.id);
-        let Sector { at, memo, tally, .. } = &mut *self.sector;
-        let Some(from) = from else { return tally.count("frames_lost") };
+        let Sector { at, members, memo, tally, .. } = &mut *self.sector;
+        let end = members[self.member].as_mut().and_then(|member| member.end(from));
+        let Some(end) = end.filter(|end| end.up.is_some()) else { return tally.count("frames_lost") };
+        end.heard = *at;
+        let from = end.id;
         tally.trace.note(*at, self.node, Way::Input, mark.digest);
-        let Ok(frame) = memo.check(frame, &mut Vec::new()) else { return tally.count("frames_with_bad_signatures") };
-        let Frame::Gossip(message) = frame.into_inner() else { return };
-        if let Message::Records(parcels) | Message::Found(parcels) = &message {
+        let Ok(frame) = memo.spot_check(frame) else { return tally.count("frames_with_bad_signatures") };
+        let frame = frame.into_inner();
+        if let Frame::Gossip(Message::Records(parcels) | Message::Found(parcels)) = &frame {
             tally.copies += parcels.len() as u64;
         }
-        self.give(Input::Received { from, message });
+        self.step(|machines, now, effects| machines.receive(now, from, frame, effects));
     }
 }

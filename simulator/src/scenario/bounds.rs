@@ -1,9 +1,9 @@
 //! What a scenario may say. Whatever is well formed and impossible is shown where it stands, with what to do.
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
-use bocage_protocol::{id::ContentHash, record::CONTENT_BYTES_MAX};
+use bocage_protocol::id::ContentHash;
 
-use super::{App, Broadcast, Burst, Population, Scenario, ScenarioError, Start, nearest, source::Places};
+use super::{App, Burst, Population, Scenario, ScenarioError, Start, nearest, source::Places};
 use crate::{policy, traffic};
 
 /// No scenario has more nodes: their complete state must fit in memory.
@@ -11,9 +11,6 @@ const NODES_MAX: u64 = 20_000;
 
 /// Nor a crowd.
 const CROWD_MAX: u64 = 200_000;
-
-/// Each of a crowd remembers in one word which it has heard.
-const BROADCASTS_MAX: u32 = 64;
 
 /// Clients need this long to end, and checkers to read what they left.
 const SETTLE_S_MIN: u64 = 45;
@@ -34,9 +31,7 @@ impl Scenario {
     /// That all of it can be.
     pub(crate) fn validate(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
         self.validate_population(places)?;
-        if let Some((table, what)) = self.broadcast.as_ref().and_then(|broadcast| self.is_no_crowd(broadcast)) {
-            return Err(places.wrong(table, what, None));
-        }
+        self.validate_crowd(places)?;
         if let Some(what) = self.starts_cold().filter(|_| self.start == Start::Warm) {
             let help = "a warm start is for members who tell the truth: leave start out";
             return Err(places.wrong("start", what.into(), Some(help)));
@@ -62,7 +57,7 @@ impl Scenario {
     /// Why the mesh cannot have stood long before, if it cannot.
     fn starts_cold(&self) -> Option<&'static str> {
         let reasons = [
-            ("a crowd gathers while the run goes on", self.broadcast.is_some()),
+            ("with [broadcast] nodes say nothing of themselves", self.broadcast.is_some()),
             ("what liars say is told by nobody else", !self.liar.is_empty()),
             ("who is no member yet is not heard", self.population.iter().any(|group| !group.admitted)),
             ("members show by what they were admitted when they first meet", self.absent_founders > 0),
@@ -78,7 +73,7 @@ impl Scenario {
                 return Err(places.wrong(&format!("population.{number}.sites"), what, Some(help)));
             }
         }
-        let nodes_max = if self.broadcast.is_some() { CROWD_MAX } else { NODES_MAX };
+        let nodes_max = if self.is_a_crowd() { CROWD_MAX } else { NODES_MAX };
         let nodes = self.nodes();
         if nodes == 0 {
             return Err(places.wrong("population", "there is no node: raise operators or nodes".into(), None));
@@ -215,34 +210,6 @@ impl Scenario {
         lacks.then(|| {
             format!("app {name:?} asks for {voters} voters of as many operators, and its home has {operators}")
         })
-    }
-
-    /// Why a crowd cannot do what is asked of it, if it cannot, and in which table.
-    fn is_no_crowd(&self, broadcast: &Broadcast) -> Option<(&'static str, String)> {
-        let churn = &self.churn;
-        let others = [
-            ("app", !self.app.is_empty()),
-            ("churn", churn.replaced_per_mille + churn.crashed_per_mille > 0 || churn.model.is_some()),
-            ("cpu", !self.cpu.is_free()),
-            ("fault", !self.fault.is_empty()),
-            ("liar", !self.liar.is_empty()),
-            ("sometimes", !self.sometimes.is_empty()),
-            ("validate", self.validate.is_some()),
-        ];
-        if let Some((table, _)) = others.into_iter().find(|(_, is_there)| *is_there) {
-            return Some((
-                table,
-                format!("a scenario with [broadcast] has no whole nodes, so it can have no [{table}]"),
-            ));
-        }
-        let Broadcast { count, size_bytes, dark_per_mille, .. } = *broadcast;
-        let fits = (1..=BROADCASTS_MAX).contains(&count) && size_bytes <= CONTENT_BYTES_MAX && dark_per_mille < 1_000;
-        let what = || {
-            format!(
-                "count must be 1 to {BROADCASTS_MAX}, size_bytes at most {CONTENT_BYTES_MAX}, and dark_per_mille less than 1000"
-            )
-        };
-        (!fits).then(|| ("broadcast", what()))
     }
 }
 

@@ -2,6 +2,7 @@
 //! named with line, column and what to do.
 mod app;
 mod bounds;
+mod crowd;
 mod experiment;
 pub(crate) mod source;
 mod mistake;
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
 pub use app::App;
+pub use crowd::Parts;
 pub use experiment::{Experiment, Grid, Variant};
 pub use fault::{Fault, Select, What};
 pub use liar::{Liar, Lie};
@@ -54,6 +56,9 @@ pub struct Scenario {
     /// How the mesh begins.
     #[serde(default)]
     pub start: Start,
+    /// What runs of each node.
+    #[serde(default)]
+    pub parts: Parts,
     /// Operators with their sites and nodes.
     pub population: Vec<Population>,
     /// So many operators founded the mesh, are its whole electorate, and are gone: they have no node. All others were
@@ -205,6 +210,7 @@ impl Scenario {
             duration_s,
             settle_s,
             start: Start::Cold,
+            parts: Parts::All,
             population: Vec::new(),
             absent_founders: 0,
             network: Network::default(),

@@ -39,7 +39,7 @@ pub(super) struct Fault {
 const STALL: u64 = 5 * SECOND;
 
 /// A node that takes another's place starts so long after it left.
-const REPLACED_MS: [u64; 2] = [500, 3_000];
+pub(crate) const REPLACED_MS: [u64; 2] = [500, 3_000];
 
 impl Fault {
     /// Whether a node at a place stands on the side that is cut off, and on the other.

@@ -74,7 +74,7 @@ impl<D: Daemon> World<D> {
 }
 
 /// What of this is for the nodes of a jurisdiction.
-fn heard_in(law: Jurisdiction, said: &[Shared]) -> Vec<Parcel> {
+pub(crate) fn heard_in(law: Jurisdiction, said: &[Shared]) -> Vec<Parcel> {
     let is_heard = |record: &&Shared| match record.body.scope {
         Scope::Mesh => true,
         Scope::Jurisdiction(there) => there == law,

@@ -52,6 +52,7 @@ use bocage_protocol::{
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::{faults::REPLACED_MS, herald::heard_in, offers::WELL_AFTER};
 use crate::{
     chance::seed_of,
     check::{
@@ -196,7 +197,7 @@ pub(crate) struct Checkers {
 }
 
 /// A report lists no more violations.
-const VIOLATIONS_MAX: usize = 100;
+pub(crate) const VIOLATIONS_MAX: usize = 100;
 
 /// A bug planted into the world, to prove that a checker finds it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,7 +18,7 @@ use crate::{
 const APART: u64 = 2 * SECOND;
 
 /// After a node came back, from wherever, verdicts against it may stand for so long.
-pub(super) const WELL_AFTER: u64 = 15 * SECOND;
+pub(crate) const WELL_AFTER: u64 = 15 * SECOND;
 
 /// Who takes longer for each step may fall behind by seconds, and is not well.
 const WELL_SLOW_MAX: u64 = SECOND / 100;

@@ -28,9 +28,8 @@ impl<D: Daemon> World<D> {
         let all = 0..u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers");
         let campus = all.filter(|number| {
             let place = self.network.place(*number);
-            let near = |burnt: &&crate::population::Place| burnt.operator == place.operator && burnt.city == place.city;
             let stands = self.hosts[*number as usize].state != State::Gone && !nodes.contains(number);
-            stands && burning.iter().any(|burnt| near(&burnt))
+            stands && burning.iter().any(|burnt| burnt.shares_a_campus(place))
         });
         let campus: Vec<u32> = campus.collect();
         for node in nodes {

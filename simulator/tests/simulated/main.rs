@@ -4,6 +4,7 @@ mod common;
 
 mod converge;
 mod crowd;
+mod placing_crowd;
 mod cut;
 mod engine;
 mod experiments;

@@ -113,7 +113,7 @@ fn every_scenario_that_ships_passes_mixed() {
     let names = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let mut names: Vec<_> = names.map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned()).collect();
     // A crowd has no links of several versions.
-    names.retain(|name| shipped(name).broadcast.is_none());
+    names.retain(|name| !shipped(name).is_a_crowd());
     names.sort_unstable();
     let mut failed = Vec::new();
     for name in &names {

@@ -78,8 +78,8 @@ impl Hunt {
 
 fn experiment(path: &Path) -> Result<Scenario, Failure> {
     let scenario = Scenario::load(path).map_err(|error| wrong(path, &error))?;
-    if scenario.broadcast.is_some() {
-        let what = "it has a [broadcast], so no whole nodes that faults could befall";
+    if scenario.is_a_crowd() {
+        let what = "it has a crowd, by [broadcast] or by parts, so no whole nodes that faults could befall";
         return Err(Failure::new(Exit::Usage, "scenario", format!("nobody can hunt in {}: {what}", path.display())));
     }
     Ok(scenario)

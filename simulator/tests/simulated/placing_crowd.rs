@@ -1,0 +1,105 @@
+//! A crowd that gossips and places: membership, market and sponsor of each node.
+use bocage_protocol::node::Node;
+use bocage_simulator::{Cores, Options, Property, Report, Scenario, run, run_with};
+
+const PARTS: &str = "parts = \"gossip-and-placement\"";
+
+/// France has a campus of three buildings.
+const MESH: &str = r#"name = "campus"
+parts = "gossip-and-placement"
+start = "warm"
+duration_s = 60
+population = [
+    { jurisdiction = "FR", sites = 3, nodes = 9, city = "Strasbourg" },
+    { jurisdiction = "FR", operators = 40, nodes = 2, city = "Paris" },
+    { jurisdiction = "DE", operators = 15, nodes = 2, city = "Berlin" },
+]
+"#;
+
+const FIRE: &str = r#"
+[[app]]
+name = "french"
+count = 100
+home = ["FR"]
+[churn]
+replaced_per_mille = 30
+crashed_per_mille = 30
+[[fault]]
+at_s = 2
+for_s = 20
+back_s = 10
+what = "fire"
+who = { site = "FR-1/2" }
+"#;
+
+fn ran(text: &str) -> Report {
+    run(&Scenario::parse(text).unwrap_or_else(|error| panic!("{error}")), 1)
+}
+
+fn clean(text: &str) -> Report {
+    let report = ran(text);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+    report
+}
+
+#[test]
+fn after_a_fire_and_churn_everybody_knows_who_runs_however_the_mesh_began() {
+    for start in ["warm", "cold"] {
+        let report = clean(&format!("{}{FIRE}", MESH.replace("warm", start)));
+        let touched: Vec<u64> = report.faults.iter().map(|fault| fault.touched).collect();
+        assert_eq!((touched, report.counts["nodes_ever"]), (vec![3, 3, 3], 122), "{}", report.to_text());
+        assert!(report.counts["deaths_known"] >= 9, "{}", report.to_text());
+        assert!(report.measures["plans_sound"] >= 0.95, "{}", report.to_text());
+    }
+}
+
+/// Gates once named the same sixteen to everybody, as long as these had room.
+#[test]
+fn apps_are_spread_over_those_who_ask_the_same_price() {
+    let report = clean(&format!("{MESH}[[app]]\nname = \"french\"\ncount = 100\nhome = [\"FR\"]\n"));
+    assert!(report.counts["nodes_in_plans"] > 24, "{}", report.to_text());
+}
+
+#[test]
+fn a_crowd_knows_of_deaths_as_soon_as_whole_nodes_do() {
+    let text = format!("{}[churn]\nreplaced_per_mille = 100\n", MESH.replace("duration_s = 60", "duration_s = 420"));
+    let [crowd, whole] =
+        [text.clone(), text.replace(PARTS, "")].map(|text| clean(&text).measures["detect_first_p50_ms"]);
+    println!("a death is first known after {crowd} ms in a crowd, after {whole} ms among whole nodes");
+    assert!((0.85..1.15).contains(&(crowd / whole)), "{crowd} ms against {whole} ms");
+}
+
+/// Each sector has countries of its own then.
+#[test]
+fn seventy_countries_on_two_cores_are_the_same_as_on_one() {
+    let laws = ('G'..='M').flat_map(|first| ('A'..='J').map(move |second| format!("{first}{second}")));
+    let groups: Vec<String> = laws.map(|law| format!("{{ jurisdiction = \"{law}\", operators = 5 }}")).collect();
+    let text = MESH.replace("\n]\n", &format!("\n{}\n]\n", groups.join(",\n"))) + FIRE;
+    let scenario = Scenario::parse(&text.replace("mille = 30", "mille = 5")).unwrap();
+    let [one, two] = [Cores::One, Cores::Two]
+        .map(|cores| run_with::<Node>(&scenario, 1, &Options { cores, ..Options::default() }).0);
+    assert_eq!(one.violations, [], "{}", one.to_text());
+    assert_eq!((one.trace_hash, one.measures, one.counts), (two.trace_hash, two.measures, two.counts));
+}
+
+#[test]
+fn a_death_that_nobody_knows_of_and_a_fault_that_touches_nobody_are_violations() {
+    let leaves = |at_s| format!("[[fault]]\nat_s = {at_s}\nwhat = \"leave\"\nwho = {{ node = 100 }}\n");
+    let report = ran(&format!("settle_s = 0\n{MESH}[knobs]\nprobe_ms = 20_000\n{}{}", leaves(58), leaves(59)));
+    let seen = |property| report.violations.iter().filter(|violation| violation.property == property).count();
+    assert_eq!((seen(Property::Convergence), seen(Property::Fault)), (29, 1), "{}", report.to_text());
+}
+
+#[test]
+fn what_needs_whole_nodes_is_refused_where_it_stands() {
+    for (text, expected) in [
+        (format!("{MESH}[[fault]]\nat_s = 1\nwhat = \"stall\"\n"), ["line 10", "needs whole nodes"]),
+        (format!("{MESH}[knobs]\ndetector = \"swim\"\n"), ["line 11", "knobs.detector"]),
+        (format!("{MESH}[broadcast]\n"), ["line 2", "which parts run"]),
+        (MESH.replace("operators = 15", "at_home = true"), ["line 8", "at_home"]),
+        (MESH.replace("operators = 15", "operators = 6_000"), ["line 8", "12000 nodes in DE"]),
+    ] {
+        let said = Scenario::parse(&text).expect_err(&text).to_string();
+        assert!(expected.iter().all(|part| said.contains(part)), "{said}");
+    }
+}
