@@ -121,7 +121,7 @@ pub struct Market {
     offered: Option<(Offer, Instant)>,
     /// `None`: nothing is offered, and nothing was that would have to be withdrawn.
     offer_due: Option<Instant>,
-    /// The last summary given to membership, and when.
+    /// The last summary given to membership, and when half of its life is over: the next one may live much longer.
     summed: Option<(Summary, Instant)>,
     summary_due: Instant,
     /// The last draw of who sums up: in which epoch, among whom (`Inventory::turnover`), and whether it fell on this node.
@@ -296,7 +296,7 @@ impl Market {
         let stale = self
             .summed
             .as_ref()
-            .is_none_or(|(last, at)| now.instant.since(*at) + SUMMARY_CHECK >= lifetime / 2 || differs(last, &summary));
+            .is_none_or(|(last, half)| now.instant + SUMMARY_CHECK >= *half || differs(last, &summary));
         if !stale {
             return;
         }
@@ -309,7 +309,7 @@ impl Market {
             lifetime,
             content: codec::encode(&summary),
         }));
-        self.summed = Some((summary, now.instant));
+        self.summed = Some((summary, now.instant + lifetime / 2));
     }
 
     fn sum_up(&self, wall: Timestamp) -> Summary {

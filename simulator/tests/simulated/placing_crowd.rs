@@ -32,6 +32,12 @@ what = "fire"
 who = { site = "FR-1/2" }
 "#;
 
+fn with_seventy_countries() -> String {
+    let laws = ('G'..='M').flat_map(|first| ('A'..='J').map(move |second| format!("{first}{second}")));
+    let groups: Vec<String> = laws.map(|law| format!("{{ jurisdiction = \"{law}\", operators = 5 }}")).collect();
+    MESH.replace("\n]\n", &format!("\n{}\n]\n", groups.join(",\n")))
+}
+
 fn ran(text: &str) -> Report {
     run(&Scenario::parse(text).unwrap_or_else(|error| panic!("{error}")), 1)
 }
@@ -69,12 +75,16 @@ fn a_crowd_knows_of_deaths_as_soon_as_whole_nodes_do() {
     assert!((0.85..1.15).contains(&(crowd / whole)), "{crowd} ms against {whole} ms");
 }
 
+/// A summary that was signed among few lives for five minutes, and was once renewed as late as one among many.
+#[test]
+fn gates_stay_known_when_a_mesh_has_grown_by_many_countries() {
+    clean(&with_seventy_countries().replace("duration_s = 60", "duration_s = 300"));
+}
+
 /// Each sector has countries of its own then.
 #[test]
 fn seventy_countries_on_two_cores_are_the_same_as_on_one() {
-    let laws = ('G'..='M').flat_map(|first| ('A'..='J').map(move |second| format!("{first}{second}")));
-    let groups: Vec<String> = laws.map(|law| format!("{{ jurisdiction = \"{law}\", operators = 5 }}")).collect();
-    let text = MESH.replace("\n]\n", &format!("\n{}\n]\n", groups.join(",\n"))) + FIRE;
+    let text = with_seventy_countries() + FIRE;
     let scenario = Scenario::parse(&text.replace("mille = 30", "mille = 5")).unwrap();
     let [one, two] = [Cores::One, Cores::Two]
         .map(|cores| run_with::<Node>(&scenario, 1, &Options { cores, ..Options::default() }).0);
