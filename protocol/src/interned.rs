@@ -14,6 +14,7 @@
 use std::{
     any::Any,
     cell::RefCell,
+    cmp::Ordering,
     collections::HashMap,
     fmt,
     hash::{BuildHasherDefault, Hasher},
@@ -235,8 +236,13 @@ impl<K: Key, V: Value> InternedMap<K, V> {
         let head = key.head();
         let is_before = |it: &Place<K, V>| it.head < head || (it.head == head && it.first() <= key);
         let at = last_of(&self.blocks, is_before);
-        let place = self.blocks.get(at).map_or(Err(0), |it| it.block.entries.binary_search_by(|(it, _)| it.cmp(key)));
-        (at, place)
+        let Some(entries) = self.blocks.get(at).map(|it| &it.block.entries) else { return (at, Err(0)) };
+        let place = last_of(entries, |(it, _)| it.head() < head || (it.head() == head && it <= key));
+        match entries[place].0.cmp(key) {
+            Ordering::Equal => (at, Ok(place)),
+            Ordering::Less => (at, Err(place + 1)),
+            Ordering::Greater => (at, Err(place)),
+        }
     }
 
     /// The value of a key.

@@ -1,5 +1,7 @@
 //! Who watches whom: rendezvous hashing over the nodes of a field, at most one per operator, so that everybody who sees
 //! the same nodes draws the same observers, and one node more or less moves few of them.
+use std::collections::BinaryHeap;
+
 use crate::{
     id::{NodeId, OperatorId},
     interned::{Fingerprint, InternedMap, both},
@@ -39,7 +41,7 @@ fn score(observer: NodeId, about: NodeId) -> u64 {
 }
 
 /// Who watches `about`, of operator `of`: the best candidate of each other operator, the first `count` of these, best first.
-pub(super) fn draw<'a>(
+fn draw<'a>(
     candidates: impl Iterator<Item = (&'a NodeId, &'a OperatorId)>,
     about: NodeId,
     of: OperatorId,
@@ -59,6 +61,24 @@ pub(super) fn draw<'a>(
         }
     }
     best.into_iter().map(|((_, node), _)| *node).collect()
+}
+
+/// The same where it takes time to know whose a node is: only the best are asked about. One without an operator is no candidate.
+pub(super) fn draw_asking(
+    nodes: impl Iterator<Item = NodeId>,
+    operator_of: impl Fn(NodeId) -> Option<OperatorId>,
+    about: NodeId,
+    of: OperatorId,
+    count: usize,
+) -> Vec<NodeId> {
+    let mut ranked: BinaryHeap<_> = nodes.map(|node| (score(node, about), node)).collect();
+    let mut met = vec![of];
+    let is_first_of_its_operator = |node: &NodeId| {
+        let operator = operator_of(*node).filter(|operator| !met.contains(operator));
+        met.extend(operator);
+        operator.is_some()
+    };
+    std::iter::from_fn(|| ranked.pop()).map(|(_, node)| node).filter(is_first_of_its_operator).take(count).collect()
 }
 
 /// Whether more than `count` of these keys, each of another operator, beat `me` for `about`. Then `me` is not drawn, even if one of them is of
@@ -157,6 +177,17 @@ mod tests {
             drawn.dedup();
             assert_eq!(drawn.len(), 3);
             assert!(!drawn.contains(of));
+        }
+    }
+
+    #[test]
+    fn who_asks_only_about_the_best_draws_the_same() {
+        let (field, all) = field(60, 7);
+        let operators: BTreeMap<_, _> = all.iter().copied().collect();
+        for (about, of) in &all {
+            let nodes = operators.keys().copied().chain([NodeId::of(b"unfit")]);
+            let asking = draw_asking(nodes, |node| operators.get(&node).copied(), *about, *of, 3);
+            assert_eq!(asking, field.draw(*about, *of, 3));
         }
     }
 

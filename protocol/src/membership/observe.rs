@@ -10,7 +10,7 @@ use std::{
 
 use super::{
     Link, Membership, Timer,
-    draw::draw,
+    draw::draw_asking,
     io::{Draft, Presence},
     tally::{REFUTED_AFTER, RESERVES},
     verdict::{Liveness, Verdict},
@@ -59,8 +59,11 @@ const SETTLED_EVERY: u32 = 4;
 /// Whose link is gone has so many probes to come back before it is asked about.
 const MISSED_MIN: u32 = 2;
 
-/// Others are asked to probe whom this node has called down at every so many looks.
-const DOWN_ASKED_EVERY: u32 = 4;
+/// Others are asked to probe whom this node has called down each time that he has been missing twice as long, and at least so often.
+const DOWN_ASKED_EVERY: Duration = Duration::from_mins(1);
+
+/// Where all who are missing were called down and have no link, they are looked at so often: in time to say it again.
+const GONE_EVERY: Duration = Duration::from_secs(10);
 
 /// Most of those whom a node watches may be silent for so long before it believes that it is not itself that is cut off.
 const CUT_OFF_MAX: Duration = Duration::from_secs(12);
@@ -99,6 +102,8 @@ struct Missing {
     pinged: bool,
     /// So many pings were lost, here and by way of others.
     lost: u32,
+    /// Once he was called down others are not asked to probe him before.
+    rests_until: Instant,
 }
 
 /// Whom this node watches, and who is missing.
@@ -138,7 +143,12 @@ impl Watched {
 
 impl Missing {
     const fn since(since: Instant) -> Self {
-        Self { since, pinged: false, lost: 0 }
+        Self { since, pinged: false, lost: 0, rests_until: since }
+    }
+
+    /// The same, and a ping is out.
+    const fn pinged_since(since: Instant) -> Self {
+        Self { pinged: true, ..Self::since(since) }
     }
 }
 
@@ -243,7 +253,7 @@ impl Membership {
             return;
         }
         if linked || watched.answered <= since {
-            watched.missing = Some(Missing { since, pinged: true, lost: 0 });
+            watched.missing = Some(Missing::pinged_since(since));
             self.look_by(now.instant + self.config.probe / OPEN_IN_PROBE);
         }
         self.send(about, Message::Ping(self.watch.looks));
@@ -266,16 +276,12 @@ impl Membership {
             link.jurisdiction != self.home && self.gates.may_be_gate(link.jurisdiction, **node)
         };
         let linked = self.links.iter().filter(is_gate).map(|(node, _)| *node);
-        let fit =
-            unlinked.chain(linked).filter(|node| !self.watch.shunned.contains_key(node) && !self.tally.is_down(node));
-        // Of a gate that was never met the operator is not known: each counts as one until it is.
-        let candidates: Vec<_> = fit.map(|node| (node, self.operator_of(node).unwrap_or(OperatorId(node.0)))).collect();
-        draw(
-            candidates.iter().map(|(node, operator)| (node, operator)),
-            about,
-            of,
-            self.config.observers.saturating_sub(inner),
-        )
+        let operator_if_fit = |node: NodeId| {
+            let fit = !self.watch.shunned.contains_key(&node) && !self.tally.is_down(&node);
+            // Of a gate that was never met the operator is not known: each counts as one until it is.
+            fit.then(|| self.operator_of(node).unwrap_or(OperatorId(node.0)))
+        };
+        draw_asking(unlinked.chain(linked), operator_if_fit, about, of, self.config.observers.saturating_sub(inner))
     }
 
     /// Draws who watches this node from outside, and asks them.
@@ -364,11 +370,7 @@ impl Membership {
     pub(super) fn on_silent(&mut self, now: Now, node: NodeId) {
         if let Some(link) = self.links.get_mut(&node) {
             link.silent = true;
-            self.miss(
-                now,
-                node,
-                Missing { since: now.instant - self.config.probe * SILENT_AFTER, pinged: true, lost: 0 },
-            );
+            self.miss(now, node, Missing::pinged_since(now.instant - self.config.probe * SILENT_AFTER));
         }
     }
 
@@ -460,7 +462,9 @@ impl Membership {
             self.listen_anew(now);
         }
         self.refute_what_stands(now);
-        if self.detector.is_none() {
+        // Whose clock is off signs no verdict, and need not ask.
+        let judges = !self.own.clock_off;
+        if self.detector.is_none() && judges {
             self.probe_the_missing(now);
             self.judge(now);
             if self.watch.watched.values().any(|it| it.is_open() && it.lost() > 0) {
@@ -471,16 +475,19 @@ impl Membership {
             self.compare_with_the_accused(now);
         }
         let every = match () {
-            () if !self.watch.settled() => self.config.probe / OPEN_IN_PROBE,
+            () if judges && !self.watch.settled() => self.config.probe / OPEN_IN_PROBE,
             () if self.is_anybody_amiss() => self.config.probe * SETTLED_EVERY,
+            () if self.watch.watched.values().any(|it| it.missing.is_some()) => GONE_EVERY,
             () => return,
         };
         self.look_by(now.instant + every);
     }
 
-    /// Whether there is a reason to look again.
+    /// Whether there is a reason to look again soon.
     fn is_anybody_amiss(&self) -> bool {
-        self.watch.watched.values().any(|it| it.missing.is_some())
+        let may_answer = |(node, it): (&NodeId, &Watched)| it.missing.is_some() && self.links.contains_key(node);
+        !self.watch.settled()
+            || self.watch.watched.iter().any(may_answer)
             || self.tally.counted_down().any(|node| self.hears(node))
             || self.accusers().next().is_some()
     }
@@ -532,7 +539,10 @@ impl Membership {
             }
             missing.pinged = true;
             // Of whom it has called down it hears as soon as that one is back and linked; others may have a link before.
-            let asks_others = watched.said == Liveness::Alive || missing.lost.is_multiple_of(DOWN_ASKED_EVERY);
+            let asks_others = watched.said == Liveness::Alive || missing.rests_until <= now.instant;
+            if asks_others {
+                missing.rests_until = now.instant + now.instant.since(missing.since).min(DOWN_ASKED_EVERY);
+            }
             self.send(node, Message::Ping(self.watch.looks));
             if asks_others {
                 self.ask_others_to_probe(node);
@@ -560,9 +570,6 @@ impl Membership {
     }
 
     fn judge(&mut self, now: Now) {
-        if self.own.clock_off {
-            return;
-        }
         let cut_off = self.is_cut_off(now);
         let soon = now.instant + self.config.record_lifetime / 2;
         let silent: Vec<(NodeId, Jurisdiction)> = self
@@ -597,7 +604,10 @@ impl Membership {
     }
 
     fn say(&mut self, now: Now, about: NodeId, state: Liveness) {
-        let Some(presence) = self.set.find_any(Kind::PRESENCE, Subject(about.0)) else { return };
+        // Nothing can be said of him, so his fate would stay open.
+        let Some(presence) = self.set.find_any(Kind::PRESENCE, Subject(about.0)) else {
+            return self.stop_watching(about);
+        };
         let Some(incarnation) = presence.content::<Presence>().map(|it| it.incarnation) else { return };
         let left = presence.body.expires.since(now.wall);
         let Some(watched) = self.watch.watched.get_mut(&about) else { return };

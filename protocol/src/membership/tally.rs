@@ -96,6 +96,9 @@ impl Membership {
     pub(super) fn on_verdict(&mut self, now: Now, record: &Shared) {
         let Some(verdict) = Verdict::read(record) else { return };
         self.tally.votes.entry(verdict.about).or_default().insert(verdict.observer, record.clone());
+        if self.confirms(&verdict) {
+            return;
+        }
         if verdict.about != self.me {
             self.count(now, verdict.about);
             if verdict.state == Liveness::Down && !self.tally.is_down(&verdict.about) {
@@ -107,6 +110,14 @@ impl Membership {
                 self.refute(now, verdict.incarnation);
             }
         }
+    }
+
+    /// Whether it says no more than is counted already. Most verdicts do, and each count draws observers among all nodes anew.
+    fn confirms(&self, verdict: &Verdict) -> bool {
+        verdict.state != Liveness::Alive
+            && verdict.about != self.me
+            && self.tally.states.get(&verdict.about) == Some(&Liveness::Down)
+            && self.present.get(&verdict.about) == Some(&verdict.incarnation)
     }
 
     /// Refutes what still stands against this node though its accuser was refuted a while ago: who has restarted since, or was

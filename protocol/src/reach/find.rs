@@ -22,6 +22,9 @@ const FINDS_MAX: usize = 8;
 const ASKING_MAX: usize = 3;
 /// Nodes that are asked in all for one; then it is given up.
 const ASKED_MAX: usize = 16;
+/// Who is known by an address and a jurisdiction is far more often dead or cut off than elsewhere, and all who need him look for him at
+/// once. So at first only so many are asked, and twice as many each time.
+const ASKED_FIRST: usize = ASKING_MAX;
 /// Nodes in one answer; a longer one is not read.
 pub(super) const PLACES_MAX: usize = 8;
 /// Addresses of each in an answer; a longer one is not read.
@@ -103,6 +106,7 @@ struct Find {
     /// Who may be asked, by hope and distance.
     candidates: BTreeMap<(Hope, NodeId), NodeId>,
     asked: BTreeSet<NodeId>,
+    asked_max: usize,
     awaited: BTreeMap<NodeId, Instant>,
 }
 
@@ -131,7 +135,14 @@ impl Finds {
     }
 
     /// Begins to look for somebody, who stands under this law if that is known, from those who might know, each with its own.
-    pub(super) fn begin(&mut self, target: NodeId, law: Option<Jurisdiction>, known: Vec<(NodeId, Jurisdiction)>) {
+    /// `placed`: some address of his is known.
+    pub(super) fn begin(
+        &mut self,
+        target: NodeId,
+        law: Option<Jurisdiction>,
+        placed: bool,
+        known: Vec<(NodeId, Jurisdiction)>,
+    ) {
         let others = known.into_iter().filter(|(node, _)| *node != target);
         let mut others: Vec<_> = others.map(|(node, its)| (node.distance(target), node, its)).collect();
         others.sort_unstable();
@@ -141,7 +152,10 @@ impl Finds {
             its if met.insert(its) => Hope::Envoy,
             _ => Hope::Other,
         };
+        let times = self.resting.get(&target).map_or(0, |rest| rest.times);
+        let few = (placed && law.is_some()).then_some(ASKED_FIRST << times.min(8));
         let find = self.under_way.entry(target).or_default();
+        find.asked_max = few.map_or(ASKED_MAX, |few| few.min(ASKED_MAX));
         find.candidates = others.into_iter().map(|(distance, node, its)| ((hope(its), distance), node)).collect();
         while find.candidates.len() > ASKED_MAX {
             find.candidates.pop_last();
@@ -153,7 +167,7 @@ impl Finds {
         let Some(find) = self.under_way.get_mut(&target) else { return Vec::new() };
         find.awaited.retain(|_, until| now < *until);
         let mut ask = Vec::new();
-        while find.awaited.len() < ASKING_MAX && find.asked.len() < ASKED_MAX {
+        while find.awaited.len() < ASKING_MAX && find.asked.len() < find.asked_max {
             let Some((_, node)) = find.candidates.pop_first() else { break };
             find.asked.insert(node);
             find.awaited.insert(node, now + ANSWER_MAX);
@@ -170,15 +184,18 @@ impl Finds {
         self.under_way.iter().filter(move |(_, find)| find.awaited.contains_key(&node)).map(|(target, _)| *target)
     }
 
-    /// Somebody answered; false: it was not asked. Those it names are asked next if they are close.
-    pub(super) fn answered(&mut self, from: NodeId, target: NodeId, named: impl Iterator<Item = NodeId>) -> bool {
-        let Some(find) = self.under_way.get_mut(&target) else { return false };
-        if find.awaited.remove(&from).is_none() {
+    /// Somebody answered; false: it was not asked. Those it names are asked next if they are close. Who names the target keeps his
+    /// turn until it is over: a link takes several round trips, in each of which as many others would be asked for nothing.
+    pub(super) fn answered(&mut self, from: NodeId, target: NodeId, named: &[NodeId]) -> bool {
+        let Some(find) = self.under_way.get_mut(&target).filter(|find| find.awaited.contains_key(&from)) else {
             return false;
+        };
+        if !named.contains(&target) {
+            find.awaited.remove(&from);
         }
         let reached = from.distance(target);
         let closer = |node: &NodeId| *node != target && !find.asked.contains(node) && node.distance(target) < reached;
-        let fresh: Vec<NodeId> = named.filter(closer).collect();
+        let fresh: Vec<NodeId> = named.iter().copied().filter(closer).collect();
         find.candidates.extend(fresh.into_iter().map(|node| ((Hope::Other, node.distance(target)), node)));
         while find.candidates.len() > ASKED_MAX {
             find.candidates.pop_last();
@@ -240,11 +257,11 @@ mod tests {
         let mut finds = Finds::default();
         let target = node(0b1000);
         assert!(finds.may_begin(target, Instant::START));
-        finds.begin(target, None, in_france(&[1, 2, 4, 9, 10]));
+        finds.begin(target, None, false, in_france(&[1, 2, 4, 9, 10]));
         assert_eq!(finds.next(target, Instant::START), [9, 10, 1].map(node), "1, 2 and 9 away");
-        assert!(finds.answered(node(10), target, [node(9), node(11), node(0b1100)].into_iter()));
+        assert!(finds.answered(node(10), target, &[node(9), node(11), node(0b1100)]));
         assert_eq!(finds.next(target, Instant::START), [node(2)], "9 was asked, 11 and 12 are no closer than 10");
-        assert!(!finds.answered(node(3), target, [node(7)].into_iter()), "it was not asked");
+        assert!(!finds.answered(node(3), target, &[node(7)]), "it was not asked");
     }
 
     #[test]
@@ -254,7 +271,7 @@ mod tests {
         known.extend([(node(1), law("CN")), (node(2), law("CN")), (node(64), law("DE"))]);
         let first_asked = |law| {
             let mut finds = Finds::default();
-            finds.begin(target, law, known.clone());
+            finds.begin(target, law, false, known.clone());
             finds.next(target, Instant::START)
         };
         assert_eq!(first_asked(None), [9, 1, 64].map(node));
@@ -265,7 +282,7 @@ mod tests {
     fn the_silent_are_passed_over_and_a_search_in_vain_ends_and_rests() {
         let mut finds = Finds::default();
         let target = node(1);
-        finds.begin(target, None, in_france(&[2, 3, 4, 5]));
+        finds.begin(target, None, false, in_france(&[2, 3, 4, 5]));
         assert_eq!(finds.next(target, Instant::START).len(), ASKING_MAX);
         assert_eq!(finds.next(target, finds.next_due().unwrap().at).len(), 1);
         assert_eq!(finds.next(target, later(60)), []);
@@ -274,13 +291,35 @@ mod tests {
         let mut now = later(60) + REST;
         for _ in 0..8 {
             assert!(finds.may_begin(target, now));
-            finds.begin(target, None, Vec::new());
+            finds.begin(target, None, false, Vec::new());
             assert_eq!(finds.next(target, now), [], "nobody to ask");
             assert!(!finds.may_begin(target, now + REST), "each time it rests longer");
             now = now + REST_MAX;
         }
         finds.found(target);
         assert!(finds.may_begin(target, now), "a found one may be lost again");
+    }
+
+    #[test]
+    fn nobody_else_is_asked_while_an_address_that_was_given_is_tried() {
+        let (mut finds, target) = (Finds::default(), node(1));
+        finds.begin(target, None, false, in_france(&[2, 3, 4, 5]));
+        for asked in finds.next(target, Instant::START) {
+            assert!(finds.answered(asked, target, &[target]));
+        }
+        assert_eq!(finds.next(target, later(1)), []);
+        assert_eq!(finds.next(target, finds.next_due().unwrap().at).len(), 1, "it led nowhere");
+    }
+
+    #[test]
+    fn few_are_asked_at_first_for_somebody_who_is_not_where_he_was() {
+        let (mut finds, target) = (Finds::default(), node(1));
+        let asked_in_vain = |()| {
+            finds.begin(target, Some(law("FR")), true, in_france(&(2..40).collect::<Vec<_>>()));
+            let rounds = (0..).map(|round| finds.next(target, later(60 * round)).len());
+            rounds.take_while(|asked| *asked > 0).sum::<usize>()
+        };
+        assert_eq!([(); 5].map(asked_in_vain), [3, 6, 12, ASKED_MAX, ASKED_MAX]);
     }
 
     #[test]
@@ -292,7 +331,7 @@ mod tests {
             id[..2].copy_from_slice(&distance.to_be_bytes());
             NodeId(id)
         };
-        finds.begin(target, None, vec![(far(60_000), law("FR"))]);
+        finds.begin(target, None, false, vec![(far(60_000), law("FR"))]);
         let (mut asked, mut next) = (0, 50_000);
         loop {
             let ask = finds.next(target, Instant::START);
@@ -304,7 +343,7 @@ mod tests {
                 // Each names eight that are a little closer, for ever.
                 let named: Vec<NodeId> = (0..8).map(|step| far(next - step)).collect();
                 next -= 8;
-                finds.answered(one, target, named.into_iter());
+                finds.answered(one, target, &named);
             }
         }
         assert_eq!(asked, ASKED_MAX);

@@ -26,7 +26,7 @@ impl Reach {
         // He may be a gate himself, and the only one.
         let was_known = self.book.knows(target);
         self.book.learn(target, &self.gate_addresses(target));
-        self.finds.begin(target, stands_in, known);
+        self.finds.begin(target, stands_in, was_known, known);
         self.search(now, target);
         if !was_known {
             self.try_again(now, target);
@@ -120,8 +120,8 @@ impl Reach {
                 if self.peers.get(&target).is_some_and(|peer| peer.stands_in.is_some()) {
                     places.retain(|place| place.node == target);
                 }
-                let named = places.iter().map(|place| place.node);
-                if !self.finds.answered(from, target, named) {
+                let named: Vec<NodeId> = places.iter().map(|place| place.node).collect();
+                if !self.finds.answered(from, target, &named) {
                     return;
                 }
                 for place in places.iter().filter(|place| place.node != self.identity.node()) {
