@@ -29,6 +29,11 @@ impl Clock {
         self.started = at;
     }
 
+    /// When it last did.
+    pub(crate) const fn started(&self) -> u64 {
+        self.started
+    }
+
     /// The wall clock is set ahead, or back.
     pub(crate) const fn jump(&mut self, by_ms: i64) {
         self.jumped_ms += by_ms;

@@ -28,8 +28,8 @@ struct Death {
     /// It stood still, and somebody counted it as down before it died: how soon that is known says nothing.
     foreseen: bool,
     seen_by: BTreeSet<u32>,
-    /// So many are to know, as of when the first one did.
-    concerns: usize,
+    /// So many of its jurisdiction have yet to know until 99 of 100 do, as of when the first node did.
+    awaited: usize,
 }
 
 /// A node counts another as down for the first time since its death.
@@ -45,7 +45,7 @@ impl Detection {
     /// A process ended, and what it had counted with it.
     pub(crate) fn died(&mut self, at: u64, node: u32) {
         let foreseen = self.written_off.iter().any(|(_, about)| *about == node);
-        self.dead.insert(node, Death { at, foreseen, seen_by: BTreeSet::new(), concerns: 0 });
+        self.dead.insert(node, Death { at, foreseen, seen_by: BTreeSet::new(), awaited: 0 });
         self.dead.values_mut().for_each(|death| _ = death.seen_by.remove(&node));
         self.written_off.retain(|(by, about)| *by != node && *about != node);
     }
@@ -54,16 +54,19 @@ impl Detection {
         self.dead.remove(&node);
     }
 
-    pub(crate) fn is_dead(&self, node: u32) -> bool {
-        self.dead.contains_key(&node)
+    /// When, if it is dead.
+    pub(crate) fn died_at(&self, node: u32) -> Option<u64> {
+        self.dead.get(&node).map(|death| death.at)
     }
 
-    /// A node counts a dead one as down. `concerns`: how many are to know by now, this one among them.
+    /// A node that ran when another died counts it as down: who came later says nothing of how soon a death is known. `concerns`: how many
+    /// are to know by now; `is_concerned`: this is one of them, and not somebody abroad who asked.
     pub(crate) fn noticed(
         &mut self,
         at: u64,
         by: u32,
         about: u32,
+        is_concerned: bool,
         concerns: impl FnOnce() -> usize,
     ) -> Option<Detected> {
         let death = self.dead.get_mut(&about).filter(|death| !death.foreseen)?;
@@ -74,10 +77,13 @@ impl Detection {
         self.each.add(took);
         if first {
             self.first.add(took);
-            death.concerns = concerns();
+            death.awaited = enough(concerns());
         }
-        if death.seen_by.len() == enough(death.concerns) {
-            self.known_99.add(took);
+        if is_concerned && death.awaited > 0 {
+            death.awaited -= 1;
+            if death.awaited == 0 {
+                self.known_99.add(took);
+            }
         }
         Some(Detected { took, first })
     }
@@ -137,12 +143,22 @@ mod tests {
     fn a_death_is_detected_once_by_each_and_a_node_that_came_back_is_not_dead() {
         let mut detection = Detection::default();
         detection.died(2 * S, 7);
-        let seen = [(5, 1), (6, 1), (7, 2)].map(|(at, by)| detection.noticed(at * S, by, 7, || 2));
+        let seen = [(5, 1), (6, 1), (7, 2)].map(|(at, by)| detection.noticed(at * S, by, 7, true, || 2));
         let expected = [Some((3 * S, true)), None, Some((5 * S, false))];
         assert_eq!(seen, expected.map(|seen| seen.map(|(took, first)| Detected { took, first })));
         assert_eq!(detection.known_99.iter().collect::<Vec<_>>(), [5 * S], "both are to know");
         detection.started(7);
-        assert_eq!((detection.noticed(9 * S, 3, 7, || 2), detection.is_dead(7)), (None, false));
+        assert_eq!((detection.noticed(9 * S, 3, 7, true, || 2), detection.died_at(7)), (None, None));
+    }
+
+    #[test]
+    fn who_knows_abroad_stands_in_for_nobody_at_home() {
+        let mut detection = Detection::default();
+        detection.died(0, 7);
+        for (by, at_home) in [(1, false), (2, true), (3, false), (4, true)] {
+            detection.noticed(u64::from(by) * S, by, 7, at_home, || 2);
+        }
+        assert_eq!(detection.known_99.iter().collect::<Vec<_>>(), [4 * S]);
     }
 
     #[test]
@@ -161,8 +177,8 @@ mod tests {
         let mut detection = Detection::default();
         detection.wrote_off(1, 7);
         detection.died(10 * S, 7);
-        assert_eq!(detection.noticed(70 * S, 2, 7, || 1), None);
+        assert_eq!(detection.noticed(70 * S, 2, 7, true, || 1), None);
         assert_eq!(detection.counts()[2], ("deaths_known", 0));
-        assert!(detection.is_dead(7));
+        assert_eq!(detection.died_at(7), Some(10 * S));
     }
 }

@@ -198,12 +198,11 @@ impl<'a> Placements<'a> {
     fn called_down(&mut self, crowd: &Crowd, at: u64, by: u32, about: u32) {
         let [by_since, about_since] = [by, about].map(|node| self.changed[node as usize]);
         let law = crowd.roster.law(about);
-        if self.detection.is_dead(about) {
-            // Who came later says nothing of how soon a death is known.
+        if self.detection.died_at(about).is_some() {
             if by_since <= about_since && crowd.roster.law(by) == law {
                 let fellows = self.running[&law].iter().filter_map(|node| crowd.roster.number(*node));
                 let were_there = fellows.filter(|node| self.changed[*node as usize] <= about_since);
-                self.detection.noticed(at, by, about, || were_there.count());
+                self.detection.noticed(at, by, about, true, || were_there.count());
             }
         } else if crowd.stood.is_some() && by_since.max(about_since) + WELL_AFTER <= at {
             self.detection.mistaken();

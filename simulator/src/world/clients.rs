@@ -410,7 +410,7 @@ impl<D: Daemon> World<D> {
         }
         self.checks.cut_contract[app as usize].told(at, value);
         let app = &mut self.apps[app as usize];
-        app.silent_max = app.silent_max.max(at - app.acknowledged_at.max(began));
+        app.was_silent(began, at);
         app.acknowledged_at = at;
         if self.healed.is_some_and(|healed| began >= healed) {
             self.checks.convergence.wrote(self.at, &app.name);
@@ -541,7 +541,10 @@ impl<D: Daemon> World<D> {
     /// What is still under way is let go of: nobody waits for it any more.
     pub(super) fn clients_go(&mut self) {
         for client in &mut self.clients {
-            self.tally.abandoned += u64::from(client.current.take().is_some());
+            if let Some(current) = client.current.take() {
+                self.tally.abandoned += 1;
+                self.apps[client.app as usize].was_silent(current.began, self.at);
+            }
             client.ticket += 1;
             client.attempt += 1;
         }

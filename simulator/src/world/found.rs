@@ -252,6 +252,11 @@ impl App {
         self.described.values().max_by_key(|(_, description)| (description.line, description.applied))
     }
 
+    /// A client has waited from then until now.
+    pub(super) fn was_silent(&mut self, began: u64, at: u64) {
+        self.silent_max = self.silent_max.max(at - self.acknowledged_at.max(began));
+    }
+
     /// Whether its copies stand there, and not its quorum.
     pub(super) fn is_away(&self, law: Jurisdiction) -> bool {
         self.spec.away.contains(&law) && !self.spec.home.contains(&law)

@@ -161,15 +161,16 @@ impl<D: Daemon> World<D> {
     fn called_down(&mut self, by: u32, about: u32) {
         let at = self.at;
         let law = self.network.place(about).jurisdiction;
-        if self.detection.is_dead(about) {
+        if let Some(died) = self.detection.died_at(about) {
+            let was_there = |node: u32| self.hosts[node as usize].clock.started() <= died;
+            let is_fellow = |node: u32| self.network.place(node).jurisdiction == law;
             // Of other jurisdictions only those who ask are told, and who stands still hears nothing.
             let concerns = || {
-                let is_told = |node: &u32| {
-                    self.network.place(*node).jurisdiction == law && self.hosts[*node as usize].stalled_until <= at
-                };
-                self.hosts.iter().zip(0..).filter(|(host, node)| host.runs() && is_told(node)).count()
+                let is_told = |node: u32| is_fellow(node) && self.hosts[node as usize].stalled_until <= at;
+                self.up.iter().filter(|node| was_there(**node) && is_told(**node)).count()
             };
-            if let Some(Detected { took, first }) = self.detection.noticed(at, by, about, concerns)
+            if was_there(by)
+                && let Some(Detected { took, first }) = self.detection.noticed(at, by, about, is_fellow(by), concerns)
                 && let Some(observer) = &mut self.observer
             {
                 observer.detected(at, about, law, took, first);
