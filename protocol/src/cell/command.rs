@@ -11,6 +11,7 @@
 //! | `Support` | the member that announces | member, rules version |
 //! | `Miss` | the voter that misses a member | voter, member, its last word; from rules 5 on |
 //! | `Rewrap` | a node with a vote, copy or lease that can open the secrets | line, data key, for whom; no name or length changes; from rules 8 on |
+//! | `SetBack` | a voter whose clock is far behind cell time | voter, that very cell time, how often it was set back; from rules 9 on |
 //! | `Succeed` | the tenant's new key, and the one before or recovery keys | tenant, what is known of its keys; from rules 2 on |
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
@@ -18,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     genesis::{Candidate, Grant, Receipt},
     secrets::{Rewrap, Secrets},
-    state::{RULES_OF_DATA_KEYS, RULES_OF_KEYS, RULES_OF_MISSES},
+    state::{RULES_OF_DATA_KEYS, RULES_OF_KEYS, RULES_OF_MISSES, RULES_OF_SET_BACK},
 };
 use crate::{
     codec::Blob,
@@ -33,7 +34,7 @@ use crate::{
 /// One entry of a cell's log, as proposed by a leader.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Entry {
-    /// The leader's wall clock when it proposed; cell time is the highest stamp so far.
+    /// The leader's wall clock when it proposed; cell time is the highest stamp since it was last set back.
     #[n(0)]
     pub stamp: Timestamp,
     /// The line it was proposed on.
@@ -81,6 +82,9 @@ pub enum Command {
     /// A holder cares for the app's secrets. From rules 8 on.
     #[n(7)]
     Rewrap(#[n(0)] Signed<Rewrap>),
+    /// A voter finds cell time far ahead of its clock. From rules 9 on.
+    #[n(8)]
+    SetBack(#[n(0)] Signed<SetBack>),
 }
 
 impl Command {
@@ -92,6 +96,7 @@ impl Command {
             Self::Succeed(_) => RULES_OF_KEYS,
             Self::Miss(_) => RULES_OF_MISSES,
             Self::Rewrap(_) => RULES_OF_DATA_KEYS,
+            Self::SetBack(_) => RULES_OF_SET_BACK,
         }
     }
 }
@@ -403,6 +408,30 @@ impl Statement for Missed {
     const DOMAIN: &'static str = "bocage/v1/missed";
 }
 
+/// A voter's word that cell time is more than 30 s ahead of its clock. Once most voters have said so, it is set back.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetBack {
+    /// In which cell.
+    #[n(0)]
+    pub cell: CellId,
+    /// Who says so.
+    #[n(1)]
+    pub voter: ReplicaId,
+    /// How often it was set back before: a word is not used twice.
+    #[n(2)]
+    pub done: u64,
+    /// Cell time, as it stands. The word is void once that has moved.
+    #[n(3)]
+    pub from: Timestamp,
+    /// The voter's clock.
+    #[n(4)]
+    pub to: Timestamp,
+}
+
+impl Statement for SetBack {
+    const DOMAIN: &'static str = "bocage/v1/set-back";
+}
+
 /// The cell mends itself. Each carries its evidence; a replica that finds it wanting skips it, all alike.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Repair {
@@ -688,6 +717,7 @@ impl Envelopes for Command {
             Self::Support(signed) => into.push(signed.envelope()),
             Self::Miss(signed) => into.push(signed.envelope()),
             Self::Rewrap(signed) => into.push(signed.envelope()),
+            Self::SetBack(signed) => into.push(signed.envelope()),
             Self::Succeed(lineage) => lineage.envelopes(into),
             Self::Repair(repair) => match &**repair {
                 Repair::AddLearner { evidence, candidate, grant, .. }

@@ -18,7 +18,7 @@ mod replica;
 pub use capture::{CAPTURE_FORMAT, Capture, CapturedStore};
 pub use command::{
     Answer, Barrier, Command, DataBatch, Entry, Evidence, InstanceState, Missed, Outcome, Query, Release, Relief,
-    Renewal, Repair, Served, Support, TenantAction, TenantCommand, Versioned, Workload, Write,
+    Renewal, Repair, Served, SetBack, Support, TenantAction, TenantCommand, Versioned, Workload, Write,
 };
 pub use description::{Description, LeaseInfo, Member, ReleaseInfo};
 pub use genesis::{Candidate, CellGenesis, Founder, Grant, Receipt, Role};

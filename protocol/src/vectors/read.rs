@@ -9,7 +9,7 @@ use crate::{
     bundle::BundleHead,
     cell::{
         Carried, CellGenesis, Command, DataBatch, Entry, Grant, Missed, Receipt, Recovered, Recovery, RecoveryPapers,
-        Renewal, Rewrap, State, Support, TenantCommand,
+        Renewal, Rewrap, SetBack, State, Support, TenantCommand,
     },
     charter::{Ballot, Claim, Invite, Motion, Stamp},
     codec,
@@ -127,6 +127,7 @@ fn statements_are_judged_as_the_vectors_say() {
             Missed::DOMAIN => verdict::<Missed>(&bytes),
             Alive::DOMAIN => verdict::<Alive>(&bytes),
             Rewrap::DOMAIN => verdict::<Rewrap>(&bytes),
+            SetBack::DOMAIN => verdict::<SetBack>(&bytes),
             Recovery::DOMAIN => verdict::<Recovery>(&bytes),
             Carried::DOMAIN => verdict::<Carried>(&bytes),
             Grant::DOMAIN => verdict::<Grant>(&bytes),

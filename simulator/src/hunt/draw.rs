@@ -48,6 +48,8 @@ const AILMENTS: [What; 7] =
 /// No seed has more of them.
 const AILMENTS_MAX: u64 = 8;
 
+const HOUR_MS: i64 = 3_600_000;
+
 /// What clients do all along.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Load {
@@ -171,6 +173,11 @@ fn add_ailments(faults: &mut Vec<Spanned<Fault>>, nodes: u64, voters: u32, rng: 
         }
     }
     faults.sort_by_key(|fault| fault.get_ref().at_s);
+    for jump in faults.iter_mut().map(Spanned::get_mut) {
+        if jump.by_ms.is_some_and(|by_ms| by_ms.get().abs() == HOUR_MS) && rng.chance(200) {
+            jump.who = Select::default();
+        }
+    }
 }
 
 const fn takes_a_disk(what: What) -> bool {
@@ -208,10 +215,10 @@ fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
         What::Slow => fault.slow_us = [1_000, 30_000, 300_000][index(rng, 3)],
         What::ClockJump => {
             // Less than anybody minds, between what cells and records put up with, more than both, and a time zone.
-            let by_ms = [10_000, 45_000, 100_000, 3_600_000][index(rng, 4)];
+            let by_ms = [10_000, 45_000, 100_000, HOUR_MS][index(rng, 4)];
             fault.by_ms = NonZero::new(if rng.chance(500) { by_ms } else { -by_ms });
-            // All believe one wrong source. Not by an hour: cells could replace nobody until it was over.
-            if by_ms < 3_600_000 && rng.chance(200) {
+            // All believe one wrong source. For an hour that is drawn last of all.
+            if by_ms < HOUR_MS && rng.chance(200) {
                 fault.who = Select::default();
             }
         }

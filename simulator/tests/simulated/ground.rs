@@ -276,6 +276,44 @@ fn an_app_goes_on_when_all_clocks_are_set_ahead_and_right_again() {
     }
 }
 
+/// Found by a hunt (373): to a cell whose time was ahead every offer had expired.
+#[test]
+fn an_app_whose_clocks_were_far_ahead_outlives_any_of_its_nodes() {
+    for (by_ms, node) in [100_000, 3_600_000].into_iter().flat_map(|by_ms| (0..5).map(move |node| (by_ms, node))) {
+        let jump = fault(20, 10, "clock-jump", &format!("by_ms = {by_ms}"));
+        let leaves = format!("[[fault]]\nat_s = 40\nwhat = \"leave\"\nwho = {{ node = {node} }}");
+        let report = run(&five(60, &format!("[[app]]\nname = \"shop\"\n{jump}\n{leaves}")), 1);
+        clean(&report);
+        assert!(report.measures["silent_app_max_ms"] < 30_000.0, "{}", report.to_text());
+    }
+}
+
+#[test]
+fn a_voter_that_was_away_while_clocks_were_ahead_catches_up_and_is_needed() {
+    for node in 0..5 {
+        let away = fault(10, 30, "crash", &format!("who = {{ node = {node} }}"));
+        let jump = fault(12, 5, "clock-jump", "by_ms = 3600000");
+        let leaves = format!("[[fault]]\nat_s = 70\nwhat = \"leave\"\nwho = {{ node = {} }}", (node + 1) % 5);
+        clean(&run(&five(90, &format!("[[app]]\nname = \"shop\"\n{away}\n{jump}\n{leaves}")), 1));
+    }
+}
+
+#[test]
+fn an_app_that_is_silent_to_the_end_counts_as_silent() {
+    let leave = "[[app]]\nname = \"shop\"\n[[fault]]\nat_s = 10\nwhat = \"leave\"\nwho = { nodes = [0, 3] }";
+    let report = run(&five(20, leave), 1);
+    assert!(report.measures["silent_app_max_ms"] > 40_000.0, "{}", report.to_text());
+}
+
+#[test]
+fn the_dead_are_not_probed_much_and_who_comes_later_does_not_make_a_death_late() {
+    let churn = |at_s, node| format!("[[fault]]\nat_s = {at_s}\nwhat = \"replace\"\nwho = {{ node = {node} }}\n");
+    let report = run(&five(120, &(churn(5, 0) + &churn(40, 1))), 1);
+    clean(&report);
+    assert!(report.measures["detect_p99_ms"] < 5_000.0, "{}", report.to_text());
+    assert!(report.traffic["gossip probe"].frames < 600, "{}", report.to_text());
+}
+
 #[test]
 fn a_leader_whose_clock_is_set_back_hands_over() {
     let leaders = |more: &str| {

@@ -124,6 +124,7 @@ fn envelope_of(command: &Command) -> Option<&Envelope> {
         Command::Support(signed) => Some(signed.envelope()),
         Command::Miss(signed) => Some(signed.envelope()),
         Command::Rewrap(signed) => Some(signed.envelope()),
+        Command::SetBack(signed) => Some(signed.envelope()),
         Command::Repair(_) | Command::Succeed(_) => None,
     }
 }
@@ -154,6 +155,10 @@ fn regraft(command: &Command, other: &Envelope, rng: &mut Rng) -> (&'static str,
             let (what, signed) = graft(signed, other, rng);
             (what, Command::Rewrap(signed))
         }
+        Command::SetBack(signed) => {
+            let (what, signed) = graft(signed, other, rng);
+            (what, Command::SetBack(signed))
+        }
         Command::Repair(_) | Command::Succeed(_) => ("forged: nothing to graft", command.clone()),
     }
 }
@@ -168,6 +173,7 @@ fn elsewhere(command: &Command, tenant: &Keypair, host: &Keypair) -> Command {
         Command::Support(signed) => Command::Support(other_domain(signed, host)),
         Command::Miss(signed) => Command::Miss(other_domain(signed, host)),
         Command::Rewrap(signed) => Command::Rewrap(other_domain(signed, host)),
+        Command::SetBack(signed) => Command::SetBack(other_domain(signed, host)),
         Command::Repair(_) | Command::Succeed(_) => command.clone(),
     }
 }
@@ -184,6 +190,7 @@ fn resign(command: &Command, by: &Keypair) -> Command {
         Command::Support(signed) => Command::Support(Signed::seal(by, &signed.open().expect(opened))),
         Command::Miss(signed) => Command::Miss(Signed::seal(by, &signed.open().expect(opened))),
         Command::Rewrap(signed) => Command::Rewrap(Signed::seal(by, &signed.open().expect(opened))),
+        Command::SetBack(signed) => Command::SetBack(Signed::seal(by, &signed.open().expect(opened))),
         Command::Repair(_) | Command::Succeed(_) => command.clone(),
     }
 }

@@ -3,7 +3,7 @@ use bocage_node::control::auth::ControlRequest;
 use bocage_protocol::{
     bundle::BundleHead,
     cell::fixture::{FOUNDED, mesh},
-    cell::{Carried, DataBatch, Grant, Missed, Receipt, Recovery, Renewal, Rewrap, Support, TenantCommand},
+    cell::{Carried, DataBatch, Grant, Missed, Receipt, Recovery, Renewal, Rewrap, SetBack, Support, TenantCommand},
     charter::{Ballot, Claim, Invite, Motion, Stamp},
     codec,
     identity::{Envelope, Genesis, NodeCertificate, Ruling, Signed, Statement, Succession},
@@ -46,6 +46,7 @@ fn run(bytes: &[u8]) {
         ControlRequest::DOMAIN => drop(open::<ControlRequest>(bytes)),
         Missed::DOMAIN => drop(open::<Missed>(bytes)),
         Rewrap::DOMAIN => drop(open::<Rewrap>(bytes)),
+        SetBack::DOMAIN => drop(open::<SetBack>(bytes)),
         Recovery::DOMAIN => drop(open::<Recovery>(bytes)),
         Carried::DOMAIN => drop(open::<Carried>(bytes)),
         Succession::DOMAIN => drop(open::<Succession>(bytes)),

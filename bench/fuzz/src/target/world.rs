@@ -128,6 +128,7 @@ pub(super) fn statements() -> Named<Vec<u8>> {
             Command::Support(signed) => codec::encode(signed),
             Command::Miss(signed) => codec::encode(signed),
             Command::Rewrap(signed) => codec::encode(signed),
+            Command::SetBack(signed) => codec::encode(signed),
             Command::Repair(_) | Command::Succeed(_) => continue,
         };
         all.push((name, signed));

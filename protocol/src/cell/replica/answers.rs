@@ -130,7 +130,7 @@ impl Replica {
             self.answer(serial, Reached::Yes(applied));
             return None;
         }
-        let stamp = self.now.wall.max(state.time());
+        let stamp = self.stamp();
         let data = codec::encode(&cell::Entry { stamp, line: state.line(), rules: state.rules(), command });
         if data.len() > ENTRY_BYTES_MAX {
             let detail = format!("the command takes {} bytes, at most {ENTRY_BYTES_MAX} fit in an entry", data.len());

@@ -16,7 +16,7 @@ use crate::{
     id::{InstanceId, NodeId, ReplicaId},
     identity::Signed,
     record::{Keyring, RecordBody},
-    time::{Instant, Now},
+    time::Instant,
 };
 
 /// The leader looks at its cell so often, and whenever something stirred.
@@ -27,10 +27,8 @@ const SEEK_AGAIN: Duration = Duration::from_secs(10);
 const SEEK_LOST: Duration = Duration::from_secs(30);
 /// A repair that did not show in the state is proposed again after so long.
 const REPAIR_AGAIN: Duration = Duration::from_secs(5);
-/// A leader whose clock is off hands over once it has led for so long: if all voters' are, each has the time to end a lease.
+/// A leader whose clock is off hands over once it has led for so long: if all voters' are, the lead does not go round all the time.
 const OFF_LEADS_MAX: Duration = Duration::from_secs(15);
-/// A wall clock that gains so much on the steady one from one step to the next was set.
-const SET_AHEAD_MIN: Duration = Duration::from_secs(1);
 /// Links and verdicts remembered, of members and hosts; the cell has far fewer.
 const NODES_MAX: usize = 256;
 /// Verdicts kept as evidence.
@@ -45,15 +43,11 @@ pub(super) struct Leading {
     pub(super) stirred: bool,
     /// Raft's membership may not be the agreed one.
     pub(super) members_due: bool,
-    /// A leader whose clock is too far ahead: not listened to, so that another is elected.
-    distrusted: Option<Distrust>,
     looked: Instant,
     down: BTreeMap<NodeId, Down>,
     draining: BTreeMap<NodeId, Draining>,
     /// This node is about to stop: it hands over whatever it leads.
     departs: bool,
-    /// This node's clock is off. It takes in no offers then, and could replace nobody.
-    clock_off: bool,
     /// Voters that did not take the lead over: not asked again before then.
     unwilling: BTreeMap<ReplicaId, Instant>,
     unlinked: BTreeSet<NodeId>,
@@ -64,13 +58,6 @@ pub(super) struct Leading {
     proposed: BTreeMap<Proposed, Instant>,
     /// The joining learner, and an index by which it was a member.
     joined_by: Option<(ReplicaId, u64)>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Distrust {
-    leader: u64,
-    term: u64,
-    until: Instant,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,30 +92,6 @@ impl Leading {
     pub(super) fn woke(&mut self, now: Instant) {
         self.since = self.since.map(|(term, _)| (term, now));
         self.stirred = true;
-    }
-
-    /// If the wall clock was set ahead between two steps, leases look older than they are: their holders get the time to renew them.
-    pub(super) fn mind_clock(&mut self, before: Now, now: Now) {
-        if self.since.is_some() && now.wall.since(before.wall) > now.instant.since(before.instant) + SET_AHEAD_MIN {
-            self.woke(now.instant);
-        }
-    }
-
-    /// This node's clock is off, or right again.
-    pub(super) fn clock(&mut self, off: bool) {
-        self.clock_off = off;
-        self.stirred = true;
-    }
-
-    /// Does not listen to a leader in its term for a while: whose clock is wrong, its or ours, others decide by electing
-    /// or not.
-    pub(super) fn distrust(&mut self, leader: u64, term: u64, until: Instant) {
-        self.distrusted = Some(Distrust { leader, term, until });
-    }
-
-    pub(super) fn distrusts(&self, leader: u64, term: u64, now: Instant) -> bool {
-        let meant = |distrust: &Distrust| distrust.leader == leader && distrust.term == term && now < distrust.until;
-        self.distrusted.as_ref().is_some_and(meant)
     }
 
     /// The verdicts on a node that is down; `None`: it is back.
@@ -275,7 +238,7 @@ impl Replica {
             Some((member, Known { matched: progress.matched, committed: progress.committed_index, answers }))
         };
         let led_for = self.leading.since.map_or(Duration::ZERO, |(_, since)| self.now.instant.since(since));
-        let is_unfit = self.leading.clock_off && led_for > OFF_LEADS_MAX;
+        let is_unfit = self.clocks.off && led_for > OFF_LEADS_MAX;
         Seen {
             down: Some(&self.leading.down),
             draining: Some(&self.leading.draining),
@@ -290,7 +253,7 @@ impl Replica {
             committed,
             joined_by: self.leading.joined_by.map_or(u64::MAX, |(_, index)| index),
             now: self.now.instant,
-            stamp: self.now.wall.max(state.time()),
+            stamp: self.stamp().max(state.time()),
             led_for,
         }
     }

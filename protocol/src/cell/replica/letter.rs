@@ -8,7 +8,7 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::log;
 use crate::{
-    cell::{RaftMessage, SnapshotOffer},
+    cell::{RaftMessage, SnapshotOffer, state::STAMP_AHEAD_MAX},
     codec::Blob,
     store::{LogEntry, SnapshotMeta},
     time::Timestamp,
@@ -26,8 +26,6 @@ const CHANGE_BYTES_MAX: usize = 1_024;
 const NUMBER_MAX: u64 = 1 << 60;
 /// Terms that one message may skip: with pre-vote a term rises only when somebody can win it.
 const TERM_LEAP_MAX: u64 = 1 << 20;
-/// A follower takes no entry stamped further ahead of its own wall clock: one fast clock must not move cell time.
-const STAMP_AHEAD_MAX: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// raft's number of `MsgTransferLeader`: the notice of who was handed the lead, which is never stepped.
 pub(super) const TRANSFER_LEADER: u8 = 13;
@@ -53,6 +51,8 @@ pub(super) struct Receiver {
     pub(super) wall: Timestamp,
     /// Cell time, as far as it has applied.
     pub(super) time: Timestamp,
+    /// It takes entries of earlier terms whatever their stamps.
+    pub(super) gives_in: bool,
     /// Who leads in `term`, as it believes; 0: nobody.
     pub(super) leader: u64,
     /// To whom the leader of `term` has handed over, as it says; 0: to nobody.
@@ -94,7 +94,10 @@ pub(super) fn admit(message: RaftMessage, receiver: &Receiver) -> Result<Message
             if current && !message.entries.is_empty() && !receiver.room {
                 return Err(Untimely);
             }
-            if current && message.entries.iter().any(|entry| ahead(entry, receiver)) {
+            // What the others have agreed on is past refusing: who did would stay behind until that time had come.
+            let is_open =
+                |entry: &&LogEntry| entry.index > message.commit && !(receiver.gives_in && entry.term < message.term);
+            if current && message.entries.iter().filter(is_open).any(|entry| ahead(entry, receiver)) {
                 return Err(FromTheFuture);
             }
         }
@@ -252,8 +255,8 @@ pub(super) fn shows_out(message: &RaftMessage) -> bool {
 
 /// Whether an entry is stamped too far ahead of the receiver's clock. Reads only the stamp, the first field of an encoded entry.
 ///
-/// Cell time never goes back. If it is too far ahead already, clocks were set back since, and it stands in for them: else the cell
-/// could agree on nothing until they had caught up.
+/// If cell time is too far ahead already, clocks were set back since, and it stands in for them: leaders of an earlier version stamp
+/// nothing lower, and their cell could agree on nothing until the clocks had caught up.
 fn ahead(entry: &LogEntry, receiver: &Receiver) -> bool {
     if entry.kind != 0 || entry.data.is_empty() {
         return false;

@@ -5,7 +5,7 @@
 //! entries are applied to the agreed state (`apply`); whoever waits is answered (`answers`, from `asks` and `reads`). A
 //! leader also brings raft's membership to the agreed one (`membership`) and mends its cell (`leading`, by the pure `mend`);
 //! before its node drains or stops it lets another lead (`handing`). A member that has left stops for good (`farewell`).
-//! `elections` says when a voter campaigns, `snapshots` how a far follower catches up, `capturing` what its tenant takes home,
+//! `elections` says when a voter campaigns, `clock` what it does about wrong clocks, `snapshots` how a far follower catches up, `capturing` what its tenant takes home,
 //! `recovering` how a line ends and the next begins, `wiped` how one that lost its disk rejoins, `dormant` what stays in memory
 //! of one that has slept for long.
 //!
@@ -29,6 +29,7 @@ mod handing;
 mod farewell;
 mod announce;
 mod missing;
+mod clock;
 mod votes;
 mod wiped;
 mod sleep;
@@ -134,6 +135,7 @@ pub struct Replica {
     heir: Heir,
     announcement: Announcement,
     missing: missing::Missing,
+    clocks: clock::Clocks,
     /// While it leads: members that have lost what they held.
     wiped: Wiped,
     contact: Contact,
@@ -224,7 +226,7 @@ impl Replica {
 
     /// Runs one step, containing a panic to this replica.
     fn contained(&mut self, now: Now, step: impl FnOnce(&mut Self)) {
-        self.leading.mind_clock(self.now, now);
+        self.mind_clock(now);
         self.now = now;
         let outcome = catch_unwind(AssertUnwindSafe(|| {
             step(self);
@@ -278,7 +280,7 @@ impl Replica {
                 self.leading.drain(node, presence.map(|presence| *presence));
                 self.wake_to_mend();
             }
-            Input::ClockOff(off) => self.leading.clock(off),
+            Input::ClockOff(off) => self.judged_clock(off),
             Input::Depart => {
                 self.leading.depart();
                 self.wake_to_mend();
@@ -353,7 +355,7 @@ impl Replica {
         let kept = offer.is_some().then(|| message.clone());
         let sender = message.from;
         match letter::admit(message, &self.receiver()) {
-            Ok(_) if self.leading.distrusts(sender, term, self.now.instant) => {}
+            Ok(_) if self.clocks.distrusts(sender, term, self.now.instant) => {}
             Ok(message) => {
                 self.wake_for(message.get_msg_type());
                 self.note_contact(sender, message.get_msg_type());
@@ -367,7 +369,7 @@ impl Replica {
             }
             Err(letter::Dropped::FromTheFuture) => {
                 let ticks = u32::try_from(self.elections.timing.bound()).unwrap_or(u32::MAX);
-                self.leading.distrust(sender, term, self.now.instant + self.config.tick.saturating_mul(ticks));
+                self.clocks.distrust(sender, term, self.now.instant, self.config.tick.saturating_mul(ticks));
             }
             Err(letter::Dropped::Malformed(_) | letter::Dropped::Untimely) => {}
         }
@@ -392,6 +394,7 @@ impl Replica {
             room: raft.store().bytes() < self.log_bytes_due() * LOG_SNAPSHOTS_MAX,
             wall: self.now.wall,
             time: self.state.as_ref().map(State::time).unwrap_or_default(),
+            gives_in: self.gives_in(),
             leader: raft.leader_id,
             heir: if self.heir.term == raft.term { self.heir.replica } else { 0 },
             installing: raft.raft_log.applied < raft.store().floor(),
@@ -466,6 +469,7 @@ impl Replica {
         self.tick_snapshots();
         self.tick_announcement();
         self.tick_missing();
+        self.tick_clock();
         self.tick_capture();
         self.tick_sleep();
         self.tick_fresh();

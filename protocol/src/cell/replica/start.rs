@@ -174,6 +174,7 @@ impl Replica {
             heir: Heir::default(),
             announcement: Announcement { last: now.instant },
             missing: super::missing::Missing::default(),
+            clocks: super::clock::Clocks::default(),
             wiped: super::wiped::Wiped::default(),
             contact: super::recovering::Contact::default(),
             asked_who_leads: now.instant,

@@ -94,6 +94,8 @@ impl State {
             data_sessions: Sessions::default(),
             keys: Keys::default(),
             recovered: None,
+            set_backs: None,
+            leap: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
         })

@@ -90,6 +90,13 @@ impl Leases {
         self.by_number.clear();
     }
 
+    /// Cell time is this again: none was renewed later.
+    pub(super) fn set_back(&mut self, now: Timestamp) {
+        for held in self.by_number.values_mut() {
+            held.info.renewed = now.min(held.info.renewed);
+        }
+    }
+
     /// A founding lease.
     pub(super) fn found(&mut self, instance: InstanceId, place: Place, why: String, founded: Timestamp) {
         self.generation = 1;

@@ -11,8 +11,8 @@ use super::{
 };
 use crate::{
     cell::{Candidate, Evidence, Grant, Member, Outcome, Role, Support},
-    id::{NodeId, ReplicaId},
-    identity::Signed,
+    id::{CellId, NodeId, ReplicaId},
+    identity::{PublicKey, Signed},
     placement::{Grade, grade, grade_of},
     refusal::Code,
     resources::{Jurisdiction, VoterPlace},
@@ -210,6 +210,15 @@ impl Members {
 
     pub(super) fn joins_since(&self) -> Option<Timestamp> {
         self.learner().map(|(_, joining)| joining.since)
+    }
+
+    /// Cell time is this again: nobody came later.
+    pub(super) fn set_back(&mut self, now: Timestamp) {
+        for seat in self.by_id.values_mut() {
+            for since in seat.joining.iter_mut().map(|joining| &mut joining.since).chain(&mut seat.stands) {
+                *since = now.min(*since);
+            }
+        }
     }
 
     /// The voters as they would be with `newcomer` in the place of `replaced`.
@@ -417,6 +426,18 @@ impl State {
             self.members.leave(leaves);
         }
         Ok(Effects::head(Outcome::Done))
+    }
+
+    /// Whether a word is for this cell, and `key` that of the voter whom it names.
+    pub(super) fn is_by_voter(&self, cell: CellId, voter: ReplicaId, key: PublicKey) -> Result<(), Refusal> {
+        if cell != self.cell {
+            return Err(no(Code::Unauthorised, "this word is for another cell"));
+        }
+        match self.members.voters().find(|member| member.replica == voter) {
+            Some(member) if key == member.node.into() => Ok(()),
+            Some(_) => Err(no(Code::Unauthorised, format!("replica {} is another node's", voter.0))),
+            None => Err(no(Code::Unauthorised, format!("replica {} has no vote", voter.0))),
+        }
     }
 
     /// A member announces newer rules; they come into force once all voters have, from the next entry on.

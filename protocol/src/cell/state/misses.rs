@@ -39,17 +39,11 @@ impl State {
     pub(super) fn miss(&mut self, signed: &Signed<Missed>) -> Result<Effects, Refusal> {
         self.knows_misses()?;
         let word = signed.open().map_err(|_| no(Code::Invalid, "a word on a missed member cannot be read"))?;
-        if word.cell != self.cell {
-            return Err(no(Code::Unauthorised, "this word is for another cell"));
+        self.is_by_voter(word.cell, word.voter, signed.key())?;
+        if word.voter == word.member {
+            return Err(no(Code::Unauthorised, format!("replica {} has no say on itself", word.voter.0)));
         }
         let voters: Vec<ReplicaId> = self.members.voters().map(|voter| voter.replica).collect();
-        if !voters.contains(&word.voter) || word.voter == word.member {
-            let detail = format!("replica {} has no say on replica {}", word.voter.0, word.member.0);
-            return Err(no(Code::Unauthorised, detail));
-        }
-        if self.members.node_of(word.voter).is_none_or(|node| signed.key() != node.into()) {
-            return Err(no(Code::Unauthorised, format!("replica {} is another node's", word.voter.0)));
-        }
         let Some(misses) = self.members.misses_mut(word.member) else {
             return Err(no(Code::NotFound, format!("replica {} is no member", word.member.0)));
         };

@@ -1,6 +1,6 @@
 //! The agreed state of a cell, and the pure `apply(state, entry) → state` that every replica runs alike.
 //!
-//! Nothing here knows the time, the node or the network: cell time is the highest stamp applied, and all authority is
+//! Nothing here knows the time, the node or the network: cell time is the highest stamp applied (but see `set_back`), and all authority is
 //! re-checked from entry and state alone, so that a leader can delay but not forge. A refusal is an outcome like any
 //! other: it changes nothing but cell time and digest.
 //!
@@ -17,6 +17,7 @@ mod keys;
 mod sessions;
 mod members;
 mod misses;
+mod set_back;
 mod leases;
 mod copies;
 mod drain;
@@ -47,6 +48,7 @@ use self::{
     place::{Cost, Place, Wanted},
     release::Releases,
     sessions::Sessions,
+    set_back::{Leap, SetBacks},
 };
 use super::{
     Answer, CAPTURE_FORMAT, Capture, Command, Description, Entry, LeaseInfo, Member, Outcome, Query, Recovered,
@@ -67,8 +69,8 @@ use crate::{
 /// draining node's presence is evidence. 4: copies stand away, leases there outlast a cut, and `home_cut` holds the quorum. 5:
 /// voters say whom they miss. 6: a cell that a recovery left with one voter grows again, and stores may converge. 7: who takes part
 /// shows by what its operator is a member. 8: holders of an app's secrets care for their data key, and hosts say which release they
-/// serve.
-pub const RULES_MAX: u32 = 8;
+/// serve. 9: most voters can set cell time back.
+pub const RULES_MAX: u32 = 9;
 /// From these rules on there are `Command::Succeed` and `Evidence::Revoked`: replicas of an earlier version cannot read them.
 pub const RULES_OF_KEYS: u32 = 2;
 /// From these rules on there are `Evidence::Drain` and a relief in `Repair::GrantLease`, and all voters let their leader hand
@@ -95,6 +97,11 @@ pub const RULES_OF_DATA_KEYS: u32 = 8;
 pub const RULES_OF_SERVED: u32 = 8;
 /// From these rules on `Repair::EndCopy` also sends away who joins to take over a vote.
 pub const RULES_OF_DISMISSAL: u32 = 8;
+/// From these rules on there is `Command::SetBack`.
+pub const RULES_OF_SET_BACK: u32 = 9;
+/// A follower takes no new entry stamped further ahead of its own wall clock: one fast clock must not move cell time. Where that is
+/// further ahead all the same, voters set it back.
+pub const STAMP_AHEAD_MAX: Duration = Duration::from_secs(30);
 /// The format of an encoded [`State`].
 pub const FORMAT: u32 = 1;
 /// A tenant's command is refused when it was signed further than this from cell time.
@@ -125,7 +132,7 @@ pub struct State {
     rules: u32,
     #[n(8)]
     applied: u64,
-    /// The highest stamp applied.
+    /// The highest stamp applied since it was last set back.
     #[n(9)]
     time: Timestamp,
     #[cbor(n(10), with = "codec::duration_ms")]
@@ -162,6 +169,12 @@ pub struct State {
     /// was founded.
     #[n(23)]
     charter: Option<Box<Credentials>>,
+    /// `None`: no voter ever found its time far ahead.
+    #[n(24)]
+    set_backs: Option<Box<SetBacks>>,
+    /// The last long step of its time, while sessions from before it are kept.
+    #[n(25)]
+    leap: Option<Leap>,
 }
 
 /// What applying an entry did.
@@ -190,9 +203,7 @@ impl State {
     /// When `index` is not the next one: raft's log has no gaps, so a caller that skips one has lost an entry.
     pub fn apply(&mut self, index: u64, entry: &Entry) -> Effects {
         self.advance(index);
-        self.time = self.time.max(entry.stamp);
-        self.tenant_sessions.expire(self.time);
-        self.data_sessions.expire(self.time);
+        self.go_on_to(entry.stamp);
         let effects = self.in_force(entry).and_then(|()| self.obey(index, &entry.command));
         let effects = effects.unwrap_or_else(Effects::refused);
         self.chain(index, &codec::encode(entry), &mark(&effects.outcome));
@@ -217,6 +228,7 @@ impl State {
             Command::Succeed(lineage) => self.succeed(lineage),
             Command::Miss(signed) => self.miss(signed),
             Command::Rewrap(signed) => self.rewrap(signed),
+            Command::SetBack(signed) => self.set_back(signed),
             Command::Repair(repair) => match &**repair {
                 Repair::AddLearner { replaces, evidence, candidate, grant } => {
                     self.add_learner(*replaces, evidence, candidate, grant)
@@ -334,7 +346,8 @@ impl State {
             | Command::Support(_)
             | Command::Succeed(_)
             | Command::Miss(_)
-            | Command::Rewrap(_) => None,
+            | Command::Rewrap(_)
+            | Command::SetBack(_) => None,
         }
     }
 
@@ -481,7 +494,7 @@ impl State {
         self.applied
     }
 
-    /// Cell time: the highest stamp applied.
+    /// Cell time: the highest stamp applied since most voters last set it back.
     #[must_use]
     pub const fn time(&self) -> Timestamp {
         self.time

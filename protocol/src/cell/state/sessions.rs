@@ -113,6 +113,16 @@ impl Sessions {
         }
     }
 
+    /// Cell time goes back. A dated op that was forgotten `before` must not be taken for new; and sessions that were to end far ahead
+    /// must not push out all that are newer.
+    pub(super) fn set_back(&mut self, before: Timestamp, now: Timestamp) {
+        self.floor = self.floor.max(now.min(before - TENANT_SKEW_MAX));
+        for session in self.by_id.values_mut() {
+            session.ends = session.ends.min((now + SESSION_KEPT).max(session.issued + TENANT_SKEW_MAX));
+        }
+        self.settle();
+    }
+
     fn push_out(&mut self) {
         let Some((_, id)) = self.by_end.first().copied() else { return };
         let Some(session) = self.take(id) else { return };

@@ -7,7 +7,8 @@ use super::{encoded, hex, key};
 use crate::{
     cell::{
         Base, Carried, CellGenesis, Command, DataKey, Evidence, InstanceState, Missed, Recovered, Recovery,
-        RecoveryPapers, Repair, Rewrap, Role, Secrets, State, TenantAction, Wrapping, fixture, state::RULES_MAX,
+        RecoveryPapers, Repair, Rewrap, Role, Secrets, SetBack, State, TenantAction, Wrapping, fixture,
+        state::RULES_MAX,
     },
     id::{CellId, ReplicaId},
     identity::{Lineage, Signed},
@@ -96,6 +97,9 @@ pub(super) fn cells() -> Value {
     let (candidate, grant) = (hosts[2].candidate(), hosts[2].grant_to(&state, Role::Learn));
     let swap = Repair::AddLearner { replaces: Some(ReplicaId(2)), evidence: Evidence::Missed, candidate, grant };
     apply("in the place of one that is not missed: refused", &mut state, Command::Repair(Box::new(swap)));
+    let word = SetBack { cell: state.cell(), voter: ReplicaId(1), done: 0, from: state.time(), to: fixture::FOUNDED };
+    let command = Command::SetBack(Signed::seal(&hosts[0].keys, &word));
+    apply("a voter would set back a time that is not far ahead: refused", &mut state, command);
     let command = tenant.command(&state, fixture::op("t", 3), TenantAction::Remove);
     apply("by the key that is dead: refused", &mut state, command.clone());
     let Command::Tenant { signed, receipts } = command else { unreachable!("a tenant's command") };

@@ -9,8 +9,8 @@ use super::{
 use crate::{
     bundle::{BUNDLE_FORMAT, BundleHead, Part},
     cell::{
-        Base, Carried, Command, DataKey, InstanceState, Missed, Recovery, Rewrap, Role, State, Support, Wrapping,
-        fixture,
+        Base, Carried, Command, DataKey, InstanceState, Missed, Recovery, Rewrap, Role, SetBack, State, Support,
+        Wrapping, fixture,
     },
     codec,
     id::{ContentHash, ReplicaId},
@@ -40,6 +40,9 @@ pub(super) fn statements() -> Value {
     );
     let missed = Missed { cell: state.cell(), voter: ReplicaId(1), member: ReplicaId(2), missed: true, made: NOW };
     add(&mut list, &Signed::seal(&host.keys, &missed));
+    let from = NOW + std::time::Duration::from_hours(1);
+    let set_back = SetBack { cell: state.cell(), voter: ReplicaId(1), done: 0, from, to: NOW };
+    add(&mut list, &Signed::seal(&host.keys, &set_back));
     let alive = Alive { process: 7, at: NOW, addresses: vec!["/ip4/192.0.2.1/udp/4001/quic-v1".to_owned()] };
     add(&mut list, &Signed::seal(&key(1), &alive));
     let wrapping = Wrapping::Wraps(vec![(hosts[1].node(), "wrapped".into())]);

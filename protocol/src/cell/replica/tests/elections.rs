@@ -124,6 +124,25 @@ fn a_leader_whose_clock_runs_ahead_is_not_followed_and_does_not_move_cell_time()
 }
 
 #[test]
+fn the_last_two_voters_go_on_though_one_holds_entries_that_it_stamped_an_hour_ahead() {
+    let mut world = led(3);
+    // By then all are on the newest rules.
+    world.run(Duration::from_secs(40));
+    let fast = world.leading();
+    world.crash_at(Duration::ZERO, (fast + 1) % 3);
+    world.add_client(fast);
+    world.sites[fast].wall_ahead = Duration::from_hours(1);
+    world.run(Duration::from_secs(3));
+    world.sites[fast].wall_ahead = Duration::ZERO;
+    let before = world.acknowledged.len();
+    world.run(Duration::from_secs(5));
+    assert_eq!(world.acknowledged.len(), before, "the other one refuses them");
+    world.run(Duration::from_secs(30));
+    assert!(world.acknowledged.len() > before + 10);
+    assert!(world.state(fast).time() <= world.clock().wall, "it was set back");
+}
+
+#[test]
 fn a_leader_that_was_cut_off_answers_no_read() {
     let mut world = led(3);
     let old = world.leading();

@@ -212,6 +212,7 @@ proptest! {
 #[test]
 fn a_newcomer_takes_no_first_state_in_which_it_votes_already() {
     let receiver = Receiver {
+        gives_in: false,
         id: 3,
         term: 0,
         last: 0,

@@ -4,7 +4,9 @@ use proptest::prelude::*;
 
 use super::{super::*, *};
 use crate::{
-    cell::{DataBatch, DataKey, Evidence, InstanceState, Missed, Renewal, Rewrap, Served, Support, Wrapping, Write},
+    cell::{
+        DataBatch, DataKey, Evidence, InstanceState, Missed, Renewal, Rewrap, Served, SetBack, Support, Wrapping, Write,
+    },
     id::InstanceId,
     identity::Signed,
     membership::Liveness,
@@ -151,7 +153,11 @@ fn command() -> impl Strategy<Value = Command> {
         let wrapping = if anew { rotated(wraps) } else { Wrapping::Wraps(wraps) };
         Command::Rewrap(Signed::seal(&host.keys, &Rewrap { cell, line: 1, key, wrapping }))
     });
-    prop_oneof![3 => tenant(), 3 => data, 2 => renew, 4 => repair(), 1 => support, 1 => miss, 1 => rewrap]
+    let set_back = (host(), number(), number(), number()).prop_map(move |(host, voter, done, to)| {
+        let word = SetBack { cell, voter: ReplicaId(voter), done, from: Timestamp(u64::MAX), to: Timestamp(to) };
+        Command::SetBack(Signed::seal(&host.keys, &word))
+    });
+    prop_oneof![3 => tenant(), 3 => data, 2 => renew, 4 => repair(), 1 => support, 1 => miss, 1 => rewrap, 1 => set_back]
 }
 
 /// How long after the last one, on which line, by which rules, what.
