@@ -20,6 +20,7 @@ mod observe;
 mod tally;
 mod gates;
 mod keys;
+mod follow;
 mod subscribe;
 mod wants;
 mod outsiders;
@@ -37,6 +38,7 @@ pub use wire::{Contact, Message, Parcel, Sums};
 use self::{
     broadcast::{How, Trees},
     detector::Detector,
+    follow::Followed,
     gates::Gates,
     observe::Watches,
     overlay::Overlay,
@@ -140,6 +142,7 @@ pub struct Membership {
     /// Says who is down, in an experiment; else observers do.
     detector: Option<Box<dyn Detector>>,
     gates: Gates,
+    followed: Followed,
     subscriptions: Subscriptions,
     /// When the record expires for which a wake-up is set.
     expiring: Option<Timestamp>,
@@ -199,6 +202,7 @@ impl Membership {
             tally: Tally::default(),
             detector: None,
             gates: Gates::default(),
+            followed: Followed::default(),
             subscriptions: Subscriptions::default(),
             expiring: None,
             present: InternedMap::default(),
@@ -288,8 +292,12 @@ impl Membership {
     }
 
     fn want(&mut self, peer: NodeId, reason: Reason) {
+        self.want_at(peer, reason, |this| this.addresses_of(peer));
+    }
+
+    fn want_at(&mut self, peer: NodeId, reason: Reason, addresses: impl FnOnce(&Self) -> Common<Vec<Address>>) {
         if self.wants.add(peer, reason) {
-            let addresses = self.addresses_of(peer).to_vec();
+            let addresses = addresses(self).to_vec();
             self.outbox.push(Output::Want { peer, addresses, wanted: true, observed: reason.observes() });
         }
     }
@@ -329,6 +337,7 @@ impl Membership {
         }
         self.linked(now, peer);
         self.greet_observer(now, peer);
+        self.follow_link(now, peer);
         self.catch_up(peer, jurisdiction);
     }
 
@@ -337,6 +346,7 @@ impl Membership {
             self.set.unpin(peer);
             self.miss_link(now, peer);
             self.unlinked(now, peer);
+            self.follow_link(now, peer);
         }
     }
 

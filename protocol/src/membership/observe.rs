@@ -371,6 +371,7 @@ impl Membership {
         if let Some(link) = self.links.get_mut(&node) {
             link.silent = true;
             self.miss(now, node, Missing::pinged_since(now.instant - self.config.probe * SILENT_AFTER));
+            self.mind_followed(now, node);
         }
     }
 
@@ -404,6 +405,7 @@ impl Membership {
             }
         }
         self.answered(now, from);
+        self.mind_followed(now, from);
     }
 
     /// A watched node answered, here or to another.

@@ -1,15 +1,12 @@
-//! What leaves a jurisdiction: to those who asked for it, and to those whom it concerns. A cell's members subscribe to
+//! What leaves a jurisdiction: to those who asked for it (see `follow`), and to those whom it concerns. A cell's members subscribe to
 //! each other's nodes; an observer tells the jurisdiction of whom it watches.
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use super::{
-    Membership, Timer,
-    observe::{ASKED_EVERY, ASKED_FOR},
+    Membership,
+    observe::ASKED_FOR,
     wants::Reason,
-    wire::{CONTACTS_MAX, Contact, Message, Parcel, SUBJECTS_MAX},
+    wire::{CONTACTS_MAX, Contact, Message, Parcel},
 };
 use crate::{
     flat::{FlatMap, FlatSet},
@@ -25,23 +22,8 @@ const SUBSCRIBERS_MAX: usize = 4_096;
 /// Lapsed subscriptions are noticed so much later at most.
 const SWEEP: Duration = Duration::from_secs(5);
 
-/// Linked peers of each other jurisdiction that a subscriber asks, beside those who watch whom he asks about.
-const ASKED_ABROAD: usize = 3;
-
 /// Linked peers of another jurisdiction that are told a verdict, which spreads it there.
 const TOLD_ABROAD: usize = 3;
-
-/// New subscriptions within this are said together: the members of one cell, say.
-const TOGETHER: Duration = Duration::from_millis(20);
-
-/// Who watches a node of another jurisdiction, as it says itself.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Roster {
-    pub(super) inner: Vec<NodeId>,
-    pub(super) outer: Vec<NodeId>,
-    /// Of these, who is worth a link. Nobody at home is asked about others, and of a node at home the tree brings all that is said.
-    asked: Vec<NodeId>,
-}
 
 /// What a peer wants to hear: whenever it asks, it names all.
 #[derive(Debug, Default)]
@@ -53,15 +35,11 @@ struct Subscriber {
 /// Who wants to hear what.
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
-    ours: FlatSet<Subject>,
-    /// New ones are about to be said.
-    due: bool,
     theirs: FlatMap<NodeId, Subscriber>,
     /// The same by subject.
     by_subject: BTreeMap<Subject, FlatSet<NodeId>>,
     /// When lapsed subscriptions were last swept out.
     swept: Instant,
-    pub(super) rosters: BTreeMap<NodeId, Roster>,
     /// Who watches this node, as its subscribers were told last.
     named: FlatSet<NodeId>,
 }
@@ -123,92 +101,6 @@ impl Subscriptions {
 }
 
 impl Membership {
-    pub(super) fn subscribe(&mut self, now: Now, subject: Subject, wanted: bool) {
-        if !wanted {
-            let asked = self.whom_to_ask();
-            if self.subscriptions.ours.remove(&subject) {
-                self.give_up_subscription(subject, asked);
-            }
-            self.subscriptions.rosters.remove(&NodeId(subject.0));
-            self.want_observers();
-            // No word of it comes any more, so none may stand.
-            self.count(now, NodeId(subject.0));
-            return;
-        }
-        let is_new = self.subscriptions.ours.len() < SUBJECTS_MAX && self.subscriptions.ours.insert(subject);
-        if is_new && !std::mem::replace(&mut self.subscriptions.due, true) {
-            self.wake(Timer::Subscribe, now.instant + TOGETHER, "subscribe");
-        }
-    }
-
-    /// Whoever was asked says no more of it, and says all again if he is asked again.
-    fn give_up_subscription(&mut self, subject: Subject, asked: Vec<NodeId>) {
-        for node in asked {
-            if !self.is_home(node) || subject.0 == node.0 {
-                self.send(node, Message::Subscribe(self.subjects_for(node)));
-            }
-        }
-    }
-
-    /// Tells linked peers what this node wants to hear, and again before it lapses.
-    pub(super) fn say_subscriptions(&mut self, now: Now) {
-        self.subscriptions.due = false;
-        if self.subscriptions.ours.is_empty() {
-            self.agenda.set(Timer::Subscribe, None);
-            return;
-        }
-        for node in self.whom_to_ask() {
-            self.say_subscriptions_to(node);
-        }
-        self.wake(Timer::Subscribe, now.instant + ASKED_EVERY, "renew subscriptions");
-    }
-
-    /// A link came up: perhaps to somebody who can say what this node wants to hear.
-    pub(super) fn ask_if_it_knows(&mut self, node: NodeId) {
-        if !self.subscriptions.ours.is_empty() && self.is_asked(node) {
-            self.say_subscriptions_to(node);
-        }
-    }
-
-    fn whom_to_ask(&self) -> Vec<NodeId> {
-        self.links.keys().copied().filter(|node| self.is_asked(*node)).collect()
-    }
-
-    /// Of linked nodes these are asked: those whom the subscriptions are about, those who watch them, and the nearest by id of each other
-    /// jurisdiction, to which its tree brings all that is said there.
-    fn is_asked(&self, node: NodeId) -> bool {
-        let Some(there) = self.links.get(&node).map(|link| link.jurisdiction) else { return false };
-        let fellows = self.links.iter().filter(|(_, link)| link.jurisdiction == there);
-        let nearer = fellows.filter(|(other, _)| other.distance(self.me) < node.distance(self.me));
-        self.subscriptions.ours.contains(&Subject(node.0))
-            || self.wants.has(node, Reason::Subscribed)
-            || (there != self.home && nearer.take(ASKED_ABROAD).count() < ASKED_ABROAD)
-    }
-
-    fn say_subscriptions_to(&mut self, node: NodeId) {
-        let subjects = self.subjects_for(node);
-        if !subjects.is_empty() {
-            self.send(node, Message::Subscribe(subjects));
-        }
-    }
-
-    /// All that this node wants to hear of a peer.
-    fn subjects_for(&self, node: NodeId) -> Vec<Subject> {
-        // At home the tree brings all that is said; only who watches somebody is known to himself alone.
-        let at_home = self.is_home(node);
-        let is_meant = |subject: &&Subject| !at_home || subject.0 == node.0;
-        self.subscriptions.ours.iter().filter(is_meant).copied().collect()
-    }
-
-    fn is_home(&self, node: NodeId) -> bool {
-        self.links.get(&node).is_some_and(|link| link.jurisdiction == self.home)
-    }
-
-    /// Whether a record that would not come by itself is wanted here.
-    pub(super) fn is_wanted(&self, record: &Shared) -> bool {
-        self.subscriptions.ours.contains(&Self::subjects_of(record))
-    }
-
     pub(super) fn on_subscribe(&mut self, now: Now, from: NodeId, subjects: Vec<Subject>) {
         self.sweep_subscriptions(now);
         let me = Subject(self.me.0);
@@ -309,37 +201,6 @@ impl Membership {
         self.outer_observers().into_iter().filter_map(met).take(CONTACTS_MAX)
     }
 
-    pub(super) fn on_observers(&mut self, now: Now, from: NodeId, inner: Vec<Contact>, outer: Vec<Contact>) {
-        if !self.subscriptions.ours.contains(&Subject(from.0)) {
-            return;
-        }
-        let nodes = |contacts: &[Contact]| contacts.iter().map(|it| it.node).collect();
-        let is_asked = |it: &&Contact| it.jurisdiction != self.home && !self.is_home(from);
-        let asked = inner.iter().chain(&outer).filter(is_asked).map(|it| it.node).collect();
-        let roster = Roster { inner: nodes(&inner), outer: nodes(&outer), asked };
-        let is_news = self.subscriptions.rosters.get(&from) != Some(&roster);
-        inner.into_iter().chain(outer).for_each(|contact| self.remember(now, contact));
-        if is_news {
-            self.subscriptions.rosters.insert(from, roster);
-            self.want_observers();
-        }
-        self.count(now, from);
-    }
-
-    fn want_observers(&mut self) {
-        let rosters = self.subscriptions.rosters.values();
-        let now_wanted: BTreeSet<NodeId> =
-            rosters.flat_map(|it| &it.asked).copied().filter(|it| *it != self.me).collect();
-        for node in self.wants.of(Reason::Subscribed) {
-            if !now_wanted.contains(&node) {
-                self.unwant(node, Reason::Subscribed);
-            }
-        }
-        for node in now_wanted {
-            self.want(node, Reason::Subscribed);
-        }
-    }
-
     /// This node's verdict on a node of another jurisdiction: some there spread it.
     pub(super) fn tell_abroad(&mut self, record: &Shared) {
         let Scope::Jurisdiction(jurisdiction) = record.body.scope else { return };
@@ -362,9 +223,8 @@ impl Membership {
         }
     }
 
-    /// A link came up: its jurisdiction may not have heard this node's verdicts, nor the peer its subscriptions.
+    /// A link came up: its jurisdiction may not have heard this node's verdicts.
     pub(super) fn catch_up(&mut self, node: NodeId, jurisdiction: Jurisdiction) {
-        self.ask_if_it_knows(node);
         let ours = |known: &&Shared| known.signer().0 == self.me.0;
         let meant = Scope::Jurisdiction(jurisdiction);
         let verdicts = self.set.of_kind(Tier::Asked, Kind::VERDICT).filter(ours);

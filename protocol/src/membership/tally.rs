@@ -187,6 +187,7 @@ impl Membership {
         // If it is heard here all the same, it is shown what is said of it.
         self.look_by(now.instant + REFUTED_AFTER);
         self.stand_down(about);
+        self.mind_followed(now, about);
         self.seat(about);
         self.outbox.push(Output::Verdict { about, state, evidence });
         self.outbox.push(Output::Notice(Notice::Verdict { about, state }));
@@ -275,7 +276,7 @@ impl Membership {
             let inner: BTreeSet<_> = self.field.draw(about, of, most + RESERVES).into_iter().collect();
             return Some(Panel { inner_count: inner.len().min(most), inner, outer: None });
         }
-        let roster = self.subscriptions.rosters.get(&about)?;
+        let roster = self.followed.rosters.get(&about)?;
         let (inner, outer): (BTreeSet<_>, BTreeSet<_>) =
             (roster.inner.iter().copied().collect(), roster.outer.iter().copied().collect());
         Some(Panel { inner_count: inner.len(), inner, outer: Some(outer) })

@@ -11,7 +11,7 @@ pub(super) enum Reason {
     Observe,
     /// It shall watch this node from outside.
     Observer,
-    /// It watches a node that this one has subscribed to.
+    /// It watches a node that this one has subscribed to, and misses.
     Subscribed,
     /// A gate through which verdicts reach another jurisdiction.
     Gate,
@@ -58,11 +58,6 @@ impl Wants {
             self.reasons.remove(&node);
         }
         last
-    }
-
-    /// Whether a node is wanted for a reason.
-    pub(super) fn has(&self, node: NodeId, reason: Reason) -> bool {
-        self.reasons.get(&node).is_some_and(|reasons| reasons & reason.bit() != 0)
     }
 
     /// All nodes that are wanted for a reason, in order of their ids.

@@ -6,7 +6,7 @@ use crate::{
     cell,
     id::{CellId, NodeId},
     membership,
-    reach::Wanter,
+    reach::{self, Wanter},
     record::Subject,
     ties::Change,
 };
@@ -21,7 +21,14 @@ impl Node {
         let abroad = leases().filter(|lease| lease.jurisdiction != home).map(|lease| lease.node);
         let watched = abroad.chain(members.iter().copied()).collect();
         let hosts = leases().map(|lease| lease.node).filter(|_| members.contains(&me));
-        let needed = hosts.chain(members.iter().copied()).collect();
+        let needed: BTreeSet<NodeId> = hosts.chain(members.iter().copied()).collect();
+        // Whoever has to be looked for is asked for where he stands.
+        let laws = description.members.iter().map(|member| (member.node, member.jurisdiction));
+        for (peer, law) in laws.chain(leases().map(|lease| (lease.node, lease.jurisdiction))) {
+            if law != home && needed.contains(&peer) && !self.reach.admits(peer) {
+                self.hand(HandOver::Reach(reach::Input::Stands { peer, law }));
+            }
+        }
         self.want_nodes(description.cell, &needed, &watched);
     }
 

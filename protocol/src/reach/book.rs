@@ -155,6 +155,11 @@ impl AddressBook {
         self.entries.get(&node).is_some_and(|entry| entry.all().next().is_some())
     }
 
+    /// Whether it said itself where it is.
+    pub(super) fn has_signed(&self, node: NodeId) -> bool {
+        self.entries.get(&node).is_some_and(|entry| !entry.signed().is_empty())
+    }
+
     /// Whether it is said to be anywhere but on this very machine.
     pub(super) fn is_somewhere(&self, node: NodeId) -> bool {
         self.entries.get(&node).is_some_and(|entry| entry.elsewhere)

@@ -45,7 +45,7 @@ pub enum Message {
     /// Whom do you know that is close to this one?
     #[n(0)]
     Find(#[n(0)] NodeId),
-    /// The answer: the closest, this one itself if it is known.
+    /// The answer: this one alone if it said itself where it is; else the closest.
     #[n(1)]
     Found {
         /// Who is looked for.

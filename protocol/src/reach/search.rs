@@ -150,8 +150,11 @@ impl Reach {
         self.arm(target);
     }
 
-    /// Those whom this node knows that are closest to somebody, with where they are.
+    /// Where somebody is, if this node has that from himself; else those whom it knows that are closest to him.
     fn closest(&self, target: NodeId, asker: NodeId) -> Vec<Place> {
+        if target != asker && self.book.has_signed(target) && self.book.is_somewhere(target) {
+            return vec![self.place(target)];
+        }
         let mut closest: BTreeMap<NodeId, NodeId> = BTreeMap::new();
         for node in self.book.nodes().filter(|node| *node != asker) {
             let distance = node.distance(target);
@@ -166,12 +169,13 @@ impl Reach {
                 }
             }
         }
-        let place = |node: NodeId| {
-            let mut addresses = self.book.of(node);
-            addresses.retain(|at| address::scope(at) != address::Scope::Loopback);
-            addresses.truncate(find::PLACE_ADDRESSES_MAX);
-            Place { node, addresses }
-        };
-        closest.into_values().map(place).collect()
+        closest.into_values().map(|node| self.place(node)).collect()
+    }
+
+    fn place(&self, node: NodeId) -> Place {
+        let mut addresses = self.book.of(node);
+        addresses.retain(|at| address::scope(at) != address::Scope::Loopback);
+        addresses.truncate(find::PLACE_ADDRESSES_MAX);
+        Place { node, addresses }
     }
 }

@@ -600,13 +600,19 @@ fn who_is_asked_names_those_closest_and_never_what_only_his_own_machine_reaches(
         let peer = NodeId([number; 32]);
         step(&mut reach, at(3), Input::Addresses { peer, addresses: addresses.into(), source: Source::Signed });
     }
-    let message = Message::Find(NodeId([17; 32]));
-    let outputs = step(&mut reach, at(4), Input::Received { from: asker.node(), message });
-    let [Output::Send { frame: Frame::Reach(Message::Found { places, .. }), .. }] = &outputs[..] else {
-        panic!("{outputs:?}")
+    let mut answer = |target| {
+        let outputs = step(&mut reach, at(4), Input::Received { from: asker.node(), message: Message::Find(target) });
+        let [Output::Send { frame: Frame::Reach(Message::Found { places, .. }), .. }] = &outputs[..] else {
+            panic!("{outputs:?}")
+        };
+        places.clone()
     };
-    assert_eq!(places.len(), 8);
-    assert_eq!(places[0], Place { node: NodeId([17; 32]), addresses: vec!["/ip4/198.51.100.17/tcp/1".into()] });
+    let known = Place { node: NodeId([17; 32]), addresses: vec!["/ip4/198.51.100.17/tcp/1".into()] };
+    let mut unknown = known.node;
+    unknown.0[31] = 0;
+    let places = answer(unknown);
+    assert_eq!((places.len(), &places[0]), (8, &known));
+    assert_eq!(answer(known.node), [known], "who said himself where he is needs no others beside him");
 }
 
 #[test]

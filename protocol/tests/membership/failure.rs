@@ -458,11 +458,37 @@ fn a_subscriber_with_many_links_elsewhere_asks_few() {
     world.asked.clear();
     world.input(subscriber, Input::Subscribe { subject: Subject(about.0), wanted: true });
     world.run(ms(90));
-    assert!(world.asked.contains(&about), "he knows who watches him");
-    assert!((2..=4).contains(&world.asked.len()), "three beside him at most: {:?}", world.asked);
-    // Then also those who watch him, and no more.
+    assert_eq!(world.asked, [about].into(), "who is heard speaks for himself");
+    world.run(secs(125));
+    assert_eq!(world.asked, [about].into());
+    world.kill(about, secs(60));
+    world.run(secs(5));
+    assert!((4..=4 + world.config.observers).contains(&world.asked.len()), "{:?}", world.asked);
+    assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Down));
+}
+
+#[test]
+fn a_subscriber_has_links_to_observers_only_while_he_misses_whom_they_watch() {
+    let mut world = settled(33, 60, &["FR", "DE", "BE"], 20);
+    world.give_gates(4);
     world.run(secs(25));
-    assert!(world.asked.len() <= 4 + world.config.observers, "{:?}", world.asked);
+    let about = *world.of(law("FR")).last().unwrap();
+    let observers = watchers_of(&world, about);
+    let wanted = |world: &World, by: NodeId| observers.iter().filter(|it| world.hosts[&by].wanted.contains(it)).count();
+    let is_stranger = |node: &NodeId| wanted(&world, *node) == 0 && !observers.contains(node);
+    let subscriber = world.of(law("DE")).into_iter().find(is_stranger).unwrap();
+    world.link(about, subscriber);
+    world.input(subscriber, Input::Subscribe { subject: Subject(about.0), wanted: true });
+    world.run(secs(10));
+    assert_eq!(wanted(&world, subscriber), 0);
+    world.cut = Box::new(move |a, b| *a == about || *b == about);
+    world.run(ms(3_500));
+    assert!(wanted(&world, subscriber) >= 3, "those in his country at least");
+    assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Down));
+    world.cut = Box::new(|_, _| false);
+    world.run(secs(3));
+    assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Alive));
+    assert_eq!(wanted(&world, subscriber), 0);
 }
 
 #[test]

@@ -87,6 +87,8 @@ pub(crate) struct Host {
     pub(crate) notices: Vec<Notice>,
     pub(crate) weighed: Vec<Result<(), Refusal>>,
     pub(crate) recertify: Vec<(Instant, Timestamp)>,
+    /// Whom it has subscribed to: a node shares a cell with these, so its driver looks after them too.
+    followed: BTreeSet<NodeId>,
     /// Whom it observes, whether they live, and whether it is looked now and then.
     observed: BTreeSet<NodeId>,
     pub(crate) vigils: Vigils<NodeId>,
@@ -101,6 +103,10 @@ pub(crate) fn certified(by_operator: &Signed<NodeCertificate>) -> Arc<Certified>
 impl Host {
     fn wants(&self, peer: NodeId) -> bool {
         self.wanted.contains(&peer) || self.observed.contains(&peer)
+    }
+
+    fn relies_on(&self, peer: NodeId) -> bool {
+        self.observed.contains(&peer) || self.followed.contains(&peer)
     }
 
     pub(crate) fn certified(&self) -> Arc<Certified> {
@@ -216,6 +222,7 @@ impl World {
             notices: Vec::new(),
             weighed: Vec::new(),
             recertify: Vec::new(),
+            followed: BTreeSet::new(),
             observed: BTreeSet::new(),
             vigils: Vigils::new(self.config.probe),
             looks: false,
@@ -251,9 +258,23 @@ impl World {
 
     pub(crate) fn input(&mut self, node: NodeId, input: Input) {
         let now = self.clock();
+        if let Input::Subscribe { subject, wanted } = input {
+            self.follow(node, NodeId(subject.0), wanted);
+        }
         let Some(host) = self.hosts.get_mut(&node) else { return };
         host.member.handle_input(now, input);
         self.drain(node);
+    }
+
+    fn follow(&mut self, node: NodeId, peer: NodeId, wanted: bool) {
+        let (now, linked) = (self.now, self.linked(node, peer));
+        let Some(host) = self.hosts.get_mut(&node) else { return };
+        if wanted {
+            host.followed.insert(peer);
+        } else {
+            host.followed.remove(&peer);
+        }
+        host.vigils.keep(now, peer, linked && host.relies_on(peer));
     }
 
     fn drain(&mut self, node: NodeId) {
@@ -283,7 +304,7 @@ impl World {
                         wants.remove(&peer);
                     }
                     if observed {
-                        host.vigils.keep(now, peer, wanted && self.linked(node, peer));
+                        host.vigils.keep(now, peer, host.relies_on(peer) && self.linked(node, peer));
                     }
                 }
                 Output::Learned(record) => {
@@ -446,8 +467,7 @@ impl World {
             let certificate = self.hosts[&peer].certified();
             let now = self.now;
             let host = self.hosts.get_mut(&node).expect("it runs");
-            let observed = host.observed.contains(&peer);
-            host.vigils.keep(now, peer, observed);
+            host.vigils.keep(now, peer, host.relies_on(peer));
             self.input(node, Input::PeerUp { peer, certificate });
             self.input(node, Input::RoundTrip(peer, self.delay * 2));
         }
