@@ -29,12 +29,15 @@ impl Membership {
     }
 
     /// Whom this node counts as down and hears all the same: he does not know that he is accused, or what he answered was lost.
-    /// He can refute what he is shown, and shows what is newer.
+    /// He can refute what he is shown, and shows what is newer. Abroad no sums of verdicts are compared, so there he is given them.
     pub(super) fn compare_with_the_accused(&mut self, now: Now) {
         let accused: Vec<NodeId> = self.tally.counted_down().filter(|node| self.hears(*node)).collect();
-        if let Some(chosen) = self.rng.index(accused.len()) {
-            self.compare(accused[chosen], Settled::at(now.wall));
+        let Some(node) = self.rng.index(accused.len()).map(|chosen| accused[chosen]) else { return };
+        if self.shares(Tier::Home, node) {
+            return self.compare(node, Settled::at(now.wall));
         }
+        let verdicts = self.tally.votes_about(node).map(|it| Parcel(self.with_certificate(it))).collect();
+        self.send_found(node, verdicts);
     }
 
     /// Starts a repair with a peer.

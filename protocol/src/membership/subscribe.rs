@@ -158,7 +158,7 @@ impl Membership {
     }
 
     /// A record as readers far away need it: with its signer's certificate.
-    fn with_certificate(&self, record: &Shared) -> Shared {
+    pub(super) fn with_certificate(&self, record: &Shared) -> Shared {
         if record.record.certificate.is_some() {
             return record.clone();
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::{
     cell::Description,
-    id::{CellId, NodeId},
+    id::{CellId, NodeId, ReplicaId},
 };
 
 /// The checker's memory.
@@ -14,7 +14,9 @@ pub(crate) struct Eviction {
     /// By whom, about whom.
     in_force: BTreeSet<(u32, u32)>,
     /// Of each cell, as of which line and index, who votes.
-    voters: BTreeMap<CellId, (u64, u64, BTreeSet<NodeId>)>,
+    voters: BTreeMap<CellId, (u64, u64, BTreeMap<NodeId, ReplicaId>)>,
+    /// Votes that were lost with a disk: their cell is right to take them, however late it can.
+    forfeit: BTreeSet<(CellId, ReplicaId)>,
     verdicts: u64,
 }
 
@@ -38,6 +40,12 @@ impl Eviction {
         self.in_force.retain(|(by, _)| *by != node);
     }
 
+    /// A node lost its disk, and the votes on it.
+    pub(crate) fn wiped(&mut self, node: NodeId) {
+        let votes = self.voters.iter().filter_map(|(cell, (_, _, voters))| Some((*cell, *voters.get(&node)?)));
+        self.forfeit.extend(votes);
+    }
+
     /// Verdicts that are still in force against nodes that are well, at nodes that are well: who stands still hears nothing.
     pub(crate) fn look(&mut self, well: impl Fn(u32) -> bool) -> Vec<(u32, String)> {
         let wrong = |(by, about): &(u32, u32)| well(*about) && well(*by);
@@ -49,7 +57,7 @@ impl Eviction {
 
     /// A replica described its cell. `steady`: honest, and well for long.
     pub(crate) fn described(&mut self, of: &Description, steady: impl Fn(NodeId) -> bool) -> Result<(), String> {
-        let now: BTreeSet<NodeId> = of.voters().collect();
+        let now = of.members.iter().filter(|member| member.votes).map(|member| (member.node, member.replica)).collect();
         let (line, applied, before) = self.voters.entry(of.cell).or_default();
         if (of.line, of.applied) <= (*line, *applied) {
             return Ok(());
@@ -57,7 +65,8 @@ impl Eviction {
         (*line, *applied) = (of.line, of.applied);
         let before = std::mem::replace(before, now);
         let now = &self.voters[&of.cell].2;
-        match before.iter().find(|node| !now.contains(node) && steady(**node)) {
+        let held = before.iter().filter(|(_, replica)| !self.forfeit.contains(&(of.cell, **replica)));
+        match held.map(|(node, _)| node).find(|node| !now.contains_key(node) && steady(**node)) {
             Some(node) => Err(format!("cell {:?} took the vote of node {node:?}, which is honest and lives", of.cell)),
             None => Ok(()),
         }

@@ -213,6 +213,8 @@ impl<D: Daemon> World<D> {
                 let host = self.host(node);
                 host.disk.wipe();
                 host.content.clear();
+                let id = host.id;
+                self.checks.eviction.wiped(id);
             }
             What::Stall => self.stall(node, spec.for_s.map_or(STALL, |seconds| seconds * SECOND)),
             What::FailSync => self.host(node).disk.failing = true,
