@@ -265,8 +265,10 @@ impl Known {
 }
 
 impl Fingerprint for Known {
+    /// One statement travels with a certificate and without, and takes more of its signer's share with one.
     fn fingerprint(&self) -> u128 {
-        self.hash.fingerprint()
+        let certificate = self.record.certificate.as_ref();
+        self.hash.fingerprint() ^ certificate.map_or(0, |it| it.envelope().signature.0.fingerprint())
     }
 }
 
