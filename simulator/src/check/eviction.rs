@@ -11,8 +11,8 @@ use bocage_protocol::{
 /// The checker's memory.
 #[derive(Debug, Default)]
 pub(crate) struct Eviction {
-    /// By whom, about whom.
-    in_force: BTreeSet<(u32, u32)>,
+    /// About whom, by whom. Nearly all are about the dead, and need not be looked at.
+    in_force: BTreeMap<u32, BTreeSet<u32>>,
     /// Of each cell, as of which line and index, who votes.
     voters: BTreeMap<CellId, (u64, u64, BTreeMap<NodeId, ReplicaId>)>,
     /// Votes that were lost with a disk: their cell is right to take them, however late it can.
@@ -23,21 +23,24 @@ pub(crate) struct Eviction {
 impl Eviction {
     /// An honest node counts another as down, or as alive again. `well`: it may not.
     pub(crate) fn counted(&mut self, by: u32, about: u32, down: bool, well: bool) -> Result<(), String> {
+        let accusers = self.in_force.entry(about).or_default();
         if !down {
-            self.in_force.remove(&(by, about));
+            accusers.remove(&by);
             return Ok(());
         }
         self.verdicts += 1;
-        if well && self.in_force.insert((by, about)) {
+        if accusers.insert(by) && well {
             return Err(format!("it counts node {about} as down, which is honest and lives"));
         }
-        self.in_force.insert((by, about));
         Ok(())
     }
 
     /// A process ended, and what it had counted with it.
     pub(crate) fn ended(&mut self, node: u32) {
-        self.in_force.retain(|(by, _)| *by != node);
+        self.in_force.retain(|_, accusers| {
+            accusers.remove(&node);
+            !accusers.is_empty()
+        });
     }
 
     /// A node lost its disk, and the votes on it.
@@ -48,11 +51,12 @@ impl Eviction {
 
     /// Verdicts that are still in force against nodes that are well, at nodes that are well: who stands still hears nothing.
     pub(crate) fn look(&mut self, well: impl Fn(u32) -> bool) -> Vec<(u32, String)> {
-        let wrong = |(by, about): &(u32, u32)| well(*about) && well(*by);
-        let wrong: Vec<(u32, u32)> = self.in_force.iter().copied().filter(wrong).collect();
-        self.in_force.retain(|pair| !wrong.contains(pair));
-        let what = |about| format!("it still counts node {about} as down, which is honest and has lived for long");
-        wrong.into_iter().map(|(by, about)| (by, what(about))).collect()
+        let mut wrong = Vec::new();
+        for (about, accusers) in self.in_force.iter_mut().filter(|(about, _)| well(**about)) {
+            let what = || format!("it still counts node {about} as down, which is honest and has lived for long");
+            wrong.extend(accusers.extract_if(.., |by| well(*by)).map(|by| (by, what())));
+        }
+        wrong
     }
 
     /// A replica described its cell. `steady`: honest, and well for long.
@@ -80,6 +84,8 @@ impl Eviction {
 
 #[cfg(test)]
 mod tests {
+    use bocage_protocol::cell::{State, fixture};
+
     use super::*;
 
     #[test]
@@ -92,6 +98,21 @@ mod tests {
         checker.counted(2, 7, false, true).unwrap();
         assert_eq!(checker.look(|_| true).len(), 1, "node 1 holds on to it");
         assert!(checker.look(|_| true).is_empty(), "and is told of once");
+    }
+
+    #[test]
+    fn a_vote_may_be_taken_from_a_steady_node_only_if_that_one_lost_its_disk() {
+        let before = State::found(&fixture::genesis(&fixture::hosts(3))).unwrap().description();
+        let mut after = Description { applied: before.applied + 1, ..before.clone() };
+        let taken = after.members.pop().unwrap().node;
+        let judged = |wiped: NodeId| {
+            let mut checker = Eviction::default();
+            checker.described(&before, |_| true).unwrap();
+            checker.wiped(wiped);
+            checker.described(&after, |_| true)
+        };
+        assert_eq!(judged(taken), Ok(()));
+        assert!(judged(after.members[0].node).unwrap_err().contains("took the vote"));
     }
 
     #[test]

@@ -78,3 +78,23 @@ fn while_a_home_jurisdiction_is_unreachable_as_a_whole_only_a_fork_is_carried_ou
     assert!(count(&forks, "apps_recovered") > 0);
     assert!(count(&forks, "notice_fenced") > 0, "those who come back stop");
 }
+
+/// `thousand.toml`, seed 1: what was heard last of an app was the word of a voter who is gone, and the checker waited for a later one.
+#[test]
+fn an_app_is_counted_as_lost_whichever_of_its_voters_survives() {
+    for gone in ["[0, 1]", "[1, 2]"] {
+        let text = format!(
+            r#"
+            name = "two-of-three"
+            duration_s = 30
+            settle_s = 60
+            population = [{{ jurisdiction = "FR", operators = 3 }}]
+            app = [{{ name = "guestbook" }}]
+            fault = [{{ at_s = 10, what = "leave", who = {{ nodes = {gone} }} }}]
+            "#
+        );
+        let report = run(&parsed(&text), 1);
+        assert!(report.violations.is_empty(), "{}", report.to_text());
+        assert!(report.measures["apps_lost_with_their_majority"] > 0.99);
+    }
+}
