@@ -2,7 +2,7 @@
 //!
 //! A link behaves like the daemon's long-lived streams: frames arrive in the order they were sent or not at all, and those
 //! under way are lost when it goes down. Each end learns by itself, and late, that it went down.
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bocage_protocol::{
     random::{Rng, Seed, mix},
@@ -299,19 +299,13 @@ impl Network {
         delay + self.late.iter().filter(touched).map(|late| late.nanos).sum::<u64>()
     }
 
-    /// Nothing gets from one site to another sooner, in nanoseconds; `None` if there is only one.
-    pub(crate) fn least_delay_between_sites(&self) -> Option<u64> {
-        // Two sites stand for all that are like them.
-        let mut some: Vec<(u32, &Place)> = Vec::new();
-        let kind = |place: &Place| (place.jurisdiction, place.city, place.access);
-        for (node, place) in (0..).zip(self.places.iter()) {
-            let alike = || some.iter().filter(|(_, other)| kind(other) == kind(place));
-            if alike().count() < 2 && alike().all(|(_, other)| other.site != place.site) {
-                some.push((node, place));
-            }
-        }
+    /// Nothing gets from one sector to another sooner, in nanoseconds; `None` if only one has nodes. No site is in two.
+    pub(crate) fn least_delay_between(&self, sector_of: impl Fn(&Place) -> usize) -> Option<u64> {
+        // One node stands for all of its sector that are like it.
+        let kind = |place: &Place| (sector_of(place), place.jurisdiction, place.city, place.access);
+        let some: BTreeMap<_, u32> = self.places.iter().map(kind).zip(0..).collect();
         let pairs = some.iter().flat_map(|from| some.iter().map(move |to| (from, to)));
-        pairs.filter(|(from, to)| from.1.site != to.1.site).map(|(from, to)| self.delay(from.0, to.0)).min()
+        pairs.filter(|((from, _), (to, _))| from.0 != to.0).map(|((_, from), (_, to))| self.delay(*from, *to)).min()
     }
 
     fn delay_over_ground(&self, from: u32, to: u32) -> u64 {

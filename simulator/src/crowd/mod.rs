@@ -1,8 +1,8 @@
 //! A crowd: of each node only some machines run, so that there may be a hundred thousand. What it is put through is a *programme*:
 //! `broadcast` or `placement`.
 //!
-//! Its sites are dealt out to *sectors*, each with a calendar of its own. Nothing gets from one site to another sooner than the least delay
-//! between any two, so for that long, a *window*, no sector can hear of what another does, and each goes on by itself, on any core. Then they
+//! Its sites are dealt out to *sectors*, each with a calendar of its own. Nothing gets from one sector to another sooner than the least delay
+//! between any two, so for that long, a *window*, none can hear of what another does, and each goes on by itself, on any core. Then they
 //! exchange their mail (D. M. Nicol, *The Cost of Conservative Synchronization in Parallel Discrete Event Simulations*, 1993):
 //!
 //! ```text
@@ -161,8 +161,8 @@ impl Crowd {
         for place in places {
             network.join(*place, |_, _| (false, false));
         }
-        // Where sites hear each other at once, or there is only one, all are in one sector.
-        let apart = network.least_delay_between_sites().filter(|delay| *delay > 0);
+        // Where sectors would hear each other at once, or there is only one, all are in one sector.
+        let apart = network.least_delay_between(roster::dealt(places, SECTORS)).filter(|delay| *delay > 0);
         let (count, window) = apart.map_or((1, LOOK_EVERY), |delay| (SECTORS, delay));
         let roster = Roster::new(scenario, population, places, count, seed);
         let sectors = (0..count).map(|number| Sector::new(number, &roster, &network, seed)).collect();

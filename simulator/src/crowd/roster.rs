@@ -66,6 +66,14 @@ impl Seat {
     }
 }
 
+/// To which of so many sectors each of these places belongs. Nodes of one jurisdiction know the same and talk mostly to each other: they
+/// stay together, if that leaves work for each sector.
+pub(super) fn dealt(places: &[Place], sectors: usize) -> impl Fn(&Place) -> usize {
+    let laws: BTreeSet<_> = places.iter().map(|place| place.jurisdiction).collect();
+    let laws: BTreeMap<_, _> = laws.into_iter().zip(0..).collect();
+    move |place| if laws.len() >= sectors { laws[&place.jurisdiction] % sectors } else { place.site as usize % sectors }
+}
+
 impl Roster {
     /// Of nodes at these places, in so many sectors.
     pub(super) fn new(
@@ -76,11 +84,9 @@ impl Roster {
         seed: Seed,
     ) -> Self {
         let mut members = vec![0; sectors];
-        // Nodes of one jurisdiction know the same and talk mostly to each other: they stay together, if that leaves work for each sector.
-        let laws: BTreeSet<_> = places.iter().map(|place| place.jurisdiction).collect();
-        let laws: BTreeMap<_, _> = laws.into_iter().zip(0..).collect();
+        let sector_of = dealt(places, sectors);
         let seat = |place: &Place| {
-            let sector = if laws.len() >= sectors { laws[&place.jurisdiction] } else { place.site as usize } % sectors;
+            let sector = sector_of(place);
             members[sector] += 1;
             Seat { sector: u8::try_from(sector).expect("sectors are few"), member: members[sector] - 1, life: 0 }
         };
