@@ -4,7 +4,10 @@ use std::{
     collections::{BTreeMap, BinaryHeap},
 };
 
-use crate::{machine::Deadline, time::Now};
+use crate::{
+    machine::Deadline,
+    time::{Instant, Now},
+};
 
 /// The deadline index of a composite machine: one deadline per key, earliest first, ties in key order.
 ///
@@ -73,31 +76,38 @@ impl<K: Copy + Ord> Agenda<K> {
     }
 }
 
-/// An [`Agenda`] for `N` keys that are known beforehand, numbered from 0: it lies within its machine, and allocates nothing.
+/// An [`Agenda`] for `N` keys that are known beforehand, numbered from 0: it lies within its machine, and allocates nothing. The times lie
+/// side by side, for most steps of a machine look at nothing else. A deadline that is set again for the same time keeps its reason.
 #[derive(Debug)]
 pub(crate) struct Timetable<K, const N: usize> {
     first: Option<(Deadline, K)>,
-    by_key: [Option<(Deadline, K)>; N],
+    /// Those that have a deadline.
+    keys: [Option<K>; N],
+    times: [Instant; N],
+    reasons: [&'static str; N],
 }
 
 impl<K: Copy, const N: usize> Default for Timetable<K, N> {
     fn default() -> Self {
-        Self { first: None, by_key: [None; N] }
+        Self { first: None, keys: [None; N], times: [Instant::START; N], reasons: [""; N] }
     }
 }
 
 impl<K: Copy + Ord + Into<usize>, const N: usize> Timetable<K, N> {
     /// See [`Agenda::set`].
     pub(crate) fn set(&mut self, key: K, deadline: Option<Deadline>) {
-        let entry = deadline.map(|deadline| (deadline, key));
-        if self.by_key[key.into()] == entry {
+        let place = key.into();
+        if self.keys[place].map(|_| self.times[place]) == deadline.map(|deadline| deadline.at) {
             return;
         }
-        self.by_key[key.into()] = entry;
-        self.first = match self.first {
-            Some((_, first)) if first == key => self.by_key.iter().flatten().min().copied(),
-            first => first.into_iter().chain(entry).min(),
-        };
+        self.keys[place] = deadline.map(|_| key);
+        if let Some(Deadline { at, reason }) = deadline {
+            (self.times[place], self.reasons[place]) = (at, reason);
+        }
+        if self.first.is_none_or(|(first, of)| of == key || deadline.is_some_and(|deadline| deadline.at <= first.at)) {
+            let first = self.keys.iter().zip(self.times).filter_map(|(key, at)| Some((at, (*key)?))).min();
+            self.first = first.map(|(at, key)| (Deadline { at, reason: self.reasons[key.into()] }, key));
+        }
     }
 
     /// See [`Agenda::first`].
@@ -116,7 +126,6 @@ impl<K: Copy + Ord + Into<usize>, const N: usize> Timetable<K, N> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Instant;
 
     #[allow(clippy::unnecessary_wraps, reason = "as an agenda takes it")]
     fn at(nanos: u64) -> Option<Deadline> {

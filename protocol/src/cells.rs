@@ -15,7 +15,7 @@ pub use self::marks::Mark;
 use self::{
     former::Former,
     marks::Marks,
-    resting::{Resting, Said},
+    resting::{REST_AFTER, RESTLESS, Resting, Said},
 };
 use crate::{
     agenda::Agenda,
@@ -39,8 +39,6 @@ use crate::{
 const EXPECT_MAX: Duration = Duration::from_mins(2);
 /// Draining nodes remembered; of one more the cells hear only if they have a member there already.
 const DRAINING_MAX: usize = 4_096;
-/// A sleeping replica to which nothing comes for so long leaves memory. Bringing it back costs a few reads of the disk.
-const REST_AFTER: Duration = Duration::from_secs(2);
 /// Cells that may bring this node in, at once.
 const EXPECTED_MAX: usize = 4_096;
 
@@ -183,6 +181,8 @@ pub struct Cells {
     open: BTreeMap<CellId, Replica>,
     /// Those that have left memory.
     resting: BTreeMap<CellId, Box<Resting>>,
+    /// Of those in memory, which came back soon after they had left it.
+    restless: BTreeSet<CellId>,
     folder: Folder,
     /// Lines that have ended, each as what it is kept: one for each recovery of a cell that had a member here.
     kept: BTreeMap<CellId, Kept>,
@@ -223,6 +223,7 @@ impl Cells {
             identity,
             open: BTreeMap::new(),
             resting: BTreeMap::new(),
+            restless: BTreeSet::new(),
             folder: Folder::default(),
             kept: BTreeMap::new(),
             founding: BTreeSet::new(),
@@ -394,7 +395,8 @@ impl Cells {
             }
             self.outbox.push(Output::Of { cell, output });
         }
-        let rests = Deadline { at: now.instant + REST_AFTER, reason: "a sleeping replica leaves memory" };
+        let rest_after = if self.restless.contains(&cell) { RESTLESS } else { REST_AFTER };
+        let rests = Deadline { at: now.instant + rest_after, reason: "a sleeping replica leaves memory" };
         self.agenda.set(cell, replica.poll_timeout().or_else(|| replica.is_asleep().then_some(rests)));
         if left {
             return self.close(cell);
@@ -412,6 +414,7 @@ impl Cells {
     /// The replica here is no member any more. Whoever comes after it is granted anew: it must not be taken for one that forgot.
     fn close(&mut self, cell: CellId) {
         self.open.remove(&cell);
+        self.restless.remove(&cell);
         self.expected.remove(&cell);
         self.marks.forget(cell);
         self.founding.remove(&cell);
@@ -683,7 +686,7 @@ impl Machine for Cells {
         self.forget_ended(now);
         while let Some(cell) = self.agenda.pop_due(now) {
             let idle = self.open.get(&cell).is_some_and(|replica| replica.poll_timeout().is_none());
-            if idle && self.rest(cell) {
+            if idle && self.rest(now, cell) {
                 continue;
             }
             if let Some(replica) = self.open.get_mut(&cell) {

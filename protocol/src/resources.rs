@@ -7,7 +7,10 @@ use minicbor::{
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::id::OperatorId;
+use crate::{
+    id::OperatorId,
+    interned::{self, Fingerprint},
+};
 
 /// What an instance or replica uses and an offer provides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode, Serialize, Deserialize)]
@@ -27,6 +30,18 @@ pub struct Resources {
 /// The law that a site and its operator answer to: an ISO 3166-1 alpha-2 code, upper case.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Jurisdiction([u8; 2]);
+
+impl Fingerprint for Jurisdiction {
+    fn fingerprint(&self) -> u128 {
+        u16::from_be_bytes(self.0).into()
+    }
+}
+
+impl interned::Key for Jurisdiction {
+    fn head(&self) -> u64 {
+        u16::from_be_bytes(self.0).into()
+    }
+}
 
 /// One place that fails together: building, power feed, uplink. Unique within its operator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode, Serialize, Deserialize)]

@@ -12,6 +12,7 @@ use crate::{
     command::Terms,
     id::{MeshId, NodeId, OperatorId},
     identity::{Admitted, NodeIdentity},
+    interned::{Fingerprint, InternedMap},
     machine::{Deadline, Machine, Outbox},
     membership::{Address, Draft, GatesOf, lifetime_among},
     notice::Notice,
@@ -127,10 +128,26 @@ pub struct Market {
     /// The last draw of who sums up: in which epoch, among whom (`Inventory::turnover`), and whether it fell on this node.
     drawn: Option<((u64, u64), bool)>,
     /// The newest of each operator and jurisdiction: an operator with many nodes has one voice.
-    summaries: BTreeMap<(Jurisdiction, u32, OperatorId), (Shared, Arc<Summary>)>,
+    summaries: InternedMap<(District, OperatorId), Summed>,
     /// The gates of each jurisdiction that summaries are known of.
     gates: BTreeMap<Jurisdiction, GatesOf>,
     outbox: Outbox<Output>,
+}
+
+/// A jurisdiction, and which part of it.
+type District = (Jurisdiction, u64);
+
+/// A summary as it came.
+#[derive(Clone, Debug)]
+struct Summed {
+    record: Shared,
+    says: Arc<Summary>,
+}
+
+impl Fingerprint for Summed {
+    fn fingerprint(&self) -> u128 {
+        self.record.fingerprint()
+    }
 }
 
 /// A gate, as summaries name it.
@@ -179,7 +196,7 @@ impl Market {
             summed: None,
             summary_due: now.instant + ALONE,
             drawn: None,
-            summaries: BTreeMap::new(),
+            summaries: InternedMap::default(),
             gates: BTreeMap::new(),
             outbox: Outbox::default(),
         }
@@ -199,7 +216,7 @@ impl Market {
 
     /// The summaries known, by jurisdiction.
     pub fn summaries(&self) -> impl Iterator<Item = &Summary> {
-        self.summaries.values().map(|(_, summary)| &**summary)
+        self.summaries.values().map(|it| &*it.says)
     }
 
     /// The gates that they name.
@@ -374,8 +391,8 @@ impl Market {
         if let Some(fault) = summary.fault() {
             return Err(fault.into());
         }
-        let key = (summary.jurisdiction, summary.district, by.operator);
-        let is_newer = |(before, _): &(Shared, _)| before.body.order.version > known.body.order.version;
+        let key = ((summary.jurisdiction, summary.district.into()), by.operator);
+        let is_newer = |before: &Summed| before.record.body.order.version > known.body.order.version;
         if self.summaries.get(&key).is_some_and(is_newer) {
             return Ok(());
         }
@@ -383,7 +400,7 @@ impl Market {
         if self.summaries.len() >= SUMMARIES_MAX && newcomer {
             return Err(format!("{SUMMARIES_MAX} summaries are known, no more are taken in"));
         }
-        let of_operator = || self.summaries.keys().filter(|(_, _, operator)| *operator == key.2).count();
+        let of_operator = || self.summaries.keys().filter(|(_, operator)| *operator == by.operator).count();
         if newcomer && of_operator() >= SUMMARIES_PER_OPERATOR_MAX {
             return Err(format!(
                 "{SUMMARIES_PER_OPERATOR_MAX} summaries of its operator are known, no more are taken in"
@@ -391,10 +408,10 @@ impl Market {
         }
         let jurisdiction = summary.jurisdiction;
         let gates = Arc::clone(&summary);
-        let before = self.summaries.insert(key, (known.clone(), summary));
+        let before = self.summaries.insert(key, Summed { record: known.clone(), says: summary });
         // Most say what was said before, and what all others say.
         let is_same = |said: &Summary| said.gates == gates.gates;
-        if before.is_none_or(|(_, before)| !is_same(&before)) || !self.of(jurisdiction).all(|(_, _, it)| is_same(it)) {
+        if before.is_none_or(|before| !is_same(&before.says)) || !self.of(jurisdiction).all(|(_, _, it)| is_same(it)) {
             self.tell_gates(jurisdiction);
         }
         Ok(())
@@ -406,18 +423,18 @@ impl Market {
             return;
         }
         let gone: Vec<_> =
-            self.summaries.iter().filter(|(_, (record, _))| record.hash == known.hash).map(|(key, _)| *key).collect();
-        for key in gone {
+            self.summaries.iter().filter(|(_, it)| it.record.hash == known.hash).map(|(key, _)| *key).collect();
+        for key @ ((jurisdiction, _), _) in gone {
             self.summaries.remove(&key);
-            self.tell_gates(key.0);
+            self.tell_gates(jurisdiction);
         }
     }
 
     /// What is known of a jurisdiction, and from whom.
     fn of(&self, jurisdiction: Jurisdiction) -> impl Iterator<Item = (&OperatorId, &Shared, &Summary)> {
         let (first, last) = (OperatorId([0; 32]), OperatorId([u8::MAX; 32]));
-        let summaries = self.summaries.range((jurisdiction, 0, first)..=(jurisdiction, u32::MAX, last));
-        summaries.map(|((_, _, operator), (record, summary))| (operator, record, &**summary))
+        let summaries = self.summaries.range(((jurisdiction, 0), first)..=((jurisdiction, u64::MAX), last));
+        summaries.map(|((_, operator), it)| (operator, &it.record, &*it.says))
     }
 
     /// Each gate once: those that most operators name first, then one of each operator's in turn, so that who names many

@@ -7,7 +7,10 @@
 //! | the link to a node on which it relies is gone | comes back and wakes |
 //! | a verdict, a drain, a word on keys of its parties, this node stops | comes back if it leads; else it is told when it does |
 //! | any frame, command, question | waits until it is back (`node/loading`) |
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use super::{Cells, Output, ended};
 use crate::{
@@ -17,8 +20,15 @@ use crate::{
     notice::Notice,
     record::RecordBody,
     store::{CellBoot, DiskFault},
-    time::Now,
+    time::{Instant, Now},
 };
+
+/// A sleeping replica to which nothing comes for so long leaves memory.
+pub(super) const REST_AFTER: Duration = Duration::from_secs(2);
+
+/// One that was needed again within this stays for as long the next time: bringing it back reads all its state, and an app that is asked
+/// every few seconds would have that done for each request.
+pub(super) const RESTLESS: Duration = Duration::from_secs(20);
 
 /// Nodes that are down of which the verdicts are kept. Of one more, a replica that comes back hears by its links only.
 const VERDICTS_MAX: usize = 4_096;
@@ -27,6 +37,8 @@ const VERDICTS_MAX: usize = 4_096;
 #[derive(Debug)]
 pub(super) struct Resting {
     pub(super) dormant: Dormant,
+    /// When it left.
+    since: Instant,
     /// The disk was asked for it.
     loading: bool,
     /// Why it cannot come back before this node has restarted.
@@ -66,12 +78,13 @@ impl Cells {
     }
 
     /// The replica leaves memory, if nothing is under way there.
-    pub(super) fn rest(&mut self, cell: CellId) -> bool {
+    pub(super) fn rest(&mut self, now: Now, cell: CellId) -> bool {
         let Some(mut dormant) = self.open.get(&cell).and_then(Replica::dormant) else { return false };
         self.open.remove(&cell);
+        self.restless.remove(&cell);
         let told = dormant.fold(&mut self.folder);
         self.outbox.push(Output::Told { cell, told });
-        self.resting.insert(cell, Box::new(Resting { dormant, loading: false, stopped: None }));
+        self.resting.insert(cell, Box::new(Resting { dormant, since: now.instant, loading: false, stopped: None }));
         true
     }
 
@@ -97,7 +110,7 @@ impl Cells {
 
     /// What the disk says of a resting replica.
     pub(super) fn loaded(&mut self, now: Now, cell: CellId, result: Result<Option<Box<CellBoot>>, DiskFault>) {
-        let Some(dormant) = self.resting.remove(&cell).map(|resting| resting.dormant) else { return };
+        let Some(resting) = self.resting.remove(&cell) else { return };
         let boot = match result {
             Ok(Some(boot)) => *boot,
             // As at the start: what rots is dropped, and comes back from the others under a new id.
@@ -107,29 +120,32 @@ impl Cells {
                 self.say(cell, CellOutput::Sleeps(false));
                 return self.close(cell);
             }
-            Err(fault) => return self.keep_stopped(cell, dormant, fault.to_string(), Notice::DiskFailed(fault)),
+            Err(fault) => return self.keep_stopped(cell, *resting, fault.to_string(), Notice::DiskFailed(fault)),
         };
         let (config, seed) = (self.config.clone(), self.seed.split_for("cell", &cell.0));
-        match Replica::resume(config, seed, self.identity.clone(), &dormant, boot, now) {
+        match Replica::resume(config, seed, self.identity.clone(), &resting.dormant, boot, now) {
             Ok(replica) => {
                 if let Some(told) = replica.description().map(Told::Whole) {
                     self.outbox.push(Output::Told { cell, told });
                 }
                 self.open.insert(cell, replica);
+                if now.instant.since(resting.since) < RESTLESS {
+                    self.restless.insert(cell);
+                }
                 self.drain(now, cell);
-                self.brief(now, cell, &dormant);
+                self.brief(now, cell, &resting.dormant);
             }
             Err(refusal) => {
                 let reason = refusal.to_string();
-                self.keep_stopped(cell, dormant, reason.clone(), Notice::CellQuarantined { cell, reason });
+                self.keep_stopped(cell, *resting, reason.clone(), Notice::CellQuarantined { cell, reason });
             }
         }
     }
 
     /// It cannot come back, and what is on disk of it stays there.
-    fn keep_stopped(&mut self, cell: CellId, dormant: Dormant, reason: String, notice: Notice) {
+    fn keep_stopped(&mut self, cell: CellId, resting: Resting, reason: String, notice: Notice) {
         self.marks.forget(cell);
-        self.resting.insert(cell, Box::new(Resting { dormant, loading: false, stopped: Some(reason) }));
+        self.resting.insert(cell, Box::new(Resting { loading: false, stopped: Some(reason), ..resting }));
         self.say(cell, CellOutput::Notice(notice));
         self.say(cell, CellOutput::Sleeps(false));
     }

@@ -25,7 +25,7 @@ use crate::{
     membership::Draft,
     notice::Notice,
     random::{Rng, Seed},
-    record::{Kind, RecordBody, Scope, Shared, Subject},
+    record::{Kind, Known, Scope, Shared, Subject},
     refusal::{Code, Refusal},
     time::{Instant, Now, Timestamp},
 };
@@ -152,7 +152,7 @@ pub struct Roll {
 }
 
 /// The content rule of kinds `OPERATOR` and `CHARTER`: papers, under their own name.
-pub(crate) fn rule(body: &RecordBody, _: &NodeCertificate) -> Result<(), &'static str> {
+pub(crate) fn rule(Known { body, .. }: &Known, _: &NodeCertificate) -> Result<(), &'static str> {
     let papers = Papers::read(&body.content).map_err(|_| "they are not papers")?;
     let Some(founding) = &papers.founding else {
         let named = papers.statements.first().is_some_and(|it| body.subject.0 == *blake3::hash(&it.payload).as_bytes());
@@ -166,7 +166,7 @@ pub(crate) fn rule(body: &RecordBody, _: &NodeCertificate) -> Result<(), &'stati
 }
 
 /// What a node of an operator that is no member may say: that its own operator asks to be one.
-pub(crate) fn rule_for_outsiders(body: &RecordBody, by: &NodeCertificate) -> Result<(), &'static str> {
+pub(crate) fn rule_for_outsiders(Known { body, .. }: &Known, by: &NodeCertificate) -> Result<(), &'static str> {
     let papers = Papers::read(&body.content).map_err(|_| "they are not papers")?;
     let case = Case::read(&papers.statements, by.mesh).map_err(|_| "they hold no motion")?;
     match case.newcomer() {

@@ -26,9 +26,11 @@ use crate::{
 /// A record is news for so long, however it came here.
 const NEWS: Duration = Duration::from_secs(15);
 
-/// A mesh is calm so long after the last record that was more than a renewal. Before, its trees have to be good: roots beat twice as often,
-/// and renewals show who keeps records back.
-const CALM_AFTER: Duration = Duration::from_mins(1);
+/// Who says something for longer renews it minutes before it ends: repair has all the time it needs.
+const LONG_LIVED: Duration = Duration::from_mins(10);
+
+/// In a calm tier a node announces one renewal of such a record in so long, which shows whether the tree still brings them.
+const SAMPLED_APART: Duration = Duration::from_secs(10);
 
 /// A tree that works brings a record within this, by the clocks of its signer and this node.
 pub(super) const IN_TIME: Duration = Duration::from_secs(1);
@@ -97,8 +99,8 @@ pub(super) struct Trees {
     /// For others who are linked.
     remind: Waiting,
     missing: BTreeMap<(Tier, Kind, u64), Missing>,
-    /// When a record last came that was more than a renewal.
-    news_at: Instant,
+    /// When a renewal was last announced in a calm tier.
+    sampled: Instant,
 }
 
 impl Trees {
@@ -116,11 +118,6 @@ impl Trees {
         }
         self.announce.is_known_to(node, header);
         self.remind.is_known_to(node, header);
-    }
-
-    /// Whether records come these days that are more than renewals.
-    pub(super) fn have_news(&self, now: Instant) -> bool {
-        now.since(self.news_at) < CALM_AFTER
     }
 
     fn next_due(&self) -> Option<Instant> {
@@ -228,8 +225,7 @@ impl Membership {
             && from.is_some_and(|from| record.signer().0 != from.0 && self.trees.eager.contains(&(tier, from)))
     }
 
-    /// Tells others of a record. In a calm mesh one that only renews another is announced to one neighbour beside the tree instead of all:
-    /// whoever misses it finds it by repair, long before the one that it has ends.
+    /// Tells others of a record: in full down the tree, by its header beside it.
     fn spread(&mut self, now: Now, tier: Tier, record: &Shared, renews: bool, from: Option<NodeId>, how: How) {
         self.tell_subscribers(record, from);
         self.tell_outsiders(record, from);
@@ -245,7 +241,6 @@ impl Membership {
         let header = Header::of(tier, record);
         // Old records that repair found are known nearly everywhere; a young one is a newcomer's, or one that was lost.
         let pushed = how != How::Found || now.wall <= Timestamp(record.body.order.version) + NEWS;
-        let one_is_enough = renews && !self.trees.have_news(now.instant);
         let mut beside_the_tree = Vec::new();
         for (node, jurisdiction) in self.overlay.active.iter() {
             if Some(*node) == from || (tier == Tier::Home && *jurisdiction != self.home) {
@@ -259,21 +254,37 @@ impl Membership {
                 beside_the_tree.push(*node);
             }
         }
-        if one_is_enough {
-            if let Some(chosen) = self.rng.index(beside_the_tree.len()) {
-                self.trees.announce.add(header, vec![beside_the_tree[chosen]]);
-            }
-            return;
+        if renews {
+            return self.announce_renewal(now, header, record, how, beside_the_tree);
         }
         self.trees.announce.add(header, beside_the_tree);
-        if !renews {
-            self.trees.news_at = now.instant;
+        // Nobody waits for a summary, and in a large mesh there is always one that has changed.
+        if record.body.kind != Kind::SUMMARY {
+            self.note_news(now, tier);
         }
         if tier == Tier::Home {
             let beside = |node: &NodeId| {
                 Some(*node) != from && !self.overlay.active.contains_key(node) && self.links.contains_key(node)
             };
             self.trees.remind.add(header, self.watch.drawn.iter().copied().filter(beside).collect());
+        }
+    }
+
+    /// Whoever misses a renewal finds it by repair, long before the record that he has ends. So its header serves to show who keeps
+    /// records back: to all neighbours while there is news, and else to one or none. Verdicts are renewed a minute after each death.
+    fn announce_renewal(&mut self, now: Now, header: Header, record: &Shared, how: How, beside_the_tree: Vec<NodeId>) {
+        if record.body.kind != Kind::VERDICT {
+            if !self.is_calm(now, header.tier) {
+                return self.trees.announce.add(header, beside_the_tree);
+            }
+            let can_wait = how == How::Pushed && record.body.expires > now.wall + LONG_LIVED;
+            if can_wait && now.instant.since(self.trees.sampled) < SAMPLED_APART {
+                return;
+            }
+            self.trees.sampled = now.instant;
+        }
+        if let Some(chosen) = self.rng.index(beside_the_tree.len()) {
+            self.trees.announce.add(header, vec![beside_the_tree[chosen]]);
         }
     }
 

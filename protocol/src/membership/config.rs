@@ -33,8 +33,8 @@ pub struct Config {
     /// payload that was under way comes twice; longer: a broken tree is felt. Default 200 ms.
     #[n(7)]
     pub graft_after: Duration,
-    /// How often the root of a broadcast tree beats, and twice as often while there is news. Shorter: the tree mends sooner, at a message per
-    /// link and every second beat. Default 4 s.
+    /// The root of a broadcast tree beats twice in this while there is news, and once in eight times this long after the last. Shorter: the
+    /// tree mends sooner, at a message per link and every second beat. Default 4 s.
     #[n(8)]
     pub beat: Duration,
     /// How long a record of this node lives before it is renewed at half of it. Default 120 s.

@@ -11,6 +11,9 @@ use crate::{
 /// Operators that a node holds itself against first when it draws whom it watches. Others count all the same.
 const RIVALS_MAX: usize = 1_024;
 
+/// After more changes than these whom a node watches is drawn among all anew.
+const MOVED_MAX: usize = 8;
+
 /// The nodes of a jurisdiction, of which some observe others. Kept up to date as they come and go: it is asked for every verdict.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Field(InternedMap<NodeId, Seat>);
@@ -20,6 +23,32 @@ struct Seat {
     operator: OperatorId,
     /// Who is down observes nobody, and is observed still.
     up: bool,
+}
+
+/// Whom one node was drawn to watch, and who has come, gone, fallen or risen since.
+#[derive(Debug, Default)]
+pub(super) struct Lot {
+    drawn: Vec<NodeId>,
+    /// `None`: anybody may have.
+    moved: Option<Vec<NodeId>>,
+}
+
+impl Lot {
+    pub(super) fn note_move(&mut self, node: NodeId) {
+        self.moved.take_if(|moved| moved.len() == MOVED_MAX);
+        self.moved.iter_mut().for_each(|moved| moved.push(node));
+    }
+
+    /// Whether drawing again would give the same.
+    pub(super) fn stands(&self) -> bool {
+        self.moved.as_ref().is_some_and(Vec::is_empty)
+    }
+
+    /// Whether `me` may be drawn for `about` otherwise than before. Who ranks behind it changes nothing.
+    fn is_open(&self, me: NodeId, about: NodeId) -> bool {
+        let matters = |node: &NodeId| *node == about || score(*node, about) >= score(me, about);
+        self.moved.as_ref().is_none_or(|moved| moved.iter().any(matters))
+    }
 }
 
 impl Fingerprint for Seat {
@@ -111,12 +140,20 @@ impl Field {
         draw(self.up(), about, of, count)
     }
 
-    /// All whom `me`, of operator `mine`, is among the first `count` to watch, down or not.
-    pub(super) fn drawn_for(&self, me: NodeId, mine: OperatorId, count: usize) -> impl Iterator<Item = NodeId> {
+    /// All whom `me`, of operator `mine`, is among the first `count` to watch, down or not, in order. Its lot is brought up to date.
+    pub(super) fn drawn_for<'a>(&self, me: NodeId, mine: OperatorId, count: usize, lot: &'a mut Lot) -> &'a [NodeId] {
         let rivals = self.rivals();
-        let others = self.0.iter().filter(move |(_, seat)| seat.operator != mine);
-        let likely = others.filter(move |(about, _)| !is_outdrawn(&rivals, me, **about, count));
-        likely.filter(move |(about, seat)| self.draws(me, mine, **about, seat.operator, count)).map(|(about, _)| *about)
+        let is_drawn = |(about, seat): &(&NodeId, &Seat)| {
+            if !lot.is_open(me, **about) {
+                return lot.drawn.contains(about);
+            }
+            seat.operator != mine
+                && !is_outdrawn(&rivals, me, **about, count)
+                && self.draws(me, mine, **about, seat.operator, count)
+        };
+        let drawn = self.0.iter().filter(is_drawn).map(|(about, _)| *about).collect();
+        *lot = Lot { drawn, moved: Some(Vec::new()) };
+        &lot.drawn
     }
 
     /// The keys of some nodes that are up, no two of one operator.
@@ -197,9 +234,27 @@ mod tests {
         for (about, of) in &all {
             let drawn = field.draw(*about, *of, 3);
             for (me, mine) in &all {
-                let knows = field.drawn_for(*me, *mine, 3).any(|node| node == *about);
+                let knows = field.drawn_for(*me, *mine, 3, &mut Lot::default()).contains(about);
                 assert_eq!(knows, drawn.contains(me));
             }
+        }
+    }
+
+    #[test]
+    fn who_looks_only_at_what_moved_draws_the_same() {
+        let (mut field, all) = field(40, 7);
+        let ((me, mine), mut lot) = (all[0], Lot::default());
+        let mut rng = crate::random::Seed([1; 32]).rng();
+        for _ in 0..2_000 {
+            for _ in 0..rng.below(MOVED_MAX as u64 + 3) {
+                let (node, operator) = all[1 + rng.index(all.len() - 1).unwrap()];
+                match rng.below(3) {
+                    0 => field.unseat(node),
+                    state => field.seat(node, operator, state == 1),
+                }
+                lot.note_move(node);
+            }
+            assert_eq!(field.drawn_for(me, mine, 3, &mut lot), field.drawn_for(me, mine, 3, &mut Lot::default()));
         }
     }
 
@@ -219,7 +274,7 @@ mod tests {
         }
         let watcher = there.draw(node, operator, 1)[0];
         let of = all.iter().find(|(it, _)| *it == watcher).map_or(OperatorId::of(b"alone"), |(_, of)| *of);
-        assert!(field.drawn_for(watcher, of, 1).any(|it| it == node), "who is down is watched still");
+        assert!(field.drawn_for(watcher, of, 1, &mut Lot::default()).contains(&node), "who is down is watched still");
         field.seat(newcomer, OperatorId::of(b"alone"), false);
         assert_eq!(
             [field, there].map(|it| it.draw(node, operator, 9).len()),

@@ -36,6 +36,11 @@ impl Gates {
         self.of.iter().filter(move |(it, _)| wanted(**it)).flat_map(|(_, nodes)| nodes.iter().map(|(node, _)| *node))
     }
 
+    /// Whether gates are known of a jurisdiction.
+    pub(super) fn knows(&self, jurisdiction: Jurisdiction) -> bool {
+        self.of.contains_key(&jurisdiction)
+    }
+
     /// Whether a node is a gate of its jurisdiction, as far as gates are known of it at all.
     pub(super) fn may_be_gate(&self, jurisdiction: Jurisdiction, node: NodeId) -> bool {
         self.of.get(&jurisdiction).is_none_or(|nodes| nodes.iter().any(|(gate, _)| *gate == node))

@@ -1,6 +1,6 @@
 //! An experiment may begin with a mesh that stood long before. Until it stands there is no gossip: each node tells a herald, its driver,
 //! what it signs, and he tells all others.
-use super::{Membership, broadcast::How, io::Output, wire::Message};
+use super::{Membership, broadcast::How, draw::Lot, io::Output, wire::Message};
 use crate::{record::Shared, time::Now};
 
 impl Membership {
@@ -23,8 +23,8 @@ impl Membership {
         self.present = fellow.present.clone();
         self.field = fellow.field.clone();
         self.gates = fellow.gates.clone();
-        self.watch.field_changed = true;
-        self.redraw_soon(now);
+        self.watch.lot = Lot::default();
+        self.redraw_abroad_soon(now);
         self.schedule_expiry(now);
     }
 

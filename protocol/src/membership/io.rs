@@ -8,11 +8,11 @@ use super::{
     wire::{Message, addresses_within_bounds},
 };
 use crate::{
-    codec::{self, Blob, Common},
+    codec::{Blob, Common},
     id::{DiskId, NodeId, RequestId},
     identity::{Admitted, Certified, NodeCertificate, NodeIdentity, Signed},
     notice::Notice,
-    record::{Content, KeyWord, Keyring, Kind, Order, RecordBody, Scope, Shared, Subject},
+    record::{Content, KeyWord, Keyring, Kind, Known, Order, RecordBody, Scope, Shared, Subject},
     refusal::Refusal,
     resources::Jurisdiction,
     time::Timestamp,
@@ -54,10 +54,10 @@ impl Content for Presence {
 
 impl Presence {
     /// The rule of the kind: within its bounds, and its order is its incarnation's.
-    pub(super) fn rule(body: &RecordBody, _: &NodeCertificate) -> Result<(), &'static str> {
-        let Ok(this) = codec::decode::<Self>("presence", &body.content) else { return Err("it is not a presence") };
+    pub(super) fn rule(record: &Known, _: &NodeCertificate) -> Result<(), &'static str> {
+        let this = record.content::<Self>().ok_or("it is not a presence")?;
         match () {
-            () if body.order.generation != this.incarnation => Err("its order is not of its incarnation"),
+            () if record.body.order.generation != this.incarnation => Err("its order is not of its incarnation"),
             () if !addresses_within_bounds(&this.addresses) => Err("its addresses are too many or too long"),
             () => Ok(()),
         }

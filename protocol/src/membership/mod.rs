@@ -45,7 +45,7 @@ use self::{
     own::Own,
     subscribe::Subscriptions,
     tally::Tally,
-    tree::{Tree, Way},
+    tree::{Beat, Tree, Way},
     wants::{Reason, Wants},
 };
 use crate::{
@@ -219,13 +219,15 @@ impl Membership {
             (Timer::Shuffle, Duration::from_secs(2), "exchange contacts"),
             (Timer::Repair, this.config.repair / 4, "compare with a neighbour"),
             (Timer::Watch, Duration::from_secs(20), "ask to be watched"),
-            (Timer::Beat, this.config.beat, "beat"),
             (Timer::Cache, Duration::from_secs(2), "keep the peer cache"),
             (Timer::Keys, keys::FIRST, "publish words about keys"),
         ] {
             let wait = this.jittered(every);
             this.wake(timer, now.instant + wait, reason);
         }
+        let beats_at = now.instant + this.jittered(this.config.beat);
+        this.shape = std::array::from_fn(|_| Tree::awaited_until(beats_at));
+        this.await_beats();
         this
     }
 
@@ -380,9 +382,9 @@ impl Membership {
             Message::Ack(_) => self.heard(now, from),
             Message::Probe(target) => self.on_probe(now, from, target),
             Message::Probed(target) => self.answered(now, target),
-            Message::Beat { tier, root, number, hops, untried } => {
+            Message::Beat { tier, root, number, hops, untried, apart_ms } => {
                 let way = Way { hops, at: now.instant, untried: untried == Some(true) };
-                self.on_beat(now, from, tier, root, number, way);
+                self.on_beat(now, from, tier, Beat { root, number, apart_ms }, way);
             }
             Message::Watch(parcel) => self.on_watch(now, from, &parcel.0),
             Message::Subscribe(subjects) => self.on_subscribe(now, from, subjects),
@@ -524,7 +526,7 @@ impl Machine for Membership {
             Input::Heard(peer) => self.heard(now, peer),
             Input::Gates(gates) => {
                 self.gates = Gates::new(gates);
-                self.redraw_soon(now);
+                self.redraw_abroad_soon(now);
             }
             Input::Drain(draining) => self.on_drain(now, draining),
             Input::ClockOff(off) => self.on_clock(now, off),

@@ -4,13 +4,13 @@
 //!
 //! A watcher who misses most of those that it watches holds its tongue: it is rather itself that is cut off.
 use std::{
-    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    collections::{BTreeMap, btree_map::Entry},
     time::Duration,
 };
 
 use super::{
     Link, Membership, Timer,
-    draw::draw_asking,
+    draw::{Lot, draw_asking},
     io::{Draft, Presence},
     tally::{REFUTED_AFTER, RESERVES},
     verdict::{Liveness, Verdict},
@@ -116,8 +116,9 @@ pub(super) struct Watches {
     /// When a peer last said anything.
     pub(super) spoken_to: Instant,
     redraw_set: bool,
-    /// Somebody came, went, fell or rose in this jurisdiction since observers were last drawn.
-    pub(super) field_changed: bool,
+    pub(super) lot: Lot,
+    /// Something has changed abroad since observers were last drawn there. Most changes are at home.
+    abroad_changed: bool,
     /// Whom this node watches inside its jurisdiction, and who watches it: the draw gives them, so nobody chooses to be
     /// among them, and headers go to them as to neighbours.
     pub(super) drawn: FlatSet<NodeId>,
@@ -162,8 +163,9 @@ impl Watches {
 impl Membership {
     /// A node may have come, gone, fallen or risen: keeps the field of this jurisdiction's nodes, known by presence.
     pub(super) fn seat(&mut self, node: NodeId) {
-        self.watch.field_changed = true;
+        self.watch.lot.note_move(node);
         let present = self.set.find(Tier::Home, Kind::PRESENCE, Subject(node.0)).is_some();
+        self.watch.abroad_changed |= !present;
         match self.set.certificate(&node).filter(|_| present) {
             Some(by) => self.field.seat(node, by.operator, !self.tally.is_down(&node)),
             None => self.field.unseat(node),
@@ -178,24 +180,41 @@ impl Membership {
         }
     }
 
+    /// Gates, or what is known of a node abroad, may have changed.
+    pub(super) fn redraw_abroad_soon(&mut self, now: Now) {
+        self.watch.abroad_changed = true;
+        self.redraw_soon(now);
+    }
+
     /// Draws whom this node watches, and who watches it from outside.
     pub(super) fn redraw(&mut self, now: Now) {
         self.watch.redraw_set = false;
-        if std::mem::take(&mut self.watch.field_changed) {
+        let inner = self.watch.inner.len();
+        if !self.watch.lot.stands() {
             self.draw_inner(now);
         }
-        self.draw_outer(now);
+        if std::mem::take(&mut self.watch.abroad_changed)
+            || self.watch.inner.len() != inner
+            || self.lacks_a_link_abroad()
+        {
+            self.draw_outer(now);
+        }
         self.name_observers_anew(now);
         self.give_up_gates();
-        if self.watch.outer.keys().any(|node| !self.links.contains_key(node)) {
+        if self.lacks_a_link_abroad() {
             self.wake(Timer::Redraw, now.instant + OUTER_LINK_MAX + REDRAW_AFTER, "draw observers");
         }
+    }
+
+    /// Whether somebody who shall watch this node from outside is not linked.
+    fn lacks_a_link_abroad(&self) -> bool {
+        self.watch.outer.keys().any(|node| !self.links.contains_key(node))
     }
 
     /// Draws whom this node watches in its jurisdiction, and who watches it there.
     fn draw_inner(&mut self, now: Now) {
         let count = inner_of(self.config.observers);
-        let drawn: BTreeSet<NodeId> = self.field.drawn_for(self.me, self.operator, count).collect();
+        let drawn = self.field.drawn_for(self.me, self.operator, count, &mut self.watch.lot).to_vec();
         let is_over = |(node, it): &(&NodeId, &Watched)| it.post == Post::Drawn && !drawn.contains(node);
         let over: Vec<NodeId> = self.watch.watched.iter().filter(is_over).map(|(node, _)| *node).collect();
         for node in over {
@@ -270,18 +289,22 @@ impl Membership {
     /// Who would watch a node of this jurisdiction from outside: gates, and linked nodes where no gates are known. As many as it lacks
     /// beside its `inner` observers.
     pub(super) fn outside(&self, about: NodeId, of: OperatorId, inner: usize) -> Vec<NodeId> {
-        let unlinked =
-            self.gates.nodes(|jurisdiction| jurisdiction != self.home).filter(|node| !self.links.contains_key(node));
-        let is_gate = |(node, link): &(&NodeId, &Link)| {
-            link.jurisdiction != self.home && self.gates.may_be_gate(link.jurisdiction, **node)
-        };
-        let linked = self.links.iter().filter(is_gate).map(|(node, _)| *node);
+        let gates = self.gates.nodes(|jurisdiction| jurisdiction != self.home);
+        let stands_in =
+            |(_, link): &(&NodeId, &Link)| link.jurisdiction != self.home && !self.gates.knows(link.jurisdiction);
+        let linked = self.links.iter().filter(stands_in).map(|(node, _)| *node);
         let operator_if_fit = |node: NodeId| {
-            let fit = !self.watch.shunned.contains_key(&node) && !self.tally.is_down(&node);
+            // A summary may name anybody as a gate; where he stands, his link says.
+            let is_abroad = self.links.get(&node).is_none_or(|link| self.is_gate_abroad(node, link));
+            let fit = is_abroad && !self.watch.shunned.contains_key(&node) && !self.tally.is_down(&node);
             // Of a gate that was never met the operator is not known: each counts as one until it is.
             fit.then(|| self.operator_of(node).unwrap_or(OperatorId(node.0)))
         };
-        draw_asking(unlinked.chain(linked), operator_if_fit, about, of, self.config.observers.saturating_sub(inner))
+        draw_asking(gates.chain(linked), operator_if_fit, about, of, self.config.observers.saturating_sub(inner))
+    }
+
+    fn is_gate_abroad(&self, node: NodeId, link: &Link) -> bool {
+        link.jurisdiction != self.home && self.gates.may_be_gate(link.jurisdiction, node)
     }
 
     /// Draws who watches this node from outside, and asks them.
@@ -332,8 +355,8 @@ impl Membership {
         if self.watch.outer.contains_key(&node) {
             self.ask_to_watch(node);
         }
-        if self.links.get(&node).is_some_and(|link| link.jurisdiction != self.home) {
-            self.redraw_soon(now);
+        if self.links.get(&node).is_some_and(|link| self.is_gate_abroad(node, link)) {
+            self.redraw_abroad_soon(now);
         }
     }
 
@@ -499,7 +522,7 @@ impl Membership {
         self.wake(Timer::Watch, now.instant + ASKED_EVERY, "ask to be watched");
         self.end_watches(now);
         self.ask_all_to_watch();
-        self.redraw_soon(now);
+        self.redraw_abroad_soon(now);
     }
 
     fn end_watches(&mut self, now: Now) {

@@ -225,7 +225,7 @@ impl Membership {
             if inner.len() >= quorum(panel.inner_count) {
                 return (Liveness::Down, inner.into_values().collect());
             }
-            if outer.len() >= quorum(outer_count()) {
+            if outer.len() >= QUORUM_MIN && outer.len() >= quorum(outer_count()) {
                 return (unreachable_by(&outer), outer.into_values().collect());
             }
             return nothing;

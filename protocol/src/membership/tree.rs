@@ -1,6 +1,14 @@
-//! The shape of the broadcast trees. The root of a tier beats every two seconds while there is news, and every four else. Every second beat
-//! is *wide*: it goes over every overlay link, and each node takes the neighbour that brought it first for its parent. So each tree is one
-//! of shortest paths, and mends itself with the next wide beat. The others go down the tree alone, and say that the root lives.
+//! The shape of the broadcast trees. The root of a tier beats, and every second beat is *wide*: it goes over every overlay link, and each
+//! node takes the neighbour that brought it first for its parent. So each tree is one of shortest paths, and mends itself with the next
+//! wide beat. The others go down the tree alone, and say that the root lives.
+//!
+//! A tree that carries nothing need not be good. So the root beats every two seconds while there is news in its tier, and ever more
+//! seldom after the last, as in *Trickle* (RFC 6206). Each beat says when the next one comes:
+//!
+//! ```text
+//!   news    ▼                                                      ▼   ▼
+//!   beats   █ ▌ █ ▌  █    ▌      █         ▌              █        █ ▌ █ ▌ █ ▌  █    ▌
+//! ```
 //!
 //! Plumtree shapes its tree by the duplicates of the payload. With many senders at once that breaks it: two floods under
 //! way prune by two different trees, and what is left is only what both have in common. One sender, one tree.
@@ -19,9 +27,10 @@ use super::{Membership, Timer, broadcast::IN_TIME, wire::Message};
 use crate::{
     flat::{FlatMap, FlatSet},
     id::NodeId,
+    machine::Deadline,
     random::mix,
     record::Tier,
-    time::{Instant, Now},
+    time::{Instant, Now, millis},
 };
 
 /// A parent that is later than the first by less stays the parent, so that jitter changes nothing.
@@ -30,14 +39,17 @@ const LATER_MAX: Duration = Duration::from_millis(20);
 /// One beat of so many is wide. A power of two: the lowest bits of its number, which is a time in milliseconds, are all zero.
 const WIDE_EVERY: u64 = 2;
 
+/// A root's beats are at most so many times [`Config::beat`](super::Config::beat) apart.
+const SLOWEST: u32 = 8;
+
+/// A tier is calm so long after the last record that was more than a renewal.
+const CALM_AFTER: Duration = Duration::from_mins(1);
+
 /// Beats missed before the root counts as lost. More than lie between wide ones, so that whom its parent forgot still hears.
 const MISSED_MAX: u32 = 3;
 
 /// So often in a row the parent did not bring what others had: another takes its place.
 const FAILURES_MAX: u32 = 2;
-
-/// The next look comes so much after the last moment at which a beat could come.
-const SOON: Duration = Duration::from_millis(1);
 
 /// For so long nobody is a parent who failed as one, if there is any other. Each time that a liar may try again costs its child
 /// some late records.
@@ -54,7 +66,14 @@ pub(super) struct Tree {
     parent: Option<NodeId>,
     /// Who brought the last wide beat.
     brought: FlatMap<NodeId, Way>,
-    heard: Instant,
+    /// The last beat of the root that was given up last. Newcomers wait longer for the next, and would bring this one back for ever.
+    given_up: Option<(NodeId, u64)>,
+    /// From the last beat to the next, as the root says.
+    apart: Duration,
+    /// At the root, when it beats next; elsewhere, when the root counts as lost.
+    due: Instant,
+    /// When a record last came that was more than a renewal, or this node became the root.
+    news_at: Instant,
     /// How often in a row the parent did not bring what others had.
     failures: u32,
     /// Neighbours that brought what others said.
@@ -79,6 +98,15 @@ pub(super) struct Way {
     pub(super) untried: bool,
 }
 
+/// What a root says, and all pass on.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Beat {
+    pub(super) root: NodeId,
+    pub(super) number: u64,
+    /// The next one comes so much later, if that is longer than usual.
+    pub(super) apart_ms: Option<u64>,
+}
+
 /// Lower is better. Mixed, so that a low id earns nothing by being low.
 fn rank(node: NodeId) -> (u64, NodeId) {
     let mut first = [0; 8];
@@ -92,6 +120,18 @@ const fn is_wide(number: u64) -> bool {
 }
 
 impl Tree {
+    /// Of a node that waits for a beat until then, before it beats itself.
+    pub(super) fn awaited_until(due: Instant) -> Self {
+        Self { due, ..Self::default() }
+    }
+
+    /// A beat is new here. `usual`: [`Config::beat`](super::Config::beat).
+    fn hear(&mut self, now: Instant, beat: Beat, usual: Duration) {
+        (self.root, self.number) = (Some(beat.root), beat.number);
+        self.apart = beat.apart_ms.map_or(usual, Duration::from_millis).clamp(usual, usual * SLOWEST);
+        self.due = now + self.apart * MISSED_MAX;
+    }
+
     /// The number of the root's next beat, at `wall` or a few milliseconds later.
     fn next_number(&mut self, wall: u64) -> u64 {
         let least = wall.max(self.number.saturating_add(1));
@@ -144,34 +184,54 @@ impl Membership {
         &mut self.shape[tier as usize]
     }
 
+    fn tiers(&self) -> &'static [Tier] {
+        if self.own.anonymous { &[Tier::Mesh] } else { &[Tier::Mesh, Tier::Home] }
+    }
+
     /// Beats where this node is the root, and takes the root's place where none is heard.
     pub(super) fn beat(&mut self, now: Now) {
-        let every = self.config.beat;
-        let next_beat = if self.trees.have_news(now.instant) { every / 2 } else { every };
-        let mut next = now.instant + every * MISSED_MAX;
-        let tiers = if self.own.anonymous { &[Tier::Mesh][..] } else { &[Tier::Mesh, Tier::Home] };
-        for tier in tiers.iter().copied() {
-            let me = self.me;
+        let (me, usual) = (self.me, self.config.beat);
+        for tier in self.tiers().iter().copied() {
             let tree = self.tree(tier);
-            tree.shunned.retain(|_, until| *until > now.instant);
-            let lost = tree.root != Some(me) && now.instant.since(tree.heard) > every * MISSED_MAX;
-            if tree.root.is_none() || lost {
-                tree.root = Some(me);
+            if now.instant < tree.due {
+                continue;
+            }
+            if tree.root != Some(me) {
+                tree.given_up = tree.root.replace(me).map(|root| (root, tree.number));
                 // The first one is wide.
                 (tree.hops, tree.brought, tree.narrow) = (0, FlatMap::default(), WIDE_EVERY);
+                tree.news_at = now.instant;
                 self.set_parent(tier, None);
             }
             let tree = self.tree(tier);
-            if tree.root == Some(me) {
-                tree.number = tree.next_number(now.wall.0);
-                tree.heard = now.instant;
-                next = now.instant + next_beat;
-                self.pass_on(tier, None);
-            } else {
-                next = next.min(tree.heard + every * MISSED_MAX + SOON);
-            }
+            tree.number = tree.next_number(now.wall.0);
+            tree.apart = (now.instant.since(tree.news_at) / 2).clamp(usual / 2, usual * SLOWEST);
+            tree.due = now.instant + tree.apart;
+            self.pass_on(tier, None);
         }
-        self.wake(Timer::Beat, next, "beat");
+        self.await_beats();
+    }
+
+    pub(super) fn await_beats(&mut self) {
+        let first = self.tiers().iter().map(|tier| self.shape[*tier as usize].due).min();
+        self.agenda.set(Timer::Beat, first.map(|at| Deadline { at, reason: "beat" }));
+    }
+
+    /// A record came that is more than a renewal: a root that has slowed down is quick again, and has its tree mended first.
+    pub(super) fn note_news(&mut self, now: Now, tier: Tier) {
+        let (me, usual) = (self.me, self.config.beat);
+        let tree = self.tree(tier);
+        tree.news_at = now.instant;
+        if tree.root == Some(me) && tree.apart > usual {
+            tree.due = (tree.due - tree.apart + usual / 2).max(now.instant);
+            (tree.apart, tree.narrow) = (usual / 2, WIDE_EVERY);
+            self.await_beats();
+        }
+    }
+
+    /// Whether nothing but renewals has come for a while.
+    pub(super) fn is_calm(&self, now: Now, tier: Tier) -> bool {
+        now.instant.since(self.shape[tier as usize].news_at) >= CALM_AFTER
     }
 
     fn pass_on(&mut self, tier: Tier, except: Option<NodeId>) {
@@ -182,17 +242,19 @@ impl Membership {
     }
 
     fn pass_on_to(&mut self, tier: Tier, nodes: &[NodeId]) {
-        let tree = self.tree(tier);
+        let tree = &self.shape[tier as usize];
         let (Some(root), number, hops) = (tree.root, tree.number, tree.hops) else { return };
+        let apart_ms = (tree.apart > self.config.beat).then(|| millis(tree.apart));
         let untried = tree.is_on_trial().then_some(true);
         for node in nodes {
             if self.shares(tier, *node) {
-                self.send(*node, Message::Beat { tier, root, number, hops, untried });
+                self.send(*node, Message::Beat { tier, root, number, hops, untried, apart_ms });
             }
         }
     }
 
-    pub(super) fn on_beat(&mut self, now: Now, from: NodeId, tier: Tier, root: NodeId, number: u64, way: Way) {
+    pub(super) fn on_beat(&mut self, now: Now, from: NodeId, tier: Tier, beat: Beat, way: Way) {
+        let Beat { root, number, .. } = beat;
         // A root that beats ahead of time would outlive itself; numbers are its wall milliseconds.
         let ahead = number > now.wall.0.saturating_add(60_000);
         if root == self.me || ahead || !self.shares(tier, from) || !self.overlay.active.contains_key(&from) {
@@ -203,7 +265,7 @@ impl Membership {
         if tier == Tier::Home && !same && !self.present.contains_key(&root) {
             return;
         }
-        let me = self.me;
+        let (me, usual) = (self.me, self.config.beat);
         let tree = self.tree(tier);
         if same && number == tree.number {
             if is_wide(number) {
@@ -212,14 +274,18 @@ impl Membership {
             }
             return;
         }
-        if (same && number < tree.number) || (!same && !tree.yields_to(root)) {
+        let is_new = if same { number > tree.number } else { tree.yields_to(root) };
+        if !is_new || tree.given_up == Some((root, number)) {
             return;
         }
+        tree.shunned.retain(|_, until| *until > now.instant);
         if tree.shunned.contains_key(&from) && tree.others_bring(from) {
             return;
         }
+        tree.hear(now.instant, beat, usual);
+        self.await_beats();
+        let tree = self.tree(tier);
         if same && tree.parent.is_some() && !is_wide(number) {
-            (tree.number, tree.heard) = (number, now.instant);
             if let Some(before) = tree.brought.get_mut(&from) {
                 before.untried = way.untried;
             }
@@ -230,7 +296,6 @@ impl Membership {
         let keeps = same && tree.parent_keeps_up();
         let successor = if same { tree.next_parent(me) } else { None };
         let parent = if keeps { tree.parent } else { successor.or(Some(from)) };
-        (tree.root, tree.number, tree.heard) = (Some(root), number, now.instant);
         tree.hops = way.hops.saturating_add(1);
         tree.brought.clear();
         tree.brought.insert(from, way);

@@ -2,10 +2,9 @@
 use minicbor::{Decode, Encode};
 
 use crate::{
-    codec,
     id::NodeId,
     identity::NodeCertificate,
-    record::{Content, Kind, Known, RecordBody, Subject},
+    record::{Content, Kind, Known, Subject},
     resources::Jurisdiction,
 };
 
@@ -62,8 +61,8 @@ impl Verdict {
 
     /// The rule of the kind: an observer speaks for itself, never about itself, and says in the record's order which
     /// incarnation it means.
-    pub(super) fn rule(body: &RecordBody, by: &NodeCertificate) -> Result<(), &'static str> {
-        let Ok(this) = codec::decode::<Self>("verdict", &body.content) else { return Err("it is not a verdict") };
+    pub(super) fn rule(record: &Known, by: &NodeCertificate) -> Result<(), &'static str> {
+        let (this, body) = (Self::read(record).ok_or("it is not a verdict")?, &record.body);
         let state_fits = match this.state {
             Liveness::Alive | Liveness::Down => true,
             Liveness::UnreachableFrom(jurisdiction) => jurisdiction == by.jurisdiction,

@@ -196,6 +196,10 @@ pub enum Message {
         /// On the way here lies a node that has not shown yet that it passes on records.
         #[n(4)]
         untried: Option<bool>,
+        /// The root's next beat comes so many milliseconds later. Left out: within [`Config::beat`](super::Config::beat); no more than
+        /// eight times that is believed.
+        #[n(5)]
+        apart_ms: Option<u64>,
     },
 }
 

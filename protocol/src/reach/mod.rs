@@ -600,8 +600,8 @@ impl Reach {
         }
         let is_needed = self.peers.get(&from).is_some_and(|peer| peer.is_needed()) || self.admits(from);
         let is_own = operator == self.identity.certificate().operator_id();
-        if !is_needed && !is_own && self.introduced().filter(|it| it.operator == operator).count() >= OPERATOR_PEERS_MAX
-        {
+        let of_operator = || self.introduced().filter(|it| it.operator == operator).count();
+        if !is_needed && !is_own && self.peers.len() > OPERATOR_PEERS_MAX && of_operator() >= OPERATOR_PEERS_MAX {
             let name = &certificate.operator.name;
             return Err(format!("{OPERATOR_PEERS_MAX} nodes of {name} are linked already: it may try another node"));
         }

@@ -1,7 +1,7 @@
 //! Who may say what: the rules that a record must keep whatever its content says. Pure, so that every node refuses alike.
 use std::time::Duration;
 
-use super::{CONTENT_BYTES_MAX, Kind, Known, RecordBody, Scope, WORD_BYTES_MAX};
+use super::{CONTENT_BYTES_MAX, Kind, Known, Scope, WORD_BYTES_MAX};
 use crate::{
     id::NodeId,
     identity::{CertificateError, NodeCertificate},
@@ -14,7 +14,7 @@ pub(super) const AHEAD_MAX: Duration = Duration::from_mins(1);
 
 /// What the owner of a kind demands of its content before the set takes it in, for what must not outrank an honest
 /// record: `Err` says what is wrong.
-pub type ContentRule = fn(&RecordBody, &NodeCertificate) -> Result<(), &'static str>;
+pub type ContentRule = fn(&Known, &NodeCertificate) -> Result<(), &'static str>;
 
 /// Why a record is not taken in. Nothing changed; its sender may be faulty.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

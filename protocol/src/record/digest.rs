@@ -26,6 +26,9 @@ const DYING: Duration = Duration::from_secs(10);
 /// what clocks may differ: whoever compares says by his own what is young.
 const YOUNG_KNOWN: Duration = Duration::from_secs(30);
 
+/// Those that are young no more are forgotten together, once in so long.
+const AGED_APART_MS: u64 = 16_000;
+
 /// Behind all others.
 const LAST: Key = Key { tier: Tier::Asked, kind: Kind(u16::MAX), subject: Subject([u8::MAX; 32]) };
 
@@ -167,8 +170,9 @@ impl Totals {
 
     /// Time goes on.
     pub(super) fn age(&mut self, wall: Timestamp) {
-        self.young_from = self.young_from.max((wall - YOUNG_KNOWN).0);
-        if self.young.first_key().is_some_and(|(version, _)| version <= self.young_from) {
+        let from = (wall - YOUNG_KNOWN).0;
+        if from >= self.young_from + AGED_APART_MS {
+            self.young_from = from - from % AGED_APART_MS;
             self.young.remove_up_to(&(self.young_from, LAST));
         }
     }

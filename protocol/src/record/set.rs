@@ -17,7 +17,7 @@ use super::{
     digest::Totals,
 };
 use crate::{
-    flat::FlatSet,
+    flat::FlatMap,
     id::{MeshId, NodeId, OperatorId},
     identity::{Admitted, CertificateError, Certified, NodeCertificate},
     interned::{self, Fingerprint, InternedMap, both},
@@ -147,9 +147,10 @@ pub struct RecordSet {
     /// The first of these times: it is asked for after every step.
     next_expiry: Option<Timestamp>,
     pub(super) totals: Totals,
+    /// Of those who have records here.
     certificates: InternedMap<NodeId, Arc<Certified>>,
-    /// Certificates to keep though the node has no record here: linked peers.
-    pinned: FlatSet<NodeId>,
+    /// Of linked peers, the same where they have records too. They lie apart, for each node has others.
+    pinned: FlatMap<NodeId, Arc<Certified>>,
     by_signer: InternedMap<NodeId, Share>,
     by_operator: InternedMap<OperatorId, Held>,
     by_jurisdiction: BTreeMap<Jurisdiction, Held>,
@@ -189,8 +190,7 @@ impl Fingerprint for Held {
 
 impl Fingerprint for Share {
     fn fingerprint(&self) -> u128 {
-        let law = self.jurisdiction.as_str().bytes().fold(0, |print, letter| print << 8 | u128::from(letter));
-        both(self.held.fingerprint(), both(self.operator.fingerprint(), law))
+        both(self.held.fingerprint(), both(self.operator.fingerprint(), self.jurisdiction.fingerprint()))
     }
 }
 
@@ -213,7 +213,7 @@ impl RecordSet {
             next_expiry: None,
             totals: Totals::default(),
             certificates: InternedMap::default(),
-            pinned: FlatSet::default(),
+            pinned: FlatMap::default(),
             by_signer: InternedMap::default(),
             by_operator: InternedMap::default(),
             by_jurisdiction: BTreeMap::new(),
@@ -240,7 +240,7 @@ impl RecordSet {
     #[must_use]
     pub fn is_outsider(&self, node: &NodeId) -> bool {
         self.admitted.members().is_some()
-            && self.certificates.get(node).is_some_and(|by| !self.admitted.counts(&by.operator))
+            && self.certificate(node).is_some_and(|by| !self.admitted.counts(&by.operator))
     }
 
     /// Counts these operators from now on; what others said is gone, and given back.
@@ -303,8 +303,8 @@ impl RecordSet {
     fn purge(&mut self) -> Vec<Shared> {
         let keyring = &self.keyring;
         let counts = |by: &Certified| keyring.counts(&by.certificate, by.signed.key()).is_ok();
-        let void: BTreeSet<NodeId> =
-            self.certificates.iter().filter(|(_, by)| !counts(by)).map(|(node, _)| *node).collect();
+        let all = self.certificates.iter().chain(self.pinned.iter());
+        let void: BTreeSet<NodeId> = all.filter(|(_, by)| !counts(by)).map(|(node, _)| *node).collect();
         let is_void = |record: &Known| {
             let outranked = |word: &KeyWord| matches!(keyring.weigh(word), Learned::Not(_));
             void.contains(&NodeId(record.signer().0)) || record.word.as_deref().is_some_and(outranked)
@@ -381,7 +381,7 @@ impl RecordSet {
             }
         }
         if let Some(rule) = self.rules.get(&key.kind) {
-            rule(&record.body, &by.certificate).map_err(Refused::Content)?;
+            rule(record, &by.certificate).map_err(Refused::Content)?;
         }
         if !self.admitted.counts(&by.operator) {
             self.check_outsider(key, record, &by.certificate)?;
@@ -389,8 +389,16 @@ impl RecordSet {
         self.room(record, before, signer, &by)?;
         match self.certificates.get(&signer) {
             Some(known) if Arc::ptr_eq(known, &by) => {}
-            None if self.certificates.len() >= CERTIFICATES_MAX => return Err(Refused::SignersFull),
-            Some(_) | None => self.certify(signer, by),
+            None if self.certificates.len() >= CERTIFICATES_MAX && !self.pinned.contains_key(&signer) => {
+                return Err(Refused::SignersFull);
+            }
+            Some(_) | None => {
+                self.learn_lineage(&by);
+                if let Some(pinned) = self.pinned.get_mut(&signer) {
+                    pinned.clone_from(&by);
+                }
+                self.certificates.insert(signer, by);
+            }
         }
         if let Some(word) = &record.word {
             self.learn(word);
@@ -401,7 +409,7 @@ impl RecordSet {
     fn check_outsider(&self, key: Key, record: &Known, by: &NodeCertificate) -> Result<(), Refused> {
         let rule = self.outsiders.filter(|_| key.kind == Kind::OPERATOR);
         let rule = rule.ok_or(Refused::Outsider("it may only ask to be, until it is"))?;
-        rule(&record.body, by).map_err(Refused::Outsider)?;
+        rule(record, by).map_err(Refused::Outsider)?;
         let is_another = |known: &&Shared| {
             let signer = self.certificates.get(&NodeId(known.signer().0));
             known.body.subject != key.subject && signer.is_some_and(|by| !self.admitted.counts(&by.operator))
@@ -412,17 +420,16 @@ impl RecordSet {
         Ok(())
     }
 
-    /// Keeps a certificate that counts, and what it shows of its operator's keys.
-    fn certify(&mut self, node: NodeId, by: Arc<Certified>) {
+    /// Keeps what a certificate that counts shows of its operator's keys.
+    fn learn_lineage(&mut self, by: &Certified) {
         if by.certificate.successions.is_some() {
             self.learn(&KeyWord::Lineage(by.certificate.lineage()));
         }
-        self.certificates.insert(node, by);
     }
 
     /// The signer's certificate: the one that came along, or the one known, whichever is later.
     fn certified(&self, record: &Known, signer: NodeId, wall: Timestamp) -> Result<Arc<Certified>, Refused> {
-        let known = self.certificates.get(&signer);
+        let known = self.certificate_of(&signer);
         if let Some(shown) = record.certificate()?
             && known.is_none_or(|known| known.signed != shown.signed)
         {
@@ -580,7 +587,7 @@ impl RecordSet {
     }
 
     fn forget_signer(&mut self, signer: NodeId) {
-        if !self.by_signer.contains_key(&signer) && !self.pinned.contains(&signer) {
+        if !self.by_signer.contains_key(&signer) {
             self.certificates.remove(&signer);
         }
     }
@@ -612,12 +619,15 @@ impl RecordSet {
     pub fn pin(&mut self, shown: &Arc<Certified>, wall: Timestamp) -> Result<Arc<Certified>, CertificateError> {
         self.check(shown, wall)?;
         let node = shown.certificate.node;
-        self.pinned.insert(node);
         let outranks = |known: &&Arc<Certified>| {
             known.signed == shown.signed || known.certificate.serial > shown.certificate.serial
         };
-        let counts = self.certificates.get(&node).filter(outranks).unwrap_or(shown).clone();
-        self.certify(node, counts.clone());
+        let counts = self.certificate_of(&node).filter(outranks).unwrap_or(shown).clone();
+        self.learn_lineage(&counts);
+        if self.certificates.get(&node).is_some_and(|known| !Arc::ptr_eq(known, &counts)) {
+            self.certificates.insert(node, counts.clone());
+        }
+        self.pinned.insert(node, counts.clone());
         Ok(counts)
     }
 
@@ -630,14 +640,18 @@ impl RecordSet {
     /// What is known of a node's certificate.
     #[must_use]
     pub fn certificate(&self, node: &NodeId) -> Option<&Certified> {
-        self.certificates.get(node).map(Arc::as_ref)
+        self.certificate_of(node).map(Arc::as_ref)
+    }
+
+    fn certificate_of(&self, node: &NodeId) -> Option<&Arc<Certified>> {
+        self.certificates.get(node).or_else(|| self.pinned.get(node))
     }
 
     /// Has a record that just came, and that nobody else holds, share what is here of its signer.
     pub fn share(&self, record: &mut Shared) {
         if Arc::strong_count(record) == 1
             && let Some(record) = Arc::get_mut(record)
-            && let Some(known) = self.certificates.get(&NodeId(record.signer().0))
+            && let Some(known) = self.certificate_of(&NodeId(record.signer().0))
         {
             record.share_certificate(known);
         }

@@ -397,3 +397,40 @@ fn only_so_many_strangers_wait_to_be_admitted() {
     set.count_only(Admitted::these(now, BTreeSet::new()));
     assert_eq!(set.insert(&asks(late), WALL), Inserted::Fresh, "one who waited was admitted");
 }
+
+/// Simulated nodes took each other's blocks for their own, and gave back more of a signer's share than they had counted.
+#[test]
+fn sets_that_lie_in_memory_together_each_keep_a_record_as_it_came_to_them() {
+    let _gathered = crate::interned::Gathered::begin();
+    let signer = signer(1);
+    let with = signer.offers(WALL.0, "offer");
+    let without = Arc::new(Known::read(Record { certificate: None, ..with.record.clone() }).unwrap());
+    let holding = |record: &Shared| {
+        let mut set = set();
+        set.pin(&signer.certified(), WALL).unwrap();
+        assert_eq!(set.insert(record, WALL), Inserted::Fresh);
+        set
+    };
+    for (mut set, came) in [&with, &without].map(|record| (holding(record), record)) {
+        assert_eq!(in_force(&set, &signer), *came);
+        assert_eq!(set.expire(came.body.expires).len(), 1);
+    }
+}
+
+#[test]
+fn a_certificate_is_kept_as_long_as_its_node_is_linked_or_has_records() {
+    let (mut set, signer) = (set(), signer(1));
+    let offer = signer.offers(WALL.0, "offer");
+    let is_known = |set: &RecordSet| set.certificate(&signer.node()).is_some();
+    set.pin(&signer.certified(), WALL).unwrap();
+    set.insert(&offer, WALL);
+    let mut unlinked = set.clone();
+    unlinked.unpin(signer.node());
+    assert!(is_known(&unlinked));
+    for set in [&mut set, &mut unlinked] {
+        set.expire(offer.body.expires);
+    }
+    assert!(is_known(&set) && !is_known(&unlinked));
+    set.unpin(signer.node());
+    assert!(!is_known(&set));
+}

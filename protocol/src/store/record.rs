@@ -153,14 +153,16 @@ const NAMES: usize = 8;
 /// How far back names are repeated: a page of 4 KiB holds about so many small frames.
 const FRAMES_BACK_MAX: usize = 24;
 
-/// Whom the last frames were about.
+/// Whom the last frames were about: of each the names in their order.
 #[derive(Debug, Default)]
-pub(super) struct Recent(VecDeque<BTreeSet<Name>>);
+pub(super) struct Recent(VecDeque<Vec<Name>>);
 
 impl Recent {
     /// A frame of `bytes` is written.
     pub(super) fn note(&mut self, bytes: u64, records: &[Record]) {
-        let names: BTreeSet<Name> = records.iter().map(Record::name).collect();
+        let mut names: Vec<Name> = records.iter().map(Record::name).collect();
+        names.sort_unstable();
+        names.dedup();
         // One name per 64 bytes at most, so that repeating them costs little; a frame with more of them goes unnamed.
         if names.len() as u64 > (bytes / 64 + NAMES as u64).min(u64::from(u16::MAX)) {
             self.0.clear();
@@ -177,16 +179,19 @@ impl Recent {
 
     /// What the next frame says of those before it.
     pub(super) fn before(&self) -> Before {
-        let mut names = BTreeSet::new();
+        let mut names: Vec<Name> = Vec::with_capacity(NAMES);
         let mut count = 0;
         for touched in &self.0 {
-            if count > 0 && names.union(touched).count() > NAMES {
+            let more: Vec<Name> = touched.iter().filter(|name| names.binary_search(name).is_err()).copied().collect();
+            if count > 0 && names.len() + more.len() > NAMES {
                 break;
             }
-            names.extend(touched);
+            if !more.is_empty() {
+                names.extend(more);
+                names.sort_unstable();
+            }
             count += 1;
         }
-        let names: Vec<Name> = names.into_iter().collect();
         let place = |name: &Name| {
             let at = names.binary_search(name).expect("every touched name was gathered above");
             u16::try_from(at).expect("a frame with more names goes unnamed")

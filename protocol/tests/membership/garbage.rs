@@ -46,8 +46,15 @@ fn message() -> impl Strategy<Value = Message> {
         headers().prop_map(Message::Announce),
         headers().prop_map(Message::Fetch),
         tier().prop_map(Message::Graft),
-        (tier(), any::<[u8; 32]>(), any::<u64>(), any::<u32>(), any::<Option<bool>>()).prop_map(
-            |(tier, root, number, hops, untried)| Message::Beat { tier, root: NodeId(root), number, hops, untried }
+        (tier(), any::<[u8; 32]>(), any::<u64>(), any::<u32>(), any::<(Option<bool>, Option<u64>)>()).prop_map(
+            |(tier, root, number, hops, (untried, apart_ms))| Message::Beat {
+                tier,
+                root: NodeId(root),
+                number,
+                hops,
+                untried,
+                apart_ms
+            }
         ),
         tier().prop_map(Message::Prune),
         (any::<u64>(), proptest::collection::vec(sums, 0..4))

@@ -66,25 +66,44 @@ fn a_newcomer_is_told_what_was_said_before_it_came() {
     assert_eq!(known, world.of(law("DE")).len());
 }
 
+/// How many beats of the mesh's tree, and of its only jurisdiction's, come within so many seconds.
+fn beats(world: &mut World, seconds: u64) -> [usize; 2] {
+    world.beats.clear();
+    world.run(secs(seconds));
+    [Tier::Mesh, Tier::Home].map(|tier| world.beats.iter().filter(|(of, _)| *of == tier).count())
+}
+
 #[test]
-fn roots_beat_seldom_in_a_calm_mesh_and_often_once_there_is_news() {
+fn roots_beat_seldom_in_a_calm_tier_and_at_once_when_it_has_news() {
     let mut world = settled(5, 30, &["FR"], 15);
-    world.run(secs(70));
-    let beats = |world: &mut World| {
-        world.beats.clear();
-        world.run(secs(48));
-        world.beats.len()
-    };
-    // In the tree of the mesh, and in that of its only jurisdiction. One more of each if the time begins and ends with one.
-    let among = |every: usize| 2 * 48 / every..=2 * (48 / every + 1);
-    let calm = beats(&mut world);
-    assert!(among(4).contains(&calm), "{calm}");
+    world.run(secs(100));
+    assert_eq!(beats(&mut world, 320), [10, 10], "and nobody takes his root for lost meanwhile");
     let by = world.alive()[3];
     world.offer(by, "news");
-    // The first may come four seconds later.
-    world.run(secs(4));
-    let busy = beats(&mut world);
-    assert!(among(2).contains(&busy), "{busy}");
+    let [mesh, home] = beats(&mut world, 10);
+    assert!(mesh <= 1 && home >= 4, "{mesh} and {home}");
+}
+
+#[test]
+fn news_gets_round_a_root_that_died_in_a_calm_mesh_and_another_takes_its_place() {
+    let mut world = settled(5, 30, &["FR"], 15);
+    world.run(secs(100));
+    let (root, number) = world.last_beat.expect("somebody beats");
+    world.kill(root, secs(1));
+    world.run(secs(5));
+    let nodes = world.alive();
+    let said = binding(&mut world, nodes[3], "host.example");
+    world.run(secs(3));
+    assert!(nodes.iter().all(|node| world.knows(*node, Kind::BINDING, said, "host.example")));
+    world.run(secs(100));
+    assert!(world.last_beat.is_some_and(|(new, _)| new != root));
+    // As a newcomer says it who has not given that root up yet.
+    let from = world.hosts[&nodes[3]].member.neighbours().next().expect("it has neighbours");
+    let message = Message::Beat { tier: Tier::Mesh, root, number, hops: 1, untried: None, apart_ms: None };
+    world.beats.clear();
+    world.input(nodes[3], Input::Received { from, message });
+    world.run(secs(1));
+    assert!(!world.beats.contains(&(Tier::Mesh, number)), "its last beat does not go round again");
 }
 
 #[test]

@@ -158,6 +158,8 @@ pub(crate) struct World {
     pub(crate) bootstrap: Vec<NodeId>,
     /// Of each tier, the numbers of the beats that came.
     pub(crate) beats: BTreeSet<(Tier, u64)>,
+    /// The last beat of the mesh's tree: its root and number.
+    pub(crate) last_beat: Option<(NodeId, u64)>,
     /// What heralds were told.
     pub(crate) heralded: Vec<Shared>,
 }
@@ -189,6 +191,7 @@ impl World {
             asked: BTreeSet::new(),
             bootstrap: Vec::new(),
             beats: BTreeSet::new(),
+            last_beat: None,
             heralded: Vec::new(),
         }
     }
@@ -411,7 +414,8 @@ impl World {
                 if let Message::Announce(headers) = &message {
                     self.told.extend(headers.iter().map(|header| (header.hash, from, to)));
                 }
-                if let Message::Beat { tier, number, .. } = &message {
+                if let Message::Beat { tier, root, number, .. } = &message {
+                    self.last_beat = (*tier == Tier::Mesh).then_some((*root, *number)).or(self.last_beat);
                     self.beats.insert((*tier, *number));
                 }
                 if self.linked(from, to) && !(self.cut)(&from, &to) {

@@ -84,6 +84,7 @@ pub fn breakdowns(seed: u64, load: Load) -> Scenario {
     network.jitter_percent = [0, 25, 200][index(&mut rng, 3)];
     network.loss_per_mille = [0, 0, 0, 2, 20][index(&mut rng, 5)];
     scenario.disk.sync_us = [[100, 1_000], [400, 4_000], [2_000, 60_000]][index(&mut rng, 3)];
+    scenario.disk.segment_kib = [32, 256, 1_024][index(&mut seed_of(seed).split("segments").rng(), 3)];
     scenario.clock.offset_ms_max = [0, 200, 4_000][index(&mut rng, 3)];
     scenario.clock.drift_ppm_max = [0, 20, 200][index(&mut rng, 3)];
     let workload = &mut scenario.workload;

@@ -44,7 +44,8 @@ impl Lie for FalseRoot {
         for peer in peers {
             for tier in [Tier::Mesh, Tier::Home] {
                 *stage.touched += 1;
-                let beat = Message::Beat { tier, root, number: stage.now.wall.0, hops: 0, untried: None };
+                let beat =
+                    Message::Beat { tier, root, number: stage.now.wall.0, hops: 0, untried: None, apart_ms: None };
                 acts.push(Act::Send(*peer, Frame::Gossip(beat)));
             }
         }

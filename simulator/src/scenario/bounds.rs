@@ -97,6 +97,7 @@ impl Scenario {
             ("network.bandwidth_mbit", network.bandwidth_mbit, SOME),
             ("network.handshake_round_trips", network.handshake_round_trips, 1..=10),
             ("cpu.frame_us", self.cpu.frame_us, 0..=CPU_US_MAX),
+            ("disk.segment_kib", self.disk.segment_kib, 16..=64 << 10),
             ("clock.drift_ppm_max", self.clock.drift_ppm_max, 0..=100_000),
             ("workload.reads_per_mille", workload.reads_per_mille, PER_MILLE),
             ("workload.attempt_ms_max", workload.attempt_ms_max, SOME),

@@ -1,7 +1,7 @@
 //! The tables of a scenario file, each with its defaults.
 use std::collections::BTreeMap;
 
-use bocage_protocol::resources::Jurisdiction;
+use bocage_protocol::{resources::Jurisdiction, store::StoreConfig};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use toml::Spanned;
@@ -195,11 +195,13 @@ pub struct Disk {
     pub sync_us: [u64; 2],
     /// Any other block verb, in microseconds.
     pub verb_us: u64,
+    /// The size of a segment of the store. With smaller ones than a daemon's, minutes are enough to fill some and have them compacted.
+    pub segment_kib: u64,
 }
 
 impl Default for Disk {
     fn default() -> Self {
-        Self { sync_us: [400, 4_000], verb_us: 30 }
+        Self { sync_us: [400, 4_000], verb_us: 30, segment_kib: StoreConfig::default().segment_bytes >> 10 }
     }
 }
 
@@ -253,13 +255,23 @@ pub struct Workload {
     pub reads_per_mille: u64,
     /// A client gives an attempt up after so long and repeats it.
     pub attempt_ms_max: u64,
+    /// A client stays with an edge as long as that answers, as one does that keeps its connection. Else each attempt goes to an edge that
+    /// is drawn anew, and in time every node follows every app.
+    pub keeps_edge: bool,
     /// Offers change so often, all nodes together.
     pub offer_changes_per_minute: u64,
 }
 
 impl Default for Workload {
     fn default() -> Self {
-        Self { clients: 1, think_ms: 1_000, reads_per_mille: 200, attempt_ms_max: 15_000, offer_changes_per_minute: 0 }
+        Self {
+            clients: 1,
+            think_ms: 1_000,
+            reads_per_mille: 200,
+            attempt_ms_max: 15_000,
+            keeps_edge: false,
+            offer_changes_per_minute: 0,
+        }
     }
 }
 

@@ -68,6 +68,8 @@ pub(super) struct Client {
     pub(super) number: u32,
     /// It speaks to this edge only. Left out: to one drawn for each attempt.
     edge: Option<u32>,
+    /// The edge that answered its last operation, if it stays with that.
+    kept: Option<u32>,
     count: u64,
     current: Option<Current>,
     /// Raised by each step: events of an older one are stale.
@@ -95,7 +97,7 @@ struct Current {
 
 impl Client {
     pub(super) const fn new(app: u32, number: u32) -> Self {
-        Self { app, number, edge: None, count: 0, current: None, ticket: 0, attempt: 0 }
+        Self { app, number, edge: None, kept: None, count: 0, current: None, ticket: 0, attempt: 0 }
     }
 
     /// One that speaks to one edge only.
@@ -144,10 +146,17 @@ impl<D: Daemon> World<D> {
         }
     }
 
+    /// Where a client's next attempt goes; nowhere while no node runs.
+    fn edge_for(&mut self, client: u32) -> Option<u32> {
+        let kept = self.clients[client as usize].kept.take().filter(|edge| self.runs(*edge));
+        self.clients[client as usize].edge.or(kept).or_else(|| {
+            let running = self.members();
+            self.streams.clients.index(running.len()).map(|index| running[index])
+        })
+    }
+
     fn begin(&mut self, client: u32) {
-        let running = self.members();
-        let mut drawn = || self.streams.clients.index(running.len()).map(|index| running[index]);
-        let Some(edge) = self.clients[client as usize].edge.or_else(&mut drawn) else {
+        let Some(edge) = self.edge_for(client) else {
             return self.client_later(client, 500 * MILLI);
         };
         let (at, edge_life) = (self.at, self.hosts[edge as usize].life);
@@ -519,7 +528,7 @@ impl<D: Daemon> World<D> {
 
     fn finish(&mut self, client: u32) {
         let this = &mut self.clients[client as usize];
-        this.current = None;
+        this.kept = this.current.take().map(|current| current.edge).filter(|_| self.scenario.workload.keeps_edge);
         this.attempt += 1;
         let owes = self.checks.convergence.is_silent(&self.apps[this.app as usize].name);
         let think = self.scenario.workload.think_ms * MILLI / self.crowd;

@@ -34,6 +34,7 @@ impl<D: Daemon> World<D> {
             self.seed.split_for("process", &of)
         };
         let rejoins = self.stood.is_some();
+        let config = StoreConfig { segment_bytes: self.scenario.disk.segment_kib << 10, ..StoreConfig::default() };
         let host = self.host(node);
         if host.state != State::Down || host.dark {
             return;
@@ -44,7 +45,7 @@ impl<D: Daemon> World<D> {
         host.clock.start(at);
         let segments = host.disk.segments();
         let now = host.clock.now(at);
-        let mut store = Store::open(StoreConfig::default(), life_seed.split("store"), segments, now);
+        let mut store = Store::open(config, life_seed.split("store"), segments, now);
         let outputs: Vec<_> = std::iter::from_fn(|| store.poll_output()).collect();
         let deadline = store.poll_timeout();
         host.store = Some(store);

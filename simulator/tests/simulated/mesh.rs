@@ -249,7 +249,9 @@ fn a_replica_that_applies_something_else_is_found() {
 
 #[test]
 fn a_retry_under_a_new_op_is_found() {
-    assert!(found(&five(POWER), Bug::NewOpOnRetry, Property::ExactlyOnce) >= 1);
+    // Of so many clients some write is always done and not answered yet.
+    let busy = seven_for(30, "clients = 8\nthink_ms = 20", POWER);
+    assert!(found(&busy, Bug::NewOpOnRetry, Property::ExactlyOnce) >= 5);
 }
 
 #[test]

@@ -526,7 +526,17 @@ pub(super) fn all_frames() -> Named<Frame> {
         ("watch", Gossip::Watch(parcels[0].clone())),
         ("subscribe", Gossip::Subscribe(vec![Subject([5; 32]), Subject(host.node().0)])),
         ("observers", Gossip::Observers { inner: contacts.clone(), outer: contacts }),
-        ("beat", Gossip::Beat { tier: Tier::Home, root: host.node(), number: FOUNDED.0, hops: 1, untried: None }),
+        (
+            "beat",
+            Gossip::Beat {
+                tier: Tier::Home,
+                root: host.node(),
+                number: FOUNDED.0,
+                hops: 1,
+                untried: None,
+                apart_ms: None,
+            },
+        ),
     ]);
     let mut frames: Named<Frame> = gossip.into_iter().map(|(name, message)| (name, Frame::Gossip(message))).collect();
     frames.push(("hello".into(), hello(host)));

@@ -202,7 +202,17 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
         ("Gossip Watch", gossip(G::Watch(parcel))),
         ("Gossip Subscribe", gossip(G::Subscribe(vec![Subject::of(b"guestbook.example.org")]))),
         ("Gossip Observers", gossip(G::Observers { inner: vec![contact()], outer: Vec::new() })),
-        ("Gossip Beat", gossip(G::Beat { tier: Tier::Mesh, root: host.node(), number: NOW.0, hops: 2, untried: None })),
+        (
+            "Gossip Beat",
+            gossip(G::Beat {
+                tier: Tier::Mesh,
+                root: host.node(),
+                number: NOW.0,
+                hops: 2,
+                untried: None,
+                apart_ms: None,
+            }),
+        ),
         ("Cell Raft heartbeat", of_cell(cell::Message::Raft { line: 1, message: raft(8, Vec::new()) })),
         ("Cell Raft append", of_cell(cell::Message::Raft { line: 1, message: raft(3, vec![entry]) })),
         ("Cell Propose", of_cell(cell::Message::Propose { context: context(), command: Box::new(write) })),
