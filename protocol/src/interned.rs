@@ -15,7 +15,7 @@ use std::{
     any::Any,
     cell::RefCell,
     cmp::Ordering,
-    collections::{HashMap, VecDeque},
+    collections::HashMap,
     fmt,
     hash::{BuildHasherDefault, Hasher},
     marker::PhantomData,
@@ -389,9 +389,6 @@ impl Hasher for Printed {
 #[derive(Default)]
 struct Pool {
     blocks: HashMap<u128, Weak<dyn Any + Send + Sync>, BuildHasherDefault<Printed>>,
-    /// Blocks that were made, given up and made again, oldest first. Maps that are told the same one after the other pass through the same
-    /// blocks, and each would make all of these anew.
-    recurring: VecDeque<Arc<dyn Any + Send + Sync>>,
     /// Those that no map has any more are looked for when there are so many.
     swept_at: usize,
     /// How often blocks were changed that only one map had.
@@ -400,9 +397,6 @@ struct Pool {
 
 /// Fewer blocks are not worth looking through.
 const SWEPT_MIN: usize = 4_096;
-
-/// So many blocks are kept though no map may have them: all that come of a thousand records.
-const RECURRING_MAX: usize = 16_384;
 
 /// A block that one map has for itself and changes is mostly changed again before another map could want it, or is like no other. So it is
 /// gathered only once in so many times: of a thousand maps that come to the same, about so many keep a copy of their own.
@@ -458,12 +452,7 @@ fn gather<K: Key, V: Value>(block: &Arc<Block<K, V>>) {
             pool.swept_at = 2 * pool.blocks.len();
         }
         let weak: Weak<Block<K, V>> = Arc::downgrade(block);
-        if pool.blocks.insert(block.print, weak).is_some() {
-            if pool.recurring.len() == RECURRING_MAX {
-                pool.recurring.pop_front();
-            }
-            pool.recurring.push_back(Arc::clone(block) as _);
-        }
+        pool.blocks.insert(block.print, weak);
     });
 }
 
@@ -503,23 +492,6 @@ mod tests {
         assert_eq!((differ, one.get(&500), other.get(&500)), (1, Some(&500), Some(&7)));
         one.insert(500, 7);
         assert_eq!(blocks(&one), blocks(&other));
-    }
-
-    #[test]
-    fn maps_that_are_told_the_same_one_after_the_other_soon_make_no_block_anew() {
-        let _gathered = Gathered::begin();
-        let passed = || {
-            let mut map = Map::default();
-            let mut blocks = Vec::new();
-            for key in 0..10 {
-                map.insert(key, key);
-                blocks.extend(map.blocks.iter().map(|it| Arc::downgrade(&it.block)));
-            }
-            blocks
-        };
-        assert!(passed().iter().all(|block| block.strong_count() == 0));
-        (0..20).for_each(|_| drop(passed()));
-        assert!(passed().iter().all(|block| block.strong_count() > 0));
     }
 
     /// Nobody can choose keys that begin no block, and have others move a long list for each.

@@ -106,25 +106,28 @@ pub(super) fn seal(
 }
 
 impl<'a> Stretch<'a> {
-    /// The frame at `offset`, if a whole one is there.
-    pub(super) fn read(&self, offset: u64) -> Option<Frame<'a>> {
+    /// What the frame at `offset` says of itself, if that reads, whatever became of its payload.
+    pub(super) fn header(&self, offset: u64) -> Option<Header> {
         let start = index(offset.checked_sub(self.base)?);
         let fields = self.bytes.get(start..start.checked_add(index(HEADER_BYTES))?)?;
-        if fields[..4] != MAGIC {
-            return None;
-        }
-        let check = Check(fields[56..64].try_into().ok()?);
-        if check != header_check(self.key, self.segment, offset, &fields[..56]) {
-            return None;
-        }
-        let len = u32::from_le_bytes(fields[4..8].try_into().ok()?) as usize;
-        let payload = self.bytes[start + fields.len()..].get(..len)?;
-        if fields[40..56] != payload_check(self.key, payload) {
+        if fields[..4] != MAGIC || fields[56..64] != header_check(self.key, self.segment, offset, &fields[..56]).0 {
             return None;
         }
         let number = |at: usize| Some(u64::from_le_bytes(fields[at..at + 8].try_into().ok()?));
         let previous = Check(fields[32..40].try_into().ok()?);
-        let header = Header { seq: number(8)?, synced: number(16)?, life: number(24)?, previous };
+        Some(Header { seq: number(8)?, synced: number(16)?, life: number(24)?, previous })
+    }
+
+    /// The frame at `offset`, if a whole one is there.
+    pub(super) fn read(&self, offset: u64) -> Option<Frame<'a>> {
+        let header = self.header(offset)?;
+        let (fields, rest) = self.bytes[index(offset - self.base)..].split_at(index(HEADER_BYTES));
+        let len = u32::from_le_bytes(fields[4..8].try_into().ok()?) as usize;
+        let payload = rest.get(..len)?;
+        if fields[40..56] != payload_check(self.key, payload) {
+            return None;
+        }
+        let check = Check(fields[56..64].try_into().ok()?);
         Some(Frame { offset, end: offset + frame_bytes(len), header, check, payload })
     }
 

@@ -584,6 +584,7 @@ impl Machine for Store {
     }
 
     fn poll_timeout(&self) -> Option<Deadline> {
-        Some(Deadline { at: self.mark_at?, reason: "store: mark what is synced" })
+        // Without room no mark can be written: the disk's word that there is a segment is waited for.
+        Some(Deadline { at: self.mark_at.filter(|_| !self.wants_segment)?, reason: "store: mark what is synced" })
     }
 }

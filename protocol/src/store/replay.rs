@@ -101,7 +101,7 @@ impl Replay {
                 Some(frame) => frame,
                 None => match self.resume(stretch, offset) {
                     Some(frame) => {
-                        self.lose_until(&frame, offset)?;
+                        self.lose_until(&frame, stretch, offset)?;
                         frame
                     }
                     None => break,
@@ -152,11 +152,14 @@ impl Replay {
     }
 
     /// The frames between the last and this one rotted.
-    fn lose_until(&mut self, frame: &Frame<'_>, offset: u64) -> Result<(), DiskFault> {
+    fn lose_until(&mut self, frame: &Frame<'_>, stretch: Stretch<'_>, offset: u64) -> Result<(), DiskFault> {
         let gap_bytes = self.unexplained_bytes + frame.offset - offset;
-        let first_lost = match self.last {
-            Some(last) => last.seq + 1,
-            None => frame.header.seq.saturating_sub(gap_bytes / FRAME_BYTES_MIN).max(1),
+        // Where the log begins, the first frame's header says which it was. Else as many are lost as would fit.
+        let first = stretch.header(offset).filter(|first| self.unexplained_bytes == 0 && first.seq < frame.header.seq);
+        let first_lost = match (self.last, first) {
+            (Some(last), _) => last.seq + 1,
+            (None, Some(first)) => first.seq,
+            (None, None) => frame.header.seq.saturating_sub(gap_bytes / FRAME_BYTES_MIN).max(1),
         };
         let Some(names) = payload(frame)?.before.touched(first_lost, frame.header.seq) else {
             let last_lost = frame.header.seq.saturating_sub(1);

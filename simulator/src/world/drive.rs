@@ -380,6 +380,12 @@ impl<D: Daemon> World<D> {
         }
         self.trace.note(at, node, Way::StoreTimeout, 0);
         self.step_store(node, Step::Timeout);
+        if self.host(node).store_armed == at {
+            // Time would never go on.
+            self.violated(Property::Crash, Some(node), "its store wants waking again at once".into());
+            self.die(node, false);
+            self.host(node).state = State::Gone;
+        }
         self.drain_inbox();
     }
 

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     random::Seed,
-    store::{Blocks, DiskFault, Rot, SegmentId, StoreConfig, StoreOp},
+    store::{Blocks, DiskFault, Rot, SegmentId, StoreConfig, StoreOp, segment::FRAMES_AT},
 };
 
 const FIRST: SegmentId = SegmentId(1);
@@ -143,6 +143,19 @@ fn compaction_does_not_wash_rot_away() {
     let bench = bench.reopen();
     assert_eq!(bench.boot().rot.cells, [cell(2)].into(), "and is carried along itself");
     assert_eq!(bench.boot().cells[&cell(1)].snapshot.as_ref().unwrap().state.len(), 777);
+}
+
+/// Hunts, seeds 224 and 717: older segments were trimmed, and more small frames would have fitted there than the next one names.
+#[test]
+fn rot_in_a_large_frame_with_which_the_log_begins_takes_only_that_frame() {
+    let mut bench = Bench::opened(small());
+    (1..=40).for_each(|n| bench.persist(vec![snapshot(2, n, 4_000)]));
+    bench.persist(vec![put("peer", "whole")]);
+    bench.rest();
+    let (oldest, _) = bench.blocks.segments()[0];
+    assert_ne!(oldest, FIRST);
+    bench.blocks.flip_bit(oldest, FRAMES_AT + 2_000, 0);
+    assert_eq!(bench.reopen().boot().keyed[&"peer".into()], "whole".into());
 }
 
 #[test]

@@ -4,6 +4,7 @@ use super::{
     model::Model,
 };
 use crate::{
+    machine::Machine as _,
     random::Seed,
     store::{SegmentId, StoreConfig, StoreOp},
 };
@@ -102,4 +103,17 @@ fn a_failed_read_or_trim_stops_compaction_and_nothing_else() {
     assert_eq!(bench.boot().keyed.len(), 1);
     bench.persist(vec![snapshot(2, 400, 400)]);
     assert!(bench.blocks.segments().len() < 6, "it goes on after a restart");
+}
+
+/// Found by the first hunt with small segments: it wanted waking at once, again and again, until the disk had made one.
+#[test]
+fn a_store_that_waits_for_a_segment_does_not_want_waking() {
+    let mut bench = Bench::opened(small());
+    bench.persist(vec![put("key", "value")]);
+    assert!(bench.store.poll_timeout().is_some(), "a mark is due soon");
+    let write = bench.submit(vec![snapshot(1, 1, 40 << 10)]);
+    assert_eq!(bench.store.poll_timeout(), None);
+    bench.run();
+    assert_eq!(bench.persisted.last(), Some(&write));
+    assert!(bench.store.poll_timeout().is_some());
 }
