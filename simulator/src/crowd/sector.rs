@@ -425,8 +425,6 @@ impl Turn<'_> {
         if let Some(end) = gone.filter(End::is_wanted) {
             self.dial(end);
         }
-        // Newcomers meet many more than they stay with.
-        self.member().ends.shrink_to_fit();
     }
 
     fn spare(&mut self, peer: u32) {
