@@ -115,6 +115,11 @@ impl<K: Copy + Ord + Into<usize>, const N: usize> Timetable<K, N> {
         self.first.map(|(deadline, _)| deadline)
     }
 
+    /// Whose it is.
+    pub(crate) fn first_key(&self) -> Option<K> {
+        self.first.map(|(_, key)| key)
+    }
+
     /// See [`Agenda::pop_due`].
     pub(crate) fn pop_due(&mut self, now: Now) -> Option<K> {
         let (_, key) = self.first.filter(|(deadline, _)| deadline.at <= now.instant)?;

@@ -1,6 +1,6 @@
 //! How everything that is signed, sent or stored is encoded: CBOR with numbered fields (`minicbor`), deterministic,
 //! open to new fields. Old numbers are never reused; a reader skips fields it does not know.
-use std::{fmt, ops::Deref, sync::Arc};
+use std::{convert::Infallible, fmt, ops::Deref, sync::Arc};
 
 use bytes::Bytes;
 use minicbor::{Decode, Decoder, Encode, Encoder, encode::Write};
@@ -27,10 +27,28 @@ pub fn encode<T: Encode<()>>(value: &T) -> Blob {
 /// The encoding of a value that asks its context how.
 pub fn encode_in<C, T: Encode<C>>(value: &T, context: &mut C) -> Blob {
     let mut out = Vec::with_capacity(128);
-    minicbor::encode_with(value, &mut out, context).expect("writing to a Vec cannot fail");
+    encode_onto(&mut out, value, context);
     // Many are kept for as long as what they say, and room for more would be kept with them.
     out.shrink_to_fit();
     Blob(out.into())
+}
+
+/// Appends the encoding of a value to `bytes`.
+pub fn encode_onto<C, T: Encode<C>>(bytes: &mut Vec<u8>, value: &T, context: &mut C) {
+    minicbor::encode_with(value, Onto(bytes), context).expect("writing to a Vec cannot fail");
+}
+
+/// Most of what is written is one byte. The library's own writer makes two calls for each.
+struct Onto<'a>(&'a mut Vec<u8>);
+
+impl Write for Onto<'_> {
+    type Error = Infallible;
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
 }
 
 /// Decodes all of `bytes`; trailing bytes are an error, so that one value has one encoding.

@@ -8,6 +8,8 @@
 //! thousand small entries, and of which no frame changes many.
 use std::{cmp::Ordering, fmt};
 
+use crate::prefetch::prefetch;
+
 /// So many places are tried one after the other from where a key should be, before the rest is halved.
 const NEAR: usize = 8;
 
@@ -106,6 +108,11 @@ impl<K: Spread, V> FlatMap<K, V> {
         self.0.clear();
     }
 
+    /// See [`crate::prefetch`].
+    pub(crate) fn prefetch(&self) {
+        prefetch(self.0.as_slice());
+    }
+
     /// The key that has so many before it.
     pub(crate) fn nth_key(&self, nth: usize) -> Option<K> {
         self.0.get(nth).map(|(key, _)| *key)
@@ -160,6 +167,10 @@ impl<K: Spread> FlatSet<K> {
     pub(crate) fn iter(&self) -> impl Iterator<Item = &K> + Clone {
         self.0.keys()
     }
+
+    pub(crate) fn prefetch(&self) {
+        self.0.prefetch();
+    }
 }
 
 impl<K: Spread> FromIterator<K> for FlatSet<K> {
@@ -168,6 +179,15 @@ impl<K: Spread> FromIterator<K> for FlatSet<K> {
         entries.sort_unstable();
         entries.dedup();
         Self(FlatMap(entries))
+    }
+}
+
+impl<K, V> IntoIterator for FlatMap<K, V> {
+    type Item = (K, V);
+    type IntoIter = std::vec::IntoIter<(K, V)>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.into_iter()
     }
 }
 

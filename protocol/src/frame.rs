@@ -120,6 +120,10 @@ pub struct Hello {
     /// Processes that lately introduced themselves with the receiver's key, if they were several. At most 3; more are ignored.
     #[n(15)]
     pub twins: Option<Vec<Twin>>,
+    /// Its clock seems ahead of its peers', perhaps only because it read their introductions late: the receiver is to say his again.
+    /// Left out: no.
+    #[n(16)]
+    pub asks_the_time: Option<bool>,
 }
 
 /// How much a frame's delay hurts. The driver keeps a queue each and empties them in this order.

@@ -23,7 +23,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use crate::{random::mix, time::Timestamp};
+use crate::{prefetch::prefetch, random::mix, time::Timestamp};
 
 /// Entries of a block, on average. More: whoever differs in one entry has more for itself; fewer: longer lists of blocks.
 const BLOCK: u128 = 32;
@@ -136,6 +136,9 @@ struct Place<K, V> {
     block: Arc<Block<K, V>>,
 }
 
+/// In which block a key is and at which place there, or would be.
+type Found = (usize, Result<usize, usize>);
+
 /// An ordered map: see the module. Finding costs O(log n), a change O(log n + √n) with a small factor.
 #[derive(Clone)]
 pub struct InternedMap<K, V> {
@@ -207,6 +210,12 @@ impl<K: Key, V: Value> Place<K, V> {
             self.block = known;
         } else {
             let was_shared = Arc::strong_count(&self.block) > 1;
+            if was_shared {
+                // With room for what may come, or it would be copied twice.
+                let mut entries = Vec::with_capacity(self.len() + 1);
+                entries.extend_from_slice(&self.block.entries);
+                self.block = Arc::new(Block { print, entries });
+            }
             let own = Arc::make_mut(&mut self.block);
             change(&mut own.entries);
             own.print = print;
@@ -231,8 +240,7 @@ impl<K: Key, V: Value> InternedMap<K, V> {
         self.len == 0
     }
 
-    /// In which block a key is and at which place there, or would be.
-    fn find(&self, key: &K) -> (usize, Result<usize, usize>) {
+    fn find(&self, key: &K) -> Found {
         let head = key.head();
         let is_before = |it: &Place<K, V>| it.head < head || (it.head == head && it.first() <= key);
         let at = last_of(&self.blocks, is_before);
@@ -260,7 +268,19 @@ impl<K: Key, V: Value> InternedMap<K, V> {
 
     /// Puts a value in, and gives back the one before.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        let (at, place) = self.find(&key);
+        self.insert_at(self.find(&key), key, value)
+    }
+
+    /// Puts in what comes of a key's value, or takes that out if nothing does. The key is looked for once.
+    pub fn update(&mut self, key: K, change: impl FnOnce(Option<&V>) -> Option<V>) {
+        let found @ (at, place) = self.find(&key);
+        match change(place.ok().map(|place| &self.blocks[at].block.entries[place].1)) {
+            Some(value) => self.insert_at(found, key, value),
+            None => self.remove_at(found, &key),
+        };
+    }
+
+    fn insert_at(&mut self, (at, place): Found, key: K, value: V) -> Option<V> {
         let print = print_of(&key, &value);
         let place = match place {
             Ok(place) => {
@@ -301,7 +321,10 @@ impl<K: Key, V: Value> InternedMap<K, V> {
 
     /// Takes a value out.
     pub fn remove(&mut self, key: &K) -> Option<V> {
-        let (at, place) = self.find(key);
+        self.remove_at(self.find(key), key)
+    }
+
+    fn remove_at(&mut self, (at, place): Found, key: &K) -> Option<V> {
         let place = place.ok()?;
         self.len -= 1;
         let it = &mut self.blocks[at];
@@ -321,17 +344,9 @@ impl<K: Key, V: Value> InternedMap<K, V> {
         Some(gone)
     }
 
-    /// Takes out all up to a key and with it.
-    pub fn remove_up_to(&mut self, last: &K) {
-        let (at, place) = self.find(last);
-        let count = place.map_or_else(|place| place, |place| place + 1);
-        let whole: usize = self.blocks.drain(..at).map(|it| it.len()).sum();
-        self.len -= whole + count;
-        match self.blocks.first() {
-            Some(first) if first.len() == count => drop(self.blocks.remove(0)),
-            Some(first) if count > 0 => self.blocks[0] = Place::of(first.block.entries[count..].to_vec()),
-            _ => {}
-        }
+    /// Fetches what is this map's own, the list of its blocks: see [`crate::prefetch`].
+    pub fn prefetch(&self) {
+        prefetch(self.blocks.as_slice());
     }
 
     /// The first of its keys.
@@ -529,9 +544,13 @@ mod tests {
                 match what {
                     0..3 => prop_assert_eq!(map.insert(key, value), model.insert(key, value)),
                     3 | 4 => prop_assert_eq!(map.remove(&key), model.remove(&key)),
-                    _ if key < 40 => {
-                        map.remove_up_to(&key);
-                        model = model.split_off(&(key + 1));
+                    _ if key < 200 => {
+                        let change = |before: Option<&u64>| before.unwrap_or(&2).checked_sub(value);
+                        map.update(key, change);
+                        match change(model.get(&key)) {
+                            Some(after) => model.insert(key, after),
+                            None => model.remove(&key),
+                        };
                     }
                     _ => copy = map.clone(),
                 }

@@ -8,6 +8,7 @@ pub mod time;
 pub mod machine;
 pub mod agenda;
 pub mod random;
+pub mod prefetch;
 mod flat;
 pub mod interned;
 pub mod id;

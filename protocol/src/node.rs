@@ -20,7 +20,7 @@ mod status;
 mod ties;
 mod wiring;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use self::{
     fetches::{Fetcher, Fetches},
@@ -157,7 +157,7 @@ pub struct Node {
     loads: Loads,
     disk_failed: Option<DiskFault>,
     agenda: Timetable<Part, { PARTS.len() }>,
-    pending: Outbox<HandOver>,
+    pending: VecDeque<HandOver>,
     outbox: Outbox<Output>,
 }
 
@@ -210,7 +210,7 @@ impl Node {
             loads: Loads::default(),
             disk_failed: None,
             agenda: Timetable::default(),
-            pending: Outbox::default(),
+            pending: VecDeque::new(),
             outbox: Outbox::default(),
             identity,
         };
@@ -526,7 +526,7 @@ impl Node {
             self.hand(HandOver::Cells(cells::Input::Drain { node: peer, presence: signed }));
         }
         if record.body.kind == Kind::BINDING {
-            self.hand(HandOver::Router(route::Input::Learned(record.clone())));
+            return self.hand(HandOver::Router(route::Input::Learned(record)));
         }
         if record.body.kind.carries_statements() {
             return self.hand(HandOver::Roll(charter::Input::Learned(record)));
@@ -748,14 +748,14 @@ impl Node {
     }
 
     fn hand(&mut self, hand_over: HandOver) {
-        self.pending.push(hand_over);
+        self.pending.push_back(hand_over);
     }
 
     /// Hands inputs to one part at a time and drains it before the next, so that the contract holds inside the node as it
     /// does outside.
     fn settle(&mut self, now: Now) {
         for _ in 0..HAND_OVERS_MAX {
-            let Some(hand_over) = self.pending.pop() else { return };
+            let Some(hand_over) = self.pending.pop_front() else { return self.pending.shrink_to_fit() };
             if let Some(cell) = self.waits_for(&hand_over) {
                 self.keep_waiting(cell, hand_over);
             } else if let Some(part) = self.deliver(now, hand_over) {

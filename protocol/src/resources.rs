@@ -8,6 +8,7 @@ use minicbor::{
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
+    flat::Spread,
     id::OperatorId,
     interned::{self, Fingerprint},
 };
@@ -34,6 +35,13 @@ pub struct Jurisdiction([u8; 2]);
 impl Fingerprint for Jurisdiction {
     fn fingerprint(&self) -> u128 {
         u16::from_be_bytes(self.0).into()
+    }
+}
+
+impl Spread for Jurisdiction {
+    fn guess(&self) -> u16 {
+        let [first, second] = self.0.map(|letter| u16::from(letter.wrapping_sub(b'A') % 26));
+        (first * 26 + second) * (u16::MAX / (26 * 26))
     }
 }
 

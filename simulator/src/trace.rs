@@ -3,11 +3,11 @@
 use std::{cell::RefCell, convert::Infallible, fmt};
 
 use bocage_protocol::{
-    codec::Blob,
+    codec::{self, Blob},
     command::{Command, Reply},
     frame::Frame,
     id::NodeId,
-    io::{Input, Output},
+    io::{Input, Output, Path},
     notice::Notice,
     route::RouteDelta,
     store,
@@ -142,7 +142,7 @@ impl FrameMark {
     pub(crate) fn of(wire: u16, frame: &Frame) -> Self {
         MARKED.with_borrow_mut(|bytes| {
             bytes.clear();
-            minicbor::encode_with((wire, frame), &mut *bytes, &mut Wire(wire)).expect("a vector takes every byte");
+            codec::encode_onto(bytes, &(wire, frame), &mut Wire(wire));
             Self { digest: XxHash3_128::oneshot(bytes), size_bytes: bytes.len() as u64 }
         })
     }
@@ -320,10 +320,14 @@ pub(crate) fn of_output(output: &Output, mark: Option<FrameMark>) -> u128 {
             mixer.word(12);
             mixer.bytes(&record.hash);
         }
-        Output::Dial { .. }
-        | Output::Reserve { .. }
-        | Output::Hangup { .. }
-        | Output::Vigil { .. }
+        Output::Dial { peer, via: via @ (Path::Direct(addresses) | Path::Relayed(addresses)) } => {
+            mixer.value(&(13, peer, matches!(via, Path::Direct(_)), addresses));
+        }
+        Output::Hangup { peer } => mixer.value(&(14, peer)),
+        Output::Vigil { peer, wire } => mixer.value(&(15, peer, wire)),
+        Output::Notice(Notice::PeerUp(peer)) => mixer.value(&(16, peer)),
+        Output::Notice(Notice::PeerDown(peer)) => mixer.value(&(17, peer)),
+        Output::Reserve { .. }
         | Output::Load { .. }
         | Output::Transfer { .. }
         | Output::Withdraw { .. }

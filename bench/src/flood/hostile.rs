@@ -228,6 +228,7 @@ impl Attack {
             converges: None,
             alive: None,
             twins: None,
+            asks_the_time: None,
         };
         mesh.send(self.target, WIRE_NEWEST, &Frame::Hello(Box::new(hello)));
         tokio::time::sleep(Duration::from_millis(200)).await;

@@ -176,9 +176,14 @@ impl Inventory {
     /// Every node that offers something, by id: what `placement::plan` chooses from.
     #[must_use]
     pub fn candidates(&self) -> Vec<Capacity> {
-        let known = self.present.keys().filter_map(|node| self.known(*node));
+        let mut offers = self.offers.iter().peekable();
+        let known = self.present.iter().filter_map(|(node, present)| {
+            while offers.next_if(|(other, _)| *other < node).is_some() {}
+            self.known(*node, present, offers.next_if(|(other, _)| *other == node)?.1)
+        });
         let gathered = self.gathered.iter().map(|(node, capacity)| self.as_seen(*node, capacity.clone(), true));
-        let mut candidates: Vec<Capacity> = known.chain(gathered).collect();
+        let mut candidates = Vec::with_capacity(self.offers.len() + self.gathered.len());
+        candidates.extend(known.chain(gathered));
         candidates.sort_by_key(|capacity| capacity.offer.node);
         candidates
     }
@@ -187,12 +192,12 @@ impl Inventory {
     #[must_use]
     pub fn capacity(&self, node: NodeId) -> Option<Capacity> {
         let gathered = || Some(self.as_seen(node, self.gathered.get(&node)?.clone(), true));
-        self.known(node).or_else(gathered)
+        let both = self.present.get(&node).zip(self.offers.get(&node));
+        both.and_then(|(present, offered)| self.known(node, present, offered)).or_else(gathered)
     }
 
-    /// Presence and offer of a node together, if both are here.
-    fn known(&self, node: NodeId) -> Option<Capacity> {
-        let (present, offered) = (self.present.get(&node)?, self.offers.get(&node)?);
+    /// Presence and offer of a node together.
+    fn known(&self, node: NodeId, present: &Present, offered: &Shared) -> Option<Capacity> {
         // Its offer may outlive its word that it drains.
         let welcome = present.says.draining.is_none() && welcome(&self.keyring, &present.by).is_ok();
         let here = offered.body.scope == Scope::Jurisdiction(present.by.standing.jurisdiction);

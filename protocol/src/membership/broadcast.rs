@@ -88,7 +88,7 @@ pub(super) struct Trees {
     /// Links in the tree, to the parent and to children: both ends push.
     pub(super) eager: FlatSet<(Tier, NodeId)>,
     /// About to be sent.
-    pushes: BTreeMap<NodeId, Vec<Parcel>>,
+    pushes: FlatMap<NodeId, Vec<Parcel>>,
     /// When a neighbour was last sent some.
     pushed: FlatMap<NodeId, Instant>,
     prunes: BTreeSet<(Tier, NodeId)>,
@@ -104,6 +104,11 @@ pub(super) struct Trees {
 }
 
 impl Trees {
+    pub(super) fn prefetch(&self) {
+        self.eager.prefetch();
+        self.pushed.prefetch();
+    }
+
     fn forget(&mut self, node: NodeId) {
         self.eager.retain(|(_, other)| *other != node);
         self.pushed.remove(&node);
@@ -126,24 +131,25 @@ impl Trees {
 }
 
 /// Cuts records into messages within the bounds.
-pub(super) fn packed(parcels: Vec<Parcel>) -> Vec<Vec<Parcel>> {
-    let mut messages: Vec<Vec<Parcel>> = Vec::new();
-    let mut bytes = 0;
-    for parcel in parcels {
-        let size = parcel.record.signed.envelope().payload.len() + 1_024;
-        if bytes + size > RECORDS_BYTES_MAX || messages.last().is_none_or(|last| last.len() >= RECORDS_MAX) {
-            messages.push(Vec::new());
-            bytes = 0;
-        }
-        bytes += size;
-        messages.last_mut().expect("one was pushed if there was none").push(parcel);
-    }
-    messages
+fn packed(mut parcels: Vec<Parcel>) -> impl Iterator<Item = Vec<Parcel>> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let fits = |parcel: &&Parcel| {
+            bytes += parcel.record.signed.envelope().payload.len() + 1_024;
+            bytes <= RECORDS_BYTES_MAX
+        };
+        let count = parcels.iter().take(RECORDS_MAX).take_while(fits).count().max(1);
+        let rest = (count <= parcels.len()).then(|| parcels.split_off(count))?;
+        Some(std::mem::replace(&mut parcels, rest))
+    })
 }
 
 impl Membership {
     /// Takes in records from a peer.
     pub(super) fn take(&mut self, now: Now, from: NodeId, parcels: Vec<Parcel>, how: How) {
+        if how == How::Found {
+            self.show_refutation(from, &parcels);
+        }
         for Parcel(mut record) in parcels {
             self.set.share(&mut record);
             let tier = self.set.tier(record.body.scope);
@@ -168,7 +174,7 @@ impl Membership {
     fn take_one(&mut self, now: Now, from: NodeId, tier: Tier, record: &Shared, how: How) {
         match self.set.insert(record, now.wall) {
             inserted @ (Inserted::Fresh | Inserted::Newer(_)) => {
-                self.learned(now, record, inserted.renews(record), Some(from), how);
+                self.learned(now, record, inserted.renews(record) || self.confirms(record), Some(from), how);
             }
             Inserted::Duplicate => {
                 self.trees.is_known_to(from, &Header::of(tier, record));
@@ -195,7 +201,7 @@ impl Membership {
         }
     }
 
-    /// A record is in force from now on. Whether it merely renews the one before, [`Inserted::renews`] says.
+    /// A record is in force from now on. `renews`: it is no news, by [`Inserted::renews`] or [`Self::confirms`].
     pub(super) fn learned(&mut self, now: Now, record: &Shared, renews: bool, from: Option<NodeId>, how: How) {
         let tier = self.set.tier(record.body.scope);
         let header = Header::of(tier, record);
@@ -249,7 +255,7 @@ impl Membership {
             // Who says something tells all his neighbours: from several places of the tree it is sooner at the others, and
             // his own place in it may just be lost.
             if how == How::Own || (pushed && self.trees.eager.contains(&(tier, *node))) {
-                self.trees.pushes.entry(*node).or_default().push(Parcel(record.clone()));
+                self.trees.pushes.get_or_insert_with(*node, Vec::new).push(Parcel(record.clone()));
             } else {
                 beside_the_tree.push(*node);
             }
@@ -258,7 +264,7 @@ impl Membership {
             return self.announce_renewal(now, header, record, how, beside_the_tree);
         }
         self.trees.announce.add(header, beside_the_tree);
-        // Nobody waits for a summary, and in a large mesh there is always one that has changed.
+        // Nobody waits for a summary, nor for the first by a node whose turn it has become.
         if record.body.kind != Kind::SUMMARY {
             self.note_news(now, tier);
         }
@@ -353,17 +359,19 @@ impl Membership {
     }
 
     fn tell(&mut self, waiting: Waiting) {
-        for (node, headers) in waiting.by_node() {
-            for headers in headers.chunks(HEADERS_MAX) {
-                self.send(node, Message::Announce(headers.to_vec()));
+        for (node, mut headers) in waiting.by_node() {
+            while !headers.is_empty() {
+                let rest = headers.split_off(headers.len().min(HEADERS_MAX));
+                self.send(node, Message::Announce(std::mem::replace(&mut headers, rest)));
             }
         }
     }
 
     pub(super) fn on_announce(&mut self, now: Now, from: NodeId, headers: &[Header]) {
+        let shared = [Tier::Mesh, Tier::Home, Tier::Asked].map(|tier| self.shares(tier, from));
         for header in headers {
             self.trees.is_known_to(from, header);
-            if !self.shares(header.tier, from) || self.set.standing(header) != Standing::Lacking {
+            if !shared[header.tier as usize] || self.set.standing(header) != Standing::Lacking {
                 continue;
             }
             let on_trial = self.is_on_trial(header.tier);

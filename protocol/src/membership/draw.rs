@@ -3,6 +3,7 @@
 use std::collections::BinaryHeap;
 
 use crate::{
+    flat::FlatSet,
     id::{NodeId, OperatorId},
     interned::{Fingerprint, InternedMap, both},
     random::mix,
@@ -13,6 +14,9 @@ const RIVALS_MAX: usize = 1_024;
 
 /// After more changes than these whom a node watches is drawn among all anew.
 const MOVED_MAX: usize = 8;
+
+/// So many may fall or go before a node looks at all others again: until then it can move up only where it was that close.
+const SLACK: usize = 6;
 
 /// The nodes of a jurisdiction, of which some observe others. Kept up to date as they come and go: it is asked for every verdict.
 #[derive(Clone, Debug, Default)]
@@ -25,16 +29,25 @@ struct Seat {
     up: bool,
 }
 
-/// Whom one node was drawn to watch, and who has come, gone, fallen or risen since.
+/// How the draw fell for one node, and who has come, gone, fallen or risen since.
 #[derive(Debug, Default)]
 pub(super) struct Lot {
-    drawn: Vec<NodeId>,
+    /// Whom it watches, in order.
+    pub(super) watches: Vec<NodeId>,
+    /// Who watches it, the best first.
+    pub(super) observers: Vec<NodeId>,
+    /// All whom it may come to watch unless more than [`SLACK`] others make room.
+    close: FlatSet<NodeId>,
+    /// So many may have since it looked at all.
+    vacated: usize,
     /// `None`: anybody may have.
     moved: Option<Vec<NodeId>>,
 }
 
 impl Lot {
-    pub(super) fn note_move(&mut self, node: NodeId) {
+    /// `vacates`: as [`Field::seat`] says.
+    pub(super) fn note_move(&mut self, node: NodeId, vacates: bool) {
+        self.vacated += usize::from(vacates);
         self.moved.take_if(|moved| moved.len() == MOVED_MAX);
         self.moved.iter_mut().for_each(|moved| moved.push(node));
     }
@@ -44,9 +57,9 @@ impl Lot {
         self.moved.as_ref().is_some_and(Vec::is_empty)
     }
 
-    /// Whether `me` may be drawn for `about` otherwise than before. Who ranks behind it changes nothing.
-    fn is_open(&self, me: NodeId, about: NodeId) -> bool {
-        let matters = |node: &NodeId| *node == about || score(*node, about) >= score(me, about);
+    /// Whether the draw for `about` may fall otherwise than before, as far down as `observer`. Who ranks behind it changes nothing.
+    fn is_open(&self, observer: NodeId, about: NodeId) -> bool {
+        let matters = |node: &NodeId| *node == about || score(*node, about) >= score(observer, about);
         self.moved.as_ref().is_none_or(|moved| moved.iter().any(matters))
     }
 }
@@ -121,14 +134,15 @@ fn is_outdrawn(rivals: &[u64], me: NodeId, about: NodeId, count: usize) -> bool 
 }
 
 impl Field {
-    /// A node is here, of this operator, and up or not.
-    pub(super) fn seat(&mut self, node: NodeId, operator: OperatorId, up: bool) {
-        self.0.insert(node, Seat { operator, up });
+    /// A node is here, of this operator, and up or not. True if it may have observed somebody whom it no longer can.
+    pub(super) fn seat(&mut self, node: NodeId, operator: OperatorId, up: bool) -> bool {
+        let before = self.0.insert(node, Seat { operator, up });
+        before.is_some_and(|before| before.up && (!up || before.operator != operator))
     }
 
-    /// A node is here no more.
-    pub(super) fn unseat(&mut self, node: NodeId) {
-        self.0.remove(&node);
+    /// A node is here no more. True if it may have observed somebody.
+    pub(super) fn unseat(&mut self, node: NodeId) -> bool {
+        self.0.remove(&node).is_some_and(|before| before.up)
     }
 
     fn up(&self) -> impl Iterator<Item = (&NodeId, &OperatorId)> {
@@ -140,20 +154,31 @@ impl Field {
         draw(self.up(), about, of, count)
     }
 
-    /// All whom `me`, of operator `mine`, is among the first `count` to watch, down or not, in order. Its lot is brought up to date.
-    pub(super) fn drawn_for<'a>(&self, me: NodeId, mine: OperatorId, count: usize, lot: &'a mut Lot) -> &'a [NodeId] {
-        let rivals = self.rivals();
-        let is_drawn = |(about, seat): &(&NodeId, &Seat)| {
-            if !lot.is_open(me, **about) {
-                return lot.drawn.contains(about);
+    /// Brings the lot of `me`, of operator `mine`, up to date: all whom it is among the first `count` to watch, down or not, and those who
+    /// watch it.
+    pub(super) fn cast(&self, me: NodeId, mine: OperatorId, count: usize, lot: &mut Lot) {
+        let mut rivals = Vec::new();
+        if let Some(moved) = lot.moved.as_ref().filter(|_| lot.vacated <= SLACK && lot.close.len() <= RIVALS_MAX) {
+            for node in moved {
+                lot.close.insert(*node);
             }
-            seat.operator != mine
-                && !is_outdrawn(&rivals, me, **about, count)
-                && self.draws(me, mine, **about, seat.operator, count)
+        } else {
+            rivals = self.rivals();
+            let is_close = |about: &NodeId| !is_outdrawn(&rivals, me, *about, count + SLACK);
+            (lot.close, lot.vacated) = (self.0.keys().copied().filter(is_close).collect(), 0);
+        }
+        let is_drawn = |about: &NodeId| {
+            if !lot.is_open(me, *about) {
+                return lot.watches.binary_search(about).is_ok();
+            }
+            let other = self.0.get(about).map(|seat| seat.operator).filter(|of| *of != mine);
+            !is_outdrawn(&rivals, me, *about, count) && other.is_some_and(|of| self.draws(me, mine, *about, of, count))
         };
-        let drawn = self.0.iter().filter(is_drawn).map(|(about, _)| *about).collect();
-        *lot = Lot { drawn, moved: Some(Vec::new()) };
-        &lot.drawn
+        lot.watches = lot.close.iter().copied().filter(is_drawn).collect();
+        if lot.observers.len() < count || lot.observers.last().is_some_and(|last| lot.is_open(*last, me)) {
+            lot.observers = self.draw(me, mine, count);
+        }
+        lot.moved = Some(Vec::new());
     }
 
     /// The keys of some nodes that are up, no two of one operator.
@@ -193,8 +218,16 @@ mod tests {
     /// Of nodes that are all up.
     fn seated(nodes: impl Iterator<Item = (NodeId, OperatorId)>) -> Field {
         let mut field = Field::default();
-        nodes.for_each(|(node, operator)| field.seat(node, operator, true));
+        for (node, operator) in nodes {
+            field.seat(node, operator, true);
+        }
         field
+    }
+
+    fn cast(field: &Field, me: NodeId, mine: OperatorId, count: usize) -> Lot {
+        let mut lot = Lot::default();
+        field.cast(me, mine, count, &mut lot);
+        lot
     }
 
     fn field(nodes: u64, operators: u64) -> (Field, Vec<(NodeId, OperatorId)>) {
@@ -234,7 +267,7 @@ mod tests {
         for (about, of) in &all {
             let drawn = field.draw(*about, *of, 3);
             for (me, mine) in &all {
-                let knows = field.drawn_for(*me, *mine, 3, &mut Lot::default()).contains(about);
+                let knows = cast(&field, *me, *mine, 3).watches.contains(about);
                 assert_eq!(knows, drawn.contains(me));
             }
         }
@@ -242,19 +275,24 @@ mod tests {
 
     #[test]
     fn who_looks_only_at_what_moved_draws_the_same() {
-        let (mut field, all) = field(40, 7);
+        let (mut field, all) = field(60, 30);
         let ((me, mine), mut lot) = (all[0], Lot::default());
         let mut rng = crate::random::Seed([1; 32]).rng();
-        for _ in 0..2_000 {
-            for _ in 0..rng.below(MOVED_MAX as u64 + 3) {
+        for _ in 0..20_000 {
+            let most = rng.below(MOVED_MAX as u64 + 5);
+            for _ in 0..=rng.below(most) {
                 let (node, operator) = all[1 + rng.index(all.len() - 1).unwrap()];
-                match rng.below(3) {
+                let vacates = match rng.below(8) {
                     0 => field.unseat(node),
-                    state => field.seat(node, operator, state == 1),
-                }
-                lot.note_move(node);
+                    1 => field.seat(node, operator, false),
+                    2 => field.seat(node, all[rng.index(all.len()).unwrap()].1, true),
+                    _ => field.seat(node, operator, true),
+                };
+                lot.note_move(node, vacates);
             }
-            assert_eq!(field.drawn_for(me, mine, 3, &mut lot), field.drawn_for(me, mine, 3, &mut Lot::default()));
+            field.cast(me, mine, 3, &mut lot);
+            let anew = cast(&field, me, mine, 3);
+            assert_eq!((&lot.watches, &lot.observers), (&anew.watches, &anew.observers));
         }
     }
 
@@ -274,7 +312,7 @@ mod tests {
         }
         let watcher = there.draw(node, operator, 1)[0];
         let of = all.iter().find(|(it, _)| *it == watcher).map_or(OperatorId::of(b"alone"), |(_, of)| *of);
-        assert!(field.drawn_for(watcher, of, 1, &mut Lot::default()).contains(&node), "who is down is watched still");
+        assert!(cast(&field, watcher, of, 1).watches.contains(&node), "who is down is watched still");
         field.seat(newcomer, OperatorId::of(b"alone"), false);
         assert_eq!(
             [field, there].map(|it| it.draw(node, operator, 9).len()),

@@ -9,6 +9,7 @@ mod verdict;
 mod wire;
 mod packed;
 mod io;
+mod contacts;
 mod overlay;
 mod tree;
 mod broadcast;
@@ -25,6 +26,7 @@ mod subscribe;
 mod wants;
 mod outsiders;
 mod herald;
+mod expect;
 pub mod detector;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

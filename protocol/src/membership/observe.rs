@@ -122,8 +122,6 @@ pub(super) struct Watches {
     /// Whom this node watches inside its jurisdiction, and who watches it: the draw gives them, so nobody chooses to be
     /// among them, and headers go to them as to neighbours.
     pub(super) drawn: FlatSet<NodeId>,
-    /// Of these, who watches this node.
-    pub(super) inner: Vec<NodeId>,
     /// Drawn outside to watch this node, since when without a link.
     outer: BTreeMap<NodeId, Instant>,
     shunned: BTreeMap<NodeId, Instant>,
@@ -163,13 +161,13 @@ impl Watches {
 impl Membership {
     /// A node may have come, gone, fallen or risen: keeps the field of this jurisdiction's nodes, known by presence.
     pub(super) fn seat(&mut self, node: NodeId) {
-        self.watch.lot.note_move(node);
         let present = self.set.find(Tier::Home, Kind::PRESENCE, Subject(node.0)).is_some();
         self.watch.abroad_changed |= !present;
-        match self.set.certificate(&node).filter(|_| present) {
+        let vacates = match self.set.certificate(&node).filter(|_| present) {
             Some(by) => self.field.seat(node, by.operator, !self.tally.is_down(&node)),
             None => self.field.unseat(node),
-        }
+        };
+        self.watch.lot.note_move(node, vacates);
     }
 
     /// The field changed: observers are drawn again soon.
@@ -189,12 +187,12 @@ impl Membership {
     /// Draws whom this node watches, and who watches it from outside.
     pub(super) fn redraw(&mut self, now: Now) {
         self.watch.redraw_set = false;
-        let inner = self.watch.inner.len();
+        let inner = self.watch.lot.observers.len();
         if !self.watch.lot.stands() {
             self.draw_inner(now);
         }
         if std::mem::take(&mut self.watch.abroad_changed)
-            || self.watch.inner.len() != inner
+            || self.watch.lot.observers.len() != inner
             || self.lacks_a_link_abroad()
         {
             self.draw_outer(now);
@@ -214,14 +212,14 @@ impl Membership {
     /// Draws whom this node watches in its jurisdiction, and who watches it there.
     fn draw_inner(&mut self, now: Now) {
         let count = inner_of(self.config.observers);
-        let drawn = self.field.drawn_for(self.me, self.operator, count, &mut self.watch.lot).to_vec();
+        self.field.cast(self.me, self.operator, count, &mut self.watch.lot);
+        let drawn = self.watch.lot.watches.clone();
         let is_over = |(node, it): &(&NodeId, &Watched)| it.post == Post::Drawn && !drawn.contains(node);
         let over: Vec<NodeId> = self.watch.watched.iter().filter(is_over).map(|(node, _)| *node).collect();
         for node in over {
             self.stop_watching(node);
         }
-        self.watch.inner = self.field.draw(self.me, self.operator, count);
-        self.watch.drawn = drawn.iter().chain(&self.watch.inner).copied().collect();
+        self.watch.drawn = drawn.iter().chain(&self.watch.lot.observers).copied().collect();
         for node in drawn {
             self.watch_node(now, node, self.home, Post::Drawn);
         }
@@ -310,7 +308,7 @@ impl Membership {
     /// Draws who watches this node from outside, and asks them.
     fn draw_outer(&mut self, now: Now) {
         self.shun_unlinked(now);
-        let drawn = self.outside(self.me, self.operator, self.watch.inner.len());
+        let drawn = self.outside(self.me, self.operator, self.watch.lot.observers.len());
         let gone: Vec<NodeId> = self.watch.outer.keys().filter(|node| !drawn.contains(node)).copied().collect();
         for node in gone {
             self.watch.outer.remove(&node);

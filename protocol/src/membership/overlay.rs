@@ -15,6 +15,7 @@ use std::{
 
 use super::{
     Membership, Timer,
+    contacts::{Contacts, Known},
     io::{Address, Output, Presence},
     wants::Reason,
     wire::{CONTACTS_MAX, Contact, Message},
@@ -96,6 +97,9 @@ const ANCHORS: usize = 4;
 /// Contacts that one peer told of and that nobody met: of `passive_max` no more than this share are one peer's.
 const TOLD_SHARE: usize = 4;
 
+/// Of twice as many candidates or more, about so many are looked at when a neighbour is chosen.
+const SHORT_LIST: usize = 64;
+
 /// Neighbours and those who may become some.
 #[derive(Debug, Default)]
 pub(super) struct Overlay {
@@ -107,10 +111,8 @@ pub(super) struct Overlay {
     anchors: Vec<NodeId>,
     /// See [`CALLERS_AWAITED`].
     awaits_callers_until: Instant,
-    /// Who told of a contact that was not met yet.
-    told: FlatMap<NodeId, NodeId>,
     /// Known, neighbours included: at most `passive_max` beside neighbours.
-    pub(super) contacts: FlatMap<NodeId, Contact>,
+    pub(super) contacts: Contacts,
     /// Asked, or about to be once linked.
     pending: FlatMap<NodeId, Courted>,
     /// With candidates of other jurisdictions, and of this one.
@@ -172,19 +174,16 @@ impl Patience {
 
 impl Overlay {
     /// How likely a contact is to have no place for a neighbour: least if it came by itself, most if it did not want this node.
-    fn seems_full(&self, node: &NodeId) -> u8 {
-        if self.failed.contains_key(node) {
-            2
-        } else {
-            u8::from(self.told.contains_key(node) || self.chosen.contains(node))
-        }
+    fn seems_full(&self, node: &NodeId, known: &Known) -> u8 {
+        if self.failed.contains_key(node) { 2 } else { u8::from(known.is_hearsay() || self.chosen.contains(node)) }
     }
 
     fn forget(&mut self, node: &NodeId) {
-        if !self.active.contains_key(node) {
+        if self.active.contains_key(node) {
+            self.contacts.credit(node, None);
+        } else {
             self.contacts.remove(node);
         }
-        self.told.remove(node);
     }
 }
 
@@ -210,10 +209,30 @@ impl Membership {
 
     /// Nodes that could become neighbours, of this jurisdiction or of others; some of them more than once.
     fn candidates(&self, home: bool) -> impl Iterator<Item = NodeId> {
+        self.known_of(home).filter(|node| self.may_court(*node))
+    }
+
+    /// The same, whether they may be asked or not.
+    fn known_of(&self, home: bool) -> impl Iterator<Item = NodeId> {
         let presences = home.then_some(Tier::Home).into_iter().flat_map(|tier| self.set.subjects(tier, Kind::PRESENCE));
         let all = self.heard_of(home).chain(presences.map(|subject| NodeId(subject.0)));
-        let is_member = !self.is_outside();
-        all.filter(move |node| is_member && self.may_court(*node))
+        all.take(if self.is_outside() { 0 } else { usize::MAX })
+    }
+
+    /// Candidates that are not being asked, each once and in order. Of a large jurisdiction about [`SHORT_LIST`], each node as likely as any
+    /// other, and all that would go ahead of them.
+    fn short_list(&mut self, home: bool) -> Vec<NodeId> {
+        let one_in = if home { (self.present.len() / SHORT_LIST).max(1) } else { 1 };
+        let first = if one_in > 1 { self.rng.index(one_in).unwrap_or(0) } else { 0 };
+        let goes_ahead = |node: &NodeId| {
+            self.overlay.anchors.contains(node) || (self.overlay.active.is_empty() && self.links.contains_key(node))
+        };
+        let drawn = self.known_of(home).enumerate().filter(|(nth, node)| nth % one_in == first || goes_ahead(node));
+        let is_free = |node: &NodeId| self.may_court(*node) && !self.overlay.pending.contains_key(node);
+        let mut list: Vec<NodeId> = drawn.map(|(_, node)| node).filter(is_free).collect();
+        list.sort_unstable();
+        list.dedup();
+        list
     }
 
     /// How many there are or could be of a class: `have`, and as many more as make a difference. It is asked often, and a
@@ -237,7 +256,8 @@ impl Membership {
     /// Nodes of this jurisdiction, or of others, that are known otherwise than by their presence.
     fn heard_of(&self, home: bool) -> impl Iterator<Item = NodeId> {
         let is_class = move |jurisdiction: Jurisdiction| (jurisdiction == self.home) == home;
-        let contacts = self.overlay.contacts.values().filter(move |it| is_class(it.jurisdiction)).map(|it| it.node);
+        let contacts =
+            self.overlay.contacts.iter().filter(move |(_, it)| is_class(it.jurisdiction)).map(|(node, _)| *node);
         let links = self.links.iter().filter(move |(_, link)| is_class(link.jurisdiction)).map(|(node, _)| *node);
         contacts.chain(links).chain(self.gates.nodes(is_class))
     }
@@ -340,19 +360,21 @@ impl Membership {
         if under_way >= count {
             return;
         }
-        let mut candidates: Vec<NodeId> =
-            self.candidates(home).filter(|node| !self.overlay.pending.contains_key(node)).collect();
-        candidates.sort();
-        candidates.dedup();
+        let mut candidates = self.short_list(home);
         self.rng.shuffle(&mut candidates);
         // Whoever is linked already answers soonest: what a newcomer without a neighbour needs. Then who was a neighbour
         // in the last run; then who is known by its presence, of an operator that is no neighbour yet.
         let alone = self.overlay.active.is_empty();
         let near: FlatSet<_> = self.overlay.active.keys().filter_map(|node| self.operator_of(*node)).collect();
         let met = |node: &NodeId| self.operator_of(*node).is_some_and(|operator| !near.contains(&operator));
-        let rank = |node: &NodeId| (!self.overlay.anchors.contains(node), alone && !self.links.contains_key(node));
-        candidates.sort_by_key(rank);
-        // Of a thousand candidates the first few mostly do: the operators of the others are not looked up.
+        // All the world knows a gate, so its places are soon taken. But who turns this node down tells it of others.
+        let was_refused = !home && self.overlay.patience[usize::from(home)].refused > 0;
+        let gates: FlatSet<NodeId> = self.gates.nodes(|_| was_refused).collect();
+        let rank = |node: &NodeId| {
+            (!self.overlay.anchors.contains(node), alone && !self.links.contains_key(node), gates.contains(node))
+        };
+        candidates.sort_by_cached_key(rank);
+        // The first few mostly do: the operators of the others are not looked up.
         let equals = candidates.chunk_by(|one, other| rank(one) == rank(other));
         let best = equals.flat_map(|nodes| nodes.iter().filter(|it| met(it)).chain(nodes.iter().filter(|it| !met(it))));
         for node in best.take(count - under_way).copied().collect::<Vec<_>>() {
@@ -389,7 +411,7 @@ impl Membership {
     /// A link came up: it may be one that was waited for.
     pub(super) fn linked(&mut self, now: Now, node: NodeId) {
         self.overlay.failed.remove(&node);
-        self.overlay.told.remove(&node);
+        self.overlay.contacts.credit(&node, None);
         if self.overlay.pending.contains_key(&node) {
             self.ask(now, node);
             return;
@@ -552,11 +574,10 @@ impl Membership {
     /// Keeps contacts that a peer told of, no more of one peer than its share.
     fn hear_of(&mut self, now: Now, from: NodeId, contacts: Vec<Contact>) {
         let share = (self.config.passive_max / TOLD_SHARE).max(1);
-        let mut told: Vec<NodeId> =
-            self.overlay.told.iter().filter(|(_, by)| **by == from).map(|(node, _)| *node).collect();
+        let mut told: Vec<NodeId> = self.overlay.contacts.told_by(from).collect();
         for contact in contacts {
             let node = contact.node;
-            if self.overlay.contacts.contains_key(&node) {
+            if self.overlay.contacts.get(&node).is_some() {
                 self.remember(now, contact);
                 continue;
             }
@@ -566,8 +587,7 @@ impl Membership {
                 self.overlay.forget(&told.swap_remove(index));
             }
             self.remember(now, contact);
-            if self.overlay.contacts.contains_key(&node) {
-                self.overlay.told.insert(node, from);
+            if self.overlay.contacts.credit(&node, Some(from)) {
                 told.push(node);
             }
         }
@@ -585,11 +605,11 @@ impl Membership {
         if contact.seen + CONTACT_AGE_MAX < now.wall {
             return;
         }
-        self.overlay.contacts.insert(contact.node, contact);
+        self.overlay.contacts.keep(contact);
         let overlay = &mut self.overlay;
         while overlay.contacts.len() > self.config.passive_max + overlay.active.len() {
             let chosen = self.rng.index(overlay.contacts.len());
-            let Some(node) = chosen.and_then(|chosen| overlay.contacts.nth_key(chosen)) else { return };
+            let Some(node) = chosen.and_then(|chosen| overlay.contacts.nth(chosen)) else { return };
             // Unless it is a neighbour.
             overlay.forget(&node);
         }
@@ -597,7 +617,7 @@ impl Membership {
 
     /// Some contacts for a peer of a jurisdiction: most of them of its own.
     fn sample(&mut self, now: Now, jurisdiction: Jurisdiction, to: NodeId) -> Vec<Contact> {
-        self.sample_by(now, jurisdiction, to, |_, _| 0)
+        self.sample_by(now, jurisdiction, to, |_, _, _| 0)
     }
 
     /// The same, those of the lowest rank first.
@@ -606,26 +626,27 @@ impl Membership {
         now: Now,
         jurisdiction: Jurisdiction,
         to: NodeId,
-        rank: impl Fn(&Overlay, &NodeId) -> u8,
+        rank: impl Fn(&Overlay, &NodeId, &Known) -> u8,
     ) -> Vec<Contact> {
         self.freshen(now.wall);
-        let known = self.overlay.contacts.values().filter(|it| it.node != to && now.wall <= it.seen + CONTACT_AGE_MAX);
+        let known =
+            self.overlay.contacts.iter().filter(|(node, it)| **node != to && now.wall <= it.seen + CONTACT_AGE_MAX);
         let mut all = Vec::with_capacity(self.overlay.contacts.len());
-        all.extend(known.map(|it| (rank(&self.overlay, &it.node), it)));
+        all.extend(known.map(|(node, it)| (rank(&self.overlay, node, it), node, it)));
         self.rng.shuffle(&mut all);
-        all.sort_by_key(|(rank, _)| *rank);
-        let of =
-            |theirs: bool| all.iter().map(|(_, it)| *it).filter(move |it| (it.jurisdiction == jurisdiction) == theirs);
+        all.sort_by_key(|(rank, ..)| *rank);
+        let of = |theirs: bool| all.iter().filter(move |(.., it)| (it.jurisdiction == jurisdiction) == theirs);
         let others_least = of(false).take(CONTACTS_TOLD / 4).count();
-        of(true).take(CONTACTS_TOLD - others_least).chain(of(false)).take(CONTACTS_TOLD).cloned().collect()
+        let chosen = of(true).take(CONTACTS_TOLD - others_least).chain(of(false)).take(CONTACTS_TOLD);
+        let mut contacts = Vec::with_capacity(CONTACTS_TOLD);
+        contacts.extend(chosen.map(|(_, node, it)| it.contact(**node)));
+        contacts
     }
 
     /// Linked nodes are seen now.
     fn freshen(&mut self, wall: Timestamp) {
         for node in self.links.keys() {
-            if let Some(contact) = self.overlay.contacts.get_mut(node) {
-                contact.seen = contact.seen.max(wall);
-            }
+            self.overlay.contacts.see(node, wall);
         }
     }
 
@@ -646,7 +667,7 @@ impl Membership {
 
     /// Whether a node of this jurisdiction is not heard here, where all should be.
     fn is_stranger(&self, node: NodeId) -> bool {
-        !self.own.anonymous && self.set.find_any(Kind::PRESENCE, Subject(node.0)).is_none()
+        !self.own.anonymous && !self.present.contains_key(&node)
     }
 
     fn court_a_stranger(&mut self, now: Now) {
@@ -677,7 +698,7 @@ impl Membership {
         let neighbours = blake3::hash(&codec::encode(&neighbours.collect::<BTreeMap<_, _>>()));
         let is_cached =
             |(at, then): (Instant, blake3::Hash)| then == neighbours && now.instant.since(at) < CACHE_OTHERS_EVERY;
-        if !self.overlay.contacts.is_empty() && !self.overlay.cached.is_some_and(is_cached) {
+        if self.overlay.contacts.len() > 0 && !self.overlay.cached.is_some_and(is_cached) {
             let value = Some(codec::encode(&self.best_contacts(now)));
             self.overlay.cached = Some((now.instant, neighbours));
             self.outbox.push(Output::Keep { key: CACHE.into(), value });
@@ -689,7 +710,7 @@ impl Membership {
     /// Neighbours, then linked nodes, then the latest seen.
     fn best_contacts(&mut self, now: Now) -> Vec<Contact> {
         self.freshen(now.wall);
-        let mut best: Vec<&Contact> = self.overlay.contacts.values().collect();
+        let mut best: Vec<Contact> = self.overlay.contacts.iter().map(|(node, it)| it.contact(*node)).collect();
         best.sort_by_cached_key(|it| {
             let (neighbour, linked) = (self.overlay.active.contains_key(&it.node), self.links.contains_key(&it.node));
             let chosen = self.overlay.chosen.contains(&it.node);
@@ -697,7 +718,7 @@ impl Membership {
         });
         best.truncate(CACHED_MAX);
         // Where they are now, by their own word: a contact says where they were when they were met.
-        let where_now = |it: &Contact| Contact { addresses: self.addresses_of(it.node), ..it.clone() };
+        let where_now = |it: Contact| Contact { addresses: self.addresses_of(it.node), ..it };
         best.into_iter().map(where_now).collect()
     }
 

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     Membership, Timer,
     broadcast::GIVEN_MAX,
+    verdict::Verdict,
     wire::{HEADERS_MAX, Message, Parcel, Sums},
 };
 use crate::{
     id::NodeId,
     planted::{self, Planted},
-    record::{BUCKETS, Header, Settled, Standing, Tier},
+    record::{BUCKETS, Header, Kind, Settled, Standing, Subject, Tier},
     time::Now,
 };
 
@@ -38,6 +39,17 @@ impl Membership {
         }
         let verdicts = self.tally.votes_about(node).map(|it| Parcel(self.with_certificate(it))).collect();
         self.send_found(node, verdicts);
+    }
+
+    /// The other side of that, abroad: whoever shows this node verdicts that it has refuted has missed its presence.
+    pub(super) fn show_refutation(&mut self, to: NodeId, shown: &[Parcel]) {
+        let is_refuted = |it: Verdict| it.about == self.me && it.incarnation < self.own.incarnation;
+        if shown.iter().filter_map(|it| Verdict::read(it)).any(is_refuted)
+            && !self.shares(Tier::Home, to)
+            && let Some(presence) = self.set.find(Tier::Home, Kind::PRESENCE, Subject(self.me.0))
+        {
+            self.send(to, Message::Found(vec![Parcel(presence.clone())]));
+        }
     }
 
     /// Starts a repair with a peer.

@@ -174,7 +174,7 @@ impl Membership {
 
     /// Tells a subscriber of this node who watches it.
     fn name_observers(&mut self, now: Now, to: NodeId) {
-        let inner = self.watch.inner.iter().map(|node| self.contact_of(now, *node, self.home)).collect();
+        let inner = self.watch.lot.observers.iter().map(|node| self.contact_of(now, *node, self.home)).collect();
         let outer = self.met_outside().map(|(node, law)| self.contact_of(now, node, law)).collect();
         self.send(to, Message::Observers { inner, outer });
     }
@@ -183,7 +183,7 @@ impl Membership {
     /// if this node died before it said the new ones, its death would never be known there.
     pub(super) fn name_observers_anew(&mut self, now: Now) {
         let outer = self.met_outside().map(|(node, _)| node);
-        let named: FlatSet<NodeId> = self.watch.inner.iter().copied().chain(outer).collect();
+        let named: FlatSet<NodeId> = self.watch.lot.observers.iter().copied().chain(outer).collect();
         if named == self.subscriptions.named {
             return;
         }

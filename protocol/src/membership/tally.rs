@@ -96,7 +96,7 @@ impl Membership {
     pub(super) fn on_verdict(&mut self, now: Now, record: &Shared) {
         let Some(verdict) = Verdict::read(record) else { return };
         self.tally.votes.entry(verdict.about).or_default().insert(verdict.observer, record.clone());
-        if self.confirms(&verdict) {
+        if self.confirms(record) {
             return;
         }
         if verdict.about != self.me {
@@ -112,8 +112,9 @@ impl Membership {
         }
     }
 
-    /// Whether it says no more than is counted already. Most verdicts do, and each count draws observers among all nodes anew.
-    fn confirms(&self, verdict: &Verdict) -> bool {
+    /// Whether a record is a verdict that says no more than is counted already. Most do, and each count draws observers among all nodes anew.
+    pub(super) fn confirms(&self, record: &Shared) -> bool {
+        let Some(verdict) = record.content::<Verdict>() else { return false };
         verdict.state != Liveness::Alive
             && verdict.about != self.me
             && self.tally.states.get(&verdict.about) == Some(&Liveness::Down)

@@ -125,6 +125,11 @@ impl Tree {
         Self { due, ..Self::default() }
     }
 
+    pub(super) fn prefetch(&self) {
+        self.brought.prefetch();
+        self.tried.prefetch();
+    }
+
     /// A beat is new here. `usual`: [`Config::beat`](super::Config::beat).
     fn hear(&mut self, now: Instant, beat: Beat, usual: Duration) {
         (self.root, self.number) = (Some(beat.root), beat.number);

@@ -2,6 +2,7 @@
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use crate::{
+    flat::FlatMap,
     id::NodeId,
     record::{Header, Order},
 };
@@ -10,6 +11,8 @@ use crate::{
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
     headers: BTreeMap<Header, Vec<NodeId>>,
+    /// A bit for each who may be among those, which others share: most who say what they have are told nothing here anyhow.
+    bits: u128,
     /// A wake-up is set for them.
     timed: bool,
 }
@@ -26,12 +29,16 @@ impl Waiting {
         };
         self.headers.extract_if(slot_of(&header), is_spent).for_each(drop);
         if !to.is_empty() {
+            self.bits = to.iter().fold(self.bits, |bits, node| bits | bit(*node));
             self.headers.entry(header).and_modify(|nodes| nodes.extend(&to)).or_insert(to);
         }
     }
 
     /// A node has this record: it is told of none that is no newer.
     pub(super) fn is_known_to(&mut self, node: NodeId, header: &Header) {
+        if self.bits & bit(node) == 0 {
+            return;
+        }
         for (_, nodes) in self.headers.range_mut(slot_of(header)).filter(|(ours, _)| !ours.outranks(header)) {
             nodes.retain(|it| *it != node);
         }
@@ -51,15 +58,19 @@ impl Waiting {
     }
 
     /// What each node is told, by slot.
-    pub(super) fn by_node(self) -> BTreeMap<NodeId, Vec<Header>> {
-        let mut told = BTreeMap::<NodeId, Vec<Header>>::new();
+    pub(super) fn by_node(self) -> FlatMap<NodeId, Vec<Header>> {
+        let mut told = FlatMap::default();
         for (header, nodes) in self.headers {
             for node in nodes {
-                told.entry(node).or_default().push(header);
+                told.get_or_insert_with(node, Vec::new).push(header);
             }
         }
         told
     }
+}
+
+const fn bit(node: NodeId) -> u128 {
+    1 << (node.0[0] % 128)
 }
 
 /// All versions of a header's record.
@@ -101,6 +112,6 @@ mod tests {
         waiting.is_known_to(ada, &header(5, 2));
         waiting.is_known_to(cid, &header(5, 2));
         let told = [(ada, vec![header(5, 3)]), (bob, vec![header(5, 2)]), (cid, vec![header(6, 1)])];
-        assert_eq!(waiting.by_node(), told.into());
+        assert!(waiting.by_node().into_iter().eq(told));
     }
 }

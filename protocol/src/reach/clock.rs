@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use super::{Output, Reach};
 use crate::{
+    frame::Hello,
     notice::Notice,
     time::{Now, millis},
 };
@@ -16,8 +17,8 @@ const CLOCK_PEERS_MIN: usize = 2;
 /// A clock that moves by less against the steady one is not set, only corrected.
 const CLOCK_SET_MIN: Duration = Duration::from_secs(1);
 
-/// Peers are told of a clock that was set at once, and so many seconds later: a frame may be lost.
-const TOLD_AGAIN_S: [u64; 5] = [4, 16, 64, 128, 512];
+/// Peers are told of a clock that was set, or seems ahead, after so many seconds: a frame may be lost.
+const TOLD_AFTER_S: [u64; 6] = [0, 4, 16, 64, 128, 512];
 
 impl Reach {
     /// This node's clock less the median of its peers', in milliseconds.
@@ -32,7 +33,7 @@ impl Reach {
         -*offsets.select_nth_unstable(middle).1
     }
 
-    pub(super) fn judge_clock(&mut self) {
+    pub(super) fn judge_clock(&mut self, now: Now) {
         let off_ms = self.clock_off_ms();
         let off = off_ms.unsigned_abs() > millis(CLOCK_OFF_MAX);
         if off == self.clock_off {
@@ -44,6 +45,27 @@ impl Reach {
             let by = Duration::from_millis(off_ms.unsigned_abs());
             self.outbox.push(Output::Notice(Notice::ClockOff { by, ahead: off_ms > 0 }));
         }
+        // Who stood still reads introductions late, and would take his clock for ahead as long as the links last.
+        if off && off_ms > 0 {
+            self.tell_clock_from(now);
+        }
+    }
+
+    /// Peers are told this node's clock at the next step, and some more times.
+    fn tell_clock_from(&mut self, now: Now) {
+        self.tells_clock = TOLD_AFTER_S.iter().rev().map(|after| now.instant + Duration::from_secs(*after)).collect();
+    }
+
+    /// Says `Hello` on all links, if that is due.
+    fn tell_clock(&mut self, now: Now) {
+        if self.tells_clock.pop_if(|at| *at <= now.instant).is_none() {
+            return;
+        }
+        let asks_the_time = (self.clock_off && self.clock_off_ms() > 0).then_some(true);
+        for to in self.with_a_link() {
+            let hello = Hello { asks_the_time, ..self.hello(now, to) };
+            self.greet_with(now, to, hello);
+        }
     }
 
     /// This machine's clock was set: what was known of its peers' differs by as much. So does what they know of this one, and they are told:
@@ -52,18 +74,14 @@ impl Reach {
         let in_ms = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
         let is = in_ms(now.wall.0).saturating_sub(in_ms(millis(now.instant.as_duration())));
         let set_by = is.saturating_sub(*self.own_clock_ms.get_or_insert(is));
-        if set_by.unsigned_abs() < millis(CLOCK_SET_MIN) {
-            if self.tells_clock.pop_if(|at| *at <= now.instant).is_some() {
-                self.greet_all(now);
+        if set_by.unsigned_abs() >= millis(CLOCK_SET_MIN) {
+            self.own_clock_ms = Some(is);
+            for off_ms in self.peers.values_mut().filter_map(|peer| peer.clock_off_ms.as_mut()) {
+                *off_ms = off_ms.saturating_sub(set_by);
             }
-            return;
+            self.judge_clock(now);
+            self.tell_clock_from(now);
         }
-        self.own_clock_ms = Some(is);
-        for off_ms in self.peers.values_mut().filter_map(|peer| peer.clock_off_ms.as_mut()) {
-            *off_ms = off_ms.saturating_sub(set_by);
-        }
-        self.judge_clock();
-        self.tells_clock = TOLD_AGAIN_S.iter().rev().map(|after| now.instant + Duration::from_secs(*after)).collect();
-        self.greet_all(now);
+        self.tell_clock(now);
     }
 }

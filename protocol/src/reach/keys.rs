@@ -68,9 +68,8 @@ impl Reach {
     }
 
     /// Introduces this node again, on every link.
-    pub(super) fn greet_all(&mut self, now: Now) {
-        let linked = self.peers.iter().filter(|(_, peer)| peer.has_link());
-        for to in linked.map(|(id, _)| *id).collect::<Vec<_>>() {
+    fn greet_all(&mut self, now: Now) {
+        for to in self.with_a_link() {
             self.greet(now, to);
         }
     }

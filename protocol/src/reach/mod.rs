@@ -505,14 +505,19 @@ impl Reach {
             credentials: self.credentials.clone(),
             alive: Some(self.alive(now)),
             twins: self.peers.get(&to).and_then(|peer| peer.processes.shown(now.instant)),
+            asks_the_time: None,
         }
     }
 
     /// Introduces this node to whoever is at the other end of a link.
     fn greet(&mut self, now: Now, id: NodeId) {
-        let frame = Frame::Hello(Box::new(self.hello(now, id)));
+        let hello = self.hello(now, id);
+        self.greet_with(now, id, hello);
+    }
+
+    fn greet_with(&mut self, now: Now, id: NodeId, hello: Hello) {
         self.peer(id, now.instant).greeted = now.instant;
-        self.outbox.push(Output::Send { to: id, wire: WIRE_HELLO, frame });
+        self.outbox.push(Output::Send { to: id, wire: WIRE_HELLO, frame: Frame::Hello(Box::new(hello)) });
     }
 
     fn on_hello(&mut self, now: Now, from: NodeId, hello: &Hello) {
@@ -552,13 +557,14 @@ impl Reach {
         peer.clock_off_ms = Some(clock_off_ms);
         let (waiting, round_trip) = (std::mem::take(&mut peer.waiting), peer.round_trip);
         // Who introduces himself twice has not heard this node's own introduction.
-        let unheard = known && now.instant >= peer.greeted + HELLO_AGAIN && now.instant < peer.turned_away_at();
-        if unheard {
+        let again = known && now.instant >= peer.greeted + HELLO_AGAIN;
+        let unheard = again && now.instant < peer.turned_away_at();
+        if unheard || (again && hello.asks_the_time == Some(true)) {
             self.greet(now, from);
         }
         self.relays.is_willing(from, hello.relays == Some(true));
         // First of all: who learns here that his clock is off says nothing to this peer.
-        self.judge_clock();
+        self.judge_clock(now);
         if !known {
             self.tell_of_twins(now, from);
             self.outbox.push(Output::Notice(Notice::PeerUp(from)));
@@ -608,6 +614,10 @@ impl Reach {
         Ok((Arc::new(by), wire))
     }
 
+    fn with_a_link(&self) -> Vec<NodeId> {
+        self.peers.iter().filter(|(_, peer)| peer.has_link()).map(|(id, _)| *id).collect()
+    }
+
     fn introduced(&self) -> impl Iterator<Item = &Peer> {
         self.peers.values().map(Box::as_ref).filter(|peer| matches!(peer.state, State::Linked))
     }
@@ -624,7 +634,7 @@ impl Reach {
         for peer in excluded.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.turn_away(now, peer, "its operator was excluded from this mesh".to_owned());
         }
-        self.judge_clock();
+        self.judge_clock(now);
     }
 
     /// A frame for somebody who is not linked: it waits for him, if he may come.

@@ -79,6 +79,7 @@ fn hello_of(identity: &NodeIdentity, mesh: MeshId, wall: Timestamp) -> Box<Hello
         converges: Some(true),
         alive: None,
         twins: None,
+        asks_the_time: None,
     })
 }
 

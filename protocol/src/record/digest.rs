@@ -10,7 +10,7 @@ use super::{
     Kind, Known, Order, RecordSet, Shared, Subject,
     set::{Key, Tier},
 };
-use crate::{interned::InternedMap, time::Timestamp};
+use crate::{prefetch::prefetch, time::Timestamp};
 
 /// Buckets of a tier, by the first bits of the subject. More: longer digests of equal sets; fewer: longer lists of
 /// unequal ones.
@@ -29,6 +29,10 @@ const YOUNG_KNOWN: Duration = Duration::from_secs(30);
 /// Those that are young no more are forgotten together, once in so long.
 const AGED_APART_MS: u64 = 16_000;
 
+/// So many changes of young records are known; of more the older half is forgotten. Where more than half as many come within [`YOUNG`],
+/// comparisons read all records.
+const YOUNG_MAX: usize = 256;
+
 /// Behind all others.
 const LAST: Key = Key { tier: Tier::Asked, kind: Kind(u16::MAX), subject: Subject([u8::MAX; 32]) };
 
@@ -38,10 +42,19 @@ const LAST: Key = Key { tier: Tier::Asked, kind: Kind(u16::MAX), subject: Subjec
 pub(super) struct Totals {
     /// By tier; empty until there is a record.
     sums: [Vec<u64>; 2],
-    /// By version, all that are later than `young_from`, each with its [`term`].
-    young: InternedMap<(u64, Key), u64>,
+    /// By version, what records that are later than `young_from` did to the sums as they came and went.
+    young: Vec<Change>,
     /// It never goes back: after a clock that was ahead is put right, sets are read whole until its time has come.
     young_from: u64,
+}
+
+/// What was added to the sum of a bucket.
+#[derive(Clone, Copy, Debug)]
+struct Change {
+    version: u64,
+    term: u64,
+    tier: Tier,
+    bucket: u8,
 }
 
 /// Names one version of one record, in some 30 bytes. Prefixes suffice: a collision delays repair by one record, and
@@ -142,45 +155,58 @@ fn term(known: &Known) -> u64 {
     crate::random::mix(prefix(&known.hash))
 }
 
-/// Puts a term into the sum of a subject's bucket, or takes it out again.
-fn count(sums: &mut [u64], subject: &Subject, term: u64, add: fn(u64, u64) -> u64) {
-    let sum = &mut sums[usize::from(bucket(subject))];
-    *sum = add(*sum, term);
+/// Adds a term to the sum of a bucket.
+fn count(sums: &mut [u64], bucket: u8, term: u64) {
+    let sum = &mut sums[usize::from(bucket)];
+    *sum = sum.wrapping_add(term);
 }
 
 impl Totals {
     /// A record is in force from now on.
     pub(super) fn add(&mut self, key: Key, known: &Known) {
-        let Some(sums) = self.sums.get_mut(key.tier as usize) else { return };
-        sums.resize(usize::from(BUCKETS), 0);
-        count(sums, &key.subject, term(known), u64::wrapping_add);
-        if known.body.order.version > self.young_from {
-            self.young.insert((known.body.order.version, key), term(known));
-        }
+        self.change(key, known.body.order.version, term(known));
     }
 
     /// It is in force no more.
     pub(super) fn remove(&mut self, key: Key, known: &Known) {
-        let Some(sums) = self.sums.get_mut(key.tier as usize) else { return };
-        count(sums, &key.subject, term(known), u64::wrapping_sub);
-        if known.body.order.version > self.young_from {
-            self.young.remove(&(known.body.order.version, key));
+        self.change(key, known.body.order.version, term(known).wrapping_neg());
+    }
+
+    fn change(&mut self, Key { tier, subject, .. }: Key, version: u64, term: u64) {
+        let Some(sums) = self.sums.get_mut(tier as usize) else { return };
+        sums.resize(usize::from(BUCKETS), 0);
+        count(sums, bucket(&subject), term);
+        if self.young.len() == YOUNG_MAX {
+            self.forget_up_to(self.young[YOUNG_MAX / 2].version);
+        }
+        if version > self.young_from {
+            let later = self.later_than(version).count();
+            self.young.insert(self.young.len() - later, Change { version, term, tier, bucket: bucket(&subject) });
         }
     }
 
     /// Time goes on.
     pub(super) fn age(&mut self, wall: Timestamp) {
         let from = (wall - YOUNG_KNOWN).0;
-        if from >= self.young_from + AGED_APART_MS {
-            self.young_from = from - from % AGED_APART_MS;
-            self.young.remove_up_to(&(self.young_from, LAST));
+        if from >= self.young_from.saturating_add(AGED_APART_MS) {
+            self.forget_up_to(from);
+            self.young.shrink_to(2 * self.young.len());
         }
     }
 
-    /// Those of later versions than `newest`, with their terms, if they are known.
-    fn later_than(&self, newest: u64) -> Option<impl Iterator<Item = (&Key, u64)>> {
-        let later = self.young.range((newest, LAST)..=(u64::MAX, LAST)).map(|((_, key), term)| (key, *term));
-        (newest >= self.young_from).then_some(later)
+    fn forget_up_to(&mut self, version: u64) {
+        self.young_from = version;
+        self.young.retain(|change| change.version > version);
+    }
+
+    /// The latest first.
+    fn later_than(&self, version: u64) -> impl Iterator<Item = &Change> {
+        self.young.iter().rev().take_while(move |change| change.version > version)
+    }
+
+    pub(super) fn prefetch(&self) {
+        self.sums.iter().for_each(|sums| prefetch(sums.as_slice()));
+        self.young.last().into_iter().for_each(prefetch);
     }
 }
 
@@ -188,14 +214,17 @@ impl RecordSet {
     /// The sum of each bucket of a tier. Equal sets have equal sums.
     #[must_use]
     pub fn digest(&self, tier: Tier, settled: Settled) -> Vec<u64> {
-        let young = self.totals.later_than(settled.newest);
-        let kept = self.totals.sums.get(tier as usize).filter(|sums| !sums.is_empty()).cloned();
-        let (Some(young), Some(mut sums)) = (young, kept) else { return self.summed(tier, settled) };
-        let dying = self.expiring_by(settled.dying).flat_map(|key| self.range(key..=key));
-        let not_young = dying.filter(|(_, known)| known.body.order.version <= settled.newest);
-        let left_out = young.chain(not_young.map(|(key, known)| (key, term(known))));
-        for (key, term) in left_out.filter(|(key, _)| key.tier == tier) {
-            count(&mut sums, &key.subject, term, u64::wrapping_sub);
+        let kept = self.totals.sums.get(tier as usize).filter(|sums| !sums.is_empty());
+        let Some(mut sums) = kept.filter(|_| settled.newest >= self.totals.young_from).cloned() else {
+            return self.summed(tier, settled);
+        };
+        for young in self.totals.later_than(settled.newest).filter(|change| change.tier == tier) {
+            count(&mut sums, young.bucket, young.term.wrapping_neg());
+        }
+        let dying =
+            self.expiring_by(settled.dying).filter(|key| key.tier == tier).flat_map(|key| self.range(key..=key));
+        for (key, known) in dying.filter(|(_, known)| known.body.order.version <= settled.newest) {
+            count(&mut sums, bucket(&key.subject), term(known).wrapping_neg());
         }
         sums
     }
@@ -204,8 +233,13 @@ impl RecordSet {
     pub(super) fn summed(&self, tier: Tier, settled: Settled) -> Vec<u64> {
         let mut sums = vec![0; usize::from(BUCKETS)];
         let included = self.of_tier(tier).filter(|known| settled.includes(known));
-        included.for_each(|known| count(&mut sums, &known.body.subject, term(known), u64::wrapping_add));
+        included.for_each(|known| count(&mut sums, bucket(&known.body.subject), term(known)));
         sums
+    }
+
+    /// A digest is about to be made: see [`crate::prefetch`].
+    pub(crate) fn prefetch_for_digest(&self) {
+        self.totals.prefetch();
     }
 
     /// The records of some buckets of a tier.

@@ -17,7 +17,7 @@ use super::{
     digest::Totals,
 };
 use crate::{
-    flat::FlatMap,
+    flat::{FlatMap, Spread},
     id::{MeshId, NodeId, OperatorId},
     identity::{Admitted, CertificateError, Certified, NodeCertificate},
     interned::{self, Fingerprint, InternedMap, both},
@@ -97,10 +97,12 @@ pub enum Inserted {
 }
 
 impl Inserted {
-    /// Whether the record says the same as the one before, which ends sooner.
+    /// Whether the record says the same as the one before, which ends sooner. A summary counts as that: nobody waits for one, and in a
+    /// large mesh there is always one that has changed.
     #[must_use]
     pub fn renews(&self, record: &Known) -> bool {
-        matches!(self, Self::Newer(before) if before.body.content == record.body.content)
+        let Self::Newer(before) = self else { return false };
+        record.body.kind == Kind::SUMMARY || before.body.content == record.body.content
     }
 }
 
@@ -153,14 +155,16 @@ pub struct RecordSet {
     pinned: FlatMap<NodeId, Arc<Certified>>,
     by_signer: InternedMap<NodeId, Share>,
     by_operator: InternedMap<OperatorId, Held>,
-    by_jurisdiction: BTreeMap<Jurisdiction, Held>,
-    rules: BTreeMap<Kind, ContentRule>,
+    by_jurisdiction: FlatMap<Jurisdiction, Held>,
+    rules: FlatMap<Kind, ContentRule>,
     admitted: Admitted,
     outsiders: Option<ContentRule>,
     keyring: Arc<Keyring>,
     /// Words that changed the keyring and were not told yet.
     fresh: Vec<KeyWord>,
 }
+
+impl Spread for Kind {}
 
 impl Fingerprint for Key {
     fn fingerprint(&self) -> u128 {
@@ -216,8 +220,8 @@ impl RecordSet {
             pinned: FlatMap::default(),
             by_signer: InternedMap::default(),
             by_operator: InternedMap::default(),
-            by_jurisdiction: BTreeMap::new(),
-            rules: BTreeMap::new(),
+            by_jurisdiction: FlatMap::default(),
+            rules: FlatMap::default(),
             admitted: Admitted::everybody(),
             outsiders: None,
             keyring: Arc::new(keyring),
@@ -370,7 +374,8 @@ impl RecordSet {
 
     fn accept(&mut self, key: Key, record: &Known, before: Option<&Entry>, wall: Timestamp) -> Result<(), Refused> {
         let signer = NodeId(record.signer().0);
-        let by = self.certified(record, signer, wall)?;
+        let held = self.certificates.get(&signer);
+        let by = self.certified(record, held.or_else(|| self.pinned.get(&signer)), wall)?;
         authority::check(record, signer, &by.certificate, wall)?;
         if let Some(word) = &record.word {
             if Keyring::is_ahead(word, wall) {
@@ -386,19 +391,17 @@ impl RecordSet {
         if !self.admitted.counts(&by.operator) {
             self.check_outsider(key, record, &by.certificate)?;
         }
-        self.room(record, before, signer, &by)?;
-        match self.certificates.get(&signer) {
-            Some(known) if Arc::ptr_eq(known, &by) => {}
-            None if self.certificates.len() >= CERTIFICATES_MAX && !self.pinned.contains_key(&signer) => {
-                return Err(Refused::SignersFull);
+        self.room(record, before, signer, by)?;
+        if held.is_none() && self.certificates.len() >= CERTIFICATES_MAX && !self.pinned.contains_key(&signer) {
+            return Err(Refused::SignersFull);
+        }
+        if held.is_none_or(|held| !Arc::ptr_eq(held, by)) {
+            let by = Arc::clone(by);
+            self.learn_lineage(&by);
+            if let Some(pinned) = self.pinned.get_mut(&signer) {
+                pinned.clone_from(&by);
             }
-            Some(_) | None => {
-                self.learn_lineage(&by);
-                if let Some(pinned) = self.pinned.get_mut(&signer) {
-                    pinned.clone_from(&by);
-                }
-                self.certificates.insert(signer, by);
-            }
+            self.certificates.insert(signer, by);
         }
         if let Some(word) = &record.word {
             self.learn(word);
@@ -428,8 +431,13 @@ impl RecordSet {
     }
 
     /// The signer's certificate: the one that came along, or the one known, whichever is later.
-    fn certified(&self, record: &Known, signer: NodeId, wall: Timestamp) -> Result<Arc<Certified>, Refused> {
-        let known = self.certificate_of(&signer);
+    fn certified<'a>(
+        &self,
+        record: &'a Known,
+        known: Option<&'a Arc<Certified>>,
+        wall: Timestamp,
+    ) -> Result<&'a Arc<Certified>, Refused> {
+        let signer = NodeId(record.signer().0);
         if let Some(shown) = record.certificate()?
             && known.is_none_or(|known| known.signed != shown.signed)
         {
@@ -438,7 +446,7 @@ impl RecordSet {
                 return Err(Refused::OtherCertificate);
             }
             if known.is_none_or(|known| known.certificate.serial <= shown.certificate.serial) {
-                return Ok(shown.clone());
+                return Ok(shown);
             }
         }
         let known = known.ok_or(Refused::UnknownSigner)?;
@@ -446,7 +454,7 @@ impl RecordSet {
         if expires <= wall {
             return Err(CertificateError::Expired { node: signer, expires }.into());
         }
-        Ok(known.clone())
+        Ok(known)
     }
 
     fn check(&self, shown: &Certified, wall: Timestamp) -> Result<(), CertificateError> {
@@ -536,26 +544,22 @@ impl RecordSet {
         if gone == come {
             return;
         }
-        let Share { held, operator, jurisdiction } = match self.by_signer.get(&signer) {
-            Some(share) => *share,
-            None if gone.records > 0 => return,
-            None => {
-                let by = self.certificates.get(&signer).expect("only a signer's whose certificate is known are put in");
-                Share { held: Held::default(), operator: by.operator, jurisdiction: by.certificate.jurisdiction }
-            }
+        let after = |held: Held| Some(held.and(come).less(gone)).filter(|held| held.records > 0);
+        let first = || {
+            let by = self.certificates.get(&signer).expect("only a signer's whose certificate is known are put in");
+            Share { held: Held::default(), operator: by.operator, jurisdiction: by.certificate.jurisdiction }
         };
-        match held.and(come).less(gone) {
-            Held { records: 0, .. } => drop(self.by_signer.remove(&signer)),
-            held => drop(self.by_signer.insert(signer, Share { held, operator, jurisdiction })),
-        }
-        match self.by_operator.get(&operator).copied().unwrap_or_default().and(come).less(gone) {
-            Held { records: 0, .. } => drop(self.by_operator.remove(&operator)),
-            held => drop(self.by_operator.insert(operator, held)),
-        }
-        match self.by_jurisdiction.get(&jurisdiction).copied().unwrap_or_default().and(come).less(gone) {
-            Held { records: 0, .. } => drop(self.by_jurisdiction.remove(&jurisdiction)),
-            held => drop(self.by_jurisdiction.insert(jurisdiction, held)),
-        }
+        let mut before = None;
+        self.by_signer.update(signer, |share| {
+            before = share.copied().or_else(|| (gone.records == 0).then(first));
+            Some(Share { held: after(before?.held)?, ..before? })
+        });
+        let Some(Share { operator, jurisdiction, .. }) = before else { return };
+        self.by_operator.update(operator, |held| after(held.copied().unwrap_or_default()));
+        match after(self.by_jurisdiction.get(&jurisdiction).copied().unwrap_or_default()) {
+            Some(held) => self.by_jurisdiction.insert(jurisdiction, held),
+            None => self.by_jurisdiction.remove(&jurisdiction),
+        };
     }
 
     /// Takes out what is void at `wall`, oldest expiry first.
@@ -703,11 +707,29 @@ impl RecordSet {
 
     /// Entries and floors that end by then.
     pub(super) fn expiring_by(&self, at: Timestamp) -> impl Iterator<Item = Key> {
-        self.expiry.keys().take_while(move |(expires, _)| *expires <= at).map(|(_, key)| *key)
+        let any = self.next_expiry.filter(|next| *next <= at);
+        let all = any.into_iter().flat_map(|_| self.expiry.keys());
+        all.take_while(move |(expires, _)| *expires <= at).map(|(_, key)| *key)
     }
 
     pub(super) fn floor_of(&self, keys: RangeInclusive<Key>) -> Option<Order> {
         self.floors.range(keys).next().map(|(_, floor)| floor.order)
+    }
+
+    /// Records are about to be taken in: see [`crate::prefetch`].
+    pub(crate) fn prefetch_for_records(&self) {
+        self.entries.prefetch();
+        self.expiry.prefetch();
+        self.certificates.prefetch();
+        self.by_signer.prefetch();
+        self.by_operator.prefetch();
+        self.rules.prefetch();
+        self.totals.prefetch();
+    }
+
+    /// Headers are about to be looked up.
+    pub(crate) fn prefetch_for_headers(&self) {
+        self.entries.prefetch();
     }
 
     /// How many are in force.

@@ -351,6 +351,20 @@ fn digests_are_kept_as_they_would_be_read() {
     assert!(read > 1_000, "{read}");
 }
 
+/// More than are known as young, within a second.
+#[test]
+fn sums_are_right_after_a_flood() {
+    let (mut set, signer) = (set(), signer(1));
+    for number in 0..700 {
+        let binding = signer.binds(&format!("{}.example.org", number % 500), WALL.0 + number);
+        assert!(matches!(set.insert(&binding, WALL), Inserted::Fresh | Inserted::Newer(_)));
+    }
+    for after_ms in (2_900..3_800).step_by(10) {
+        let settled = Settled::at(WALL + Duration::from_millis(after_ms));
+        assert_eq!(set.digest(Tier::Mesh, settled), set.summed(Tier::Mesh, settled), "after {after_ms} ms");
+    }
+}
+
 #[test]
 fn a_certificate_stays_as_long_as_a_record_or_a_link_needs_it() {
     let (mut set, signer) = (set(), signer(1));

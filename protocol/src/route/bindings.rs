@@ -5,11 +5,14 @@ use std::{
     time::Duration,
 };
 
+use minicbor::{Decode, Decoder, decode};
+
 use super::{names::Names, wire::Binding};
 use crate::{
+    birth::host_of,
     id::{CellId, ContentHash, TenantId},
     interned::InternedMap,
-    record::Shared,
+    record::{Content, Kind, Shared, Subject},
     time::Instant,
 };
 
@@ -18,8 +21,38 @@ const SOUGHT_MAX: usize = 1_024;
 /// A cell is sought so long: longer than any call waits for an answer.
 const SOUGHT: Duration = Duration::from_mins(2);
 
+/// A binding, and what follows from it alone. Every node of the mesh takes in every binding: where many share a record, this is worked out once.
+struct Claim {
+    binding: Arc<Binding>,
+    subject: Subject,
+    host: ContentHash,
+    /// Its host is its app's own in the zone that begins there.
+    zone_at: Option<usize>,
+}
+
+impl Content for Claim {
+    const KIND: Kind = Kind::BINDING;
+    const NAME: &'static str = "binding";
+}
+
+impl<'b> Decode<'b, ()> for Claim {
+    fn decode(decoder: &mut Decoder<'b>, context: &mut ()) -> Result<Self, decode::Error> {
+        let binding = Binding::decode(decoder, context)?;
+        let own = host_of(&binding.app, binding.tenant, "");
+        let zone_at = binding.host.starts_with(&own).then_some(own.len());
+        Ok(Self { subject: binding.subject(), host: hash(&binding.host), zone_at, binding: Arc::new(binding) })
+    }
+}
+
+/// Something was said of a host, or is void.
+pub(super) struct News {
+    pub(super) binding: Arc<Binding>,
+    /// Another cell claims the host too.
+    pub(super) contested: bool,
+}
+
 fn read(record: &Shared) -> Option<Arc<Binding>> {
-    record.content()
+    record.content::<Claim>().map(|claim| Arc::clone(&claim.binding))
 }
 
 /// A host as a key.
@@ -47,31 +80,34 @@ pub(super) struct Bindings {
 impl Bindings {
     /// Keeps what a record says, unless it does not bind what it claims to, no voter that it names signed it, or its app may not claim
     /// the host. Of one that is claimed no more nothing is kept.
-    pub(super) fn learn(&mut self, record: Shared, names: &Names) -> Option<Arc<Binding>> {
-        let binding = read(&record)?;
-        let genuine = record.body.subject == binding.subject()
+    pub(super) fn learn(&mut self, record: Shared, names: &Names) -> Option<News> {
+        let claim = record.content::<Claim>()?;
+        let Claim { binding, subject, host, zone_at } = &*claim;
+        let is_own = zone_at.is_some_and(|at| binding.host[at..] == *names.zone());
+        let genuine = record.body.subject == *subject
             && binding.voters.iter().any(|(node, _)| node.0 == record.signer().0)
-            && names.may_claim(&binding.app, binding.tenant, &binding.host);
+            && (is_own || names.is_outside(&binding.host));
         if !genuine {
             return None;
         }
-        let (host, cell) = (hash(&binding.host), binding.cell);
         if binding.has_ended() {
-            self.drop_one(host, cell);
-        } else {
-            self.by_cell.insert((cell, host), ());
-            self.by_host.insert((host, cell), record);
+            self.drop_one(*host, binding.cell);
+        } else if self.by_host.insert((*host, binding.cell), record).is_none() {
+            self.by_cell.insert((binding.cell, *host), ());
         }
-        Some(binding)
+        Some(self.news(&claim))
     }
 
     /// Drops what an expired record said, unless something newer took its place.
-    pub(super) fn forget(&mut self, record: &Shared) -> Option<Arc<Binding>> {
-        let binding = read(record)?;
-        let (host, cell) = (hash(&binding.host), binding.cell);
-        self.by_host.get(&(host, cell)).filter(|held| held.hash == record.hash)?;
-        self.drop_one(host, cell);
-        Some(binding)
+    pub(super) fn forget(&mut self, record: &Shared) -> Option<News> {
+        let claim = record.content::<Claim>()?;
+        self.by_host.get(&(claim.host, claim.binding.cell)).filter(|held| held.hash == record.hash)?;
+        self.drop_one(claim.host, claim.binding.cell);
+        Some(self.news(&claim))
+    }
+
+    fn news(&self, Claim { binding, host, .. }: &Claim) -> News {
+        News { contested: self.claims(*host).any(|(cell, _)| cell != binding.cell), binding: Arc::clone(binding) }
     }
 
     fn drop_one(&mut self, host: ContentHash, cell: CellId) {

@@ -51,9 +51,16 @@ impl Names {
 
     /// Whether an app may claim a host: its own, and any that is neither the zone nor below it.
     pub(super) fn may_claim(&self, app: &str, tenant: TenantId, host: &str) -> bool {
-        let above = host.strip_suffix(&self.zone);
-        let is_outside = above.is_none_or(|above| !above.is_empty() && !above.ends_with('.'));
-        is_outside || host == host_of(app, tenant, &self.zone)
+        self.is_outside(host) || host == host_of(app, tenant, &self.zone)
+    }
+
+    /// Whether a host is neither the zone nor below it.
+    pub(super) fn is_outside(&self, host: &str) -> bool {
+        host.strip_suffix(&self.zone).is_none_or(|above| !above.is_empty() && !above.ends_with('.'))
+    }
+
+    pub(super) fn zone(&self) -> &str {
+        &self.zone
     }
 
     /// App and tenant, as `app.tenant.zone` names them.

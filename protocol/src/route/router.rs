@@ -13,7 +13,7 @@ use std::{
 };
 
 use super::{
-    bindings::Bindings,
+    bindings::{Bindings, News},
     claimed::Claimed,
     names::Names,
     table::{AppRoute, RouteDelta},
@@ -554,8 +554,9 @@ impl Router {
 
     fn on_learned(&mut self, now: Now, record: Shared) {
         let line = record.body.order.line;
-        let Some(binding) = self.bindings.learn(record, &self.names) else { return };
-        self.settle(&binding);
+        let Some(news) = self.bindings.learn(record, &self.names) else { return };
+        self.settle(&news);
+        let binding = news.binding;
         let here = self.apps.get(&binding.cell).and_then(|known| known.local.as_ref()).map(Told::read);
         if let Some(here) = &here {
             let named = here.domains.contains(&binding.host) && !binding.has_ended();
@@ -669,8 +670,8 @@ impl Machine for Router {
             }
             Input::Learned(record) => self.on_learned(now, record),
             Input::Expired(record) => {
-                if let Some(binding) = self.bindings.forget(&record) {
-                    self.settle(&binding);
+                if let Some(news) = self.bindings.forget(&record) {
+                    self.settle(&news);
                 }
             }
             Input::Received { from, message } => match message {

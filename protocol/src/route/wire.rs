@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 use crate::{
     id::{CellId, InstanceId, NodeId, TenantId},
     identity::{Envelope, Envelopes},
-    record::{Content, Kind, Subject},
+    record::Subject,
     resources::Jurisdiction,
     time::Timestamp,
 };
@@ -36,11 +36,6 @@ pub struct Binding {
     /// Since when the app claims the host: of several tenants, the first has it. Earlier versions do not say.
     #[n(7)]
     pub since: Option<Timestamp>,
-}
-
-impl Content for Binding {
-    const KIND: Kind = Kind::BINDING;
-    const NAME: &'static str = "binding";
 }
 
 impl Binding {

@@ -360,6 +360,22 @@ fn a_subscriber_elsewhere_hears_that_a_node_is_down_and_that_it_is_back() {
     assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Alive));
 }
 
+/// A hunt's seed 289.
+#[test]
+fn a_subscriber_elsewhere_who_lost_a_refutation_is_told_it_again() {
+    let (mut world, about, subscriber) = subscribed();
+    world.run(secs(25));
+    world.cut = Box::new(move |a, b| *a == about || *b == about);
+    world.run(secs(8));
+    assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Down));
+    world.cut = Box::new(move |a, b| *a == subscriber || *b == subscriber);
+    world.run(secs(5));
+    assert!(world.hosts[&about].member.incarnation() > world.presence(subscriber, about).incarnation);
+    world.cut = Box::new(|_, _| false);
+    world.run(secs(5));
+    assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Alive));
+}
+
 #[test]
 fn nobody_abroad_steps_in_for_observers_whom_it_hears() {
     let (mut world, about, subscriber) = subscribed();

@@ -7,6 +7,7 @@ use bocage_protocol::{
     id::{NodeId, RequestId},
     machine::Machine,
     membership::{self, Liveness, Membership},
+    prefetch::prefetch,
     refusal::Refusal,
     time::{Instant, Now},
 };
@@ -75,6 +76,15 @@ impl Machines {
             }
             (Frame::Birth(message), _) => self.give_sponsor(now, SponsorInput::Received { from, message }, effects),
             _ => unreachable!("no machine of a crowd sends another frame"),
+        }
+    }
+
+    /// This frame is about to come, or else perhaps a wake-up.
+    pub(super) fn prefetch(&self, frame: Option<&Frame>) {
+        let message = if let Some(Frame::Gossip(message)) = frame { Some(message) } else { None };
+        self.membership.prefetch(message);
+        if matches!(message, Some(membership::Message::Records(_))) {
+            self.market.as_deref().into_iter().for_each(prefetch);
         }
     }
 

@@ -1,7 +1,7 @@
 //! A node of a crowd while it runs, and what is left of it while it does not.
 use std::collections::BTreeMap;
 
-use bocage_protocol::{codec::Blob, frame::Frame, id::NodeId};
+use bocage_protocol::{codec::Blob, frame::Frame, id::NodeId, prefetch::prefetch};
 
 use super::machines::Machines;
 use crate::{clock::Clock, host::UNARMED};
@@ -44,6 +44,12 @@ pub(super) struct End {
 impl Member {
     pub(super) const fn new(number: u32, machines: Machines, clock: Clock, disk: Disk) -> Self {
         Self { number, machines, clock, disk, ends: Vec::new(), waiting: Vec::new(), armed: UNARMED, heard: 0 }
+    }
+
+    /// Something is about to happen to it: this frame, if any.
+    pub(super) fn prefetch(&self, frame: Option<&Frame>) {
+        prefetch(self.ends.as_slice());
+        self.machines.prefetch(frame);
     }
 
     pub(super) fn has_a_neighbour(&self) -> bool {

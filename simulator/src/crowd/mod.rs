@@ -22,6 +22,7 @@ mod warm;
 mod placement;
 
 use std::{
+    cmp::Reverse,
     collections::BTreeMap,
     time::{Duration, Instant},
 };
@@ -177,14 +178,23 @@ impl Crowd {
         if let Some(first) = self.sectors.iter_mut().filter_map(Sector::next_at).min().filter(|first| *first < planned)
         {
             self.at = planned.min(first + self.window);
-            return self
-                .sectors
-                .par_iter_mut()
-                .with_max_len(1)
-                .for_each(|sector| sector.run_until(&self.roster, self.at));
+            return self.run_window();
         }
         self.at = planned;
         programme.step(self);
+    }
+
+    /// Each core has its share of the sectors and begins with the one that took longest last time: a flood lasts for some windows, and the
+    /// core that does not have it takes over the others.
+    fn run_window(&mut self) {
+        let share = self.sectors.len().div_ceil(rayon::current_num_threads());
+        let mut sectors: Vec<&mut Sector> = self.sectors.iter_mut().collect();
+        sectors.chunks_mut(share).for_each(|share| share.sort_by_key(|sector| Reverse(sector.took)));
+        sectors.into_par_iter().with_max_len(1).for_each(|sector| {
+            let began = Instant::now();
+            sector.run_until(&self.roster, self.at);
+            sector.took = began.elapsed();
+        });
     }
 
     fn exchange_mail(&mut self) {

@@ -14,6 +14,7 @@ use bocage_protocol::{
     membership::{Draft, Input, Liveness, Message, Output},
     notice::Notice,
     placement::Policy,
+    prefetch::prefetch,
     random::{Rng, Seed},
     time::Now,
     vigil::{ASKED_AFTER, SILENT_AFTER},
@@ -122,6 +123,8 @@ pub(super) struct Sector {
     memo: Memo,
     rng: Rng,
     pub(super) tally: Tally,
+    /// How long its last window took to compute. Nothing that happens depends on it.
+    pub(super) took: Duration,
 }
 
 /// A sector while something happens to one of its nodes.
@@ -154,6 +157,7 @@ impl Sector {
             memo: Memo::default(),
             rng: seed.rng(),
             tally: Tally::default(),
+            took: Duration::ZERO,
         }
     }
 
@@ -215,9 +219,27 @@ impl Sector {
         {
             self.at = at;
             self.tally.events += 1;
+            self.prefetch(roster);
             Turn { sector: self, roster, node, member: roster.seat(node).member as usize }.happen(event);
         }
         self.at = end;
+    }
+
+    /// Fetches what the next events are going to read: of the one after the next its node, and of the next what that points to.
+    fn prefetch(&mut self, roster: &Roster) {
+        self.queue.foresee(2);
+        let coming = |ahead| {
+            let (_, node, event) = self.queue.upcoming(ahead)?;
+            let frame = if let Event::Frame(_, frame) = event { Some(&**frame) } else { None };
+            Some((&self.members[roster.seat(node).member as usize], frame))
+        };
+        if let Some((Some(member), frame)) = coming(0) {
+            member.prefetch(frame.map(|(frame, _)| frame));
+        }
+        if let Some((member, frame)) = coming(1) {
+            prefetch(member);
+            frame.into_iter().for_each(prefetch);
+        }
     }
 }
 

@@ -81,6 +81,16 @@ fn gates_stay_known_when_a_mesh_has_grown_by_many_countries() {
     clean(&with_seventy_countries().replace("duration_s = 60", "duration_s = 300"));
 }
 
+/// Gates have places abroad for one in four. While nodes asked gates again and again, each had asked 7.5 others by then.
+#[test]
+fn who_is_turned_down_abroad_asks_others_than_gates() {
+    let laws = ('G'..='I').flat_map(|first| ('A'..='J').map(move |second| format!("{first}{second}")));
+    let groups: Vec<_> = laws.map(|law| format!("{{ jurisdiction = \"{law}\", operators = 25, nodes = 2 }}")).collect();
+    let (head, _) = MESH.split_once("population").unwrap();
+    let report = clean(&format!("{head}population = [{}]", groups.join(",")));
+    assert!(report.counts["neighbours_asked"] < 6 * report.counts["nodes_ever"], "{}", report.to_text());
+}
+
 /// Each sector has countries of its own then.
 #[test]
 fn seventy_countries_on_two_cores_are_the_same_as_on_one() {

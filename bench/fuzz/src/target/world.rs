@@ -684,5 +684,6 @@ pub(super) fn hello(host: &Host) -> Frame {
         converges: Some(true),
         alive: None,
         twins: None,
+        asks_the_time: None,
     }))
 }

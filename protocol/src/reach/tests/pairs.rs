@@ -161,3 +161,28 @@ fn an_older_version_is_neither_asked_nor_told_of_sleep() {
     let frame = Frame::Cell { cell: CellId::default(), message };
     assert_eq!(step(&mut reach, at(10_001), Input::Send { to: other.node(), frame }), []);
 }
+
+/// A hunt's seed 360: it signed nothing for as long as its links lasted.
+#[test]
+fn who_reads_introductions_late_asks_the_time_again() {
+    let (mut ours, mut theirs, [me, other]) = pair();
+    // Both said it more than a minute ago.
+    for peer in [identity(2, mesh()), identity(3, mesh())] {
+        step(&mut ours, at(70_000), Input::Hello { from: peer.node(), hello: hello_of(&peer, mesh(), WALL) });
+    }
+    assert!(ours.clock_off);
+    // As at first, neither names its process.
+    let said = |outputs: Vec<Output>, whom: NodeId| {
+        outputs.into_iter().find_map(|output| match output {
+            Output::Send { to, frame: Frame::Hello(hello), .. } if to == whom => {
+                Some(Box::new(Hello { alive: None, ..*hello }))
+            }
+            _ => None,
+        })
+    };
+    let hello = said(done_by(&mut ours, 70_001), other).expect("it asks");
+    let hello = said(step(&mut theirs, at(70_020), Input::Hello { from: me, hello }), me).expect("it is answered");
+    let outputs = step(&mut ours, at(71_000), Input::Hello { from: other, hello });
+    assert!(outputs.contains(&Output::ClockOff(false)), "{outputs:?}");
+    assert_eq!(said(outputs, other), None, "an answer is not answered");
+}

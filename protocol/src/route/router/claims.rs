@@ -1,7 +1,7 @@
 //! Hosts that apps claim: this node says so for those that it leads, and serves a host that several claim for the one that has it.
 use std::{sync::Arc, time::Duration};
 
-use super::{BINDING_LIFETIME, Binding, Due, Output, Router};
+use super::{BINDING_LIFETIME, Binding, Due, News, Output, Router};
 use crate::{
     birth::host_of,
     cell::Description,
@@ -81,14 +81,14 @@ impl Router {
         self.agenda.set(Due::Publish(cell), (!has_ended).then_some(renewal));
     }
 
-    /// Something was said of a host, or is void. Where several cells are concerned, the one that has it now is served.
-    pub(super) fn settle(&mut self, binding: &Binding) {
+    /// Where several cells are concerned, the one that has the host now is served.
+    pub(super) fn settle(&mut self, News { binding, contested }: &News) {
+        if !contested {
+            return;
+        }
         let mut cells = self.bindings.claimants(&binding.host);
         if !cells.contains(&binding.cell) {
             cells.push(binding.cell);
-        }
-        if cells.len() < 2 {
-            return;
         }
         let holder = self.bindings.of_host(&binding.host).map(|holder| holder.cell);
         // In an edge's table a host is the cell's that was put there with it last: so its holder is put there again, behind the others.

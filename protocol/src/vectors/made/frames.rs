@@ -94,6 +94,7 @@ fn hello() -> Hello {
         converges: Some(true),
         alive: None,
         twins: None,
+        asks_the_time: None,
     }
 }
 
