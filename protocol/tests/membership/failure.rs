@@ -347,13 +347,19 @@ fn a_subscriber_elsewhere_hears_how_a_node_is_and_not_what_it_offers() {
     assert!(world.record(subscriber, Kind::OFFER, Subject(about.0)).is_none());
 }
 
-#[test]
-fn a_subscriber_elsewhere_hears_that_a_node_is_down_and_that_it_is_back() {
+/// As [`subscribed`], once the subscriber has heard that the other, who is cut off, is down.
+fn cut_off_and_counted_down() -> (World, NodeId, NodeId) {
     let (mut world, about, subscriber) = subscribed();
     world.run(secs(25));
     world.cut = Box::new(move |a, b| *a == about || *b == about);
     world.run(secs(8));
     assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Down));
+    (world, about, subscriber)
+}
+
+#[test]
+fn a_subscriber_elsewhere_hears_that_a_node_is_down_and_that_it_is_back() {
+    let (mut world, about, subscriber) = cut_off_and_counted_down();
     world.cut = Box::new(|_, _| false);
     world.redial();
     world.run(secs(3));
@@ -363,11 +369,7 @@ fn a_subscriber_elsewhere_hears_that_a_node_is_down_and_that_it_is_back() {
 /// A hunt's seed 289.
 #[test]
 fn a_subscriber_elsewhere_who_lost_a_refutation_is_told_it_again() {
-    let (mut world, about, subscriber) = subscribed();
-    world.run(secs(25));
-    world.cut = Box::new(move |a, b| *a == about || *b == about);
-    world.run(secs(8));
-    assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Down));
+    let (mut world, about, subscriber) = cut_off_and_counted_down();
     world.cut = Box::new(move |a, b| *a == subscriber || *b == subscriber);
     world.run(secs(5));
     assert!(world.hosts[&about].member.incarnation() > world.presence(subscriber, about).incarnation);
