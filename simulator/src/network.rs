@@ -251,10 +251,14 @@ impl Network {
         self.cuts.is_empty() && self.losses.is_empty()
     }
 
-    /// Whether every frame gets through, and in time.
+    /// Whether every frame that no cut stops gets through, and in time.
     pub(crate) const fn is_calm(&self) -> bool {
-        let whole = self.cuts.is_empty() && self.losses.is_empty() && self.late.is_empty();
-        whole && self.settings.loss_per_mille == 0 && self.bursts.is_none()
+        self.losses.is_empty() && self.late.is_empty() && self.settings.loss_per_mille == 0 && self.bursts.is_none()
+    }
+
+    /// Whether a node believes in its link to a peer.
+    pub(crate) fn is_up_at(&self, node: u32, peer: u32) -> bool {
+        self.links.get(&(node.min(peer), node.max(peer))).is_some_and(|link| link.up[end(node, peer)])
     }
 
     /// Whether a cut has a node on the side that it cuts off.

@@ -105,7 +105,7 @@ const fn gossip(message: &membership::Message) -> &'static str {
         Message::Neighbour { .. } | Message::Welcome { .. } | Message::Part => "gossip neighbours",
         Message::Shuffle { .. } => "gossip shuffle",
         Message::Ping(_) | Message::Ack(_) | Message::Probe(_) | Message::Probed(_) => "gossip probe",
-        Message::Watch(_) => "gossip watch",
+        Message::Watch { .. } => "gossip watch",
         Message::Subscribe(_) => "gossip subscribe",
         Message::Observers { .. } => "gossip observers",
         Message::Beat { .. } => "gossip beat",

@@ -331,6 +331,10 @@ pub struct Renewal {
     /// What it serves, if it does. Earlier versions do not say; kept from rules 8 on.
     #[n(5)]
     pub served: Option<Served>,
+    /// The newest release that the host knows of: a failure that it tells of is that one's. Earlier versions do not say; from rules 10 on
+    /// the failure of a release that is no longer current is not kept.
+    #[n(6)]
+    pub knows: Option<u64>,
 }
 
 /// The release that an instance serves: an earlier one than the current while that one starts, or because it did not start.

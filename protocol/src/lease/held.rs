@@ -48,7 +48,7 @@ pub(super) struct Held {
     /// For the data key.
     pub(super) wait: Option<Wait>,
     /// The release that runs, or is being started.
-    release: Option<u64>,
+    pub(super) release: Option<u64>,
 }
 
 /// All that an instance is given, but its bounds: when any of it changes, it is started anew.

@@ -532,6 +532,7 @@ impl Leases {
             state: held.state(),
             serial: held.serial,
             served: held.served(),
+            knows: held.release,
         };
         let generation = held.generation;
         let deadline = now.instant + held.duration;

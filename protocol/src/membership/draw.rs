@@ -12,6 +12,9 @@ use crate::{
 /// Operators that a node holds itself against first when it draws whom it watches. Others count all the same.
 const RIVALS_MAX: usize = 1_024;
 
+/// Newcomers join those whom a node may come to watch, until they are so many: then it looks at all anew, and keeps the few that are close.
+const CLOSE_MAX: usize = 1_024;
+
 /// After more changes than these whom a node watches is drawn among all anew.
 const MOVED_MAX: usize = 8;
 
@@ -71,7 +74,7 @@ impl Fingerprint for Seat {
 }
 
 /// A node's key: the first bytes of its public key, which are as good as random.
-fn key(node: NodeId) -> u64 {
+pub(super) fn key(node: NodeId) -> u64 {
     let mut first = [0; 8];
     first.copy_from_slice(&node.0[..8]);
     u64::from_le_bytes(first)
@@ -145,6 +148,11 @@ impl Field {
         self.0.remove(&node).is_some_and(|before| before.up)
     }
 
+    /// How many nodes are here, down or not.
+    pub(super) const fn len(&self) -> usize {
+        self.0.len()
+    }
+
     fn up(&self) -> impl Iterator<Item = (&NodeId, &OperatorId)> {
         self.0.iter().filter(|(_, seat)| seat.up).map(|(node, seat)| (node, &seat.operator))
     }
@@ -158,7 +166,7 @@ impl Field {
     /// watch it.
     pub(super) fn cast(&self, me: NodeId, mine: OperatorId, count: usize, lot: &mut Lot) {
         let mut rivals = Vec::new();
-        if let Some(moved) = lot.moved.as_ref().filter(|_| lot.vacated <= SLACK && lot.close.len() <= RIVALS_MAX) {
+        if let Some(moved) = lot.moved.as_ref().filter(|_| lot.vacated <= SLACK && lot.close.len() <= CLOSE_MAX) {
             for node in moved {
                 lot.close.insert(*node);
             }
@@ -278,7 +286,7 @@ mod tests {
         let (mut field, all) = field(60, 30);
         let ((me, mine), mut lot) = (all[0], Lot::default());
         let mut rng = crate::random::Seed([1; 32]).rng();
-        for _ in 0..20_000 {
+        for round in 0..20_000 {
             let most = rng.below(MOVED_MAX as u64 + 5);
             for _ in 0..=rng.below(most) {
                 let (node, operator) = all[1 + rng.index(all.len() - 1).unwrap()];
@@ -293,6 +301,11 @@ mod tests {
             field.cast(me, mine, 3, &mut lot);
             let anew = cast(&field, me, mine, 3);
             assert_eq!((&lot.watches, &lot.observers), (&anew.watches, &anew.observers));
+            if round % 100 == 0 {
+                let is_drawn = |(about, seat): &(&NodeId, &Seat)| field.draw(**about, seat.operator, 3).contains(&me);
+                let drawn_by: Vec<NodeId> = field.0.iter().filter(is_drawn).map(|(about, _)| *about).collect();
+                assert_eq!(lot.watches, drawn_by, "as each of them draws for itself");
+            }
         }
     }
 

@@ -18,6 +18,7 @@ mod repair;
 mod own;
 mod draw;
 mod observe;
+mod outer;
 mod tally;
 mod gates;
 mod keys;
@@ -43,6 +44,7 @@ use self::{
     follow::Followed,
     gates::Gates,
     observe::Watches,
+    outer::Outer,
     overlay::Overlay,
     own::Own,
     subscribe::Subscriptions,
@@ -140,6 +142,7 @@ pub struct Membership {
     /// Of each tier.
     shape: [Tree; 3],
     watch: Watches,
+    outer: Outer,
     tally: Tally,
     /// Says who is down, in an experiment; else observers do.
     detector: Option<Box<dyn Detector>>,
@@ -201,6 +204,7 @@ impl Membership {
             trees: Trees::default(),
             shape: Default::default(),
             watch: Watches::default(),
+            outer: Outer::default(),
             tally: Tally::default(),
             detector: None,
             gates: Gates::default(),
@@ -388,7 +392,8 @@ impl Membership {
                 let way = Way { hops, at: now.instant, untried: untried == Some(true) };
                 self.on_beat(now, from, tier, Beat { root, number, apart_ms }, way);
             }
-            Message::Watch(parcel) => self.on_watch(now, from, &parcel.0),
+            Message::Watch { ended: Some(true), .. } => self.on_watch_ended(from),
+            Message::Watch { presence, .. } => self.on_watch(now, from, &presence.0),
             Message::Subscribe(subjects) => self.on_subscribe(now, from, subjects),
             Message::Observers { inner, outer } => self.on_observers(now, from, inner, outer),
         }

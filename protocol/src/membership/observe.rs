@@ -1,26 +1,23 @@
 //! Observers: each node is watched by a few others of distinct operators, drawn by rendezvous hashing, half inside its
-//! jurisdiction and half among the gates of others (the idea is *Rapid*'s). Who falls [silent](crate::vigil) or loses its link, and does not
-//! answer a few probes either, also to a second prober, gets a signed verdict; a quorum of them counts (see `tally`).
+//! jurisdiction and, where that is small, half among the gates of others (`outer`; the idea is *Rapid*'s). Who falls [silent](crate::vigil) or
+//! loses its link, and does not answer a few probes either, also to a second prober, gets a signed verdict; a quorum of them counts (see `tally`).
 //!
 //! A watcher who misses most of those that it watches holds its tongue: it is rather itself that is cut off.
-use std::{
-    collections::{BTreeMap, btree_map::Entry},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use super::{
-    Link, Membership, Timer,
-    draw::{Lot, draw_asking},
+    Membership, Timer,
+    draw::Lot,
     io::{Draft, Presence},
     tally::{REFUTED_AFTER, RESERVES},
     verdict::{Liveness, Verdict},
     wants::Reason,
-    wire::{Message, Parcel},
+    wire::Message,
 };
 use crate::{
     codec,
     flat::{FlatMap, FlatSet},
-    id::{NodeId, OperatorId},
+    id::NodeId,
     record::{Inserted, Kind, Scope, Shared, Subject, Tier, lifetime_max},
     resources::Jurisdiction,
     time::{Instant, Now},
@@ -32,8 +29,9 @@ pub(super) const fn inner_of(observers: usize) -> usize {
     observers.div_ceil(2)
 }
 
-/// Nodes of other jurisdictions that one node watches; more who ask are not watched.
-const OUTER_WATCHED_MAX: usize = 40;
+/// Nodes of other jurisdictions that one node watches; more who ask are not watched. Half as many again as come to a gate on average when
+/// all jurisdictions ask the most that they do.
+const OUTER_WATCHED_MAX: usize = 64;
 
 /// How long a `Watch` or `Subscribe` holds.
 pub(super) const ASKED_FOR: Duration = Duration::from_mins(5);
@@ -43,9 +41,6 @@ pub(super) const ASKED_EVERY: Duration = Duration::from_secs(100);
 
 /// Changes of the field are gathered for so long before observers are drawn again.
 const REDRAW_AFTER: Duration = Duration::from_millis(500);
-
-/// Observers outside that stay without a link for so long are replaced.
-const OUTER_LINK_MAX: Duration = Duration::from_secs(5);
 
 /// Peers that have asked this node to probe another at once.
 const PROBES_FOR_OTHERS_MAX: usize = 64;
@@ -117,14 +112,9 @@ pub(super) struct Watches {
     pub(super) spoken_to: Instant,
     redraw_set: bool,
     pub(super) lot: Lot,
-    /// Something has changed abroad since observers were last drawn there. Most changes are at home.
-    abroad_changed: bool,
     /// Whom this node watches inside its jurisdiction, and who watches it: the draw gives them, so nobody chooses to be
     /// among them, and headers go to them as to neighbours.
     pub(super) drawn: FlatSet<NodeId>,
-    /// Drawn outside to watch this node, since when without a link.
-    outer: BTreeMap<NodeId, Instant>,
-    shunned: BTreeMap<NodeId, Instant>,
     /// Who wants to know whether these answer, until.
     for_others: BTreeMap<NodeId, BTreeMap<NodeId, Instant>>,
 }
@@ -162,7 +152,9 @@ impl Membership {
     /// A node may have come, gone, fallen or risen: keeps the field of this jurisdiction's nodes, known by presence.
     pub(super) fn seat(&mut self, node: NodeId) {
         let present = self.set.find(Tier::Home, Kind::PRESENCE, Subject(node.0)).is_some();
-        self.watch.abroad_changed |= !present;
+        if !present {
+            self.outer.outdate();
+        }
         let vacates = match self.set.certificate(&node).filter(|_| present) {
             Some(by) => self.field.seat(node, by.operator, !self.tally.is_down(&node)),
             None => self.field.unseat(node),
@@ -178,35 +170,22 @@ impl Membership {
         }
     }
 
-    /// Gates, or what is known of a node abroad, may have changed.
-    pub(super) fn redraw_abroad_soon(&mut self, now: Now) {
-        self.watch.abroad_changed = true;
-        self.redraw_soon(now);
+    /// Observers are drawn again once so long has passed, unless they are soon anyway.
+    pub(super) fn redraw_after(&mut self, now: Now, wait: Duration) {
+        if !self.watch.redraw_set {
+            self.wake(Timer::Redraw, now.instant + wait + REDRAW_AFTER, "draw observers");
+        }
     }
 
     /// Draws whom this node watches, and who watches it from outside.
     pub(super) fn redraw(&mut self, now: Now) {
         self.watch.redraw_set = false;
-        let inner = self.watch.lot.observers.len();
         if !self.watch.lot.stands() {
             self.draw_inner(now);
         }
-        if std::mem::take(&mut self.watch.abroad_changed)
-            || self.watch.lot.observers.len() != inner
-            || self.lacks_a_link_abroad()
-        {
-            self.draw_outer(now);
-        }
+        self.draw_outer(now);
         self.name_observers_anew(now);
         self.give_up_gates();
-        if self.lacks_a_link_abroad() {
-            self.wake(Timer::Redraw, now.instant + OUTER_LINK_MAX + REDRAW_AFTER, "draw observers");
-        }
-    }
-
-    /// Whether somebody who shall watch this node from outside is not linked.
-    fn lacks_a_link_abroad(&self) -> bool {
-        self.watch.outer.keys().any(|node| !self.links.contains_key(node))
     }
 
     /// Draws whom this node watches in its jurisdiction, and who watches it there.
@@ -284,84 +263,6 @@ impl Membership {
         }
     }
 
-    /// Who would watch a node of this jurisdiction from outside: gates, and linked nodes where no gates are known. As many as it lacks
-    /// beside its `inner` observers.
-    pub(super) fn outside(&self, about: NodeId, of: OperatorId, inner: usize) -> Vec<NodeId> {
-        let gates = self.gates.nodes(|jurisdiction| jurisdiction != self.home);
-        let stands_in =
-            |(_, link): &(&NodeId, &Link)| link.jurisdiction != self.home && !self.gates.knows(link.jurisdiction);
-        let linked = self.links.iter().filter(stands_in).map(|(node, _)| *node);
-        let operator_if_fit = |node: NodeId| {
-            // A summary may name anybody as a gate; where he stands, his link says.
-            let is_abroad = self.links.get(&node).is_none_or(|link| self.is_gate_abroad(node, link));
-            let fit = is_abroad && !self.watch.shunned.contains_key(&node) && !self.tally.is_down(&node);
-            // Of a gate that was never met the operator is not known: each counts as one until it is.
-            fit.then(|| self.operator_of(node).unwrap_or(OperatorId(node.0)))
-        };
-        draw_asking(gates.chain(linked), operator_if_fit, about, of, self.config.observers.saturating_sub(inner))
-    }
-
-    fn is_gate_abroad(&self, node: NodeId, link: &Link) -> bool {
-        link.jurisdiction != self.home && self.gates.may_be_gate(link.jurisdiction, node)
-    }
-
-    /// Draws who watches this node from outside, and asks them.
-    fn draw_outer(&mut self, now: Now) {
-        self.shun_unlinked(now);
-        let drawn = self.outside(self.me, self.operator, self.watch.lot.observers.len());
-        let gone: Vec<NodeId> = self.watch.outer.keys().filter(|node| !drawn.contains(node)).copied().collect();
-        for node in gone {
-            self.watch.outer.remove(&node);
-            self.unwant(node, Reason::Observer);
-        }
-        for node in drawn {
-            if let Entry::Vacant(entry) = self.watch.outer.entry(node) {
-                entry.insert(now.instant);
-                self.want(node, Reason::Observer);
-                self.ask_to_watch(node);
-            }
-        }
-    }
-
-    fn shun_unlinked(&mut self, now: Now) {
-        self.watch.shunned.retain(|_, until| *until > now.instant);
-        for (node, since) in &mut self.watch.outer {
-            if self.links.contains_key(node) {
-                *since = now.instant;
-            } else if now.instant.since(*since) > OUTER_LINK_MAX {
-                self.watch.shunned.insert(*node, now.instant + ASKED_EVERY);
-            }
-        }
-    }
-
-    fn ask_to_watch(&mut self, node: NodeId) {
-        if let Some(presence) = self.set.find(Tier::Home, Kind::PRESENCE, Subject(self.me.0)).cloned() {
-            self.send(node, Message::Watch(Parcel(presence)));
-        }
-    }
-
-    /// Tells the observers outside of a new presence, or again that they shall watch.
-    pub(super) fn ask_all_to_watch(&mut self) {
-        let outer: Vec<NodeId> = self.watch.outer.keys().copied().collect();
-        for node in outer {
-            self.ask_to_watch(node);
-        }
-    }
-
-    /// A link came up: to somebody who shall watch this node, perhaps.
-    pub(super) fn greet_observer(&mut self, now: Now, node: NodeId) {
-        if self.watch.outer.contains_key(&node) {
-            self.ask_to_watch(node);
-        }
-        if self.links.get(&node).is_some_and(|link| self.is_gate_abroad(node, link)) {
-            self.redraw_abroad_soon(now);
-        }
-    }
-
-    pub(super) fn outer_observers(&self) -> Vec<NodeId> {
-        self.watch.outer.keys().copied().collect()
-    }
-
     pub(super) fn on_watch(&mut self, now: Now, from: NodeId, presence: &Shared) {
         let Some(link) = self.links.get(&from) else { return };
         let jurisdiction = link.jurisdiction;
@@ -382,6 +283,14 @@ impl Membership {
         self.watch_node(now, from, jurisdiction, Post::Asked(now.instant + ASKED_FOR));
     }
 
+    /// A node abroad has other observers now, or needs none. What was said against it is taken back first, and then the watch lapses.
+    pub(super) fn on_watch_ended(&mut self, from: NodeId) {
+        let is_over = |it: &Watched| matches!(it.post, Post::Asked(_)) && it.said == Liveness::Alive;
+        if self.watch.watched.get(&from).is_some_and(is_over) {
+            self.stop_watching(from);
+        }
+    }
+
     /// Whether a peer is linked, and not silent.
     pub(super) fn hears(&self, node: NodeId) -> bool {
         self.links.get(&node).is_some_and(|link| !link.silent)
@@ -399,10 +308,7 @@ impl Membership {
     /// The link to a node is gone.
     pub(super) fn miss_link(&mut self, now: Now, node: NodeId) {
         self.miss(now, node, Missing::since(now.instant));
-        if let Some(since) = self.watch.outer.get_mut(&node) {
-            *since = now.instant;
-            self.wake(Timer::Redraw, now.instant + OUTER_LINK_MAX + REDRAW_AFTER, "draw observers");
-        }
+        self.miss_observer(now, node);
     }
 
     fn miss(&mut self, now: Now, node: NodeId, missing: Missing) {

@@ -198,7 +198,7 @@ impl Membership {
     /// Who watches this node from other jurisdictions, as far as it is known from which.
     fn met_outside(&self) -> impl Iterator<Item = (NodeId, Jurisdiction)> {
         let met = |node: NodeId| Some((node, self.set.certificate(&node)?.certificate.jurisdiction));
-        self.outer_observers().into_iter().filter_map(met).take(CONTACTS_MAX)
+        self.outer.observers().filter_map(met).take(CONTACTS_MAX)
     }
 
     /// This node's verdict on a node of another jurisdiction: some there spread it.

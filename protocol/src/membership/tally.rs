@@ -27,7 +27,7 @@ use crate::{
 pub(super) const RESERVES: usize = 2;
 
 /// No quorum is smaller: one voice is not two.
-const QUORUM_MIN: usize = 2;
+pub(super) const QUORUM_MIN: usize = 2;
 
 /// One accuser is refuted so often. An honest one mostly hears this node again and takes its word back by itself; a liar
 /// would otherwise have this node flood its jurisdiction with presences.
@@ -275,7 +275,9 @@ impl Membership {
         let most = inner_of(self.config.observers);
         if self.set.find(Tier::Home, Kind::PRESENCE, Subject(about.0)).is_some() {
             let inner: BTreeSet<_> = self.field.draw(about, of, most + RESERVES).into_iter().collect();
-            return Some(Panel { inner_count: inner.len().min(most), inner, outer: None });
+            let inner_count = inner.len().min(most);
+            let outer = (self.wanted_outside(about, inner_count) == 0).then(BTreeSet::new);
+            return Some(Panel { inner, inner_count, outer });
         }
         let roster = self.followed.rosters.get(&about)?;
         let (inner, outer): (BTreeSet<_>, BTreeSet<_>) =

@@ -161,11 +161,18 @@ pub enum Message {
     /// It answered here.
     #[n(15)]
     Probed(#[n(0)] NodeId),
-    /// The sender, whose presence this is, draws the receiver as an observer from outside its jurisdiction.
+    /// The sender draws the receiver as an observer from outside its jurisdiction.
     #[n(16)]
-    Watch(#[n(0)] Parcel),
+    Watch {
+        /// The sender's.
+        #[n(0)]
+        presence: Parcel,
+        /// It did, and does no longer: the place is free for another. Earlier versions take this for a renewal, which lapses.
+        #[n(1)]
+        ended: Option<bool>,
+    },
     /// The sender wants what is said about these subjects, and no others: records for subscribers; of a node, its presence and
-    /// verdicts. Holds for 60 s.
+    /// verdicts. Holds for five minutes.
     #[n(17)]
     Subscribe(#[n(0)] Vec<Subject>),
     /// To a subscriber of the sender itself: who watches it.
@@ -225,7 +232,7 @@ impl Message {
             | Self::Neighbour { .. }
             | Self::Welcome { .. }
             | Self::Part
-            | Self::Watch(_)
+            | Self::Watch { .. }
             | Self::Subscribe(_)
             | Self::Observers { .. } => Urgency::Request,
             Self::Records(_)
@@ -264,7 +271,7 @@ impl Message {
             | Self::Ack(_)
             | Self::Probe(_)
             | Self::Probed(_)
-            | Self::Watch(_) => true,
+            | Self::Watch { .. } => true,
         }
     }
 }
@@ -292,7 +299,7 @@ impl Envelopes for Message {
                     parcel.0.envelopes(into);
                 }
             }
-            Self::Watch(parcel) => parcel.0.envelopes(into),
+            Self::Watch { presence, .. } => presence.0.envelopes(into),
             Self::Announce(_)
             | Self::Graft(_)
             | Self::Prune(_)

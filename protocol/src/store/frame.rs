@@ -108,14 +108,26 @@ pub(super) fn seal(
 impl<'a> Stretch<'a> {
     /// What the frame at `offset` says of itself, if that reads, whatever became of its payload.
     pub(super) fn header(&self, offset: u64) -> Option<Header> {
-        let start = index(offset.checked_sub(self.base)?);
-        let fields = self.bytes.get(start..start.checked_add(index(HEADER_BYTES))?)?;
+        let fields = self.fields(offset)?;
         if fields[..4] != MAGIC || fields[56..64] != header_check(self.key, self.segment, offset, &fields[..56]).0 {
             return None;
         }
         let number = |at: usize| Some(u64::from_le_bytes(fields[at..at + 8].try_into().ok()?));
         let previous = Check(fields[32..40].try_into().ok()?);
         Some(Header { seq: number(8)?, synced: number(16)?, life: number(24)?, previous })
+    }
+
+    /// Whether the frame with this check stood at `offset`. Of a header that has rotted, the check or what it is over may be left.
+    pub(super) fn held(&self, offset: u64, check: Check) -> bool {
+        self.fields(offset).is_some_and(|fields| {
+            fields[56..64] == check.0 || header_check(self.key, self.segment, offset, &fields[..56]) == check
+        })
+    }
+
+    /// The bytes of a header at `offset`.
+    fn fields(&self, offset: u64) -> Option<&'a [u8]> {
+        let start = index(offset.checked_sub(self.base)?);
+        self.bytes.get(start..start.checked_add(index(HEADER_BYTES))?)
     }
 
     /// The frame at `offset`, if a whole one is there.

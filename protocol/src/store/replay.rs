@@ -154,11 +154,14 @@ impl Replay {
     /// The frames between the last and this one rotted.
     fn lose_until(&mut self, frame: &Frame<'_>, stretch: Stretch<'_>, offset: u64) -> Result<(), DiskFault> {
         let gap_bytes = self.unexplained_bytes + frame.offset - offset;
-        // Where the log begins, the first frame's header says which it was. Else as many are lost as would fit.
-        let first = stretch.header(offset).filter(|first| self.unexplained_bytes == 0 && first.seq < frame.header.seq);
+        // Where the log begins, the first frame's header says which it was, or this frame names it as the one before. Else as many are
+        // lost as would fit.
+        let named = || frame.header.seq.checked_sub(1).filter(|_| stretch.held(offset, frame.header.previous));
+        let first = stretch.header(offset).map(|first| first.seq).or_else(named);
+        let first = first.filter(|first| self.unexplained_bytes == 0 && *first < frame.header.seq);
         let first_lost = match (self.last, first) {
             (Some(last), _) => last.seq + 1,
-            (None, Some(first)) => first.seq,
+            (None, Some(first)) => first,
             (None, None) => frame.header.seq.saturating_sub(gap_bytes / FRAME_BYTES_MIN).max(1),
         };
         let Some(names) = payload(frame)?.before.touched(first_lost, frame.header.seq) else {

@@ -26,7 +26,11 @@ fn accusations_by(world: &World, node: NodeId) -> usize {
 }
 
 pub(crate) fn lie(world: &mut World, liar: NodeId, about: NodeId, incarnation: u64) {
-    let verdict = Verdict { about, incarnation, state: Liveness::Down, observer: liar };
+    accuse(world, liar, about, incarnation, Liveness::Down);
+}
+
+fn accuse(world: &mut World, liar: NodeId, about: NodeId, incarnation: u64, state: Liveness) {
+    let verdict = Verdict { about, incarnation, state, observer: liar };
     let draft = Draft {
         kind: Kind::VERDICT,
         scope: Scope::Jurisdiction(world.laws[&about]),
@@ -282,6 +286,44 @@ fn where_an_operator_is_alone_in_its_jurisdiction_those_outside_decide() {
         let (.., evidence) = world.hosts[&member].verdicts.last().unwrap();
         assert!(evidence.len() >= 2);
     }
+}
+
+/// A hundred and fifty nodes in France, five in Germany, and one alone in Belgium, which starts last.
+fn large_and_small() -> (World, NodeId) {
+    let laws: Vec<&str> = [["DE"; 5].as_slice(), &["FR"; 150]].concat();
+    let mut world = settled(40, laws.len(), &laws, laws.len());
+    world.give_gates(4);
+    world.run(secs(3));
+    let alone = world.start(laws.len(), laws.len(), law("BE"));
+    world.run(secs(3));
+    world.give_gates(4);
+    world.run(secs(3));
+    (world, alone)
+}
+
+#[test]
+fn a_large_jurisdiction_leaves_the_gates_to_those_who_need_them_and_no_gate_judges_its_nodes() {
+    let (mut world, alone) = large_and_small();
+    let (french, german) = (world.of(law("FR")), world.of(law("DE")));
+    let watchers = watchers_of(&world, alone);
+    assert_eq!(watchers.len(), 6, "all its observers watch it");
+    let is_watched_abroad =
+        |node: &NodeId| watchers_of(&world, *node).iter().any(|it| world.laws[it] != world.laws[node]);
+    assert!(german.iter().all(is_watched_abroad));
+    assert!(!french.iter().any(is_watched_abroad), "though they were while they were few");
+
+    let about = french[0];
+    let incarnation = world.hosts[&about].member.incarnation();
+    world.kill(about, secs(60));
+    for gate in &german {
+        accuse(&mut world, *gate, about, incarnation, Liveness::UnreachableFrom(law("DE")));
+    }
+    world.run(secs(1));
+    let heard = |node: &&NodeId| world.record(**node, Kind::VERDICT, Verdict::subject(about, german[0])).is_some();
+    assert!(french[1..].iter().filter(heard).count() > 100);
+    assert!(french[1..].iter().all(|node| last_verdict(&world, *node, about).is_none()));
+    world.run(secs(3));
+    assert!(french[1..].iter().all(|node| last_verdict(&world, *node, about) == Some(Liveness::Down)));
 }
 
 /// With real processes, in one run of eight: whoever had asked before that node's observers were drawn counted none of their verdicts,

@@ -93,7 +93,7 @@ pub(crate) fn of(what: scenario::Lie, target: Option<NodeId>) -> Box<dyn Lie> {
 fn records(frame: &Frame) -> &[Parcel] {
     match frame {
         Frame::Gossip(Message::Records(parcels) | Message::Found(parcels)) => parcels,
-        Frame::Gossip(Message::Watch(parcel)) => std::slice::from_ref(parcel),
+        Frame::Gossip(Message::Watch { presence: parcel, .. }) => std::slice::from_ref(parcel),
         _ => &[],
     }
 }
@@ -104,7 +104,7 @@ fn with_records(mut frame: Frame, mut change: impl FnMut(&Parcel) -> Option<Parc
         Frame::Gossip(Message::Records(parcels) | Message::Found(parcels)) => {
             *parcels = parcels.iter().filter_map(change).collect();
         }
-        Frame::Gossip(Message::Watch(parcel)) => {
+        Frame::Gossip(Message::Watch { presence: parcel, .. }) => {
             if let Some(changed) = change(parcel) {
                 *parcel = changed;
             }

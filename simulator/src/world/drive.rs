@@ -120,7 +120,6 @@ impl<D: Daemon> World<D> {
         host.die();
         self.up.retain(|other| *other != node);
         self.end_vigils(node);
-        self.is_amiss_now();
         self.edges_lost(node, silently);
         self.checks.eviction.ended(node);
         self.checks.offers.ended(node);

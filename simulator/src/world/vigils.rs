@@ -1,7 +1,7 @@
 //! Whether linked peers live, as drivers find out. The code that ships looks twice a second; what two drivers say to each other travels
 //! here without being an event, for it is most of what a quiet mesh says.
 //!
-//! While nothing is amiss nobody looks at all, for everybody would be heard in time.
+//! Nobody looks who would hear all its peers in time: in a calm network only who relies on the dead, or on somebody beyond a cut.
 use std::time::Duration;
 
 use bocage_protocol::{
@@ -12,7 +12,10 @@ use bocage_protocol::{
 };
 
 use super::{Event, SECOND, World};
-use crate::{host::Daemon, network::end, traffic::Sent};
+use crate::{
+    host::{Daemon, Host},
+    traffic::Sent,
+};
 
 /// What befalls somebody is over for those who look after so long: links that broke by it are gone.
 const AMISS_FOR: u64 = 30 * SECOND;
@@ -35,17 +38,18 @@ impl<D: Daemon> World<D> {
         }
         host.vigils.keep(now, peer, kept);
         self.pair(node, peer, kept);
-        if self.is_amiss() {
+        if self.is_amiss() || (kept && !self.would_answer(peer, node)) {
             self.look_on(node);
         }
     }
 
-    /// The process of a node is gone, and relies on nobody.
+    /// The process of a node is gone: it relies on nobody, and who relies on it will miss it.
     pub(super) fn end_vigils(&mut self, node: u32) {
         let every = Duration::from_nanos(self.look_every);
         for peer in std::mem::replace(&mut self.host(node).vigils, Vigils::new(every)).kept() {
             self.pair(node, peer, false);
         }
+        self.have_look(|host| !host.looks && host.vigils.keeps(node));
     }
 
     /// One of two nodes begins or ends to rely on the other: unless that one does too, they begin or end to ask and answer.
@@ -80,12 +84,32 @@ impl<D: Daemon> World<D> {
         let was_amiss = self.at < self.amiss_until;
         self.amiss_until = self.at + AMISS_FOR;
         if !was_amiss {
-            (0..u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers")).for_each(|it| self.look_on(it));
+            self.have_look(|_| true);
         }
     }
 
+    fn have_look(&mut self, who: impl Fn(&Host<D>) -> bool) {
+        for node in 0..u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers") {
+            if who(&self.hosts[node as usize]) {
+                self.look_on(node);
+            }
+        }
+    }
+
+    /// Whether anybody's answer may be lost or late.
     fn is_amiss(&self) -> bool {
         self.at < self.amiss_until || self.slow_nodes > 0 || !self.network.is_calm()
+    }
+
+    /// Whether a peer would answer a node, while nothing is amiss.
+    fn would_answer(&self, peer: u32, node: u32) -> bool {
+        self.runs(peer) && self.network.is_up_at(peer, node) && self.network.linked(node, peer)
+    }
+
+    /// Whether a node misses somebody, or may soon.
+    fn has_cause_to_look(&self, node: u32) -> bool {
+        let vigils = &self.hosts[node as usize].vigils;
+        self.is_amiss() || vigils.is_anybody_silent() || vigils.kept().any(|peer| !self.would_answer(peer, node))
     }
 
     /// Has a node look from now on, if it does not yet: each at its own moment of a second.
@@ -112,9 +136,9 @@ impl<D: Daemon> World<D> {
         if self.hosts[node as usize].life != life {
             return;
         }
-        let (at, goes_on) = (self.at, self.is_amiss());
+        let (at, goes_on) = (self.at, self.has_cause_to_look(node));
         let host = self.host(node);
-        if !goes_on && !host.vigils.is_anybody_silent() {
+        if !goes_on {
             host.looks = false;
             return;
         }
@@ -146,7 +170,7 @@ impl<D: Daemon> World<D> {
     /// One driver asks or answers another, so long from now. How long from now it is heard, if it is.
     fn pulse(&mut self, from: u32, to: u32, after: u64) -> Option<u64> {
         let at = self.at;
-        let up = self.network.link(from, to).up[end(to, from)];
+        let up = self.network.is_up_at(to, from);
         let busy = self.hosts[to as usize].stalled_until.saturating_sub(at);
         if !up || !self.runs(to) || busy > BUSY_MAX || self.network.loses(from, to) {
             return None;

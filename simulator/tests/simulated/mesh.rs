@@ -423,3 +423,14 @@ fn a_mesh_that_stood_long_before_outlives_a_cut_as_one_does_that_was_just_founde
     let stood = |report: &Report| report.stood_s.expect("it stands");
     assert!(stood(&warm) + 0.3 < stood(&cold), "{} {}", stood(&warm), stood(&cold));
 }
+
+#[test]
+fn a_client_that_keeps_its_edge_has_fewer_nodes_follow_its_app() {
+    let asked = |keeps_edge: bool| {
+        let report = run(&seven_for(120, &format!("think_ms = 200\nclients = 1\nkeeps_edge = {keeps_edge}"), ""), 1);
+        assert!(report.violations.is_empty(), "{}", report.to_text());
+        report.traffic.get("route subscribe").map_or(0, |sent| sent.frames)
+    };
+    let (staying, wandering) = (asked(true), asked(false));
+    assert!(staying < wandering, "{staying} subscriptions against {wandering}");
+}

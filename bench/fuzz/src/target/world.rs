@@ -523,7 +523,7 @@ pub(super) fn all_frames() -> Named<Frame> {
         ("ack", Gossip::Ack(7)),
         ("probe", Gossip::Probe(hosts()[2].node())),
         ("probed", Gossip::Probed(hosts()[2].node())),
-        ("watch", Gossip::Watch(parcels[0].clone())),
+        ("watch", Gossip::Watch { presence: parcels[0].clone(), ended: None }),
         ("subscribe", Gossip::Subscribe(vec![Subject([5; 32]), Subject(host.node().0)])),
         ("observers", Gossip::Observers { inner: contacts.clone(), outer: contacts }),
         (

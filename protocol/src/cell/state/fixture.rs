@@ -263,21 +263,22 @@ impl Host {
         state.leases().find(|lease| lease.node == self.node()).expect("this host holds a lease of the cell")
     }
 
-    /// A renewal of its lease.
+    /// A renewal of its lease that says no more than the first version did.
     #[must_use]
     pub fn renewal(&self, state: &State, serial: u64, says: InstanceState) -> Command {
         let LeaseInfo { instance, generation, .. } = *self.lease(state);
-        let renewal = Renewal { instance, generation, line: state.line(), state: says, serial, served: None };
+        let renewal =
+            Renewal { instance, generation, line: state.line(), state: says, serial, served: None, knows: None };
         Command::Renew(Signed::seal(&self.keys, &renewal))
     }
 
-    /// A renewal of its lease that says which release it serves.
+    /// A renewal of its lease that says which release it serves, and that it knows of the current one.
     #[must_use]
     pub fn serving(&self, state: &State, serial: u64, release: u64, stuck: Option<&str>) -> Command {
         let LeaseInfo { instance, generation, .. } = *self.lease(state);
         let served = Some(Served { release, stuck: stuck.map(str::to_owned) });
-        let (line, state) = (state.line(), InstanceState::Running);
-        Command::Renew(Signed::seal(&self.keys, &Renewal { instance, generation, line, state, serial, served }))
+        let (line, knows, state) = (state.line(), Some(state.releases.current().info.number), InstanceState::Running);
+        Command::Renew(Signed::seal(&self.keys, &Renewal { instance, generation, line, state, serial, served, knows }))
     }
 
     /// Unsigned writes of its instance under its lease.

@@ -12,7 +12,7 @@ use std::{collections::BTreeMap, time::Duration};
 use minicbor::{Decode, Encode};
 
 use super::{
-    Effects, RULES_OF_CUT, RULES_OF_DRAIN, RULES_OF_SERVED, Refusal, State, no,
+    Effects, RULES_OF_CUT, RULES_OF_DRAIN, RULES_OF_FRESH_STARTS, RULES_OF_SERVED, Refusal, State, no,
     place::{self, Cost, Place},
 };
 use crate::{
@@ -97,6 +97,13 @@ impl Leases {
         }
     }
 
+    /// Another release is current: no host has tried that one yet.
+    pub(super) fn forget_failures(&mut self) {
+        for held in self.by_number.values_mut() {
+            forget_failure(&mut held.info.state, &mut held.info.served);
+        }
+    }
+
     /// A founding lease.
     pub(super) fn found(&mut self, instance: InstanceId, place: Place, why: String, founded: Timestamp) {
         self.generation = 1;
@@ -168,12 +175,16 @@ impl State {
             return Err(no(Code::Conflict, format!("renewal {} is behind {serial}", renewal.serial)));
         }
         let now = self.time;
-        let held = self.leases.by_number.get_mut(&renewal.instance.number).expect("it was found held just above");
-        let state = bounded(renewal.state);
-        let served = renewal
+        let mut state = bounded(renewal.state);
+        let mut served = renewal
             .served
             .filter(|_| self.rules >= RULES_OF_SERVED)
             .map(|served| Served { stuck: served.stuck.map(cut), ..served });
+        let is_behind = renewal.knows.is_some_and(|known| known < self.releases.current().info.number);
+        if is_behind && self.rules >= RULES_OF_FRESH_STARTS {
+            forget_failure(&mut state, &mut served);
+        }
+        let held = self.leases.by_number.get_mut(&renewal.instance.number).expect("it was found held just above");
         let head_changed = held.info.state != state || held.info.served != served;
         held.info.state = state;
         held.info.served = served;
@@ -314,6 +325,16 @@ pub(super) fn down(verdicts: &[Signed<RecordBody>], about: NodeId, now: Timestam
         }
     }
     Ok(())
+}
+
+/// What a host has said, without what did not start.
+fn forget_failure(state: &mut InstanceState, served: &mut Option<Served>) {
+    if matches!(state, InstanceState::Failed(_)) {
+        *state = InstanceState::Starting;
+    }
+    if let Some(served) = served {
+        served.stuck = None;
+    }
 }
 
 /// What a host says, cut where its words are too many.

@@ -1,7 +1,7 @@
 //! What a tenant's signed commands do, and what instances write under their leases: the two signers whose commands are
 //! made exactly once.
 use super::{
-    Effects, RULES_OF_CONVERGING, Refusal, State, TENANT_SKEW_MAX, found, no,
+    Effects, RULES_OF_CONVERGING, RULES_OF_FRESH_STARTS, Refusal, State, TENANT_SKEW_MAX, found, no,
     place::{self, Keeper},
     release,
 };
@@ -78,9 +78,7 @@ impl State {
             return Err(no(Code::Conflict, detail));
         }
         place::durable(&release.workload, &self.keepers(), receipts)?;
-        self.policy = release.policy.clone();
-        let number = self.releases.push(release, None, self.time);
-        Ok(Effects::head(Outcome::Released(number)))
+        Ok(self.make_current(release, None))
     }
 
     /// Makes what an earlier release said current again: its workload, environment, domains and policy, its scale included.
@@ -89,10 +87,15 @@ impl State {
             let detail = format!("release {to} is not among the {} retained ones", release::RELEASES_MAX);
             return Err(no(Code::NotFound, detail));
         };
-        let release = retained.release.clone();
+        Ok(self.make_current(retained.release.clone(), Some(to)))
+    }
+
+    fn make_current(&mut self, release: Release, rolled_back_to: Option<u64>) -> Effects {
         self.policy = release.policy.clone();
-        let number = self.releases.push(release, Some(to), self.time);
-        Ok(Effects::head(Outcome::Released(number)))
+        if self.rules >= RULES_OF_FRESH_STARTS {
+            self.leases.forget_failures();
+        }
+        Effects::head(Outcome::Released(self.releases.push(release, rolled_back_to, self.time)))
     }
 
     /// The nodes whose receipts count for a release: members, and holders of leases.

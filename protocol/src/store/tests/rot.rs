@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     random::Seed,
-    store::{Blocks, DiskFault, Rot, SegmentId, StoreConfig, StoreOp, segment::FRAMES_AT},
+    store::{Blocks, DiskFault, Rot, SegmentId, StoreConfig, StoreOp, frame::HEADER_BYTES, segment::FRAMES_AT},
 };
 
 const FIRST: SegmentId = SegmentId(1);
@@ -154,8 +154,11 @@ fn rot_in_a_large_frame_with_which_the_log_begins_takes_only_that_frame() {
     bench.rest();
     let (oldest, _) = bench.blocks.segments()[0];
     assert_ne!(oldest, FIRST);
-    bench.blocks.flip_bit(oldest, FRAMES_AT + 2_000, 0);
-    assert_eq!(bench.reopen().boot().keyed[&"peer".into()], "whole".into());
+    for byte in (0..HEADER_BYTES).chain([2_000]) {
+        bench.blocks.flip_bit(oldest, FRAMES_AT + byte, 0);
+        assert_eq!(bench.reopen_copy().boot().keyed[&"peer".into()], "whole".into(), "byte {byte}");
+        bench.blocks.flip_bit(oldest, FRAMES_AT + byte, 0);
+    }
 }
 
 #[test]

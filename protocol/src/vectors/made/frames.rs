@@ -181,6 +181,10 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
                 ..hello()
             })),
         ),
+        (
+            "Hello, of a node that asks the time again",
+            Frame::Hello(Box::new(Hello { asks_the_time: Some(true), ..hello() })),
+        ),
         ("Gossip Records", gossip(G::Records(vec![parcel.clone()]))),
         ("Gossip Announce", gossip(G::Announce((1..=3).map(header).collect()))),
         ("Gossip Graft", gossip(G::Graft(Tier::Mesh))),
@@ -200,7 +204,8 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
         ("Gossip Ack", gossip(G::Ack(1))),
         ("Gossip Probe", gossip(G::Probe(host.node()))),
         ("Gossip Probed", gossip(G::Probed(host.node()))),
-        ("Gossip Watch", gossip(G::Watch(parcel))),
+        ("Gossip Watch", gossip(G::Watch { presence: parcel.clone(), ended: None })),
+        ("Gossip Watch, ended", gossip(G::Watch { presence: parcel, ended: Some(true) })),
         ("Gossip Subscribe", gossip(G::Subscribe(vec![Subject::of(b"guestbook.example.org")]))),
         ("Gossip Observers", gossip(G::Observers { inner: vec![contact()], outer: Vec::new() })),
         (

@@ -274,3 +274,40 @@ fn a_wiped_disk_or_a_wrong_generation_ends_no_lease() {
     let end = Repair::EndLease { instance, generation: 9, evidence: Evidence::Policy };
     definite(&story.refused(Command::Repair(Box::new(end))), Code::Conflict);
 }
+
+/// Why the first host's instance does not start, as the cell says.
+fn failure(story: &Story) -> Option<String> {
+    let lease = story.host(0).lease(&story.state);
+    match &lease.state {
+        InstanceState::Failed(why) => Some(why.clone()),
+        InstanceState::Starting | InstanceState::Running => lease.served.as_ref()?.stuck.clone(),
+    }
+}
+
+#[test]
+fn that_a_release_does_not_start_is_not_held_against_the_next_however_late_it_is_said() {
+    let mut story = Story::of(3).by_the_newest_rules();
+    let host = story.host(0);
+    story.tenant(TenantAction::Rollback { to: 1 });
+    let [said, under_way] = [1, 2].map(|serial| host.serving(&story.state, serial, 1, Some("it traps")));
+    story.apply(said);
+    assert_eq!(failure(&story).as_deref(), Some("it traps"));
+
+    assert_eq!(story.tenant(TenantAction::Rollback { to: 1 }), Outcome::Released(3));
+    assert_eq!(failure(&story), None);
+    assert_eq!((story.apply(under_way), failure(&story)), (Outcome::Done, None));
+    assert_eq!(host.lease(&story.state).state, InstanceState::Running, "the first one goes on serving");
+
+    story.apply(host.serving(&story.state, 3, 1, Some("it traps too")));
+    assert_eq!(failure(&story).as_deref(), Some("it traps too"));
+}
+
+#[test]
+fn an_instance_that_never_started_starts_afresh_with_the_next_release_but_not_by_earlier_rules() {
+    for (mut story, after) in [(Story::of(3).by_the_newest_rules(), None), (Story::of(3), Some("it traps"))] {
+        story.apply(story.host(0).renewal(&story.state, 1, InstanceState::Failed("it traps".to_owned())));
+        assert_eq!(failure(&story).as_deref(), Some("it traps"));
+        story.tenant(TenantAction::Rollback { to: 1 });
+        assert_eq!(failure(&story).as_deref(), after);
+    }
+}
