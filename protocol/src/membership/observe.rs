@@ -29,8 +29,8 @@ pub(super) const fn inner_of(observers: usize) -> usize {
     observers.div_ceil(2)
 }
 
-/// Nodes of other jurisdictions that one node watches; more who ask are not watched. Half as many again as come to a gate on average when
-/// all jurisdictions ask the most that they do.
+/// Nodes of other jurisdictions that one node watches; more who ask are not watched. Some 40 ask a gate where all jurisdictions are of the size
+/// at which most do.
 const OUTER_WATCHED_MAX: usize = 64;
 
 /// How long a `Watch` or `Subscribe` holds.
@@ -283,7 +283,8 @@ impl Membership {
         self.watch_node(now, from, jurisdiction, Post::Asked(now.instant + ASKED_FOR));
     }
 
-    /// A node abroad has other observers now, or needs none. What was said against it is taken back first, and then the watch lapses.
+    /// A node abroad has other observers now, or needs none. If a word against it stands, the watch goes on until it lapses: only who watches
+    /// takes that back.
     pub(super) fn on_watch_ended(&mut self, from: NodeId) {
         let is_over = |it: &Watched| matches!(it.post, Post::Asked(_)) && it.said == Liveness::Alive;
         if self.watch.watched.get(&from).is_some_and(is_over) {

@@ -117,11 +117,13 @@ impl<'a> Stretch<'a> {
         Some(Header { seq: number(8)?, synced: number(16)?, life: number(24)?, previous })
     }
 
-    /// Whether the frame with this check stood at `offset`. Of a header that has rotted, the check or what it is over may be left.
-    pub(super) fn held(&self, offset: u64, check: Check) -> bool {
-        self.fields(offset).is_some_and(|fields| {
-            fields[56..64] == check.0 || header_check(self.key, self.segment, offset, &fields[..56]) == check
-        })
+    /// Whether what stands at `offset` was the frame before `next`. Of a header that has rotted, the check or what it is over may be left.
+    /// The length must be too: a write that went astray bears its check to another place.
+    pub(super) fn precedes(&self, offset: u64, next: &Frame<'_>) -> bool {
+        let (Some(fields), named) = (self.fields(offset), next.header.previous) else { return false };
+        let is_named =
+            fields[56..64] == named.0 || header_check(self.key, self.segment, offset, &fields[..56]) == named;
+        is_named && offset + frame_bytes(payload_bytes(fields)) == next.offset
     }
 
     /// The bytes of a header at `offset`.
@@ -134,7 +136,7 @@ impl<'a> Stretch<'a> {
     pub(super) fn read(&self, offset: u64) -> Option<Frame<'a>> {
         let header = self.header(offset)?;
         let (fields, rest) = self.bytes[index(offset - self.base)..].split_at(index(HEADER_BYTES));
-        let len = u32::from_le_bytes(fields[4..8].try_into().ok()?) as usize;
+        let len = payload_bytes(fields);
         let payload = rest.get(..len)?;
         if fields[40..56] != payload_check(self.key, payload) {
             return None;
@@ -165,6 +167,11 @@ impl<'a> Stretch<'a> {
         let at = from + skipped as u64 * ALIGN;
         (index(at - self.base) + index(HEADER_BYTES) <= self.bytes.len()).then_some(at)
     }
+}
+
+/// As a header says.
+fn payload_bytes(fields: &[u8]) -> usize {
+    u32::from_le_bytes([fields[4], fields[5], fields[6], fields[7]]) as usize
 }
 
 fn payload_check(key: Key, payload: &[u8]) -> [u8; 16] {
@@ -226,6 +233,14 @@ mod tests {
         assert!(Stretch { base: 8192, ..stretch(&bytes) }.read(8192).is_none());
         assert!(Stretch { segment: SegmentId(2), ..stretch(&bytes) }.read(4096).is_none());
         assert!(Stretch { key: Key([8; 32]), ..stretch(&bytes) }.read(4096).is_none());
+    }
+
+    #[test]
+    fn a_frame_precedes_the_next_only_where_it_was_written() {
+        let (bytes, second) = two_frames();
+        let next = stretch(&bytes).read(second).unwrap();
+        assert!(stretch(&bytes).precedes(4096, &next));
+        assert!(!Stretch { base: 2048, ..stretch(&bytes) }.precedes(2048, &next));
     }
 
     #[test]

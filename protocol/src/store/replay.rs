@@ -156,7 +156,7 @@ impl Replay {
         let gap_bytes = self.unexplained_bytes + frame.offset - offset;
         // Where the log begins, the first frame's header says which it was, or this frame names it as the one before. Else as many are
         // lost as would fit.
-        let named = || frame.header.seq.checked_sub(1).filter(|_| stretch.held(offset, frame.header.previous));
+        let named = || frame.header.seq.checked_sub(1).filter(|_| stretch.precedes(offset, frame));
         let first = stretch.header(offset).map(|first| first.seq).or_else(named);
         let first = first.filter(|first| self.unexplained_bytes == 0 && *first < frame.header.seq);
         let first_lost = match (self.last, first) {

@@ -154,7 +154,8 @@ fn rot_in_a_large_frame_with_which_the_log_begins_takes_only_that_frame() {
     bench.rest();
     let (oldest, _) = bench.blocks.segments()[0];
     assert_ne!(oldest, FIRST);
-    for byte in (0..HEADER_BYTES).chain([2_000]) {
+    let but_the_length = (0..4).chain(8..HEADER_BYTES);
+    for byte in but_the_length.chain([2_000]) {
         bench.blocks.flip_bit(oldest, FRAMES_AT + byte, 0);
         assert_eq!(bench.reopen_copy().boot().keyed[&"peer".into()], "whole".into(), "byte {byte}");
         bench.blocks.flip_bit(oldest, FRAMES_AT + byte, 0);
