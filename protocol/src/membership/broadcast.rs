@@ -148,7 +148,7 @@ impl Membership {
     /// Takes in records from a peer.
     pub(super) fn take(&mut self, now: Now, from: NodeId, parcels: Vec<Parcel>, how: How) {
         if how == How::Found {
-            self.show_refutation(from, &parcels);
+            self.show_what_is_newer(from, &parcels);
         }
         for Parcel(mut record) in parcels {
             self.set.share(&mut record);

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     id::NodeId,
     planted::{self, Planted},
-    record::{BUCKETS, Header, Kind, Settled, Standing, Subject, Tier},
+    record::{BUCKETS, Header, Kind, Settled, Shared, Standing, Subject, Tier},
     time::Now,
 };
 
@@ -41,14 +41,22 @@ impl Membership {
         self.send_found(node, verdicts);
     }
 
-    /// The other side of that, abroad: whoever shows this node verdicts that it has refuted has missed its presence.
-    pub(super) fn show_refutation(&mut self, to: NodeId, shown: &[Parcel]) {
-        let is_refuted = |it: Verdict| it.about == self.me && it.incarnation < self.own.incarnation;
-        if shown.iter().filter_map(|it| Verdict::read(it)).any(is_refuted)
-            && !self.shares(Tier::Home, to)
-            && let Some(presence) = self.set.find(Tier::Home, Kind::PRESENCE, Subject(self.me.0))
-        {
-            self.send(to, Message::Found(vec![Parcel(presence.clone())]));
+    /// The other side of that, abroad: whoever shows this node verdicts that it has refuted has missed its presence, and whoever shows some
+    /// that were taken back has missed that.
+    pub(super) fn show_what_is_newer(&mut self, to: NodeId, shown: &[Parcel]) {
+        let newer = |record: &Shared| {
+            let verdict = Verdict::read(record).filter(|it| it.about == self.me)?;
+            if verdict.incarnation < self.own.incarnation {
+                return self.set.find(Tier::Home, Kind::PRESENCE, Subject(self.me.0));
+            }
+            self.set
+                .find(Tier::Home, Kind::VERDICT, record.body.subject)
+                .filter(|ours| ours.body.order > record.body.order)
+        };
+        let newer: BTreeMap<_, _> = shown.iter().filter_map(|it| newer(&it.0)).map(|it| (it.hash, it)).collect();
+        if !newer.is_empty() && !self.shares(Tier::Home, to) {
+            let parcels = newer.into_values().map(|it| Parcel(self.with_certificate(it))).collect();
+            self.send_found(to, parcels);
         }
     }
 

@@ -410,14 +410,22 @@ fn a_subscriber_elsewhere_hears_that_a_node_is_down_and_that_it_is_back() {
 
 /// A hunt's seed 289.
 #[test]
-fn a_subscriber_elsewhere_who_lost_a_refutation_is_told_it_again() {
-    let (mut world, about, subscriber) = cut_off_and_counted_down();
-    world.cut = Box::new(move |a, b| *a == subscriber || *b == subscriber);
-    world.run(secs(5));
-    assert!(world.hosts[&about].member.incarnation() > world.presence(subscriber, about).incarnation);
-    world.cut = Box::new(|_, _| false);
-    world.run(secs(5));
-    assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Alive));
+fn a_subscriber_elsewhere_who_lost_a_refutation_or_that_verdicts_were_taken_back_is_told_again() {
+    for refutes in [true, false] {
+        let (mut world, about, subscriber) = cut_off_and_counted_down();
+        world.cut = Box::new(move |a, b| *a == subscriber || *b == subscriber);
+        world.run(secs(3));
+        if refutes {
+            let accuser = world.of(world.laws[&about]).into_iter().find(|node| *node != about).expect("it has fellows");
+            lie(&mut world, accuser, about, 1);
+        }
+        world.run(secs(2));
+        let has_refuted = world.hosts[&about].member.incarnation() > world.presence(subscriber, about).incarnation;
+        assert_eq!((has_refuted, last_verdict(&world, subscriber, about)), (refutes, Some(Liveness::Down)));
+        world.cut = Box::new(|_, _| false);
+        world.run(secs(5));
+        assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Alive), "refutes: {refutes}");
+    }
 }
 
 #[test]
