@@ -258,7 +258,7 @@ impl Network {
 
     /// Whether a node believes in its link to a peer.
     pub(crate) fn is_up_at(&self, node: u32, peer: u32) -> bool {
-        self.links.get(&(node.min(peer), node.max(peer))).is_some_and(|link| link.up[end(node, peer)])
+        self.known(node, peer).is_some_and(|link| link.up[end(node, peer)])
     }
 
     /// Whether a cut has a node on the side that it cuts off.

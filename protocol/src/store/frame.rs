@@ -238,7 +238,7 @@ mod tests {
     #[test]
     fn a_frame_precedes_the_next_only_where_it_was_written() {
         let (bytes, second) = two_frames();
-        let next = stretch(&bytes).read(second).unwrap();
+        let next = stretch(&bytes).read(second).expect("it was sealed just above");
         assert!(stretch(&bytes).precedes(4096, &next));
         assert!(!Stretch { base: 2048, ..stretch(&bytes) }.precedes(2048, &next));
     }

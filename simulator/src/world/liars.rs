@@ -7,7 +7,6 @@ use super::{Beat, SECOND, WORLD, World};
 use crate::{
     host::Daemon,
     liar::{self, Act, Lie, Stage},
-    network::end,
     population::address,
     report::{LiarsShown, Property},
     scenario,
@@ -154,7 +153,7 @@ impl<D: Daemon> World<D> {
     pub(super) fn lie_on(&mut self) {
         let liars: Vec<u32> = self.liars.of.keys().copied().filter(|node| self.runs(*node)).collect();
         for node in liars {
-            let open = |peer: &u32| self.network.known(node, *peer).is_some_and(|link| link.up[end(node, *peer)]);
+            let open = |peer: &u32| self.network.is_up_at(node, *peer);
             let peers: Vec<NodeId> = self.hosts[node as usize]
                 .peers
                 .iter()
