@@ -81,6 +81,20 @@ fn a_mistake_is_drawn_where_it_stands_also_in_an_included_file() {
 }
 
 #[test]
+fn a_run_that_violates_nothing_is_looked_into_by_its_scenario_and_seed() {
+    let person = Person::new();
+    let shipped = |name: &str| format!("{}/../simulator/scenarios/{name}.toml", env!("CARGO_MANIFEST_DIR"));
+    let (three, crowd) = (shipped("three"), shipped("broadcast-100k"));
+    let whole = person.asks(&["sim", "replay", &three, "--seed", "7"]);
+    assert_eq!(whole["trace_hash"], person.asks(&["sim", "run", &three, "--seed", "7"])["trace_hash"]);
+    let said = person.types(&["sim", "replay", &three, "--seed", "7", "--until", "20", "--node", "2"]);
+    let is_shown = said.out.contains("stopped at 20.0") && said.out.contains("node 2 of");
+    assert!(said.code == 0 && is_shown && !said.out.contains("capsule"), "{}{}", said.out, said.err);
+    person.types(&["sim", "replay", &three]).failed(2, &["is a scenario", "--seed 1"]);
+    person.types(&["sim", "replay", &crowd, "--seed", "1"]).failed(2, &["a crowd"]);
+}
+
+#[test]
 fn a_hunt_answers_in_numbers_and_its_capsule_plays_back() {
     let person = Person::new();
     let said =

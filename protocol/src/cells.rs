@@ -178,7 +178,7 @@ pub struct Cells {
     config: CellConfig,
     seed: Seed,
     identity: NodeIdentity,
-    open: BTreeMap<CellId, Replica>,
+    open: BTreeMap<CellId, Box<Replica>>,
     /// Those that have left memory.
     resting: BTreeMap<CellId, Box<Resting>>,
     /// Of those in memory, which came back soon after they had left it.
@@ -280,7 +280,7 @@ impl Cells {
     #[must_use]
     pub fn description(&self, cell: CellId) -> Option<Arc<Description>> {
         let resting = || self.resting.get(&cell).map(|resting| resting.dormant.description());
-        self.open.get(&cell).and_then(Replica::description).or_else(resting)
+        self.open.get(&cell).and_then(|replica| replica.description()).or_else(resting)
     }
 
     /// How fresh the copy of a cell here is; `None`: there is none.
@@ -352,7 +352,7 @@ impl Cells {
     }
 
     fn adopt(&mut self, now: Now, cell: CellId, replica: Replica) {
-        self.open.insert(cell, replica);
+        self.open.insert(cell, Box::new(replica));
         self.drain(now, cell);
         self.tell_of_this_node(now, cell);
     }
@@ -543,7 +543,7 @@ impl Cells {
         let Message::Raft { message: raft, .. } = message else { return false };
         let other = |replica: &Replica| replica.state().is_none() && replica.replica().0 != raft.to;
         let expected = self.expected.get(&cell).is_some_and(|until| now.instant < *until);
-        expected && raft.to != 0 && self.open.get(&cell).is_some_and(other)
+        expected && raft.to != 0 && self.open.get(&cell).map(Box::as_ref).is_some_and(other)
     }
 
     fn received(&mut self, now: Now, from: NodeId, cell: CellId, message: Message) {

@@ -21,7 +21,7 @@ use crate::{
 /// No frame is longer: larger things go by transfer.
 pub const FRAME_BYTES_MAX: usize = 2 << 20;
 
-/// What the question where somebody is counts for in a peer's quota of records: some 0.3 ms with a full address book.
+/// What the question where somebody is counts for in a peer's quota of records: it reads all of a full address book.
 const FIND_WORTH_RECORDS: usize = 16;
 
 /// One message from node to node.

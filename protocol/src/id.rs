@@ -81,6 +81,8 @@ macro_rules! ids {
                 let [a, b, c, d, e, f, g, h, ..] = self.0;
                 u64::from_be_bytes([a, b, c, d, e, f, g, h])
             }
+
+            const IS_EVEN: bool = true;
         }
 
         impl fmt::Display for $name {

@@ -15,7 +15,7 @@ use std::{
     any::Any,
     cell::RefCell,
     cmp::Ordering,
-    collections::HashMap,
+    collections::{BTreeMap, BTreeSet, HashMap},
     fmt,
     hash::{BuildHasherDefault, Hasher},
     marker::PhantomData,
@@ -24,9 +24,6 @@ use std::{
 };
 
 use crate::{prefetch::prefetch, random::mix, time::Timestamp};
-
-/// Entries of a block, on average. More: whoever differs in one entry has more for itself; fewer: longer lists of blocks.
-const BLOCK: u128 = 32;
 
 /// A block with more is cut in half wherever that is, so that keys which somebody chose cannot make a map slow.
 const BLOCK_MAX: usize = 256;
@@ -97,6 +94,9 @@ impl<A: Fingerprint, B: Fingerprint> Fingerprint for (A, B) {
 pub trait Key: Fingerprint + Ord + Copy + Send + Sync + 'static {
     /// Of two keys the lesser one has no greater head. The more of them differ in it, the faster they are found.
     fn head(&self) -> u64;
+
+    /// Whether heads are spread evenly, as those of hashes are: then one says by itself where in a map it is.
+    const IS_EVEN: bool = false;
 }
 
 impl Key for u64 {
@@ -115,6 +115,8 @@ impl<A: Key, B: Key> Key for (A, B) {
     fn head(&self) -> u64 {
         self.0.head()
     }
+
+    const IS_EVEN: bool = A::IS_EVEN;
 }
 
 /// What a value can be.
@@ -140,19 +142,24 @@ struct Place<K, V> {
 type Found = (usize, Result<usize, usize>);
 
 /// An ordered map: see the module. Finding costs O(log n), a change O(log n + √n) with a small factor.
+///
+/// A block has `BLOCK` entries on average. More: whoever differs in one entry has more for itself; fewer: longer lists of blocks.
 #[derive(Clone)]
-pub struct InternedMap<K, V> {
+pub struct InternedMap<K, V, const BLOCK: u128 = 32> {
     blocks: Vec<Place<K, V>>,
     len: usize,
 }
 
-impl<K, V> Default for InternedMap<K, V> {
+/// One in which each node has some entries of its own among those that all have: of its peers abroad, say.
+pub type MixedMap<K, V> = InternedMap<K, V, 8>;
+
+impl<K, V, const BLOCK: u128> Default for InternedMap<K, V, BLOCK> {
     fn default() -> Self {
         Self { blocks: Vec::new(), len: 0 }
     }
 }
 
-impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for InternedMap<K, V> {
+impl<K: fmt::Debug, V: fmt::Debug, const BLOCK: u128> fmt::Debug for InternedMap<K, V, BLOCK> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_map()
             .entries(self.blocks.iter().flat_map(|it| &it.block.entries).map(|(key, value)| (key, value)))
@@ -162,11 +169,6 @@ impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for InternedMap<K, V> {
 
 fn print_of<K: Key, V: Value>(key: &K, value: &V) -> u128 {
     both(key.fingerprint(), value.fingerprint())
-}
-
-/// Whether a block begins with this key wherever it is.
-fn begins_a_block<K: Key>(key: &K) -> bool {
-    key.fingerprint().is_multiple_of(BLOCK)
 }
 
 /// The place of the last item that `is_before`, of items that begin with all such; 0 if there is none. It looks at several at a time, which
@@ -181,6 +183,27 @@ fn last_of<T>(items: &[T], is_before: impl Fn(&T) -> bool) -> usize {
         end = end.min(first + step);
     }
     first
+}
+
+/// The same where it is likely to be near the place of `head` between the `heads` that the items begin and end with: see `crate::flat`.
+fn last_near<T>(items: &[T], head: u64, heads: (u64, u64), is_before: impl Fn(&T) -> bool) -> usize {
+    const NEAR: usize = 16;
+    let (part, whole) = (head.saturating_sub(heads.0), heads.1.saturating_sub(heads.0));
+    let (mut first, mut end) = (0, items.len());
+    let guess = part / (whole / end.max(1) as u64).saturating_add(1);
+    let mut at = usize::try_from(guess).unwrap_or(usize::MAX);
+    for _ in 0..NEAR {
+        if end - first <= 1 {
+            return first;
+        }
+        at = at.clamp(first + 1, end - 1);
+        if is_before(&items[at]) {
+            first = at;
+        } else {
+            end = at;
+        }
+    }
+    first + last_of(&items[first..end], is_before)
 }
 
 impl<K: Key, V: Value> Place<K, V> {
@@ -227,7 +250,12 @@ impl<K: Key, V: Value> Place<K, V> {
     }
 }
 
-impl<K: Key, V: Value> InternedMap<K, V> {
+impl<K: Key, V: Value, const BLOCK: u128> InternedMap<K, V, BLOCK> {
+    /// Whether a block begins with this key wherever it is.
+    fn begins_a_block(key: &K) -> bool {
+        key.fingerprint().is_multiple_of(BLOCK)
+    }
+
     /// How many entries there are.
     #[must_use]
     pub const fn len(&self) -> usize {
@@ -243,9 +271,15 @@ impl<K: Key, V: Value> InternedMap<K, V> {
     fn find(&self, key: &K) -> Found {
         let head = key.head();
         let is_before = |it: &Place<K, V>| it.head < head || (it.head == head && it.first() <= key);
-        let at = last_of(&self.blocks, is_before);
-        let Some(entries) = self.blocks.get(at).map(|it| &it.block.entries) else { return (at, Err(0)) };
-        let place = last_of(entries, |(it, _)| it.head() < head || (it.head() == head && it <= key));
+        let at = if K::IS_EVEN {
+            last_near(&self.blocks, head, (0, u64::MAX), is_before)
+        } else {
+            last_of(&self.blocks, is_before)
+        };
+        let Some(Place { head: from, block }) = self.blocks.get(at) else { return (at, Err(0)) };
+        let heads = (*from, self.blocks.get(at + 1).map_or(u64::MAX, |next| next.head));
+        let entries = &block.entries;
+        let place = last_near(entries, head, heads, |(it, _)| it.head() < head || (it.head() == head && it <= key));
         match entries[place].0.cmp(key) {
             Ordering::Equal => (at, Ok(place)),
             Ordering::Less => (at, Err(place + 1)),
@@ -294,12 +328,12 @@ impl<K: Key, V: Value> InternedMap<K, V> {
         };
         self.len += 1;
         let is_first = place == 0;
-        if is_first && self.blocks.first().is_none_or(|it| begins_a_block(it.first())) {
+        if is_first && self.blocks.first().is_none_or(|it| Self::begins_a_block(it.first())) {
             self.blocks.insert(0, Place::of(vec![(key, value)]));
             return None;
         }
         let it = &mut self.blocks[at];
-        if !is_first && begins_a_block(&key) {
+        if !is_first && Self::begins_a_block(&key) {
             let (head, tail) = it.block.entries.split_at(place);
             let tail = std::iter::once((key, value)).chain(tail.iter().cloned()).collect();
             *it = Place::of(head.to_vec());
@@ -342,6 +376,27 @@ impl<K: Key, V: Value> InternedMap<K, V> {
             before.change(print, |entries| entries.extend_from_slice(&rest.entries));
         }
         Some(gone)
+    }
+
+    /// The keys at which another map has anything else than this one, in order, each with what this one has. One stretch of keys is
+    /// `left_out`. Blocks that are equal or lie within it are not read.
+    pub fn differences<'a>(&'a self, other: &'a Self, left_out: impl Fn(&K) -> bool) -> Vec<(K, Option<&'a V>)> {
+        let apart = |one: &'a Self, other: &Self| -> BTreeMap<K, &'a V> {
+            let is_left_out = |at: usize| one.blocks.get(at).is_some_and(|it| left_out(it.first()));
+            let is_there = |it: &Place<K, V>| {
+                let same = other.blocks.get(other.find(it.first()).0);
+                same.is_some_and(|same| same.block.print == it.block.print)
+            };
+            let blocks = one.blocks.iter().enumerate();
+            let read = blocks.filter(|(at, it)| !(is_left_out(*at) && is_left_out(at + 1) || is_there(it)));
+            let entries = read.flat_map(|(_, it)| &it.block.entries).filter(|(key, _)| !left_out(key));
+            entries.map(|(key, value)| (*key, value)).collect()
+        };
+        let (ours, theirs) = (apart(self, other), apart(other, self));
+        let print = |of: &BTreeMap<K, &V>, key| of.get(key).map(|value| value.fingerprint());
+        let keys: BTreeSet<&K> = ours.keys().chain(theirs.keys()).collect();
+        let unequal = keys.into_iter().filter(|key| print(&ours, *key) != print(&theirs, *key));
+        unequal.map(|key| (*key, ours.get(key).copied())).collect()
     }
 
     /// Fetches what is this map's own, the list of its blocks: see [`crate::prefetch`].
@@ -473,11 +528,10 @@ fn gather<K: Key, V: Value>(block: &Arc<Block<K, V>>) {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use proptest::prelude::*;
 
     use super::*;
+    use crate::id::NodeId;
 
     type Map = InternedMap<u64, u64>;
 
@@ -509,11 +563,29 @@ mod tests {
         assert_eq!(blocks(&one), blocks(&other));
     }
 
+    /// Hashes, and keys that claim to be as even and are not.
+    #[test]
+    fn keys_are_found_wherever_they_were_guessed_to_be() {
+        let crowded =
+            |number: u32| NodeId(std::array::from_fn(|at| number.to_be_bytes().get(at).copied().unwrap_or(0)));
+        let hashed = |number: u32| NodeId::of(&number.to_be_bytes());
+        for key in [&crowded as &dyn Fn(u32) -> NodeId, &hashed] {
+            let mut map = InternedMap::<NodeId, u64>::default();
+            for number in (0..6_000).step_by(2) {
+                map.insert(key(number), number.into());
+            }
+            assert!(map.keys().is_sorted());
+            assert!(
+                (0..6_000).all(|number| map.get(&key(number)).copied() == (number % 2 == 0).then_some(number.into()))
+            );
+        }
+    }
+
     /// Nobody can choose keys that begin no block, and have others move a long list for each.
     #[test]
     fn blocks_are_bounded_whatever_the_keys_are() {
         let mut map = Map::default();
-        for key in (0..100_000).filter(|key| !begins_a_block(key)) {
+        for key in (0..100_000).filter(|key| !Map::begins_a_block(key)) {
             map.insert(key, 0);
         }
         assert!(map.blocks.iter().all(|it| it.len() <= BLOCK_MAX));
@@ -560,6 +632,10 @@ mod tests {
             prop_assert!(map.range(50..=300).eq(model.range(50..=300)));
             prop_assert_eq!(map.len(), map.iter().count());
             prop_assert_eq!(copy.len(), copy.iter().count());
+            let left_out = |key: &u64| (100..250).contains(key);
+            let unequal = (0..400).filter(|key| !left_out(key) && map.get(key) != copy.get(key));
+            let unequal: Vec<_> = unequal.map(|key| (key, map.get(&key))).collect();
+            prop_assert_eq!(map.differences(&copy, left_out), unequal);
         }
     }
 }

@@ -13,6 +13,7 @@ mod calling;
 mod converging;
 mod departing;
 mod fetches;
+mod herald;
 mod loading;
 mod loss;
 mod roll;
@@ -222,6 +223,7 @@ impl Node {
         for kind in [Kind::OPERATOR, Kind::CHARTER] {
             this.membership.demand(kind, charter::rule);
         }
+        this.membership.take_for_renewals(Kind::OFFER, capacity::Offer::is_like);
         this.membership.demand_of_outsiders(charter::rule_for_outsiders);
         for part in PARTS {
             this.drain(part);
@@ -515,7 +517,7 @@ impl Node {
 
     fn on_learned(&mut self, record: Shared) {
         if record.body.kind == Kind::PRESENCE
-            && let Some(presence) = record.content::<membership::Presence>()
+            && let Some(presence) = record.says::<membership::Presence>()
         {
             let (peer, addresses) = (NodeId(record.signer().0), presence.addresses.clone());
             let source = reach::Source::Signed;
@@ -652,6 +654,7 @@ impl Node {
         match output {
             HostOutput::Send { to, message } => self.send(to, Frame::Birth(message)),
             HostOutput::Fetch { from, content, size_bytes } => self.fetch(Fetcher::Host, from, content, size_bytes),
+            HostOutput::Hint(place) => self.hint(place.node, place.addresses),
             HostOutput::Open(genesis) => self.hand(HandOver::Cells(cells::Input::Found(genesis))),
             HostOutput::Host(description) => {
                 let description = (*description).into();

@@ -28,11 +28,21 @@ use crate::{blocks::Blocks, check::no_panic::Tail, clock::Clock, memo::Bits, tap
 pub trait Daemon: Machine<Input = Input, Output = Output> + Send + 'static {
     /// Opens it on what its disk held.
     fn open(config: Config, seed: Seed, boot: Boot, now: Now) -> Self;
+
+    /// As [`Node::know_bindings_as`], if it can.
+    fn know_bindings_as(&mut self, now: Now, fellow: &Self) -> bool {
+        let _ = (now, fellow);
+        false
+    }
 }
 
 impl Daemon for Node {
     fn open(config: Config, seed: Seed, boot: Boot, now: Now) -> Self {
         Self::open(config, seed, boot, now)
+    }
+
+    fn know_bindings_as(&mut self, now: Now, fellow: &Self) -> bool {
+        Self::know_bindings_as(self, now, fellow)
     }
 }
 

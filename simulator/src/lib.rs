@@ -50,7 +50,7 @@ use bocage_protocol::node::Node;
 pub use capsule::Capsule;
 pub use host::Daemon;
 pub use page::write_report;
-pub use replay::{Replayed, replay};
+pub use replay::{Replayed, replay, replay_run};
 pub use report::{Ended, Property, Report, Violation};
 pub use scenario::{Experiment, Layout, Mistake, Question, Scenario, ScenarioError, Variant, Way};
 pub use spectator::{Spectator, Until};

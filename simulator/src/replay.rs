@@ -1,11 +1,11 @@
-//! Playing a capsule back: the run up to a moment, what a node was like then, and which frames led there.
+//! Playing a capsule back, or any run: the run up to a moment, what a node was like then, and which frames led there.
 use std::fmt::Write as _;
 
 use bocage_protocol::node::Node;
 use serde::Serialize;
 
 use crate::{
-    Options, Violation,
+    Bug, Options, Scenario, Violation, alike,
     capsule::Capsule,
     world::{Delivery, NodeShown, World},
 };
@@ -25,8 +25,10 @@ pub struct Replayed {
     pub violations: Vec<Violation>,
     /// Of the run until then.
     pub trace_hash: String,
-    /// The capsule's violation was seen again, at the same time. Unknown where the run was stopped before.
+    /// The capsule's violation was seen again, at the same time. Unknown where the run was stopped before, or was of no capsule.
     pub same: Option<bool>,
+    #[serde(skip)]
+    of_a_capsule: bool,
     /// The node that was asked for, or on which it was violated, or that votes in the first app's cell.
     pub node: Option<NodeShown>,
     /// The last frames that may have led to that, oldest first.
@@ -36,22 +38,34 @@ pub struct Replayed {
 /// Plays a capsule back until a moment, or until what it is about was violated.
 #[must_use]
 pub fn replay(capsule: &Capsule, until_s: Option<f64>, node: Option<u32>) -> Replayed {
-    let options = Options { bug: capsule.bug, recorded: true, until_ns: until_s.map(nanos), ..Options::default() };
-    #[cfg(feature = "planted")]
-    let _planted = crate::Bug::plant(options.bug);
-    let mut world = World::<Node>::new(&capsule.scenario, capsule.seed, &options);
-    world.run();
-    let stopped_at = world.stopped_at();
-    let violations = world.violations().to_vec();
-    let again = violations.iter().find(|violation| violation.property == capsule.property);
+    let replayed = play(&capsule.scenario, capsule.seed, capsule.bug, until_s, node.or(capsule.node));
+    let again = replayed.violations.iter().find(|violation| violation.property == capsule.property);
     let same = again.is_some_and(|violation| (violation.at_s - capsule.at_s).abs() < 1e-6);
     let reached = until_s.is_none_or(|until| nanos(until) + SLACK_NS >= nanos(capsule.at_s));
-    let node = node.or(capsule.node).or_else(|| world.some_voter());
+    Replayed { same: reached.then_some(same), of_a_capsule: true, ..replayed }
+}
+
+/// Plays the run of a scenario and a seed until a moment, or to its end: for what is odd, and violates nothing. `None` for a crowd, which
+/// has no whole nodes to show.
+#[must_use]
+pub fn replay_run(scenario: &Scenario, seed: u64, until_s: Option<f64>, node: Option<u32>) -> Option<Replayed> {
+    (!scenario.is_a_crowd()).then(|| play(scenario, seed, None, until_s, node))
+}
+
+fn play(scenario: &Scenario, seed: u64, bug: Option<Bug>, until_s: Option<f64>, node: Option<u32>) -> Replayed {
+    let options = Options { bug, recorded: true, until_ns: until_s.map(nanos), ..Options::default() };
+    #[cfg(feature = "planted")]
+    let _planted = Bug::plant(bug);
+    let _gathered = alike::gathered(scenario.nodes());
+    let mut world = World::<Node>::new(scenario, seed, &options);
+    world.run();
+    let node = node.or_else(|| world.some_voter());
     Replayed {
-        stopped_at_s: crate::measure::ms(stopped_at) / 1_000.0,
-        violations,
+        stopped_at_s: crate::measure::ms(world.stopped_at()) / 1_000.0,
+        violations: world.violations().to_vec(),
         trace_hash: world.trace_hash(),
-        same: reached.then_some(same),
+        same: None,
+        of_a_capsule: false,
         frames: node.map(|node| world.led_to(node, FRAMES_SHOWN)).unwrap_or_default(),
         node: node.and_then(|node| world.inspect(node)),
     }
@@ -80,7 +94,8 @@ impl Replayed {
         match self.same {
             Some(true) => line(format_args!("the same as in the capsule")),
             Some(false) => line(format_args!("NOT the same as in the capsule: another build of the program made it")),
-            None => line(format_args!("before what the capsule is about")),
+            None if self.of_a_capsule => line(format_args!("before what the capsule is about")),
+            None => {}
         }
         for Violation { property, at_s, node, what } in &self.violations {
             let node = node.map(|node| format!(" on node {node}")).unwrap_or_default();

@@ -1,6 +1,6 @@
 //! The candidate's side of placing: grant or refuse, store and say so, start what was founded.
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -19,6 +19,7 @@ use crate::{
     identity::{Admitted, NodeIdentity},
     machine::{Deadline, Machine, Outbox},
     planted::{self, Planted},
+    reach::Place,
     record::Keyring,
     refusal::{Code, Refusal},
     resources::Resources,
@@ -90,6 +91,8 @@ pub enum Output {
         /// How many at most.
         size_bytes: u64,
     },
+    /// A node that this one is about to need is said to be there.
+    Hint(Place),
     /// Start the replica that this genesis gives to this node. Answered by `Opened`.
     Open(Box<CellGenesis>),
     /// This genesis gives a lease to this node.
@@ -298,7 +301,7 @@ impl Host {
         Ok(())
     }
 
-    fn found(&mut self, from: NodeId, request: RequestId, genesis: Box<CellGenesis>) {
+    fn found(&mut self, from: NodeId, request: RequestId, genesis: Box<CellGenesis>, places: &[Place]) {
         let me = self.identity.node();
         let state = match State::found(&genesis) {
             Ok(state) if genesis.mesh == self.mesh => state,
@@ -316,6 +319,12 @@ impl Host {
         self.agenda.set(purpose, None);
         let cell = state.cell();
         let description = state.description();
+        let members = description.members.iter().map(|member| member.node);
+        let founders: BTreeSet<NodeId> = members.chain(description.leases.iter().map(|lease| lease.node)).collect();
+        if founders.contains(&me) {
+            let place = |node: &NodeId| places.iter().find(|place| place.node == *node && *node != me);
+            founders.iter().filter_map(place).for_each(|place| self.outbox.push(Output::Hint(place.clone())));
+        }
         if description.leases.iter().any(|lease| lease.node == me) {
             self.outbox.push(Output::Host(Box::new(description)));
         }
@@ -343,7 +352,9 @@ impl Machine for Host {
                 Message::Store { context, content, size_bytes, holder } => {
                     self.store(from, &context, content, size_bytes, holder);
                 }
-                Message::Found { context, genesis } => self.found(from, context.request, genesis),
+                Message::Found { context, genesis, places } => {
+                    self.found(from, context.request, genesis, &places.unwrap_or_default());
+                }
                 Message::Candidates { .. }
                 | Message::CandidatesFound { .. }
                 | Message::Granted { .. }
@@ -376,5 +387,34 @@ impl Machine for Host {
 
     fn poll_timeout(&self) -> Option<Deadline> {
         self.agenda.first()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{cell::fixture, context::Context, time::Instant};
+
+    #[test]
+    fn a_founder_is_told_where_the_other_founders_are_and_nobody_else_anything() {
+        let hosts = fixture::hosts(4);
+        let now = Now { instant: Instant::START, wall: fixture::FOUNDED };
+        let hinted = |at: usize| {
+            let place = |host: &fixture::Host| Place { node: host.node(), addresses: vec!["/ip4/192.0.2.7".into()] };
+            let message = Message::Found {
+                context: Context::until(RequestId(1), now.instant + LEASE).to_wire(now),
+                genesis: Box::new(fixture::Founding::of(&hosts[..3]).genesis()),
+                places: Some(hosts.iter().chain(&hosts).map(place).collect()),
+            };
+            let mut host = Host::new(hosts[at].identity(), fixture::mesh(), None);
+            host.handle_input(now, Input::Received { from: hosts[3].node(), message });
+            let outputs = std::iter::from_fn(|| host.poll_output());
+            let hints = outputs.filter_map(|output| if let Output::Hint(place) = output { Some(place) } else { None });
+            let mut places: Vec<_> =
+                hints.filter_map(|it| hosts.iter().position(|host| host.node() == it.node)).collect();
+            places.sort_unstable();
+            places
+        };
+        assert_eq!((hinted(0), hinted(3)), (vec![1, 2], vec![]));
     }
 }

@@ -36,6 +36,7 @@ use crate::{
     machine::{Deadline, Machine, Outbox},
     membership::{Address, GatesOf},
     placement::{self, Placing, Plan, Policy, Want},
+    reach::Place,
     record::Keyring,
     refusal::{Code, Refusal},
     resources::{Jurisdiction, Resources},
@@ -185,7 +186,7 @@ pub struct Sponsor {
     placing: Option<Arc<dyn Placing>>,
     gates: BTreeMap<Jurisdiction, GatesOf>,
     admitted: Admitted,
-    projects: BTreeMap<u64, Project>,
+    projects: BTreeMap<u64, Box<Project>>,
     agenda: Agenda<u64>,
     last: u64,
     keyring: Arc<Keyring>,
@@ -235,10 +236,10 @@ impl Sponsor {
             project.stage = Stage::Describing;
             let what = What::Read { barrier: Barrier::AtLeast(0), queries: vec![Query::Describe] };
             self.outbox.push(Output::Call { call: id, context, cell, what });
-            self.projects.insert(id, project);
+            self.projects.insert(id, Box::new(project));
             return self.arm(now, id, GRANT_MAX * 4);
         }
-        self.projects.insert(id, project);
+        self.projects.insert(id, Box::new(project));
         self.gather(now, id);
     }
 
@@ -285,7 +286,7 @@ impl Sponsor {
 
     /// Waits for nodes to which there may be no link yet.
     fn await_strangers(&mut self, now: Now, id: u64, in_a_hurry: Duration) {
-        let times = if self.projects.get(&id).is_some_and(Project::is_urgent) { 1 } else { PATIENT_TIMES };
+        let times = if self.projects.get(&id).is_some_and(|project| project.is_urgent()) { 1 } else { PATIENT_TIMES };
         self.arm(now, id, in_a_hurry * times);
     }
 
@@ -456,11 +457,12 @@ impl Sponsor {
         }
         let Some(genesis) = project.genesis(self.mesh, now.wall) else { return };
         let genesis = Arc::new(genesis);
-        let members: BTreeMap<NodeId, Vec<Address>> = project.hosts();
+        let founders = project.hosts();
         project.stage = Stage::Founding {
             cell: genesis.cell(),
             genesis,
-            pending: members,
+            pending: founders.keys().copied().collect(),
+            founders,
             started: BTreeSet::new(),
             refused: Vec::new(),
             answered: false,
@@ -470,12 +472,16 @@ impl Sponsor {
 
     fn tell_founded(&mut self, now: Now, id: u64) {
         let Some(project) = self.projects.get(&id) else { return };
-        let Stage::Founding { genesis, pending, .. } = &project.stage else { return };
+        let Stage::Founding { genesis, founders, pending, .. } = &project.stage else { return };
         let context = Context { request: RequestId(id), ..project.context }.to_wire(now);
-        let sends: Vec<Output> = pending
+        let sends: Vec<Output> = founders
             .iter()
+            .filter(|(to, _)| pending.contains(to))
             .map(|(to, addresses)| {
-                let message = Message::Found { context, genesis: Box::new((**genesis).clone()) };
+                let others = founders.iter().filter(|(node, _)| *node != to);
+                let places = others.map(|(node, addresses)| Place { node: *node, addresses: addresses.clone() });
+                let message =
+                    Message::Found { context, genesis: Box::new((**genesis).clone()), places: Some(places.collect()) };
                 Output::Send { to: *to, addresses: addresses.clone(), message }
             })
             .collect();
@@ -488,8 +494,10 @@ impl Sponsor {
     fn on_founded(&mut self, from: NodeId, id: u64, result: Result<(), Refusal>) {
         let Some(project) = self.projects.get_mut(&id) else { return };
         let context = project.context;
-        let Stage::Founding { cell, genesis, pending, started, refused, answered } = &mut project.stage else { return };
-        if pending.remove(&from).is_none() {
+        let Stage::Founding { cell, genesis, pending, started, refused, answered, .. } = &mut project.stage else {
+            return;
+        };
+        if !pending.remove(&from) {
             return;
         }
         match result {

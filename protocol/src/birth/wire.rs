@@ -7,6 +7,7 @@ use crate::{
     context::WireContext,
     id::{ContentHash, NodeId, RequestId, TenantId},
     identity::{Envelope, Envelopes, Signed},
+    reach::Place,
     refusal::Refusal,
     resources::Resources,
 };
@@ -99,6 +100,9 @@ pub enum Message {
         /// All of it.
         #[n(1)]
         genesis: Box<CellGenesis>,
+        /// Where the other founders were reached: hints, which save looking for those abroad. Of nobody else they are read.
+        #[n(2)]
+        places: Option<Vec<Place>>,
     },
     /// This member started it, durably; or will not, and why.
     #[n(7)]

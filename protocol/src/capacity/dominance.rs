@@ -3,20 +3,20 @@
 //! (The largest share of any resource counts, after Ghodsi's *dominant resource*.)
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Capacity;
+use super::Offer;
 use crate::{id::OperatorId, resources::Resources};
 
 /// With fewer operators there is no sharing out: a mesh of one or two must work.
 pub const OPERATORS_MIN: usize = 4;
 
 /// Operators that would hold more than `permille` of what is offered, were `need` placed with them.
-pub(super) fn dominating(capacities: &[Capacity], need: &Resources, permille: u32) -> BTreeSet<OperatorId> {
+pub(super) fn dominating(offers: &[(OperatorId, &Offer)], need: &Resources, permille: u32) -> BTreeSet<OperatorId> {
     let mut total = Resources::default();
     let mut used = BTreeMap::<OperatorId, Resources>::new();
-    for capacity in capacities {
-        total = total.plus(&capacity.offer.total);
-        let held: &mut Resources = used.entry(capacity.by.standing.operator).or_default();
-        *held = held.plus(&capacity.offer.used);
+    for (operator, offer) in offers {
+        total = total.plus(&offer.total);
+        let held: &mut Resources = used.entry(*operator).or_default();
+        *held = held.plus(&offer.used);
     }
     if used.len() < OPERATORS_MIN {
         return BTreeSet::new();

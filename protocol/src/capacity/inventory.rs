@@ -12,7 +12,7 @@ use crate::{
     cell::Candidate,
     codec::Common,
     flat::{FlatMap, FlatSet},
-    id::{MeshId, NodeId},
+    id::{MeshId, NodeId, OperatorId},
     identity::{Admitted, Certified},
     interned::{Fingerprint, InternedMap},
     membership::{Address, Presence},
@@ -111,8 +111,16 @@ pub struct Inventory {
 #[derive(Clone, Debug)]
 struct Present {
     by: Arc<Certified>,
+    /// The first that said it: renewals change nothing here.
     record: Shared,
     says: Arc<Presence>,
+}
+
+impl Present {
+    /// Whether a presence is the one that is kept, or renews it.
+    fn is_said_by(&self, known: &Known) -> bool {
+        self.record.body.content == known.body.content && self.record.record.certificate == known.record.certificate
+    }
 }
 
 impl Fingerprint for Present {
@@ -125,7 +133,7 @@ impl Capacity {
     /// Its place among equals: another one for each salt.
     #[must_use]
     pub fn lot(&self, salt: u64) -> u64 {
-        self.offer.node.0.first_chunk().map_or(0, |bytes| mix(salt ^ u64::from_be_bytes(*bytes)))
+        lot(self.offer.node, salt)
     }
 
     /// Its certificate and offer, as a cell checks them before it takes the node.
@@ -176,16 +184,29 @@ impl Inventory {
     /// Every node that offers something, by id: what `placement::plan` chooses from.
     #[must_use]
     pub fn candidates(&self) -> Vec<Capacity> {
-        let mut offers = self.offers.iter().peekable();
-        let known = self.present.iter().filter_map(|(node, present)| {
-            while offers.next_if(|(other, _)| *other < node).is_some() {}
-            self.known(*node, present, offers.next_if(|(other, _)| *other == node)?.1)
-        });
+        let known = self.offering().filter_map(|(node, present, offered)| self.known(node, present, offered));
         let gathered = self.gathered.iter().map(|(node, capacity)| self.as_seen(*node, capacity.clone(), true));
         let mut candidates = Vec::with_capacity(self.offers.len() + self.gathered.len());
         candidates.extend(known.chain(gathered));
         candidates.sort_by_key(|capacity| capacity.offer.node);
         candidates
+    }
+
+    /// Those of whom there is a presence and an offer, by id.
+    fn offering(&self) -> impl Iterator<Item = (NodeId, &Present, &Shared)> {
+        let mut offers = self.offers.iter().peekable();
+        self.present.iter().filter_map(move |(node, present)| {
+            while offers.next_if(|(other, _)| *other < node).is_some() {}
+            Some((*node, present, offers.next_if(|(other, _)| *other == node)?.1))
+        })
+    }
+
+    /// Whether the offer of a node that is present is one.
+    fn stands(&self, present: &Present, offered: &Known) -> bool {
+        // Its offer may outlive its word that it drains.
+        present.says.draining.is_none()
+            && welcome(&self.keyring, &present.by).is_ok()
+            && offered.body.scope == Scope::Jurisdiction(present.by.standing.jurisdiction)
     }
 
     /// What a node offers.
@@ -198,13 +219,10 @@ impl Inventory {
 
     /// Presence and offer of a node together.
     fn known(&self, node: NodeId, present: &Present, offered: &Shared) -> Option<Capacity> {
-        // Its offer may outlive its word that it drains.
-        let welcome = present.says.draining.is_none() && welcome(&self.keyring, &present.by).is_ok();
-        let here = offered.body.scope == Scope::Jurisdiction(present.by.standing.jurisdiction);
         let capacity = Capacity {
             by: present.by.clone(),
             offered: offered.clone(),
-            offer: offered.content::<Offer>().filter(|_| welcome && here)?,
+            offer: offered.content::<Offer>().filter(|_| self.stands(present, offered))?,
             expires: offered.body.expires.min(present.by.certificate.expires),
             addresses: present.says.addresses.clone(),
             health: Health::Unknown,
@@ -259,11 +277,11 @@ impl Inventory {
         }
     }
 
-    /// Forgets a record that is void, unless a newer one took its place.
+    /// Forgets a record that is void, unless a newer one that says something else took its place.
     pub fn expire(&mut self, known: &Shared) {
         let node = NodeId(known.signer().0);
         match known.body.kind {
-            Kind::PRESENCE if self.present.get(&node).is_some_and(|present| present.record.hash == known.hash) => {
+            Kind::PRESENCE if self.present.get(&node).is_some_and(|present| present.is_said_by(known)) => {
                 self.present.remove(&node);
                 self.down.remove(&node);
                 self.turnover += 1;
@@ -348,23 +366,30 @@ impl Inventory {
     /// first and equal ones by lot, but one of each operator before a second of any; and none of an operator that would hold too much.
     #[must_use]
     pub fn answer(&self, ask: &Ask) -> Named {
-        let mut there = self.candidates();
-        there.retain(|capacity| capacity.by.standing.jurisdiction == ask.jurisdiction);
+        // A gate is asked for each deploy, and knows thousands: nothing of them is copied before they are chosen.
+        let is_there = |present: &Present| present.by.standing.jurisdiction == ask.jurisdiction;
+        let standing =
+            self.offering().filter(|(_, present, offered)| is_there(present) && self.stands(present, offered));
+        let there: Vec<(OperatorId, &Offer)> =
+            standing.filter_map(|(_, present, offered)| Some((present.by.operator, offered.says()?))).collect();
         let over = self.dominance_permille.map(|cap| dominating(&there, &ask.need, cap)).unwrap_or_default();
-        let fits = |capacity: &&Capacity| capacity.health == Health::Up && capacity.offer.free().covers(&ask.need);
-        let is_meant = |capacity: &&Capacity| ask.only.is_none_or(|node| capacity.offer.node == node);
+        let fits = |(_, offer): &&(OperatorId, &Offer)| {
+            ask.only.is_none_or(|node| offer.node == node)
+                && !self.is_down(offer.node)
+                && offer.free().covers(&ask.need)
+        };
         let (withheld, mut fitting): (Vec<_>, Vec<_>) =
-            there.iter().filter(is_meant).filter(fits).partition(|it| over.contains(&it.by.operator));
+            there.iter().filter(fits).partition(|(operator, _)| over.contains(operator));
         let salt = ask.salt.unwrap_or(0);
-        fitting.sort_by_cached_key(|capacity| (capacity.offer.price.per_hour(&ask.need), capacity.lot(salt)));
+        fitting.sort_by_cached_key(|(_, offer)| (offer.price.per_hour(&ask.need), lot(offer.node, salt)));
+        let count = usize::try_from(ask.count).unwrap_or(usize::MAX).min(ANSWER_MAX);
         let mut operators = BTreeSet::new();
         let (firsts, seconds): (Vec<_>, Vec<_>) =
-            fitting.into_iter().partition(|capacity| operators.insert(capacity.by.standing.operator));
-        let count = usize::try_from(ask.count).unwrap_or(usize::MAX).min(ANSWER_MAX);
-        let best_first = firsts.into_iter().chain(seconds).take(count);
+            fitting.into_iter().partition(|(operator, _)| operators.len() < count && operators.insert(*operator));
+        let best_first = firsts.into_iter().chain(seconds).take(count).filter_map(|(_, it)| self.capacity(it.node));
         Named {
             candidates: best_first.map(|it| (it.candidate(), it.addresses.to_vec())).collect(),
-            withheld: withheld.into_iter().take(WITHHELD_MAX).map(|it| it.offer.node).collect(),
+            withheld: withheld.into_iter().take(WITHHELD_MAX).map(|(_, offer)| offer.node).collect(),
         }
     }
 
@@ -374,6 +399,9 @@ impl Inventory {
         let node = by.certificate.node;
         if NodeId(known.signer().0) != node {
             return Err(Unusable::Foreign("a presence"));
+        }
+        if self.present.get(&node).is_some_and(|present| present.is_said_by(known)) {
+            return Ok(());
         }
         let says = known.content::<Presence>().ok_or(Unusable::Malformed("a presence"))?;
         if !reachable(&says.addresses) {
@@ -407,8 +435,15 @@ impl Inventory {
     }
 }
 
+fn lot(node: NodeId, salt: u64) -> u64 {
+    node.0.first_chunk().map_or(0, |bytes| mix(salt ^ u64::from_be_bytes(*bytes)))
+}
+
 /// Whether a node may be given votes and leases, as far as is known of keys.
 fn welcome(keyring: &Keyring, by: &Certified) -> Result<(), Unusable> {
+    if keyring.is_empty() {
+        return Ok(());
+    }
     keyring.counts(&by.certificate, by.signed.key())?;
     match keyring.barred(by.operator, by.certificate.node) {
         Some(_) => Err(Unusable::Contradicted),

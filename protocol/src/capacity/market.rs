@@ -3,7 +3,9 @@
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{
-    Ask, Inventory, Named, Offer, Summary, rendezvous,
+    Ask, Inventory, Named, Offer, Summary,
+    offer::material,
+    rendezvous,
     summary::{GATE_ADDRESSES_MAX, GATES_MAX},
 };
 use crate::{
@@ -14,7 +16,7 @@ use crate::{
     identity::{Admitted, NodeIdentity},
     interned::{Fingerprint, InternedMap},
     machine::{Deadline, Machine, Outbox},
-    membership::{Address, Draft, GatesOf, lifetime_among},
+    membership::{Address, Cadence, Draft, GatesOf, last_multiple, lifetime_among},
     notice::Notice,
     random::{Rng, Seed},
     record::{Keyring, Kind, Scope, Shared, Subject},
@@ -22,12 +24,22 @@ use crate::{
     time::{Instant, Now, Timestamp},
 };
 
-/// How long an offer lives, and longer [among many](lifetime_among). Renewed at half of it, so one lost renewal hurts
+/// How long an offer lives, and longer [among many](lifetime_among). Renewed well before its end, so one lost renewal hurts
 /// nobody.
 const LIFETIME: Duration = Duration::from_mins(2);
 
 /// How long a summary lives, and longer where there are many: it goes to every node of the mesh.
 const SUMMARY_LIFETIME: Duration = Duration::from_mins(5);
+
+/// A large jurisdiction's lives up to so long: as long as it has had the same gates. Its summarisers renew it less often, and it lingers
+/// longer after they are gone.
+const SUMMARY_LIFETIME_STEADY: Duration = Duration::from_mins(20);
+
+/// For so many of its nodes a summary may live as much longer as an offer does for one.
+const STEADY_EACH: usize = 3;
+
+/// Summaries are renewed at the multiples of this, by the wall clock: those of all jurisdictions cross the mesh together.
+const SUMMARIES_EVERY: Duration = Duration::from_mins(2);
 
 /// Changes closer together than this go out as one.
 const SETTLE: Duration = Duration::from_millis(250);
@@ -122,8 +134,8 @@ pub struct Market {
     offered: Option<(Offer, Instant)>,
     /// `None`: nothing is offered, and nothing was that would have to be withdrawn.
     offer_due: Option<Instant>,
-    /// The last summary given to membership, and when half of its life is over: the next one may live much longer.
-    summed: Option<(Summary, Instant)>,
+    cadence: Cadence,
+    summed: Option<OwnSummary>,
     summary_due: Instant,
     /// The last draw of who sums up: in which epoch, among whom (`Inventory::turnover`), and whether it fell on this node.
     drawn: Option<((u64, u64), bool)>,
@@ -136,6 +148,15 @@ pub struct Market {
 
 /// A jurisdiction, and which part of it.
 type District = (Jurisdiction, u64);
+
+/// The last summary given to membership.
+#[derive(Debug)]
+struct OwnSummary {
+    says: Summary,
+    /// Since when it names these gates.
+    steady: Instant,
+    renewal: Instant,
+}
 
 /// A summary as it came.
 #[derive(Clone, Debug)]
@@ -190,6 +211,7 @@ impl Market {
             inventory: Inventory::new(mesh, Arc::default()),
             rng: seed.split("market").rng(),
             offer_due: terms.map(|_| now.instant),
+            cadence: Cadence::default(),
             terms,
             used: Resources::default(),
             offered: None,
@@ -289,9 +311,11 @@ impl Market {
             lifetime,
             content: codec::encode(&offer),
         }));
+        let among_many = self.cadence.after(&mut self.rng, now.wall, lifetime);
         // Somewhat less than half of it from now, so that a mesh that started together does not renew together: and before this node's
         // presence is due, which goes along.
-        let renewal = now.instant + lifetime * 7 / 16 - self.rng.duration_below(lifetime / 16);
+        let by_itself = || (lifetime * 7 / 16).saturating_sub(self.rng.duration_below(lifetime / 16));
+        let renewal = now.instant + among_many.unwrap_or_else(by_itself);
         self.offer_due = self.terms.map(|_| renewal);
         // A renewal changes nothing, so the next change need not wait for its sake.
         let changed = self.offered.take().filter(|(last, _)| *last == offer).map_or(now.instant, |(_, at)| at);
@@ -309,14 +333,19 @@ impl Market {
             return;
         }
         let summary = self.sum_up(now.wall);
-        let lifetime = lifetime_among(self.summaries.len(), SUMMARY_LIFETIME);
-        let stale = self
-            .summed
-            .as_ref()
-            .is_none_or(|(last, half)| now.instant + SUMMARY_CHECK >= *half || differs(last, &summary));
-        if !stale {
-            return;
+        if self.summed.as_ref().is_none_or(|last| now.instant >= last.renewal || differs(&last.says, &summary)) {
+            self.say_summary(now, summary);
         }
+        self.summary_due = self.summed.iter().fold(self.summary_due, |due, last| due.min(last.renewal));
+    }
+
+    fn say_summary(&mut self, now: Now, summary: Summary) {
+        let same = self.summed.as_ref().filter(|last| last.says.gates == summary.gates);
+        let steady = same.map_or(now.instant, |last| last.steady);
+        let nodes = usize::try_from(summary.nodes).unwrap_or(usize::MAX);
+        let longest = lifetime_among(nodes / STEADY_EACH, Duration::ZERO).min(SUMMARY_LIFETIME_STEADY);
+        let lifetime =
+            lifetime_among(self.summaries.len(), SUMMARY_LIFETIME).max(now.instant.since(steady).min(longest));
         self.outbox.push(Output::Say(Draft {
             kind: Kind::SUMMARY,
             scope: Scope::Mesh,
@@ -326,7 +355,8 @@ impl Market {
             lifetime,
             content: codec::encode(&summary),
         }));
-        self.summed = Some((summary, now.instant + lifetime / 2));
+        let renewal = now.instant + last_multiple(now.wall, lifetime / 2, SUMMARIES_EVERY);
+        self.summed = Some(OwnSummary { says: summary, steady, renewal });
     }
 
     fn sum_up(&self, wall: Timestamp) -> Summary {
@@ -361,10 +391,12 @@ impl Market {
 
     fn learn(&mut self, now: Now, known: &Shared) {
         let signer = NodeId(known.signer().0);
-        let newcomer = known.body.kind == Kind::PRESENCE
-            && known.body.scope == Scope::Jurisdiction(self.jurisdiction())
-            && signer != self.identity.node()
-            && !self.inventory.is_present(signer);
+        let is_presence = known.body.kind == Kind::PRESENCE;
+        // Of a node abroad no offer comes.
+        if is_presence && known.body.scope != Scope::Jurisdiction(self.jurisdiction()) {
+            return;
+        }
+        let newcomer = is_presence && signer != self.identity.node() && !self.inventory.is_present(signer);
         let learned = match known.body.kind {
             Kind::SUMMARY => self.learn_summary(now, known),
             _ => self.inventory.learn(known, now.wall).map_err(|unusable| unusable.to_string()),
@@ -538,14 +570,6 @@ impl Machine for Market {
         let offer = self.offer_due.map(|at| Deadline { at, reason: "announce the offer" });
         Some(offer.map_or(summary, |offer| offer.min(summary)))
     }
-}
-
-/// Whether any dimension changed by more than a tenth of `total`: worth telling before the next renewal.
-fn material(before: &Resources, after: &Resources, total: &Resources) -> bool {
-    let changed = |before: u64, after: u64, total: u64| u128::from(before.abs_diff(after)) * 10 > u128::from(total);
-    changed(before.cpu_millis, after.cpu_millis, total.cpu_millis)
-        || changed(before.memory_bytes, after.memory_bytes, total.memory_bytes)
-        || changed(before.disk_bytes, after.disk_bytes, total.disk_bytes)
 }
 
 fn differs(before: &Summary, after: &Summary) -> bool {

@@ -297,3 +297,40 @@ fn one_operator_that_names_forty_gates_in_the_newest_summaries_hides_none_of_the
     });
     assert_eq!(refused, Some(32), "nor does it keep others' summaries out");
 }
+
+#[test]
+fn an_offer_of_which_a_little_more_is_used_is_no_news_and_one_at_another_price_is() {
+    let offer = |used, per_core| {
+        let offer = Offer { node: ada().id(), total: terms().total, used: cpu(used), price: price("EUR", per_core) };
+        ada().record(Kind::OFFER, Scope::Jurisdiction(law("FR")), Subject(ada().id().0), codec::encode(&offer), 1)
+    };
+    let is_like = |used, per_core| Offer::is_like(&offer(0, 1_000), &offer(used, per_core));
+    assert_eq!([is_like(100, 1_000), is_like(101, 1_000), is_like(0, 1_001)], [true, false, false]);
+}
+
+#[test]
+fn a_summary_is_renewed_on_even_minutes_and_lives_longer_while_many_have_the_same_gates() {
+    let lifetimes_min = |count: usize| {
+        let nodes: Vec<_> =
+            (0..count).map(|n| TestNode::new(&format!("op-{n}"), &format!("node-{n}"), "site", "FR")).collect();
+        let all = nodes.iter().map(|node| (node.id(), node.identity.certificate().operator_id()));
+        let drawn = rendezvous::chosen("summarise", law("FR"), WALL, all, 1);
+        let mut stand =
+            Stand::open(nodes.iter().find(|node| node.id() == drawn[0]).expect("one of them is drawn"), None);
+        for node in &nodes {
+            stand.give(Input::Learned(node.presence()));
+        }
+        let mut lifetimes = Vec::new();
+        for _ in 0..45 * 60 {
+            for draft in published(&stand.wait(Duration::from_secs(1)), Kind::SUMMARY) {
+                assert!(lifetimes.is_empty() || (stand.now.wall.0 + 100) % 120_000 < 1_100, "{:?}", stand.now.wall);
+                lifetimes.push(draft.lifetime.as_secs() / 60);
+            }
+        }
+        lifetimes.dedup();
+        lifetimes
+    };
+    assert_eq!(lifetimes_min(3), [5]);
+    let of_many = lifetimes_min(360);
+    assert!(of_many.is_sorted() && matches!(of_many[..], [5, _, .., 20]), "{of_many:?}");
+}

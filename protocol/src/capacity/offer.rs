@@ -3,7 +3,7 @@ use minicbor::{Decode, Encode};
 
 use crate::{
     id::NodeId,
-    record::{Content, Kind},
+    record::{Content, Kind, Known},
     resources::{Price, Resources},
 };
 
@@ -35,4 +35,21 @@ impl Offer {
     pub const fn free(&self) -> Resources {
         self.total.less(&self.used)
     }
+
+    /// Whether an offer differs from the one before by no more than a little of what is used: that changes all the time, and is told
+    /// with the next renewal.
+    #[must_use]
+    pub fn is_like(before: &Known, record: &Known) -> bool {
+        before.says::<Self>().zip(record.says::<Self>()).is_some_and(|(before, after)| {
+            Self { used: after.used, ..*before } == *after && !material(&before.used, &after.used, &before.total)
+        })
+    }
+}
+
+/// Whether any dimension changed by more than a tenth of `total`: worth telling before the next renewal.
+pub(super) fn material(before: &Resources, after: &Resources, total: &Resources) -> bool {
+    let changed = |before: u64, after: u64, total: u64| u128::from(before.abs_diff(after)) * 10 > u128::from(total);
+    changed(before.cpu_millis, after.cpu_millis, total.cpu_millis)
+        || changed(before.memory_bytes, after.memory_bytes, total.memory_bytes)
+        || changed(before.disk_bytes, after.disk_bytes, total.disk_bytes)
 }

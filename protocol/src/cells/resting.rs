@@ -79,7 +79,7 @@ impl Cells {
 
     /// The replica leaves memory, if nothing is under way there.
     pub(super) fn rest(&mut self, now: Now, cell: CellId) -> bool {
-        let Some(mut dormant) = self.open.get(&cell).and_then(Replica::dormant) else { return false };
+        let Some(mut dormant) = self.open.get(&cell).and_then(|replica| replica.dormant()) else { return false };
         self.open.remove(&cell);
         self.restless.remove(&cell);
         let told = dormant.fold(&mut self.folder);
@@ -128,7 +128,7 @@ impl Cells {
                 if let Some(told) = replica.description().map(Told::Whole) {
                     self.outbox.push(Output::Told { cell, told });
                 }
-                self.open.insert(cell, replica);
+                self.open.insert(cell, Box::new(replica));
                 if now.instant.since(resting.since) < RESTLESS {
                     self.restless.insert(cell);
                 }

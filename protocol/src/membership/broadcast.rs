@@ -174,7 +174,7 @@ impl Membership {
     fn take_one(&mut self, now: Now, from: NodeId, tier: Tier, record: &Shared, how: How) {
         match self.set.insert(record, now.wall) {
             inserted @ (Inserted::Fresh | Inserted::Newer(_)) => {
-                self.learned(now, record, inserted.renews(record) || self.confirms(record), Some(from), how);
+                self.learned(now, record, self.renews(&inserted, record) || self.confirms(record), Some(from), how);
             }
             Inserted::Duplicate => {
                 self.trees.is_known_to(from, &Header::of(tier, record));
@@ -201,7 +201,16 @@ impl Membership {
         }
     }
 
-    /// A record is in force from now on. `renews`: it is no news, by [`Inserted::renews`] or [`Self::confirms`].
+    /// Whether a record says the same as the one before, which ends sooner, or [nearly](Self::take_for_renewals). A summary counts as that:
+    /// nobody waits for one, and in a large mesh there is always one that has changed.
+    pub(super) fn renews(&self, inserted: &Inserted, record: &Shared) -> bool {
+        let Inserted::Newer(before) = inserted else { return false };
+        record.body.kind == Kind::SUMMARY
+            || before.body.content == record.body.content
+            || self.likenesses.get(&record.body.kind).is_some_and(|is_like| is_like(before, record))
+    }
+
+    /// A record is in force from now on. `renews`: it is no news, by [`Self::renews`] or [`Self::confirms`].
     pub(super) fn learned(&mut self, now: Now, record: &Shared, renews: bool, from: Option<NodeId>, how: How) {
         let tier = self.set.tier(record.body.scope);
         let header = Header::of(tier, record);
@@ -219,7 +228,7 @@ impl Membership {
         self.outbox.push(Output::Learned(record.clone()));
         self.spread(now, tier, record, renews, from, how);
         match record.body.kind {
-            Kind::PRESENCE => self.on_presence(now, record),
+            Kind::PRESENCE => self.on_presence(now, record, renews),
             Kind::VERDICT => self.on_verdict(now, record),
             _ => {}
         }

@@ -22,7 +22,7 @@ pub struct Config {
     /// Probes unanswered before an observer says *down*. Default 2.
     #[n(4)]
     pub probes_lost: u32,
-    /// How often neighbours compare digests. Default 10 s.
+    /// How often neighbours compare digests; up to three times as seldom in a large jurisdiction without news. Default 10 s.
     #[n(5)]
     pub repair: Duration,
     /// Headers of new records wait so long for company, and by chance up to as long again, before they go to neighbours

@@ -1,7 +1,10 @@
 //! An experiment may begin with a mesh that stood long before. Until it stands there is no gossip: each node tells a herald, its driver,
 //! what it signs, and he tells all others.
 use super::{Membership, broadcast::How, draw::Lot, io::Output, wire::Message};
-use crate::{record::Shared, time::Now};
+use crate::{
+    record::{Kind, Shared},
+    time::Now,
+};
 
 impl Membership {
     /// The herald brings what others said. If he comes no more, this node gossips from now on.
@@ -26,6 +29,14 @@ impl Membership {
         self.watch.lot = Lot::default();
         self.redraw_abroad_soon(now);
         self.schedule_expiry(now);
+    }
+
+    /// The same for one kind of mesh-wide records, which mean nothing to membership itself; both may have links. False, and nothing has
+    /// changed, if this node has to hear them itself.
+    pub fn take_over(&mut self, now: Now, kind: Kind, fellow: &Self) -> bool {
+        let taken = self.heralded.is_some() && self.set.take_over(kind, &fellow.set);
+        self.schedule_expiry(now);
+        taken
     }
 
     /// Whether others hear of a record without this node. The herald hears of its own.

@@ -55,7 +55,7 @@ impl Content for Presence {
 impl Presence {
     /// The rule of the kind: within its bounds, and its order is its incarnation's.
     pub(super) fn rule(record: &Known, _: &NodeCertificate) -> Result<(), &'static str> {
-        let this = record.content::<Self>().ok_or("it is not a presence")?;
+        let this = record.says::<Self>().ok_or("it is not a presence")?;
         match () {
             () if record.body.order.generation != this.incarnation => Err("its order is not of its incarnation"),
             () if !addresses_within_bounds(&this.addresses) => Err("its addresses are too many or too long"),

@@ -16,6 +16,7 @@ mod broadcast;
 mod waiting;
 mod repair;
 mod own;
+mod renewal;
 mod draw;
 mod observe;
 mod outer;
@@ -34,7 +35,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 pub use config::Config;
 pub use io::{Address, Draft, GatesOf, Input, Output, Presence};
-pub use own::lifetime_among;
+pub use renewal::{Cadence, last_multiple, lifetime_among};
 pub use verdict::{Liveness, Verdict};
 pub use wire::{Contact, Message, Parcel, Sums};
 
@@ -58,11 +59,11 @@ use crate::{
     flat::FlatMap,
     id::{DiskId, MeshId, NodeId, OperatorId},
     identity::{Certified, NodeIdentity},
-    interned::InternedMap,
+    interned::MixedMap,
     machine::{Deadline, Machine, Outbox},
     notice::Notice,
     random::{Rng, Seed},
-    record::{ContentRule, Keyring, Kind, RecordSet, Shared, Tier},
+    record::{ContentRule, Keyring, Kind, Likeness, RecordSet, Shared, Tier},
     resources::Jurisdiction,
     time::{Instant, Now, Timestamp},
 };
@@ -72,6 +73,12 @@ const ROUND_TRIP_UNKNOWN: Duration = Duration::from_millis(100);
 
 /// A measured round trip counts no longer than this when waiting for a peer.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
+
+/// For each so many nodes of a calm jurisdiction, comparisons and exchanges of contacts are as far apart once more.
+const LEISURE_EACH: usize = 128;
+
+/// In a calm jurisdiction of any size, comparisons and exchanges of contacts are at most so many times as far apart.
+const LEISURE_MAX: u32 = 3;
 
 /// What the content of the kinds that are membership's own must keep to.
 pub const RULES: [(Kind, ContentRule); 2] = [(Kind::PRESENCE, Presence::rule), (Kind::VERDICT, Verdict::rule)];
@@ -134,6 +141,7 @@ pub struct Membership {
     outbox: Outbox<Output>,
     agenda: Timetable<Timer, TIMERS>,
     set: RecordSet,
+    likenesses: FlatMap<Kind, Likeness>,
     links: FlatMap<NodeId, Link>,
     wants: Wants,
     own: Own,
@@ -152,7 +160,7 @@ pub struct Membership {
     /// When the record expires for which a wake-up is set.
     expiring: Option<Timestamp>,
     /// Incarnation of each node whose presence is in force here.
-    present: InternedMap<NodeId, u64>,
+    present: MixedMap<NodeId, u64>,
     /// The nodes of this jurisdiction.
     field: draw::Field,
     double: keys::Double,
@@ -197,6 +205,7 @@ impl Membership {
             outbox: Outbox::default(),
             agenda: Timetable::default(),
             set,
+            likenesses: FlatMap::default(),
             links: FlatMap::default(),
             wants: Wants::default(),
             own: Own::open(keyed.get(&Blob::from(own::COUNTERS))),
@@ -211,7 +220,7 @@ impl Membership {
             followed: Followed::default(),
             subscriptions: Subscriptions::default(),
             expiring: None,
-            present: InternedMap::default(),
+            present: MixedMap::default(),
             field: draw::Field::default(),
             double: keys::Double::new(now.instant),
             keys_told: false,
@@ -254,6 +263,11 @@ impl Membership {
         self.set.demand(kind, rule);
     }
 
+    /// What the owner of a kind calls like the record before is no news: it goes down the tree, and little is done beside that.
+    pub fn take_for_renewals(&mut self, kind: Kind, likeness: Likeness) {
+        self.likenesses.insert(kind, likeness);
+    }
+
     /// The records in force here.
     #[must_use]
     pub const fn records(&self) -> &RecordSet {
@@ -290,6 +304,13 @@ impl Membership {
     /// Within an eighth of `every`, so that nodes started together do not stay in step.
     fn jittered(&mut self, every: Duration) -> Duration {
         every * 7 / 8 + self.rng.duration_below(every / 4)
+    }
+
+    /// The same for what is done in case something was missed: up to [`LEISURE_MAX`] times as long in a large jurisdiction without news,
+    /// whose records are renewed a quarter of an hour before they end.
+    fn at_leisure(&mut self, now: Now, every: Duration) -> Duration {
+        let times = u32::try_from(self.present.len() / LEISURE_EACH).unwrap_or(u32::MAX).clamp(1, LEISURE_MAX);
+        self.jittered(if self.is_calm(now, Tier::Home) { every * times } else { every })
     }
 
     /// Sends if there is a link; what needs one says so by `want`.
@@ -399,15 +420,18 @@ impl Membership {
         }
     }
 
-    /// A presence is in force.
-    fn on_presence(&mut self, now: Now, record: &Shared) {
-        let Some(presence) = record.content::<Presence>() else { return };
+    /// A presence is in force, which perhaps `renews` the one before.
+    fn on_presence(&mut self, now: Now, record: &Shared, renews: bool) {
+        let Some(presence) = record.says::<Presence>() else { return };
         let node = NodeId(record.body.subject.0);
         if self.set.tier(record.body.scope) == Tier::Home {
             self.sense(now, detector::Input::Present { node, life: presence.incarnation });
         }
         if node == self.me {
             self.ask_all_to_watch();
+        }
+        if renews {
+            return;
         }
         let before = self.present.insert(node, presence.incarnation);
         if before < Some(presence.incarnation) {

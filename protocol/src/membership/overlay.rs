@@ -661,7 +661,7 @@ impl Membership {
             self.send(node, Message::Shuffle { answer: false, contacts });
         }
         self.court_a_stranger(now);
-        let wait = self.jittered(if self.overlay.calm { CALM } else { SHUFFLE });
+        let wait = if self.overlay.calm { self.at_leisure(now, CALM) } else { self.jittered(SHUFFLE) };
         self.wake(Timer::Shuffle, now.instant + wait, "exchange contacts");
     }
 

@@ -1,4 +1,4 @@
-//! What this node itself says: drafts become signed records here and nowhere else, are renewed at half of their life,
+//! What this node itself says: drafts become signed records here and nowhere else, are renewed before they end (`renewal`),
 //! and held back while this node's clock is off.
 use std::{collections::BTreeMap, time::Duration};
 
@@ -8,13 +8,14 @@ use super::{
     Membership, Timer,
     broadcast::How,
     io::{Draft, Output, Presence},
+    renewal::{Cadence, lifetime_among},
 };
 use crate::{
     codec::{self, Blob},
     id::NodeId,
     machine::Deadline,
     notice::Notice,
-    record::{Inserted, Kind, Known, Record, Scope, Shared, Subject, Tier, lifetime_max},
+    record::{Inserted, Kind, Known, Record, Scope, Shared, Subject, Tier},
     time::{Instant, Now, millis},
 };
 
@@ -27,19 +28,8 @@ const FLOOR_AHEAD_MS: u64 = 2_000;
 /// far ahead as others tolerate.
 const WRONG_AHEAD: Duration = Duration::from_mins(2);
 
-/// What each of so many nodes renews lives at least so long for each of them.
-const LIFETIME_EACH: Duration = Duration::from_secs(10);
-
 /// Key of [`Counters`] in the store.
 pub(super) const COUNTERS: &str = "membership/own";
-
-/// How long a record lives that each of so many nodes says of itself, and renews at half of its life: `least`, and longer where they
-/// are many. Everybody hears everybody, so nobody hears more than some two renewals in ten seconds, up to 360 nodes. At most an hour.
-#[must_use]
-pub fn lifetime_among(nodes: usize, least: Duration) -> Duration {
-    let crowd = LIFETIME_EACH * u32::try_from(nodes).unwrap_or(u32::MAX);
-    crowd.min(lifetime_max(Kind::PRESENCE)).max(least)
-}
 
 /// What must not go back when this node restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -78,6 +68,8 @@ pub(super) struct Own {
     pub(super) incarnation: u64,
     version: u64,
     drafts: BTreeMap<Slot, Standing>,
+    /// Of the presence.
+    cadence: Cadence,
     pub(super) clock_off: bool,
     /// This node's operator is not admitted: it only asks to be.
     pub(super) outside: bool,
@@ -110,7 +102,7 @@ fn slot(draft: &Draft) -> Slot {
 }
 
 impl Membership {
-    /// Signs it now, and again at half of its life, until it is [said otherwise](Self::publish_once) or given up.
+    /// Signs it now, and again before it ends, until it is [said otherwise](Self::publish_once) or given up.
     pub(super) fn publish(&mut self, now: Now, draft: Draft) {
         self.own.drafts.insert(slot(&draft), Standing::new(now.instant, draft, false));
         self.renew(now);
@@ -210,8 +202,11 @@ impl Membership {
         } else {
             draft.lifetime = lifetime_among(up, draft.lifetime);
             let half = draft.lifetime / 2;
-            standing.due = now.instant + half.saturating_sub(self.rng.duration_below(half / 8));
-            standing.along = now.instant + half / 2;
+            let cadence = (draft.kind == Kind::PRESENCE).then_some(&mut self.own.cadence);
+            let among_many = cadence.and_then(|it| it.after(&mut self.rng, now.wall, draft.lifetime));
+            let by_itself = || half.saturating_sub(self.rng.duration_below(half / 8));
+            standing.due = now.instant + among_many.unwrap_or_else(by_itself);
+            standing.along = now.instant + among_many.unwrap_or(half / 2);
         }
         self.own.version = now.wall.0.max(self.own.version.saturating_add(1));
         self.keep_counters();
@@ -224,7 +219,7 @@ impl Membership {
         self.set.share(&mut record);
         match self.set.insert(&record, now.wall) {
             inserted @ (Inserted::Fresh | Inserted::Newer(_)) => {
-                self.learned(now, &record, inserted.renews(&record), None, How::Own);
+                self.learned(now, &record, self.renews(&inserted, &record), None, How::Own);
             }
             Inserted::Refused(reason) => self.refused(self.me, reason.to_string()),
             Inserted::Duplicate | Inserted::Stale | Inserted::Contradiction { .. } => {}

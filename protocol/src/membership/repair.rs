@@ -25,7 +25,7 @@ impl Membership {
         if let Some(chosen) = self.rng.index(neighbours.len()) {
             self.compare(neighbours[chosen], Settled::at(now.wall));
         }
-        let wait = self.jittered(self.config.repair);
+        let wait = self.at_leisure(now, self.config.repair);
         self.wake(Timer::Repair, now.instant + wait, "compare with a neighbour");
     }
 
@@ -60,8 +60,11 @@ impl Membership {
         }
     }
 
-    /// Starts a repair with a peer.
+    /// Starts a repair with a peer, unless a herald tells both of them everything.
     pub(super) fn compare(&mut self, with: NodeId, settled: Settled) {
+        if self.heralded.is_some() {
+            return;
+        }
         let sums = [Tier::Mesh, Tier::Home]
             .into_iter()
             .filter(|tier| self.shares(*tier, with))

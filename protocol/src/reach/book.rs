@@ -1,4 +1,4 @@
-//! Where nodes were said to be. Bounded: of too many nodes the one heard of first is forgotten.
+//! Where nodes were said to be. Bounded: of too many nodes one is forgotten.
 //!
 //! Three sources count differently. What a node signed itself replaces what it signed before, so that a move is a move.
 //! Where a link was made worked, and goes first. What others say is a hint: few are kept, they go behind, and whoever lies
@@ -6,9 +6,16 @@
 use std::collections::VecDeque;
 
 use super::address;
-use crate::{codec::Common, flat::FlatMap, id::NodeId, membership::Address};
+use crate::{
+    codec::Common,
+    flat::FlatMap,
+    id::NodeId,
+    interned::{Fingerprint, Key as _, MixedMap},
+    membership::Address,
+};
 
-/// Nodes in the book; of more, the one heard of first is forgotten.
+/// Nodes whose signed addresses are in the book, of more of which any one is forgotten; and nodes with other addresses, of more of which
+/// the one heard of first is.
 const NODES_MAX: usize = 4_096;
 /// Addresses that a node signs; the rest is not read.
 const SIGNED_MAX: usize = 8;
@@ -27,11 +34,12 @@ pub enum Source {
     Hint,
 }
 
-/// Of most nodes nothing is known but what they signed, which they share with the record that says it.
-#[derive(Debug, Default)]
-struct Entry {
-    signed: Option<Common<Vec<Address>>>,
-    tried: Option<Box<Tried>>,
+/// What a node signed, which it shares with the record that says it. Of most nodes nothing else is known.
+#[derive(Clone, Debug)]
+struct Signed {
+    addresses: Common<Vec<Address>>,
+    /// Of their hash.
+    print: [u8; 15],
     /// One of them is not on this very machine.
     elsewhere: bool,
 }
@@ -41,7 +49,25 @@ struct Entry {
 struct Tried {
     worked: Option<Address>,
     /// Oldest first.
-    hints: VecDeque<Address>,
+    hints: Vec<Address>,
+    /// One of them is not on this very machine.
+    elsewhere: bool,
+}
+
+impl Signed {
+    fn of(addresses: Common<Vec<Address>>) -> Self {
+        let mut print = [0; 15];
+        let mut hasher = blake3::Hasher::new();
+        addresses.iter().fold(&mut hasher, |hasher, address| hasher.update(address.as_bytes()).update(&[0xff]));
+        hasher.finalize_xof().fill(&mut print);
+        Self { elsewhere: addresses.iter().any(is_elsewhere), print, addresses }
+    }
+}
+
+impl Fingerprint for Signed {
+    fn fingerprint(&self) -> u128 {
+        self.print.iter().fold(0, |print, byte| print << 8 | u128::from(*byte))
+    }
 }
 
 impl Tried {
@@ -49,51 +75,53 @@ impl Tried {
     fn hint(&mut self, address: Address) {
         self.hints.retain(|known| *known != address);
         if self.hints.len() == HINTS_MAX {
-            self.hints.pop_front();
+            self.hints.remove(0);
         }
-        self.hints.push_back(address);
-    }
-}
-
-impl Entry {
-    fn signed(&self) -> &[Address] {
-        self.signed.as_ref().map_or(&[], |signed| signed.as_slice())
-    }
-
-    fn worked(&self) -> Option<&Address> {
-        self.tried.as_ref()?.worked.as_ref()
-    }
-
-    fn hints(&self) -> impl Iterator<Item = &Address> {
-        self.tried.iter().flat_map(|tried| &tried.hints)
+        self.hints.reserve_exact(1);
+        self.hints.push(address);
     }
 
     fn all(&self) -> impl Iterator<Item = &Address> {
-        self.worked().into_iter().chain(self.signed()).chain(self.hints())
+        self.worked.iter().chain(&self.hints)
     }
 
     fn changed(&mut self) {
-        let elsewhere = |at: &Address| address::scope(at) != address::Scope::Loopback;
-        let any = self.all().any(elsewhere);
+        let any = self.all().any(is_elsewhere);
         self.elsewhere = any;
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct AddressBook {
-    entries: FlatMap<NodeId, Entry>,
-    /// Oldest first.
+    me: NodeId,
+    /// All nodes of a jurisdiction have nearly the same.
+    signed: MixedMap<NodeId, Signed>,
+    tried: FlatMap<NodeId, Box<Tried>>,
+    /// Of those, oldest first.
     heard: VecDeque<NodeId>,
 }
 
 impl AddressBook {
+    /// Of this node.
+    pub(super) fn of_node(me: NodeId) -> Self {
+        Self { me, ..Self::default() }
+    }
+
     /// It signed that it is there.
     pub(super) fn learn_signed(&mut self, node: NodeId, addresses: &Common<Vec<Address>>) {
+        match self.signed.get(&node) {
+            Some(known) if known.addresses == *addresses => return,
+            None if self.signed.len() == NODES_MAX => {
+                // Each node forgets another one, and can ask its fellows for him.
+                let next =
+                    self.signed.range(node.distance(self.me)..=NodeId([u8::MAX; 32])).next().map(|(next, _)| *next);
+                next.or_else(|| self.signed.first_key()).map(|gone| self.signed.remove(&gone));
+            }
+            Some(_) | None => {}
+        }
         let fits = addresses.len() <= SIGNED_MAX && addresses.iter().all(is_short);
         let some = || addresses.iter().filter(|it| is_short(it)).take(SIGNED_MAX).cloned().collect::<Vec<_>>().into();
-        let entry = self.entry(node);
-        entry.signed = Some(if fits { addresses.clone() } else { some() });
-        entry.changed();
+        self.signed.insert(node, Signed::of(if fits { addresses.clone() } else { some() }));
     }
 
     /// Somebody else says that it is there, or a configuration does.
@@ -101,44 +129,42 @@ impl AddressBook {
         if addresses.is_empty() {
             return;
         }
-        let entry = self.entry(node);
-        let tried = entry.tried.get_or_insert_default();
+        let tried = self.tried(node);
         for address in addresses.iter().filter(|it| is_short(it)).take(HINTS_MAX) {
             tried.hint(address.clone());
         }
-        entry.changed();
+        tried.changed();
     }
 
     /// This one worked: it goes first.
     pub(super) fn prefer(&mut self, node: NodeId, address: &Address) {
         if is_short(address) {
-            let entry = self.entry(node);
-            entry.tried.get_or_insert_default().worked = Some(address.clone());
-            entry.changed();
+            let tried = self.tried(node);
+            tried.worked = Some(address.clone());
+            tried.changed();
         }
     }
 
     /// It did not work this time: no reason to try it first again.
     pub(super) fn doubt(&mut self, node: NodeId) {
-        if let Some(entry) = self.entries.get_mut(&node)
-            && let Some(tried) = &mut entry.tried
+        if let Some(tried) = self.tried.get_mut(&node)
             && let Some(address) = tried.worked.take()
         {
             // Kept behind: a node that was away for a while comes back where it was.
             tried.hint(address);
-            entry.changed();
+            tried.changed();
         }
     }
 
     /// All that is known, the best first. At most 17.
     pub(super) fn of(&self, node: NodeId) -> Vec<Address> {
-        let Some(entry) = self.entries.get(&node) else { return Vec::new() };
-        let mut said = entry.signed().to_vec();
+        let tried = self.tried.get(&node);
+        let mut said = self.signed.get(&node).map(|signed| signed.addresses.to_vec()).unwrap_or_default();
         address::sort(&mut said);
-        let mut hints: Vec<Address> = entry.hints().cloned().collect();
+        let mut hints = tried.map(|tried| tried.hints.clone()).unwrap_or_default();
         address::sort(&mut hints);
         let mut all: Vec<Address> = Vec::new();
-        for address in entry.worked().cloned().into_iter().chain(said).chain(hints) {
+        for address in tried.and_then(|tried| tried.worked.clone()).into_iter().chain(said).chain(hints) {
             if !all.contains(&address) {
                 all.push(address);
             }
@@ -146,36 +172,58 @@ impl AddressBook {
         all
     }
 
-    /// All nodes in the book.
-    pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
-        self.entries.keys().copied()
+    /// Of the nodes that are [somewhere](Self::is_somewhere), `asker` aside, the `count` closest to `target`, the closest first.
+    pub(super) fn closest(&self, target: NodeId, asker: NodeId, count: usize) -> Vec<NodeId> {
+        let mut closest: Vec<NodeId> = Vec::with_capacity(count + 1);
+        let mut farthest = u64::MAX;
+        let mut meet = |node: &NodeId, is_somewhere: &dyn Fn() -> bool| {
+            if node.head() ^ target.head() > farthest || *node == asker || !is_somewhere() {
+                return;
+            }
+            if let Err(place) = closest.binary_search_by_key(&node.distance(target), |it| it.distance(target)) {
+                closest.insert(place, *node);
+                closest.truncate(count);
+            }
+            if let Some(last) = closest.last().filter(|_| closest.len() == count) {
+                farthest = last.head() ^ target.head();
+            }
+        };
+        // Those behind the target begin with the closest, so that few of all others need a second look.
+        let behind = self.signed.range(target..=NodeId([u8::MAX; 32])).take(2 * count);
+        behind.chain(self.signed.iter()).for_each(|(node, signed)| meet(node, &|| signed.elsewhere));
+        self.tried.iter().for_each(|(node, tried)| meet(node, &|| tried.elsewhere));
+        closest
     }
 
     pub(super) fn knows(&self, node: NodeId) -> bool {
-        self.entries.get(&node).is_some_and(|entry| entry.all().next().is_some())
+        self.tried.get(&node).is_some_and(|tried| tried.all().next().is_some()) || self.has_signed(node)
     }
 
     /// Whether it said itself where it is.
     pub(super) fn has_signed(&self, node: NodeId) -> bool {
-        self.entries.get(&node).is_some_and(|entry| !entry.signed().is_empty())
+        self.signed.get(&node).is_some_and(|signed| !signed.addresses.is_empty())
     }
 
     /// Whether it is said to be anywhere but on this very machine.
     pub(super) fn is_somewhere(&self, node: NodeId) -> bool {
-        self.entries.get(&node).is_some_and(|entry| entry.elsewhere)
+        self.signed.get(&node).is_some_and(|it| it.elsewhere) || self.tried.get(&node).is_some_and(|it| it.elsewhere)
     }
 
-    fn entry(&mut self, node: NodeId) -> &mut Entry {
-        if !self.entries.contains_key(&node) {
+    fn tried(&mut self, node: NodeId) -> &mut Tried {
+        if !self.tried.contains_key(&node) {
             if self.heard.len() == NODES_MAX
                 && let Some(oldest) = self.heard.pop_front()
             {
-                self.entries.remove(&oldest);
+                self.tried.remove(&oldest);
             }
             self.heard.push_back(node);
         }
-        self.entries.get_or_insert_with(node, Entry::default)
+        self.tried.get_or_insert_with(node, Box::default)
     }
+}
+
+fn is_elsewhere(address: &Address) -> bool {
+    address::scope(address) != address::Scope::Loopback
 }
 
 fn is_short(address: &Address) -> bool {
@@ -214,6 +262,40 @@ mod tests {
         }
         assert_eq!(book.of(NODE).len(), SIGNED_MAX);
         assert!(said.iter().all(|address| book.of(NODE).contains(address)));
+    }
+
+    #[test]
+    fn of_ever_more_nodes_no_more_are_kept_and_the_last_one_is() {
+        let mut book = AddressBook::default();
+        for number in 0..NODES_MAX + 500 {
+            let node = NodeId::of(&number.to_le_bytes());
+            book.learn_signed(node, &[at(1)].to_vec().into());
+            book.learn(node, &[at(2)]);
+            assert_eq!(book.of(node), [at(1), at(2)]);
+        }
+        assert_eq!([book.signed.len(), book.tried.len(), book.heard.len()], [NODES_MAX; 3]);
+    }
+
+    #[test]
+    fn the_closest_are_those_whom_sorting_all_would_put_first() {
+        let (mut book, mut somewhere) = (AddressBook::default(), Vec::new());
+        let nodes: Vec<NodeId> = (0..600_u32).map(|number| NodeId::of(&number.to_le_bytes())).collect();
+        for (number, node) in nodes.iter().enumerate() {
+            let address = if number % 5 == 0 { "/ip4/127.0.0.1/tcp/1".to_owned() } else { at(1) };
+            somewhere.extend((number % 5 != 0).then_some(*node));
+            if number % 3 != 0 {
+                book.learn_signed(*node, &vec![address.clone()].into());
+            }
+            if number % 3 != 1 {
+                book.learn(*node, &[address]);
+            }
+        }
+        for target in nodes.iter().step_by(13).copied() {
+            somewhere.sort_by_key(|node| node.distance(target));
+            let asker = somewhere[2];
+            let others: Vec<NodeId> = somewhere.iter().copied().filter(|node| *node != asker).take(8).collect();
+            assert_eq!(book.closest(target, asker, 8), others);
+        }
     }
 
     #[test]

@@ -164,7 +164,7 @@ impl Reach {
             wire: config.wire,
             peers: FlatMap::default(),
             agenda: Agenda::default(),
-            book: AddressBook::default(),
+            book: AddressBook::of_node(me),
             own: Own::new(config.announce),
             relays: Relays::default(),
             finds: Finds::default(),
@@ -265,7 +265,9 @@ impl Reach {
             peer.wanted_by.insert(by);
             self.needs(now, id);
             self.dial_if_due(now, id);
-            if !self.book.knows(id) && by.wants_nobody_else() {
+            // Bytes are fetched over the link that is there; who is wanted for longer has to be dialled when that breaks.
+            let link_will_do = matches!(by, Wanter::Transfer(_)) && self.admits(id);
+            if !self.book.knows(id) && by.wants_nobody_else() && !link_will_do {
                 self.look_for(now, id);
             }
         } else {

@@ -17,8 +17,7 @@ use crate::{
     time::{Instant, Now},
 };
 
-/// A link that nobody here wants is kept for so long after the last frame that was sent over it: longer than subscriptions
-/// wait to be renewed.
+/// A link that nobody here wants is kept for so long after the last frame that was sent over it.
 const LINGER: Duration = Duration::from_mins(1);
 /// A bootstrap node whose link was let go is dialled again after so long and as much again at most, so that two sides of a
 /// cut that have forgotten each other meet again.

@@ -1,5 +1,5 @@
 //! How reach looks for somebody: whom it asks, what it answers, and what it does with answers.
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::{
     Output, Reach, Timer, Wanter, address,
@@ -155,21 +155,7 @@ impl Reach {
         if target != asker && self.book.has_signed(target) && self.book.is_somewhere(target) {
             return vec![self.place(target)];
         }
-        let mut closest: BTreeMap<NodeId, NodeId> = BTreeMap::new();
-        for node in self.book.nodes().filter(|node| *node != asker) {
-            let distance = node.distance(target);
-            let full = closest.len() >= find::PLACES_MAX;
-            if full && closest.last_key_value().is_some_and(|(farthest, _)| distance > *farthest) {
-                continue;
-            }
-            if self.book.is_somewhere(node) {
-                closest.insert(distance, node);
-                if full {
-                    closest.pop_last();
-                }
-            }
-        }
-        closest.into_values().map(|node| self.place(node)).collect()
+        self.book.closest(target, asker, find::PLACES_MAX).into_iter().map(|node| self.place(node)).collect()
     }
 
     fn place(&self, node: NodeId) -> Place {

@@ -555,6 +555,21 @@ fn a_node_whose_address_nobody_here_knows_is_found_by_asking_those_closest_to_it
     assert!(outputs.iter().any(|output| matches!(output, Output::Dial { peer, .. } if *peer == lost)), "{outputs:?}");
 }
 
+/// At each deploy each host asked sixteen nodes where its sponsor is, who had just dialled it.
+#[test]
+fn who_has_dialled_this_node_is_not_looked_for_to_fetch_bytes_from() {
+    let finds = |by: Wanter| {
+        let (mut reach, caller) = (reach(&[]), identity(4, mesh()));
+        introduce(&mut reach, &identity(2, mesh()), WALL);
+        let (peer, change) = (caller.node(), LinkChange::Up { address: None, over: Over::Quic });
+        step(&mut reach, at(3), Input::Link { peer, change });
+        step(&mut reach, at(4), Input::Hello { from: peer, hello: hello_of(&caller, mesh(), WALL) });
+        let outputs = step(&mut reach, at(5), Input::Want { by, peer, addresses: vec![], wanted: true });
+        outputs.iter().any(|it| matches!(it, Output::Send { frame: Frame::Reach(Message::Find(_)), .. }))
+    };
+    assert_eq!([Wanter::Transfer(crate::id::TransferId(1)), Wanter::Cells].map(finds), [false, true]);
+}
+
 #[test]
 fn somebody_abroad_is_looked_for_at_the_gates_of_his_country_where_nobody_is_linked() {
     let (mut reach, gate, lost) = (reach(&[]), identity(3, mesh()).node(), identity(4, mesh()).node());

@@ -16,6 +16,9 @@ pub(super) const AHEAD_MAX: Duration = Duration::from_mins(1);
 /// record: `Err` says what is wrong.
 pub type ContentRule = fn(&Known, &NodeCertificate) -> Result<(), &'static str>;
 
+/// Whether, by the owner of their kind, the second of two records says too little more than the first to be news.
+pub type Likeness = fn(&Known, &Known) -> bool;
+
 /// Why a record is not taken in. Nothing changed; its sender may be faulty.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {

@@ -215,14 +215,14 @@ impl RecordSet {
     #[must_use]
     pub fn digest(&self, tier: Tier, settled: Settled) -> Vec<u64> {
         let kept = self.totals.sums.get(tier as usize).filter(|sums| !sums.is_empty());
-        let Some(mut sums) = kept.filter(|_| settled.newest >= self.totals.young_from).cloned() else {
+        let kept = kept.filter(|_| settled.newest >= self.totals.young_from).cloned();
+        let Some((mut sums, dying)) = kept.zip(self.expiry.until(settled.dying)) else {
             return self.summed(tier, settled);
         };
         for young in self.totals.later_than(settled.newest).filter(|change| change.tier == tier) {
             count(&mut sums, young.bucket, young.term.wrapping_neg());
         }
-        let dying =
-            self.expiring_by(settled.dying).filter(|key| key.tier == tier).flat_map(|key| self.range(key..=key));
+        let dying = dying.filter(|key| key.tier == tier).flat_map(|key| self.range(key..=key));
         for (key, known) in dying.filter(|(_, known)| known.body.order.version <= settled.newest) {
             count(&mut sums, bucket(&key.subject), term(known).wrapping_neg());
         }

@@ -2,21 +2,24 @@
 //! part owns the content of its own records (offers in `capacity`, verdicts in `membership`, bindings in `route`).
 mod authority;
 mod digest;
+mod expiry;
 mod keyword;
 mod keyring;
+mod shares;
 mod set;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
 mod keyring_tests;
 
-pub use authority::{ContentRule, Refused, lifetime_max};
+pub use authority::{ContentRule, Likeness, Refused, lifetime_max};
 pub use digest::{BUCKETS, Header, Settled, Standing};
 pub use keyring::{CONTRADICTIONS_MAX, Keyring, LINEAGES_MAX, Learned, RULINGS_MAX};
 pub use keyword::{Contradiction, KeyWord};
-pub use set::{
-    BYTES_PER_JURISDICTION_MAX, BYTES_PER_SIGNER_MAX, CERTIFICATES_MAX, Inserted, Key, OUTSIDERS_MAX,
-    RECORDS_PER_JURISDICTION_MAX, RECORDS_PER_OPERATOR_MAX, RECORDS_PER_SIGNER_MAX, RecordSet, Tier,
+pub use set::{CERTIFICATES_MAX, Inserted, Key, OUTSIDERS_MAX, RecordSet, Tier};
+pub use shares::{
+    BYTES_PER_JURISDICTION_MAX, BYTES_PER_SIGNER_MAX, RECORDS_PER_JURISDICTION_MAX, RECORDS_PER_OPERATOR_MAX,
+    RECORDS_PER_SIGNER_MAX,
 };
 
 use std::{
@@ -233,11 +236,21 @@ impl Known {
     /// The content, read once for all who share the record; `None`: it is of another kind, or cannot be read.
     #[must_use]
     pub fn content<T: Content>(&self) -> Option<Arc<T>> {
+        self.read_once::<T>()?.clone().downcast().ok()
+    }
+
+    /// The same, for whoever does not keep it.
+    #[must_use]
+    pub fn says<T: Content>(&self) -> Option<&T> {
+        self.read_once::<T>()?.downcast_ref()
+    }
+
+    fn read_once<T: Content>(&self) -> Option<&Arc<dyn Any + Send + Sync>> {
         if self.body.kind != T::KIND {
             return None;
         }
         let read = || codec::decode::<T>(T::NAME, &self.body.content).ok().map(|it| Arc::new(it) as _);
-        self.content.0.get_or_init(read).clone()?.downcast().ok()
+        self.content.0.get_or_init(read).as_ref()
     }
 
     /// The certificate that came along, if one did. Whether it counts, [`NodeCertificate::check`] says.

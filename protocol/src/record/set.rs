@@ -3,6 +3,8 @@
 //!
 //! At most one record is in force per [`Key`]; newer ones replace older ones. Two unequal statements of one version by
 //! one signer are a *contradiction*: both are kept as proof and the lower hash is in force, so that all nodes agree.
+mod fellow;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
@@ -15,33 +17,18 @@ use super::{
     KeyWord, Keyring, Kind, Known, Learned, Order, RecordBody, Scope, Shared, Subject,
     authority::{self, ContentRule, Refused},
     digest::Totals,
+    expiry::Expiry,
+    shares::{Held, Shares},
 };
 use crate::{
     flat::{FlatMap, Spread},
-    id::{MeshId, NodeId, OperatorId},
+    id::{MeshId, NodeId},
     identity::{Admitted, CertificateError, Certified, NodeCertificate},
     interned::{self, Fingerprint, InternedMap, both},
     planted::{self, Planted},
     resources::Jurisdiction,
     time::Timestamp,
 };
-
-/// Records of one signer held at once, expired ones that must not return included; more are refused. A node needs a
-/// presence, an offer, a few summaries and bindings, and a verdict for each node that it watches.
-pub const RECORDS_PER_SIGNER_MAX: usize = 1_024;
-
-/// Bytes of one signer's records held at once; more are refused.
-pub const BYTES_PER_SIGNER_MAX: usize = 1 << 20;
-
-/// Records of all nodes of one operator; more are refused.
-pub const RECORDS_PER_OPERATOR_MAX: usize = 4_096;
-
-/// Records of all nodes of one jurisdiction; more are refused. Far more than an honest jurisdiction's nodes have here, and
-/// what bounds the memory that a jurisdiction full of made-up operators can take.
-pub const RECORDS_PER_JURISDICTION_MAX: usize = 65_536;
-
-/// Bytes of one jurisdiction's records; more are refused.
-pub const BYTES_PER_JURISDICTION_MAX: usize = 64 << 20;
 
 /// Signers known at once; records of others are refused.
 pub const CERTIFICATES_MAX: usize = 16_384;
@@ -96,16 +83,6 @@ pub enum Inserted {
     Refused(Refused),
 }
 
-impl Inserted {
-    /// Whether the record says the same as the one before, which ends sooner. A summary counts as that: nobody waits for one, and in a
-    /// large mesh there is always one that has changed.
-    #[must_use]
-    pub fn renews(&self, record: &Known) -> bool {
-        let Self::Newer(before) = self else { return false };
-        record.body.kind == Kind::SUMMARY || before.body.content == record.body.content
-    }
-}
-
 #[derive(Clone, Debug)]
 struct Entry {
     record: Shared,
@@ -123,20 +100,6 @@ struct Floor {
     signer: NodeId,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Share {
-    held: Held,
-    operator: OperatorId,
-    jurisdiction: Jurisdiction,
-}
-
-/// What somebody's records take here.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Held {
-    records: usize,
-    bytes: usize,
-}
-
 /// See the top of this file.
 #[derive(Clone, Debug)]
 pub struct RecordSet {
@@ -145,17 +108,14 @@ pub struct RecordSet {
     entries: InternedMap<Key, Entry>,
     floors: BTreeMap<Key, Floor>,
     /// When entries and floors end.
-    expiry: InternedMap<(Timestamp, Key), ()>,
-    /// The first of these times: it is asked for after every step.
-    next_expiry: Option<Timestamp>,
+    pub(super) expiry: Expiry,
     pub(super) totals: Totals,
     /// Of those who have records here.
     certificates: InternedMap<NodeId, Arc<Certified>>,
     /// Of linked peers, the same where they have records too. They lie apart, for each node has others.
     pinned: FlatMap<NodeId, Arc<Certified>>,
-    by_signer: InternedMap<NodeId, Share>,
-    by_operator: InternedMap<OperatorId, Held>,
-    by_jurisdiction: FlatMap<Jurisdiction, Held>,
+    /// Of what spreads by itself, and of what was asked for.
+    shares: [Shares; 2],
     rules: FlatMap<Kind, ContentRule>,
     admitted: Admitted,
     outsiders: Option<ContentRule>,
@@ -186,21 +146,14 @@ impl Fingerprint for Entry {
     }
 }
 
-impl Fingerprint for Held {
-    fn fingerprint(&self) -> u128 {
-        (self.records as u128) << 64 | self.bytes as u128
-    }
-}
-
-impl Fingerprint for Share {
-    fn fingerprint(&self) -> u128 {
-        both(self.held.fingerprint(), both(self.operator.fingerprint(), self.jurisdiction.fingerprint()))
-    }
-}
-
 impl Key {
     fn of(tier: Tier, body: &RecordBody) -> Self {
         Self { tier, kind: body.kind, subject: body.subject }
+    }
+
+    /// In which of a set's shares its record counts.
+    fn share(self) -> usize {
+        usize::from(self.tier == Tier::Asked)
     }
 }
 
@@ -213,14 +166,11 @@ impl RecordSet {
             home,
             entries: InternedMap::default(),
             floors: BTreeMap::new(),
-            expiry: InternedMap::default(),
-            next_expiry: None,
+            expiry: Expiry::default(),
             totals: Totals::default(),
             certificates: InternedMap::default(),
             pinned: FlatMap::default(),
-            by_signer: InternedMap::default(),
-            by_operator: InternedMap::default(),
-            by_jurisdiction: FlatMap::default(),
+            shares: Default::default(),
             rules: FlatMap::default(),
             admitted: Admitted::everybody(),
             outsiders: None,
@@ -274,8 +224,8 @@ impl RecordSet {
         let mut gone = Vec::with_capacity(keys.len());
         for key in keys {
             let Some(entry) = self.take(&key) else { continue };
-            self.ends_not(entry.record.body.expires, key);
-            self.account(NodeId(entry.record.signer().0), held_by(&entry.record), Held::default());
+            self.expiry.remove(entry.record.body.expires, key);
+            self.account(key, NodeId(entry.record.signer().0), Held::by(&entry.record), Held::NOTHING);
             gone.push(entry.record);
         }
         gone
@@ -391,7 +341,9 @@ impl RecordSet {
         if !self.admitted.counts(&by.operator) {
             self.check_outsider(key, record, &by.certificate)?;
         }
-        self.room(record, before, signer, by)?;
+        let replaced = before.filter(|old| old.record.signer() == record.signer());
+        let gone = replaced.map_or(Held::NOTHING, |old| Held::by(&old.record));
+        self.shares[key.share()].room(by, gone, Held::by(record))?;
         if held.is_none() && self.certificates.len() >= CERTIFICATES_MAX && !self.pinned.contains_key(&signer) {
             return Err(Refused::SignersFull);
         }
@@ -464,38 +416,12 @@ impl RecordSet {
         counts.map_err(|why| CertificateError::Void { node: certificate.node, why })
     }
 
-    fn room(&self, record: &Known, before: Option<&Entry>, signer: NodeId, by: &Certified) -> Result<(), Refused> {
-        let old = before.filter(|old| old.record.signer() == record.signer());
-        let old = old.map_or(Held::default(), |old| held_by(&old.record));
-        // A renewal takes the room that it had.
-        if old == held_by(record) {
-            return Ok(());
-        }
-        let fits = |held: Option<Held>, records_max: usize, bytes_max: usize| {
-            let held = held.unwrap_or_default();
-            held.records.saturating_sub(old.records) < records_max
-                && held.bytes.saturating_sub(old.bytes) + bytes_of(record) <= bytes_max
-        };
-        let own = self.by_signer.get(&signer).map(|share| share.held);
-        if !fits(own, RECORDS_PER_SIGNER_MAX, BYTES_PER_SIGNER_MAX) {
-            return Err(Refused::SignerFull);
-        }
-        if !fits(self.by_operator.get(&by.operator).copied(), RECORDS_PER_OPERATOR_MAX, usize::MAX) {
-            return Err(Refused::OperatorFull);
-        }
-        let neighbours = self.by_jurisdiction.get(&by.certificate.jurisdiction).copied();
-        if !fits(neighbours, RECORDS_PER_JURISDICTION_MAX, BYTES_PER_JURISDICTION_MAX) {
-            return Err(Refused::JurisdictionFull);
-        }
-        Ok(())
-    }
-
     fn replace(&mut self, key: Key, record: &Shared, before: Option<Entry>) -> Inserted {
         let mut returns_until = record.body.expires;
         if let Some(floor) = self.floors.remove(&key) {
-            self.ends_not(floor.until, key);
+            self.expiry.remove(floor.until, key);
             returns_until = returns_until.max(floor.until);
-            self.account(floor.signer, FLOOR, Held::default());
+            self.account(key, floor.signer, Held::FLOOR, Held::NOTHING);
         }
         let Some(old) = before else {
             self.put(key, Entry { record: record.clone(), other: None, returns_until }, None);
@@ -516,19 +442,19 @@ impl RecordSet {
 
     /// Puts an entry where this record is, or none.
     fn put(&mut self, key: Key, entry: Entry, old: Option<&Shared>) {
-        let (signer, come) = (NodeId(entry.record.signer().0), held_by(&entry.record));
-        let mut gone = Held::default();
+        let (signer, come) = (NodeId(entry.record.signer().0), Held::by(&entry.record));
+        let mut gone = Held::NOTHING;
         if let Some(old) = old {
-            self.ends_not(old.body.expires, key);
+            self.expiry.remove(old.body.expires, key);
             self.totals.remove(key, old);
             if old.signer() == entry.record.signer() {
-                gone = held_by(old);
+                gone = Held::by(old);
             } else {
-                self.account(NodeId(old.signer().0), held_by(old), Held::default());
+                self.account(key, NodeId(old.signer().0), Held::by(old), Held::NOTHING);
             }
         }
-        self.account(signer, gone, come);
-        self.ends(entry.record.body.expires, key);
+        self.account(key, signer, gone, come);
+        self.expiry.add(entry.record.body.expires, key);
         self.totals.add(key, &entry.record);
         self.entries.insert(key, entry);
     }
@@ -539,49 +465,31 @@ impl RecordSet {
         Some(entry)
     }
 
-    /// Of a signer's records these are gone and those have come.
-    fn account(&mut self, signer: NodeId, gone: Held, come: Held) {
-        if gone == come {
-            return;
-        }
-        let after = |held: Held| Some(held.and(come).less(gone)).filter(|held| held.records > 0);
-        let first = || {
-            let by = self.certificates.get(&signer).expect("only a signer's whose certificate is known are put in");
-            Share { held: Held::default(), operator: by.operator, jurisdiction: by.certificate.jurisdiction }
-        };
-        let mut before = None;
-        self.by_signer.update(signer, |share| {
-            before = share.copied().or_else(|| (gone.records == 0).then(first));
-            Some(Share { held: after(before?.held)?, ..before? })
-        });
-        let Some(Share { operator, jurisdiction, .. }) = before else { return };
-        self.by_operator.update(operator, |held| after(held.copied().unwrap_or_default()));
-        match after(self.by_jurisdiction.get(&jurisdiction).copied().unwrap_or_default()) {
-            Some(held) => self.by_jurisdiction.insert(jurisdiction, held),
-            None => self.by_jurisdiction.remove(&jurisdiction),
-        };
+    /// At a key, of a signer's records this is gone and that has come.
+    fn account(&mut self, key: Key, signer: NodeId, gone: Held, come: Held) {
+        let by = || &**self.certificates.get(&signer).expect("only a signer's whose certificate is known are put in");
+        self.shares[key.share()].account(signer, by, gone, come);
     }
 
     /// Takes out what is void at `wall`, oldest expiry first.
     pub fn expire(&mut self, wall: Timestamp) -> Vec<Shared> {
         let mut gone = Vec::new();
-        while let Some((at, key)) = self.expiry.first_key()
-            && at <= wall
-        {
-            self.ends_not(at, key);
+        let entries = self.entries.iter().map(|(key, entry)| (entry.record.body.expires, *key));
+        let all = entries.chain(self.floors.iter().map(|(key, floor)| (floor.until, *key)));
+        for key in self.expiry.take_until(wall, all) {
             if let Some(floor) = self.floors.remove(&key) {
-                self.account(floor.signer, FLOOR, Held::default());
+                self.account(key, floor.signer, Held::FLOOR, Held::NOTHING);
                 self.forget_signer(floor.signer);
             } else if let Some(entry) = self.take(&key) {
                 let signer = NodeId(entry.record.signer().0);
                 if entry.returns_until > wall {
                     // Its place in its signer's share stays taken, so that floors are bounded too.
-                    self.account(signer, held_by(&entry.record), FLOOR);
+                    self.account(key, signer, Held::by(&entry.record), Held::FLOOR);
                     let floor = Floor { order: entry.record.body.order, until: entry.returns_until, signer };
                     self.floors.insert(key, floor);
-                    self.ends(floor.until, key);
+                    self.expiry.add(floor.until, key);
                 } else {
-                    self.account(signer, held_by(&entry.record), Held::default());
+                    self.account(key, signer, Held::by(&entry.record), Held::NOTHING);
                     self.forget_signer(signer);
                 }
                 gone.push(entry.record);
@@ -591,29 +499,15 @@ impl RecordSet {
     }
 
     fn forget_signer(&mut self, signer: NodeId) {
-        if !self.by_signer.contains_key(&signer) {
+        if !self.shares.iter().any(|shares| shares.has(signer)) {
             self.certificates.remove(&signer);
         }
     }
 
-    /// When `expire` next has something to do.
+    /// Before then `expire` has nothing to do.
     #[must_use]
-    pub const fn next_expiry(&self) -> Option<Timestamp> {
-        self.next_expiry
-    }
-
-    /// An entry or a floor ends then.
-    fn ends(&mut self, at: Timestamp, key: Key) {
-        self.expiry.insert((at, key), ());
-        self.next_expiry = Some(self.next_expiry.map_or(at, |next| next.min(at)));
-    }
-
-    /// One that was to end then is gone.
-    fn ends_not(&mut self, at: Timestamp, key: Key) {
-        self.expiry.remove(&(at, key));
-        if self.next_expiry == Some(at) {
-            self.next_expiry = self.expiry.first_key().map(|(at, _)| at);
-        }
+    pub fn next_expiry(&self) -> Option<Timestamp> {
+        self.expiry.next()
     }
 
     /// Keeps a linked peer's certificate for as long as the link is up.
@@ -705,13 +599,6 @@ impl RecordSet {
         self.entries.range(keys).map(|(key, entry)| (key, &entry.record))
     }
 
-    /// Entries and floors that end by then.
-    pub(super) fn expiring_by(&self, at: Timestamp) -> impl Iterator<Item = Key> {
-        let any = self.next_expiry.filter(|next| *next <= at);
-        let all = any.into_iter().flat_map(|_| self.expiry.keys());
-        all.take_while(move |(expires, _)| *expires <= at).map(|(_, key)| *key)
-    }
-
     pub(super) fn floor_of(&self, keys: RangeInclusive<Key>) -> Option<Order> {
         self.floors.range(keys).next().map(|(_, floor)| floor.order)
     }
@@ -721,8 +608,7 @@ impl RecordSet {
         self.entries.prefetch();
         self.expiry.prefetch();
         self.certificates.prefetch();
-        self.by_signer.prefetch();
-        self.by_operator.prefetch();
+        self.shares[0].prefetch();
         self.rules.prefetch();
         self.totals.prefetch();
     }
@@ -743,27 +629,4 @@ impl RecordSet {
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
-}
-
-/// What an expired record that must not return takes of its signer's share.
-const FLOOR: Held = Held { records: 1, bytes: 0 };
-
-impl Held {
-    fn and(self, come: Self) -> Self {
-        Self { records: self.records + come.records, bytes: self.bytes + come.bytes }
-    }
-
-    fn less(self, gone: Self) -> Self {
-        Self { records: self.records - gone.records, bytes: self.bytes - gone.bytes }
-    }
-}
-
-fn held_by(known: &Known) -> Held {
-    Held { records: 1, bytes: bytes_of(known) }
-}
-
-/// What a record costs its signer's share.
-fn bytes_of(known: &Known) -> usize {
-    let certificate = known.record.certificate.as_ref().map_or(0, |it| it.envelope().payload.len());
-    known.record.signed.envelope().payload.len() + certificate
 }

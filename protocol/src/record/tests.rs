@@ -448,3 +448,34 @@ fn a_certificate_is_kept_as_long_as_its_node_is_linked_or_has_records() {
     set.unpin(signer.node());
     assert!(!is_known(&set));
 }
+
+#[test]
+fn a_set_that_takes_bindings_over_is_the_set_that_took_them_in() {
+    let presence = |of: &Signer, there| {
+        of.says(&body(Kind::PRESENCE, Scope::Jurisdiction(law(there)), Subject(of.node().0), WALL.0))
+    };
+    let leaders: Vec<Signer> = (0..40).map(|number| signer_in_pair(1, number)).collect();
+    let bindings: Vec<Shared> =
+        (0..400).map(|number| leaders[number % leaders.len()].binds(&format!("app-{number}"), WALL.0)).collect();
+    let (ours, theirs) = (signer_in(2, 102, "DE"), signer_in(3, 103, "BE"));
+    let with = |records: &[Shared], bindings: &[Shared]| {
+        let mut set = set();
+        records.iter().chain(bindings).for_each(|it| assert_eq!(set.insert(it, WALL), Inserted::Fresh));
+        set
+    };
+    // Each has somebody abroad of its own, and another version of one offer.
+    let own = [presence(&ours, "DE"), leaders[0].offers(WALL.0 + 1, "new"), signer(1).offers(WALL.0, "same")];
+    let fellows = [presence(&theirs, "BE"), leaders[0].offers(WALL.0, "old"), signer(1).offers(WALL.0, "same")];
+    let (mut set, heard) = (with(&own, &bindings[..100]), with(&own, &bindings));
+    assert!(set.take_over(Kind::BINDING, &with(&fellows, &bindings)));
+    let settled = Settled::with_young(WALL);
+    for tier in [Tier::Mesh, Tier::Home, Tier::Asked] {
+        assert!(set.of_tier(tier).eq(heard.of_tier(tier)), "{tier:?}");
+        assert_eq!(set.digest(tier, settled), heard.digest(tier, settled));
+    }
+    assert!(set.certificate(&ours.node()).is_some() && set.certificate(&theirs.node()).is_none());
+    assert_eq!(set.expire(WALL + Duration::from_mins(3)).len(), heard.len());
+    assert!(leaders.iter().chain([&ours]).all(|it| set.certificate(&it.node()).is_none()), "every share was right");
+    let mut abroad = RecordSet::new(mesh(), law("DE"), Keyring::default());
+    assert!(!abroad.take_over(Kind::BINDING, &heard) && abroad.is_empty());
+}

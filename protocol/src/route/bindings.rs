@@ -98,6 +98,22 @@ impl Bindings {
         Some(self.news(&claim))
     }
 
+    /// Holds what a fellow holds from now on, and gives what of that is new and about these hosts, or those of these cells or of sought ones.
+    pub(super) fn take_over<'a>(
+        &mut self,
+        fellow: &Self,
+        cells: impl Iterator<Item = CellId>,
+        hosts: impl Iterator<Item = &'a str>,
+    ) -> Vec<Shared> {
+        let before = std::mem::replace(&mut self.by_host, fellow.by_host.clone());
+        self.by_cell = fellow.by_cell.clone();
+        let of_cells = cells.chain(self.sought.keys().copied()).flat_map(|cell| self.hosts_of(cell));
+        let hosts: BTreeSet<ContentHash> = of_cells.chain(hosts.map(hash)).collect();
+        let claims = hosts.into_iter().flat_map(|host| self.claims(host).map(move |(cell, it)| ((host, cell), it)));
+        let new = claims.filter(|(key, record)| before.get(key).is_none_or(|held| held.hash != record.hash));
+        new.map(|(_, record)| record.clone()).collect()
+    }
+
     /// Drops what an expired record said, unless something newer took its place.
     pub(super) fn forget(&mut self, record: &Shared) -> Option<News> {
         let claim = record.content::<Claim>()?;
@@ -132,8 +148,12 @@ impl Bindings {
 
     /// What a cell said of the hosts that it claims: of each, the same voters.
     pub(super) fn of_cell(&self, cell: CellId) -> impl Iterator<Item = Arc<Binding>> {
+        self.hosts_of(cell).filter_map(move |host| read(self.by_host.get(&(host, cell))?))
+    }
+
+    fn hosts_of(&self, cell: CellId) -> impl Iterator<Item = ContentHash> {
         let hosts = (cell, ContentHash([0; 32]))..=(cell, ContentHash([u8::MAX; 32]));
-        self.by_cell.range(hosts).filter_map(move |((_, host), ())| read(self.by_host.get(&(*host, cell))?))
+        self.by_cell.range(hosts).map(|((_, host), ())| *host)
     }
 
     /// The hosts that a tenant claims, by host: for each the last claim of his, and whether he has it.

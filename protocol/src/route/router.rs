@@ -53,6 +53,8 @@ const RESOLVE_MAX: Duration = Duration::from_secs(3);
 const LATER_ASKED: usize = 3;
 /// A voter that did not answer a subscription is followed by the next one.
 const SUBSCRIBE_AGAIN: Duration = Duration::from_secs(1);
+/// A cell that never answered is asked for so long after the last request for its app.
+const UNANSWERED_MAX: Duration = Duration::from_secs(30);
 
 /// Input of the router.
 #[derive(Clone, Debug, PartialEq)]
@@ -185,6 +187,8 @@ struct Known {
     /// Voters asked since the last answer.
     asked: usize,
     subscribed_at: Option<Instant>,
+    /// Only requests wanted it, and it has never answered: it is given up then.
+    given_up_at: Option<Instant>,
     served: Option<Arc<AppRoute>>,
 }
 
@@ -312,7 +316,7 @@ impl Router {
         let before = self.apps.get(&cell).and_then(|known| self.update(known));
         let changed = before.is_none_or(|before| Update { applied: update.applied, ..before } != update);
         let known = self.known(cell, description.tenant, &description.app);
-        (known.local, known.heard) = (Some(Told::Whole(Arc::clone(description))), None);
+        (known.local, known.heard, known.given_up_at) = (Some(Told::Whole(Arc::clone(description))), None, None);
         self.agenda.set(Due::Subscribe(cell), None);
         if changed {
             self.located(cell);
@@ -335,6 +339,7 @@ impl Router {
                 first: 0,
                 asked: 0,
                 subscribed_at: None,
+                given_up_at: None,
                 served: None,
             })
         })
@@ -400,7 +405,17 @@ impl Router {
         self.waiting.insert(id, Waiting { context, host, until });
         self.agenda.set(Due::Waiting(id), Some(Deadline { at: until, reason: "a host is not found" }));
         if let Some(binding) = binding {
-            self.follow(now, &binding);
+            self.follow_for_a_request(now, &binding);
+        }
+    }
+
+    /// A cut would else have every edge that was once asked for an app beyond it look for that app's nodes until it heals.
+    fn follow_for_a_request(&mut self, now: Now, binding: &Binding) {
+        let may_give_up = self.apps.get(&binding.cell).is_none_or(|known| known.given_up_at.is_some());
+        self.keep_following(binding.cell);
+        self.follow(now, binding);
+        if let Some(known) = self.apps.get_mut(&binding.cell).filter(|_| may_give_up) {
+            known.given_up_at = Some(now.instant + UNANSWERED_MAX);
         }
     }
 
@@ -443,6 +458,11 @@ impl Router {
         self.subscribe(now, binding.cell);
     }
 
+    /// A cell is not given up, however long it is silent. False if it is not followed.
+    fn keep_following(&mut self, cell: CellId) -> bool {
+        self.apps.get_mut(&cell).map(|known| known.given_up_at = None).is_some()
+    }
+
     fn unfollow(&mut self, cell: CellId) {
         self.agenda.set(Due::Subscribe(cell), None);
         if self.apps.remove(&cell).is_some_and(|known| known.served.is_some()) {
@@ -472,6 +492,9 @@ impl Router {
     fn subscribe(&mut self, now: Now, cell: CellId) {
         let has_news = |known: &&mut Box<Known>| known.local.is_none() && !known.has_ended();
         let Some(known) = self.apps.get_mut(&cell).filter(has_news) else { return };
+        if known.given_up_at.is_some_and(|at| at <= now.instant) {
+            return self.unfollow(cell);
+        }
         let fell_back = known.fall_back();
         if known.asked == 0 {
             known.first = known.voters().iter().position(|voter| self.peers.contains_key(voter)).unwrap_or(0);
@@ -519,7 +542,7 @@ impl Router {
         if older.is_some() && !no_news {
             return;
         }
-        known.asked = 0;
+        (known.asked, known.given_up_at) = (0, None);
         let deadline = Deadline { at: now.instant + SUBSCRIPTION / 2, reason: "renew a subscription" };
         self.agenda.set(Due::Subscribe(cell), Some(deadline));
         if no_news {
@@ -575,13 +598,15 @@ impl Router {
         let waited_for = self.waiting.values().any(|waiting| waiting.host == binding.host);
         let followed = self.apps.get(&binding.cell).is_some_and(|known| known.local.is_none());
         let sought = self.bindings.found(now.instant, binding.cell);
-        if waited_for || followed || sought {
+        if sought || followed {
             self.follow(now, &binding);
+        } else if waited_for {
+            self.follow_for_a_request(now, &binding);
         }
     }
 
     fn locate(&mut self, now: Now, cell: CellId) {
-        if self.apps.contains_key(&cell) {
+        if self.keep_following(cell) {
             return self.located(cell);
         }
         let binding = self.bindings.of_cell(cell).next();

@@ -442,3 +442,45 @@ fn a_later_release_says_at_once_which_domains_it_has_and_which_no_more() {
     assert_eq!(leader.says(&state, 6, &[]), [(new.to_owned(), None)]);
     assert!(leader.kept.is_empty());
 }
+
+/// In `cut-10k` each edge that was once asked for an app beyond the cut looked for its nodes until that healed.
+#[test]
+fn a_cell_that_never_answers_is_given_up_after_the_last_request_unless_a_call_needs_it() {
+    let (cell, voter) = (CellId::of(b"cell"), Keypair::from_secret(&[3; 32]));
+    let request = || asks(&host_of("app", TenantId::of(b"tenant"), "zone"));
+    let last_asked_s = |inputs: &[(u64, Input)]| {
+        let mut router = router();
+        step(&mut router, at(0), Input::Learned(binding(cell, &voter)));
+        let asked = |second: &u64| {
+            let now = at(second * 1_000);
+            router.handle_timeout(now);
+            let mut outputs: Vec<_> = std::iter::from_fn(|| router.poll_output()).collect();
+            for (_, input) in inputs.iter().filter(|(then, _)| then == second) {
+                outputs.extend(step(&mut router, now, input.clone()));
+            }
+            subscriptions(&outputs) > 0
+        };
+        (0..=400).filter(asked).fold(0, u64::max)
+    };
+    assert_eq!(last_asked_s(&[(0, request())]), 29);
+    assert_eq!(last_asked_s(&[(0, request()), (20, request())]), 49);
+    assert_eq!(last_asked_s(&[(0, request()), (100, request())]), 129);
+    assert_eq!(last_asked_s(&[(0, request()), (10, Input::Locate(cell))]), 400);
+    assert_eq!(last_asked_s(&[(0, Input::Locate(cell)), (10, request())]), 400);
+    assert_eq!(last_asked_s(&[(0, request()), (1, says_hosts(cell, &voter, &["app"]))]), 400);
+}
+
+#[test]
+fn who_takes_bindings_over_knows_all_and_is_given_those_that_it_waits_for() {
+    let [sought, other] = [&b"sought"[..], b"other"].map(CellId::of);
+    let (voter, tenant) = (Keypair::from_secret(&[3; 32]), TenantId::of(b"tenant"));
+    let records = [binding(sought, &voter), record(&voter, 1, &claim(other, &voter, tenant, DOMAIN, None))];
+    let (mut router, mut fellow) = (router(), router());
+    for record in &records {
+        step(&mut fellow, at(0), Input::Learned(record.clone()));
+    }
+    step(&mut router, at(0), Input::Locate(sought));
+    assert_eq!(router.take_over(&fellow), records[..1]);
+    assert_eq!(router.take_over(&fellow), [], "it is no news again");
+    assert!(located(&step(&mut router, at(1), Input::Locate(other)), voter.node()));
+}

@@ -56,7 +56,7 @@ impl Binding {
 /// A frame of routing.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Message {
-    /// An edge wants to know who serves a cell, now and on each change, for a minute.
+    /// An edge wants to know who serves a cell, now and on each change, for five minutes.
     #[n(0)]
     Subscribe {
         /// Which cell.

@@ -6,14 +6,14 @@ use std::{
 
 use bocage_protocol::{
     birth::Sponsor,
-    capacity::Market,
+    capacity::{Market, Offer},
     command::Terms,
     id::{DiskId, MeshId, NodeId},
     identity::{Certified, NodeIdentity},
     membership::{Config, Membership},
     placement::Placing,
     random::{Rng, Seed},
-    record::Subject,
+    record::{Kind, Subject},
     resources::Jurisdiction,
 };
 use rayon::prelude::*;
@@ -154,6 +154,7 @@ impl Roster {
         let seed = self.seed.split_for("node", &node.to_be_bytes()).split_for("boot", &boots.to_be_bytes());
         let (config, disk_id) = (self.config.clone(), DiskId::of(&node.to_be_bytes()));
         let mut membership = Membership::open(config, seed, identity(), self.mesh, &disk.0, disk_id, boots, now);
+        membership.take_for_renewals(Kind::OFFER, Offer::is_like);
         if self.anonymous {
             membership.stay_anonymous();
         }

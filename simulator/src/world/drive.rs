@@ -95,7 +95,7 @@ impl<D: Daemon> World<D> {
         let change = LinkChange::Listening { address };
         let life = self.hosts[node as usize].life;
         if self.herald.is_some() {
-            let (herald, _) = self.heralded(self.network.place(node).jurisdiction, &[]);
+            let (herald, _) = self.heralded(self.network.place(node).jurisdiction, &[], self.stood.is_none());
             self.inbox.push_back((node, life, herald));
         }
         self.inbox.push_back((node, life, Input::Link { peer: id, change }));

@@ -15,6 +15,7 @@ use bocage_protocol::{
     refusal::Refusal,
     resources::Jurisdiction,
 };
+use bytes::Bytes;
 
 use super::{Beat, Event, MILLI, SECOND, WORLD, Waiting, World, clients::Client};
 use crate::{
@@ -87,9 +88,7 @@ impl<D: Daemon> World<D> {
         }
         let specs = self.scenario.app.clone();
         for spec in specs {
-            for name in spec.names() {
-                self.add_app(name, &spec);
-            }
+            self.add_apps(&spec);
         }
         let begin = last + SETTLE;
         let apart = DEPLOY_APART.min(DEPLOYS_MAX / (self.apps.len() as u64).max(1));
@@ -103,10 +102,20 @@ impl<D: Daemon> World<D> {
         self.queue.push(STANDS_WITHIN, WORLD, Event::Beat(Beat::Stands));
     }
 
-    fn add_app(&mut self, name: String, spec: &scenario::App) {
-        let mut bytes = vec![0; spec.component_bytes];
-        self.seed.split_for("component", name.as_bytes()).rng().fill(&mut bytes);
-        let component = Arc::new((ContentHash::of(&bytes), Blob::from(bytes)));
+    /// Each has a component of its own. They lie in one piece of memory, each a byte further than the last.
+    fn add_apps(&mut self, spec: &scenario::App) {
+        let names: Vec<String> = spec.names().collect();
+        let Some(first) = names.first() else { return };
+        let mut bytes = vec![0; spec.component_bytes + names.len() - 1];
+        self.seed.split_for("component", first.as_bytes()).rng().fill(&mut bytes);
+        let bytes = Bytes::from(bytes);
+        for (at, name) in names.into_iter().enumerate() {
+            self.add_app(name, spec, Blob(bytes.slice(at..at + spec.component_bytes)));
+        }
+    }
+
+    fn add_app(&mut self, name: String, spec: &scenario::App, bytes: Blob) {
+        let component = Arc::new((ContentHash::of(&bytes), bytes));
         let (keys, _) = self.population.tenant(&name);
         self.apps.push(App {
             name,

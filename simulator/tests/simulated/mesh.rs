@@ -424,6 +424,33 @@ fn a_mesh_that_stood_long_before_outlives_a_cut_as_one_does_that_was_just_founde
     assert!(stood(&warm) + 0.3 < stood(&cold), "{} {}", stood(&warm), stood(&cold));
 }
 
+/// Before ADR 0042 each node had a frame for each renewal, and several headers.
+#[test]
+fn a_large_jurisdiction_without_news_is_quiet_and_forgets_nobody() {
+    let text = r#"
+        name = "calm"
+        start = "warm"
+        duration_s = 3700
+        settle_s = 60
+        [[population]]
+        jurisdiction = "FR"
+        operators = 96
+        nodes = 4
+        [[app]]
+        name = "guestbook"
+        count = 20
+        [workload]
+        clients = 1
+        think_ms = 1_800_000
+    "#;
+    let report = run(&parsed(text), 1);
+    assert!(report.violations.is_empty() && report.simulated_s > 3_700.0, "{}", report.to_text());
+    let each = |kind: &str| report.traffic[kind].frames / 384;
+    // Each has heard some 1,200 renewals.
+    assert!(each("gossip records") < 500 && each("gossip announce") < 250, "{}", report.to_text());
+    assert!(each("gossip repair") < 160 && each("gossip shuffle") < 90, "{}", report.to_text());
+}
+
 #[test]
 fn a_client_that_keeps_its_edge_has_fewer_nodes_follow_its_app() {
     let asked = |keeps_edge: bool| {

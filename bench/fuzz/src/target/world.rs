@@ -633,7 +633,7 @@ pub(super) fn all_frames() -> Named<Frame> {
             Birth::Store { context: context(1), content: ContentHash([4; 32]), size_bytes: 9, holder: host.node() },
         ),
         ("stored", Birth::Stored { request: RequestId(1), result: Ok(host.receipt(workload)) }),
-        ("found", Birth::Found { context: context(1), genesis: Box::new(founding.genesis()) }),
+        ("found", Birth::Found { context: context(1), genesis: Box::new(founding.genesis()), places: None }),
         ("founded", Birth::Founded { request: RequestId(1), result: Err(Refusal::definite(Code::Invalid, "no")) }),
     ]);
     frames.extend(birth.into_iter().map(|(name, message)| (name, Frame::Birth(message))));

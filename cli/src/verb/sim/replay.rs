@@ -1,23 +1,32 @@
-//! `bocage sim replay`: a capsule, played back and looked into.
+//! `bocage sim replay`: a capsule or any run, played back and looked into.
 use std::{path::PathBuf, process::ExitCode};
 
-use bocage_simulator::Capsule;
+use bocage_simulator::{Capsule, Replayed, Scenario, ScenarioError};
 use clap::Args;
 
 use super::wrong;
-use crate::{failure::Failure, invocation::Invocation, say};
+use crate::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    say,
+};
 
 /// Plays a failing run back until what failed, or until a moment, and shows a node as it was then and the frames that led
-/// there: the one that --node gives by its number, else the one that the violation is about.
+/// there: the one that --node gives by its number, else the one that the violation is about. With --seed it plays the run
+/// of a scenario, for what is odd and violates nothing.
 #[derive(Debug, Args)]
-#[command(after_help = "Example:
+#[command(after_help = "Examples:
   bocage sim replay capsule-17.toml --until 42.5 --node 3
+  bocage sim replay simulator/scenarios/home-hosters.toml --seed 1 --until 131 --node 14
 
-Exit codes: 0 nothing was violated until then, 1 something was, 2 it is no capsule.")]
+Exit codes: 0 nothing was violated until then, 1 something was, 2 the file cannot be played.")]
 pub(crate) struct Replay {
-    /// A file that `sim hunt` made
+    /// A file that `sim hunt` made; with --seed, a scenario
     #[arg(value_name = "CAPSULE")]
-    capsule: PathBuf,
+    file: PathBuf,
+    /// The file is a scenario: play its run with this seed
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
     /// Stop so many seconds after the first node's start
     #[arg(long, value_name = "T", value_parser = seconds)]
     until: Option<f64>,
@@ -34,15 +43,37 @@ fn seconds(text: &str) -> Result<f64, String> {
 
 impl Replay {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        let capsule = Capsule::load(&self.capsule).map_err(|error| wrong(&self.capsule, &error))?;
-        at.say.step(format!("{} with seed {}", capsule.scenario.name, capsule.seed));
-        let replayed = bocage_simulator::replay(&capsule, self.until, at.simulated);
+        let (replayed, nodes) = self.play(at)?;
         if let (Some(node), None) = (at.simulated, &replayed.node) {
-            let nodes = capsule.scenario.nodes();
             let what = format!("there is no node {node}: the mesh starts with {nodes}, from 0 up");
-            return Err(Failure::new(crate::failure::Exit::Usage, "node", what));
+            return Err(Failure::new(Exit::Usage, "node", what));
         }
         say::to_stdout(&if at.say.is_json() { replayed.to_json() + "\n" } else { replayed.to_text() });
         Ok(ExitCode::from(u8::from(!replayed.violations.is_empty())))
+    }
+
+    /// What came of it, and with how many nodes the mesh starts.
+    fn play(&self, at: &Invocation) -> Result<(Replayed, u64), Failure> {
+        let Some(seed) = self.seed else {
+            let capsule = Capsule::load(&self.file).map_err(|error| self.no_capsule(&error))?;
+            at.say.step(format!("{} with seed {}", capsule.scenario.name, capsule.seed));
+            return Ok((bocage_simulator::replay(&capsule, self.until, at.simulated), capsule.scenario.nodes()));
+        };
+        let scenario = Scenario::load(&self.file).map_err(|error| wrong(&self.file, &error))?;
+        at.say.step(format!("{} with seed {seed}", scenario.name));
+        let replayed = bocage_simulator::replay_run(&scenario, seed, self.until, at.simulated).ok_or_else(|| {
+            let what = "this is a crowd, which has no whole nodes to show: `bocage sim run` runs it";
+            Failure::new(Exit::Usage, "crowd", what)
+        })?;
+        Ok((replayed, scenario.nodes()))
+    }
+
+    fn no_capsule(&self, error: &ScenarioError) -> Failure {
+        if Scenario::load(&self.file).is_err() {
+            return wrong(&self.file, error);
+        }
+        let what =
+            format!("{} is a scenario, and no capsule: say which of its runs, as in --seed 1", self.file.display());
+        Failure::new(Exit::Usage, "seed", what)
     }
 }

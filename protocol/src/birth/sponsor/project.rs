@@ -88,7 +88,8 @@ pub(super) enum Stage {
     Founding {
         cell: CellId,
         genesis: Arc<CellGenesis>,
-        pending: BTreeMap<NodeId, Vec<Address>>,
+        founders: BTreeMap<NodeId, Vec<Address>>,
+        pending: BTreeSet<NodeId>,
         started: BTreeSet<NodeId>,
         refused: Vec<Refusal>,
         /// The person was told.

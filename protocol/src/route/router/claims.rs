@@ -8,7 +8,7 @@ use crate::{
     codec,
     machine::Deadline,
     membership::Draft,
-    record::{Kind, Scope},
+    record::{Kind, Scope, Shared},
     time::{Now, Timestamp},
 };
 
@@ -79,6 +79,13 @@ impl Router {
         // The end is said once. By the time that it is forgotten, so is whatever it ended.
         let renewal = Deadline { at: now.instant + BINDING_LIFETIME / 2, reason: "renew a binding" };
         self.agenda.set(Due::Publish(cell), (!has_ended).then_some(renewal));
+    }
+
+    /// Holds the bindings that a fellow holds from now on, in an experiment that begins. Gives those of them that are news and concern this
+    /// node, which it has still to be told.
+    pub fn take_over(&mut self, fellow: &Self) -> Vec<Shared> {
+        let hosts = self.waiting.values().map(|waiting| waiting.host.as_str());
+        self.bindings.take_over(&fellow.bindings, self.apps.keys().copied(), hosts)
     }
 
     /// Where several cells are concerned, the one that has the host now is served.

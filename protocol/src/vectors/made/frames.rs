@@ -335,7 +335,22 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
         ),
         (
             "Birth Found",
-            Frame::Birth(birth::Message::Found { context: context(), genesis: Box::new(founding.genesis()) }),
+            Frame::Birth(birth::Message::Found {
+                context: context(),
+                genesis: Box::new(founding.genesis()),
+                places: None,
+            }),
+        ),
+        (
+            "Birth Found, with places",
+            Frame::Birth(birth::Message::Found {
+                context: context(),
+                genesis: Box::new(founding.genesis()),
+                places: Some(vec![reach::Place {
+                    node: host.node(),
+                    addresses: vec!["/ip4/192.0.2.7/udp/4001/quic-v1".into()],
+                }]),
+            }),
         ),
         ("Birth Founded", Frame::Birth(birth::Message::Founded { request: RequestId(42), result: Ok(()) })),
         ("Route Subscribe", Frame::Route(route::Message::Subscribe { cell })),
