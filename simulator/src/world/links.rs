@@ -104,6 +104,11 @@ impl<D: Daemon> World<D> {
         }
         let (epoch, [here_at, there_at]) = self.network.open(node, number, self.at, [there, back]);
         self.network.link(node, number).relay = relay;
+        // A handshake that a fault holds up takes its time though the fault ends, and nobody dials meanwhile.
+        for late in [node, number].into_iter().filter(|end| self.network.lateness(*end) > 0) {
+            let host = &mut self.hosts[late as usize];
+            host.disturbed_at = host.disturbed_at.max(there_at);
+        }
         if let Some(relay) = relay {
             self.relayed.entry(relay).or_default().insert((node.min(number), node.max(number)));
         }

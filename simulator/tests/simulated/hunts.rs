@@ -62,10 +62,11 @@ fn what_hunts_found_is_mended() {
 /// sleep and woken again and again renewed no lease (3308); cell time was an hour ahead, and then entries that one of two voters refused (373); all clocks
 /// leapt by an hour, and a write that was repeated across that was done twice (638); who had stood still was never shown what nodes abroad, dead by then,
 /// had said of him (79); a store did not open whose oldest frame had rotted (224, 717); who had refuted verdicts never said so again to a node abroad that had
-/// lost his answer (289); who had stood still read introductions late, and took his clock for ahead (360).
+/// lost his answer (289); who had stood still read introductions late, and took his clock for ahead (360); the checker took a node for well whose handshakes a
+/// delay still held up (417).
 #[test]
 fn what_hunts_found_among_ailments_is_mended() {
-    for seed in [79, 183, 224, 289, 360, 373, 638, 717, 1_546, 1_859, 3_308] {
+    for seed in [79, 183, 224, 289, 360, 373, 417, 638, 717, 1_546, 1_859, 3_308] {
         let report = run(&drawn(seed, Load::Light), seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }
