@@ -17,7 +17,7 @@ use super::{
     wire::{Contact, Message, SUBJECTS_MAX},
 };
 use crate::{
-    flat::{FlatMap, FlatSet},
+    flat::FlatSet,
     id::NodeId,
     machine::Deadline,
     record::{Shared, Subject},
@@ -29,9 +29,6 @@ const ASKED_ABROAD: usize = 3;
 
 /// Changes within this are said together: the members of one cell, say.
 const TOGETHER: Duration = Duration::from_millis(20);
-
-/// A dial that succeeds mostly does within this.
-const LINKED_WITHIN: Duration = Duration::from_secs(1);
 
 /// Who watches a node, as it says itself.
 #[derive(Debug)]
@@ -49,8 +46,6 @@ pub(super) struct Followed {
     pub(super) rosters: BTreeMap<NodeId, Roster>,
     /// Who was missed when peers were last asked.
     missed: FlatSet<NodeId>,
-    /// Who is followed since a moment ago and is not missed before then for want of a link: he is being dialled.
-    awaited: FlatMap<NodeId, Instant>,
     /// What each linked peer was last asked for, if for anything.
     asked: BTreeMap<NodeId, Vec<Subject>>,
     /// A change is about to be said.
@@ -63,7 +58,6 @@ impl Membership {
     pub(super) fn subscribe(&mut self, now: Now, subject: Subject, wanted: bool) {
         if wanted {
             if self.followed.subjects.len() < SUBJECTS_MAX && self.followed.subjects.insert(subject) {
-                self.followed.awaited.insert(NodeId(subject.0), now.instant + LINKED_WITHIN);
                 self.ask_soon(now);
             }
             return;
@@ -117,8 +111,7 @@ impl Membership {
     }
 
     fn is_missed(&self, node: NodeId) -> bool {
-        let is_there = || self.hears(node) || self.followed.awaited.contains_key(&node);
-        node != self.me && (!is_there() || self.tally.is_down(&node))
+        node != self.me && (!self.hears(node) || self.tally.is_down(&node))
     }
 
     fn ask_soon(&mut self, now: Now) {
@@ -129,13 +122,6 @@ impl Membership {
 
     /// Tells those peers of whom this node wants to hear other things than before, and all of them before that lapses.
     pub(super) fn say_subscriptions(&mut self, now: Now) {
-        let Followed { awaited, subjects, .. } = &mut self.followed;
-        awaited.retain(|node, until| {
-            now.instant < *until
-                && *node != self.me
-                && !self.links.contains_key(node)
-                && subjects.contains(&Subject(node.0))
-        });
         let nodes = self.followed.subjects.iter().map(|subject| NodeId(subject.0));
         self.followed.missed = nodes.filter(|node| self.is_missed(*node)).collect();
         self.want_observers();
@@ -152,8 +138,7 @@ impl Membership {
             self.followed.renewal = now.instant + ASKED_EVERY;
         }
         (self.followed.asked, self.followed.due) = (asked, false);
-        let at = self.followed.awaited.values().copied().fold(self.followed.renewal, Instant::min);
-        let renewal = Deadline { at, reason: "renew subscriptions" };
+        let renewal = Deadline { at: self.followed.renewal, reason: "renew subscriptions" };
         self.agenda.set(Timer::Subscribe, (!self.followed.subjects.is_empty()).then_some(renewal));
     }
 

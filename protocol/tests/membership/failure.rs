@@ -359,20 +359,6 @@ fn subscribed() -> (World, NodeId, NodeId) {
     (world, about, subscriber)
 }
 
-/// At each founding across a border its members asked three nodes of every other jurisdiction about each other.
-#[test]
-fn nobody_is_asked_about_a_node_that_is_followed_since_a_moment_ago_unless_no_link_comes() {
-    let (mut world, _, subscriber) = subscribed();
-    let unlinked = node_keys(99).node();
-    world.run(secs(5));
-    world.asked.clear();
-    world.input(subscriber, Input::Subscribe { subject: Subject(unlinked.0), wanted: true });
-    world.run(ms(900));
-    assert_eq!(world.asked.len(), 0);
-    world.run(ms(300));
-    assert!(!world.asked.is_empty());
-}
-
 /// A word that came too late to be wanted is not counted as heard: a hunt's seed 1002.
 #[test]
 fn who_gives_a_subscription_up_and_asks_again_hears_what_is_true_now() {
