@@ -37,7 +37,7 @@ pub struct Config {
     /// tree mends sooner, at a message per link and every second beat. Default 4 s.
     #[n(8)]
     pub beat: Duration,
-    /// How long a record of this node lives before it is renewed at half of it. Default 120 s.
+    /// How long a record of this node lives at least: see `renewal`. Default 120 s.
     #[n(9)]
     pub record_lifetime: Duration,
     /// This node relays for members that cannot be dialled, and its presence says so. Default no.
