@@ -24,6 +24,7 @@ use crate::{
         KeptLine, Message, Output as CellOutput, Query, Reached, RecoveryPapers, Replica, Standing, State, Told,
     },
     codec::Blob,
+    flat::FlatSet,
     id::{CellId, ContentHash, NodeId, ReplicaId, WriteId},
     identity::{NodeIdentity, Signed},
     machine::{Deadline, Machine, Outbox},
@@ -192,7 +193,7 @@ pub struct Cells {
     /// Peers that this node is linked to.
     linked: BTreeSet<NodeId>,
     /// Which cells have a member on a node.
-    by_node: BTreeMap<NodeId, BTreeSet<CellId>>,
+    by_node: BTreeMap<NodeId, FlatSet<CellId>>,
     keyring: Arc<Keyring>,
     /// Presences of nodes that drain.
     draining: BTreeMap<NodeId, Box<Signed<RecordBody>>>,
@@ -613,7 +614,7 @@ impl Cells {
     }
 
     fn hand_to_cells_of(&mut self, now: Now, node: NodeId, input: &CellInput) {
-        for cell in self.by_node.get(&node).cloned().unwrap_or_default() {
+        for cell in self.by_node.get(&node).cloned().unwrap_or_default().iter().copied() {
             if self.open.contains_key(&cell) {
                 self.hand(now, cell, input.clone());
             }

@@ -178,6 +178,7 @@ impl<K: Spread> FromIterator<K> for FlatSet<K> {
         let mut entries: Vec<(K, ())> = keys.into_iter().map(|key| (key, ())).collect();
         entries.sort_unstable();
         entries.dedup();
+        entries.shrink_to_fit();
         Self(FlatMap(entries))
     }
 }

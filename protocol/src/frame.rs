@@ -10,7 +10,7 @@ use crate::{
     codec::{self, Blob, DecodeError},
     converge,
     id::{CellId, DiskId, MeshId},
-    identity::{BadSignature, Envelope, Envelopes, NodeCertificate, Signed, Verified},
+    identity::{BadSignature, Envelope, Envelopes, Presented, Signed, Verified},
     membership,
     reach::{self, Alive, Twin},
     route,
@@ -82,7 +82,7 @@ pub struct Hello {
     pub mesh: MeshId,
     /// Who vouches for it.
     #[n(3)]
-    pub certificate: Signed<NodeCertificate>,
+    pub certificate: Presented,
     /// Its disk.
     #[n(4)]
     pub disk: DiskId,

@@ -329,7 +329,7 @@ impl<K: Key, V: Value, const BLOCK: u128> InternedMap<K, V, BLOCK> {
         self.len += 1;
         let is_first = place == 0;
         if is_first && self.blocks.first().is_none_or(|it| Self::begins_a_block(it.first())) {
-            self.blocks.insert(0, Place::of(vec![(key, value)]));
+            self.put(0, Place::of(vec![(key, value)]));
             return None;
         }
         let it = &mut self.blocks[at];
@@ -337,7 +337,7 @@ impl<K: Key, V: Value, const BLOCK: u128> InternedMap<K, V, BLOCK> {
             let (head, tail) = it.block.entries.split_at(place);
             let tail = std::iter::once((key, value)).chain(tail.iter().cloned()).collect();
             *it = Place::of(head.to_vec());
-            self.blocks.insert(at + 1, Place::of(tail));
+            self.put(at + 1, Place::of(tail));
             return None;
         }
         it.change(it.block.print.wrapping_add(print), |entries| {
@@ -348,9 +348,17 @@ impl<K: Key, V: Value, const BLOCK: u128> InternedMap<K, V, BLOCK> {
             let (head, tail) = it.block.entries.split_at(BLOCK_MAX / 2);
             let (head, tail) = (Place::of(head.to_vec()), Place::of(tail.to_vec()));
             *it = head;
-            self.blocks.insert(at + 1, tail);
+            self.put(at + 1, tail);
         }
         None
+    }
+
+    /// The list of blocks is all that a map has for itself, so it grows by an eighth.
+    fn put(&mut self, at: usize, block: Place<K, V>) {
+        if self.blocks.len() == self.blocks.capacity() {
+            self.blocks.reserve_exact(1 + self.blocks.len() / 8);
+        }
+        self.blocks.insert(at, block);
     }
 
     /// Takes a value out.

@@ -18,6 +18,9 @@ use crate::{
 /// Whoever has nothing to do looks so often before he leaves his core to others: several steps' time.
 const LOOKS: u32 = 2_000;
 
+/// And leaves it so often before he sleeps: a millisecond or two. Waking him costs the run several steps' time.
+const YIELDS: u32 = 2_000;
+
 /// So many steps are under way or wait to be taken back; whoever asked for more might wait for ever.
 pub(crate) const STEPS_MAX: usize = 8;
 
@@ -104,11 +107,12 @@ impl<D: Daemon> Helper<D> {
 
 /// What comes next; none if the other side is gone.
 fn next<T>(channel: &Receiver<T>) -> Option<T> {
-    for _ in 0..LOOKS {
+    for looks in 0..LOOKS + YIELDS {
         match channel.try_recv() {
             Ok(it) => return Some(it),
             Err(TryRecvError::Disconnected) => return None,
-            Err(TryRecvError::Empty) => hint::spin_loop(),
+            Err(TryRecvError::Empty) if looks < LOOKS => hint::spin_loop(),
+            Err(TryRecvError::Empty) => thread::yield_now(),
         }
     }
     channel.recv().ok()

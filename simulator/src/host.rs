@@ -16,6 +16,7 @@ use bocage_protocol::{
     machine::{Deadline, Machine},
     node::Node,
     random::Seed,
+    record::Kind,
     route::Table,
     store::{Boot, Store, StoreOp, WriteBatch},
     time::Now,
@@ -29,9 +30,9 @@ pub trait Daemon: Machine<Input = Input, Output = Output> + Send + 'static {
     /// Opens it on what its disk held.
     fn open(config: Config, seed: Seed, boot: Boot, now: Now) -> Self;
 
-    /// As [`Node::know_bindings_as`], if it can.
-    fn know_bindings_as(&mut self, now: Now, fellow: &Self) -> bool {
-        let _ = (now, fellow);
+    /// As [`Node::take_over`], if it can.
+    fn take_over(&mut self, now: Now, kind: Kind, fellow: &Self) -> bool {
+        let _ = (now, kind, fellow);
         false
     }
 }
@@ -41,8 +42,8 @@ impl Daemon for Node {
         Self::open(config, seed, boot, now)
     }
 
-    fn know_bindings_as(&mut self, now: Now, fellow: &Self) -> bool {
-        Self::know_bindings_as(self, now, fellow)
+    fn take_over(&mut self, now: Now, kind: Kind, fellow: &Self) -> bool {
+        Self::take_over(self, now, kind, fellow)
     }
 }
 

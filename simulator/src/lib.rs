@@ -84,7 +84,7 @@ pub fn run_before<D: Daemon>(
     spectator: &mut dyn Spectator,
 ) -> Option<(Report, Option<Tape>)> {
     if scenario.is_a_crowd() {
-        return Some((crowd::run(scenario, seed, options.cores, spectator)?, None));
+        return Some((crowd::run(scenario, seed, options, spectator)?, None));
     }
     let began = Instant::now();
     let world = ended::<D>(scenario, seed, options, spectator)?;
@@ -106,7 +106,7 @@ pub fn measure_before<D: Daemon>(
     spectator: &mut dyn Spectator,
 ) -> Option<Measured> {
     if scenario.is_a_crowd() {
-        let report = crowd::run(scenario, seed, options.cores, spectator)?;
+        let report = crowd::run(scenario, seed, options, spectator)?;
         return Some(Measured { report, rows: Vec::new(), rows_left_out: 0 });
     }
     let began = Instant::now();

@@ -215,7 +215,7 @@ impl Attack {
             wire: WIRE_NEWEST,
             wire_min: 1,
             mesh: self.certificate.mesh,
-            certificate: certificate.clone(),
+            certificate: certificate.clone().into(),
             disk: DiskId(keys.node().0),
             boots: 1,
             wall: wall(),

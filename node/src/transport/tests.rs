@@ -394,7 +394,7 @@ async fn a_peer_that_has_not_said_who_it_is_reaches_no_machine() {
         wire: 1,
         wire_min: 1,
         mesh: MeshId([1; 32]),
-        certificate: certificate(1),
+        certificate: certificate(1).into(),
         disk: DiskId([1; 32]),
         boots: 1,
         wall: Timestamp(1),

@@ -277,6 +277,15 @@ impl Inventory {
         }
     }
 
+    /// Has from now on the presences that a fellow has, or the offers.
+    pub(super) fn take_over(&mut self, kind: Kind, fellow: &Self) {
+        match kind {
+            Kind::PRESENCE => (self.present, self.turnover) = (fellow.present.clone(), self.turnover + 1),
+            Kind::OFFER => self.offers = fellow.offers.clone(),
+            _ => {}
+        }
+    }
+
     /// Forgets a record that is void, unless a newer one that says something else took its place.
     pub fn expire(&mut self, known: &Shared) {
         let node = NodeId(known.signer().0);
@@ -313,7 +322,7 @@ impl Inventory {
         first
     }
 
-    /// Keeps a candidate that a gate of another jurisdiction named, until its offer expires. What gossip brings of the
+    /// Keeps a candidate that a gate of another jurisdiction named, for the plan that asked. What gossip brings of the
     /// same node counts more.
     ///
     /// # Errors
@@ -355,11 +364,6 @@ impl Inventory {
         }
         self.gathered.insert(node, capacity);
         Ok(())
-    }
-
-    /// Forgets gathered candidates whose time is over.
-    pub fn sweep(&mut self, wall: Timestamp) {
-        self.gathered.retain(|_, capacity| wall < capacity.expires);
     }
 
     /// What a gate answers: nodes of the asked jurisdiction that are up and have so much free, the cheapest for it

@@ -107,15 +107,12 @@ fn a_gate_names_the_cheapest_and_one_of_each_operator_first() {
 }
 
 #[test]
-fn what_a_gate_names_can_be_asked_until_its_offer_expires() {
+fn what_a_gate_names_can_be_asked_unless_its_offer_has_expired() {
     let ada = ada();
     let mut here = inventory(&[]);
     here.gather(ada.candidate(), &[ada.address()], WALL).unwrap();
     assert_eq!(here.capacity(ada.id()).unwrap().health, Health::Unknown);
-    here.sweep(Timestamp(EXPIRES.0 - 1));
     assert_eq!(here.candidates().len(), 1);
-    here.sweep(EXPIRES);
-    assert_eq!(here.candidates().len(), 0);
     assert!(here.gather(ada.candidate(), &[], EXPIRES).is_err());
 }
 

@@ -9,7 +9,6 @@ use super::{
     summary::{GATE_ADDRESSES_MAX, GATES_MAX},
 };
 use crate::{
-    cell::Candidate,
     codec,
     command::Terms,
     id::{MeshId, NodeId, OperatorId},
@@ -101,13 +100,6 @@ pub enum Input {
     },
     /// What is known of keys changed.
     Keys(Arc<Keyring>),
-    /// A gate of another jurisdiction named these. Their signatures were checked on arrival.
-    Gathered {
-        /// Which gate.
-        from: NodeId,
-        /// Whom it named, and how they can be reached.
-        candidates: Vec<(Candidate, Vec<Address>)>,
-    },
 }
 
 /// Output of the market.
@@ -255,6 +247,14 @@ impl Market {
         self.drawn = None;
     }
 
+    /// The same for presences alone, or for offers; other kinds change nothing.
+    pub fn take_over(&mut self, now: Now, kind: Kind, fellow: &Self) {
+        self.inventory.take_over(kind, &fellow.inventory);
+        if kind == Kind::PRESENCE {
+            self.summary_due = self.summary_due.min(now.instant + 2 * SETTLE);
+        }
+    }
+
     /// What this node offers, and how much of it is used.
     #[must_use]
     pub fn offer(&self) -> Option<(Terms, Resources)> {
@@ -301,7 +301,7 @@ impl Market {
             }
         };
         let offer = Offer { node, total, used: self.used, price };
-        let lifetime = lifetime_among(self.present_here().count(), LIFETIME);
+        let lifetime = lifetime_among(Kind::OFFER, self.present_here().count(), LIFETIME);
         self.outbox.push(Output::Say(Draft {
             kind: Kind::OFFER,
             scope: Scope::Jurisdiction(self.jurisdiction()),
@@ -343,9 +343,9 @@ impl Market {
         let same = self.summed.as_ref().filter(|last| last.says.gates == summary.gates);
         let steady = same.map_or(now.instant, |last| last.steady);
         let nodes = usize::try_from(summary.nodes).unwrap_or(usize::MAX);
-        let longest = lifetime_among(nodes / STEADY_EACH, Duration::ZERO).min(SUMMARY_LIFETIME_STEADY);
-        let lifetime =
-            lifetime_among(self.summaries.len(), SUMMARY_LIFETIME).max(now.instant.since(steady).min(longest));
+        let longest = lifetime_among(Kind::SUMMARY, nodes / STEADY_EACH, Duration::ZERO).min(SUMMARY_LIFETIME_STEADY);
+        let lifetime = lifetime_among(Kind::SUMMARY, self.summaries.len(), SUMMARY_LIFETIME)
+            .max(now.instant.since(steady).min(longest));
         self.outbox.push(Output::Say(Draft {
             kind: Kind::SUMMARY,
             scope: Scope::Mesh,
@@ -501,19 +501,6 @@ impl Market {
         self.outbox.push(Output::Gates(self.gates()));
     }
 
-    fn gather(&mut self, now: Now, from: NodeId, candidates: Vec<(Candidate, Vec<Address>)>) {
-        self.inventory.sweep(now.wall);
-        let mut refused = None;
-        for (candidate, addresses) in candidates.into_iter().take(super::ANSWER_MAX) {
-            if let Err(unusable) = self.inventory.gather(candidate, &addresses, now.wall) {
-                refused = Some(unusable.to_string());
-            }
-        }
-        if let Some(reason) = refused {
-            self.outbox.push(Output::Notice(Notice::RecordRefused { from, reason }));
-        }
-    }
-
     fn present_here(&self) -> impl Iterator<Item = (NodeId, &[Address], OperatorId)> {
         let here = self.jurisdiction();
         let stands_here = self.inventory.present().filter(move |(_, standing, _)| standing.jurisdiction == here);
@@ -546,7 +533,6 @@ impl Machine for Market {
                 self.inventory.count_only(admitted, dominance_permille);
             }
             Input::Keys(keyring) => self.inventory.heed(keyring),
-            Input::Gathered { from, candidates } => self.gather(now, from, candidates),
         }
     }
 
@@ -556,7 +542,6 @@ impl Machine for Market {
             self.announce(now);
         }
         if self.summary_due <= now.instant {
-            self.inventory.sweep(now.wall);
             self.check_summary(now);
         }
     }

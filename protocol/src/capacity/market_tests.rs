@@ -249,19 +249,6 @@ fn nobody_sums_up_anothers_jurisdiction() {
 }
 
 #[test]
-fn candidates_of_a_gate_enter_the_inventory_and_liars_are_named() {
-    let (eve, gate) = (TestNode::new("eve", "eve-1", "eaves", "DE"), TestNode::new("dan", "dan-1", "den", "DE"));
-    let mut stand = Stand::open(&ada(), None);
-    let good = vec![(eve.candidate(), vec![eve.address()])];
-    assert!(stand.give(Input::Gathered { from: gate.id(), candidates: good }).is_empty());
-    assert!(stand.market.inventory().capacity(eve.id()).is_some());
-    let mixed =
-        Candidate { certificate: gate.candidate().certificate, offer: eve.candidate().offer, credentials: None };
-    let told = stand.give(Input::Gathered { from: gate.id(), candidates: vec![(mixed, Vec::new())] });
-    assert!(matches!(&told[..], [Output::Notice(Notice::RecordRefused { from, .. })] if *from == gate.id()));
-}
-
-#[test]
 fn one_operator_that_names_forty_gates_in_the_newest_summaries_hides_none_of_the_others() {
     let node = |operator: &str, name: &str| TestNode::new(operator, name, "s", "DE");
     let mut stand = Stand::open(&ada(), None);

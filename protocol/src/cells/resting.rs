@@ -15,6 +15,7 @@ use std::{
 use super::{Cells, Output, ended};
 use crate::{
     cell::{Dormant, Input as CellInput, Output as CellOutput, Replica, Told},
+    flat::FlatSet,
     id::{CellId, NodeId},
     identity::Signed,
     notice::Notice,
@@ -100,7 +101,7 @@ impl Cells {
     pub(super) fn rouse_those(&mut self, node: Option<NodeId>, act: impl Fn(&Dormant) -> bool) {
         let acts = |cell: &&CellId| self.resting.get(cell).is_some_and(|resting| act(&resting.dormant));
         let cells: Vec<CellId> = match node {
-            Some(node) => self.by_node.get(&node).into_iter().flatten().filter(acts).copied().collect(),
+            Some(node) => self.by_node.get(&node).into_iter().flat_map(FlatSet::iter).filter(acts).copied().collect(),
             None => self.resting.keys().filter(acts).copied().collect(),
         };
         for cell in cells {

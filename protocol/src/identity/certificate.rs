@@ -225,8 +225,8 @@ impl Certified {
     ///
     /// # Errors
     /// When it does not count in `mesh` at `wall`.
-    pub fn accept(signed: &Signed<NodeCertificate>, mesh: MeshId, wall: Timestamp) -> Result<Self, CertificateError> {
-        let this = Self::read(signed.clone())?;
+    pub fn accept(signed: Signed<NodeCertificate>, mesh: MeshId, wall: Timestamp) -> Result<Self, CertificateError> {
+        let this = Self::read(signed)?;
         this.certificate.check(mesh, wall)?;
         Ok(this)
     }
@@ -236,13 +236,12 @@ impl Certified {
 #[derive(Clone, Debug)]
 pub struct NodeIdentity {
     signer: Signer,
-    signed: Arc<Signed<NodeCertificate>>,
-    certificate: Arc<NodeCertificate>,
+    certified: Arc<Certified>,
 }
 
 impl PartialEq for NodeIdentity {
     fn eq(&self, other: &Self) -> bool {
-        self.signed == other.signed
+        self.certified.signed == other.certified.signed
     }
 }
 
@@ -257,12 +256,13 @@ impl NodeIdentity {
         mesh: MeshId,
         wall: Timestamp,
     ) -> Result<Self, CertificateError> {
-        let certificate = NodeCertificate::accept(&signed, mesh, wall)?;
+        let certified = Certified::accept(signed, mesh, wall)?;
+        let certificate = &certified.certificate;
         if certificate.node != keys.node() {
             return Err(CertificateError::NotByOperator(certificate.node));
         }
         let signer = Signer::Key(Arc::new(keys));
-        Ok(Self { signer, signed: Arc::new(signed), certificate: Arc::new(certificate) })
+        Ok(Self { signer, certified: Arc::new(certified) })
     }
 
     /// The same node, and what it signs from now on, for a tape. Whoever plays a tape has no key to give.
@@ -285,10 +285,11 @@ impl NodeIdentity {
         mesh: MeshId,
         wall: Timestamp,
     ) -> Result<(Self, Signatures), CertificateError> {
-        let certificate = NodeCertificate::accept(&signed, mesh, wall)?;
+        let certified = Certified::accept(signed, mesh, wall)?;
+        let certificate = &certified.certificate;
         let made = Signatures::default();
         let signer = Signer::Played(certificate.node.into(), made.clone());
-        Ok((Self { signer, signed: Arc::new(signed), certificate: Arc::new(certificate) }, made))
+        Ok((Self { signer, certified: Arc::new(certified) }, made))
     }
 
     /// The same node with a later certificate.
@@ -301,33 +302,40 @@ impl NodeIdentity {
         mesh: MeshId,
         wall: Timestamp,
     ) -> Result<Self, CertificateError> {
-        let certificate = NodeCertificate::accept(&signed, mesh, wall)?;
-        let ours = &*self.certificate;
+        let certified = Certified::accept(signed, mesh, wall)?;
+        let certificate = &certified.certificate;
+        let ours = self.certificate();
         let same = certificate.node == ours.node
             && certificate.operator == ours.operator
             && certificate.jurisdiction == ours.jurisdiction;
         if !same || certificate.serial < ours.serial {
             return Err(CertificateError::NotALater(certificate.node));
         }
-        Ok(Self { signer: self.signer.clone(), signed: Arc::new(signed), certificate: Arc::new(certificate) })
+        Ok(Self { signer: self.signer.clone(), certified: Arc::new(certified) })
     }
 
     /// This node's id.
     #[must_use]
     pub fn node(&self) -> NodeId {
-        self.certificate.node
+        self.certificate().node
     }
 
     /// What its operator says of it.
     #[must_use]
     pub fn certificate(&self) -> &NodeCertificate {
-        &self.certificate
+        &self.certified.certificate
     }
 
     /// The same with the operator's signature, to show to others.
     #[must_use]
     pub fn signed_certificate(&self) -> &Signed<NodeCertificate> {
-        &self.signed
+        &self.certified.signed
+    }
+
+    /// Both, for whoever keeps them.
+    #[must_use]
+    pub const fn certified(&self) -> &Arc<Certified> {
+        &self.certified
     }
 
     /// Signs as this node.

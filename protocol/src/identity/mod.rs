@@ -12,6 +12,7 @@ mod endorsed;
 mod genesis;
 mod lineage;
 mod certificate;
+mod presented;
 mod ruling;
 mod founding;
 
@@ -24,6 +25,7 @@ pub use key::{Keypair, PublicKey, Signature};
 pub use lineage::{
     Descent, Lineage, LineageError, PARTY_NAME_BYTES_MAX, RECOVERY_KEYS_MAX, SUCCESSIONS_MAX, Standing, Succession,
 };
+pub use presented::Presented;
 pub use ruling::{FOR_EVER, Ruled, Ruling, RulingError};
 pub use signed::{BadSignature, Envelope, Envelopes, Signed, Statement, Verified};
 pub use signer::Signatures;

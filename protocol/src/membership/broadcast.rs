@@ -320,6 +320,10 @@ impl Membership {
         }
         let next = self.trees.next_due().map(|at| Deadline { at, reason: "an announced record is missing" });
         self.agenda.set(Timer::Missing, next);
+        if next.is_none() {
+            // A map that was emptied one by one keeps a kilobyte.
+            self.trees.missing.clear();
+        }
     }
 
     fn push(&mut self, now: Now) {

@@ -1,8 +1,14 @@
 //! An experiment may begin with a mesh that stood long before. Until it stands there is no gossip: each node tells a herald, its driver,
 //! what it signs, and he tells all others.
-use super::{Membership, broadcast::How, draw::Lot, io::Output, wire::Message};
+use super::{
+    Membership,
+    broadcast::How,
+    draw::Lot,
+    io::{Output, Presence},
+    wire::Message,
+};
 use crate::{
-    record::{Kind, Shared},
+    record::{Kind, Shared, Tier},
     time::Now,
 };
 
@@ -23,20 +29,42 @@ impl Membership {
         let waits = |it: &Self| it.heralded.is_some() && it.links.is_empty();
         assert!(waits(self) && waits(fellow) && self.home == fellow.home, "both know only what a herald told them");
         self.set = fellow.set.clone();
-        self.present = fellow.present.clone();
-        self.field = fellow.field.clone();
         self.gates = fellow.gates.clone();
-        self.watch.lot = Lot::default();
+        self.take_presences_over(fellow);
         self.redraw_abroad_soon(now);
         self.schedule_expiry(now);
     }
 
-    /// The same for one kind of mesh-wide records, which mean nothing to membership itself; both may have links. False, and nothing has
-    /// changed, if this node has to hear them itself.
+    /// The same for presences and offers of this jurisdiction, or for one kind of mesh-wide records; both may have links. False, and nothing
+    /// has changed, if this node has to hear them itself.
     pub fn take_over(&mut self, now: Now, kind: Kind, fellow: &Self) -> bool {
-        let taken = self.heralded.is_some() && self.set.take_over(kind, &fellow.set);
+        let may = self.heralded.is_some() && (kind != Kind::PRESENCE || (self.is_plain() && fellow.is_plain()));
+        let tier = if [Kind::PRESENCE, Kind::OFFER].contains(&kind) { Tier::Home } else { Tier::Mesh };
+        if !may || !self.set.take_over(tier, kind, &fellow.set) {
+            return false;
+        }
+        if kind == Kind::PRESENCE {
+            self.fill_if_small(now);
+            self.redraw_soon(now);
+            self.take_presences_over(fellow);
+        }
         self.schedule_expiry(now);
-        taken
+        true
+    }
+
+    /// Whether presences mean no more here than who is there, and where: nobody is judged yet or known from abroad, relays or drains.
+    fn is_plain(&self) -> bool {
+        let mut said = self.set.of_kind(Tier::Home, Kind::PRESENCE).filter_map(|it| it.says::<Presence>());
+        self.detector.is_none()
+            && self.tally.down() == 0
+            && self.present.len() == self.field.len()
+            && said.all(|it| it.relays.is_none() && it.draining.is_none())
+    }
+
+    fn take_presences_over(&mut self, fellow: &Self) {
+        self.present = fellow.present.clone();
+        self.field = fellow.field.clone();
+        self.watch.lot = Lot::default();
     }
 
     /// Whether others hear of a record without this node. The herald hears of its own.

@@ -1,6 +1,6 @@
 //! What this node itself says: drafts become signed records here and nowhere else, are renewed before they end (`renewal`),
 //! and held back while this node's clock is off.
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use minicbor::{Decode, Encode};
 
@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     codec::{self, Blob},
+    flat::{FlatMap, Spread},
     id::NodeId,
     machine::Deadline,
     notice::Notice,
@@ -44,6 +45,8 @@ pub(super) struct Counters {
 
 type Slot = (Kind, Scope, Subject);
 
+impl Spread for Slot {}
+
 #[derive(Debug)]
 struct Standing {
     draft: Draft,
@@ -67,7 +70,7 @@ pub(super) struct Own {
     stored: Counters,
     pub(super) incarnation: u64,
     version: u64,
-    drafts: BTreeMap<Slot, Standing>,
+    drafts: FlatMap<Slot, Standing>,
     /// Of the presence.
     cadence: Cadence,
     pub(super) clock_off: bool,
@@ -200,7 +203,7 @@ impl Membership {
         if standing.last {
             self.own.drafts.remove(&slot);
         } else {
-            draft.lifetime = lifetime_among(up, draft.lifetime);
+            draft.lifetime = lifetime_among(draft.kind, up, draft.lifetime);
             let half = draft.lifetime / 2;
             let cadence = (draft.kind == Kind::PRESENCE).then_some(&mut self.own.cadence);
             let among_many = cadence.and_then(|it| it.after(&mut self.rng, now.wall, draft.lifetime));
@@ -213,10 +216,11 @@ impl Membership {
         let body = draft.body(self.own.version, now.wall);
         let tier = self.set.tier(body.scope);
         let shown = body.kind == Kind::PRESENCE || tier != Tier::Home;
-        let certificate = shown.then(|| self.identity.signed_certificate().clone().into());
+        let certificate = shown.then(|| self.identity.certified().signed.clone());
         let signed = self.identity.seal(&body);
-        let mut record = Shared::new(Known::of(Record { signed, certificate }, body));
-        self.set.share(&mut record);
+        let mut record = Known::of(Record { signed, certificate }, body);
+        record.share_certificate(self.identity.certified());
+        let record = Shared::new(record);
         match self.set.insert(&record, now.wall) {
             inserted @ (Inserted::Fresh | Inserted::Newer(_)) => {
                 self.learned(now, &record, self.renews(&inserted, &record), None, How::Own);
@@ -260,6 +264,8 @@ impl Membership {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
     use crate::{
         cell::fixture,

@@ -16,6 +16,7 @@ use crate::{
     flat::FlatMap,
     id::{NodeId, OperatorId},
     identity::Signed,
+    interned::MixedMap,
     notice::Notice,
     planted::{self, Planted},
     record::{Kind, RecordBody, Shared, Subject, Tier},
@@ -43,7 +44,7 @@ const REFUTED_MAX: usize = 1_024;
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     /// By whom they are about, then by observer.
-    votes: BTreeMap<NodeId, BTreeMap<NodeId, Shared>>,
+    votes: MixedMap<(NodeId, NodeId), Shared>,
     /// Of those who are not alive.
     states: FlatMap<NodeId, Liveness>,
     /// Who accused this node and was refuted, and until when it is not again.
@@ -88,14 +89,14 @@ impl Tally {
     }
 
     pub(super) fn votes_about(&self, node: NodeId) -> impl Iterator<Item = &Shared> {
-        self.votes.get(&node).into_iter().flat_map(BTreeMap::values)
+        self.votes.range((node, NodeId([0; 32]))..=(node, NodeId([u8::MAX; 32]))).map(|(_, vote)| vote)
     }
 }
 
 impl Membership {
     pub(super) fn on_verdict(&mut self, now: Now, record: &Shared) {
         let Some(verdict) = Verdict::read(record) else { return };
-        self.tally.votes.entry(verdict.about).or_default().insert(verdict.observer, record.clone());
+        self.tally.votes.insert((verdict.about, verdict.observer), record.clone());
         if self.confirms(record) {
             return;
         }
@@ -142,13 +143,9 @@ impl Membership {
 
     pub(super) fn verdict_expired(&mut self, now: Now, record: &Shared) {
         let Some(verdict) = Verdict::read(record) else { return };
-        if let Some(votes) = self.tally.votes.get_mut(&verdict.about) {
-            if votes.get(&verdict.observer).is_some_and(|vote| vote.hash == record.hash) {
-                votes.remove(&verdict.observer);
-            }
-            if votes.is_empty() {
-                self.tally.votes.remove(&verdict.about);
-            }
+        let key = (verdict.about, verdict.observer);
+        if self.tally.votes.get(&key).is_some_and(|vote| vote.hash == record.hash) {
+            self.tally.votes.remove(&key);
         }
         self.count(now, verdict.about);
     }

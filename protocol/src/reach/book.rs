@@ -3,7 +3,7 @@
 //! Three sources count differently. What a node signed itself replaces what it signed before, so that a move is a move.
 //! Where a link was made worked, and goes first. What others say is a hint: few are kept, they go behind, and whoever lies
 //! costs a bounded number of dials and no more, for a dial reaches only the node with that key.
-use std::collections::VecDeque;
+use std::{collections::VecDeque, ops::RangeInclusive};
 
 use super::address;
 use crate::{
@@ -174,25 +174,33 @@ impl AddressBook {
 
     /// Of the nodes that are [somewhere](Self::is_somewhere), `asker` aside, the `count` closest to `target`, the closest first.
     pub(super) fn closest(&self, target: NodeId, asker: NodeId, count: usize) -> Vec<NodeId> {
-        let mut closest: Vec<NodeId> = Vec::with_capacity(count + 1);
-        let mut farthest = u64::MAX;
-        let mut meet = |node: &NodeId, is_somewhere: &dyn Fn() -> bool| {
-            if node.head() ^ target.head() > farthest || *node == asker || !is_somewhere() {
-                return;
-            }
-            if let Err(place) = closest.binary_search_by_key(&node.distance(target), |it| it.distance(target)) {
-                closest.insert(place, *node);
+        // Whose id begins as the target's does is closer than all others: so many bits leave twice as many as are asked for.
+        let mut bits = (self.signed.len() / (2 * count).max(1)).checked_ilog2().unwrap_or(0);
+        loop {
+            let near = beginning_as(target, bits);
+            let signed = self.signed.range(near.clone()).filter(|(_, it)| it.elsewhere).map(|(node, _)| *node);
+            let tried = self.tried.iter().filter(|(node, it)| near.contains(node) && it.elsewhere);
+            let mut closest: Vec<NodeId> =
+                signed.chain(tried.map(|(node, _)| *node)).filter(|node| *node != asker).collect();
+            closest.sort_unstable_by_key(|node| node.distance(target));
+            closest.dedup();
+            if closest.len() >= count || bits == 0 {
                 closest.truncate(count);
+                return closest;
             }
-            if let Some(last) = closest.last().filter(|_| closest.len() == count) {
-                farthest = last.head() ^ target.head();
-            }
-        };
-        // Those behind the target begin with the closest, so that few of all others need a second look.
-        let behind = self.signed.range(target..=NodeId([u8::MAX; 32])).take(2 * count);
-        behind.chain(self.signed.iter()).for_each(|(node, signed)| meet(node, &|| signed.elsewhere));
-        self.tried.iter().for_each(|(node, tried)| meet(node, &|| tried.elsewhere));
-        closest
+            bits -= 1;
+        }
+    }
+
+    /// Has from now on what a fellow has of the nodes whose presences both have: see `crate::node`'s `herald`.
+    pub(super) fn take_over(&mut self, fellow: &Self, is_present: impl Fn(NodeId) -> bool) {
+        let own = std::mem::replace(&mut self.signed, fellow.signed.clone());
+        for node in fellow.signed.keys().filter(|node| !is_present(**node)) {
+            self.signed.remove(node);
+        }
+        for (node, signed) in own.iter().filter(|(node, _)| !is_present(**node)) {
+            self.signed.insert(*node, signed.clone());
+        }
     }
 
     pub(super) fn knows(&self, node: NodeId) -> bool {
@@ -220,6 +228,17 @@ impl AddressBook {
         }
         self.tried.get_or_insert_with(node, Box::default)
     }
+}
+
+/// All ids whose first so many bits, fewer than 64, are those of this one.
+fn beginning_as(node: NodeId, bits: u32) -> RangeInclusive<NodeId> {
+    let rest = u64::MAX >> bits;
+    let id = |head: u64, fill: u8| {
+        let mut id = [fill; 32];
+        id[..8].copy_from_slice(&head.to_be_bytes());
+        NodeId(id)
+    };
+    id(node.head() & !rest, 0)..=id(node.head() | rest, u8::MAX)
 }
 
 fn is_elsewhere(address: &Address) -> bool {

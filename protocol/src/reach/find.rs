@@ -19,7 +19,7 @@ use crate::{id::NodeId, machine::Deadline, membership::Address, resources::Juris
 /// Nodes that are looked for at once; one more waits for its next failed dial.
 const FINDS_MAX: usize = 8;
 /// Nodes that are asked at once for one.
-const ASKING_MAX: usize = 3;
+pub(super) const ASKING_MAX: usize = 3;
 /// Nodes that are asked in all for one; then it is given up.
 const ASKED_MAX: usize = 16;
 /// Who is known by an address and a jurisdiction is far more often dead or cut off than elsewhere, and all who need him look for him at
@@ -203,8 +203,8 @@ impl Finds {
         true
     }
 
-    /// It is found: there is a link.
-    pub(super) fn found(&mut self, target: NodeId) {
+    /// It is as if he had never been looked for: there is a link to him, say.
+    pub(super) fn forget(&mut self, target: NodeId) {
         self.under_way.remove(&target);
         self.resting.remove(&target);
     }
@@ -296,7 +296,7 @@ mod tests {
             assert!(!finds.may_begin(target, now + REST), "each time it rests longer");
             now = now + REST_MAX;
         }
-        finds.found(target);
+        finds.forget(target);
         assert!(finds.may_begin(target, now), "a found one may be lost again");
     }
 

@@ -24,6 +24,7 @@ mod find;
 mod search;
 mod shown;
 mod twins;
+mod fellow;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -494,7 +495,7 @@ impl Reach {
             wire: self.wire.newest(),
             wire_min: self.wire.oldest(),
             mesh: self.mesh,
-            certificate: self.identity.signed_certificate().clone(),
+            certificate: (&self.identity).into(),
             disk: self.disk.0,
             boots: self.disk.1,
             wall: now.wall,
@@ -582,7 +583,7 @@ impl Reach {
             self.outbox.push(Output::Send { to: from, wire, frame });
         }
         self.mind_relays(now);
-        self.ask_now(from);
+        self.ask_now(now, from);
     }
 
     /// What its certificate says and what its link speaks, or why this peer is turned away.
@@ -591,7 +592,7 @@ impl Reach {
             return Err(format!("it is of another mesh, {}; this is {}", hello.mesh.short(), self.mesh.short()));
         }
         let wire = self.wire.common(WireRange::claimed(hello.wire_min, hello.wire))?;
-        let by = Certified::accept(&hello.certificate, self.mesh, now.wall).map_err(|error| error.to_string())?;
+        let by = hello.certificate.accept(self.mesh, now.wall).map_err(|error| error.to_string())?;
         let (certificate, operator) = (&by.certificate, by.operator);
         if certificate.node != from {
             return Err("it shows another node's certificate".into());
@@ -613,7 +614,7 @@ impl Reach {
             let name = &certificate.operator.name;
             return Err(format!("{OPERATOR_PEERS_MAX} nodes of {name} are linked already: it may try another node"));
         }
-        Ok((Arc::new(by), wire))
+        Ok((by, wire))
     }
 
     fn with_a_link(&self) -> Vec<NodeId> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use super::{
     Output, Reach, Timer, Wanter, address,
     find::{self, Message, Place},
-    peer::State,
+    peer::{Peer, State},
 };
 use crate::{frame::Frame, id::NodeId, membership::Address, resources::Jurisdiction, time::Now};
 
@@ -72,10 +72,24 @@ impl Reach {
     }
 
     /// A peer introduced itself: if it is awaited it is asked; if it was looked for it is found.
-    pub(super) fn ask_now(&mut self, peer: NodeId) {
+    pub(super) fn ask_now(&mut self, now: Now, peer: NodeId) {
         self.end_search(peer);
         for target in self.finds.awaits(peer).collect::<Vec<_>>() {
             self.ask(peer, target);
+        }
+        if self.introduced().nth(find::ASKING_MAX).is_none() {
+            self.look_anew(now);
+        }
+    }
+
+    /// With each of its first links a node looks anew for those of whom it has no address: just started, it had nobody to ask.
+    fn look_anew(&mut self, now: Now) {
+        let is_sought =
+            |(node, peer): &(&NodeId, &Peer)| !peer.has_link() && peer.is_worth_finding() && !self.book.knows(**node);
+        let sought = self.peers.iter().map(|(node, peer)| (node, &**peer)).filter(is_sought);
+        for target in sought.map(|(node, _)| *node).collect::<Vec<_>>() {
+            self.finds.forget(target);
+            self.look_for(now, target);
         }
     }
 
@@ -93,7 +107,7 @@ impl Reach {
 
     fn end_search(&mut self, target: NodeId) {
         if self.finds.is_under_way(target) {
-            self.finds.found(target);
+            self.finds.forget(target);
             self.stop_wanting(target);
             self.agenda.set(Timer::Finds, self.finds.next_due());
         }

@@ -66,7 +66,7 @@ fn hello_of(identity: &NodeIdentity, mesh: MeshId, wall: Timestamp) -> Box<Hello
         wire: 1,
         wire_min: 1,
         mesh,
-        certificate: identity.signed_certificate().clone(),
+        certificate: identity.signed_certificate().clone().into(),
         disk: DiskId::default(),
         boots: 1,
         wall,

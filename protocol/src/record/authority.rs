@@ -79,11 +79,13 @@ pub enum Refused {
     SignersFull,
 }
 
-/// How long a record of a kind may live: what is renewed often dies soon; bindings outlive a long cut.
+/// How long a record of a kind may live. Bindings outlive a long cut. What each node says of itself lives [the longer](crate::membership::lifetime_among)
+/// the more nodes say it, and a verdict as long as the presence that it is about.
 #[must_use]
 pub const fn lifetime_max(kind: Kind) -> Duration {
     match kind {
         Kind::BINDING | Kind::LINEAGE | Kind::RULING | Kind::CONTRADICTION => Duration::from_hours(24),
+        Kind::PRESENCE | Kind::OFFER | Kind::VERDICT => Duration::from_hours(4),
         _ => Duration::from_hours(1),
     }
 }

@@ -1,16 +1,19 @@
 //! When records end. Most never do: they are renewed long before. So only those that end soon are kept in order, and of all others no more
-//! than a time before which none does. When that has come, the set is read once and the horizon moves:
+//! than a time for each kind before which none does. When the first of these is near, the horizon moves, and the kinds that it passes are read:
 //!
 //! ```text
 //!   now ─── in order ─── horizon ─── none ends ─── far ─── any may ───▶
 //! ```
 use std::time::Duration;
 
-use super::Key;
-use crate::{interned::InternedMap, time::Timestamp};
+use super::{Key, Kind};
+use crate::{flat::FlatMap, interned::InternedMap, time::Timestamp};
 
-/// How far ahead the horizon is put, and so how seldom the set is read at least. What is said for an hour is renewed longer than this before its end.
+/// How far ahead the horizon is put, and so how seldom the set is read at least. What is said for half an hour or more is renewed longer than this before its end.
 const AHEAD: Duration = Duration::from_mins(10);
+
+/// The horizon moves so long before anything beyond it may end: comparisons ask what ends in the next seconds, by a peer's clock.
+const IN_TIME: Duration = Duration::from_secs(30);
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +25,8 @@ pub(super) struct Expiry {
     horizon: Timestamp,
     /// Beyond the horizon nothing ends before. What was to end then may have been renewed since.
     far: Option<Timestamp>,
+    /// The same of each kind: ten thousand bindings are not read for the sake of a summary.
+    beyond: FlatMap<Kind, Timestamp>,
 }
 
 impl Expiry {
@@ -35,12 +40,17 @@ impl Expiry {
     }
 
     fn put(&mut self, at: Timestamp, key: Key) {
-        let is_near = at <= self.horizon;
-        if is_near {
-            self.near.insert((at, key), ());
+        if at > self.horizon {
+            return self.put_beyond(at, key.kind);
         }
-        let first = if is_near { &mut self.first } else { &mut self.far };
-        *first = Some(first.map_or(at, |first| first.min(at)));
+        self.near.insert((at, key), ());
+        self.first = Some(self.first.map_or(at, |first| first.min(at)));
+    }
+
+    fn put_beyond(&mut self, at: Timestamp, kind: Kind) {
+        let first = self.beyond.get_or_insert_with(kind, || at);
+        *first = at.min(*first);
+        self.far = Some(self.far.map_or(at, |far| far.min(at)));
     }
 
     /// What was to end then is gone.
@@ -54,9 +64,9 @@ impl Expiry {
         }
     }
 
-    /// Nothing ends before.
+    /// Nothing ends before, nor does the horizon move.
     pub(super) fn next(&self) -> Option<Timestamp> {
-        self.first.or(self.far)
+        self.first.into_iter().chain(self.far.map(|far| far - IN_TIME)).min()
     }
 
     /// What ends by then, in order; `None` if that is not known without reading all.
@@ -67,11 +77,20 @@ impl Expiry {
         self.far.is_none_or(|far| then < far).then_some(keys)
     }
 
-    /// Takes out all that has ended at `wall`, oldest first. `all` says when each ends, and is seldom read.
-    pub(super) fn take_until(&mut self, wall: Timestamp, all: impl Iterator<Item = (Timestamp, Key)>) -> Vec<Key> {
-        if self.far.take_if(|far| *far <= wall).is_some() {
+    /// Takes out all that has ended at `wall`, oldest first. `all_of` a kind says when each ends, and is seldom asked.
+    pub(super) fn take_until<All>(&mut self, wall: Timestamp, all_of: impl Fn(Kind) -> All) -> Vec<Key>
+    where
+        All: Iterator<Item = (Timestamp, Key)>,
+    {
+        if self.far.take_if(|far| *far <= wall + IN_TIME).is_some() {
             let before = std::mem::replace(&mut self.horizon, wall + AHEAD);
-            all.filter(|(at, _)| *at > before).for_each(|(at, key)| self.put(at, key));
+            for (kind, first) in std::mem::take(&mut self.beyond) {
+                if first > self.horizon {
+                    self.put_beyond(first, kind);
+                } else {
+                    all_of(kind).filter(|(at, _)| *at > before).for_each(|(at, key)| self.put(at, key));
+                }
+            }
         }
         let ended: Vec<_> = self.near.keys().copied().take_while(|(at, _)| *at <= wall).collect();
         for (at, key) in &ended {
@@ -92,12 +111,16 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::record::{Kind, Subject, Tier};
+    use crate::record::{Subject, Tier};
 
     const MINUTE: u64 = 60_000;
 
     fn key(number: u8) -> Key {
-        Key { tier: Tier::Home, kind: Kind::OFFER, subject: Subject::of(&[number]) }
+        Key { tier: Tier::Home, kind: Kind(u16::from(number % 3)), subject: Subject::of(&[number]) }
+    }
+
+    fn of_kind(ends: &BTreeMap<Key, Timestamp>, kind: Kind) -> impl Iterator<Item = (Timestamp, Key)> {
+        ends.iter().filter(move |(key, _)| key.kind == kind).map(|(key, at)| (*at, *key))
     }
 
     #[test]
@@ -108,7 +131,7 @@ mod tests {
             let at = now + Duration::from_hours(1);
             ends.insert(key, at).into_iter().for_each(|before| expiry.remove(before, key));
             expiry.add(at, key);
-            let all = ends.iter().map(|(key, at)| (*at, *key)).inspect(|_| read.set(read.get() + 1));
+            let all = |kind| of_kind(&ends, kind).inspect(|_| read.set(read.get() + 1));
             assert_eq!(expiry.take_until(now, all), []);
             assert!(expiry.near.is_empty());
         }
@@ -116,17 +139,17 @@ mod tests {
     }
 
     #[test]
-    fn what_lives_for_minutes_does_not_have_all_that_lives_for_a_day_read_again_and_again() {
+    fn what_lives_for_minutes_has_nothing_read_that_is_of_another_kind_and_lives_for_a_day() {
         let (mut expiry, mut ends, read) = (Expiry::default(), BTreeMap::new(), Cell::new(0));
         for minute in 1_000..1_600_u64 {
             let (now, is_first) = (Timestamp(minute * MINUTE), ends.is_empty());
             let (key, at) = (key(is_first.into()), now + Duration::from_mins(if is_first { 1_440 } else { 5 }));
             ends.insert(key, at).into_iter().for_each(|before| expiry.remove(before, key));
             expiry.add(at, key);
-            let all = ends.iter().map(|(key, at)| (*at, *key)).inspect(|_| read.set(read.get() + 1));
+            let all = |kind| of_kind(&ends, kind).inspect(|_| read.set(read.get() + 1));
             assert_eq!(expiry.take_until(now, all), []);
         }
-        assert_eq!(read.get(), ends.len(), "each once");
+        assert_eq!(read.get(), 1, "itself, once");
     }
 
     proptest! {
@@ -148,7 +171,7 @@ mod tests {
                     expiry.add(at, key);
                 } else if what == 3 {
                     now = Timestamp(now.0 + minutes * MINUTE / 3 - 2 * MINUTE);
-                    let ended = expiry.take_until(now, ends.iter().map(|(key, at)| (*at, *key)));
+                    let ended = expiry.take_until(now, |kind| of_kind(&ends, kind));
                     prop_assert_eq!(ended, by(&ends, now));
                     ends.retain(|_, at| *at > now);
                     prop_assert!(expiry.next().is_none_or(|next| next > now));

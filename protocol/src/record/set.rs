@@ -151,6 +151,14 @@ impl Key {
         Self { tier, kind: body.kind, subject: body.subject }
     }
 
+    fn all_of(tier: Tier, first: Kind, last: Kind) -> RangeInclusive<Self> {
+        Self { tier, kind: first, subject: Subject([0; 32]) }..=Self {
+            tier,
+            kind: last,
+            subject: Subject([u8::MAX; 32]),
+        }
+    }
+
     /// In which of a set's shares its record counts.
     fn share(self) -> usize {
         usize::from(self.tier == Tier::Asked)
@@ -473,10 +481,17 @@ impl RecordSet {
 
     /// Takes out what is void at `wall`, oldest expiry first.
     pub fn expire(&mut self, wall: Timestamp) -> Vec<Shared> {
+        self.totals.age(wall);
         let mut gone = Vec::new();
-        let entries = self.entries.iter().map(|(key, entry)| (entry.record.body.expires, *key));
-        let all = entries.chain(self.floors.iter().map(|(key, floor)| (floor.until, *key)));
-        for key in self.expiry.take_until(wall, all) {
+        let ends = |keys: RangeInclusive<Key>| {
+            let entries = self.entries.range(keys.clone()).map(|(key, entry)| (entry.record.body.expires, *key));
+            entries.chain(self.floors.range(keys).map(|(key, floor)| (floor.until, *key)))
+        };
+        let all_of = |kind| {
+            let tiers = [Tier::Mesh, Tier::Home, Tier::Asked].into_iter();
+            tiers.flat_map(move |tier| ends(Key::all_of(tier, kind, kind)))
+        };
+        for key in self.expiry.take_until(wall, all_of) {
             if let Some(floor) = self.floors.remove(&key) {
                 self.account(key, floor.signer, Held::FLOOR, Held::NOTHING);
                 self.forget_signer(floor.signer);
@@ -590,9 +605,7 @@ impl RecordSet {
     }
 
     fn of_kinds(&self, tier: Tier, first: Kind, last: Kind) -> impl Iterator<Item = (&Key, &Shared)> {
-        let from = Key { tier, kind: first, subject: Subject([0; 32]) };
-        let to = Key { tier, kind: last, subject: Subject([u8::MAX; 32]) };
-        self.range(from..=to)
+        self.range(Key::all_of(tier, first, last))
     }
 
     pub(super) fn range(&self, keys: RangeInclusive<Key>) -> impl Iterator<Item = (&Key, &Shared)> {

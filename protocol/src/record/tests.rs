@@ -467,7 +467,7 @@ fn a_set_that_takes_bindings_over_is_the_set_that_took_them_in() {
     let own = [presence(&ours, "DE"), leaders[0].offers(WALL.0 + 1, "new"), signer(1).offers(WALL.0, "same")];
     let fellows = [presence(&theirs, "BE"), leaders[0].offers(WALL.0, "old"), signer(1).offers(WALL.0, "same")];
     let (mut set, heard) = (with(&own, &bindings[..100]), with(&own, &bindings));
-    assert!(set.take_over(Kind::BINDING, &with(&fellows, &bindings)));
+    assert!(set.take_over(Tier::Mesh, Kind::BINDING, &with(&fellows, &bindings)));
     let settled = Settled::with_young(WALL);
     for tier in [Tier::Mesh, Tier::Home, Tier::Asked] {
         assert!(set.of_tier(tier).eq(heard.of_tier(tier)), "{tier:?}");
@@ -477,5 +477,5 @@ fn a_set_that_takes_bindings_over_is_the_set_that_took_them_in() {
     assert_eq!(set.expire(WALL + Duration::from_mins(3)).len(), heard.len());
     assert!(leaders.iter().chain([&ours]).all(|it| set.certificate(&it.node()).is_none()), "every share was right");
     let mut abroad = RecordSet::new(mesh(), law("DE"), Keyring::default());
-    assert!(!abroad.take_over(Kind::BINDING, &heard) && abroad.is_empty());
+    assert!(!abroad.take_over(Tier::Mesh, Kind::BINDING, &heard) && abroad.is_empty());
 }

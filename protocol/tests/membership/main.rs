@@ -128,7 +128,7 @@ fn while_a_herald_goes_round_nobody_but_he_spreads_news() {
     // What a node says of itself lives as long as among so many.
     world.input(nodes[0], Input::Addresses(vec!["/elsewhere".into()]));
     let lives = world.heralded[0].body.expires.since(world.clock().wall);
-    assert_eq!(lives, lifetime_among(1_000, secs(0)));
+    assert_eq!(lives, lifetime_among(Kind::PRESENCE, 1_000, secs(0)));
     tell(&mut world, &nodes, &[], None);
     let offer = world.offer(nodes[3], "another offer");
     world.run(secs(1));

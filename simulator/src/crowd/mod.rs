@@ -39,7 +39,7 @@ use self::{
     sector::{Death, Event, News, Sector, Tally},
 };
 use crate::{
-    Cores, Report, Violation, alike,
+    Cores, Options, Report, Violation, alike,
     chance::seed_of,
     measure::{Measures, ms, ratio},
     network::Network,
@@ -98,9 +98,9 @@ struct Crowd {
 }
 
 /// Runs a scenario that [has a crowd](Scenario::is_a_crowd); nothing if the spectator leaves.
-pub(crate) fn run(scenario: &Scenario, seed: u64, cores: Cores, spectator: &mut dyn Spectator) -> Option<Report> {
+pub(crate) fn run(scenario: &Scenario, seed: u64, options: &Options, spectator: &mut dyn Spectator) -> Option<Report> {
     let began = Instant::now();
-    let threads = match cores {
+    let threads = match options.cores {
         Cores::Free => crate::cores::all().min(SECTORS),
         Cores::One => 1,
         Cores::Two => 2,
@@ -115,7 +115,11 @@ pub(crate) fn run(scenario: &Scenario, seed: u64, cores: Cores, spectator: &mut 
             spectator.stays(Duration::from_nanos(crowd.at)).then_some(())?;
             pool.install(|| (0..WINDOWS_UNASKED).for_each(|_| crowd.go_on(&mut *programme)));
         }
-        let report = crowd.report(scenario, programme.findings(&crowd), seed, began.elapsed());
+        let mut report = crowd.report(scenario, programme.findings(&crowd), seed, began.elapsed());
+        if let Some(allocated) = options.allocated {
+            report.measures.extend(crowd.weigh(allocated).map(|bytes| ("membership_bytes_per_node", bytes)));
+            return Some(report);
+        }
         // Giving back what a hundred thousand nodes held takes seconds.
         pool.install(|| crowd.sectors.into_par_iter().for_each(drop));
         Some(report)
@@ -255,6 +259,16 @@ impl Crowd {
         let mut news: Vec<_> = self.sectors.iter_mut().flat_map(|sector| sector.tally.news.drain(..)).collect();
         news.sort_by_key(|(at, node, _)| (*at, *node));
         news
+    }
+
+    /// What the memberships of all nodes take, over their number. All else is dropped first, so whatever they share with it counts.
+    fn weigh(self, allocated: fn() -> usize) -> Option<f64> {
+        drop(self.roster);
+        let members = self.sectors.into_iter().flat_map(|sector| sector.members).flatten();
+        let memberships: Box<[_]> = members.map(|member| member.machines.membership).collect();
+        let (nodes, before) = (memberships.len(), allocated());
+        drop(memberships);
+        ratio(before.saturating_sub(allocated()) as u64, nodes as u64)
     }
 
     fn report(&self, scenario: &Scenario, mut found: Findings, seed: u64, took: Duration) -> Report {

@@ -40,7 +40,7 @@ pub(super) struct Roster {
     /// How many nodes each sector has.
     pub(super) members: Vec<u32>,
     seats: Vec<Seat>,
-    papers: Vec<(NodeIdentity, Arc<Certified>)>,
+    identities: Vec<NodeIdentity>,
     numbers: FxHashMap<NodeId, u32>,
     /// What all are told: its number, and when it was said.
     pub(super) said: BTreeMap<Subject, (u32, u64)>,
@@ -90,12 +90,8 @@ impl Roster {
             members[sector] += 1;
             Seat { sector: u8::try_from(sector).expect("sectors are few"), member: members[sector] - 1, life: 0 }
         };
-        let certify = |(node, place): (u32, &Place)| {
-            let identity = population.identity(node, place);
-            let certified = Certified::read(identity.signed_certificate().clone()).expect("this world made it");
-            (identity, Arc::new(certified))
-        };
-        let papers: Vec<_> = (0..u32::MAX).into_par_iter().zip(places).map(certify).collect();
+        let certify = |(node, place): (u32, &Place)| population.identity(node, place);
+        let identities: Vec<_> = (0..u32::MAX).into_par_iter().zip(places).map(certify).collect();
         Self {
             mesh: population.mesh,
             config: population.membership(),
@@ -104,8 +100,8 @@ impl Roster {
             seed,
             seats: places.iter().map(seat).collect(),
             members,
-            numbers: papers.iter().map(|(identity, _)| identity.node()).zip(0..).collect(),
-            papers,
+            numbers: identities.iter().map(NodeIdentity::node).zip(0..).collect(),
+            identities,
             said: BTreeMap::new(),
         }
     }
@@ -134,7 +130,7 @@ impl Roster {
     }
 
     pub(super) fn certificate(&self, node: u32) -> &Arc<Certified> {
-        &self.papers[node as usize].1
+        self.identities[node as usize].certified()
     }
 
     pub(super) fn id(&self, node: u32) -> NodeId {
@@ -150,7 +146,7 @@ impl Roster {
         let mut clock = Clock::default();
         clock.start(at);
         let (now, boots) = (clock.now(at), u64::from(self.seat(node).life.div_ceil(2)));
-        let identity = || self.papers[node as usize].0.clone();
+        let identity = || self.identities[node as usize].clone();
         let seed = self.seed.split_for("node", &node.to_be_bytes()).split_for("boot", &boots.to_be_bytes());
         let (config, disk_id) = (self.config.clone(), DiskId::of(&node.to_be_bytes()));
         let mut membership = Membership::open(config, seed, identity(), self.mesh, &disk.0, disk_id, boots, now);
@@ -164,7 +160,7 @@ impl Roster {
 
     /// The sponsor of a node. It founds nothing, so it needs no zone.
     pub(super) fn sponsor(&self, node: u32) -> Sponsor {
-        Sponsor::new(self.papers[node as usize].0.clone(), self.mesh, String::new(), self.placement.clone())
+        Sponsor::new(self.identities[node as usize].clone(), self.mesh, String::new(), self.placement.clone())
     }
 
     /// A node that did not run does, or the other way round.

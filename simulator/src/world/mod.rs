@@ -264,6 +264,8 @@ pub struct Options {
     pub quiet_p99_ns: Option<u64>,
     /// How many cores it takes. The run is the same.
     pub cores: Cores,
+    /// Says how many bytes the process has allocated. With it a crowd measures `membership_bytes_per_node` in the end.
+    pub allocated: Option<fn() -> usize>,
 }
 
 /// How many cores a run takes.

@@ -38,6 +38,9 @@ const READ_AGAIN: u64 = 500 * MILLI;
 const PATIENCE: u64 = 5 * SECOND;
 /// So long after that no command of theirs can take effect any more, and what is there is read.
 const QUIET: u64 = 7 * SECOND;
+/// One app after the other, so far apart as long as a third of the time is left over: each wakes a cell, and ten thousand that are awake at
+/// once take a gigabyte.
+const READS_APART: u64 = 2 * MILLI;
 
 /// So many apps that are not writable are explained.
 const EXPLAINED_MAX: usize = 10;
@@ -497,9 +500,11 @@ impl<D: Daemon> World<D> {
     fn stop(&mut self) {
         self.tally.clients_stopped = true;
         self.queue.push(self.at + PATIENCE, WORLD, Event::Beat(Beat::Abandon));
+        let left = (self.scenario.settle_s * SECOND / 3).saturating_sub(PATIENCE + QUIET);
+        let apart = READS_APART.min(left * 2 / 3 / (self.apps.len() as u64).max(1));
         for app in 0..u32::try_from(self.apps.len()).expect("apps are fewer than numbers") {
             if self.apps[app as usize].cell.is_some() && self.scenario.check.exactly_once {
-                self.queue.push(self.at + PATIENCE + QUIET, WORLD, Event::Beat(Beat::Read { app }));
+                self.read_later(app, PATIENCE + QUIET + u64::from(app) * apart);
             }
             if self.apps[app as usize].shares() && self.scenario.check.converge {
                 self.queue.push(self.at + PATIENCE + QUIET, WORLD, Event::Beat(Beat::Compare { app }));

@@ -671,7 +671,7 @@ pub(super) fn hello(host: &Host) -> Frame {
         wire: WIRE_NEWEST,
         wire_min: 1,
         mesh: fixture::mesh(),
-        certificate: host.certificate.clone(),
+        certificate: host.certificate.clone().into(),
         disk: DiskId([2; 32]),
         boots: 1,
         wall: FOUNDED,

@@ -6,7 +6,8 @@
 //! leader also brings raft's membership to the agreed one (`membership`) and mends its cell (`leading`, by the pure `mend`);
 //! before its node drains or stops it lets another lead (`handing`). A member that has left stops for good (`farewell`).
 //! `elections` says when a voter campaigns, `clock` what it does about wrong clocks, `snapshots` how a far follower catches up, `capturing` what its tenant takes home,
-//! `recovering` how a line ends and the next begins, `wiped` how one that lost its disk rejoins, `dormant` what stays in memory
+//! `recovering` how a line ends and the next begins, `returning` how one that starts again hears of that in time,
+//! `wiped` how one that lost its disk rejoins, `dormant` what stays in memory
 //! of one that has slept for long.
 //!
 //! A panic inside is contained: this replica stops, says so, and its node goes on.
@@ -36,6 +37,7 @@ mod sleep;
 mod dormant;
 mod capturing;
 mod recovering;
+mod returning;
 mod fresh;
 #[cfg(test)]
 mod tests;
@@ -64,6 +66,7 @@ use self::{
     reads::Reads,
     ready::Writes,
     recovering::Contact,
+    returning::Returning,
     sleep::Sleep,
     snapshots::{Fetching, Provided},
     wiped::Wiped,
@@ -139,6 +142,7 @@ pub struct Replica {
     /// While it leads: members that have lost what they held.
     wiped: Wiped,
     contact: Contact,
+    returning: Returning,
     /// When it last asked the members that it knows who leads, or began.
     asked_who_leads: Instant,
     sleep: Sleep,
@@ -358,6 +362,7 @@ impl Replica {
             Ok(_) if self.clocks.distrusts(sender, term, self.now.instant) => {}
             Ok(message) => {
                 self.wake_for(message.get_msg_type());
+                self.returning.end();
                 self.note_contact(sender, message.get_msg_type());
                 if self.state.is_none() {
                     self.heard(sender, from, line);
@@ -460,7 +465,7 @@ impl Replica {
         // It looks through the entries that it has not applied before it campaigns. While a snapshot that took their place
         // is being made durable they are not there, and it panics: the seeds of `replicas_agree_…` found it.
         let installing = raft.state != StateRole::Leader && raft.raft_log.applied < raft.store().floor();
-        if !(installing || alone && self.writes.is_busy() || self.holds_its_breath()) {
+        if !(installing || alone && self.writes.is_busy() || self.holds_its_breath() || self.is_returning()) {
             self.raw.tick();
         }
         self.elections.settle(&mut self.raw.raft);
@@ -481,7 +486,7 @@ impl Replica {
         self.missing.link(node, up);
         if up {
             self.ask_anew();
-            return;
+            return self.ask_on_return(node);
         }
         self.wake_without(node);
         let leads_there = self.leader() == Some(node) && node != self.me;

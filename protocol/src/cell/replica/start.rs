@@ -16,6 +16,7 @@ use super::{
     log::Log,
     reads::Reads,
     ready::Writes,
+    returning::Returning,
     sleep::Sleep,
 };
 use crate::{
@@ -100,6 +101,7 @@ impl Replica {
         now: Now,
     ) -> Result<Self, Refusal> {
         let mut this = Self::read(config, seed, me, cell, boot, now)?;
+        this.returning = Returning::since(now.instant);
         // What was agreed is applied at once: an instance here may have nobody else to ask what it is to run.
         this.contained(now, |_| {});
         Ok(this)
@@ -177,6 +179,7 @@ impl Replica {
             clocks: super::clock::Clocks::default(),
             wiped: super::wiped::Wiped::default(),
             contact: super::recovering::Contact::default(),
+            returning: Returning::default(),
             asked_who_leads: now.instant,
             sleep: Sleep::default(),
             fresh: Fresh::default(),

@@ -6,9 +6,9 @@ use super::{Kind, RecordSet, Tier};
 use crate::id::NodeId;
 
 impl RecordSet {
-    /// Holds those mesh-wide records of a kind from now on that a fellow holds, and all others as before. False, and nothing has changed,
+    /// Holds those records of a kind in a tier from now on that a fellow holds, and all others as before. False, and nothing has changed,
     /// if the two would not take in the same.
-    pub fn take_over(&mut self, kind: Kind, fellow: &Self) -> bool {
+    pub fn take_over(&mut self, tier: Tier, kind: Kind, fellow: &Self) -> bool {
         let is_plain = |set: &Self| set.floors.is_empty() && set.keyring.is_empty();
         let is_alike = (self.mesh, self.home, &self.admitted) == (fellow.mesh, fellow.home, &fellow.admitted);
         if !is_alike || !is_plain(self) || !is_plain(fellow) {
@@ -16,7 +16,7 @@ impl RecordSet {
         }
         let pinned = mem::take(&mut self.pinned);
         let own = mem::replace(self, Self { pinned, ..fellow.clone() });
-        for (key, entry) in own.entries.differences(&fellow.entries, |key| (key.tier, key.kind) == (Tier::Mesh, kind)) {
+        for (key, entry) in own.entries.differences(&fellow.entries, |key| (key.tier, key.kind) == (tier, kind)) {
             for gone in self.take_out(vec![key]) {
                 self.forget_signer(NodeId(gone.signer().0));
             }

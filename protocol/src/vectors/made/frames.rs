@@ -56,7 +56,7 @@ pub(super) fn frames() -> Value {
     let end = announce.len() - 1;
     announce[end] |= 0x80;
     bad("packed headers whose last number goes on", &announce, "malformed");
-    let forged = Frame::Hello(Box::new(Hello { certificate: forged_certificate(), ..hello() }));
+    let forged = Frame::Hello(Box::new(Hello { certificate: forged_certificate().into(), ..hello() }));
     bad("a Hello whose certificate is forged", &forged.encode(1), "signature");
     json!({
         "about": "A frame is [version, body], without the length that goes before it on a stream. Read it, speaking versions \
@@ -81,7 +81,7 @@ fn hello() -> Hello {
         wire: WIRE_NEWEST,
         wire_min: WIRE_OLDEST,
         mesh: fixture::mesh(),
-        certificate: fixture::hosts(1)[0].certificate.clone(),
+        certificate: fixture::hosts(1)[0].certificate.clone().into(),
         disk: DiskId([5; 32]),
         boots: 3,
         wall: NOW,

@@ -64,7 +64,7 @@ pub(super) fn records() -> Value {
     let close = RecordBody { order: Order { version: NOW.0 + 60_000, ..offer().order }, ..offer() };
     case("60 s ahead of the reader", &signed(host, &close), "fresh");
     case("expired this moment", &signed(host, &RecordBody { expires: NOW, ..offer() }), "Expired");
-    let long = RecordBody { expires: NOW + Duration::from_hours(2), ..offer() };
+    let long = RecordBody { expires: NOW + Duration::from_hours(5), ..offer() };
     case("living longer than its kind may", &signed(host, &long), "Lifetime");
     let wide = RecordBody { content: vec![0; 16_385].into(), ..body(host, Kind(900), Blob::default()) };
     case("longer than 16 KiB", &signed(host, &wide), "TooLong");

@@ -4,7 +4,8 @@ use std::time::Duration;
 use super::world::{Knobs, STORE, World, counter};
 use crate::{
     cell::{
-        Barrier, Base, Carried, Input, Message, Query, Reached, Recovered, RecoveryPapers, State,
+        Barrier, Base, Carried, Input, Message, Query, Reached, Recovered, RecoveryPapers, Replica, State,
+        replica::returning::RETURNING_MAX,
         state::{
             RULES_OF_RECOVERY,
             fixture::{self, Party},
@@ -139,13 +140,48 @@ fn members_that_come_back_to_an_ended_line_stop_and_hold_nothing_that_the_surviv
     world.run(Duration::from_secs(10));
     for site in [1, 2] {
         // It may have been brought in again by now, under another id.
-        let lives_on = world.sites[site].replica.as_ref().and_then(crate::cell::Replica::state).map_or(2, State::line);
+        let lives_on = world.sites[site].replica.as_ref().and_then(Replica::state).map_or(2, State::line);
         assert_eq!(lives_on, 2, "site {site}");
         assert!(world.sites[site].left.is_some(), "site {site} goes on");
         assert!(world.sites[site].kept.is_none(), "site {site} keeps what is in the new line");
     }
     assert!(is_whole(&world));
     world.assert_sound();
+}
+
+#[test]
+fn a_majority_that_comes_back_to_an_ended_line_elects_nobody_while_its_links_to_the_survivor_are_made() {
+    let mut world = world(5, Recoverers::default());
+    world.stop_clients();
+    burn(&mut world);
+    let papers = papers(&world);
+    assert_eq!(recover(&mut world, 1, papers), Ok(2));
+    let pairs = || [1, 2].into_iter().flat_map(|old| [SURVIVOR, 3, 4, 5].map(|new| (old, new)));
+    pairs().for_each(|(old, new)| world.cut(old, new, true));
+    world.restart_at(Duration::ZERO, 1);
+    world.restart_at(Duration::ZERO, 2);
+    let leads =
+        |world: &World| [1, 2].iter().filter_map(|old| world.sites[*old].replica.as_ref()).any(Replica::is_leader);
+    assert_eq!(world.run_until(Duration::from_secs(4), leads), None);
+    for old in [1, 2] {
+        world.cut(old, SURVIVOR, false);
+        world.input(old, Input::Link { node: world.sites[SURVIVOR].host.node(), up: true });
+    }
+    assert_eq!(world.run_until(Duration::from_secs(10), leads), None);
+    assert!([1, 2].iter().all(|old| world.sites[*old].left.is_some()));
+    world.assert_sound();
+}
+
+#[test]
+fn a_majority_that_comes_back_elects_at_once_if_all_are_there_and_waits_a_while_for_who_is_not() {
+    for (back, within) in [(3, Duration::ZERO..RETURNING_MAX / 2), (2, RETURNING_MAX / 2..RETURNING_MAX * 3 / 2)] {
+        let mut world = world(5, Recoverers::default());
+        (0..3).for_each(|site| world.kill(site));
+        world.run(Duration::from_secs(2));
+        (0..back).for_each(|site| world.restart_at(Duration::ZERO, site));
+        let took = world.run_until(within.end, |world| world.leader().is_some());
+        assert!(took.is_some_and(|took| within.contains(&took)), "{back} are back: {took:?}");
+    }
 }
 
 /// The others are not lost, only cut off, and go on: a fork.
