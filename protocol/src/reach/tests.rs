@@ -555,6 +555,22 @@ fn a_node_whose_address_nobody_here_knows_is_found_by_asking_those_closest_to_it
     assert!(outputs.iter().any(|output| matches!(output, Output::Dial { peer, .. } if *peer == lost)), "{outputs:?}");
 }
 
+/// A node that started again wanted the members of its cells before it had a link, and did not look for them for half a minute.
+#[test]
+fn who_had_nobody_to_ask_asks_with_each_of_his_first_links() {
+    let (mut reach, lost) = (reach(&[]), identity(9, mesh()).node());
+    assert_eq!(
+        step(&mut reach, at(0), Input::Want { by: Wanter::Cells, peer: lost, addresses: vec![], wanted: true }),
+        []
+    );
+    let is_asked = |number: u8| {
+        let other = identity(number, mesh());
+        let find = Output::Send { to: other.node(), wire: WIRE_HELLO, frame: Frame::Reach(Message::Find(lost)) };
+        introduce(&mut reach, &other, WALL).contains(&find)
+    };
+    assert_eq!([2, 3, 4, 5].map(is_asked), [true, true, true, false]);
+}
+
 /// At each deploy each host asked sixteen nodes where its sponsor is, who had just dialled it.
 #[test]
 fn who_has_dialled_this_node_is_not_looked_for_to_fetch_bytes_from() {

@@ -17,7 +17,25 @@ fn apps_without_a_majority_go_on_and_whoever_comes_back_to_the_old_line_stops() 
     }
 }
 
-/// The same, and whoever lost his power never comes back.
+/// The majority of an ended line elected, and acknowledged writes, while it still dialled the survivor.
+#[test]
+fn who_comes_back_hears_of_a_recovery_before_it_elects_though_the_survivor_is_far() {
+    let far = r#"
+        [[fault]]
+        at_s = 175
+        for_s = 20
+        what = "delay"
+        delay_ms = 300
+        who = { jurisdiction = "BE" }
+    "#;
+    let scenario = parsed(&format!("{SHIPPED}{far}"));
+    for seed in 1..=6 {
+        let report = run(&scenario, seed);
+        assert!(report.violations.is_empty(), "{}", report.to_text());
+    }
+}
+
+/// The same as the first, and whoever lost his power never comes back.
 #[test]
 fn an_app_goes_on_though_most_of_its_disks_are_gone_for_ever() {
     let gone = SHIPPED.replace("for_s = 120\nwhat = \"power\"", "what = \"leave\"");
