@@ -1,11 +1,6 @@
 //! What is on offer, as seen from here: presences and offers that gossip brought, less what their hosts say is leased,
-//! with what is known of each node's health, and candidates that gates of other jurisdictions named. Pure data: the
-//! placement stages read it, [`super::Market`] keeps it.
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+//! with what is known of each node's health. Pure data: [`super::Market`] keeps it, and as a gate names candidates from it.
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use super::{Ask, Named, Offer, WITHHELD_MAX, dominance::dominating, summary::ADDRESS_BYTES_MAX};
 use crate::{
@@ -13,11 +8,11 @@ use crate::{
     codec::Common,
     flat::{FlatMap, FlatSet},
     id::{MeshId, NodeId, OperatorId},
-    identity::{Admitted, Certified},
+    identity::Certified,
     interned::{Fingerprint, InternedMap},
     membership::{Address, Presence},
     random::mix,
-    record::{Keyring, Kind, Known, Record, Scope, Shared, Subject},
+    record::{Keyring, Kind, Known, Scope, Shared, Subject},
     resources::VoterPlace,
     time::Timestamp,
 };
@@ -25,9 +20,6 @@ use crate::{
 /// Nodes known of each tier; those beyond it are turned away until others expire. Jurisdictions are not split into districts
 /// yet, so none can have more.
 pub const NODES_MAX: usize = 16_384;
-
-/// Candidates of other jurisdictions kept at once; beyond it the one that expires first makes room.
-pub const GATHERED_MAX: usize = 1_024;
 
 /// An answer names at most so many candidates.
 pub const ANSWER_MAX: usize = 32;
@@ -91,7 +83,7 @@ pub enum Unusable {
     Full,
 }
 
-/// Candidates known here. Every map is bounded by [`NODES_MAX`] or [`GATHERED_MAX`].
+/// Candidates known here. Every map is bounded by [`NODES_MAX`].
 #[derive(Clone, Debug)]
 pub struct Inventory {
     mesh: MeshId,
@@ -99,11 +91,8 @@ pub struct Inventory {
     /// Raised whenever others are present and not down than before, or with another certificate.
     turnover: u64,
     offers: InternedMap<NodeId, Shared>,
-    /// Of nodes that are not in both.
-    gathered: BTreeMap<NodeId, Capacity>,
     down: FlatSet<NodeId>,
     round_trips: FlatMap<NodeId, Duration>,
-    admitted: Admitted,
     dominance_permille: Option<u32>,
     keyring: Arc<Keyring>,
 }
@@ -153,26 +142,21 @@ impl Inventory {
             present: InternedMap::default(),
             turnover: 0,
             offers: InternedMap::default(),
-            gathered: BTreeMap::new(),
             down: FlatSet::default(),
             round_trips: FlatMap::default(),
-            admitted: Admitted::everybody(),
             dominance_permille: None,
             keyring,
         }
     }
 
-    /// Counts only these operators from now on, and lets none of them get more than so many thousandths of what a
-    /// jurisdiction offers. What gossip brings of others has been taken back already.
-    pub fn count_only(&mut self, admitted: Admitted, dominance_permille: Option<u32>) {
-        (self.admitted, self.dominance_permille) = (admitted, dominance_permille);
-        self.gathered.retain(|_, capacity| self.admitted.counts(&capacity.by.operator));
+    /// No operator is named who would get more than so many thousandths of what a jurisdiction offers; `None`: there is no cap.
+    pub const fn cap_dominance(&mut self, permille: Option<u32>) {
+        self.dominance_permille = permille;
     }
 
     /// What is known of keys changed: whoever counts no more is no candidate any more, and who was barred may be one again.
     pub fn heed(&mut self, keyring: Arc<Keyring>) {
         self.keyring = keyring;
-        self.gathered.retain(|_, capacity| welcome(&self.keyring, &capacity.by).is_ok());
     }
 
     /// Which mesh it is of.
@@ -181,14 +165,11 @@ impl Inventory {
         self.mesh
     }
 
-    /// Every node that offers something, by id: what `placement::plan` chooses from.
+    /// Every node that offers something, by id.
     #[must_use]
     pub fn candidates(&self) -> Vec<Capacity> {
-        let known = self.offering().filter_map(|(node, present, offered)| self.known(node, present, offered));
-        let gathered = self.gathered.iter().map(|(node, capacity)| self.as_seen(*node, capacity.clone(), true));
-        let mut candidates = Vec::with_capacity(self.offers.len() + self.gathered.len());
-        candidates.extend(known.chain(gathered));
-        candidates.sort_by_key(|capacity| capacity.offer.node);
+        let mut candidates = Vec::with_capacity(self.offers.len());
+        candidates.extend(self.offering().filter_map(|(node, present, offered)| self.known(node, present, offered)));
         candidates
     }
 
@@ -212,33 +193,20 @@ impl Inventory {
     /// What a node offers.
     #[must_use]
     pub fn capacity(&self, node: NodeId) -> Option<Capacity> {
-        let gathered = || Some(self.as_seen(node, self.gathered.get(&node)?.clone(), true));
-        let both = self.present.get(&node).zip(self.offers.get(&node));
-        both.and_then(|(present, offered)| self.known(node, present, offered)).or_else(gathered)
+        self.known(node, self.present.get(&node)?, self.offers.get(&node)?)
     }
 
-    /// Presence and offer of a node together.
+    /// Presence and offer of a node together, with what this very node has seen of it.
     fn known(&self, node: NodeId, present: &Present, offered: &Shared) -> Option<Capacity> {
-        let capacity = Capacity {
+        Some(Capacity {
             by: present.by.clone(),
             offered: offered.clone(),
             offer: offered.content::<Offer>().filter(|_| self.stands(present, offered))?,
             expires: offered.body.expires.min(present.by.certificate.expires),
             addresses: present.says.addresses.clone(),
-            health: Health::Unknown,
-            round_trip: None,
-        };
-        Some(self.as_seen(node, capacity, false))
-    }
-
-    /// With what this very node has seen of it.
-    fn as_seen(&self, node: NodeId, capacity: Capacity, gathered: bool) -> Capacity {
-        let health = match (self.down.contains(&node), gathered) {
-            (true, _) => Health::Down,
-            (false, true) => Health::Unknown,
-            (false, false) => Health::Up,
-        };
-        Capacity { health, round_trip: self.round_trips.get(&node).copied(), ..capacity }
+            health: if self.is_down(node) { Health::Down } else { Health::Up },
+            round_trip: self.round_trips.get(&node).copied(),
+        })
     }
 
     /// Whether a node's presence is in force here.
@@ -322,50 +290,6 @@ impl Inventory {
         first
     }
 
-    /// Keeps a candidate that a gate of another jurisdiction named, for the plan that asked. What gossip brings of the
-    /// same node counts more.
-    ///
-    /// # Errors
-    /// When it does not count; nothing was changed.
-    pub fn gather(&mut self, candidate: Candidate, addresses: &[Address], wall: Timestamp) -> Result<(), Unusable> {
-        let record = Record { signed: candidate.offer, certificate: Some(candidate.certificate.into()) };
-        let offered = Known::read(record).ok_or(Unusable::Malformed("a gathered offer"))?;
-        let by = offered.certificate()?.ok_or(Unusable::Foreign("a gathered offer"))?.clone();
-        let (certificate, body) = (&by.certificate, &offered.body);
-        certificate.check(self.mesh, wall)?;
-        let node = certificate.node;
-        welcome(&self.keyring, &by)?;
-        let by_node = NodeId(offered.signer().0) == node;
-        if body.kind != Kind::OFFER || body.scope != Scope::Jurisdiction(certificate.jurisdiction) || !by_node {
-            return Err(Unusable::Foreign("a gathered offer"));
-        }
-        let offer = read_offer(&offered, node)?;
-        if !self.admitted.counts(&by.operator) {
-            return Err(Unusable::Outsider);
-        }
-        if body.expires <= wall || !reachable(addresses) {
-            return Err(Unusable::Malformed("a gathered candidate"));
-        }
-        if self.present.contains_key(&node) && self.offers.contains_key(&node) {
-            return Ok(());
-        }
-        let capacity = Capacity {
-            expires: body.expires.min(certificate.expires),
-            by,
-            offered: Arc::new(offered),
-            offer,
-            addresses: addresses.to_vec().into(),
-            health: Health::Unknown,
-            round_trip: None,
-        };
-        if self.gathered.len() >= GATHERED_MAX && !self.gathered.contains_key(&node) {
-            let first = self.gathered.iter().min_by_key(|(_, capacity)| capacity.expires).map(|(node, _)| *node);
-            first.map(|first| self.gathered.remove(&first));
-        }
-        self.gathered.insert(node, capacity);
-        Ok(())
-    }
-
     /// What a gate answers: nodes of the asked jurisdiction that are up and have so much free, the cheapest for it
     /// first and equal ones by lot, but one of each operator before a second of any; and none of an operator that would hold too much.
     #[must_use]
@@ -416,7 +340,6 @@ impl Inventory {
         }
         let before = self.present.insert(node, Present { by: by.clone(), record: known.clone(), says });
         self.turnover += u64::from(before.is_none_or(|before| before.by != *by));
-        self.forget_gathered(node);
         Ok(())
     }
 
@@ -427,15 +350,7 @@ impl Inventory {
             return Err(Unusable::Full);
         }
         self.offers.insert(node, known.clone());
-        self.forget_gathered(node);
         Ok(())
-    }
-
-    /// What gossip brings of a node counts more than what a gate said.
-    fn forget_gathered(&mut self, node: NodeId) {
-        if self.present.contains_key(&node) && self.offers.contains_key(&node) {
-            self.gathered.remove(&node);
-        }
     }
 }
 
@@ -444,7 +359,7 @@ fn lot(node: NodeId, salt: u64) -> u64 {
 }
 
 /// Whether a node may be given votes and leases, as far as is known of keys.
-fn welcome(keyring: &Keyring, by: &Certified) -> Result<(), Unusable> {
+pub(super) fn welcome(keyring: &Keyring, by: &Certified) -> Result<(), Unusable> {
     if keyring.is_empty() {
         return Ok(());
     }
@@ -455,11 +370,11 @@ fn welcome(keyring: &Keyring, by: &Certified) -> Result<(), Unusable> {
     }
 }
 
-fn reachable(addresses: &[Address]) -> bool {
+pub(super) fn reachable(addresses: &[Address]) -> bool {
     addresses.len() <= ADDRESSES_MAX && addresses.iter().all(|address| address.len() <= ADDRESS_BYTES_MAX)
 }
 
-fn read_offer(known: &Known, node: NodeId) -> Result<Arc<Offer>, Unusable> {
+pub(super) fn read_offer(known: &Known, node: NodeId) -> Result<Arc<Offer>, Unusable> {
     let offer = known.content::<Offer>().ok_or(Unusable::Malformed("an offer"))?;
     if offer.node != node || known.body.subject != Subject(node.0) {
         return Err(Unusable::Foreign("an offer"));

@@ -107,34 +107,6 @@ fn a_gate_names_the_cheapest_and_one_of_each_operator_first() {
 }
 
 #[test]
-fn what_a_gate_names_can_be_asked_unless_its_offer_has_expired() {
-    let ada = ada();
-    let mut here = inventory(&[]);
-    here.gather(ada.candidate(), &[ada.address()], WALL).unwrap();
-    assert_eq!(here.capacity(ada.id()).unwrap().health, Health::Unknown);
-    assert_eq!(here.candidates().len(), 1);
-    assert!(here.gather(ada.candidate(), &[], EXPIRES).is_err());
-}
-
-#[test]
-fn a_gate_cannot_pass_off_a_strangers_offer() {
-    let (ada, bob) = (ada(), TestNode::new("bob", "bob-1", "barn", "FR"));
-    let mixed = Candidate { certificate: ada.candidate().certificate, offer: bob.candidate().offer, credentials: None };
-    assert_eq!(inventory(&[]).gather(mixed, &[], WALL), Err(Unusable::Foreign("a gathered offer")));
-}
-
-#[test]
-fn what_is_gathered_is_bounded_and_the_first_to_expire_makes_room() {
-    let mut here = inventory(&[]);
-    for n in 0..GATHERED_MAX + 5 {
-        let node = TestNode::new("ada", &format!("n{n}"), "attic", "FR");
-        here.gather(node.candidate(), &[], WALL).unwrap();
-    }
-    assert_eq!(here.candidates().len(), GATHERED_MAX);
-    assert!(here.capacity(TestNode::new("ada", &format!("n{}", GATHERED_MAX + 4), "attic", "FR").id()).is_some());
-}
-
-#[test]
 fn a_measured_round_trip_is_shown_whenever_it_came() {
     let ada = ada();
     let mut early = inventory(&[]);
@@ -157,7 +129,7 @@ fn from_four_operators_on_nobody_gets_more_than_the_charters_share() {
     let mesh = [node("ada", 159_900 / 2), node("bob", 0), node("cem", 0), node("dot", 0)];
     let named = |nodes: &[TestNode], permille: Option<u32>, need: u64| {
         let mut here = inventory(nodes);
-        here.count_only(Admitted::everybody(), permille);
+        here.cap_dominance(permille);
         let need = Resources { cpu_millis: need, memory_bytes: 0, disk_bytes: 0 };
         let ask = Ask { need, ..ask(8) };
         let named = here.answer(&ask);
@@ -172,19 +144,10 @@ fn from_four_operators_on_nobody_gets_more_than_the_charters_share() {
 }
 
 #[test]
-fn nodes_of_operators_that_are_not_admitted_are_not_gathered() {
-    let ada = ada();
-    let mut here = inventory(&[]);
-    here.gather(ada.candidate(), &[ada.address()], WALL).unwrap();
-    here.count_only(Admitted::these(BTreeSet::new(), BTreeSet::new()), None);
-    assert!(here.capacity(ada.id()).is_none(), "who was gathered before is forgotten");
-    assert_eq!(here.gather(ada.candidate(), &[ada.address()], WALL), Err(Unusable::Outsider));
-}
-
-#[test]
 fn who_contradicted_himself_or_was_revoked_is_no_candidate_until_that_is_explained() {
     use crate::{
-        identity::{FOR_EVER, Keypair, Lineage, Ruled, Ruling, Signed},
+        capacity::Shortlist,
+        identity::{Admitted, FOR_EVER, Keypair, Lineage, Ruled, Ruling, Signed},
         record::{Contradiction, KeyWord, Keyring},
     };
     let (ada, bob) = (ada(), TestNode::new("bob", "bob-1", "barn", "FR"));
@@ -194,9 +157,12 @@ fn who_contradicted_himself_or_was_revoked_is_no_candidate_until_that_is_explain
     let two = (ada.offered(7), other.offered(7));
     keyring.learn(&KeyWord::Contradiction(Contradiction::of(&two.0.record.signed, &two.1.record.signed)));
     inventory.heed(Arc::new(keyring.clone()));
+    let named = |keyring: &Keyring| {
+        Shortlist::new(mesh(), Arc::new(keyring.clone()), Admitted::everybody()).add(ada.candidate(), &[], WALL)
+    };
     assert!(inventory.capacity(ada.id()).is_none());
     assert!(inventory.capacity(bob.id()).is_some());
-    assert_eq!(inventory.gather(ada.candidate(), &[ada.address()], WALL), Err(Unusable::Contradicted));
+    assert_eq!(named(&keyring), Err(Unusable::Contradicted));
     let operator = ada.identity.certificate().operator.clone();
     let rules = |below, resolved, seconds| {
         let made = WALL + Duration::from_secs(seconds);
@@ -208,9 +174,9 @@ fn who_contradicted_himself_or_was_revoked_is_no_candidate_until_that_is_explain
     inventory.heed(Arc::new(keyring.clone()));
     assert!(inventory.capacity(ada.id()).is_some(), "its operator has answered for it");
     keyring.learn(&rules(FOR_EVER, 7, 2));
-    inventory.heed(Arc::new(keyring));
+    inventory.heed(Arc::new(keyring.clone()));
     assert!(inventory.capacity(ada.id()).is_none());
-    assert!(matches!(inventory.gather(ada.candidate(), &[ada.address()], WALL), Err(Unusable::Void(_))));
+    assert!(matches!(named(&keyring), Err(Unusable::Void(_))));
 }
 
 #[test]

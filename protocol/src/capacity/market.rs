@@ -12,7 +12,7 @@ use crate::{
     codec,
     command::Terms,
     id::{MeshId, NodeId, OperatorId},
-    identity::{Admitted, NodeIdentity},
+    identity::NodeIdentity,
     interned::{Fingerprint, InternedMap},
     machine::{Deadline, Machine, Outbox},
     membership::{Address, Cadence, Draft, GatesOf, last_multiple, lifetime_among},
@@ -91,13 +91,8 @@ pub enum Input {
     },
     /// A link measured a round trip to a peer.
     RoundTrip(NodeId, Duration),
-    /// Who counts, and how many thousandths of what its jurisdiction offers one operator may hold.
-    Counted {
-        /// Who.
-        admitted: Admitted,
-        /// The charter's cap; `None`: no charter is known.
-        dominance_permille: Option<u32>,
-    },
+    /// So many thousandths of what its jurisdiction offers one operator may hold; `None`: no charter is known.
+    DominanceCap(Option<u32>),
     /// What is known of keys changed.
     Keys(Arc<Keyring>),
 }
@@ -529,9 +524,7 @@ impl Machine for Market {
                     self.summary_due = self.summary_due.min(now.instant + (MET * round_trip).max(2 * SETTLE));
                 }
             }
-            Input::Counted { admitted, dominance_permille } => {
-                self.inventory.count_only(admitted, dominance_permille);
-            }
+            Input::DominanceCap(permille) => self.inventory.cap_dominance(permille),
             Input::Keys(keyring) => self.inventory.heed(keyring),
         }
     }

@@ -1,12 +1,10 @@
 //! The gates of each jurisdiction: a few nodes that its summaries name, which others may ask and which watch nodes
 //! outside. Their content is `capacity`'s; the node hands them over.
-use std::collections::BTreeMap;
-
 use super::{
     io::{Address, GatesOf},
     wire::addresses_within_bounds,
 };
-use crate::{id::NodeId, resources::Jurisdiction};
+use crate::{flat::FlatMap, id::NodeId, resources::Jurisdiction};
 
 /// Jurisdictions whose gates are kept: more than there are countries.
 const JURISDICTIONS_MAX: usize = 256;
@@ -17,13 +15,16 @@ const GATES_MAX: usize = 8;
 /// See the top of this file.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Gates {
-    of: BTreeMap<Jurisdiction, GatesOf>,
+    of: FlatMap<Jurisdiction, GatesOf>,
 }
 
 impl Gates {
     pub(super) fn new(gates: Vec<(Jurisdiction, GatesOf)>) -> Self {
-        let kept = gates.into_iter().take(JURISDICTIONS_MAX);
-        Self { of: kept.map(|(jurisdiction, nodes)| (jurisdiction, within_bounds(nodes))).collect() }
+        let mut of = FlatMap::default();
+        for (jurisdiction, nodes) in gates.into_iter().take(JURISDICTIONS_MAX) {
+            of.insert(jurisdiction, within_bounds(nodes));
+        }
+        Self { of }
     }
 
     pub(super) fn addresses_of(&self, node: NodeId) -> Option<Vec<Address>> {

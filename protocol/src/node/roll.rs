@@ -15,8 +15,8 @@ impl Node {
                 self.hand(HandOver::Reach(reach::Input::Counted(admitted.clone())));
                 self.hand(HandOver::Membership(membership::Input::Counted(admitted.clone())));
                 self.hand(HandOver::Sponsor(SponsorInput::Counted(admitted.clone())));
-                self.hand(HandOver::Host(HostInput::Counted(admitted.clone())));
-                self.hand(HandOver::Market(capacity::Input::Counted { admitted, dominance_permille }));
+                self.hand(HandOver::Host(HostInput::Counted(admitted)));
+                self.hand(HandOver::Market(capacity::Input::DominanceCap(dominance_permille)));
             }
             charter::Output::Named(names) => self.hand(HandOver::Router(route::Input::Named(names))),
             charter::Output::Credentials(statements) => {

@@ -25,11 +25,11 @@ pub const RECORDS_PER_JURISDICTION_MAX: usize = 65_536;
 /// Bytes of one jurisdiction's records; more are refused.
 pub const BYTES_PER_JURISDICTION_MAX: usize = 64 << 20;
 
-/// What somebody's records take.
+/// What somebody's records take: no more than those of a jurisdiction may.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Held {
-    records: usize,
-    bytes: usize,
+    records: u32,
+    bytes: u32,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +56,8 @@ impl Held {
 
     pub(super) fn by(known: &Known) -> Self {
         let certificate = known.record.certificate.as_ref().map_or(0, |it| it.envelope().payload.len());
-        Self { records: 1, bytes: known.record.signed.envelope().payload.len() + certificate }
+        let bytes = known.record.signed.envelope().payload.len() + certificate;
+        Self { records: 1, bytes: u32::try_from(bytes).unwrap_or(u32::MAX) }
     }
 
     const fn and(self, come: Self) -> Self {
@@ -70,7 +71,7 @@ impl Held {
 
 impl Fingerprint for Held {
     fn fingerprint(&self) -> u128 {
-        (self.records as u128) << 64 | self.bytes as u128
+        u128::from(self.records) << 64 | u128::from(self.bytes)
     }
 }
 
@@ -89,8 +90,8 @@ impl Shares {
         }
         let fits = |held: Option<Held>, records_max: usize, bytes_max: usize| {
             let held = held.unwrap_or_default();
-            held.records.saturating_sub(gone.records) < records_max
-                && held.bytes.saturating_sub(gone.bytes) + come.bytes <= bytes_max
+            (held.records.saturating_sub(gone.records) as usize) < records_max
+                && held.bytes.saturating_sub(gone.bytes).saturating_add(come.bytes) as usize <= bytes_max
         };
         let own = self.signers.get(&by.certificate.node).map(|share| share.held);
         if !fits(own, RECORDS_PER_SIGNER_MAX, BYTES_PER_SIGNER_MAX) {

@@ -91,6 +91,7 @@ pub(super) fn seal(
 ) -> Check {
     let start = out.len();
     let len = u32::try_from(payload.len()).expect("a payload is shorter than SEGMENT_BYTES_MAX");
+    out.reserve(index(frame_bytes(payload.len())));
     out.extend_from_slice(&MAGIC);
     out.extend_from_slice(&len.to_le_bytes());
     out.extend_from_slice(&header.seq.to_le_bytes());

@@ -10,7 +10,7 @@ use super::{
     Refusal, Resources, Role, Seeking, Signed, TenantAction, Want, placement,
 };
 use crate::{
-    capacity::{Inventory, Named, WITHHELD_MAX},
+    capacity::{Capacity, Named, Shortlist, WITHHELD_MAX},
     cell::{
         TenantCommand, Workload,
         state::{RULES_MAX, RULES_OF_CONVERGING, RULES_OF_CREDENTIALS},
@@ -116,7 +116,7 @@ pub(super) struct Project {
     pub(super) exclude: BTreeMap<NodeId, String>,
     /// By what those who were asked are members.
     pub(super) credentials: BTreeMap<OperatorId, Credentials>,
-    inventory: Inventory,
+    shortlist: Shortlist,
     /// Whom the cap on dominance keeps out of it.
     withheld: BTreeSet<NodeId>,
 }
@@ -142,12 +142,13 @@ impl Stage {
 }
 
 impl Project {
-    /// Reads what is wanted.
+    /// Reads what is wanted. Nodes of other operators than the `admitted` ones are not asked.
     pub(super) fn new(
         context: Context,
         goal: Goal,
         mesh: MeshId,
         keyring: Arc<Keyring>,
+        admitted: Admitted,
     ) -> Result<Self, Box<(Goal, Refusal)>> {
         let read = |signed: &Signed<TenantCommand>| {
             let invalid = |why: String| Refusal::definite(Code::Invalid, why);
@@ -193,7 +194,7 @@ impl Project {
             rounds: 0,
             exclude: BTreeMap::new(),
             credentials: BTreeMap::new(),
-            inventory: Inventory::new(mesh, keyring),
+            shortlist: Shortlist::new(mesh, keyring, admitted),
             withheld: BTreeSet::new(),
         })
     }
@@ -236,11 +237,6 @@ impl Project {
         }
     }
 
-    /// Nodes of other operators than these are not asked.
-    pub(super) fn count_only(&mut self, admitted: Admitted) {
-        self.inventory.count_only(admitted, None);
-    }
-
     /// Takes candidates in from a gate that was asked; what does not count is left out. One gate that names somebody is
     /// enough for its jurisdiction; one that has nobody to name leaves the word to the others.
     pub(super) fn gathered(&mut self, now: Now, gate: NodeId, named: Named) {
@@ -252,7 +248,7 @@ impl Project {
         }
         self.withheld.extend(named.withheld.into_iter().take(WITHHELD_MAX));
         for (candidate, addresses) in named.candidates {
-            let _unusable = self.inventory.gather(candidate, &addresses, now.wall);
+            let _unusable = self.shortlist.add(candidate, &addresses, now.wall);
         }
     }
 
@@ -282,9 +278,8 @@ impl Project {
         let stays = |at: &Current| at.role == Role::Instance || Some(at.node) != rejoins;
         let current = current.into_iter().filter(stays).collect();
         let request = placement::Request { policy, current, want, exclude, withheld, at: now.wall, salt };
-        let mut candidates = self.inventory.candidates();
-        candidates.retain(|capacity| rejoins.is_none_or(|node| capacity.offer.node == node));
-        placement::plan_by(placing, &request, &candidates)
+        let may_serve = |capacity: &&Capacity| rejoins.is_none_or(|node| capacity.offer.node == node);
+        placement::plan_by(placing, &request, self.shortlist.candidates().filter(may_serve))
     }
 
     /// The first candidate that said yes.
