@@ -1,5 +1,7 @@
 //! A disk: segments whose writes are durable only once a sync asked for later is done. A crash keeps of what was not
 //! synced a seeded choice of sectors: all, none, or torn.
+mod sectors;
+
 use std::collections::BTreeMap;
 
 use bocage_protocol::{
@@ -8,8 +10,7 @@ use bocage_protocol::{
     store::{BlockOp, DiskFault, Input, Output, SegmentId},
 };
 
-/// What a disk writes whole or not at all.
-const SECTOR_BYTES: usize = 512;
+use sectors::{SECTOR_BYTES, Sectors, lay};
 
 /// What says that a segment is one stands before.
 const HEAD_BYTES: u64 = 4_096;
@@ -31,8 +32,8 @@ pub(crate) struct Blocks {
 #[derive(Debug, Default)]
 struct Segment {
     size_bytes: u64,
-    /// What survives a crash, up to the last byte that is not zero by birth.
-    durable: Vec<u8>,
+    /// What survives a crash.
+    durable: Sectors,
     /// Writes not synced yet, oldest first.
     unsynced: Vec<(u64, Blob)>,
 }
@@ -121,9 +122,8 @@ impl Blocks {
     fn sync(&mut self, segment: SegmentId, writes: usize) {
         let Some(target) = self.segments.get_mut(&segment) else { return };
         let writes = writes.min(target.unsynced.len());
-        let synced: Vec<_> = target.unsynced.drain(..writes).collect();
-        for (offset, bytes) in &synced {
-            target.store(*offset, bytes);
+        for (offset, bytes) in target.unsynced.drain(..writes) {
+            target.durable.write(offset, &bytes);
         }
         // A sync asked for meanwhile counted these too.
         for verb in self.verbs.values_mut() {
@@ -152,7 +152,7 @@ impl Blocks {
                 let torn = rng.chance(500);
                 for (number, sector) in bytes.chunks(SECTOR_BYTES).enumerate() {
                     if !torn || rng.chance(500) {
-                        segment.store(offset + (number * SECTOR_BYTES) as u64, sector);
+                        segment.durable.write(offset + (number * SECTOR_BYTES) as u64, sector);
                     }
                 }
             }
@@ -174,11 +174,13 @@ impl Blocks {
         /// So many sectors of each segment.
         const SECTORS: u64 = 3;
         for segment in self.segments.values_mut() {
-            let len = segment.durable.len() as u64;
+            let len = segment.durable.written();
             for _ in 0..SECTORS {
                 let at = HEAD_BYTES + rng.below(len.saturating_sub(HEAD_BYTES).max(1));
-                if let Some(byte) = usize::try_from(at).ok().and_then(|at| segment.durable.get_mut(at)) {
-                    *byte ^= 0x40;
+                if at < len {
+                    let mut byte = [0];
+                    segment.durable.read(at, &mut byte);
+                    segment.durable.write(at, &[byte[0] ^ 0x40]);
                 }
             }
         }
@@ -186,34 +188,15 @@ impl Blocks {
 }
 
 impl Segment {
-    fn store(&mut self, offset: u64, bytes: &[u8]) {
-        let start = usize::try_from(offset).expect("segments are smaller than memory");
-        let end = start + bytes.len();
-        if self.durable.len() < end {
-            // A log grows by little at a time: twice its room would be half of a big mesh's memory.
-            if self.durable.capacity() < end {
-                self.durable.reserve_exact(end - self.durable.len() + self.durable.len() / 8);
-            }
-            self.durable.resize(end, 0);
-        }
-        self.durable[start..end].copy_from_slice(bytes);
-    }
-
     /// What a reader sees: unsynced writes too. Shorter than asked at the end of the segment.
     fn read(&self, offset: u64, len: u64) -> Blob {
         let end = (offset + len).min(self.size_bytes);
         let len = usize::try_from(end.saturating_sub(offset)).expect("segments are smaller than memory");
         let mut bytes = vec![0; len];
-        let mut lay = |at: u64, from: &[u8]| {
-            let (start, stop) = (at.max(offset), (at + from.len() as u64).min(end));
-            if start < stop {
-                let part = |from: u64| usize::try_from(from).expect("within one segment");
-                bytes[part(start - offset)..part(stop - offset)]
-                    .copy_from_slice(&from[part(start - at)..part(stop - at)]);
-            }
-        };
-        lay(0, &self.durable);
-        self.unsynced.iter().for_each(|(at, written)| lay(*at, written));
+        self.durable.read(offset, &mut bytes);
+        for (at, written) in &self.unsynced {
+            lay(written, *at, &mut bytes, offset);
+        }
         bytes.into()
     }
 }
@@ -288,10 +271,10 @@ mod tests {
         blocks.begin(&write(512, &[2; 512])).unwrap();
         blocks.begin(&Output::Sync { op: BlockOp(6), segment: SEGMENT }).unwrap();
         blocks.complete(BlockOp(5)).unwrap();
-        assert_eq!(blocks.segments[&SEGMENT].durable.len(), 512);
+        assert_eq!(blocks.segments[&SEGMENT].durable.written(), 512);
         blocks.begin(&write(1_024, &[3; 512])).unwrap();
         blocks.complete(BlockOp(6)).unwrap();
-        assert_eq!(blocks.segments[&SEGMENT].durable.len(), 1_024);
+        assert_eq!(blocks.segments[&SEGMENT].durable.written(), 1_024);
         assert_eq!(blocks.segments[&SEGMENT].unsynced.len(), 1);
     }
 
@@ -322,7 +305,7 @@ mod tests {
         run(&mut blocks, &write(0, &[0; 8_192]));
         run(&mut blocks, &Output::Sync { op: BlockOp(3), segment: SEGMENT });
         blocks.rot(&mut Seed([3; 32]).rng());
-        let durable = &blocks.segments[&SEGMENT].durable;
+        let durable = read(&mut blocks, 0, 8_192);
         let rotten: Vec<usize> = (0..durable.len()).filter(|at| durable[*at] != 0).collect();
         assert!((1..=3).contains(&rotten.len()) && rotten.iter().all(|at| *at >= 4_096), "{rotten:?}");
     }

@@ -1,6 +1,11 @@
-//! Another core for the steps of nodes. It takes whichever waits longest, and so does the run itself while it waits for one. The run
-//! asks for a handful of steps (`world/early.rs`) and takes each back in its turn.
-use std::{any::Any, hint, thread};
+//! Another core for the steps of nodes. The run asks for some dozens of steps (`world/early.rs`) and takes each back in its turn. The other
+//! core takes whichever waits longest; one that still waits in its turn the run takes itself.
+use std::{
+    any::Any,
+    hint, mem,
+    sync::{Arc, Mutex, TryLockError},
+    thread,
+};
 
 use bocage_protocol::{
     io::{Input, Output},
@@ -21,12 +26,11 @@ const LOOKS: u32 = 2_000;
 /// And leaves it so often before he sleeps: a millisecond or two. Waking him costs the run several steps' time.
 const YIELDS: u32 = 2_000;
 
-/// So many steps are under way or wait to be taken back; whoever asked for more might wait for ever.
-pub(crate) const STEPS_MAX: usize = 8;
+/// So many steps wait for the other core; the run takes any more itself.
+const WAITING_MAX: usize = 256;
 
 /// A node that is to take a step.
 pub(crate) struct Work<D> {
-    pub(crate) node: u32,
     pub(crate) daemon: Box<D>,
     pub(crate) now: Now,
     pub(crate) step: Step<Input>,
@@ -35,7 +39,6 @@ pub(crate) struct Work<D> {
 
 /// One that has taken it, or panicked.
 pub(crate) struct Done<D> {
-    node: u32,
     pub(crate) daemon: Box<D>,
     pub(crate) stepped: Result<Stepped<Output>, Box<dyn Any + Send>>,
     /// Of the frames that it sends, in their order: made where these are still in the cache.
@@ -44,63 +47,93 @@ pub(crate) struct Done<D> {
 
 impl<D: Daemon> Work<D> {
     fn take_step(self) -> Done<D> {
-        let Self { node, mut daemon, now, step, outputs } = self;
+        let Self { mut daemon, now, step, outputs } = self;
         let stepped = host::step(&mut *daemon, now, step, outputs);
         let mark = |output: &Output| match output {
             Output::Send { wire, frame, .. } => Some(FrameMark::of(*wire, frame)),
             _ => None,
         };
         let marks = stepped.iter().flat_map(|stepped| &stepped.outputs).filter_map(mark).collect();
-        Done { node, daemon, stepped, marks }
+        Done { daemon, stepped, marks }
+    }
+}
+
+/// A step that was asked for. Whoever takes it holds its lock meanwhile.
+pub(crate) struct Asked<D>(Arc<Mutex<Stage<D>>>);
+
+enum Stage<D> {
+    Waits(Work<D>),
+    Done(Done<D>),
+    GivenBack,
+}
+
+impl<D: Daemon> Stage<D> {
+    fn take_step(&mut self) {
+        if matches!(self, Self::Waits(_))
+            && let Self::Waits(work) = mem::replace(self, Self::GivenBack)
+        {
+            *self = Self::Done(work.take_step());
+        }
+    }
+}
+
+impl<D: Daemon> Asked<D> {
+    /// Takes the step, unless somebody has or does.
+    fn help(&self) {
+        if let Ok(mut stage) = self.0.try_lock() {
+            stage.take_step();
+        }
     }
 }
 
 /// See the module. The other core's thread ends when this is dropped.
 pub(crate) struct Helper<D> {
-    ask: Sender<Work<D>>,
-    asked: Receiver<Work<D>>,
-    told: Receiver<Done<D>>,
-    done: Vec<Done<D>>,
+    ask: Sender<Asked<D>>,
+    asked: Receiver<Asked<D>>,
 }
 
 impl<D: Daemon> Helper<D> {
     pub(crate) fn begin(nodes: u64) -> Self {
-        let (ask, asked) = bounded::<Work<D>>(STEPS_MAX);
-        let (tell, told) = bounded(STEPS_MAX);
+        let (ask, asked) = bounded::<Asked<D>>(WAITING_MAX);
         let waiting = asked.clone();
         thread::spawn(move || {
             let _gathered = alike::gathered(nodes);
-            while let Some(work) = next(&waiting) {
-                if tell.send(work.take_step()).is_err() {
-                    return;
-                }
+            while let Some(asked) = next(&waiting) {
+                asked.help();
             }
         });
-        Self { ask, asked, told, done: Vec::new() }
+        Self { ask, asked }
     }
 
-    /// Has a node take a step, now or while another one is waited for.
-    pub(crate) fn ask(&self, work: Work<D>) {
-        self.ask.send(work).expect("this holds an end, too");
+    /// Has a node take a step, at the latest when it is waited for.
+    pub(crate) fn ask(&self, work: Work<D>) -> Asked<D> {
+        let stage = Arc::new(Mutex::new(Stage::Waits(work)));
+        let _left_to_its_turn = self.ask.try_send(Asked(Arc::clone(&stage)));
+        Asked(stage)
     }
 
-    /// Gives a node back that was to take a step. Until it has, others are done here.
-    pub(crate) fn wait_for(&mut self, node: u32) -> Done<D> {
+    /// Gives a node back that was to take a step. While the other core is at it, other steps are taken here.
+    pub(crate) fn wait_for(&self, Asked(stage): Asked<D>) -> Done<D> {
         let mut looks = 0;
-        loop {
-            if let Some(place) = self.done.iter().position(|done| done.node == node) {
-                return self.done.swap_remove(place);
+        let mut stage = loop {
+            match stage.try_lock() {
+                Ok(stage) => break stage,
+                Err(TryLockError::Poisoned(_)) => panic!("the other core panicked beside a node's step"),
+                Err(TryLockError::WouldBlock) => {}
             }
-            if let Ok(done) = self.told.try_recv() {
-                self.done.push(done);
-            } else if let Ok(work) = self.asked.try_recv() {
-                self.done.push(work.take_step());
+            if let Ok(other) = self.asked.try_recv() {
+                other.help();
             } else if looks < LOOKS {
                 looks += 1;
                 hint::spin_loop();
             } else {
                 thread::yield_now();
             }
+        };
+        match mem::replace(&mut *stage, Stage::GivenBack) {
+            Stage::Waits(work) => work.take_step(),
+            Stage::Done(done) => done,
+            Stage::GivenBack => unreachable!("a step is waited for once"),
         }
     }
 }

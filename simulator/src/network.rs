@@ -312,6 +312,13 @@ impl Network {
         pairs.filter(|((from, _), (to, _))| from.0 != to.0).map(|((_, from), (_, to))| self.delay(*from, *to)).min()
     }
 
+    /// Nothing gets from one site to another sooner, in nanoseconds, whoever joins later.
+    pub(crate) fn least_delay_between_sites(&self) -> u64 {
+        let scenario::Network { inside_ms, delay_ms, between, .. } = &self.settings;
+        let by_law = between.iter().map(|between| between.delay_ms).fold(*inside_ms.min(delay_ms), u64::min) * MILLI;
+        self.ground.as_ref().and_then(|ground| ground.least_delay()).map_or(by_law, |least| least.min(by_law))
+    }
+
     fn delay_over_ground(&self, from: u32, to: u32) -> u64 {
         let (here, there) = (from, to);
         let (from, to) = (self.place(from), self.place(to));

@@ -22,7 +22,7 @@ const WORDS: usize = 64;
 const SPARE_MAX: usize = 16;
 
 /// Among fewer events an early one is put in its place, behind more it waits aside.
-const FEW: usize = 64;
+const FEW: usize = 192;
 
 /// One event with its place in the order.
 #[derive(Debug)]
@@ -169,11 +169,14 @@ impl<E> Queue<E> {
         }
         self.filled[index / 64] &= !(1 << (index % 64));
         bucket.sort_unstable();
-        // What is there already is due sooner.
-        bucket.append(&mut self.current);
-        let done = mem::replace(&mut self.current, bucket);
-        if done.capacity() <= SPARE_MAX {
-            self.spare.push(done);
+        if self.current.is_empty() {
+            mem::swap(&mut self.current, &mut bucket);
+        } else {
+            // What is there already is due sooner.
+            self.current.splice(..0, bucket.drain(..));
+        }
+        if bucket.capacity() <= SPARE_MAX {
+            self.spare.push(bucket);
         }
         Some(())
     }

@@ -71,6 +71,11 @@ impl Ground {
         Some(self.delay[self.pair(from, to)?])
     }
 
+    /// Between any two cities, or within one, if there is any.
+    pub(super) fn least_delay(&self) -> Option<u64> {
+        self.delay.iter().copied().min()
+    }
+
     /// As `delay`: by how much a frame is late on the average.
     pub(super) fn jitter(&self, from: u32, to: u32) -> Option<u64> {
         Some(self.jitter[self.pair(from, to)?])

@@ -16,7 +16,7 @@ use bocage_protocol::{
     route::{Attempt, Decision, RequestFacts, Target},
 };
 
-use super::{Bug, Event, MILLI, WORLD, Waiting, World};
+use super::{Bug, Event, MILLI, WORLD, Waiting, World, early::Concerns};
 use crate::{
     check::{
         cut_contract::{Link, NOTICED},
@@ -109,6 +109,11 @@ impl Client {
     pub(super) const fn is_idle(&self) -> bool {
         self.current.is_none()
     }
+
+    /// Whether a step was planned before another that took its place. It stays so.
+    fn is_stale(&self, ticket: u32, step: ClientStep) -> bool {
+        ticket != if step == ClientStep::GiveUp { self.attempt } else { self.ticket }
+    }
 }
 
 impl<D: Daemon> World<D> {
@@ -126,9 +131,7 @@ impl<D: Daemon> World<D> {
     }
 
     pub(super) fn client(&mut self, client: u32, ticket: u32, step: ClientStep) {
-        let this = &self.clients[client as usize];
-        let expected = if step == ClientStep::GiveUp { this.attempt } else { this.ticket };
-        if ticket != expected {
+        if self.clients[client as usize].is_stale(ticket, step) {
             return;
         }
         match step {
@@ -144,6 +147,32 @@ impl<D: Daemon> World<D> {
                 self.repeat(client);
             }
         }
+    }
+
+    /// Whom a step will concern that is on the calendar for `node`.
+    pub(super) fn client_concerns(&self, node: u32, client: u32, ticket: u32, step: ClientStep) -> Concerns {
+        let this = &self.clients[client as usize];
+        match step {
+            _ if this.is_stale(ticket, step) => Concerns::Nobody,
+            ClientStep::GiveUp | ClientStep::Broken => Concerns::Nobody,
+            ClientStep::Begin => {
+                let edge = this.edge.or(this.kept.filter(|edge| self.runs(*edge)));
+                edge.map_or(Concerns::Anybody, Concerns::Node)
+            }
+            ClientStep::Decide
+            | ClientStep::Arrive
+            | ClientStep::NotThere
+            | ClientStep::Answered
+            | ClientStep::Lost => Concerns::Node(node),
+        }
+    }
+
+    /// A client that has had an answer turns to another edge no sooner, in nanoseconds, unless its app owes a write.
+    pub(super) fn least_pause_of_clients(&self) -> u64 {
+        let workload = &self.scenario.workload;
+        let repeats = REPEAT_MS[0] * MILLI;
+        let stays = workload.keeps_edge || workload.clients == 0;
+        if stays { repeats } else { repeats.min(workload.think_ms * MILLI / self.crowd / 2) }
     }
 
     /// Where a client's next attempt goes; nowhere while no node runs.

@@ -1,6 +1,6 @@
 //! Steps of nodes done before their turn, on another core, while the events before them happen.
 //!
-//! Whatever a node does reaches no other before a frame's delay is over. So if the next events on the calendar are other nodes', what
+//! Whatever a node does reaches no other site before a frame's delay is over. So if the next events on the calendar are other sites', what
 //! these do does not depend on it, and may be worked out at the same time:
 //!
 //! ```text
@@ -11,14 +11,13 @@
 //!
 //! Only the step is done early. What the node wants is done in its turn, so the run is the same, draw by draw, as on one core. Should a
 //! node be reached before its turn all the same, the run is [misjudged](World::is_misjudged), and done again on one core.
-use std::collections::VecDeque;
-
 use bocage_protocol::io::Input;
+use rustc_hash::FxHashMap;
 
 use super::{Cores, Event, Options, World};
 use crate::{
     cores,
-    helper::{Done, Helper, STEPS_MAX, Work},
+    helper::{Asked, Done, Helper, Work},
     host::Daemon,
     memo::Carried,
     network::end,
@@ -29,22 +28,56 @@ use crate::{
 };
 
 /// So many of the next events are looked at.
-const LOOKED_AT: usize = 12;
+const LOOKED_AT: usize = 128;
+
+/// They are looked at again when one in so many of them has happened, while the other core still has work.
+const LOOKED_AT_EVERY: usize = 3;
+
+/// Where each of many nodes is given a frame, so many step ahead of their turn.
+const GIVEN_AHEAD: usize = 8;
+
+/// Whom an event concerns. What comes of it at a node reaches others by frames only, or by clients as late as these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Concerns {
+    Nobody,
+    Node(u32),
+    Anybody,
+}
+
+/// A set of numbers of nodes or sites. Numbers that are 4,096 apart are taken for one another, which only leaves a step to its turn.
+struct Marks([u64; 64]);
+
+impl Marks {
+    const NONE: Self = Self([0; 64]);
+
+    const fn set(&mut self, number: u32) {
+        self.0[number as usize / 64 % 64] |= 1 << (number % 64);
+    }
+
+    const fn has(&self, number: u32) -> bool {
+        self.0[number as usize / 64 % 64] & (1 << (number % 64)) != 0
+    }
+}
 
 /// A step that waits for its turn.
-struct Early {
+struct Early<D> {
     at: u64,
-    node: u32,
+    asked: Asked<D>,
     taken: Taken,
     /// What the frame brought, if it was one.
     carried: Option<Carried>,
 }
 
-/// Steps under way and done, in the order of the calendar.
+/// Steps under way and done.
 pub(super) struct Steps<D> {
     cores: Cores,
     helper: Option<Helper<D>>,
-    early: VecDeque<Early>,
+    /// By node.
+    early: FxHashMap<u32, Early<D>>,
+    /// Nothing gets from one site to another sooner, in nanoseconds.
+    pub(super) sites_apart: u64,
+    /// So many events happen before the calendar is looked at again.
+    looks_in: usize,
     /// How many there were.
     count: u64,
     misjudged: bool,
@@ -53,14 +86,18 @@ pub(super) struct Steps<D> {
 impl<D: Daemon> Steps<D> {
     pub(super) fn new(options: &Options, scenario: &Scenario) -> Self {
         // Who looks into nodes, or changes what they do, does so in their turn.
-        let plain = !options.recorded && options.bug.is_none() && options.tape.is_none() && scenario.liar.is_empty();
+        let looks = options.recorded || options.probed || options.tape.is_some();
+        let plain = !looks && options.bug.is_none() && scenario.liar.is_empty();
         let cores = if plain { options.cores } else { Cores::One };
-        Self { cores, helper: None, early: VecDeque::new(), count: 0, misjudged: false }
-    }
-
-    /// Whether the step that is the `nth` of those taken early is this node's at this time.
-    fn is_nth(&self, nth: usize, at: u64, node: u32) -> bool {
-        self.early.get(nth).is_some_and(|it| (it.at, it.node) == (at, node))
+        Self {
+            cores,
+            helper: None,
+            early: FxHashMap::default(),
+            sites_apart: 0,
+            looks_in: 0,
+            count: 0,
+            misjudged: false,
+        }
     }
 
     fn has_a_core(&self) -> bool {
@@ -85,41 +122,67 @@ impl<D: Daemon> World<D> {
 
     /// Begins steps that are due soon, before something happens at a node.
     pub(super) fn look_ahead(&mut self, node: u32, event: &Event) {
-        // While the mesh is read in the end the world itself speaks to whomever it likes.
-        let steady = !self.tally.clients_stopped && self.slow_nodes == 0;
-        let apart = steady && self.relayed.is_empty() && event.is_of_one_node();
-        if !apart || self.steps.early.len() == STEPS_MAX || !self.steps.has_a_core() {
+        if let Some(later) = self.steps.looks_in.checked_sub(1) {
+            self.steps.looks_in = later;
             return;
         }
+        // While the mesh is read in the end the world itself speaks to whomever it likes.
+        let steady = !self.tally.clients_stopped && self.slow_nodes == 0 && self.relayed.is_empty();
+        if steady && self.steps.has_a_core() {
+            self.steps.looks_in = self.begin_steps(self.concerns(node, event)) / LOOKED_AT_EVERY;
+        }
+    }
+
+    /// Goes through the next events, behind one that happens now; says through how many.
+    fn begin_steps(&mut self, now: Concerns) -> usize {
+        let (mut nodes, mut sites) = (Marks::NONE, Marks::NONE);
+        let horizon = self.at + self.steps.sites_apart.min(self.least_pause_of_clients());
+        let mut before = now;
         self.queue.foresee(LOOKED_AT);
-        let mut before = [node; LOOKED_AT + 1];
-        // This may be the turn of one, too.
-        let mut early = usize::from(self.steps.is_nth(0, self.at, node));
         for ahead in 0..LOOKED_AT {
-            let Some((at, node, event)) = self.queue.upcoming(ahead) else { return };
-            if !event.is_of_one_node() {
-                return;
-            }
-            let happens_before = &before[..=ahead];
-            let is_early = self.steps.is_nth(early, at, node);
-            // None goes before those that are under way: they come back in their order.
-            let is_last = early == self.steps.early.len();
-            let may = !is_early && is_last && !happens_before.contains(&node) && {
-                let reached = |other: &u32| self.at + self.network.delay(*other, node) <= at;
-                !happens_before.iter().any(reached) && self.hosts[node as usize].stalled_until <= at
-            };
-            let begun = match *event {
-                Event::Frame { from, epoch, slot } if may && !happens_before.contains(&from) => {
-                    self.frame_early(at, node, (from, epoch, slot))
+            match before {
+                Concerns::Anybody => return ahead,
+                Concerns::Nobody => {}
+                Concerns::Node(node) => {
+                    nodes.set(node);
+                    sites.set(self.network.place(node).site);
                 }
-                Event::Wake { life } if may => self.wake_early(at, node, life),
-                _ => is_early,
-            };
-            early += usize::from(begun);
-            if early == STEPS_MAX {
-                return;
             }
-            before[ahead + 1] = node;
+            let next = self.queue.upcoming(ahead).filter(|(at, ..)| *at < horizon);
+            let Some((at, node, event)) = next else { return ahead };
+            before = self.concerns(node, event);
+            let may = || {
+                !sites.has(self.network.place(node).site)
+                    && !self.steps.early.contains_key(&node)
+                    && self.hosts[node as usize].stalled_until <= at
+            };
+            match *event {
+                // Its sender may hang up meanwhile, and dial anew.
+                Event::Frame { from, epoch, slot } if !nodes.has(from) && may() => {
+                    self.frame_early(at, node, (from, epoch, slot));
+                }
+                Event::Wake { life } if may() => self.wake_early(at, node, life),
+                _ => {}
+            }
+        }
+        LOOKED_AT
+    }
+
+    /// Whom an event will concern that is on the calendar for a node.
+    fn concerns(&self, node: u32, event: &Event) -> Concerns {
+        match *event {
+            Event::Frame { .. }
+            | Event::AtLine { .. }
+            | Event::AtCpu { .. }
+            | Event::Block { .. }
+            | Event::Wake { .. }
+            | Event::StoreWake { .. }
+            | Event::Look { .. }
+            | Event::LinkUp { .. }
+            | Event::LinkLost { .. }
+            | Event::Later { .. } => Concerns::Node(node),
+            Event::Client { client, ticket, step } => self.client_concerns(node, client, ticket, step),
+            _ => Concerns::Anybody,
         }
     }
 
@@ -134,13 +197,9 @@ impl<D: Daemon> World<D> {
         let mut ahead = nodes.iter().copied();
         for node in nodes.iter().copied() {
             if helped {
-                for node in ahead.by_ref().take(STEPS_MAX - self.steps.early.len()) {
+                for node in ahead.by_ref().take(GIVEN_AHEAD - self.steps.early.len()) {
                     let (input, mark) = frame(self, node);
-                    let step = Step::Input(input);
-                    self.step_early(
-                        Early { at: self.at, node, taken: Taken::of(&step, Some(mark)), carried: None },
-                        step,
-                    );
+                    self.step_early(self.at, node, Step::Input(input), Some(mark), None);
                 }
                 self.take_turn(node, Way::Input);
             } else {
@@ -158,56 +217,50 @@ impl<D: Daemon> World<D> {
         open && self.runs(node) && !self.deaf(node)
     }
 
-    fn frame_early(&mut self, at: u64, node: u32, (from, epoch, slot): (u32, u32, u32)) -> bool {
+    fn frame_early(&mut self, at: u64, node: u32, (from, epoch, slot): (u32, u32, u32)) {
         // Who was silent is heard first.
         if !self.is_open(node, from, epoch) || self.is_silent_to(node, from) {
-            return false;
+            return;
         }
         let (frame, mark) = self.frames.take(slot);
         let mut carried = Carried::default();
-        let Ok(frame) = self.memo.check(frame, &mut carried) else {
-            self.misjudge();
-            return false;
-        };
+        let Ok(frame) = self.memo.check(frame, &mut carried) else { return self.misjudge() };
         let from = self.hosts[from as usize].id;
         let step = Step::Input(Input::Received { from, frame });
-        let taken = Taken::of(&step, Some(mark));
-        self.step_early(Early { at, node, taken, carried: Some(carried) }, step);
-        true
+        self.step_early(at, node, step, Some(mark), Some(carried));
     }
 
-    fn wake_early(&mut self, at: u64, node: u32, life: u32) -> bool {
+    fn wake_early(&mut self, at: u64, node: u32, life: u32) {
         let host = &self.hosts[node as usize];
         let deadline = host.daemon.as_ref().filter(|_| host.life == life && host.armed == at);
         let deadline = deadline.and_then(|daemon| daemon.poll_timeout());
-        let due = deadline.is_some_and(|deadline| host.clock.world_time(deadline.at) <= at);
-        if due {
-            let taken = Taken::of(&Step::Timeout, None);
-            self.step_early(Early { at, node, taken, carried: None }, Step::Timeout);
+        if deadline.is_some_and(|deadline| host.clock.world_time(deadline.at) <= at) {
+            self.step_early(at, node, Step::Timeout, None, None);
         }
-        due
     }
 
-    fn step_early(&mut self, early: Early, step: Step<Input>) {
-        let host = &mut self.hosts[early.node as usize];
-        let now = host.clock.now(early.at);
+    /// `mark` is that of the frame in the step, and `carried` what that brought.
+    fn step_early(&mut self, at: u64, node: u32, step: Step<Input>, mark: Option<FrameMark>, carried: Option<Carried>) {
+        let taken = Taken::of(&step, mark);
+        let host = &mut self.hosts[node as usize];
+        let now = host.clock.now(at);
         let daemon = host.daemon.take().expect("it runs, and steps nowhere else");
         let outputs = self.scratch.pop().unwrap_or_default();
         let helper = self.steps.helper.get_or_insert_with(|| Helper::begin(self.scenario.nodes()));
-        helper.ask(Work { node: early.node, daemon, now, step, outputs });
-        self.steps.early.push_back(early);
+        let asked = helper.ask(Work { daemon, now, step, outputs });
+        self.steps.early.insert(node, Early { at, asked, taken, carried });
         self.steps.count += 1;
     }
 
     /// Ends the step that a node took early, if this is its turn; what a frame brought is counted.
     pub(super) fn take_turn(&mut self, node: u32, way: Way) -> bool {
-        let Some(early) = self.steps.early.pop_front_if(|it| (it.at, it.node) == (self.at, node)) else { return false };
-        if early.taken.way != way {
+        let Some(early) = self.steps.early.remove(&node) else { return false };
+        if (early.at, early.taken.way) != (self.at, way) {
             self.misjudge();
             return true;
         }
-        let helper = self.steps.helper.as_mut().expect("somebody stepped early");
-        let Done { daemon, stepped, marks, .. } = helper.wait_for(node);
+        let helper = self.steps.helper.as_ref().expect("somebody stepped early");
+        let Done { daemon, stepped, marks } = helper.wait_for(early.asked);
         self.host(node).daemon = Some(daemon);
         if let Some(carried) = &early.carried {
             self.tally.count("frames_received");
@@ -217,25 +270,6 @@ impl<D: Daemon> World<D> {
         self.stepped(node, stepped, &marks);
         self.drain_inbox();
         true
-    }
-}
-
-impl Event {
-    /// Whether it is one node's matter: what comes of it reaches others by frames only, or by clients as late as these.
-    const fn is_of_one_node(&self) -> bool {
-        matches!(
-            self,
-            Self::Frame { .. }
-                | Self::AtLine { .. }
-                | Self::AtCpu { .. }
-                | Self::Block { .. }
-                | Self::Wake { .. }
-                | Self::StoreWake { .. }
-                | Self::Look { .. }
-                | Self::LinkUp { .. }
-                | Self::LinkLost { .. }
-                | Self::Later { .. }
-        )
     }
 }
 
@@ -275,6 +309,14 @@ who = { any = 1 }
         for start in ["cold", "warm"] {
             is_one_run(&Scenario::parse(&format!("start = \"{start}\"{MESH}")).expect("it is a scenario"));
         }
+    }
+
+    /// Then their requests are the matter of one node, and others step early past them.
+    #[test]
+    fn it_is_the_same_run_where_clients_keep_their_edges() {
+        let mut scenario = Scenario::parse(MESH).expect("it is a scenario");
+        scenario.workload.keeps_edge = true;
+        is_one_run(&scenario);
     }
 
     fn is_one_run(scenario: &Scenario) {

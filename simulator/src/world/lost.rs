@@ -1,17 +1,29 @@
 //! Apps that nothing can bring back: the faults destroyed a majority of a cell's disks, and whoever ran there never returns.
-//! Only recovery could help, which the protocol does not know yet; so no run is held to account for them, and the report
-//! counts them.
+//! Only a recovery could help, and that is their tenants' to ask for; so no run is held to account for them. The report counts them, and
+//! says when their voters went.
 use bocage_protocol::id::NodeId;
 
-use super::{World, found::App, watch::DESCRIBE_EVERY};
+use super::{SECOND, World, found::App, watch::DESCRIBE_EVERY};
 use crate::host::{Daemon, State};
 
 impl<D: Daemon> World<D> {
     pub(super) fn excuse_lost_apps(&mut self) {
-        let lost: Vec<String> = self.apps.iter().filter(|app| self.is_lost(app)).map(|app| app.name.clone()).collect();
-        for app in lost {
+        let lost = self.apps.iter().filter(|app| self.checks.convergence.is_silent(&app.name) && self.is_lost(app));
+        let lost: Vec<(String, String)> = lost.map(|app| (app.name.clone(), self.obituary(app))).collect();
+        for (app, obituary) in lost {
             self.checks.convergence.excuse(&app);
+            self.tally.remark_as_it_is(obituary);
         }
+    }
+
+    /// In seconds since the mesh stood, as a scenario says them.
+    fn obituary(&self, app: &App) -> String {
+        let voters: Vec<NodeId> = app.newest().iter().flat_map(|(_, newest)| newest.voters()).collect();
+        let died = voters.iter().filter_map(|node| self.detection.died_at(*self.numbers.get(node)?));
+        let mut died: Vec<u64> = died.map(|at| at.saturating_sub(self.stood.unwrap_or(0)) / SECOND).collect();
+        died.sort_unstable();
+        let died: Vec<String> = died.iter().map(|second| format!("one at {second} s")).collect();
+        format!("app lost: of the {} voters of {} went {}", voters.len(), app.name, died.join(", "))
     }
 
     /// Whether most voters of its cell are gone for ever, by the newest that was heard of it. Whoever survives was asked

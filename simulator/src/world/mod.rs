@@ -431,6 +431,7 @@ impl<D: Daemon> World<D> {
             population,
         };
         this.network.stand(&scenario.population);
+        this.steps.sites_apart = this.network.least_delay_between_sites();
         this.found();
         this.plan_liars();
         this

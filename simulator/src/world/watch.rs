@@ -175,7 +175,10 @@ impl Tally {
     pub(super) fn remark(&mut self, what: &str, said: &str) {
         let plain = |word: &str| !word.contains(|letter: char| letter.is_ascii_digit()) && word.len() <= WORD_MAX;
         let words: Vec<&str> = said.split(' ').take(40).map(|word| if plain(word) { word } else { "#" }).collect();
-        let remark = format!("{what}: {}", words.join(" "));
+        self.remark_as_it_is(format!("{what}: {}", words.join(" ")));
+    }
+
+    pub(super) fn remark_as_it_is(&mut self, remark: String) {
         if self.remarks.len() < REMARKS_MAX || self.remarks.contains_key(&remark) {
             *self.remarks.entry(remark).or_default() += 1;
         }

@@ -114,5 +114,7 @@ fn an_app_is_counted_as_lost_whichever_of_its_voters_survives() {
         let report = run(&parsed(&text), 1);
         assert!(report.violations.is_empty(), "{}", report.to_text());
         assert!(report.measures["apps_lost_with_their_majority"] > 0.99);
+        let obituary = "app lost: of the 3 voters of guestbook went one at 10 s, one at 10 s";
+        assert_eq!(report.remarks.get(obituary), Some(&1), "{:?}", report.remarks);
     }
 }
