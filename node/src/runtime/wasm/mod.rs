@@ -130,8 +130,10 @@ impl WasmRuntime {
         roots: Option<rustls::RootCertStore>,
     ) -> Result<Self, OpenError> {
         let code = Code::open(&config)?;
+        let engine = code.engine().weak();
+        let tick = move || engine.upgrade().iter().for_each(wasmtime::Engine::increment_epoch);
         Ok(Self {
-            ticker: Ticker::new(code.engine().weak()).map_err(OpenError::Thread)?,
+            ticker: Ticker::new(tick).map_err(OpenError::Thread)?,
             code,
             state,
             logs,

@@ -9,8 +9,6 @@ use std::{
     time::Duration,
 };
 
-use wasmtime::EngineWeak;
-
 /// How long a guest computes before others get a turn, and how finely its computing time is counted.
 pub(super) const TICK: Duration = Duration::from_millis(5);
 /// Ticks without a request before the thread goes to sleep: falling asleep after each of many short requests would cost
@@ -33,7 +31,8 @@ struct Shared {
 pub(super) struct Running(Arc<Shared>);
 
 impl Ticker {
-    pub(super) fn new(engine: EngineWeak) -> std::io::Result<Self> {
+    /// `tick` is called at each, on a thread of its own.
+    pub(super) fn new(tick: impl Fn() + Send + 'static) -> std::io::Result<Self> {
         let shared = Arc::new(Shared {
             running: AtomicUsize::new(0),
             asleep: AtomicBool::new(false),
@@ -41,7 +40,7 @@ impl Ticker {
         });
         let thread = thread::Builder::new().name("wasm-ticker".into()).spawn({
             let shared = shared.clone();
-            move || tick(&shared, &engine)
+            move || keep_time(&shared, tick)
         })?;
         Ok(Self { shared, thread: thread.thread().clone() })
     }
@@ -57,7 +56,7 @@ impl Ticker {
     }
 }
 
-fn tick(shared: &Shared, engine: &EngineWeak) {
+fn keep_time(shared: &Shared, tick: impl Fn()) {
     let mut idle = 0;
     while !shared.ended.load(SeqCst) {
         if shared.running.load(SeqCst) == 0 {
@@ -67,12 +66,12 @@ fn tick(shared: &Shared, engine: &EngineWeak) {
         }
         if idle < LINGER {
             thread::sleep(TICK);
-            let Some(engine) = engine.upgrade() else { return };
-            engine.increment_epoch();
+            tick();
             continue;
         }
         shared.asleep.store(true, SeqCst);
-        while shared.running.load(SeqCst) == 0 && !shared.ended.load(SeqCst) {
+        // Once, and not until a request runs: the one that woke it may be over, and the next would not know that it sleeps.
+        if shared.running.load(SeqCst) == 0 && !shared.ended.load(SeqCst) {
             thread::park();
         }
         shared.asleep.store(false, SeqCst);
@@ -90,5 +89,32 @@ impl Drop for Ticker {
     fn drop(&mut self) {
         self.shared.ended.store(true, SeqCst);
         self.thread.unpark();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    /// It once fell asleep again without saying so, and no guest of that daemon was ever stopped any more.
+    #[test]
+    fn a_request_that_is_over_before_the_thread_has_woken_leaves_it_ticking_for_the_next() {
+        let (tick, ticks) = mpsc::channel();
+        let ticker = Ticker::new(move || _ = tick.send(())).unwrap();
+        while !ticker.shared.asleep.load(SeqCst) {
+            thread::sleep(TICK);
+        }
+        // All that the thread sees of such a request.
+        ticker.shared.asleep.store(false, SeqCst);
+        ticker.thread.unpark();
+        thread::sleep(TICK * LINGER);
+
+        let _running = ticker.start();
+        ticks.try_iter().for_each(drop);
+        for _ in 0..2 * LINGER {
+            ticks.recv_timeout(Duration::from_secs(10)).expect("it ticks while a request runs");
+        }
     }
 }
