@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn what_a_gate_names_can_be_asked_unless_its_offer_has_expired() {
         let (ada, mut list) = (ada(), empty());
-        list.add(ada.candidate(), &[ada.address()], WALL).unwrap();
+        list.add(ada.candidate(), &[ada.address()], WALL).expect("its offer counts");
         let listed: Vec<_> = list.candidates().map(|it| (it.offer.node, it.health)).collect();
         assert_eq!(listed, [(ada.id(), Health::Unknown)]);
         assert!(list.add(ada.candidate(), &[], EXPIRES).is_err());
@@ -116,7 +116,7 @@ mod tests {
         let node = |number| TestNode::new("ada", &format!("n{number}"), "attic", "FR");
         let mut list = empty();
         for number in 0..=SHORTLIST_MAX + 4 {
-            list.add(node(number).candidate(), &[], WALL).unwrap();
+            list.add(node(number).candidate(), &[], WALL).expect("its offer counts");
         }
         assert_eq!(list.candidates().count(), SHORTLIST_MAX);
         let newest = node(SHORTLIST_MAX + 4).id();

@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn a_request_that_is_over_before_the_thread_has_woken_leaves_it_ticking_for_the_next() {
         let (tick, ticks) = mpsc::channel();
-        let ticker = Ticker::new(move || _ = tick.send(())).unwrap();
+        let ticker = Ticker::new(move || _ = tick.send(())).expect("a thread starts");
         while !ticker.shared.asleep.load(SeqCst) {
             thread::sleep(TICK);
         }
