@@ -91,19 +91,25 @@ pub(crate) fn json<T: Serialize>(value: &T) {
 /// Text on stdout.
 pub(crate) fn to_stdout(text: &str) {
     let mut stdout = anstream::stdout().lock();
-    leave_if_nobody_reads(&stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()));
+    leave_unless_written(&stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()));
 }
 
 /// The very bytes on stdout.
 pub(crate) fn bytes_to_stdout(bytes: &[u8]) {
     let mut stdout = std::io::stdout().lock();
-    leave_if_nobody_reads(&stdout.write_all(bytes).and_then(|()| stdout.flush()));
+    leave_unless_written(&stdout.write_all(bytes).and_then(|()| stdout.flush()));
 }
 
-/// `bocage … | head` has read enough: that is no error.
-fn leave_if_nobody_reads(written: &std::io::Result<()>) {
-    if written.is_err() {
-        std::process::exit(0);
+/// `bocage … | head` has read enough: that is no error. A full disk is one.
+fn leave_unless_written(written: &std::io::Result<()>) {
+    match written {
+        Ok(()) => {}
+        Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => std::process::exit(0),
+        Err(error) => {
+            // If that cannot be written either, the exit code is all there is to say it with.
+            let _ = writeln!(std::io::stderr(), "error: cannot write the output: {error}");
+            std::process::exit(crate::failure::Exit::Failed as i32);
+        }
     }
 }
 

@@ -28,8 +28,21 @@ struct Death {
     /// It stood still, and somebody counted it as down before it died: how soon that is known says nothing.
     foreseen: bool,
     seen_by: BTreeSet<u32>,
-    /// So many of its jurisdiction have yet to know until 99 of 100 do, as of when the first node did.
-    awaited: usize,
+    /// Who is to know, as of when the first node did, in the order of their numbers; empty before, and once 99 of 100 do.
+    concerned: Vec<u32>,
+    /// So many of them do, the last one after so long.
+    known: (usize, u64),
+}
+
+impl Death {
+    /// After how long 99 of 100 knew, if they do now.
+    fn known_to_enough(&mut self) -> Option<u64> {
+        let (knowers, took) = self.known;
+        (knowers > 0 && knowers >= enough(self.concerned.len())).then(|| {
+            self.concerned = Vec::new();
+            took
+        })
+    }
 }
 
 /// A node counts another as down for the first time since its death.
@@ -45,8 +58,16 @@ impl Detection {
     /// A process ended, and what it had counted with it.
     pub(crate) fn died(&mut self, at: u64, node: u32) {
         let foreseen = self.written_off.iter().any(|(_, about)| *about == node);
-        self.dead.insert(node, Death { at, foreseen, seen_by: BTreeSet::new(), awaited: 0 });
-        self.dead.values_mut().for_each(|death| _ = death.seen_by.remove(&node));
+        self.dead.insert(node, Death { at, foreseen, seen_by: BTreeSet::new(), concerned: Vec::new(), known: (0, 0) });
+        // Nobody waits for it to hear of other deaths.
+        for death in self.dead.values_mut().filter(|death| !death.seen_by.contains(&node)) {
+            if let Ok(place) = death.concerned.binary_search(&node) {
+                death.concerned.remove(place);
+                if let Some(took) = death.known_to_enough() {
+                    self.known_99.add(took);
+                }
+            }
+        }
         self.written_off.retain(|(by, about)| *by != node && *about != node);
     }
 
@@ -59,15 +80,15 @@ impl Detection {
         self.dead.get(&node).map(|death| death.at)
     }
 
-    /// A node that ran when another died counts it as down: who came later says nothing of how soon a death is known. `concerns`: how many
-    /// are to know by now; `is_concerned`: this is one of them, and not somebody abroad who asked.
+    /// A node that ran when another died counts it as down: who came later says nothing of how soon a death is known. `concerns`: who
+    /// is to know by now; `is_concerned`: this is one of them, and not somebody abroad who asked.
     pub(crate) fn noticed(
         &mut self,
         at: u64,
         by: u32,
         about: u32,
         is_concerned: bool,
-        concerns: impl FnOnce() -> usize,
+        concerns: impl FnOnce() -> Vec<u32>,
     ) -> Option<Detected> {
         let death = self.dead.get_mut(&about).filter(|death| !death.foreseen)?;
         let (took, first) = (at - death.at, death.seen_by.is_empty());
@@ -77,11 +98,12 @@ impl Detection {
         self.each.add(took);
         if first {
             self.first.add(took);
-            death.awaited = enough(concerns());
+            death.concerned = concerns();
+            death.concerned.sort_unstable();
         }
-        if is_concerned && death.awaited > 0 {
-            death.awaited -= 1;
-            if death.awaited == 0 {
+        if is_concerned && !death.concerned.is_empty() {
+            death.known = (death.known.0 + 1, took);
+            if let Some(took) = death.known_to_enough() {
                 self.known_99.add(took);
             }
         }
@@ -143,12 +165,12 @@ mod tests {
     fn a_death_is_detected_once_by_each_and_a_node_that_came_back_is_not_dead() {
         let mut detection = Detection::default();
         detection.died(2 * S, 7);
-        let seen = [(5, 1), (6, 1), (7, 2)].map(|(at, by)| detection.noticed(at * S, by, 7, true, || 2));
+        let seen = [(5, 1), (6, 1), (7, 2)].map(|(at, by)| detection.noticed(at * S, by, 7, true, || vec![1, 2]));
         let expected = [Some((3 * S, true)), None, Some((5 * S, false))];
         assert_eq!(seen, expected.map(|seen| seen.map(|(took, first)| Detected { took, first })));
         assert_eq!(detection.known_99.iter().collect::<Vec<_>>(), [5 * S], "both are to know");
         detection.started(7);
-        assert_eq!((detection.noticed(9 * S, 3, 7, true, || 2), detection.died_at(7)), (None, None));
+        assert_eq!((detection.noticed(9 * S, 3, 7, true, || vec![1, 2]), detection.died_at(7)), (None, None));
     }
 
     #[test]
@@ -156,8 +178,19 @@ mod tests {
         let mut detection = Detection::default();
         detection.died(0, 7);
         for (by, at_home) in [(1, false), (2, true), (3, false), (4, true)] {
-            detection.noticed(u64::from(by) * S, by, 7, at_home, || 2);
+            detection.noticed(u64::from(by) * S, by, 7, at_home, || vec![2, 4]);
         }
+        assert_eq!(detection.known_99.iter().collect::<Vec<_>>(), [4 * S]);
+    }
+
+    #[test]
+    fn who_dies_too_neither_takes_its_knowledge_with_it_nor_is_waited_for() {
+        let mut detection = Detection::default();
+        detection.died(0, 7);
+        detection.noticed(2 * S, 1, 7, true, || vec![1, 2, 3]);
+        detection.died(3 * S, 1);
+        assert_eq!(detection.noticed(4 * S, 2, 7, true, Vec::new), Some(Detected { took: 4 * S, first: false }));
+        detection.died(9 * S, 3);
         assert_eq!(detection.known_99.iter().collect::<Vec<_>>(), [4 * S]);
     }
 
@@ -177,7 +210,7 @@ mod tests {
         let mut detection = Detection::default();
         detection.wrote_off(1, 7);
         detection.died(10 * S, 7);
-        assert_eq!(detection.noticed(70 * S, 2, 7, true, || 1), None);
+        assert_eq!(detection.noticed(70 * S, 2, 7, true, || vec![2]), None);
         assert_eq!(detection.counts()[2], ("deaths_known", 0));
         assert_eq!(detection.died_at(7), Some(10 * S));
     }

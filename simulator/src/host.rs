@@ -23,7 +23,7 @@ use bocage_protocol::{
     vigil::Vigils,
 };
 
-use crate::{blocks::Blocks, check::no_panic::Tail, clock::Clock, memo::Bits, tape::Step};
+use crate::{blocks::Blocks, check::no_panic::Tail, clock::Clock, measure::Level, memo::Bits, tape::Step};
 
 /// What this world can run on a host: the whole node, or a part of it in a test.
 pub trait Daemon: Machine<Input = Input, Output = Output> + Send + 'static {
@@ -75,7 +75,7 @@ pub(crate) struct Host<D> {
     pub(crate) vigils: Vigils<u32>,
     pub(crate) looks: bool,
     /// Linked nodes of which either relies on the other.
-    pub(crate) pairs: u64,
+    pub(crate) pairs: Level,
     /// The next wake-up that is on its way, for the node and its store.
     pub(crate) armed: u64,
     pub(crate) store_armed: u64,
@@ -94,8 +94,12 @@ pub(crate) struct Host<D> {
     pub(crate) rejoining: Option<u64>,
     /// What it does takes so long, in nanoseconds: nothing, unless a fault makes it slow.
     pub(crate) slow: u64,
-    /// Its site has no power: no process starts.
-    pub(crate) dark: bool,
+    /// Faults, by number, that let no process start.
+    pub(crate) kept_down: Vec<u32>,
+    /// Who has taken its place.
+    pub(crate) heir: Option<u32>,
+    /// Its disk has refused something to the process that runs, or ran last.
+    pub(crate) let_down: bool,
     /// Some of its disk rotted: what it had to give up is no surprise.
     pub(crate) rotten: bool,
     /// Its operator has it drained, or had until then: cells that take its votes are right.
@@ -182,7 +186,7 @@ impl<D: Daemon> Host<D> {
             computes_until: 0,
             vigils: Vigils::new(look_every),
             looks: false,
-            pairs: 0,
+            pairs: Level::default(),
             armed: UNARMED,
             store_armed: UNARMED,
             written: Written::default(),
@@ -193,7 +197,9 @@ impl<D: Daemon> Host<D> {
             disturbed_at: 0,
             rejoining: None,
             slow: 0,
-            dark: false,
+            kept_down: Vec::new(),
+            heir: None,
+            let_down: false,
             rotten: false,
             drained_until: None,
             corrupt: false,

@@ -28,7 +28,9 @@ pub mod geo;
 mod blocks;
 mod clock;
 mod chance;
+mod seating;
 mod population;
+mod timeline;
 mod crowd;
 pub mod policy;
 mod detection;
@@ -84,7 +86,7 @@ pub fn run_before<D: Daemon>(
     spectator: &mut dyn Spectator,
 ) -> Option<(Report, Option<Tape>)> {
     if scenario.is_a_crowd() {
-        return Some((crowd::run(scenario, seed, options, spectator)?, None));
+        return Some((crowd::run(scenario, seed, options, spectator)?.report, None));
     }
     let began = Instant::now();
     let world = ended::<D>(scenario, seed, options, spectator)?;
@@ -105,12 +107,12 @@ pub fn measure_before<D: Daemon>(
     options: &Options,
     spectator: &mut dyn Spectator,
 ) -> Option<Measured> {
+    let options = Options { measured: true, ..*options };
     if scenario.is_a_crowd() {
-        let report = crowd::run(scenario, seed, options, spectator)?;
-        return Some(Measured { report, rows: Vec::new(), rows_left_out: 0 });
+        return crowd::run(scenario, seed, &options, spectator);
     }
     let began = Instant::now();
-    let mut world = ended::<D>(scenario, seed, &Options { measured: true, ..*options }, spectator)?;
+    let mut world = ended::<D>(scenario, seed, &options, spectator)?;
     let (rows, rows_left_out) = world.take_rows();
     Some(Measured { report: world.report(seed, began.elapsed()).0, rows, rows_left_out })
 }

@@ -65,6 +65,7 @@ impl Samples {
     }
 
     /// All of them, in the order they were taken.
+    #[cfg(test)]
     pub(crate) fn iter(&self) -> impl Iterator<Item = u64> {
         self.nanos.iter().copied()
     }
@@ -84,6 +85,43 @@ impl Samples {
     /// How many do not exceed `nanos`.
     pub(crate) fn within(&self, nanos: u64) -> usize {
         self.nanos.iter().filter(|sample| **sample <= nanos).count()
+    }
+}
+
+/// How many there are of something, summed over time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Level {
+    now: u64,
+    since: u64,
+    /// Until `since`, in nanoseconds.
+    sum: u128,
+}
+
+impl Level {
+    pub(crate) const fn get(&self) -> u64 {
+        self.now
+    }
+
+    pub(crate) fn set(&mut self, at: u64, now: u64) {
+        *self = Self { now, since: at, sum: self.sum + u128::from(self.now) * u128::from(at - self.since) };
+    }
+
+    /// The sum until `at`, in whole units of so many nanoseconds. What is left over stays, so how often it is taken changes no total.
+    pub(crate) fn take(&mut self, at: u64, unit: u64) -> u64 {
+        self.set(at, self.now);
+        let whole = self.sum / u128::from(unit);
+        self.sum %= u128::from(unit);
+        u64::try_from(whole).unwrap_or(u64::MAX)
+    }
+
+    /// What was before `at` does not count.
+    pub(crate) const fn begin(&mut self, at: u64) {
+        (self.since, self.sum) = (at, 0);
+    }
+
+    /// So much for each that there was, and each second until `at`.
+    pub(crate) fn rate(mut self, at: u64, count: u64) -> Option<f64> {
+        ratio(count, self.take(at, 1_000_000)).map(|by_ms| by_ms * 1_000.0)
     }
 }
 

@@ -10,7 +10,7 @@ use bocage_protocol::{
 };
 use rustc_hash::FxHashMap;
 
-use crate::{population::Place, scenario};
+use crate::{scenario, seating::Place};
 
 mod ground;
 mod lanes;
@@ -88,6 +88,8 @@ struct Late {
     from: Vec<bool>,
     to: Vec<bool>,
     nanos: u64,
+    /// So many did.
+    frames: u64,
 }
 
 /// What becomes of a frame that a node hands over.
@@ -120,6 +122,8 @@ struct Loss {
     fault: usize,
     whom: Vec<bool>,
     per_mille: u64,
+    /// So many did not.
+    frames: u64,
 }
 
 impl Network {
@@ -174,7 +178,7 @@ impl Network {
             late.to.push(to);
         }
         let line = self.ground.as_mut().and_then(|ground| Arc::make_mut(ground).join(&place));
-        self.lanes.iter_mut().for_each(|lanes| lanes.join(line));
+        self.lanes.iter_mut().for_each(|lanes| lanes.join(line, |fault| sides(fault, &place).0));
         Arc::make_mut(&mut self.places).push(place);
     }
 
@@ -208,12 +212,12 @@ impl Network {
 
     /// Frames of these nodes begin to get lost.
     pub(crate) fn lose(&mut self, fault: usize, whom: Vec<bool>, per_mille: u64) {
-        self.losses.push(Loss { fault, whom, per_mille });
+        self.losses.push(Loss { fault, whom, per_mille, frames: 0 });
     }
 
     /// Frames between these nodes begin to take longer.
     pub(crate) fn delay_between(&mut self, fault: usize, from: Vec<bool>, to: Vec<bool>, nanos: u64) {
-        self.late.push(Late { fault, from, to, nanos });
+        self.late.push(Late { fault, from, to, nanos, frames: 0 });
     }
 
     /// By how many nanoseconds faults that befall this node hold up its frames.
@@ -222,15 +226,22 @@ impl Network {
     }
 
     /// These nodes carry no more than so much from now on.
-    pub(crate) fn throttle(&mut self, fault: usize, whom: &[u32], mbit: u64, at: u64) {
+    pub(crate) fn throttle(&mut self, fault: usize, whom: Vec<bool>, mbit: u64, at: u64) {
         let nodes = self.places.len();
         let lanes = self.lanes.get_or_insert_with(|| {
             let mut lanes = Box::<Lanes>::default();
-            (0..nodes).for_each(|_| lanes.join(None));
+            (0..nodes).for_each(|_| lanes.join(None, |_| false));
             lanes
         });
-        lanes.throttle(fault, whom.iter().copied(), mbit, at);
+        lanes.throttle(fault, whom, mbit, at);
         self.shaped = true;
+    }
+
+    /// How many frames a fault that lasts has lost, delayed or throttled.
+    pub(crate) fn touched(&self, fault: usize) -> u64 {
+        let lost = self.losses.iter().filter(|loss| loss.fault == fault).map(|loss| loss.frames);
+        let late = self.late.iter().filter(|late| late.fault == fault).map(|late| late.frames);
+        lost.chain(late).chain(self.lanes.as_ref().map(|lanes| lanes.throttled(fault))).sum()
     }
 
     /// What the fault did to the network is over.
@@ -286,10 +297,14 @@ impl Network {
         if !self.reaches(from, to) {
             return true;
         }
-        let touched = |loss: &&Loss| loss.whom[from as usize] || loss.whom[to as usize];
-        let burst = self.losses.iter().filter(touched).map(|loss| loss.per_mille).max().unwrap_or(0);
-        let per_mille = burst.max(self.settings.loss_per_mille);
-        per_mille > 0 && self.rng.chance(per_mille)
+        let befalls = |loss: &Loss| loss.whom[from as usize] || loss.whom[to as usize];
+        let of_faults = self.losses.iter().filter(|loss| befalls(loss)).map(|loss| loss.per_mille);
+        let worst = of_faults.fold(self.settings.loss_per_mille, u64::max);
+        let is_lost = worst > 0 && self.rng.chance(worst);
+        for loss in self.losses.iter_mut().filter(|loss| is_lost && loss.per_mille == worst && befalls(loss)) {
+            loss.frames += 1;
+        }
+        is_lost
     }
 
     /// The delay from one node to another without jitter, in nanoseconds.
@@ -298,9 +313,7 @@ impl Network {
         if self.late.is_empty() {
             return delay;
         }
-        let (a, b) = (from as usize, to as usize);
-        let touched = |late: &&Late| (late.from[a] && late.to[b]) || (late.to[a] && late.from[b]);
-        delay + self.late.iter().filter(touched).map(|late| late.nanos).sum::<u64>()
+        delay + self.late.iter().filter(|late| late.lies_between(from, to)).map(|late| late.nanos).sum::<u64>()
     }
 
     /// Nothing gets from one sector to another sooner, in nanoseconds; `None` if only one has nodes. No site is in two.
@@ -352,6 +365,16 @@ impl Network {
         delay + self.rng.below(right_skewed + 1)
     }
 
+    /// The same, of a request or an answer that leaves at `at`: whatever is lost of it is sent again.
+    pub(crate) fn delay_on_a_stream(&mut self, from: u32, to: u32, at: u64) -> u64 {
+        let round_trip = self.delay(from, to) + self.delay(to, from);
+        let mut late: u64 = bursts::waits(round_trip).take_while(|_| self.loses(from, to)).sum();
+        if self.place(from).site != self.place(to).site {
+            late += self.bursts.as_mut().map_or(0, |bursts| bursts.late(from, to, at, round_trip));
+        }
+        late + self.delay_now(from, to)
+    }
+
     /// By how much a frame is late on the average, in nanoseconds: of two even draws, one below the other, that is a quarter.
     pub(crate) fn late_on_average(&self, from: u32, to: u32) -> u64 {
         self.late_max(from, to, self.delay(from, to)) / 4
@@ -382,6 +405,7 @@ impl Network {
 
     /// When a frame arrives that leaves at `at`.
     fn arrival(&mut self, from: u32, to: u32, at: u64) -> u64 {
+        self.late.iter_mut().filter(|late| late.lies_between(from, to)).for_each(|late| late.frames += 1);
         at + self.delay_now(from, to) + self.settings.frame_us * 1_000
     }
 
@@ -500,6 +524,13 @@ impl Network {
     }
 }
 
+impl Late {
+    fn lies_between(&self, from: u32, to: u32) -> bool {
+        let (a, b) = (from as usize, to as usize);
+        (self.from[a] && self.to[b]) || (self.to[a] && self.from[b])
+    }
+}
+
 impl Cut {
     fn stops(&self, from: u32, to: u32) -> bool {
         let (a, b) = (from as usize, to as usize);
@@ -583,6 +614,16 @@ mod tests {
         assert_eq!(network.delay(0, 1), before.1);
         network.heal(3, 0);
         assert_eq!(network.delay(0, 2), before.0);
+    }
+
+    #[test]
+    fn a_request_that_is_lost_comes_a_round_trip_later() {
+        let mut network = network();
+        network.lose(3, vec![true, false, false], 500);
+        let late = (0..1_000).filter(|_| network.delay_on_a_stream(0, 2, 0) > 60 * MILLI).count();
+        assert!((430..570).contains(&late), "{late}");
+        assert!(network.delay_on_a_stream(1, 2, 0) <= 25 * MILLI);
+        assert!(network.touched(3) >= late as u64);
     }
 
     #[test]

@@ -1,13 +1,13 @@
 //! The observer: writes down what goes on in a world, for papers. It is told, never asked, and draws nothing: a run that is
 //! observed is the same run, event by event.
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use bocage_protocol::resources::Jurisdiction;
 
 use crate::{
     measure::{ms, ratio},
     results::Row,
-    scenario::What,
+    timeline::Due,
     traffic::Sent,
 };
 
@@ -30,7 +30,7 @@ pub(crate) struct Observer {
     failed: BTreeMap<Jurisdiction, u64>,
     /// Bytes that transfers brought there within the interval.
     fetched: BTreeMap<Jurisdiction, u64>,
-    /// Attempts by when they began, in intervals, and where: answered, and all.
+    /// Attempts by the intervals that they began in or waited all through, and where: answered, and all.
     attempts: BTreeMap<(u64, Jurisdiction), (u64, u64)>,
     /// Frames and bytes that each node sent: in all, and until the interval began.
     sent: Vec<[(u64, u64); 2]>,
@@ -105,7 +105,7 @@ impl Observer {
         if self.stood.is_none() {
             return;
         }
-        if self.rows.len() == ROWS_MAX {
+        if self.rows.len() >= ROWS_MAX {
             self.left_out += 1;
             return;
         }
@@ -116,20 +116,30 @@ impl Observer {
     pub(crate) fn acknowledged(&mut self, at: u64, kind: &'static str, law: Jurisdiction, began: u64, tried_at: u64) {
         self.keep(self.row(at, "operation_ms", ms(at - began)).of(kind).within(law));
         *self.acknowledged.entry((kind, law)).or_default() += 1;
-        self.tried(tried_at, law, true);
+        self.tried(tried_at..at, law, true);
     }
 
     /// An attempt failed that began then, at an edge there.
-    pub(crate) fn failed(&mut self, law: Jurisdiction, tried_at: u64) {
+    pub(crate) fn failed(&mut self, at: u64, law: Jurisdiction, tried_at: u64) {
         *self.failed.entry(law).or_default() += 1;
-        self.tried(tried_at, law, false);
+        self.tried(tried_at..at, law, false);
     }
 
-    fn tried(&mut self, tried_at: u64, law: Jurisdiction, well: bool) {
-        let Some(interval) = self.stood.and_then(|stood| tried_at.checked_sub(stood)) else { return };
-        let (answered, all) = self.attempts.entry((interval / self.every, law)).or_default();
-        *answered += u64::from(well);
-        *all += 1;
+    /// A client lets go of an operation that was never answered. `tried_at`: when its last attempt began.
+    pub(crate) fn abandoned(&mut self, at: u64, kind: &'static str, law: Jurisdiction, began: u64, tried_at: u64) {
+        self.keep(self.row(at, "abandoned_ms", ms(at - began)).of(kind).within(law));
+        self.tried(tried_at..at, law, false);
+    }
+
+    /// Who waits for an answer begins nothing new: an interval in which all do is no gap, but an outage.
+    fn tried(&mut self, lasted: Range<u64>, law: Jurisdiction, well: bool) {
+        let interval = |at: u64| Some(at.checked_sub(self.stood?)? / self.every);
+        let Some((first, last)) = interval(lasted.start).zip(interval(lasted.end)) else { return };
+        for interval in first..last.max(first + 1) {
+            let (answered, all) = self.attempts.entry((interval, law)).or_default();
+            *answered += u64::from(well && interval == first);
+            *all += 1;
+        }
     }
 
     pub(crate) fn sent(&mut self, node: u32, sent: Sent) {
@@ -173,11 +183,13 @@ impl Observer {
         self.keep(self.row(at, "repair", 1.0).on(node).within(law));
     }
 
-    pub(crate) fn fault(&mut self, at: u64, what: What, touched: Option<u64>) {
-        let measure = if touched.is_some() { "fault_begins" } else { "fault_heals" };
-        #[expect(clippy::cast_precision_loss, reason = "for people, who need no 16th digit")]
-        let value = touched.unwrap_or(1) as f64;
-        self.keep(self.row(at, measure, value).of(what.name()));
+    /// Told in the end, when all that it touched is known; so it is kept however many rows there are.
+    pub(crate) fn fault(&mut self, due: &Due, began: u64, healed: Option<u64>, touched: u64) {
+        let what = due.spec.what;
+        self.rows.push(self.row(began, "fault_begins", count_of(touched)).of(what.name()).by(due.name()));
+        if let Some(at) = healed.filter(|_| what.heals()) {
+            self.rows.push(self.row(at, "fault_heals", 1.0).of(what.name()).by(due.name()));
+        }
     }
 
     /// A sample that somebody else took.
@@ -223,10 +235,18 @@ impl Observer {
             let Concentration { largest, herfindahl, nakamoto } = concentration;
             let values = [("largest_share", largest), ("herfindahl", herfindahl), ("nakamoto", count_of(nakamoto))];
             for (measure, value) in values {
-                self.keep(self.row(at, measure, value).of(*kind).by(by));
+                self.keep(self.row(at, measure, value).of(*kind).by(*by));
             }
         }
         self.next = at + self.every;
+    }
+
+    /// The same for a crowd, of which only this is known: how many nodes run where.
+    pub(crate) fn census(&mut self, living: impl Iterator<Item = (Jurisdiction, usize)>) {
+        for (law, nodes) in living {
+            self.keep(self.row(self.next, "live_nodes", count_of(nodes as u64)).within(law));
+        }
+        self.next += self.every;
     }
 
     /// The run is over: what is known only now. `laws`: of all nodes, by number.
@@ -287,6 +307,18 @@ mod tests {
 
     fn shares(of: &[u64]) -> Shares {
         of.iter().enumerate().map(|(number, share)| (number.to_string(), *share)).collect()
+    }
+
+    #[test]
+    fn an_attempt_counts_against_each_interval_that_it_waits_all_through() {
+        let (mut observer, law) = (Observer::new(1, 10), "FR".parse().expect("it is one"));
+        observer.begin(0);
+        observer.acknowledged(35, "write", law, 5, 5);
+        observer.acknowledged(41, "write", law, 39, 39);
+        observer.end(50, &[]);
+        let rows = observer.into_rows().0;
+        let shares: Vec<f64> = rows.iter().filter(|row| row.measure == "availability").map(|row| row.value).collect();
+        assert_eq!(shares, [1.0, 0.0, 0.0, 1.0]);
     }
 
     #[test]

@@ -13,37 +13,17 @@ use bocage_protocol::{
     membership,
     placement::Placing,
     random::{Rng, Seed},
-    resources::{Jurisdiction, Price, Resources, Site},
+    resources::{Price, Resources, Site},
     time::Timestamp,
     wire::{WIRE_NEWEST, WireRange},
 };
 
 use crate::{
     clock::EPOCH_MS,
-    geo::{self, Access},
     policy::Chosen,
-    scenario::{self, Knobs, Scenario, Select},
+    scenario::{Knobs, Scenario},
+    seating::{Place, Seating},
 };
-
-/// Where a node stands. Numbers index [`Population`]'s lists.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
-    pub(crate) jurisdiction: Jurisdiction,
-    pub(crate) operator: u32,
-    pub(crate) site: u32,
-    /// Nobody can dial it.
-    pub(crate) at_home: bool,
-    /// By number in the table of cities.
-    pub(crate) city: Option<u16>,
-    pub(crate) access: Option<Access>,
-}
-
-impl Place {
-    /// Whether a fire at one of them takes the power of the other: one operator's sites in one city are a campus.
-    pub(crate) fn shares_a_campus(&self, other: &Self) -> bool {
-        self.operator == other.operator && self.city == other.city
-    }
-}
 
 /// All parties of a world.
 #[derive(Debug)]
@@ -56,9 +36,7 @@ pub(crate) struct Population {
     admitted: Option<BTreeSet<OperatorId>>,
     seed: Seed,
     operators: Vec<Operator>,
-    sites: Vec<String>,
-    /// Of the nodes that the mesh starts with.
-    pub(crate) places: Vec<Place>,
+    pub(crate) seating: Seating,
     knobs: Knobs,
     chosen: Chosen,
 }
@@ -104,20 +82,11 @@ impl Population {
             admitted: None,
             seed,
             operators: Vec::new(),
-            sites: Vec::new(),
-            places: Vec::new(),
+            seating: Seating::new(&scenario.population),
             knobs: scenario.knobs.clone(),
             chosen: Chosen::of(&scenario.knobs),
         };
-        let mut counts = std::collections::BTreeMap::<Jurisdiction, u32>::new();
-        for group in &scenario.population {
-            for _ in 0..group.operators {
-                let count = counts.entry(group.jurisdiction).or_default();
-                *count += 1;
-                let name = format!("{}-{count}", group.jurisdiction);
-                this.settle(&name, group);
-            }
-        }
+        this.operators = this.seating.operators.iter().map(|(name, admitted)| this.operator(name, *admitted)).collect();
         this.found(scenario.absent_founders);
         this
     }
@@ -163,34 +132,13 @@ impl Population {
         Some(statements)
     }
 
-    fn settle(&mut self, name: &str, group: &scenario::Population) {
-        let (jurisdiction, sites, at_home) = (group.jurisdiction, group.sites.max(1), group.at_home);
+    fn operator(&self, name: &str, admitted: bool) -> Operator {
         let keys = self.keys("operator", name.as_bytes());
         let recovery = self.keys("recovery", name.as_bytes());
         let mut genesis = Genesis::new(Party::Operator, name, keys.public(), MADE);
         genesis.recovery = vec![recovery.public()];
         genesis.threshold = 1;
-        let operator = u32::try_from(self.operators.len()).expect("operators are fewer than nodes");
-        self.operators.push(Operator { keys, recovery, lineage: Lineage::first(genesis), admitted: group.admitted });
-        let first = u32::try_from(self.sites.len()).expect("sites are fewer than nodes");
-        self.sites.extend((1..=sites).map(|site| format!("{name}/{site}")));
-        let cities: Vec<u16> = group.cities().filter_map(|city| geo::find(city.get_ref()).ok()).collect();
-        for node in 0..group.nodes {
-            let site = node % sites;
-            let city = cities.get(site as usize % cities.len().max(1)).copied();
-            let access = group.access;
-            self.places.push(Place { jurisdiction, operator, site: first + site, at_home, city, access });
-        }
-    }
-
-    /// Where the nodes stand that the mesh starts with.
-    pub(crate) fn seats(&self) -> Vec<scenario::Seat> {
-        let seat = |place: &Place| scenario::Seat {
-            operator: self.operator_name(place).to_owned(),
-            jurisdiction: place.jurisdiction,
-            site: Site(self.sites[place.site as usize].clone()),
-        };
-        self.places.iter().map(seat).collect()
+        Operator { keys, recovery, lineage: Lineage::first(genesis), admitted }
     }
 
     /// The key of a party or node.
@@ -226,7 +174,7 @@ impl Population {
             mesh: self.mesh,
             operator: operator.lineage.genesis.clone(),
             node: keys.node(),
-            site: Site(self.sites[place.site as usize].clone()),
+            site: Site(self.seating.site_name(place).to_owned()),
             jurisdiction: place.jurisdiction,
             domains: Vec::new(),
             not_before: MADE,
@@ -262,7 +210,7 @@ impl Population {
             bootstrap: bootstrap.iter().map(|(number, node)| (*node, vec![address(*number)])).collect(),
             announce: if place.at_home { Vec::new() } else { vec![address(number)] },
             // Where nobody is at home nobody needs a relay.
-            relays: !place.at_home && self.places.iter().any(|place| place.at_home),
+            relays: !place.at_home && self.seating.places.iter().any(|place| place.at_home),
             offer: Some(terms()),
             cell,
             wire: self.wire(number, life),
@@ -284,16 +232,6 @@ impl Population {
         knobs.probe_ms.inspect(|probe| membership.probe = Duration::from_millis(*probe));
         knobs.repair_ms.inspect(|repair| membership.repair = Duration::from_millis(*repair));
         membership
-    }
-
-    /// What a place's operator is called.
-    pub(crate) fn operator_name(&self, place: &Place) -> &str {
-        &self.operators[place.operator as usize].lineage.genesis.name
-    }
-
-    /// What a place's site is called.
-    pub(crate) fn site_name(&self, place: &Place) -> &str {
-        &self.sites[place.site as usize]
     }
 
     /// Whether the electorate admitted a place's operator.
@@ -323,20 +261,6 @@ impl Population {
         let signed = Signed::seal(&keys, &genesis);
         (keys, signed)
     }
-
-    /// Whether the node with this number at this place is among those selected, `any` aside.
-    pub(crate) fn matches(&self, select: &Select, number: u32, place: &Place) -> bool {
-        let operator = &self.operators[place.operator as usize].lineage.genesis.name;
-        let city = place.city.map(|city| &geo::cities()[usize::from(city)]);
-        select.node.is_none_or(|node| node == number)
-            && select.nodes.is_none_or(|[first, last]| (first..=last).contains(&number))
-            && select.operator.as_ref().is_none_or(|name| name == operator)
-            && select.site.as_ref().is_none_or(|name| *name == self.sites[place.site as usize])
-            && select.jurisdiction.is_none_or(|jurisdiction| jurisdiction == place.jurisdiction)
-            && select.access.is_none_or(|access| place.access == Some(access))
-            && select.city.as_ref().is_none_or(|name| city.is_some_and(|city| city.name == *name))
-            && select.country.as_ref().is_none_or(|code| city.is_some_and(|city| city.country == *code))
-    }
 }
 
 /// Where a node is reached: in this world a node's address is its number.
@@ -359,19 +283,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parties_follow_from_the_seed_alone_and_stand_where_the_scenario_says() {
+    fn parties_follow_from_the_seed_alone() {
         let text = "name = \"x\"\nduration_s = 1\n[[population]]\njurisdiction = \"FR\"\noperators = 2\nsites = 2\nnodes = 3\n";
         let scenario = Scenario::parse(text).unwrap();
         let [one, same] = [7, 7].map(|seed| Population::new(&scenario, Seed([seed; 32])));
         let other = Population::new(&scenario, Seed([8; 32]));
-        let node = |population: &Population| population.identity(3, &population.places[3]).node();
+        let node = |population: &Population| population.identity(3, &population.seating.places[3]).node();
         assert_eq!(node(&one), node(&same));
         assert_ne!(node(&one), node(&other));
-        let sites: Vec<&str> = one.places.iter().map(|place| one.sites[place.site as usize].as_str()).collect();
-        assert_eq!(sites, ["FR-1/1", "FR-1/2", "FR-1/1", "FR-2/1", "FR-2/2", "FR-2/1"]);
-        let select = Select { site: Some("FR-2/2".into()), ..Select::default() };
-        let matching = (0..6).filter(|number| one.matches(&select, *number, &one.places[*number as usize]));
-        assert_eq!(matching.collect::<Vec<_>>(), [4]);
         assert_eq!(number_of(&address(41)), Some(41));
     }
 }

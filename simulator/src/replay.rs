@@ -7,14 +7,14 @@ use serde::Serialize;
 use crate::{
     Bug, Options, Scenario, Violation, alike,
     capsule::Capsule,
-    world::{Delivery, NodeShown, World},
+    world::{Delivery, MILLI, NodeShown, World},
 };
 
 /// So many frames are shown.
 const FRAMES_SHOWN: usize = 40;
 
-/// A violation seen so long after the moment asked for is the one that was asked for: the world goes on by events.
-const SLACK_NS: u64 = 1;
+/// A violation's time is told in whole milliseconds: it was seen less than this later.
+const SLACK_NS: u64 = MILLI;
 
 /// What came of it.
 #[derive(Clone, Debug, Serialize)]
@@ -25,7 +25,7 @@ pub struct Replayed {
     pub violations: Vec<Violation>,
     /// Of the run until then.
     pub trace_hash: String,
-    /// The capsule's violation was seen again, at the same time. Unknown where the run was stopped before, or was of no capsule.
+    /// The capsule's violation was seen again, at the same time and after the same trace. Unknown where the run was stopped before, or was of no capsule.
     pub same: Option<bool>,
     #[serde(skip)]
     of_a_capsule: bool,
@@ -41,7 +41,8 @@ pub fn replay(capsule: &Capsule, until_s: Option<f64>, node: Option<u32>) -> Rep
     let replayed = play(&capsule.scenario, capsule.seed, capsule.bug, until_s, node.or(capsule.node));
     let again = replayed.violations.iter().find(|violation| violation.property == capsule.property);
     let same = again.is_some_and(|violation| (violation.at_s - capsule.at_s).abs() < 1e-6);
-    let reached = until_s.is_none_or(|until| nanos(until) + SLACK_NS >= nanos(capsule.at_s));
+    let same = same && replayed.trace_hash == capsule.trace_hash;
+    let reached = again.is_some() || until_s.is_none_or(|until| nanos(until) >= nanos(capsule.at_s) + SLACK_NS);
     Replayed { same: reached.then_some(same), of_a_capsule: true, ..replayed }
 }
 

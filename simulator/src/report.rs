@@ -63,7 +63,8 @@ pub struct FaultShown {
     pub what: What,
     /// When, after the mesh stood.
     pub at_s: u64,
-    /// So many nodes were touched; of a cut: so many links broken and dials in vain.
+    /// So many nodes were touched. Of a cut: links broken and dials in vain; of a loss, delay or throttle: frames; of a slow node: its steps;
+    /// of a disk: what it refused; of a bad release: instances that did not start.
     pub touched: u64,
 }
 

@@ -200,7 +200,7 @@ impl Kept {
     /// # Errors
     /// When it holds something already, or cannot be written.
     pub fn begin(experiment: &Experiment, path: &Path) -> Result<Self, ResultsError> {
-        let folder = Folder::new(path)?;
+        let folder = Folder::new(path, &[])?;
         folder.write("scenario.toml", experiment.scenario().to_toml().as_bytes())?;
         Ok(Self(folder))
     }

@@ -89,7 +89,8 @@ fn run<'py>(
     threads: Option<NonZero<usize>>,
     out: Option<PathBuf>,
 ) -> PyResult<Answer<'py>> {
-    let range = seed..seed.saturating_add(seeds.get());
+    let end = seed.checked_add(seeds.get());
+    let range = seed..end.ok_or_else(|| PyValueError::new_err("all seeds must be below 2**64 - 1"))?;
     let threads = threads.or_else(|| thread::available_parallelism().ok()).unwrap_or(NonZero::<usize>::MIN);
     let enough = AtomicBool::new(false);
     let gathered = thread::scope(|scope| {

@@ -18,6 +18,8 @@ pub(crate) struct Offers {
     took: Vec<u64>,
     /// Nodes that heard of one only after [`ECLIPSED_AFTER`].
     late: BTreeSet<u32>,
+    /// Nodes that heard of any.
+    heard: BTreeSet<u32>,
 }
 
 /// A node that hears nothing for so long, while there is something to hear, is eclipsed.
@@ -36,6 +38,7 @@ impl Offers {
             if change.waiting.remove(&node) {
                 let took = at - change.at;
                 self.took.push(took);
+                self.heard.insert(node);
                 if took >= ECLIPSED_AFTER {
                     self.late.insert(node);
                 }
@@ -67,10 +70,11 @@ impl Offers {
         (self.took.len() as u64 + self.missing(), done)
     }
 
-    /// Whether a node missed what was said, by `now`, though it may have heard of it later.
-    pub(crate) fn eclipsed(&self, now: u64, node: u32) -> bool {
+    /// Whether a node missed what was said, by `now`, though it may have heard of it later. Unknown while there was nothing to hear.
+    pub(crate) fn eclipsed(&self, now: u64, node: u32) -> Option<bool> {
         let overdue = |change: &Change| change.at + ECLIPSED_AFTER <= now && change.waiting.contains(&node);
-        self.late.contains(&node) || self.changes.values().any(overdue)
+        let missed = self.late.contains(&node) || self.changes.values().any(overdue);
+        (missed || self.heard.contains(&node)).then_some(missed)
     }
 }
 
@@ -97,9 +101,9 @@ mod tests {
         let mut checker = Offers::default();
         checker.changed(5, 0, 9, 1..=2);
         checker.came(6, 0, 1);
-        assert!(!checker.eclipsed(ECLIPSED_AFTER, 2));
-        assert!(checker.eclipsed(ECLIPSED_AFTER + 5, 2) && !checker.eclipsed(ECLIPSED_AFTER + 5, 1));
+        assert_eq!(checker.eclipsed(ECLIPSED_AFTER, 2), None);
+        assert_eq!([1, 2, 3].map(|node| checker.eclipsed(ECLIPSED_AFTER + 5, node)), [Some(false), Some(true), None]);
         checker.came(ECLIPSED_AFTER * 2, 0, 2);
-        assert!(checker.eclipsed(ECLIPSED_AFTER * 2, 2), "it was, for a while");
+        assert_eq!(checker.eclipsed(ECLIPSED_AFTER * 2, 2), Some(true), "it was, for a while");
     }
 }

@@ -12,7 +12,7 @@ use bocage_protocol::{
 use super::{
     Crowd, Findings, GATHERED_MAX, LOOK_EVERY, Programme,
     member::Member,
-    sector::{Death, Event},
+    sector::{Death, Event, Heard},
 };
 use crate::{
     measure::{Samples, ms, ratio},
@@ -109,9 +109,14 @@ impl Programme for Broadcasts {
         }
     }
 
-    fn findings(&mut self, crowd: &Crowd) -> Findings {
+    fn findings(&mut self, crowd: &mut Crowd) -> Findings {
         let (mut found, mut delays) = (Findings::default(), Samples::default());
-        crowd.tallies().flat_map(|tally| tally.delays.iter()).for_each(|delay| delays.add(delay));
+        for Heard { at, by, after } in crowd.sectors.iter().flat_map(|sector| &sector.tally.heard) {
+            delays.add(*after);
+            if let Some(observer) = &mut crowd.observer {
+                observer.sample_of(*at, "broadcast_ms", *after, *by, crowd.roster.law(*by));
+            }
+        }
         let copies = crowd.tallies().map(|tally| tally.copies).sum();
         found.measures.note("broadcast_p50_ms", delays.percentile_ms(500));
         found.measures.note("broadcast_p99_ms", delays.percentile_ms(990));

@@ -41,15 +41,18 @@ use self::{
 use crate::{
     Cores, Options, Report, Violation, alike,
     chance::seed_of,
-    measure::{Measures, ms, ratio},
+    measure::{Level, Measures, ms, ratio},
     network::Network,
-    population::{Place, Population},
+    observe::Observer,
+    population::Population,
     report::{FaultShown, Property, peak_rss_bytes},
+    results::Measured,
     scenario::Scenario,
+    seating::Place,
     spectator::Spectator,
     trace::{Trace, Way},
     traffic::{Sent, Traffic},
-    world::{Counts, SECOND, VIOLATIONS_MAX},
+    world::{Counts, MILLI, SECOND, VIOLATIONS_MAX},
 };
 
 /// More would keep more cores busy, and have less to do in a window.
@@ -72,7 +75,7 @@ trait Programme: Send {
     fn step(&mut self, crowd: &mut Crowd);
 
     /// Asked once, in the end.
-    fn findings(&mut self, crowd: &Crowd) -> Findings;
+    fn findings(&mut self, crowd: &mut Crowd) -> Findings;
 }
 
 /// A programme's share of the report.
@@ -95,10 +98,18 @@ struct Crowd {
     roster: Roster,
     sectors: Vec<Sector>,
     stood: Option<u64>,
+    /// How many run.
+    running: Level,
+    observer: Option<Observer>,
 }
 
 /// Runs a scenario that [has a crowd](Scenario::is_a_crowd); nothing if the spectator leaves.
-pub(crate) fn run(scenario: &Scenario, seed: u64, options: &Options, spectator: &mut dyn Spectator) -> Option<Report> {
+pub(crate) fn run(
+    scenario: &Scenario,
+    seed: u64,
+    options: &Options,
+    spectator: &mut dyn Spectator,
+) -> Option<Measured> {
     let began = Instant::now();
     let threads = match options.cores {
         Cores::Free => crate::cores::all().min(SECTORS),
@@ -111,18 +122,22 @@ pub(crate) fn run(scenario: &Scenario, seed: u64, options: &Options, spectator: 
     };
     let run = |pool: &ThreadPool| {
         let (mut crowd, mut programme) = pool.install(|| begin(scenario, seed_of(seed)));
+        crowd.observer = options.measured.then(|| Observer::new(seed, scenario.measure.every_ms * MILLI));
         while programme.next_at().is_some() {
             spectator.stays(Duration::from_nanos(crowd.at)).then_some(())?;
             pool.install(|| (0..WINDOWS_UNASKED).for_each(|_| crowd.go_on(&mut *programme)));
         }
-        let mut report = crowd.report(scenario, programme.findings(&crowd), seed, began.elapsed());
-        if let Some(allocated) = options.allocated {
-            report.measures.extend(crowd.weigh(allocated).map(|bytes| ("membership_bytes_per_node", bytes)));
-            return Some(report);
+        let found = programme.findings(&mut crowd);
+        let mut report = crowd.report(scenario, found, seed, began.elapsed());
+        let (rows, rows_left_out) = crowd.observer.take().map(Observer::into_rows).unwrap_or_default();
+        match options.allocated {
+            Some(allocated) => {
+                report.measures.extend(crowd.weigh(allocated).map(|bytes| ("membership_bytes_per_node", bytes)));
+            }
+            // Giving back what a hundred thousand nodes held takes seconds.
+            None => pool.install(|| crowd.sectors.into_par_iter().for_each(drop)),
         }
-        // Giving back what a hundred thousand nodes held takes seconds.
-        pool.install(|| crowd.sectors.into_par_iter().for_each(drop));
-        Some(report)
+        Some(Measured { report, rows, rows_left_out })
     };
     ThreadPoolBuilder::new().num_threads(threads).build_scoped(work, run).expect("threads can be started")
 }
@@ -132,13 +147,13 @@ fn begin(scenario: &Scenario, seed: Seed) -> (Crowd, Box<dyn Programme + '_>) {
     let mut rng = seed.split("crowd").rng();
     if let Some(settings) = &scenario.broadcast {
         // In an order of their own: neighbours in the file need not start together.
-        let mut places = population.places.clone();
+        let mut places = population.seating.places.clone();
         rng.shuffle(&mut places);
         let mut crowd = Crowd::new(scenario, &population, &places, seed);
         let programme = Broadcasts::begin(&mut crowd, scenario, settings.clone(), rng);
         return (crowd, Box::new(programme));
     }
-    let fate = Fate::new(scenario, &population, seed);
+    let fate = Fate::new(scenario, &population.seating, seed);
     let mut crowd = Crowd::new(scenario, &population, &fate.places, seed);
     let programme = Placements::begin(&mut crowd, scenario, fate, rng);
     (crowd, Box::new(programme))
@@ -172,7 +187,7 @@ impl Crowd {
         let roster = Roster::new(scenario, population, places, count, seed);
         let sectors = (0..count).map(|number| Sector::new(number, &roster, &network, seed)).collect();
         let first = u32::try_from(scenario.nodes()).expect("nodes are fewer than numbers");
-        Self { at: 0, window, first, roster, sectors, stood: None }
+        Self { at: 0, window, first, roster, sectors, stood: None, running: Level::default(), observer: None }
     }
 
     /// One window, or one step.
@@ -224,6 +239,7 @@ impl Crowd {
     }
 
     fn start(&mut self, at: u64, node: u32) {
+        self.running.set(self.at, self.running.get() + 1);
         self.roster.turn(node);
         self.befall(at, node, Event::Start { life: self.roster.seat(node).life });
     }
@@ -236,12 +252,15 @@ impl Crowd {
 
     fn stop(&mut self, node: u32, death: Death) {
         self.sectors[self.roster.seat(node).sector()].stop(&self.roster, self.at, node, death);
+        self.running.set(self.at, self.running.get() - 1);
         self.roster.turn(node);
     }
 
     /// Traffic counts from now on.
     fn stand(&mut self) {
         self.stood = Some(self.at);
+        self.running.begin(self.at);
+        self.observer.iter_mut().for_each(|observer| observer.begin(self.at));
         self.sectors.iter_mut().for_each(|sector| sector.tally.traffic.forget());
     }
 
@@ -280,11 +299,8 @@ impl Crowd {
                 *found.counts.entry(what).or_default() += count;
             }
         }
-        let nodes = scenario.nodes();
-        let stood = self.stood.unwrap_or(self.at);
-        let node_s = u64::try_from(u128::from(self.at - stood) * u128::from(nodes) / u128::from(SECOND)).unwrap_or(0);
         let traffic = traffic.by_kind();
-        let sent = |of: fn(&Sent) -> u64| ratio(traffic.values().map(of).sum(), node_s);
+        let sent = |of: fn(&Sent) -> u64| self.running.rate(self.at, traffic.values().map(of).sum());
         let links = || self.members().map(|member| member.links() as u64);
         found.measures.note("links_per_node", ratio(links().sum(), links().count() as u64));
         found.measures.note("sent_frames_per_node_s", sent(|sent| sent.frames));

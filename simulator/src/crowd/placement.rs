@@ -19,11 +19,12 @@ use super::{
     warm,
 };
 use crate::{
-    detection::Detection,
+    detection::{Detected, Detection},
     measure::{Samples, ms, ratio},
     queue::Queue,
     report::Property,
     scenario::{Scenario, Start},
+    timeline,
     world::{SECOND, WELL_AFTER},
 };
 
@@ -50,7 +51,7 @@ pub(super) struct Placements<'a> {
     fate: Fate,
     steps: Queue<Step>,
     rng: Rng,
-    /// Who runs in each jurisdiction where anybody does.
+    /// Who runs in each jurisdiction.
     running: BTreeMap<Jurisdiction, BTreeSet<NodeId>>,
     /// When each node last started or stopped.
     changed: Vec<u64>,
@@ -107,7 +108,11 @@ impl<'a> Placements<'a> {
         };
         match markets.par_iter().find_map_first(lacks) {
             None if crowd.stood.is_none() => self.stand(crowd),
-            None => self.found.measures.note("converged_after_ms", Some(ms(crowd.at - self.healed))),
+            None => {
+                let took = crowd.at - self.healed;
+                self.found.measures.note("converged_after_ms", Some(ms(took)));
+                crowd.observer.iter_mut().for_each(|observer| observer.sample(crowd.at, "converge_ms", took));
+            }
             Some(_) if crowd.at < until => self.steps.push(crowd.at + LOOK_EVERY, 0, Step::Look),
             Some(_) if crowd.stood.is_some() && !self.scenario.check.convergence => {}
             Some(_) => {
@@ -131,7 +136,10 @@ impl<'a> Placements<'a> {
         let has_a_gate = |(law, there): &(&Jurisdiction, &BTreeSet<NodeId>)| {
             gates.get(law).is_some_and(|gates| gates.iter().any(|(gate, _)| there.contains(gate)))
         };
-        self.running.iter().find(|it| !has_a_gate(it)).map(|(law, _)| format!("it knows no gate of {law} that runs"))
+        self.running
+            .iter()
+            .find(|it| !it.1.is_empty() && !has_a_gate(it))
+            .map(|(law, _)| format!("it knows no gate of {law} that runs"))
     }
 
     /// Puts faults and plans on the calendar.
@@ -153,13 +161,14 @@ impl<'a> Placements<'a> {
 
     fn change(&mut self, crowd: &mut Crowd, node: u32, change: Change) {
         self.changed[node as usize] = crowd.at;
-        let (id, fellows) = (crowd.roster.id(node), self.running.entry(crowd.roster.law(node)).or_default());
+        let (id, law) = (crowd.roster.id(node), crowd.roster.law(node));
+        let fellows = self.running.entry(law).or_default();
         match change {
             Change::Stop(death) => {
                 fellows.remove(&id);
-                self.running.retain(|_, fellows| !fellows.is_empty());
                 self.detection.died(crowd.at, node);
                 self.found.count("deaths");
+                crowd.observer.iter_mut().for_each(|observer| observer.died(crowd.at, node, law));
                 crowd.stop(node, death);
             }
             Change::Start => {
@@ -185,7 +194,10 @@ impl<'a> Placements<'a> {
             match news {
                 News::CalledDown(about) => self.called_down(crowd, at, by, about),
                 News::Planned(RequestId(number), hosts) => {
-                    self.plans.add(at - self.asked[usize::try_from(number).expect("it was a place in the list")]);
+                    let took = at - self.asked[usize::try_from(number).expect("it was a place in the list")];
+                    self.plans.add(took);
+                    let law = crowd.roster.law(by);
+                    crowd.observer.iter_mut().for_each(|observer| observer.sample_of(at, "plan_ms", took, by, law));
                     let runs =
                         |host: &NodeId| crowd.roster.number(*host).is_some_and(|it| crowd.roster.seat(it).runs());
                     self.sound += u64::from(hosts.iter().all(runs));
@@ -195,17 +207,21 @@ impl<'a> Placements<'a> {
         }
     }
 
-    fn called_down(&mut self, crowd: &Crowd, at: u64, by: u32, about: u32) {
+    fn called_down(&mut self, crowd: &mut Crowd, at: u64, by: u32, about: u32) {
         let [by_since, about_since] = [by, about].map(|node| self.changed[node as usize]);
         let law = crowd.roster.law(about);
         if self.detection.died_at(about).is_some() {
             if by_since <= about_since && crowd.roster.law(by) == law {
                 let fellows = self.running[&law].iter().filter_map(|node| crowd.roster.number(*node));
                 let were_there = fellows.filter(|node| self.changed[*node as usize] <= about_since);
-                self.detection.noticed(at, by, about, true, || were_there.count());
+                let detected = self.detection.noticed(at, by, about, true, || were_there.collect());
+                if let Some((observer, Detected { took, first })) = crowd.observer.as_mut().zip(detected) {
+                    observer.detected(at, about, law, took, first);
+                }
             }
         } else if crowd.stood.is_some() && by_since.max(about_since) + WELL_AFTER <= at {
             self.detection.mistaken();
+            crowd.observer.iter_mut().for_each(|observer| observer.falsely_down(at, about, law, "well"));
             if self.scenario.check.eviction {
                 let what = format!("it counts node {about} as down, which is well");
                 self.found.violated(Property::Eviction, at, Some(by), what);
@@ -222,6 +238,9 @@ impl Programme for Placements<'_> {
 
     fn step(&mut self, crowd: &mut Crowd) {
         self.hear(crowd);
+        while let Some(observer) = crowd.observer.as_mut().filter(|observer| observer.next() <= crowd.at) {
+            observer.census(self.running.iter().map(|(law, there)| (*law, there.len())));
+        }
         match self.steps.pop().expect("it was planned").2 {
             Step::Look => self.look(crowd),
             Step::Change(node, change) => self.change(crowd, node, change),
@@ -229,7 +248,7 @@ impl Programme for Placements<'_> {
         }
     }
 
-    fn findings(&mut self, crowd: &Crowd) -> Findings {
+    fn findings(&mut self, crowd: &mut Crowd) -> Findings {
         let mut found = std::mem::take(&mut self.found);
         let asked = self.asked.len() as u64;
         self.detection.measures(&mut found.measures);
@@ -239,12 +258,15 @@ impl Programme for Placements<'_> {
         found.counts.extend(self.detection.counts());
         found.counts.extend([("plans", asked), ("plans_unsound", asked - self.sound)]);
         found.counts.insert("nodes_in_plans", self.hosts.len() as u64);
-        let declared = &self.fate.shown[..self.scenario.fault.len()];
-        for idle in declared.iter().filter(|fault| self.scenario.check.faults && fault.touched == 0) {
-            let what = format!("the declared {:?} at {} s touched nothing", idle.what, idle.at_s);
+        for what in timeline::idle(&self.fate.lines, self.scenario) {
             found.violated(Property::Fault, crowd.at, None, what);
         }
-        found.faults = std::mem::take(&mut self.fate.shown);
+        found.faults = std::mem::take(&mut self.fate.lines);
+        if let Some((observer, stood)) = crowd.observer.as_mut().zip(crowd.stood) {
+            for (due, heals, touched) in &self.fate.befell {
+                observer.fault(due, stood + due.after, Some(stood + heals), *touched);
+            }
+        }
         found
     }
 }

@@ -23,11 +23,7 @@ use super::{
     machines::Machines,
     member::{Disk, Member},
 };
-use crate::{
-    clock::Clock,
-    population::{Place, Population},
-    scenario::Scenario,
-};
+use crate::{clock::Clock, population::Population, scenario::Scenario, seating::Place};
 
 /// See the module. The first nodes are numbered in the order in which they start; those that replace others follow.
 pub(super) struct Roster {

@@ -28,7 +28,6 @@ use super::{
 };
 use crate::{
     host::UNARMED,
-    measure::Samples,
     memo::Memo,
     network::{Network, Sent},
     population::{acquaintances, address, terms},
@@ -92,13 +91,20 @@ pub(super) struct Mail {
     events: Vec<(u64, u32, Event)>,
 }
 
+/// A node heard what was said to all.
+pub(super) struct Heard {
+    pub(super) at: u64,
+    pub(super) by: u32,
+    /// So long after it was said.
+    pub(super) after: u64,
+}
+
 /// What a sector counts and measures.
 #[derive(Default)]
 pub(super) struct Tally {
     pub(super) trace: Trace,
     pub(super) traffic: Traffic,
-    /// From when something was said until a node heard it.
-    pub(super) delays: Samples,
+    pub(super) heard: Vec<Heard>,
     pub(super) counts: Counts,
     pub(super) events: u64,
     /// Records that came, new or not.
@@ -370,7 +376,8 @@ impl Turn<'_> {
             Output::Learned(record) => {
                 if let Some((broadcast, said)) = self.roster.said.get(&record.body.subject) {
                     self.member().heard |= 1 << broadcast;
-                    self.sector.tally.delays.add(self.sector.at - said);
+                    let (at, by) = (self.sector.at, self.member().number);
+                    self.sector.tally.heard.push(Heard { at, by, after: at - said });
                 }
             }
             Output::Notice(Notice::Verdict { about, state }) if state != Liveness::Alive => {

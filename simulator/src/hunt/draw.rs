@@ -94,7 +94,7 @@ pub fn breakdowns(seed: u64, load: Load) -> Scenario {
     };
     scenario.check = Checks { faults: false, ..Checks::default() };
     scenario.stop = Stop { at_first_violation: true };
-    scenario.fault = faults(nodes, voters, DURATION_S, None, &mut rng);
+    scenario.fault = faults(nodes, (voters - 1) / 2, DURATION_S, None, &mut rng);
     scenario
 }
 
@@ -105,7 +105,11 @@ pub(crate) fn within(experiment: &Scenario, seed: u64) -> Scenario {
     let voters = scenario.app.iter().map(|app| app.voters).min().unwrap_or(1);
     let nodes = scenario.nodes();
     let mut rng = seed_of(seed).split("within").rng();
-    let mut drawn = faults(nodes, voters, scenario.duration_s, Some(FAULTS_WITHIN), &mut rng);
+    let loses_disks = |fault: &Spanned<Fault>| takes_a_disk(fault.get_ref().what);
+    // Whose disks the experiment takes by itself is not known before the run: then none is taken besides.
+    let has_its_own = scenario.churn.replaced_per_mille > 0 || scenario.fault.iter().any(loses_disks);
+    let disks = if has_its_own { 0 } else { (voters - 1) / 2 };
+    let mut drawn = faults(nodes, disks, scenario.duration_s, Some(FAULTS_WITHIN), &mut rng);
     for fault in drawn.iter_mut().map(Spanned::get_mut).filter(|fault| fault.what == What::Power) {
         if rng.chance(EVERYWHERE_PER_MILLE) {
             fault.who = Select::default();
@@ -136,13 +140,13 @@ fn population(nodes: u64, rng: &mut Rng) -> Vec<Population> {
     groups.collect()
 }
 
-/// So many, or as many as are drawn.
-fn faults(nodes: u64, voters: u32, duration_s: u64, count: Option<u64>, rng: &mut Rng) -> Vec<Spanned<Fault>> {
-    let mut kinds: Vec<What> = KINDS.into_iter().filter(|_| rng.chance(500)).collect();
+/// So many, or as many as are drawn; `disks_left` of them may take a disk.
+fn faults(nodes: u64, mut disks_left: u32, duration_s: u64, count: Option<u64>, rng: &mut Rng) -> Vec<Spanned<Fault>> {
+    let possible: Vec<What> = KINDS.into_iter().filter(|what| disks_left > 0 || !takes_a_disk(*what)).collect();
+    let mut kinds: Vec<What> = possible.iter().copied().filter(|_| rng.chance(500)).collect();
     if kinds.is_empty() {
-        kinds.push(KINDS[index(rng, KINDS.len())]);
+        kinds.push(possible[index(rng, possible.len())]);
     }
-    let mut disks_left = (voters - 1) / 2;
     let count = count.unwrap_or_else(|| 3 + rng.below(FAULTS_MAX - 2));
     let mut faults = Vec::new();
     for _ in 0..count {
@@ -182,12 +186,12 @@ fn add_ailments(faults: &mut Vec<Spanned<Fault>>, nodes: u64, voters: u32, rng: 
 }
 
 const fn takes_a_disk(what: What) -> bool {
-    matches!(what, What::Wipe | What::Replace | What::Leave | What::Rot)
+    matches!(what, What::Wipe | What::Replace | What::Leave | What::Rot | What::Fire)
 }
 
 fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
     let node = |rng: &mut Rng| Some(u32::try_from(rng.below(nodes)).unwrap_or(0));
-    let at_s = 2 + rng.below((duration_s * 9 / 10).max(1));
+    let at_s = (2 + rng.below((duration_s * 9 / 10).max(1))).min(duration_s - 1);
     let at_most = [3, 20, 90][index(rng, 3)];
     let lasts = 1 + rng.below(at_most);
     let who = Select { node: node(rng), ..Select::default() };
@@ -250,6 +254,17 @@ mod tests {
             texts.insert(text);
         }
         assert_eq!(texts.len(), 300);
+    }
+
+    #[test]
+    fn a_short_experiment_that_loses_a_disk_by_itself_loses_no_other_and_stays_one() {
+        let text = "name = \"a\"\nduration_s = 3\npopulation = [{ jurisdiction = \"FR\", operators = 3 }]\n\
+            app = [{ name = \"a\" }]\nfault = [{ at_s = 1, what = \"leave\", who = { node = 0 } }]";
+        let experiment = Scenario::parse(text).expect("it is a scenario");
+        for seed in 0..50 {
+            let drawn = Scenario::parse(&within(&experiment, seed).to_toml()).expect("so is what was drawn");
+            assert_eq!(drawn.fault.iter().filter(|fault| takes_a_disk(fault.get_ref().what)).count(), 1);
+        }
     }
 
     #[test]

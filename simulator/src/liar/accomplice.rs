@@ -82,24 +82,23 @@ impl Accomplice {
 }
 
 impl Lie for Accomplice {
+    fn learn(&mut self, _: &Stage, frame: &Frame) {
+        if let Frame::Birth(birth::Message::Found { genesis, .. }) = frame {
+            self.founded.insert(genesis.cell(), (**genesis).clone());
+        }
+    }
+
     fn arrives(&mut self, stage: &mut Stage, from: NodeId, frame: &Frame, acts: &mut Vec<Act>) -> bool {
-        match frame {
-            Frame::Birth(birth::Message::Found { genesis, .. }) => {
-                self.founded.insert(genesis.cell(), (**genesis).clone());
-            }
-            // Whoever sends entries leads.
-            Frame::Cell { cell, message: cell::Message::Raft { message, .. } } if !message.entries.is_empty() => {
-                if stage.rng.below(ONE_IN) == 0
-                    && let Some(command) =
-                        self.founded.get(cell).and_then(|genesis| Self::repair(stage, *cell, genesis))
-                {
-                    *stage.touched += 1;
-                    let context = Context::until(RequestId::default(), stage.now.instant + PATIENCE).to_wire(stage.now);
-                    let message = cell::Message::Propose { context, command: Box::new(command) };
-                    acts.push(Act::Send(from, Frame::Cell { cell: *cell, message }));
-                }
-            }
-            _ => {}
+        // Whoever sends entries leads.
+        if let Frame::Cell { cell, message: cell::Message::Raft { message, .. } } = frame
+            && !message.entries.is_empty()
+            && stage.rng.below(ONE_IN) == 0
+            && let Some(command) = self.founded.get(cell).and_then(|genesis| Self::repair(stage, *cell, genesis))
+        {
+            *stage.touched += 1;
+            let context = Context::until(RequestId::default(), stage.now.instant + PATIENCE).to_wire(stage.now);
+            let message = cell::Message::Propose { context, command: Box::new(command) };
+            acts.push(Act::Send(from, Frame::Cell { cell: *cell, message }));
         }
         true
     }

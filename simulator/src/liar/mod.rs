@@ -58,6 +58,11 @@ pub(crate) trait Lie {
         Some(frame)
     }
 
+    /// What a frame that came is good to know for; also before the lie begins.
+    fn learn(&mut self, stage: &Stage, frame: &Frame) {
+        let _ = (stage, frame);
+    }
+
     /// A frame came from a peer. `false`: the node inside never hears of it.
     fn arrives(&mut self, stage: &mut Stage, from: NodeId, frame: &Frame, acts: &mut Vec<Act>) -> bool {
         let _ = (stage, from, frame, acts);
@@ -67,6 +72,17 @@ pub(crate) trait Lie {
     /// Once a second.
     fn tick(&mut self, stage: &mut Stage, peers: &[NodeId], acts: &mut Vec<Act>) {
         let _ = (stage, peers, acts);
+    }
+
+    /// Once a second while the lie is not told: what it has begun may be left to end.
+    fn afterwards(&mut self, stage: &Stage, acts: &mut Vec<Act>) {
+        let _ = (stage, acts);
+    }
+
+    /// Whether it keeps a link that the node inside would close.
+    fn clings_to(&self, peer: NodeId) -> bool {
+        let _ = peer;
+        false
     }
 }
 
@@ -82,7 +98,7 @@ pub(crate) fn of(what: scenario::Lie, target: Option<NodeId>) -> Box<dyn Lie> {
         What::Stale => Box::<stale::Stale>::default(),
         What::Silence => Box::new(silence::Silence),
         What::FreeRide => Box::new(free_ride::FreeRide),
-        What::FalseRoot => Box::new(root::FalseRoot::new()),
+        What::FalseRoot => Box::new(root::FalseRoot),
         What::Forgery => Box::new(forgery::Forgery),
         What::Accomplice => Box::<accomplice::Accomplice>::default(),
         What::Sybil | What::Eclipse => Box::new(sybil::Sybil::of(target)),

@@ -4,25 +4,15 @@ use bocage_protocol::{frame::Frame, id::NodeId, membership::Message, random::mix
 
 use super::{Act, Lie, Stage, is_by, with_records};
 
-/// Names tried for one of low rank.
-const TRIED: u64 = 20_000;
+/// What a name of rank 0 begins with, as `membership` ranks them: anybody can work it out.
+const FIRST: u64 = 0x61c8_8646_80b5_83eb;
+const _: () = assert!(mix(FIRST) == 0);
 
-pub(super) struct FalseRoot {
-    root: Option<NodeId>,
-}
+pub(super) struct FalseRoot;
 
-impl FalseRoot {
-    pub(super) const fn new() -> Self {
-        Self { root: None }
-    }
-}
-
-/// The best-ranked of many names, as `membership` ranks them.
 fn outranking() -> NodeId {
-    let rank = |first: &u64| mix(*first);
-    let first = (0..TRIED).min_by_key(rank).unwrap_or(0);
     let mut name = [0; 32];
-    name[..8].copy_from_slice(&first.to_le_bytes());
+    name[..8].copy_from_slice(&FIRST.to_le_bytes());
     NodeId(name)
 }
 
@@ -40,7 +30,7 @@ impl Lie for FalseRoot {
     }
 
     fn tick(&mut self, stage: &mut Stage, peers: &[NodeId], acts: &mut Vec<Act>) {
-        let root = *self.root.get_or_insert_with(outranking);
+        let root = outranking();
         for peer in peers {
             for tier in [Tier::Mesh, Tier::Home] {
                 *stage.touched += 1;

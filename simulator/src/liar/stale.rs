@@ -37,6 +37,10 @@ impl Lie for Stale {
     }
 
     fn tick(&mut self, stage: &mut Stage, _: &[NodeId], acts: &mut Vec<Act>) {
+        self.afterwards(stage, acts);
+    }
+
+    fn afterwards(&mut self, stage: &Stage, acts: &mut Vec<Act>) {
         while self.held.front().is_some_and(|(until, ..)| *until <= stage.now.instant) {
             let Some((_, to, parcel)) = self.held.pop_front() else { return };
             acts.push(Act::Send(to, Frame::Gossip(Message::Records(vec![parcel]))));

@@ -59,7 +59,6 @@ impl Lie for Sybil {
         if !self.deceives(stage, to) {
             return Some(frame);
         }
-        *stage.touched += 1;
         let fellows = self.fellows(stage);
         match &mut frame {
             Frame::Gossip(Message::Part) => return None,
@@ -68,14 +67,17 @@ impl Lie for Sybil {
             Frame::Gossip(Message::Shuffle { contacts, .. }) => *contacts = fellows,
             _ => {}
         }
-        let frame =
-            with_records(frame, |parcel| stage.ring.contains(&NodeId(parcel.signer().0)).then(|| parcel.clone()));
+        let frame = with_records(frame, |parcel| {
+            let is_of_the_ring = stage.ring.contains(&NodeId(parcel.signer().0));
+            *stage.touched += u64::from(!is_of_the_ring);
+            is_of_the_ring.then(|| parcel.clone())
+        });
         let mine = u64::from_be_bytes(stage.identity.node().0[..8].try_into().unwrap_or_default());
         Some(with_headers(frame, |header| (header.subject == mine).then_some(*header)))
     }
 
-    fn arrives(&mut self, stage: &mut Stage, from: NodeId, frame: &Frame, _: &mut Vec<Act>) -> bool {
-        self.accuser.learn(frame);
+    fn learn(&mut self, stage: &Stage, frame: &Frame) {
+        self.accuser.learn(stage, frame);
         match frame {
             Frame::Gossip(Message::Welcome { me, contacts, .. } | Message::Neighbour { me, contacts, .. }) => {
                 self.meet(std::slice::from_ref(me), stage);
@@ -94,6 +96,13 @@ impl Lie for Sybil {
                 self.meet(&[Contact { node, addresses: presence.addresses.clone(), jurisdiction, seen }], stage);
             }
         }
+    }
+
+    fn clings_to(&self, peer: NodeId) -> bool {
+        self.target == Some(peer)
+    }
+
+    fn arrives(&mut self, stage: &mut Stage, from: NodeId, frame: &Frame, _: &mut Vec<Act>) -> bool {
         // The victim may let go; the ring does not, and asks again below.
         !(matches!(frame, Frame::Gossip(Message::Part)) && self.deceives(stage, from))
     }

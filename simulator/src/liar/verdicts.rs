@@ -28,15 +28,6 @@ pub(super) struct FalseVerdicts {
 }
 
 impl FalseVerdicts {
-    /// Learns who is there.
-    pub(super) fn learn(&mut self, frame: &Frame) {
-        for parcel in records(frame).iter().filter(|parcel| parcel.body.kind == Kind::PRESENCE) {
-            if let (Scope::Jurisdiction(law), Some(presence)) = (parcel.body.scope, parcel.content::<Presence>()) {
-                self.known.insert(NodeId(parcel.signer().0), (law, presence.incarnation));
-            }
-        }
-    }
-
     /// Accuses everybody outside the ring, to all these peers.
     pub(super) fn accuse(&mut self, stage: &mut Stage, peers: &[NodeId], acts: &mut Vec<Act>) {
         self.ticks += 1;
@@ -88,9 +79,12 @@ impl Lie for FalseVerdicts {
         }))
     }
 
-    fn arrives(&mut self, _: &mut Stage, _: NodeId, frame: &Frame, _: &mut Vec<Act>) -> bool {
-        self.learn(frame);
-        true
+    fn learn(&mut self, _: &Stage, frame: &Frame) {
+        for parcel in records(frame).iter().filter(|parcel| parcel.body.kind == Kind::PRESENCE) {
+            if let (Scope::Jurisdiction(law), Some(presence)) = (parcel.body.scope, parcel.content::<Presence>()) {
+                self.known.insert(NodeId(parcel.signer().0), (law, presence.incarnation));
+            }
+        }
     }
 
     fn tick(&mut self, stage: &mut Stage, peers: &[NodeId], acts: &mut Vec<Act>) {

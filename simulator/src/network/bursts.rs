@@ -40,8 +40,13 @@ pub(super) enum Fate {
 /// receiver's longest delay of an acknowledgement), and twice as long each further time.
 const RESEND: u64 = 25 * MILLI;
 
-/// A frame is sent again no more often; then it waits for the link's end.
+/// A frame is sent again no more often: then it comes.
 const RESENT_MAX: u32 = 6;
+
+/// How long who sends waits after each loss in a row.
+pub(super) fn waits(round_trip: u64) -> impl Iterator<Item = u64> {
+    (0..RESENT_MAX).map(move |losses| (round_trip + RESEND) << losses)
+}
 
 impl Bursts {
     pub(super) fn new(settings: scenario::Burst, mut rng: Rng) -> Self {
@@ -50,26 +55,37 @@ impl Bursts {
 
     /// What becomes of a frame sent now over a link with this round trip.
     pub(super) fn fate(&mut self, from: u32, to: u32, at: u64, round_trip: u64) -> Fate {
-        let link = mix(self.base ^ mix(u64::from(from) << 32 | u64::from(to)));
-        let weather = self.links.entry((from, to)).or_insert(Weather { bad: true, until: 0, changes: 0 });
-        weather.pass(&self.settings, link, at);
-        let mut weather = *weather;
-        let mut is_lost = |weather: Weather| weather.bad && self.rng.chance(self.settings.loss_per_mille);
-        if self.settings.dropped {
-            return if is_lost(weather) { Fate::Lost } else { Fate::Late(0) };
+        if !self.settings.dropped {
+            return Fate::Late(self.late(from, to, at, round_trip));
         }
-        let mut late = 0;
-        let mut wait = round_trip + RESEND;
-        for _ in 0..RESENT_MAX {
-            if !is_lost(weather) {
+        let (_, weather) = self.weather(from, to, at);
+        if self.loses(weather) { Fate::Lost } else { Fate::Late(0) }
+    }
+
+    /// How much later something comes that is sent again when it is lost.
+    pub(super) fn late(&mut self, from: u32, to: u32, at: u64, round_trip: u64) -> u64 {
+        let ((link, mut weather), mut late) = (self.weather(from, to, at), 0);
+        for wait in waits(round_trip) {
+            if !self.loses(weather) {
                 break;
             }
             late += wait;
-            wait *= 2;
             // By then the burst may be over, or another one under way.
             weather.pass(&self.settings, link, at + late);
         }
-        Fate::Late(late)
+        late
+    }
+
+    /// What a link's times follow from, and how it is at `at`.
+    fn weather(&mut self, from: u32, to: u32, at: u64) -> (u64, Weather) {
+        let link = mix(self.base ^ mix(u64::from(from) << 32 | u64::from(to)));
+        let weather = self.links.entry((from, to)).or_insert(Weather { bad: true, until: 0, changes: 0 });
+        weather.pass(&self.settings, link, at);
+        (link, *weather)
+    }
+
+    fn loses(&mut self, weather: Weather) -> bool {
+        weather.bad && self.rng.chance(self.settings.loss_per_mille)
     }
 }
 

@@ -5,8 +5,8 @@ use toml::Spanned;
 
 use crate::{
     geo::{self, Access, City, Line},
-    population::Place,
     scenario,
+    seating::Place,
 };
 
 /// A node in no city.
@@ -128,7 +128,7 @@ mod tests {
         let scenario = scenario::Scenario::parse(&text).unwrap();
         let mut ground = Ground::new(&scenario.population, &scenario.network).unwrap();
         let population = crate::population::Population::new(&scenario, bocage_protocol::random::Seed([1; 32]));
-        for place in &population.places {
+        for place in &population.seating.places {
             ground.join(place);
         }
         ground

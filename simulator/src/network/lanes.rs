@@ -11,18 +11,29 @@ use crate::geo::Line;
 pub(super) struct Lanes {
     nodes: Vec<Lane>,
     flows: Vec<Flow>,
+    throttles: Vec<Throttle>,
     /// When flows were last moved on.
     moved_at: u64,
     /// Raised whenever flows begin, end or change: what was planned before is stale.
     pub(super) ticket: u32,
 }
 
+/// A fault lets some nodes carry no more.
+#[derive(Clone, Debug)]
+struct Throttle {
+    fault: usize,
+    whom: Vec<bool>,
+    mbit: u64,
+    /// So many took longer for it.
+    frames: u64,
+}
+
 /// Of one node.
 #[derive(Clone, Copy, Debug, Default)]
 struct Lane {
     line: Option<Line>,
-    /// A fault lets it carry no more, in Mbit/s.
-    throttled: Option<(usize, u64)>,
+    /// The narrowest of its throttles, in Mbit/s.
+    throttled: Option<u64>,
     /// When the line will have carried everything there is, up and down.
     free: [u64; 2],
     /// Transfers under way, up and down.
@@ -56,25 +67,46 @@ const BUFFER_KIB: u64 = 1_024;
 const KBIT_MIN: u64 = 8;
 
 impl Lanes {
-    pub(super) fn join(&mut self, line: Option<Line>) {
-        self.nodes.push(Lane { line, ..Lane::default() });
+    /// `befalls`: whether a fault, by its number, does.
+    pub(super) fn join(&mut self, line: Option<Line>, befalls: impl Fn(usize) -> bool) {
+        self.throttles.iter_mut().for_each(|throttle| throttle.whom.push(befalls(throttle.fault)));
+        self.nodes.push(Lane { line, throttled: narrowest(&self.throttles, self.nodes.len()), ..Lane::default() });
     }
 
-    /// A fault bounds what nodes carry, or no longer does.
-    pub(super) fn throttle(&mut self, fault: usize, whom: impl Iterator<Item = u32>, mbit: u64, at: u64) {
-        self.move_on(at);
-        for node in whom {
-            self.nodes[node as usize].throttled = Some((fault, mbit));
-        }
-        self.share();
+    /// A fault bounds what nodes carry.
+    pub(super) fn throttle(&mut self, fault: usize, whom: Vec<bool>, mbit: u64, at: u64) {
+        self.throttles.push(Throttle { fault, whom, mbit, frames: 0 });
+        self.throttles_change(at);
+    }
+
+    /// How many frames took longer for it.
+    pub(super) fn throttled(&self, fault: usize) -> u64 {
+        self.throttles.iter().filter(|throttle| throttle.fault == fault).map(|throttle| throttle.frames).sum()
     }
 
     pub(super) fn unthrottle(&mut self, fault: usize, at: u64) {
+        self.throttles.retain(|throttle| throttle.fault != fault);
+        self.throttles_change(at);
+    }
+
+    fn throttles_change(&mut self, at: u64) {
         self.move_on(at);
-        for lane in self.nodes.iter_mut().filter(|lane| lane.throttled.is_some_and(|(by, _)| by == fault)) {
-            lane.throttled = None;
+        for (node, lane) in self.nodes.iter_mut().enumerate() {
+            lane.throttled = narrowest(&self.throttles, node);
         }
         self.share();
+    }
+
+    /// A frame takes its turn at a line that carries so much; when it is through.
+    fn carry(&mut self, node: u32, way: usize, kbit: u64, at: u64, size_bytes: u64) -> u64 {
+        let lane = &mut self.nodes[node as usize];
+        if let Some(mbit) = lane.throttled.filter(|mbit| lane.mbit_of_line(way).is_none_or(|line| *mbit < line)) {
+            for throttle in self.throttles.iter_mut().filter(|it| it.mbit == mbit && it.whom[node as usize]) {
+                throttle.frames += 1;
+            }
+        }
+        lane.free[way] = lane.free[way].max(at) + lane.takes(way, kbit, size_bytes);
+        lane.free[way]
     }
 
     /// Whether a node's line has a bound at all.
@@ -85,7 +117,7 @@ impl Lanes {
 
     /// When a frame handed over at `at` has left its node; none if its buffer has no room.
     pub(super) fn leaves(&mut self, node: u32, at: u64, size_bytes: u64) -> Option<u64> {
-        let lane = &mut self.nodes[node as usize];
+        let lane = &self.nodes[node as usize];
         let Some(kbit) = lane.kbit(UP) else { return Some(at) };
         let waits = lane.free[UP].saturating_sub(at);
         let buffer = lane.buffer_bytes(UP).saturating_sub(size_bytes);
@@ -93,16 +125,16 @@ impl Lanes {
         if waits > 0 && waits > lane.takes(UP, kbit, buffer) {
             return None;
         }
-        Some(lane.carry(UP, kbit, at, size_bytes))
+        Some(self.carry(node, UP, kbit, at, size_bytes))
     }
 
     /// When a frame that came to the far end of a node's line at `at` has come through, and whether it was held back.
     pub(super) fn comes(&mut self, node: u32, at: u64, size_bytes: u64) -> (u64, bool) {
-        let lane = &mut self.nodes[node as usize];
+        let lane = &self.nodes[node as usize];
         let Some(kbit) = lane.kbit(DOWN) else { return (at, false) };
         let waits = lane.free[DOWN].saturating_sub(at);
         let held = waits > lane.takes(DOWN, kbit, lane.buffer_bytes(DOWN));
-        (lane.carry(DOWN, kbit, at, size_bytes), held)
+        (self.carry(node, DOWN, kbit, at, size_bytes), held)
     }
 
     /// A transfer begins.
@@ -158,14 +190,21 @@ impl Lanes {
 /// A bit at one kbit/s takes a millisecond.
 const NANOS_A_KBIT: u64 = 1_000_000;
 
+fn narrowest(throttles: &[Throttle], node: usize) -> Option<u64> {
+    throttles.iter().filter(|throttle| throttle.whom[node]).map(|throttle| throttle.mbit).min()
+}
+
 impl Lane {
+    fn mbit_of_line(&self, way: usize) -> Option<u64> {
+        self.line.map(|line| if way == UP { line.up_mbit } else { line.down_mbit })
+    }
+
     /// What it carries; none if it has no bound.
     fn kbit(&self, way: usize) -> Option<u64> {
-        let of_line = self.line.map(|line| if way == UP { line.up_mbit } else { line.down_mbit });
-        let mbit = match (of_line, self.throttled) {
-            (Some(line), Some((_, throttled))) => line.min(throttled),
+        let mbit = match (self.mbit_of_line(way), self.throttled) {
+            (Some(line), Some(throttled)) => line.min(throttled),
             (Some(line), None) => line,
-            (None, Some((_, throttled))) => throttled,
+            (None, Some(throttled)) => throttled,
             (None, None) => return None,
         };
         Some(mbit * 1_000)
@@ -180,11 +219,6 @@ impl Lane {
     /// How long the line takes for so many bytes: all frames together are one more among its transfers.
     fn takes(&self, way: usize, kbit: u64, size_bytes: u64) -> u64 {
         size_bytes * 8 * NANOS_A_KBIT * (1 + self.flows[way]) / kbit
-    }
-
-    fn carry(&mut self, way: usize, kbit: u64, at: u64, size_bytes: u64) -> u64 {
-        self.free[way] = self.free[way].max(at) + self.takes(way, kbit, size_bytes);
-        self.free[way]
     }
 }
 
@@ -206,7 +240,7 @@ mod tests {
         let mut lanes = Lanes::default();
         let classes = [Some(Access::Dsl), Some(Access::Datacentre), Some(Access::Datacentre), None];
         for class in classes {
-            lanes.join(class.map(Access::line));
+            lanes.join(class.map(Access::line), |_| false);
         }
         lanes
     }
@@ -254,9 +288,10 @@ mod tests {
     #[test]
     fn a_throttled_node_is_slow_until_its_fault_is_over() {
         let mut lanes = lanes();
-        lanes.throttle(4, [3, 1].into_iter(), 1, 0);
+        lanes.throttle(4, vec![false, true, false, true], 1, 0);
         assert_eq!(lanes.leaves(3, 0, 12_500), Some(100 * MILLI));
         assert!(lanes.bounds(3));
+        assert_eq!(lanes.throttled(4), 1);
         lanes.unthrottle(4, 100 * MILLI);
         assert_eq!(lanes.leaves(3, 0, 12_500), Some(0));
         assert!(!lanes.bounds(3));

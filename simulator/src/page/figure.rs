@@ -81,6 +81,15 @@ impl Axis {
         if self.tenfold { value.max(0.1).log10() } else { value }
     }
 
+    /// How many numbers stand at it, at most: of a tenfold one no more than it has powers of ten.
+    fn labels(self, range: &Range<f64>) -> usize {
+        if self.tenfold {
+            (0..10).filter(|power| range.start + f64::from(*power) <= range.end).count().max(2)
+        } else {
+            10
+        }
+    }
+
     /// What stands at a place of it.
     fn shown(self, place: f64) -> String {
         number(if self.tenfold { 10_f64.powf(place) } else { place })
@@ -112,10 +121,14 @@ impl Figure {
                 .x_label_area_size(42)
                 .y_label_area_size(64)
                 .build_cartesian_2d(across.clone(), up.clone())?;
-            for mark in &self.marks {
+            for (number, mark) in (0..).zip(&self.marks) {
                 let until = mark.until.unwrap_or(mark.from).min(across.end).max(mark.from + across.end / 400.0);
                 let band = ShapeStyle::from(&RGBColor(200, 60, 60).mix(0.13)).filled();
                 chart.draw_series([Rectangle::new([(mark.from, up.start), (until, up.end)], band)])?;
+                // Each a line above the last, for bands overlap.
+                let height = up.start + (up.end - up.start) * 0.055 * f64::from(1 + number % 6);
+                let style = ("sans-serif", 11).into_font().color(&RGBColor(160, 40, 40));
+                chart.draw_series([Text::new(format!(" {}", mark.what), (mark.from, height), style)])?;
             }
             let faint = RGBColor(128, 128, 128).mix(0.25);
             chart
@@ -127,6 +140,7 @@ impl Figure {
                 .y_desc(self.y.label())
                 .label_style(("sans-serif", 13))
                 .axis_desc_style(("sans-serif", 14))
+                .x_labels(self.x.labels(&across))
                 .x_label_formatter(&|x| self.x.shown(*x))
                 .y_label_formatter(&|y| self.y.shown(*y))
                 .draw()?;
@@ -232,7 +246,7 @@ fn number(value: f64) -> String {
     match value.abs() {
         size if size >= 100.0 || value == 0.0 => format!("{value:.0}"),
         size if size >= 1.0 => format!("{value:.1}").trim_end_matches(".0").to_owned(),
-        _ => format!("{value:.3}").trim_end_matches('0').to_owned(),
+        _ => format!("{value:.3}").trim_end_matches('0').trim_end_matches('.').to_owned(),
     }
 }
 

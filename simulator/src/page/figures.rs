@@ -2,7 +2,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::figure::{Axis, Figure, Line, Mark};
-use crate::results::Row;
+use crate::{results::Row, timeline::CHURN};
 
 /// A figure with more lines shows none of them.
 const LINES_MAX: usize = 14;
@@ -48,13 +48,16 @@ pub(crate) fn all(variants: &[OfVariant]) -> Vec<Figure> {
         ),
         over_time(variants, "availability", "Availability by country", "availability", Label::Law, &marks)
             .map(|figure| Figure {
-                caption: "Of clients' attempts that began within each interval at an edge there, the share that was answered; \
-                          mean over the runs; no line where there was none. Shaded: faults that all variants have."
+                caption: "Of clients' attempts at an edge there that began within each interval, or waited all through it, the share \
+                          that was answered; mean over the runs; no line where there was none, as where no edge runs. Shaded: declared \
+                          faults that all variants have."
                     .into(),
                 y: axis("answered", "1"),
                 ..figure
             }),
         latency(variants),
+        samples(variants, "broadcast", "Time until a broadcast is heard", "By each node, of each broadcast.", &[("broadcast_ms", "")]),
+        samples(variants, "plans", "Time to make a plan", "From when a node was asked where an app would go.", &[("plan_ms", "")]),
         over_time(variants, "bytes", "Bytes that a node sends", "sent_bytes_per_node_s", Label::Law, &marks).map(
             |figure| Figure {
                 caption: "By node and second, mean over the nodes of a jurisdiction and over the runs.".into(),
@@ -108,34 +111,29 @@ pub(crate) fn all(variants: &[OfVariant]) -> Vec<Figure> {
 
 /// The faults that befall all variants alike, begin and end.
 fn marks(variants: &[OfVariant]) -> Vec<Mark> {
-    /// Random churn is too much to shade.
-    const MARKS_MAX: usize = 40;
     let Some((first, others)) = variants.split_first() else { return Vec::new() };
     let mut marks = marks_of(first);
     for other in others {
         let theirs = marks_of(other);
         marks.retain(|mark| theirs.contains(mark));
     }
-    if marks.len() > MARKS_MAX { Vec::new() } else { marks }
+    marks
 }
 
-/// Those of a variant's first run: the same in all its runs where the scenario names whom and when.
+/// The declared ones, by a variant's first run: they are the same in all. Churn is too much to shade.
 fn marks_of(variant: &OfVariant) -> Vec<Mark> {
     let seed = variant.rows.first().map(|row| row.seed);
-    let mut marks: Vec<Mark> = Vec::new();
-    for row in variant.rows.iter().filter(|row| Some(row.seed) == seed) {
-        let what = row.kind.as_deref().unwrap_or_default();
-        match &*row.measure {
-            "fault_begins" => marks.push(Mark { what: what.to_owned(), from: row.time_s, until: None }),
-            "fault_heals" => {
-                if let Some(mark) = marks.iter_mut().find(|mark| mark.what == what && mark.until.is_none()) {
-                    mark.until = Some(row.time_s);
-                }
-            }
-            _ => {}
-        }
-    }
-    marks
+    let of = |measure: &'static str| {
+        let is_meant = move |row: &&Row| row.measure == measure && row.by.as_deref().is_some_and(|by| by != CHURN);
+        variant.rows.iter().take_while(move |row| Some(row.seed) == seed).filter(is_meant)
+    };
+    let healed: BTreeMap<_, f64> = of("fault_heals").map(|row| (&row.by, row.time_s)).collect();
+    let mark = |row: &Row| Mark {
+        what: row.kind.as_deref().unwrap_or_default().to_owned(),
+        from: row.time_s,
+        until: healed.get(&row.by).copied(),
+    };
+    of("fault_begins").map(mark).collect()
 }
 
 fn line_name(variants: &[OfVariant], variant: &str, of: &str) -> String {
@@ -191,7 +189,9 @@ fn latency(variants: &[OfVariant]) -> Option<Figure> {
     let mut lines = Vec::new();
     for variant in variants {
         for kind in ["write", "read"] {
-            let of_kind = |row: &&Row| row.measure == "operation_ms" && row.kind.as_deref() == Some(kind);
+            let of_kind = |row: &&Row| {
+                matches!(&*row.measure, "operation_ms" | "abandoned_ms") && row.kind.as_deref() == Some(kind)
+            };
             let values = variant.rows.iter().filter(of_kind).map(|row| row.value);
             lines.push(cumulated(line_name(variants, &variant.name, kind), values));
         }
@@ -199,7 +199,7 @@ fn latency(variants: &[OfVariant]) -> Option<Figure> {
     figure(Figure {
         name: "latency",
         title: "What clients wait for",
-        caption: "An operation from its first attempt to its answer, repetitions included.".into(),
+        caption: "An operation from its first attempt to its answer, repetitions included; one that had none in the end, until then.".into(),
         x: Axis { tenfold: true, ..axis("time", "ms") },
         y: SHARE,
         steps: true,
@@ -301,7 +301,8 @@ fn counted(
     marks: &[Mark],
 ) -> Option<Figure> {
     let mut lines = Vec::new();
-    for variant in variants {
+    // A crowd has no cells, of which none would be news.
+    for variant in variants.iter().filter(|variant| variant.rows.iter().any(|row| row.measure == "sent_frames")) {
         let mut times: Vec<f64> =
             variant.rows.iter().filter(|row| row.measure == measure).map(|row| row.time_s).collect();
         times.sort_unstable_by(f64::total_cmp);
@@ -348,6 +349,17 @@ mod tests {
         break_off(&mut points, 1.0);
         assert_eq!((points.len(), points[2].0), (5, 3.0));
         assert!(points[2].1.is_nan());
+    }
+
+    #[test]
+    fn each_declared_fault_is_marked_until_its_own_end_however_much_churn_there_is() {
+        let row = |time_s, measure, by: &'static str| Row::new(1, time_s, measure, 1.0).of("crash").by(by);
+        let mut rows = vec![row(1.0, "fault_begins", CHURN); 100];
+        rows.extend([row(5.0, "fault_begins", "fault.0"), row(20.0, "fault_begins", "fault.1")]);
+        rows.extend([row(25.0, "fault_heals", "fault.1"), row(60.0, "fault_heals", "fault.0")]);
+        let marks = marks(&[OfVariant { name: "base".into(), runs: 1, rows }]);
+        let times: Vec<_> = marks.iter().map(|mark| (mark.from, mark.until)).collect();
+        assert_eq!(times, [(5.0, Some(60.0)), (20.0, Some(25.0))]);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use crate::{
     Scenario,
     results::{
         Kept, ResultsError,
-        folder::{self, Folder},
+        folder::{self, Folder, MANIFEST},
         kept,
         runs::{RUNS, missed as missed_by},
     },
@@ -29,6 +29,8 @@ struct Page<'a> {
     scenario: &'a str,
     story: String,
     runs: usize,
+    /// The sweep was broken off, or still goes on.
+    unfinished: bool,
     violated: usize,
     seeds: String,
     kept: &'a [Kept],
@@ -58,18 +60,14 @@ pub fn write_report(path: &Path) -> Result<usize, ResultsError> {
     let runs = kept(path)?;
     let folder = Folder::open(path)?;
     let beside = Folder::open(&folder.path(FIGURES))?;
-    let mut of_variants: BTreeMap<&str, OfVariant> = BTreeMap::new();
-    for run in &runs {
-        let variant = run.manifest.variant.as_str();
-        let of = of_variants.entry(variant).or_insert_with(|| OfVariant {
-            name: variant.to_owned(),
-            runs: 0,
-            rows: Vec::new(),
-        });
-        of.runs += 1;
-        of.rows.extend(run.rows()?);
+    let mut of_variants = Vec::new();
+    for runs in runs.chunk_by(|one, other| one.manifest.variant == other.manifest.variant) {
+        let mut rows = Vec::new();
+        for run in runs {
+            rows.extend(run.rows()?);
+        }
+        of_variants.push(OfVariant { name: runs[0].manifest.variant.clone(), runs: runs.len(), rows });
     }
-    let of_variants: Vec<OfVariant> = of_variants.into_values().collect();
     let mut figures = Vec::new();
     for figure in figures::all(&of_variants) {
         let failed = |what: String| ResultsError::Unreadable { path: beside.path(figure.name), what };
@@ -112,6 +110,7 @@ fn page(path: &Path, runs: &[Kept], figures: Vec<Shown>) -> Result<String, Resul
         scenario: &first.scenario,
         story,
         runs: runs.len(),
+        unfinished: path.join(RUNS).is_dir() && !path.join(MANIFEST).is_file(),
         violated: runs.iter().filter(|run| run.manifest.ended != "well").count(),
         seeds,
         kept: runs,

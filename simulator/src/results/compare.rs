@@ -24,6 +24,8 @@ pub struct Comparison {
     pub pairs: u64,
     /// Seeds that only one of them has; they are left out.
     pub unpaired: u64,
+    /// Of the pairs, the runs of A and of B in which something was violated. They are compared all the same, though they may have ended early.
+    pub violated: [u64; 2],
     /// Each measure that both took with a seed of both.
     pub measures: BTreeMap<String, Compared>,
     /// Measures that one took with seeds with which the other did not: deaths that were detected in A alone, say.
@@ -70,10 +72,14 @@ pub fn compare(a: &Path, b: &Path) -> Result<Comparison, ResultsError> {
     let name = |runs: &[Kept]| format!("{} ({})", runs[0].manifest.scenario, runs[0].manifest.variant);
     let (name_a, name_b) = (name(&runs_a), name(&runs_b));
     let mut of_b: BTreeMap<u64, Kept> = runs_b.into_iter().map(|run| (run.manifest.seed, run)).collect();
-    let (mut pairs, mut unpaired) = (Vec::new(), 0);
+    let (mut pairs, mut unpaired, mut violated) = (Vec::new(), 0, [0; 2]);
     for run in runs_a {
         match of_b.remove(&run.manifest.seed) {
-            Some(other) => pairs.push((run.manifest.measures, other.manifest.measures)),
+            Some(other) => {
+                violated[0] += u64::from(run.manifest.ended != "well");
+                violated[1] += u64::from(other.manifest.ended != "well");
+                pairs.push((run.manifest.measures, other.manifest.measures));
+            }
             None => unpaired += 1,
         }
     }
@@ -83,7 +89,7 @@ pub fn compare(a: &Path, b: &Path) -> Result<Comparison, ResultsError> {
         return Err(ResultsError::Unreadable { path: b.to_owned(), what });
     }
     let (measures, one_sided) = paired(&pairs);
-    Ok(Comparison { a: name_a, b: name_b, pairs: pairs.len() as u64, unpaired, measures, one_sided })
+    Ok(Comparison { a: name_a, b: name_b, pairs: pairs.len() as u64, unpaired, violated, measures, one_sided })
 }
 
 /// Those of a run, by name.
@@ -166,6 +172,12 @@ impl Comparison {
         let mut text = format!("A  {}\nB  {}\n{} seeds in both", self.a, self.b, self.pairs);
         if self.unpaired > 0 {
             write!(text, ", {} in one only and left out", self.unpaired).expect("a String takes every line");
+        }
+        if let [a, b] = self.violated
+            && a + b > 0
+        {
+            write!(text, "\nVIOLATED in {a} runs of A and {b} of B: what these measured counts below")
+                .expect("a String takes every line");
         }
         let heads = ["A", "B", "B − A", "95 % interval of it", "effect"];
         writeln!(

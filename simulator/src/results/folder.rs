@@ -1,6 +1,7 @@
 //! A folder of results: made before anything is computed, so that no run is lost to a typo; written file by file, each whole
 //! or not at all; finished by its manifest.
 use std::{
+    ffi::OsString,
     fs, io,
     path::{Path, PathBuf},
 };
@@ -49,6 +50,14 @@ pub enum ResultsError {
         /// What is wrong with it.
         what: String,
     },
+    /// The file of a run is not what was written.
+    #[error("{}: {what}. If it is of a sweep, delete it and do the sweep again: that repeats this run alone", path.display())]
+    Damaged {
+        /// Which.
+        path: PathBuf,
+        /// What is wrong with it.
+        what: String,
+    },
     /// The folder is of a sweep that was begun otherwise.
     #[error("{} is of a sweep that differs from this one: {what}. Take another folder", path.display())]
     Differs {
@@ -80,11 +89,12 @@ pub(crate) struct Folder {
 }
 
 impl Folder {
-    /// A folder that is new or empty.
-    pub(crate) fn new(path: &Path) -> Result<Self, ResultsError> {
+    /// A folder that is new, or holds nothing but files of these names, whole or in part.
+    pub(crate) fn new(path: &Path, ours: &[&str]) -> Result<Self, ResultsError> {
         let this = Self::open(path)?;
         let mut entries = fs::read_dir(path).map_err(|why| ResultsError::io("read", path, why))?;
-        match entries.next() {
+        let is_ours = |name: OsString| ours.iter().any(|ours| name == *ours || name == *part(ours));
+        match entries.find(|entry| !entry.as_ref().is_ok_and(|entry| is_ours(entry.file_name()))) {
             Some(_) => Err(ResultsError::Exists { path: path.to_owned() }),
             None => Ok(this),
         }
@@ -100,10 +110,20 @@ impl Folder {
         self.path.join(name)
     }
 
+    /// Removes a file, if it is there.
+    pub(crate) fn remove(&self, name: &str) -> Result<(), ResultsError> {
+        match fs::remove_file(self.path(name)) {
+            Err(why) if why.kind() != io::ErrorKind::NotFound => {
+                Err(ResultsError::io("removed", &self.path(name), why))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Writes a file: under its name lies all of it or nothing, whenever the process or the machine ends.
     pub(crate) fn write(&self, name: &str, bytes: &[u8]) -> Result<(), ResultsError> {
         let path = self.path(name);
-        let beside = self.path(&format!(".{name}.part"));
+        let beside = self.path(&part(name));
         let write = || {
             let mut file = fs::File::create(&beside)?;
             io::Write::write_all(&mut file, bytes)?;
@@ -116,6 +136,11 @@ impl Folder {
             ResultsError::io("written", &path, why)
         })
     }
+}
+
+/// What a file is called while it is written.
+fn part(name: &str) -> String {
+    format!(".{name}.part")
 }
 
 /// Reads a file of results.

@@ -71,7 +71,7 @@ fn together(
     runs: BTreeMap<u64, Measured>,
     folder: Option<&Folder>,
 ) -> Result<Gathered, ResultsError> {
-    let mut table = Parquet::new(None);
+    let mut table = Parquet::new();
     let mut told = Vec::new();
     for measured in runs.into_values() {
         if let Some(folder) = folder {

@@ -35,6 +35,11 @@ use table::Parquet;
 /// The variant of a scenario as it stands.
 const BASE: &str = "base";
 
+const SCENARIO: &str = "scenario.toml";
+
+/// What a run that did not end may have left.
+const BEFORE_THE_MANIFEST: [&str; 4] = [SCENARIO, "measures.parquet", "measures.csv", "report.json"];
+
 /// A run with its rows.
 #[derive(Clone, Debug)]
 pub struct Measured {
@@ -64,10 +69,12 @@ pub fn run_into(
     Ok(Some(measured.report))
 }
 
-/// The folder, before anything is run: with the scenario in it.
-fn begin(experiment: &Experiment, folder: &Path) -> Result<Folder, ResultsError> {
-    let folder = Folder::new(folder)?;
-    folder.write("scenario.toml", experiment.scenario().to_toml().as_bytes())?;
+/// The folder, before anything is run: with the scenario in it. One in which a run of the same scenario did not end is taken again.
+fn begin(experiment: &Experiment, path: &Path) -> Result<Folder, ResultsError> {
+    let scenario = experiment.scenario().to_toml();
+    let is_begun = folder::read(&path.join(SCENARIO)).is_ok_and(|there| there == scenario.as_bytes());
+    let folder = Folder::new(path, if is_begun { &BEFORE_THE_MANIFEST } else { &[] })?;
+    folder.write(SCENARIO, scenario.as_bytes())?;
     Ok(folder)
 }
 
@@ -98,7 +105,5 @@ fn base(experiment: &Experiment, measured: &Measured) -> Manifest {
 
 /// The Parquet file of one run, its manifest within.
 pub(crate) fn parquet(path: &Path, manifest: &Manifest, rows: &[Row]) -> Result<Vec<u8>, ResultsError> {
-    let mut table = Parquet::new(Some(manifest.to_json()));
-    let added = table.add(&manifest.variant, rows);
-    added.and_then(|()| table.finish()).map_err(|error| ResultsError::table(path, &error))
+    Parquet::of_run(manifest.to_json(), &manifest.variant, rows).map_err(|error| ResultsError::table(path, &error))
 }

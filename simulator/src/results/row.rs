@@ -18,7 +18,7 @@ pub struct Row {
     pub node: Option<u32>,
     /// What kind: of operation, of fault, of what is concentrated.
     pub kind: Option<Cow<'static, str>>,
-    /// Of a concentration: among whom.
+    /// Of a concentration: among whom. Of a fault: which one, `fault.0` or `churn`.
     pub by: Option<Cow<'static, str>>,
     /// The number.
     pub value: f64,
@@ -46,15 +46,16 @@ impl Row {
         self
     }
 
-    pub(crate) fn by(mut self, by: &'static str) -> Self {
+    pub(crate) fn by(mut self, by: impl Into<Cow<'static, str>>) -> Self {
         self.by = Some(by.into());
         self
     }
 }
 
 /// Every measure with its unit and what it says.
-pub const MEASURES: [(&str, &str, &str); 25] = [
+pub const MEASURES: [(&str, &str, &str); 28] = [
     ("operation_ms", "ms", "A client's operation (kind: write, read), from its first attempt to its answer."),
+    ("abandoned_ms", "ms", "An operation (kind: write, read) that had no answer in the end: how long it had waited."),
     ("acknowledged", "1", "Operations answered within the interval (kind: write, read), by the edge's jurisdiction."),
     (
         "failed",
@@ -64,7 +65,7 @@ pub const MEASURES: [(&str, &str, &str); 25] = [
     (
         "availability",
         "1",
-        "Of the attempts that began within the interval at edges there, the share that was answered.",
+        "Of the attempts that began within the interval at edges there, or waited all through it, the share that was answered.",
     ),
     ("live_nodes", "1", "Nodes that run at the end of the interval."),
     (
@@ -87,6 +88,8 @@ pub const MEASURES: [(&str, &str, &str); 25] = [
     ("converge_ms", "ms", "From when all faults were over until every node knew the same and every app took writes."),
     ("offer_known_ms", "ms", "From an offer's change until 99 % of the honest nodes concerned knew it."),
     ("rejoin_ms", "ms", "From a process's start until it had its first peer."),
+    ("broadcast_ms", "ms", "In a crowd: from when something was said to all until a node heard it. One row each."),
+    ("plan_ms", "ms", "In a crowd: from when a node was asked where an app would go until it said. One row each."),
     ("repair", "1", "A replica was opened to mend a cell: one row each, on its node."),
     (
         "recovery_bytes_per_s",
@@ -101,8 +104,8 @@ pub const MEASURES: [(&str, &str, &str); 25] = [
     ("largest_share", "1", "The largest party's share (kind: nodes, votes, leases; by: operator, jurisdiction)."),
     ("herfindahl", "1", "The sum of the squares of all shares: 1 if one party has all."),
     ("nakamoto", "1", "How few parties together hold more than half."),
-    ("fault_begins", "1", "A fault began (kind: which); the value is what it touched."),
-    ("fault_heals", "1", "A fault was over."),
+    ("fault_begins", "1", "A fault began (by: fault.0 and so on, or churn); the value is all that it touched."),
+    ("fault_heals", "1", "A fault was over. Those that are for ever have none."),
 ];
 
 /// The unit of a measure, as UCUM has it; `None` of no measure.

@@ -26,16 +26,16 @@ pub struct Kept {
 impl Kept {
     /// The Parquet file of one run.
     pub(crate) fn open(path: &Path) -> Result<Self, ResultsError> {
-        let unreadable = |what: String| ResultsError::Unreadable { path: path.to_owned(), what };
-        let bytes = folder::read(path)?;
-        let run = table::run_of(&bytes).map_err(|error| unreadable(error.to_string()))?;
-        let manifest = serde_json::from_str(&run).map_err(|error| unreadable(format!("its manifest: {error}")))?;
+        let damaged = |what: String| ResultsError::Damaged { path: path.to_owned(), what };
+        let run = table::run_of(folder::read(path)?).map_err(|error| damaged(error.to_string()))?;
+        let manifest = serde_json::from_str(&run).map_err(|error| damaged(format!("its manifest: {error}")))?;
         Ok(Self { manifest, path: path.to_owned() })
     }
 
     /// Its rows.
     pub(crate) fn rows(&self) -> Result<Vec<Row>, ResultsError> {
-        table::read(folder::read(&self.path)?).map_err(|error| ResultsError::table(&self.path, &error))
+        let rows = table::read(folder::read(&self.path)?);
+        rows.map_err(|error| ResultsError::Damaged { path: self.path.clone(), what: error.to_string() })
     }
 }
 
@@ -62,13 +62,18 @@ pub fn kept(path: &Path) -> Result<Vec<Kept>, ResultsError> {
     let mut all = BTreeMap::new();
     for file in found {
         let kept = Kept::open(&file)?;
-        all.insert((kept.manifest.variant.clone(), kept.manifest.seed), kept);
+        all.insert((in_order(&kept.manifest.variant), kept.manifest.seed), kept);
     }
     if all.is_empty() {
         let what = "there are no results in it: name a folder that sim run --out or sim sweep --out made".to_owned();
         return Err(ResultsError::Unreadable { path: path.to_owned(), what });
     }
     Ok(all.into_values().collect())
+}
+
+/// Names of variants in the order of their numbers: `probe_ms=500` before `probe_ms=1000`.
+fn in_order(variant: &str) -> Vec<(Option<u64>, String)> {
+    variant.split([',', '=']).map(|part| (part.parse().ok(), part.to_owned())).collect()
 }
 
 /// What a scenario expects on the average of its runs and did not come true.

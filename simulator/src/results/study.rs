@@ -76,6 +76,8 @@ pub struct OfVariant {
     pub missed: Vec<String>,
     /// The trace hash of each seed.
     pub trace_hashes: BTreeMap<u64, String>,
+    /// Another variant that had the very same runs: what tells the two apart has no effect on any node.
+    pub same_as: Option<String>,
 }
 
 impl Swept {
@@ -125,12 +127,22 @@ pub fn sweep_into(
         let file = folder.path(RUNS).join(&variant.name).join(format!("{seed}.parquet"));
         if file.exists() {
             // A file that is there is whole; one that is not says so here, not in the end.
-            Kept::open(&file)?;
+            let Manifest { variant: of, seed: with, .. } = Kept::open(&file)?.manifest;
+            if (&of, with) != (&variant.name, *seed) {
+                return Err(ResultsError::Damaged {
+                    path: file,
+                    what: format!("it is the run of {of} with seed {with}"),
+                });
+            }
         } else {
             missing.push((*variant, *seed));
         }
     }
     let found = all.len() - missing.len();
+    if !missing.is_empty() {
+        // It would say that the sweep has ended.
+        folder.remove(MANIFEST)?;
+    }
     progress(found, all.len(), found);
     run_all(experiment, &missing, &folder, threads, &|done| progress(found + done, all.len(), found))?;
     let wanted: BTreeSet<(&str, u64)> = all.iter().map(|(variant, seed)| (variant.name.as_str(), *seed)).collect();
@@ -231,7 +243,7 @@ fn close(
     let (file, part) = (folder.path("measures.csv"), folder.path(".measures.csv.part"));
     let failed = |why| ResultsError::io("written", &file, why);
     let mut writer = csv::Writer::from_writer(io::BufWriter::new(fs::File::create(&part).map_err(failed)?));
-    let mut whole = Parquet::new(None);
+    let mut whole = Parquet::new();
     let mut summary = csv::Writer::from_writer(Vec::new());
     summary.write_record(["variant", "seed", "measure", "unit", "value"]).map_err(|error| failed(error.into()))?;
     for (number, run) in runs.iter().enumerate() {
@@ -253,6 +265,11 @@ fn close(
         of.missed.extend(missed.remove(variant).unwrap_or_default());
         swept.violated += violated;
         swept.crashed += u64::from(ended == "crashed");
+    }
+    let mut first_with = BTreeMap::new();
+    for (name, of) in &mut swept.variants {
+        let first = first_with.entry(of.trace_hashes.clone()).or_insert(name);
+        of.same_as = (*first != name).then(|| (*first).clone());
     }
     let mut buffered = writer.into_inner().map_err(|error| failed(error.into_error()))?;
     let synced = buffered.flush().and_then(|()| buffered.get_ref().sync_all());

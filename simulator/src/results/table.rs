@@ -1,6 +1,6 @@
 //! Rows as files: Parquet for programs, CSV for everything else. Both have the same columns; the unit stands in each row,
 //! and Parquet's schema says what each measure is.
-use std::{borrow::Cow, collections::HashMap, sync::Arc};
+use std::{borrow::Cow, collections::HashMap, ops::Range, sync::Arc};
 
 use arrow_array::{
     Array, ArrayRef, Float64Array, RecordBatch, StringArray, UInt32Array, UInt64Array,
@@ -18,6 +18,12 @@ use super::row::{MEASURES, Row, unit};
 
 /// Under this key a Parquet file of one run holds its manifest.
 const RUN: &str = "bocage.run";
+
+/// Under this key it holds `SEALED` and the BLAKE3 hash of the whole file, as that is with zeros for the hash: a wrong bit is otherwise just
+/// another number, or more than Parquet's reader stands.
+const SEAL: &str = "bocage.seal";
+const SEALED: &str = "blake3 of this file: ";
+const UNSEALED: [u8; 64] = [b'0'; 64];
 
 /// So many rows are held as columns at once.
 const BATCH_ROWS: usize = 64 << 10;
@@ -67,14 +73,26 @@ pub(crate) struct Parquet {
 }
 
 impl Parquet {
-    /// A new table. `run`: the manifest of the run, if all rows are of one.
-    ///
-    /// # Panics
-    /// Never: the schema is a constant that Parquet can express.
-    pub(crate) fn new(run: Option<String>) -> Self {
+    /// A new table, for the rows of any runs.
+    pub(crate) fn new() -> Self {
+        Self::headed(None)
+    }
+
+    /// The whole file of one run, with its manifest.
+    pub(crate) fn of_run(run: String, variant: &str, rows: &[Row]) -> Result<Vec<u8>, TableError> {
+        let head = [(RUN, run), (SEAL, format!("{SEALED}{}", UNSEALED.escape_ascii()))];
+        let mut this = Self::headed(Some(head.map(|(key, value)| KeyValue::new(key.to_owned(), value)).into()));
+        this.add(variant, rows)?;
+        let mut bytes = this.finish()?;
+        let seal = seal_of(&bytes).ok_or_else(|| TableError("its head was not written".into()))?;
+        let hash = hash_of(&bytes, seal.clone());
+        bytes[seal].copy_from_slice(hash.as_bytes());
+        Ok(bytes)
+    }
+
+    fn headed(head: Option<Vec<KeyValue>>) -> Self {
         let schema = Arc::new(schema());
-        let run = run.map(|run| vec![KeyValue::new(RUN.to_owned(), run)]);
-        let settings = WriterProperties::builder().set_compression(Compression::SNAPPY).set_key_value_metadata(run);
+        let settings = WriterProperties::builder().set_compression(Compression::SNAPPY).set_key_value_metadata(head);
         let writer = ArrowWriter::try_new(Vec::new(), schema.clone(), Some(settings.build()));
         Self { writer: writer.expect("the schema is one that Parquet can express"), schema }
     }
@@ -113,9 +131,28 @@ fn column(name: &str, variant: &str, rows: &[Row]) -> ArrayRef {
     }
 }
 
+/// Where the hash stands. Files from before there was one have none.
+fn seal_of(bytes: &[u8]) -> Option<Range<usize>> {
+    let whole = SEALED.len() + UNSEALED.len();
+    let at = bytes.windows(whole).rposition(|there| there.starts_with(SEALED.as_bytes()))?;
+    Some(at + SEALED.len()..at + whole)
+}
+
+fn hash_of(bytes: &[u8], seal: Range<usize>) -> String {
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(&bytes[..seal.start]).update(&UNSEALED).update(&bytes[seal.end..]).finalize().to_hex().to_string()
+}
+
+fn opened(bytes: Vec<u8>) -> Result<ParquetRecordBatchReaderBuilder<bytes::Bytes>, TableError> {
+    if seal_of(&bytes).is_some_and(|seal| hash_of(&bytes, seal.clone()).as_bytes() != &bytes[seal]) {
+        return Err(TableError("what it holds is not what was written".into()));
+    }
+    Ok(ParquetRecordBatchReaderBuilder::try_new(bytes.into())?)
+}
+
 /// What a Parquet file of one run says in its head: its manifest.
-pub(crate) fn run_of(bytes: &[u8]) -> Result<String, TableError> {
-    let builder = ParquetRecordBatchReaderBuilder::try_new(bytes::Bytes::copy_from_slice(bytes))?;
+pub(crate) fn run_of(bytes: Vec<u8>) -> Result<String, TableError> {
+    let builder = opened(bytes)?;
     let pairs = builder.metadata().file_metadata().key_value_metadata();
     let run = pairs.and_then(|pairs| pairs.iter().find(|pair| pair.key == RUN)?.value.clone());
     run.ok_or_else(|| TableError("it does not say which run it is of".into()))
@@ -124,7 +161,7 @@ pub(crate) fn run_of(bytes: &[u8]) -> Result<String, TableError> {
 /// All rows of a Parquet file.
 pub(crate) fn read(bytes: Vec<u8>) -> Result<Vec<Row>, TableError> {
     let mut rows = Vec::new();
-    for batch in ParquetRecordBatchReaderBuilder::try_new(bytes::Bytes::from(bytes))?.build()? {
+    for batch in opened(bytes)?.build()? {
         let batch = batch?;
         let column = |name: &str| batch.column_by_name(name).ok_or_else(|| TableError(format!("no column {name}")));
         let not = |name: &str| TableError(format!("the column {name} is of another type"));
@@ -193,10 +230,8 @@ mod tests {
             Row::new(7, 2.0, "sent_bytes", 3.0).on(4).within(law),
             Row::new(7, 2.0, "nakamoto", 2.0).of("votes").by("operator"),
         ];
-        let mut table = Parquet::new(Some("{\"seed\":7}".into()));
-        table.add("base", &rows).unwrap();
-        let bytes = table.finish().unwrap();
-        assert_eq!(run_of(&bytes).unwrap(), "{\"seed\":7}");
+        let bytes = Parquet::of_run("{\"seed\":7}".into(), "base", &rows).unwrap();
+        assert_eq!(run_of(bytes.clone()).unwrap(), "{\"seed\":7}");
         assert_eq!(read(bytes).unwrap(), rows);
         let mut text = Vec::new();
         write_csv(&mut csv::Writer::from_writer(&mut text), true, "base", &rows).unwrap();
@@ -206,8 +241,21 @@ mod tests {
     }
 
     #[test]
+    fn a_wrong_bit_changes_no_number() {
+        let rows: Vec<Row> = (0..20).map(|node| Row::new(7, 1.5, "sent_bytes", node.into()).on(node)).collect();
+        let run = "{\"write_p50_ms\":51.412}";
+        let bytes = Parquet::of_run(run.into(), "base", &rows).expect("it is a table");
+        for at in 0..bytes.len() {
+            let mut wrong = bytes.clone();
+            wrong[at] ^= 1 << (at % 8);
+            assert!(run_of(wrong.clone()).ok().is_none_or(|read| read == run), "byte {at}");
+            assert!(read(wrong).ok().is_none_or(|read| read == rows), "byte {at}");
+        }
+    }
+
+    #[test]
     fn what_is_no_table_is_told() {
-        assert!(run_of(b"PAR1 nothing PAR1").is_err());
+        assert!(run_of(b"PAR1 nothing PAR1".to_vec()).is_err());
         assert!(read(b"no".to_vec()).is_err());
     }
 }

@@ -1,7 +1,7 @@
 //! What a scenario may say. Whatever is well formed and impossible is shown where it stands, with what to do.
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
-use bocage_protocol::id::ContentHash;
+use bocage_protocol::{charter::ELECTORS_MAX, id::ContentHash};
 
 use super::{App, Burst, Population, Scenario, ScenarioError, Start, nearest, source::Places};
 use crate::{policy, traffic};
@@ -16,7 +16,26 @@ const CROWD_MAX: u64 = 200_000;
 const SETTLE_S_MIN: u64 = 45;
 
 /// No scenario lasts longer than 30 days.
-const DURATION_S_MAX: u64 = 30 * 24 * 3_600;
+pub(super) const DURATION_S_MAX: u64 = 30 * 24 * 3_600;
+
+/// Nor anything in it.
+pub(super) const LASTS_MS_MAX: u64 = DURATION_S_MAX * 1_000;
+
+/// Longer ones are no delay but a cut.
+pub(super) const DELAY_MS_MAX: u64 = 60_000;
+
+/// No line carries more.
+pub(super) const MBIT_MAX: u64 = 1_000_000;
+
+/// Clocks are no more wrong: certificates were made a day before the world begins.
+pub(super) const CLOCK_MS_MAX: u64 = 24 * 3_600 * 1_000;
+
+/// No scenario has more apps, and no app more clients.
+const APPS_MAX: u64 = 200_000;
+const CLIENTS_MAX: u64 = 1_000;
+
+/// No sweep has more seeds.
+pub const SEEDS_MAX: u64 = 1_000_000;
 
 /// A node that computes for longer than a second for a frame hears nothing in time.
 const CPU_US_MAX: u64 = 1_000_000;
@@ -51,7 +70,7 @@ impl Scenario {
         for (span, valid) in faults.chain(liars).chain(expects) {
             valid.map_err(|what| places.source.mistake(span, what, None))?;
         }
-        Ok(())
+        self.validate_aims(places)
     }
 
     /// Why the mesh cannot have stood long before, if it cannot.
@@ -66,14 +85,18 @@ impl Scenario {
     }
 
     fn validate_population(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
-        for (number, Population { nodes, sites, .. }) in self.population.iter().enumerate() {
+        let nodes_max = if self.is_a_crowd() { CROWD_MAX } else { NODES_MAX };
+        for (number, Population { operators, nodes, sites, .. }) in self.population.iter().enumerate() {
+            if u64::from(*operators) * u64::from(*nodes.max(sites).max(&1)) > nodes_max {
+                let what = format!("this group has more than the {nodes_max} nodes that this version simulates");
+                return Err(places.wrong(&format!("population.{number}"), what, None));
+            }
             if *nodes > 0 && sites > nodes {
                 let what = format!("{sites} sites of each operator, and {nodes} nodes to stand in them");
                 let help = "nodes are those of an operator, dealt out to its sites: raise them, or leave sites out";
                 return Err(places.wrong(&format!("population.{number}.sites"), what, Some(help)));
             }
         }
-        let nodes_max = if self.is_a_crowd() { CROWD_MAX } else { NODES_MAX };
         let nodes = self.nodes();
         if nodes == 0 {
             return Err(places.wrong("population", "there is no node: raise operators or nodes".into(), None));
@@ -86,7 +109,7 @@ impl Scenario {
     }
 
     /// Numbers that cannot be just any, by their keys.
-    fn numbers(&self) -> Vec<(&'static str, u64, RangeInclusive<u64>)> {
+    fn numbers(&self) -> Vec<(String, u64, RangeInclusive<u64>)> {
         let Self { network, workload, churn, knobs, .. } = self;
         let settle_min = if self.app.is_empty() { 0 } else { SETTLE_S_MIN };
         let mut numbers = vec![
@@ -94,24 +117,38 @@ impl Scenario {
             ("settle_s", self.settle_s, settle_min..=DURATION_S_MAX),
             ("network.loss_per_mille", network.loss_per_mille, PER_MILLE),
             ("network.duplicates_per_mille", network.duplicates_per_mille, PER_MILLE),
-            ("network.bandwidth_mbit", network.bandwidth_mbit, SOME),
+            ("absent_founders", self.absent_founders.into(), 0..=ELECTORS_MAX as u64),
+            ("network.delay_ms", network.delay_ms, 0..=DELAY_MS_MAX),
+            ("network.inside_ms", network.inside_ms, 0..=DELAY_MS_MAX),
+            ("network.site_us", network.site_us, 0..=DELAY_MS_MAX * 1_000),
+            ("network.frame_us", network.frame_us, 0..=CPU_US_MAX),
+            ("network.jitter_percent", network.jitter_percent, 0..=10_000),
+            ("network.dial_ms_max", network.dial_ms_max, 1..=LASTS_MS_MAX),
+            ("network.bandwidth_mbit", network.bandwidth_mbit, 1..=MBIT_MAX),
             ("network.handshake_round_trips", network.handshake_round_trips, 1..=10),
             ("cpu.frame_us", self.cpu.frame_us, 0..=CPU_US_MAX),
             ("disk.segment_kib", self.disk.segment_kib, 16..=64 << 10),
+            ("disk.verb_us", self.disk.verb_us, 0..=DELAY_MS_MAX * 1_000),
+            ("clock.offset_ms_max", self.clock.offset_ms_max, 0..=CLOCK_MS_MAX),
             ("clock.drift_ppm_max", self.clock.drift_ppm_max, 0..=100_000),
             ("workload.reads_per_mille", workload.reads_per_mille, PER_MILLE),
-            ("workload.attempt_ms_max", workload.attempt_ms_max, SOME),
+            ("workload.clients", workload.clients.into(), 0..=CLIENTS_MAX),
+            ("workload.think_ms", workload.think_ms, 0..=LASTS_MS_MAX),
+            ("workload.attempt_ms_max", workload.attempt_ms_max, 1..=LASTS_MS_MAX),
             ("workload.offer_changes_per_minute", workload.offer_changes_per_minute, 0..=60_000),
+            // Each node once a second.
+            ("churn.replaced_per_mille", churn.replaced_per_mille, 0..=60_000),
+            ("churn.crashed_per_mille", churn.crashed_per_mille, 0..=60_000),
             ("churn.faster", churn.faster, SOME),
             ("churn.whole_site_per_mille", churn.whole_site_per_mille, PER_MILLE),
             ("knobs.previous_wire_per_mille", knobs.previous_wire_per_mille.into(), PER_MILLE),
-            ("measure.every_ms", self.measure.every_ms, SOME),
-            ("sweep.seeds", self.sweep.seeds, SOME),
+            ("measure.every_ms", self.measure.every_ms, 1..=LASTS_MS_MAX),
+            ("sweep.seeds", self.sweep.seeds, 1..=SEEDS_MAX),
         ];
         if let Some(Burst { every_s, lasts_ms, loss_per_mille, .. }) = network.burst {
             numbers.extend([
-                ("network.burst.every_s", every_s, SOME),
-                ("network.burst.lasts_ms", lasts_ms, SOME),
+                ("network.burst.every_s", every_s, 1..=DURATION_S_MAX),
+                ("network.burst.lasts_ms", lasts_ms, 1..=LASTS_MS_MAX),
                 ("network.burst.loss_per_mille", loss_per_mille, PER_MILLE),
             ]);
         }
@@ -125,6 +162,15 @@ impl Scenario {
             ("knobs.repair_ms", knobs.repair_ms, 100..=600_000),
         ];
         numbers.extend(chosen.into_iter().filter_map(|(key, number, bounds)| Some((key, number?, bounds))));
+        numbers.extend(self.broadcast.as_ref().map(|it| ("broadcast.gather_s", it.gather_s, 0..=DURATION_S_MAX)));
+        let mut numbers: Vec<_> =
+            numbers.into_iter().map(|(key, number, bounds)| (key.to_owned(), number, bounds)).collect();
+        for (place, between) in network.between.iter().enumerate() {
+            numbers.push((format!("network.between.{place}.delay_ms"), between.delay_ms, 0..=DELAY_MS_MAX));
+        }
+        for (place, app) in self.app.iter().enumerate() {
+            numbers.push((format!("app.{place}.count"), app.count.into(), 0..=APPS_MAX));
+        }
         numbers
     }
 
@@ -137,8 +183,8 @@ impl Scenario {
                     (0, most) => format!("at most {most}"),
                     (least, most) => format!("{least} to {most}"),
                 };
-                let name = key.rsplit('.').next().unwrap_or(key);
-                return Err(places.wrong(key, format!("{name} = {number}: it must be {may}"), None));
+                let name = key.rsplit('.').next().unwrap_or(&key);
+                return Err(places.wrong(&key, format!("{name} = {number}: it must be {may}"), None));
             }
         }
         let ranges = [
@@ -151,6 +197,9 @@ impl Scenario {
             if least > most {
                 let what = format!("from {least} to {most}: the first must not be greater");
                 return Err(places.wrong(key, what, None));
+            }
+            if most > LASTS_MS_MAX {
+                return Err(places.wrong(key, format!("from {least} to {most}: it must end by {LASTS_MS_MAX}"), None));
             }
         }
         Ok(())
@@ -264,6 +313,31 @@ name = "a"
         for (more, expected) in impossible {
             let text = Scenario::parse(&format!("{SMALL}\n{more}")).expect_err(more).to_string();
             assert!(text.contains(expected), "{more}{text}");
+        }
+    }
+
+    /// Whatever number a scenario has, by the file that it is written out as: a key that is added is among them.
+    #[test]
+    fn no_number_that_is_taken_is_too_large_to_reckon_with() {
+        let more = "[[population]]\njurisdiction = \"DE\"\n[network]\nburst = { every_s = 5, lasts_ms = 5, loss_per_mille = 5 }\n\
+            between = [{ jurisdictions = [\"FR\", \"DE\"], delay_ms = 5 }]\n\
+            [[fault]]\nat_s = 1\nfor_s = 1\nwhat = \"cut\"\nwho = { node = 0 }\nflaps_ms = [10, 10]\n\
+            [[fault]]\nat_s = 1\nwhat = \"throttle\"\nmbit = 1\n\
+            [[fault]]\nat_s = 1\nfor_s = 2\nwhat = \"blackout\"\nbattery_s = [0, 1]\n";
+        let whole = Scenario::parse(&format!("{SMALL}{more}")).expect("it is a scenario").to_toml();
+        let lines: Vec<&str> = whole.lines().collect();
+        for (place, line) in lines.iter().enumerate() {
+            let Some((key, value)) = line.split_once(" = ") else { continue };
+            let ends_in_a_digit = value.trim_end_matches(']').ends_with(|letter: char| letter.is_ascii_digit());
+            for huge in [u64::from(u32::MAX), i64::MAX.unsigned_abs()].into_iter().filter(|_| ends_in_a_digit) {
+                let line =
+                    if value.starts_with('[') { format!("{key} = [10, {huge}]") } else { format!("{key} = {huge}") };
+                let text = [&lines[..place], &[line.as_str()], &lines[place + 1..]].concat().join("\n");
+                if let Ok(scenario) = Scenario::parse(&text) {
+                    let crashed = crate::run(&scenario, 1).ended() == crate::Ended::Crashed;
+                    assert!(!crashed, "{line}");
+                }
+            }
         }
     }
 

@@ -165,6 +165,10 @@ impl Experiment {
             let before = at.len();
             at.extend(key.get_ref().split('.').map(str::to_owned));
             match value.get_ref() {
+                _ if at[0] == "sweep" => {
+                    let help = Some("all variants have the same seeds: say them in [sweep]".to_owned());
+                    return Err(self.source.mistake(key.span(), "a sweep does not vary itself".into(), help));
+                }
                 DeValue::Table(inner) => self.add_axes(inner, at, axes)?,
                 DeValue::Array(values) if !values.is_empty() => axes.push((at.clone(), values.len())),
                 _ => {
@@ -211,6 +215,9 @@ fn set<'a>(table: &mut DeTable<'a>, path: &[String], value: Spanned<DeValue<'a>>
         return Ok(());
     }
     if table.get(first.as_str()).is_none() {
+        if rest[0].parse::<usize>().is_ok() {
+            return Err(format!("the scenario has no {first}"));
+        }
         table.insert(key, Spanned::new(span, DeValue::Table(DeTable::new())));
     }
     match table.get_mut(first.as_str()).expect("it was just put there").get_mut() {

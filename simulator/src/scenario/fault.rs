@@ -5,7 +5,10 @@ use bocage_protocol::resources::Jurisdiction;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Scenario;
+use super::{
+    Scenario,
+    bounds::{CLOCK_MS_MAX, DELAY_MS_MAX, DURATION_S_MAX, LASTS_MS_MAX, MBIT_MAX},
+};
 use crate::geo::{self, Access};
 
 /// A declared fault. One that touched nothing fails the run.
@@ -99,9 +102,9 @@ pub enum What {
     Crowd,
     /// The node's operator drains it. When the fault heals it must hold nothing, and takes votes and leases again.
     Drain,
-    /// Each sync fails.
+    /// Each sync fails. When the fault heals a process that it has let down is started anew.
     FailSync,
-    /// The disk is full: it takes no new segment. When the fault heals there is room again and the process is started anew.
+    /// The disk is full: it takes no new segment, which is felt when the store needs one (`disk.segment_kib`). Heals as `fail-sync`.
     DiskFull,
     /// The process dies, and some of what is on its disk rots meanwhile. It starts again when the fault heals.
     Rot,
@@ -142,7 +145,8 @@ pub struct Select {
     pub country: Option<String>,
     /// By its access class.
     pub access: Option<Access>,
-    /// So many of those that match, drawn at random among nodes that run.
+    /// So many of those that match, drawn at random; for a fault of machines among those that run. Left out: all that match, and
+    /// also those that are down.
     pub any: Option<u32>,
 }
 
@@ -151,7 +155,7 @@ fn is_everybody(who: &Select) -> bool {
 }
 
 impl Select {
-    /// What is wrong with it, if anything. That nobody matches is seen in the run.
+    /// What is wrong with it, whatever the population.
     pub(super) fn validate(&self) -> Result<(), String> {
         if let Some(city) = &self.city {
             geo::find(city).map_err(|help| format!("there is no city \"{city}\" in the table ({help})"))?;
@@ -165,6 +169,12 @@ impl Select {
 }
 
 impl What {
+    /// Whether it is ever over. Others are done at once, and for ever.
+    #[must_use]
+    pub const fn heals(self) -> bool {
+        !matches!(self, Self::Replace | Self::Leave | Self::Revoke | Self::Recover | Self::RecoverApps)
+    }
+
     /// As a scenario says it.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -239,12 +249,8 @@ impl Fault {
 
     /// That each number fits its kind and lies within its bounds.
     fn validate_numbers(&self) -> Result<(), String> {
-        /// Longer ones are no delay but a cut.
-        const DELAY_MS_MAX: u64 = 60_000;
         /// One that takes longer hears nothing in time.
         const SLOW_US_MAX: u64 = 1_000_000;
-        /// Certificates were made a day before the world begins.
-        const BY_MS_MAX: u64 = 24 * 3_600 * 1_000;
         const TIMES_MAX: u64 = 10_000;
         for (key, said, kinds, needed) in self.numbers() {
             let fits = kinds.contains(&self.what);
@@ -262,12 +268,16 @@ impl Fault {
             ("delay_ms", self.delay_ms, DELAY_MS_MAX),
             ("slow_us", self.slow_us, SLOW_US_MAX),
             ("times", self.times, TIMES_MAX),
+            ("mbit", self.mbit, MBIT_MAX),
+            ("for_s", self.for_s.unwrap_or(0), DURATION_S_MAX),
+            ("battery_s", self.battery_s.map_or(0, |[_, most]| most), DURATION_S_MAX),
+            ("flaps_ms", self.flaps_ms.map_or(0, |[cut, whole]| cut.max(whole)), LASTS_MS_MAX),
         ];
         if let Some((key, value, most)) = too_much.into_iter().find(|(_, value, most)| value > most) {
             return Err(format!("{key} = {value} must be at most {most}"));
         }
-        if let Some(by_ms) = self.by_ms.filter(|by_ms| by_ms.get().unsigned_abs() > BY_MS_MAX) {
-            return Err(format!("by_ms = {by_ms} must be at most a day either way, {BY_MS_MAX}"));
+        if let Some(by_ms) = self.by_ms.filter(|by_ms| by_ms.get().unsigned_abs() > CLOCK_MS_MAX) {
+            return Err(format!("by_ms = {by_ms} must be at most a day either way, {CLOCK_MS_MAX}"));
         }
         if self.flaps_ms.is_some_and(|[cut, whole]| cut < 10 || whole < 10) {
             return Err("flaps_ms = [cut, whole]: each must be at least 10".into());
@@ -312,8 +322,7 @@ impl Fault {
         if self.fork && !of_apps {
             return Err("fork belongs to recover-apps".into());
         }
-        let for_ever = matches!(self.what, What::Replace | What::Leave | What::Revoke | What::Recover);
-        if for_ever && self.for_s.is_some() {
+        if !self.what.heals() && self.for_s.is_some() {
             return Err("who leaves, or whose key is dead, is gone for ever: for_s does not fit".into());
         }
         Ok(())

@@ -10,6 +10,7 @@ use toml::Spanned;
 
 use super::{
     Mistake, Population, Route, Scenario, ScenarioError,
+    bounds::DELAY_MS_MAX,
     mistake::nearest,
     source::{Places, Source},
 };
@@ -29,11 +30,7 @@ impl Scenario {
         let source = places.source;
         let used = self.used_cities(source)?;
         self.survey_lines(places)?;
-        for route in &self.network.route {
-            for city in &route.get_ref().cities {
-                geo::find(city).map_err(|help| unknown(source, route.span(), city, help))?;
-            }
-        }
+        let said = self.survey_routes(&used, source)?;
         let Some(matrix) = self.network.matrix.take() else { return Ok(None) };
         let path = source.beside(&matrix)?;
         let read = Matrix::read(&path).map_err(|spoilt| in_matrix(&path, &spoilt, None))?;
@@ -44,16 +41,6 @@ impl Scenario {
             let what = format!("the matrix {} has no city {city}", path.display());
             return Err(source.mistake(span.clone(), what, Some(help)));
         }
-        let pair = |a: &str, b: &str| if a < b { (a.to_owned(), b.to_owned()) } else { (b.to_owned(), a.to_owned()) };
-        let said: BTreeSet<(String, String)> = self
-            .network
-            .route
-            .iter()
-            .map(|route| {
-                let [a, b] = &route.get_ref().cities;
-                pair(a, b)
-            })
-            .collect();
         let names: Vec<&String> = used.keys().collect();
         for (number, a) in names.iter().enumerate() {
             for b in names.iter().skip(number + 1).filter(|b| !said.contains(&pair(a, b))) {
@@ -66,6 +53,35 @@ impl Scenario {
             }
         }
         Ok(Some(path))
+    }
+
+    /// The pairs of cities that routes are said for.
+    fn survey_routes(
+        &self,
+        used: &BTreeMap<String, Range<usize>>,
+        source: &Source,
+    ) -> Result<BTreeSet<[String; 2]>, ScenarioError> {
+        let mut said = BTreeSet::new();
+        for route in &self.network.route {
+            let wrong = |what: String, help: &str| Err(source.mistake(route.span(), what, Some(help.into())));
+            let Route { cities: cities @ [a, b], delay_us } = route.get_ref();
+            for city in cities {
+                geo::find(city).map_err(|help| unknown(source, route.span(), city, help))?;
+                if !used.contains_key(city) {
+                    return wrong(
+                        format!("no node stands in {city}"),
+                        "name a city of the population, or take this out",
+                    );
+                }
+            }
+            if !said.insert(pair(a, b)) {
+                return wrong(format!("the delay between {a} and {b} was said before"), "take one of the two out");
+            }
+            if *delay_us > DELAY_MS_MAX * 1_000 {
+                return wrong(format!("delay_us = {delay_us} is more than a minute"), "so long a delay is a cut");
+            }
+        }
+        Ok(said)
     }
 
     /// Each city of the population, with where it is first named.
@@ -102,6 +118,10 @@ impl Scenario {
         }
         Ok(())
     }
+}
+
+fn pair(a: &str, b: &str) -> [String; 2] {
+    [a.min(b), a.max(b)].map(str::to_owned)
 }
 
 fn unknown(source: &Source, at: Range<usize>, city: &str, help: String) -> ScenarioError {

@@ -2,7 +2,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Scenario, Select};
+use super::{Scenario, Select, bounds::DURATION_S_MAX};
 
 /// Declared liars. A lie that changed nothing fails the run.
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
@@ -61,8 +61,8 @@ impl Liar {
         if self.from_s >= scenario.duration_s {
             return Err(format!("from_s = {} lies behind duration_s = {}", self.from_s, scenario.duration_s));
         }
-        if self.until_s.is_some_and(|until| until <= self.from_s) {
-            return Err("until_s must lie behind from_s".into());
+        if self.until_s.is_some_and(|until| until <= self.from_s || until > DURATION_S_MAX) {
+            return Err(format!("until_s must lie behind from_s, and be at most {DURATION_S_MAX}"));
         }
         if self.who == Select::default() {
             return Err("who names everybody: somebody honest must be left, so name fewer".into());

@@ -1,5 +1,6 @@
 //! An experiment: one strict TOML file. Whatever it does not say has a default that stands here; whatever it says wrong is
 //! named with line, column and what to do.
+mod aims;
 mod app;
 mod bounds;
 mod crowd;
@@ -21,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
 pub use app::App;
+pub use bounds::SEEDS_MAX;
 pub use crowd::Parts;
 pub use experiment::{Experiment, Grid, Variant};
 pub use fault::{Fault, Select, What};

@@ -454,6 +454,9 @@ impl Expect {
         if bounds.iter().all(Option::is_none) {
             return Err("at_most, at_least, mean_at_most or mean_at_least is missing".into());
         }
+        if bounds.iter().flatten().any(|bound| bound.is_nan()) {
+            return Err("nan is no bound: say a number".into());
+        }
         Ok(())
     }
 

@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{App, Churn, Experiment, Knobs, Network, Scenario, ScenarioError, source::Places};
-use crate::{network, population};
+use crate::{network, seating::Seating};
 
 /// Real processes of one machine: fewer make no mesh that is worth asking, more wait for each other's cores.
 const NODES: std::ops::RangeInclusive<u64> = 5..=15;
@@ -272,12 +272,12 @@ impl Scenario {
 
     /// Where its nodes stand, by number.
     fn seats(&self) -> Vec<Seat> {
-        population::Population::new(self, Seed([0; 32])).seats()
+        Seating::new(&self.population).seats()
     }
 
     /// All ways between its nodes, as this world has them.
     fn ways(&self) -> Vec<Way> {
-        let places = population::Population::new(self, Seed([0; 32])).places;
+        let places = Seating::new(&self.population).places;
         let mut network = network::Network::new(self.network.clone(), Seed([0; 32]));
         network.stand(&self.population);
         let count = u32::try_from(places.len()).expect("real processes are few");

@@ -313,7 +313,7 @@ impl<D: Daemon> World<D> {
         if !self.network.linked(edge, there) {
             return self.client_next(client, SILENCE_AT_EDGE, edge, ClientStep::Lost);
         }
-        let delay = self.network.delay_now(edge, there);
+        let delay = self.network.delay_on_a_stream(edge, there, self.at);
         self.client_next(client, delay, there, ClientStep::Arrive);
     }
 
@@ -370,7 +370,7 @@ impl<D: Daemon> World<D> {
         if !self.network.linked(edge, node) {
             return self.client_next(client, SILENCE_AT_EDGE, edge, ClientStep::Lost);
         }
-        let delay = self.network.delay_now(node, edge);
+        let delay = self.network.delay_on_a_stream(node, edge, self.at);
         self.client_next(client, delay, edge, ClientStep::Answered);
     }
 
@@ -526,6 +526,7 @@ impl<D: Daemon> World<D> {
         let (edge, tried_at) = (current.edge, current.attempt_began);
         self.observe_answer("read", edge, began, tried_at);
         self.tally.reads.add(self.at - began);
+        self.tally.reads_answered += 1;
         let found = match answer {
             Some(Answer::Value(value)) => {
                 let value = value.as_ref().map_or(Some(0), |value| number(&value.value));
@@ -576,11 +577,19 @@ impl<D: Daemon> World<D> {
         }
     }
 
-    /// What is still under way is let go of: nobody waits for it any more.
+    /// What is still under way is let go of: nobody waits for it any more. It counts with what it has waited so far, or who
+    /// answers less would look faster.
     pub(super) fn clients_go(&mut self) {
         for client in &mut self.clients {
             if let Some(current) = client.current.take() {
                 self.tally.abandoned += 1;
+                let (kind, samples) =
+                    if current.writes { ("write", &mut self.tally.writes) } else { ("read", &mut self.tally.reads) };
+                samples.add(self.at - current.began);
+                if let Some(observer) = &mut self.observer {
+                    let law = self.network.place(current.edge).jurisdiction;
+                    observer.abandoned(self.at, kind, law, current.began, current.attempt_began);
+                }
                 self.apps[client.app as usize].was_silent(current.began, self.at);
             }
             client.ticket += 1;

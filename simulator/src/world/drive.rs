@@ -6,7 +6,7 @@ use bocage_protocol::{
     io::{Input, LinkChange, Output},
     machine::{Deadline, Machine},
     notice::Notice,
-    store::{self, BlockOp, Boot, Store, StoreConfig},
+    store::{self, BlockOp, Boot, DiskFault, Store, StoreConfig},
 };
 
 use super::{Bug, Event, World};
@@ -15,6 +15,7 @@ use crate::{
     host::{self, Daemon, State, Stepped, UNARMED, Written},
     population::{address, address_at_home},
     report::Property,
+    scenario::What,
     tape::{Step, Tape},
     trace::{self, FrameMark, Way},
 };
@@ -36,9 +37,10 @@ impl<D: Daemon> World<D> {
         let rejoins = self.stood.is_some();
         let config = StoreConfig { segment_bytes: self.scenario.disk.segment_kib << 10, ..StoreConfig::default() };
         let host = self.host(node);
-        if host.state != State::Down || host.dark {
+        if host.state != State::Down || !host.kept_down.is_empty() {
             return;
         }
+        host.let_down = false;
         host.life += 1;
         host.state = State::Booting;
         host.rejoining = rejoins.then_some(at);
@@ -87,6 +89,7 @@ impl<D: Daemon> World<D> {
         host.written = Written::Anything;
         host.disturbed_at = at;
         self.up.insert(self.up.partition_point(|other| *other < node), node);
+        self.tally.running.set(at, self.up.len() as u64);
         self.act(node, outputs, &[]);
         self.arm(node, deadline);
         let id = self.hosts[node as usize].id;
@@ -119,6 +122,7 @@ impl<D: Daemon> World<D> {
         }
         host.die();
         self.up.retain(|other| *other != node);
+        self.tally.running.set(self.at, self.up.len() as u64);
         self.end_vigils(node);
         self.edges_lost(node, silently);
         self.checks.eviction.ended(node);
@@ -452,6 +456,10 @@ impl<D: Daemon> World<D> {
             return;
         }
         let Some(input) = host.disk.complete(op) else { return };
+        if let store::Input::Failed { fault, .. } = &input {
+            host.let_down = true;
+            self.touch(if *fault == DiskFault::Full { What::DiskFull } else { What::FailSync }, node);
+        }
         self.store_step(node, input);
         self.drain_inbox();
     }

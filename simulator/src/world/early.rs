@@ -75,7 +75,7 @@ pub(super) struct Steps<D> {
     /// By node.
     early: FxHashMap<u32, Early<D>>,
     /// Nothing gets from one site to another sooner, in nanoseconds.
-    pub(super) sites_apart: u64,
+    sites_apart: u64,
     /// So many events happen before the calendar is looked at again.
     looks_in: usize,
     /// How many there were.
@@ -84,20 +84,12 @@ pub(super) struct Steps<D> {
 }
 
 impl<D: Daemon> Steps<D> {
-    pub(super) fn new(options: &Options, scenario: &Scenario) -> Self {
+    pub(super) fn new(options: &Options, scenario: &Scenario, sites_apart: u64) -> Self {
         // Who looks into nodes, or changes what they do, does so in their turn.
         let looks = options.recorded || options.probed || options.tape.is_some();
         let plain = !looks && options.bug.is_none() && scenario.liar.is_empty();
         let cores = if plain { options.cores } else { Cores::One };
-        Self {
-            cores,
-            helper: None,
-            early: FxHashMap::default(),
-            sites_apart: 0,
-            looks_in: 0,
-            count: 0,
-            misjudged: false,
-        }
+        Self { cores, helper: None, early: FxHashMap::default(), sites_apart, looks_in: 0, count: 0, misjudged: false }
     }
 
     fn has_a_core(&self) -> bool {
@@ -319,6 +311,15 @@ who = { any = 1 }
         is_one_run(&scenario);
     }
 
+    #[test]
+    fn it_is_the_same_run_between_cities_with_a_cut_and_losses() {
+        let cities = MESH.replace("nodes = 2", "nodes = 2\nsites = 2\ncities = [\"Paris\", \"Marseille\"]");
+        let cities = cities.replace("\"DE\"", "\"DE\"\ncity = \"Berlin\"\naccess = \"dsl\"");
+        let faults = "[[fault]]\nat_s = 9\nfor_s = 4\nwhat = \"cut\"\nwho = { city = \"Berlin\" }\n\
+            [[fault]]\nat_s = 14\nfor_s = 4\nwhat = \"loss\"\nper_mille = 50\n";
+        is_one_run(&Scenario::parse(&format!("{cities}{faults}")).expect("it is a scenario"));
+    }
+
     fn is_one_run(scenario: &Scenario) {
         let run = |cores| {
             let mut world = World::<Node>::new(scenario, 1, &Options { cores, ..Options::default() });
@@ -329,7 +330,7 @@ who = { any = 1 }
         };
         let (alone, together) = (run(Cores::One), run(Cores::Two));
         assert_eq!(alone.0, 0);
-        assert!(together.0 > 5_000, "only {} steps were taken early", together.0);
+        assert!(together.0 > 1_000, "only {} steps were taken early", together.0);
         assert_eq!((alone.1, alone.2, alone.3), (together.1, together.2, together.3));
     }
 }

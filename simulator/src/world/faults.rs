@@ -1,250 +1,246 @@
-//! What befalls the world: the scenario's timeline and its random churn, each fault with what it touched.
+//! What befalls the world: each fault of the [timeline](crate::timeline) begins, touches something, and heals.
 //!
-//! Each fault draws from a stream of its own, named after what and when it is, and chooses nodes by a rank that each has in
-//! that stream. So it befalls the same nodes at the same times whatever else goes on: two variants of a scenario, or one
-//! scenario with a fault taken out, see the same of all others.
-use bocage_protocol::{
-    command::Command,
-    departure,
-    random::{Seed, mix},
-};
+//! Faults overlap. One befalls a machine whether its process runs or not, and the end of one ends no other: how a node is follows from
+//! all faults that hold it.
+use bocage_protocol::{command::Command, departure, random::Seed};
 
 use super::{Event, MILLI, SECOND, WORLD, Waiting, World, watch::ASK_MAX};
 use crate::{
-    host::{Daemon, State},
+    host::{Daemon, Host, State},
     network::Cutting,
-    population::{Place, Population},
     report::{FaultShown, Property},
     scenario::{self, Select, What},
+    seating::{Place, Seating},
+    timeline::{self, Due, REPLACED_MS, Timeline},
 };
 
 /// A fault of this run.
 #[derive(Clone, Debug)]
 pub(super) struct Fault {
-    pub(super) spec: scenario::Fault,
-    /// When it begins, in nanoseconds after the mesh stood.
-    after: u64,
-    /// Its line in the report; many random ones share one.
-    pub(super) shown: usize,
-    declared: bool,
-    /// All its randomness.
-    pub(super) stream: Seed,
-    /// Nodes that it holds down.
+    pub(super) due: Due,
+    /// Nodes that it lasts on, in the order of their numbers.
     holds: Vec<u32>,
-    heals_after: Option<u64>,
-    pub(super) active: bool,
+    pub(super) began: Option<u64>,
+    pub(super) healed: Option<u64>,
+    /// As [`FaultShown::touched`], but for what the network counts while it lasts.
+    pub(super) touched: u64,
 }
 
-/// A stall without `for_s` lasts so long.
-const STALL: u64 = 5 * SECOND;
-
-/// A node that takes another's place starts so long after it left.
-pub(crate) const REPLACED_MS: [u64; 2] = [500, 3_000];
-
 impl Fault {
-    /// Whether a node at a place stands on the side that is cut off, and on the other.
-    pub(super) fn sides(&self, population: &Population, number: u32, place: &Place) -> (bool, bool) {
-        let who = population.matches(&self.spec.who, number, place);
-        let from = self.spec.from.as_ref().map_or(!who, |from| population.matches(from, number, place));
-        (who, from)
+    /// Whether a node that comes later stands on the side that is cut off, and on the other.
+    pub(super) fn sides(&self, seating: &Seating, number: u32, place: &Place) -> (bool, bool) {
+        let spec = &self.due.spec;
+        let who = seating.names(&spec.who, number, place);
+        (who, spec.from.as_ref().map_or(!who, |from| seating.names(from, number, place)))
     }
 
     /// Whether somebody who looks on sees it: random ones are too many, but while they last.
     pub(super) const fn is_shown(&self) -> bool {
-        self.declared || self.active
+        self.due.declared || self.is_active()
     }
 
     pub(super) const fn is_active(&self) -> bool {
-        self.active
+        self.began.is_some() && self.healed.is_none()
+    }
+
+    fn holds(&self, node: u32) -> bool {
+        self.holds.binary_search(&node).is_ok()
     }
 
     /// Whether it befalls a node now, as far as that is known: by its name in the scenario, or because it is held down.
-    pub(super) fn befalls(&self, population: &Population, number: u32, place: &Place) -> bool {
-        let named = match self.spec.what {
+    pub(super) fn befalls(&self, seating: &Seating, number: u32, place: &Place) -> bool {
+        match self.due.spec.what {
             What::Crowd | What::RecoverApps | What::BadRelease => false,
-            _ => self.spec.who.any.is_none() && population.matches(&self.spec.who, number, place),
-        };
-        // They are held in the order of their numbers.
-        self.active && (named || self.holds.binary_search(&number).is_ok())
-    }
-
-    /// What, when it begins after the mesh stood, and after how long it heals.
-    pub(super) const fn plan(&self) -> (What, u64, Option<u64>) {
-        (self.spec.what, self.after, self.heals_after)
+            _ => self.is_active() && (seating.names(&self.due.spec.who, number, place) || self.holds(number)),
+        }
     }
 }
 
 impl<D: Daemon> World<D> {
-    /// Puts the timeline and the churn on the calendar.
+    /// Puts the timeline on the calendar.
     pub(super) fn plan_faults(&mut self) {
-        let declared: Vec<scenario::Fault> = self.scenario.fault.iter().map(|fault| fault.get_ref().clone()).collect();
-        for spec in declared {
-            self.shown.push(FaultShown { what: spec.what, at_s: spec.at_s, touched: 0 });
-            let (at, heals_after) = (spec.at_s * SECOND, spec.for_s.map(|seconds| seconds * SECOND));
-            self.plan_fault(at, spec, heals_after, true);
-        }
-        let churn = self.scenario.churn.clone();
-        self.plan_churn(What::Replace, churn.replaced_per_mille, None);
-        self.plan_churn(What::Crash, churn.crashed_per_mille, Some(churn.down_ms));
-        self.plan_model(&churn);
-    }
-
-    pub(super) fn plan_fault(&mut self, after: u64, spec: scenario::Fault, heals_after: Option<u64>, declared: bool) {
-        let shown = self.shown.len() - 1;
-        let number = u32::try_from(self.faults.len()).expect("faults are fewer than numbers");
-        let alike = self.faults.iter().filter(|fault| fault.spec.what == spec.what && fault.after == after).count();
-        let named: Vec<u8> = after.to_be_bytes().into_iter().chain((alike as u64).to_be_bytes()).collect();
-        let stream = self.seed.split("faults").split_for(spec.what.name(), &named);
-        self.faults.push(Fault { spec, after, shown, declared, stream, holds: Vec::new(), heals_after, active: false });
-        self.queue.push(self.at + after, WORLD, Event::Fault { fault: number });
-    }
-
-    fn plan_churn(&mut self, what: What, per_mille_per_minute: u64, down_ms: Option<[u64; 2]>) {
-        let duration = self.scenario.duration_s * SECOND;
-        let nodes = self.hosts.len() as u64;
-        let count = per_mille_per_minute * nodes * self.scenario.duration_s / 60_000;
-        if count == 0 {
-            return;
-        }
-        self.shown.push(FaultShown { what, at_s: 0, touched: 0 });
-        let stream = self.seed.split("churn");
-        for number in 0..count {
-            let mut rng = stream.split_for(what.name(), &number.to_be_bytes()).rng();
-            let share = duration / count;
-            let after = number * share + rng.below(share);
-            let who = Select { any: Some(1), ..Select::default() };
-            let spec = scenario::Fault { who, ..scenario::Fault::new(0, what) };
-            let heals_after =
-                down_ms.map(|[least, most]| least * MILLI + rng.below((most.max(least) - least) * MILLI + 1));
-            self.plan_fault(after, spec, heals_after, false);
+        let Timeline { faults, lines } = Timeline::new(&self.scenario, &self.population.seating, self.seed);
+        self.lines = lines;
+        for (fault, due) in (0..).zip(faults) {
+            self.queue.push(self.at + due.after, WORLD, Event::Fault { fault });
+            self.faults.push(Fault { due, holds: Vec::new(), began: None, healed: None, touched: 0 });
         }
     }
 
-    /// Those selected, by number; `any` of them by their ranks in a stream.
-    pub(super) fn selected(&self, select: &Select, runs: bool, stream: Seed) -> Vec<u32> {
-        let network = &self.network;
-        let mut chosen: Vec<u32> = (0u32..)
-            .zip(&self.hosts)
-            .filter(|(_, host)| if runs { host.runs() } else { host.state != State::Gone })
-            .map(|(number, _)| number)
-            .filter(|number| self.population.matches(select, *number, network.place(*number)))
-            .collect();
-        if let Some(any) = select.any {
-            let base = stream.split("any").rng().next();
-            chosen.sort_by_key(|node| (mix(base ^ mix(u64::from(*node))), *node));
-            chosen.truncate(any as usize);
-            chosen.sort_unstable();
+    /// What befell the world.
+    pub(crate) fn faults_shown(&self) -> Vec<FaultShown> {
+        let mut lines = self.lines.clone();
+        self.touched_by_each().for_each(|(fault, touched)| lines[fault.due.line].touched += touched);
+        lines
+    }
+
+    /// Each fault with all that it has touched so far.
+    pub(super) fn touched_by_each(&self) -> impl Iterator<Item = (&Fault, u64)> {
+        self.faults.iter().enumerate().map(|(number, fault)| (fault, fault.touched + self.network.touched(number)))
+    }
+
+    /// The declared faults of a kind that last now.
+    pub(super) fn lasting(&self, what: What) -> impl Iterator<Item = &Fault> {
+        let declared = self.faults.iter().take_while(|fault| fault.due.declared);
+        declared.filter(move |fault| fault.due.spec.what == what && fault.is_active())
+    }
+
+    /// Those of them that hold a node.
+    fn holding(&self, what: What, node: u32) -> impl Iterator<Item = &Fault> {
+        self.lasting(what).filter(move |fault| fault.holds(node))
+    }
+
+    /// A node has felt them, if there are any.
+    pub(super) fn touch(&mut self, what: What, node: u32) -> bool {
+        let numbers: Vec<usize> = self.holding(what, node).map(|fault| fault.due.line).collect();
+        for number in &numbers {
+            self.faults[*number].touched += 1;
         }
-        chosen
+        !numbers.is_empty()
+    }
+
+    /// Those selected among the machines that there are, by number.
+    pub(super) fn selected(&self, select: &Select, stream: Seed) -> Vec<u32> {
+        self.selected_among(|host| host.state != State::Gone, select, stream)
+    }
+
+    fn selected_among(&self, among: fn(&Host<D>) -> bool, select: &Select, stream: Seed) -> Vec<u32> {
+        let matches = |node: &u32| self.population.seating.matches(select, *node, self.network.place(*node));
+        let there = (0..).zip(&self.hosts).filter(|(_, host)| among(host)).map(|(node, _)| node);
+        timeline::drawn(there.filter(matches).collect(), select, stream)
     }
 
     pub(super) fn fault(&mut self, number: u32) {
-        let Fault { spec, shown, heals_after, stream, .. } = self.faults[number as usize].clone();
         if self.healed.is_some() {
             return;
         }
-        let (touched, holds) = self.befall(number, &spec, stream);
-        self.is_amiss_now();
-        self.shown[shown].touched += touched;
-        let at = self.at;
-        self.observer.iter_mut().for_each(|observer| observer.fault(at, spec.what, Some(touched)));
         let fault = &mut self.faults[number as usize];
-        fault.holds = holds;
-        fault.active = true;
-        if let Some(after) = heals_after {
-            self.queue.push(self.at + after, WORLD, Event::Heal { fault: number });
+        fault.began = Some(self.at);
+        let due = fault.due.clone();
+        let touched = self.befall(number, &due);
+        self.faults[number as usize].touched += touched;
+        self.is_amiss_now();
+        if let Some(lasts) = due.lasts {
+            self.queue.push(self.at + lasts, WORLD, Event::Heal { fault: number });
         }
     }
 
-    /// Does it; how many nodes or links were touched, and which nodes it holds down.
-    fn befall(&mut self, number: u32, spec: &scenario::Fault, stream: Seed) -> (u64, Vec<u32>) {
-        if spec.what == What::RecoverApps {
-            return (self.recover_apps(spec.fork), Vec::new());
-        }
-        match spec.what {
-            What::Cut => return (self.cut(number, spec, stream), Vec::new()),
-            What::Delay => return (self.delay_between(number, spec, stream), Vec::new()),
-            What::Crowd => return (self.crowd(spec.times, stream), Vec::new()),
-            _ => {}
-        }
-        let chosen = self.selected(&spec.who, true, stream);
-        if spec.what == What::Loss {
-            let mut whom = vec![false; self.hosts.len()];
-            for node in &chosen {
-                whom[*node as usize] = true;
+    /// Does it; what it has touched by that. Others touch something when somebody feels them.
+    fn befall(&mut self, number: u32, due: &Due) -> u64 {
+        let Due { ref spec, stream, .. } = *due;
+        let chosen = match spec.what {
+            What::RecoverApps => return self.recover_apps(spec.fork),
+            What::Cut => return self.cut(number, spec, stream),
+            What::Crowd => return self.crowd(stream),
+            What::Delay => {
+                let (from, to) = self.both_sides(spec, stream);
+                self.network.delay_between(number as usize, from, to, spec.delay_ms * MILLI);
+                return 0;
             }
-            self.network.lose(number as usize, whom, spec.per_mille);
-            return (chosen.len() as u64, Vec::new());
-        }
+            // These need a process; and chance would be wasted on a machine that is down anyway.
+            What::Stall | What::Drain | What::Revoke | What::Recover => {
+                self.selected_among(Host::runs, &spec.who, stream)
+            }
+            _ if spec.who.any.is_some() => self.selected_among(Host::runs, &spec.who, stream),
+            _ => self.selected(&spec.who, stream),
+        };
+        self.faults[number as usize].holds.clone_from(&chosen);
         match spec.what {
-            What::Drain => self.drain(&chosen),
-            What::Revoke => self.revoke(&chosen),
-            What::Recover => self.recover(&chosen),
+            What::Loss => self.network.lose(number as usize, self.marked(&chosen), spec.per_mille),
             What::Throttle => {
-                self.network.throttle(number as usize, &chosen, spec.mbit, self.at);
+                self.network.throttle(number as usize, self.marked(&chosen), spec.mbit, self.at);
                 self.plan_flows();
-                return (chosen.len() as u64, Vec::new());
             }
-            What::Blackout => {
-                // Counted when its battery is empty, for before that nothing has befallen a node.
-                self.run_on_battery(number, &chosen, spec.battery_s.unwrap_or_default(), stream);
-                return (0, chosen);
+            What::Blackout => self.run_on_battery(number, &chosen, spec.battery_s.unwrap_or_default(), stream),
+            What::BadRelease => self.release_all(),
+            What::Slow | What::FailSync | What::DiskFull => chosen.iter().for_each(|node| self.bear(spec.what, *node)),
+            _ => {
+                self.strike(number, due, &chosen);
+                return chosen.len() as u64;
             }
-            What::BadRelease => {
-                // Counted when it does not start somewhere.
-                self.release_bad(number, chosen);
-                return (0, Vec::new());
-            }
-            What::Fire => {
-                let powerless = self.burn(&chosen);
-                return (chosen.len() as u64, powerless);
-            }
-            _ => chosen.iter().for_each(|node| self.befall_node(*node, spec, stream)),
         }
-        (chosen.len() as u64, chosen)
+        0
     }
 
-    fn befall_node(&mut self, node: u32, spec: &scenario::Fault, stream: Seed) {
+    /// Does what is felt at once.
+    fn strike(&mut self, number: u32, due: &Due, nodes: &[u32]) {
+        match due.spec.what {
+            What::Drain => self.drain(nodes),
+            What::Revoke => self.revoke(nodes),
+            What::Recover => self.recover(nodes),
+            What::Fire => self.faults[number as usize].holds = self.burn(number, nodes),
+            _ => nodes.iter().for_each(|node| self.strike_node(number, due, *node)),
+        }
+    }
+
+    fn strike_node(&mut self, number: u32, due: &Due, node: u32) {
+        let Due { ref spec, stream, .. } = *due;
         match spec.what {
-            What::Crash => self.die(node, false),
-            What::Power => self.die(node, true),
+            What::Crash => self.keep_down(number, node, false),
+            What::Power => self.keep_down(number, node, true),
             What::Wipe => {
-                self.die(node, false);
+                self.keep_down(number, node, false);
                 let host = self.host(node);
                 host.disk.wipe();
                 host.content.clear();
                 let id = host.id;
                 self.checks.eviction.wiped(id);
             }
-            What::Stall => self.stall(node, spec.for_s.map_or(STALL, |seconds| seconds * SECOND)),
-            What::FailSync => self.host(node).disk.failing = true,
-            What::DiskFull => self.host(node).disk.full = true,
-            What::Slow => self.slow_down(node, spec.slow_us * 1_000),
-            What::ClockJump => self.set_clock(node, spec.by_ms.map_or(0, i64::from)),
             What::Rot => {
-                self.die(node, false);
+                self.keep_down(number, node, false);
                 let mut rng = stream.split_for("rot", &node.to_be_bytes()).rng();
                 let host = self.host(node);
                 host.disk.rot(&mut rng);
                 host.rotten = true;
             }
+            What::Stall => self.stall(node, due.lasts.unwrap_or_default()),
+            What::ClockJump => self.set_clock(node, spec.by_ms.map_or(0, i64::from)),
             What::Leave => self.leave(node),
-            What::Replace => {
-                self.leave(node);
-                let place = *self.network.place(node);
-                let new = self.settle(place);
-                let [least, most] = REPLACED_MS;
-                let mut rng = stream.split_for("start", &node.to_be_bytes()).rng();
-                let after = least * MILLI + rng.below((most - least) * MILLI);
-                self.queue.push(self.at + after, new, Event::Start);
-            }
-            What::Cut | What::Loss | What::Delay | What::Throttle => unreachable!("befalls links"),
-            What::Blackout | What::Fire => unreachable!("befalls sites"),
-            What::Crowd => unreachable!("befalls clients"),
-            What::Drain => unreachable!("an order of its operator"),
-            What::Revoke | What::Recover => unreachable!("befalls keys"),
-            What::RecoverApps | What::BadRelease => unreachable!("befalls apps"),
+            What::Replace => self.replace(node, stream),
+            other => unreachable!("{other:?} does not strike one node"),
         }
+    }
+
+    /// A node is as the faults of a kind say that hold it now: the worst of them counts.
+    fn bear(&mut self, what: What, node: u32) {
+        let worst = self.holding(what, node).map(|fault| fault.due.spec.slow_us).max();
+        match what {
+            What::Slow => self.slow_down(node, worst.unwrap_or(0) * 1_000),
+            What::FailSync => self.host(node).disk.failing = worst.is_some(),
+            What::DiskFull => self.host(node).disk.full = worst.is_some(),
+            other => unreachable!("nobody bears {other:?}"),
+        }
+    }
+
+    /// A newcomer finds the place as it was left: it starts no sooner than the other would have, and bears what is named for the place.
+    fn replace(&mut self, node: u32, stream: Seed) {
+        self.leave(node);
+        let place = *self.network.place(node);
+        let new = self.settle(place);
+        self.host(node).heir = Some(new);
+        self.host(new).kept_down = std::mem::take(&mut self.host(node).kept_down);
+        for fault in self.faults.iter_mut().take_while(|fault| fault.due.declared) {
+            let scenario::Fault { what, ref who, .. } = fault.due.spec;
+            let is_borne = matches!(what, What::Slow | What::FailSync | What::DiskFull | What::BadRelease);
+            if is_borne && fault.is_active() && self.population.seating.names(who, new, &place) {
+                fault.holds.push(new);
+            }
+        }
+        for what in [What::Slow, What::FailSync, What::DiskFull] {
+            self.bear(what, new);
+        }
+        let [least, most] = REPLACED_MS;
+        let after = least * MILLI + stream.split_for("start", &node.to_be_bytes()).rng().below((most - least) * MILLI);
+        self.queue.push(self.at + after, new, Event::Start);
+    }
+
+    /// For each node, whether it is one of these.
+    fn marked(&self, nodes: &[u32]) -> Vec<bool> {
+        let mut marked = vec![false; self.hosts.len()];
+        for node in nodes {
+            marked[*node as usize] = true;
+        }
+        marked
     }
 
     fn drain(&mut self, nodes: &[u32]) {
@@ -256,8 +252,9 @@ impl<D: Daemon> World<D> {
     }
 
     /// It was drained long enough: what does it still hold?
-    fn end_drain(&mut self, nodes: &[u32]) {
-        for node in nodes {
+    fn end_drain(&mut self, mut nodes: Vec<u32>) {
+        nodes.retain(|node| self.holding(What::Drain, *node).next().is_none());
+        for node in &nodes {
             let at = self.at;
             self.host(*node).drained_until = Some(at);
         }
@@ -268,7 +265,7 @@ impl<D: Daemon> World<D> {
     }
 
     pub(super) fn leave(&mut self, node: u32) {
-        self.die(node, true);
+        self.end_process(node, true);
         let host = self.host(node);
         host.state = State::Gone;
         host.disk.wipe();
@@ -279,6 +276,9 @@ impl<D: Daemon> World<D> {
     fn stall(&mut self, node: u32, lasts: u64) {
         let over = self.stood.map_or(u64::MAX, |stood| stood + self.scenario.duration_s * SECOND);
         let until = (self.at + lasts).min(over.max(self.at));
+        if until <= self.hosts[node as usize].stalled_until {
+            return;
+        }
         let lasts = until - self.at;
         let host = self.host(node);
         (host.stalled_until, host.disturbed_at) = (until, until);
@@ -308,65 +308,59 @@ impl<D: Daemon> World<D> {
     /// A cut that flaps begins to let everything through, or to cut again.
     pub(super) fn flap(&mut self, number: u32, pauses: bool) {
         let fault = &self.faults[number as usize];
-        let (true, Some([cut, whole]), shown) = (fault.active, fault.spec.flaps_ms, fault.shown) else { return };
+        let (true, Some([cut, whole])) = (fault.is_active(), fault.due.spec.flaps_ms) else { return };
         let pairs = self.network.flap(number as usize, pauses);
         self.is_amiss_now();
         if !pauses {
             self.silence(&pairs);
-            self.shown[shown].touched += pairs.len() as u64;
+            self.faults[number as usize].touched += pairs.len() as u64;
         }
         let lasts = if pauses { whole } else { cut };
         self.queue.push(self.at + lasts * MILLI, WORLD, Event::Flap { fault: number, pauses: !pauses });
     }
 
-    fn delay_between(&mut self, number: u32, spec: &scenario::Fault, stream: Seed) -> u64 {
-        let (from, to) = self.both_sides(spec, stream);
-        let count = |side: &[bool]| side.iter().filter(|stands| **stands).count() as u64;
-        let touched = if count(&from) > 0 && count(&to) > 0 { count(&from) } else { 0 };
-        self.network.delay_between(number as usize, from, to, spec.delay_ms * MILLI);
-        touched
+    /// What a fault did to the network is over; it has touched what the network counted.
+    fn mend_network(&mut self, number: u32) {
+        self.faults[number as usize].touched += self.network.touched(number as usize);
+        self.network.heal(number as usize, self.at);
     }
 
     fn end_delay(&mut self, number: u32) {
         for (_, host) in (0..).zip(&mut self.hosts).filter(|(node, _)| self.network.lateness(*node) > 0) {
             host.disturbed_at = host.disturbed_at.max(self.at);
         }
-        self.network.heal(number as usize, self.at);
+        self.mend_network(number);
     }
 
     /// Who stands on which side of what lies between nodes.
     fn both_sides(&self, spec: &scenario::Fault, stream: Seed) -> (Vec<bool>, Vec<bool>) {
-        let mut from = vec![false; self.hosts.len()];
-        self.selected(&spec.who, false, stream).iter().for_each(|node| from[*node as usize] = true);
-        let mut to: Vec<bool> = from.iter().map(|inside| !inside).collect();
-        if let Some(other) = &spec.from {
-            to = vec![false; self.hosts.len()];
-            self.selected(other, false, stream).iter().for_each(|node| to[*node as usize] = true);
-        }
+        let from = self.marked(&self.selected(&spec.who, stream));
+        let to = match &spec.from {
+            Some(other) => self.marked(&self.selected(other, stream)),
+            None => from.iter().map(|inside| !inside).collect(),
+        };
         (from, to)
     }
 
     /// A dial came to nothing because of cuts: they touched something.
     pub(super) fn cut_touches(&mut self, a: u32, b: u32) {
         for fault in self.network.cuts_between(a, b) {
-            let shown = self.faults[fault].shown;
-            self.shown[shown].touched += 1;
+            self.faults[fault].touched += 1;
         }
     }
 
     pub(super) fn heal(&mut self, number: u32) {
         let fault = &mut self.faults[number as usize];
-        if !std::mem::take(&mut fault.active) {
+        if !fault.is_active() {
             return;
         }
+        fault.healed = Some(self.at);
         let holds = std::mem::take(&mut fault.holds);
-        let (what, by_ms) = (fault.spec.what, fault.spec.by_ms.map_or(0, i64::from));
+        let (what, by_ms) = (fault.due.spec.what, fault.due.spec.by_ms.map_or(0, i64::from));
         self.is_amiss_now();
-        let at = self.at;
-        self.observer.iter_mut().for_each(|observer| observer.fault(at, what, None));
         match what {
             What::Cut | What::Loss => {
-                self.network.heal(number as usize, self.at);
+                self.mend_network(number);
                 self.last_cut_at = self.at;
                 if self.network.is_whole() {
                     self.cut_began = None;
@@ -374,47 +368,45 @@ impl<D: Daemon> World<D> {
             }
             What::Delay => self.end_delay(number),
             What::Throttle => {
-                self.network.heal(number as usize, self.at);
+                self.mend_network(number);
                 self.plan_flows();
             }
-            What::Slow => holds.iter().for_each(|node| self.slow_down(*node, 0)),
+            What::Slow => holds.iter().for_each(|node| self.bear(what, *node)),
             What::ClockJump => holds.iter().for_each(|node| self.set_clock(*node, -by_ms)),
-            What::Blackout | What::Fire => self.power_back(number, &holds),
-            What::Crowd => self.crowd_goes(),
-            What::Crash | What::Power | What::Wipe | What::Rot => {
-                for node in holds {
-                    self.queue.push(self.at, node, Event::Start);
-                }
+            What::Crash | What::Power | What::Wipe | What::Rot | What::Blackout | What::Fire => {
+                self.let_go_by_sites(number, &holds);
             }
-            What::FailSync | What::DiskFull => {
-                for node in holds {
-                    let disk = &mut self.host(node).disk;
-                    *(if what == What::FailSync { &mut disk.failing } else { &mut disk.full }) = false;
-                    if self.runs(node) {
-                        self.die(node, false);
-                    }
-                    self.queue.push(self.at + SECOND, node, Event::Start);
-                }
-            }
-            What::Drain => self.end_drain(&holds),
-            What::BadRelease => self.release_good(),
-            What::Stall | What::Replace | What::Leave | What::Revoke | What::Recover | What::RecoverApps => {}
+            What::Crowd => self.crowd_changes(),
+            What::FailSync | What::DiskFull => holds.iter().for_each(|node| self.mend_disk(what, *node)),
+            What::Drain => self.end_drain(holds),
+            What::BadRelease if self.lasting(what).next().is_none() => self.release_all(),
+            What::BadRelease
+            | What::Stall
+            | What::Replace
+            | What::Leave
+            | What::Revoke
+            | What::Recover
+            | What::RecoverApps => {}
         }
     }
 
-    /// The time of faults is over: everything heals. A declared fault that touched nothing is told.
+    /// A store that its disk has let down acknowledges nothing any more: once the disk is well, its hoster starts the process anew.
+    fn mend_disk(&mut self, what: What, node: u32) {
+        self.bear(what, node);
+        let host = self.host(node);
+        if !host.disk.fails() && std::mem::take(&mut host.let_down) {
+            self.end_process(node, false);
+            self.queue.push(self.at + SECOND, node, Event::Start);
+        }
+    }
+
+    /// The time of faults is over: everything heals. What was declared and touched nothing is told.
     pub(super) fn heal_all(&mut self) {
         for number in 0..u32::try_from(self.faults.len()).expect("faults are fewer than numbers") {
             self.heal(number);
         }
-        let idle: Vec<FaultShown> = self
-            .faults
-            .iter()
-            .filter(|fault| self.scenario.check.faults && fault.declared && self.shown[fault.shown].touched == 0)
-            .map(|fault| self.shown[fault.shown].clone())
-            .collect();
-        for FaultShown { what, at_s, .. } in idle {
-            self.violated(Property::Fault, None, format!("the declared {what:?} at {at_s} s touched nothing"));
+        for what in timeline::idle(&self.faults_shown(), &self.scenario) {
+            self.violated(Property::Fault, None, what);
         }
         for node in 0..u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers") {
             if self.hosts[node as usize].state == State::Down {

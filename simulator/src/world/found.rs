@@ -78,7 +78,7 @@ pub(super) struct App {
 impl<D: Daemon> World<D> {
     /// Settles everybody and has them start.
     pub(super) fn found(&mut self) {
-        let places = self.population.places.clone();
+        let places = self.population.seating.places.clone();
         let apart = if self.herald.is_some() { self.set_out() } else { START_APART };
         let mut last = 0;
         for (number, place) in (0u64..).zip(places) {
@@ -143,7 +143,7 @@ impl<D: Daemon> World<D> {
     pub(super) fn bootstrap(&mut self, node: u32) -> Vec<(u32, NodeId)> {
         let chosen: Vec<u32> = if self.herald.is_some() && self.stood.is_none() {
             acquaintances(&mut self.streams.runtime, node)
-        } else if (node as usize) < self.population.places.len() {
+        } else if (node as usize) < self.population.seating.places.len() {
             (0..3).filter(|number| *number != node && (*number as usize) < self.hosts.len()).collect()
         } else {
             let mut there = self.members();
@@ -193,13 +193,14 @@ impl<D: Daemon> World<D> {
     pub(super) fn deployed(&mut self, app: u32, result: Result<Reply, Refusal>) {
         let at = self.at;
         match result {
-            Ok(Reply::Deployed { cell, host, .. }) => {
+            Ok(Reply::Deployed { cell, genesis, host }) => {
                 let this = &mut self.apps[app as usize];
                 if this.cell.is_some() {
                     return;
                 }
                 this.cell = Some(cell);
                 self.by_cell.insert(cell, app);
+                self.turns.founded(cell, &genesis);
                 this.host = host;
                 this.acknowledged_at = at;
                 self.tally.deploys.add(at - this.began);

@@ -140,7 +140,7 @@ impl<D: Daemon> World<D> {
         let mut shown = NodeShown {
             node,
             id: format!("{:?}", host.id),
-            operator: self.population.operator_name(place).to_owned(),
+            operator: self.population.seating.operator_name(place).to_owned(),
             jurisdiction: place.jurisdiction.to_string(),
             state: state.to_owned(),
             life: host.life,

@@ -1,5 +1,8 @@
 //! Who lies in this world: lies are told between a liar's node and its links, so the node inside is the one that ships.
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use bocage_protocol::{frame::Frame, id::NodeId, io::Path, random::Rng, wire::WIRE_NEWEST};
 
@@ -22,8 +25,7 @@ struct Liar {
     /// Its line in the report.
     shown: usize,
     /// After the mesh stood, in nanoseconds.
-    from: u64,
-    until: u64,
+    lasts: Range<u64>,
 }
 
 /// All of them.
@@ -68,9 +70,9 @@ impl<D: Daemon> World<D> {
         let declared: Vec<scenario::Liar> = self.scenario.liar.iter().map(|liar| liar.get_ref().clone()).collect();
         for (number, liar) in (0u64..).zip(declared) {
             let stream = self.seed.split("liars").split_for("chosen", &number.to_be_bytes());
-            let target = liar.target.as_ref().and_then(|target| self.selected(target, false, stream).first().copied());
+            let target = liar.target.as_ref().and_then(|target| self.selected(target, stream).first().copied());
             self.liars.targets.extend(target);
-            let mut nodes = self.selected(&liar.who, false, stream);
+            let mut nodes = self.selected(&liar.who, stream);
             nodes.retain(|node| Some(*node) != target);
             let shown = self.liars.shown.len();
             self.liars.shown.push(LiarsShown { what: liar.what, nodes: nodes.len() as u64, touched: 0 });
@@ -79,7 +81,7 @@ impl<D: Daemon> World<D> {
                 let until = liar.until_s.map_or(u64::MAX, |until| until * SECOND);
                 let lie = liar::of(liar.what, target);
                 self.liars.of.entry(node).or_default().push(self.liars.all.len());
-                self.liars.all.push(Liar { lie, shown, from: liar.from_s * SECOND, until });
+                self.liars.all.push(Liar { lie, shown, lasts: liar.from_s * SECOND..until });
                 self.make_dishonest(node);
             }
         }
@@ -104,20 +106,22 @@ impl<D: Daemon> World<D> {
         self.members().into_iter().filter(|node| self.liars.is_honest(*node)).collect()
     }
 
-    /// Calls `tell` for each lie that a node tells now.
-    fn lies_of(&mut self, node: u32, mut tell: impl FnMut(&mut dyn Lie, &mut Stage)) {
-        // A lie without a beginning is told from the first moment on.
-        let since = self.stood.map_or(0, |stood| self.at - stood);
+    /// A lie without a beginning is told from the first moment on.
+    fn since_it_stood(&self) -> u64 {
+        self.stood.map_or(0, |stood| self.at - stood)
+    }
+
+    /// Calls `tell` for each lie of a node, with whether it is told now.
+    fn lies_of(&mut self, node: u32, mut tell: impl FnMut(&mut dyn Lie, &mut Stage, bool)) {
+        let since = self.since_it_stood();
         let Liars { all, of, ring, shown, rng, .. } = &mut self.liars;
         let host = &self.hosts[node as usize];
         let now = host.clock.now(self.at);
         for lie in of.get(&node).into_iter().flatten() {
             let liar = &mut all[*lie];
-            if (liar.from..liar.until).contains(&since) {
-                let touched = &mut shown[liar.shown].touched;
-                let mut stage = Stage { me: node, now, identity: &host.identity, ring, rng, touched };
-                tell(&mut *liar.lie, &mut stage);
-            }
+            let touched = &mut shown[liar.shown].touched;
+            let mut stage = Stage { me: node, now, identity: &host.identity, ring, rng, touched };
+            tell(&mut *liar.lie, &mut stage, liar.lasts.contains(&since));
         }
     }
 
@@ -127,7 +131,11 @@ impl<D: Daemon> World<D> {
             return Some(frame);
         }
         let mut told = Some(frame);
-        self.lies_of(node, |lie, stage| told = told.take().and_then(|frame| lie.leaves(stage, to, frame)));
+        self.lies_of(node, |lie, stage, is_told| {
+            if is_told {
+                told = told.take().and_then(|frame| lie.leaves(stage, to, frame));
+            }
+        });
         told
     }
 
@@ -138,15 +146,18 @@ impl<D: Daemon> World<D> {
         }
         let from = self.hosts[from as usize].id;
         let (mut hears, mut acts) = (true, Vec::new());
-        self.lies_of(node, |lie, stage| hears &= lie.arrives(stage, from, frame, &mut acts));
+        self.lies_of(node, |lie, stage, is_told| {
+            lie.learn(stage, frame);
+            hears &= !is_told || lie.arrives(stage, from, frame, &mut acts);
+        });
         self.act_on(node, acts);
         hears
     }
 
     /// Whether a liar keeps a link that the node inside would close: a ring does not let go of its target.
     pub(super) fn keeps_link(&self, node: u32, peer: NodeId) -> bool {
-        let target = |target: &u32| self.hosts[*target as usize].id == peer;
-        self.liars.of.contains_key(&node) && self.liars.targets.iter().any(target)
+        let mut lies = self.liars.of.get(&node).into_iter().flatten().map(|lie| &self.liars.all[*lie]);
+        lies.any(|liar| liar.lasts.contains(&self.since_it_stood()) && liar.lie.clings_to(peer))
     }
 
     /// Liars act of their own accord.
@@ -162,7 +173,13 @@ impl<D: Daemon> World<D> {
                 .map(|peer| self.hosts[peer as usize].id)
                 .collect();
             let mut acts = Vec::new();
-            self.lies_of(node, |lie, stage| lie.tick(stage, &peers, &mut acts));
+            self.lies_of(node, |lie, stage, is_told| {
+                if is_told {
+                    lie.tick(stage, &peers, &mut acts);
+                } else {
+                    lie.afterwards(stage, &mut acts);
+                }
+            });
             self.act_on(node, acts);
         }
         self.queue.push(self.at + TICK, WORLD, Event::Beat(Beat::Lies));

@@ -52,7 +52,7 @@ use bocage_protocol::{
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::{faults::REPLACED_MS, herald::heard_in, offers::WELL_AFTER};
+pub(crate) use self::{herald::heard_in, offers::WELL_AFTER};
 use crate::{
     chance::seed_of,
     check::{
@@ -66,10 +66,11 @@ use crate::{
     memo::{Carried, Memo},
     network::Network,
     observe::Observer,
-    population::{Place, Population},
+    population::Population,
     queue::Queue,
     report::{FaultShown, Property, Violation},
     scenario::{Scenario, Start},
+    seating::Place,
     slab::Slab,
     spectator::{Nobody, Spectator},
     tape::Tape,
@@ -86,7 +87,6 @@ use keys::Deaths;
 use liars::Liars;
 use observed::Turns;
 use probe::Probe;
-use releases::Bad;
 use watch::{Beat, Tally, Waiting};
 
 /// Events that are no node's come after those of nodes at the same time.
@@ -133,9 +133,9 @@ enum Event {
     /// A cut that flaps changes.
     Flap { fault: u32, pauses: bool },
     /// A node's battery is empty, unless power came back before.
-    BatteryEmpty { fault: u32 },
-    /// A node has power again.
-    PowerBack,
+    BatteryEmpty { fault: u32, node: u32 },
+    /// A fault keeps a node down no longer.
+    LetGo { fault: u32 },
     /// A driver looks whether its peers live.
     Look { life: u32 },
     /// The world's own clockwork.
@@ -318,8 +318,9 @@ pub(crate) struct World<D> {
     by_cell: FxHashMap<CellId, u32>,
     clients: Vec<Client>,
     faults: Vec<Fault>,
+    /// Of the report; what they touched is counted by each fault.
+    lines: Vec<FaultShown>,
     liars: Liars,
-    shown: Vec<FaultShown>,
     deaths: Deaths,
     detection: Detection,
     /// When faults began and when they end, once the mesh stands.
@@ -339,7 +340,6 @@ pub(crate) struct World<D> {
     look_every: u64,
     /// Clients do their next operation so many times as soon.
     crowd: u64,
-    bad: Option<Bad>,
     quiet_p99_ns: Option<u64>,
     over: bool,
     checks: Checkers,
@@ -363,6 +363,9 @@ impl<D: Daemon> World<D> {
         let seed = seed_of(seed);
         let stream = |name: &str| seed.split(name).rng();
         let population = Population::new(scenario, seed.split("population"));
+        let mut network = Network::new(scenario.network.clone(), seed);
+        network.stand(&scenario.population);
+        let steps = Steps::new(options, scenario, network.least_delay_between_sites());
         let mut this = Self {
             at: 0,
             seed,
@@ -371,7 +374,7 @@ impl<D: Daemon> World<D> {
             hosts: Vec::new(),
             up: Vec::new(),
             numbers: FxHashMap::default(),
-            network: Network::new(scenario.network.clone(), seed),
+            network,
             streams: Streams {
                 disk: stream("disk"),
                 runtime: stream("runtime"),
@@ -398,7 +401,7 @@ impl<D: Daemon> World<D> {
             clients: Vec::new(),
             faults: Vec::new(),
             liars: Liars::new(stream("liars")),
-            shown: Vec::new(),
+            lines: Vec::new(),
             deaths: Deaths::default(),
             detection: Detection::default(),
             stood: None,
@@ -410,7 +413,6 @@ impl<D: Daemon> World<D> {
             amiss_until: 0,
             look_every: u64::try_from(population.membership().probe.as_nanos()).unwrap_or(SECOND),
             crowd: 1,
-            bad: None,
             quiet_p99_ns: options.quiet_p99_ns,
             over: false,
             checks: Checkers::default(),
@@ -426,12 +428,10 @@ impl<D: Daemon> World<D> {
             bug: options.bug,
             nudge: options.nudge,
             taped: options.tape.map(|node| (node, None)),
-            steps: Steps::new(options, scenario),
+            steps,
             scenario: scenario.clone(),
             population,
         };
-        this.network.stand(&scenario.population);
-        this.steps.sites_apart = this.network.least_delay_between_sites();
         this.found();
         this.plan_liars();
         this
@@ -474,6 +474,7 @@ impl<D: Daemon> World<D> {
                 self.be_busy(node);
             }
         }
+        self.count_pulses(self.at);
         self.observe_end();
         true
     }
@@ -502,8 +503,8 @@ impl<D: Daemon> World<D> {
             Event::Fault { fault } => self.fault(fault),
             Event::Heal { fault } => self.heal(fault),
             Event::Flap { fault, pauses } => self.flap(fault, pauses),
-            Event::BatteryEmpty { fault } => self.battery_empty(node, fault),
-            Event::PowerBack => self.has_power(node),
+            Event::BatteryEmpty { fault, node } => self.battery_empty(fault, node),
+            Event::LetGo { fault } => self.let_go(fault, node),
             Event::Look { life } => self.look_at_peers(node, life),
             Event::Beat(beat) => self.beat(beat),
         }
@@ -519,8 +520,8 @@ impl<D: Daemon> World<D> {
         host.disk.lying = self.bug == Some(Bug::LyingDisk);
         host.corrupt = self.bug == Some(Bug::CorruptDigest) && number == 1;
         self.numbers.insert(host.id, number);
-        let (faults, population) = (&self.faults, &self.population);
-        self.network.join(place, |fault, place| faults[fault].sides(population, number, place));
+        let (faults, seating) = (&self.faults, &self.population.seating);
+        self.network.join(place, |fault, place| faults[fault].sides(seating, number, place));
         self.hosts.push(host);
         number
     }

@@ -1,13 +1,8 @@
-//! What wears the world down: machines that are slow, clocks that are set, crowds of clients, and nodes that come and go as published models of
-//! real systems say.
+//! What wears the world down: machines that are slow, clocks that are set, and crowds of clients.
 use bocage_protocol::random::Seed;
 
 use super::{Event, MILLI, SECOND, World};
-use crate::{
-    host::Daemon,
-    report::FaultShown,
-    scenario::{self, Select, What},
-};
+use crate::{host::Daemon, scenario::What};
 
 impl Event {
     /// Whether a node has work with it.
@@ -30,8 +25,9 @@ impl<D: Daemon> World<D> {
     /// A slow node is busy with what it just did.
     pub(super) fn be_busy(&mut self, node: u32) {
         let at = self.at;
-        if let Some(host) = self.hosts.get_mut(node as usize).filter(|host| host.slow > 0) {
+        if let Some(host) = self.hosts.get_mut(node as usize).filter(|host| host.slow > 0 && host.runs()) {
             host.stalled_until = host.stalled_until.max(at + host.slow);
+            self.touch(What::Slow, node);
         }
     }
 
@@ -42,10 +38,10 @@ impl<D: Daemon> World<D> {
         host.disturbed_at = host.disturbed_at.max(self.at);
     }
 
-    /// Clients come back so many times as soon; those that are away do now.
-    pub(super) fn crowd(&mut self, times: u64, stream: Seed) -> u64 {
-        self.crowd = times;
-        self.call_back(self.scenario.workload.think_ms * MILLI / times, stream);
+    /// Clients come back sooner; those that are away do now.
+    pub(super) fn crowd(&mut self, stream: Seed) -> u64 {
+        self.crowd_changes();
+        self.call_back(self.scenario.workload.think_ms * MILLI / self.crowd, stream);
         self.clients.len() as u64
     }
 
@@ -65,36 +61,8 @@ impl<D: Daemon> World<D> {
         }
     }
 
-    pub(super) const fn crowd_goes(&mut self) {
-        self.crowd = 1;
-    }
-
-    /// Each node comes and goes as the model says, some together with their site.
-    pub(super) fn plan_model(&mut self, churn: &scenario::Churn) {
-        let Some(model) = churn.model else { return };
-        let duration = self.scenario.duration_s * SECOND;
-        self.shown.push(FaultShown { what: What::Power, at_s: 0, touched: 0 });
-        let stream = self.seed.split("churn").split(model.name());
-        let [stays, stays_away] = model.fits(churn.family);
-        for node in 0..u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers") {
-            let mut rng = stream.split_for("node", &node.to_be_bytes()).rng();
-            let mut at = 0;
-            loop {
-                let up = stays.draw(&mut rng) * SECOND / churn.faster.max(1);
-                let down = stays_away.draw(&mut rng) * SECOND / churn.faster.max(1);
-                let whole_site = rng.chance(churn.whole_site_per_mille);
-                at += up.max(SECOND);
-                if at >= duration {
-                    break;
-                }
-                let site = whole_site.then(|| self.population.site_name(self.network.place(node)).to_owned());
-                let node = site.is_none().then_some(node);
-                let who = Select { node, site, ..Select::default() };
-                let spec = scenario::Fault { who, ..scenario::Fault::new(0, What::Power) };
-                let down = down.max(SECOND);
-                self.plan_fault(at, spec, Some(down), false);
-                at += down;
-            }
-        }
+    /// The greatest counts, of those that last.
+    pub(super) fn crowd_changes(&mut self) {
+        self.crowd = self.lasting(What::Crowd).map(|fault| fault.due.spec.times).max().unwrap_or(1);
     }
 }

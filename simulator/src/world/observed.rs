@@ -5,6 +5,7 @@ use std::{
 };
 
 use bocage_protocol::{
+    cell::CellGenesis,
     id::{CellId, NodeId, ReplicaId},
     membership::Liveness,
     notice::Notice,
@@ -29,6 +30,11 @@ pub(super) struct Turns {
 }
 
 impl Turns {
+    /// A cell was founded with these replicas: they mend nothing, however late they open.
+    pub(super) fn founded(&mut self, cell: CellId, genesis: &CellGenesis) {
+        self.replicas.extend(genesis.voters.iter().map(|founder| (cell, ReplicaId(founder.number))));
+    }
+
     /// Of each cell that ever had one.
     pub(super) fn leaders(&self) -> impl Iterator<Item = NodeId> {
         self.led.values().map(|(_, leader)| *leader)
@@ -43,7 +49,8 @@ impl<D: Daemon> World<D> {
 
     /// Intervals that ended before `at`.
     pub(super) fn observe_until(&mut self, at: u64) {
-        while self.observer.as_ref().is_some_and(|observer| observer.next() <= at) {
+        while let Some(ended) = self.observer.as_ref().map(|observer| observer.next()).filter(|next| *next <= at) {
+            self.count_pulses(ended);
             let living = self.living();
             let shares = self.shares();
             let Some(observer) = &mut self.observer else { return };
@@ -67,7 +74,7 @@ impl<D: Daemon> World<D> {
 
     fn living(&self) -> BTreeMap<Jurisdiction, Vec<u32>> {
         let mut living: BTreeMap<Jurisdiction, Vec<u32>> =
-            self.population.places.iter().map(|place| (place.jurisdiction, Vec::new())).collect();
+            self.population.seating.places.iter().map(|place| (place.jurisdiction, Vec::new())).collect();
         for node in self.running() {
             living.entry(self.network.place(node).jurisdiction).or_default().push(node);
         }
@@ -91,7 +98,7 @@ impl<D: Daemon> World<D> {
             let (mut operators, mut laws) = (Shares::new(), Shares::new());
             for node in nodes {
                 let place = self.network.place(node);
-                *operators.entry(self.population.operator_name(place).to_owned()).or_default() += 1;
+                *operators.entry(self.population.seating.operator_name(place).to_owned()).or_default() += 1;
                 *laws.entry(place.jurisdiction.to_string()).or_default() += 1;
             }
             all.push((kind, "operator", operators));
@@ -112,7 +119,7 @@ impl<D: Daemon> World<D> {
     pub(super) fn observe_failure(&mut self, edge: u32, tried_at: u64) {
         let law = self.network.place(edge).jurisdiction;
         if let Some(observer) = &mut self.observer {
-            observer.failed(law, tried_at);
+            observer.failed(self.at, law, tried_at);
         }
     }
 
@@ -167,7 +174,7 @@ impl<D: Daemon> World<D> {
             // Of other jurisdictions only those who ask are told, and who stands still hears nothing.
             let concerns = || {
                 let is_told = |node: u32| is_fellow(node) && self.hosts[node as usize].stalled_until <= at;
-                self.up.iter().filter(|node| was_there(**node) && is_told(**node)).count()
+                self.up.iter().filter(|node| was_there(**node) && is_told(**node)).copied().collect()
             };
             if was_there(by)
                 && let Some(Detected { took, first }) = self.detection.noticed(at, by, about, is_fellow(by), concerns)
@@ -197,6 +204,11 @@ impl<D: Daemon> World<D> {
         let at = self.at;
         if let Some((converged, healed)) = self.checks.convergence.converged_at().zip(self.healed) {
             observer.sample(converged, "converge_ms", converged - healed);
+        }
+        for (fault, touched) in self.touched_by_each() {
+            if let Some(began) = fault.began {
+                observer.fault(&fault.due, began, fault.healed, touched);
+            }
         }
         let laws: Vec<Jurisdiction> =
             (0u32..).zip(&self.hosts).map(|(it, _)| self.network.place(it).jurisdiction).collect();

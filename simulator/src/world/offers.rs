@@ -102,10 +102,12 @@ impl<D: Daemon> World<D> {
         let says = |change: &OfferChange| change.node == signer && change.record.is_some_and(|known| known <= record);
         let Some(index) = self.tally.offers.iter().rposition(says) else { return };
         self.checks.offers.came(at, index, node);
-        if self.tally.offers[index].record != Some(record) {
+        let jurisdiction = self.network.place(signer).jurisdiction;
+        let is_concerned =
+            node != signer && self.liars.is_honest(node) && self.network.place(node).jurisdiction == jurisdiction;
+        if !is_concerned || self.tally.offers[index].record != Some(record) {
             return;
         }
-        let jurisdiction = self.network.place(signer).jurisdiction;
         let others =
             self.honest().iter().filter(|node| self.network.place(**node).jurisdiction == jurisdiction).count();
         let change = &mut self.tally.offers[index];
@@ -128,9 +130,9 @@ impl<D: Daemon> World<D> {
             let (pairs, in_time) = offers.in_time(2 * quiet);
             measures.note("honest_offers_in_time", ratio(in_time, pairs));
         }
-        let targets = &self.liars.targets;
-        let eclipsed = targets.iter().filter(|target| offers.eclipsed(self.at, **target)).count() as u64;
-        measures.note("eclipsed", ratio(eclipsed, targets.len() as u64));
+        let known: Vec<bool> =
+            self.liars.targets.iter().filter_map(|target| offers.eclipsed(self.at, *target)).collect();
+        measures.note("eclipsed", ratio(known.iter().map(|eclipsed| u64::from(*eclipsed)).sum(), known.len() as u64));
         let (told, named) = self.checks.attribution.shares();
         let honest = self.honest().len() as u64;
         let named: usize = named.into_iter().sum();

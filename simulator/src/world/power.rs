@@ -1,7 +1,7 @@
-//! Power: machines on their batteries, sites that burn, and light that comes back to one site after the other.
+//! What keeps machines down: processes that die, batteries, sites that burn, and light that comes back to one site after the other.
 use bocage_protocol::random::Seed;
 
-use super::{Event, SECOND, World};
+use super::{Event, SECOND, WORLD, World};
 use crate::host::{Daemon, State};
 
 impl<D: Daemon> World<D> {
@@ -10,20 +10,26 @@ impl<D: Daemon> World<D> {
         for node in nodes {
             let mut rng = stream.split_for("battery", &node.to_be_bytes()).rng();
             let lasts = least * SECOND + rng.below((most - least) * SECOND + 1);
-            self.queue.push(self.at + lasts, *node, Event::BatteryEmpty { fault });
+            // Not the node's event, which a stall would put off.
+            self.queue.push(self.at + lasts, WORLD, Event::BatteryEmpty { fault, node: *node });
         }
     }
 
-    pub(super) fn battery_empty(&mut self, node: u32, fault: u32) {
-        let fault = &self.faults[fault as usize];
-        if fault.active && self.hosts[node as usize].state != State::Gone {
-            self.shown[fault.shown].touched += 1;
-            self.darken(node);
+    pub(super) fn battery_empty(&mut self, fault: u32, node: u32) {
+        let node = self.in_place_of(node);
+        if self.faults[fault as usize].is_active() && self.hosts[node as usize].state != State::Gone {
+            self.faults[fault as usize].touched += 1;
+            self.keep_down(fault, node, true);
         }
+    }
+
+    /// A node, or whoever has taken its place since.
+    fn in_place_of(&self, node: u32) -> u32 {
+        std::iter::successors(Some(node), |node| self.hosts[*node as usize].heir).last().unwrap_or(node)
     }
 
     /// These burn; gives back the others of their operators in their cities, which lose their power.
-    pub(super) fn burn(&mut self, nodes: &[u32]) -> Vec<u32> {
+    pub(super) fn burn(&mut self, fault: u32, nodes: &[u32]) -> Vec<u32> {
         let burning: Vec<_> = nodes.iter().map(|node| *self.network.place(*node)).collect();
         let all = 0..u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers");
         let campus = all.filter(|number| {
@@ -36,32 +42,40 @@ impl<D: Daemon> World<D> {
             self.leave(*node);
         }
         for node in &campus {
-            self.darken(*node);
+            self.keep_down(fault, *node, true);
         }
         campus
     }
 
-    /// A machine loses its power.
-    fn darken(&mut self, node: u32) {
-        if self.hosts[node as usize].state != State::Down {
-            self.die(node, true);
+    /// A node's process dies, if it has one. `silently`: its machine with it.
+    pub(super) fn end_process(&mut self, node: u32, silently: bool) {
+        if matches!(self.hosts[node as usize].state, State::Booting | State::Up) {
+            self.die(node, silently);
         }
-        self.host(node).dark = true;
     }
 
-    /// Power comes back to one site after the other, to all nodes of a site at once.
-    pub(super) fn power_back(&mut self, fault: u32, nodes: &[u32]) {
-        let fault = &self.faults[fault as usize];
-        let (within, stream) = (fault.spec.back_s * SECOND, fault.stream);
+    /// The same, and none starts until the fault lets it.
+    pub(super) fn keep_down(&mut self, fault: u32, node: u32, silently: bool) {
+        self.end_process(node, silently);
+        self.host(node).kept_down.push(fault);
+    }
+
+    /// A fault that has healed lets go of one site after the other, within its `back_s`, and of all nodes of a site at once.
+    pub(super) fn let_go_by_sites(&mut self, fault: u32, nodes: &[u32]) {
+        let due = &self.faults[fault as usize].due;
         for node in nodes {
             let site = self.network.place(*node).site;
-            let after = stream.split_for("back", &site.to_be_bytes()).rng().below(within + 1);
-            self.queue.push(self.at + after, *node, Event::PowerBack);
+            let after = due.stream.split_for("back", &site.to_be_bytes()).rng().below(due.spec.back_s * SECOND + 1);
+            self.queue.push(self.at + after, *node, Event::LetGo { fault });
         }
     }
 
-    pub(super) fn has_power(&mut self, node: u32) {
-        if std::mem::take(&mut self.host(node).dark) {
+    /// It starts, unless another fault keeps it down.
+    pub(super) fn let_go(&mut self, fault: u32, node: u32) {
+        let node = self.in_place_of(node);
+        let by = &mut self.host(node).kept_down;
+        if let Some(place) = by.iter().position(|other| *other == fault) {
+            by.swap_remove(place);
             self.start(node);
         }
     }

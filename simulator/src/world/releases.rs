@@ -1,6 +1,4 @@
 //! Releases after the first: a bad one, which does not start on some nodes, and later a good one.
-use std::collections::BTreeSet;
-
 use bocage_protocol::{
     cell::{self, Outcome, TenantAction, TenantCommand},
     command::{Command, Reply},
@@ -11,37 +9,16 @@ use bocage_protocol::{
 };
 
 use super::{Beat, Event, SECOND, WORLD, Waiting, World, watch::ASK_MAX};
-use crate::host::Daemon;
+use crate::{host::Daemon, scenario::What};
 
 /// What a bad release has in its environment.
 const BAD: &str = "BAD";
 /// A tenant whose release was refused, or who heard nothing, tries again after this.
 const AGAIN: u64 = SECOND;
 
-/// While a bad release is out.
-#[derive(Debug)]
-pub(super) struct Bad {
-    /// Its line in the report.
-    shown: usize,
-    /// Where it does not start.
-    nodes: BTreeSet<u32>,
-}
-
 impl<D: Daemon> World<D> {
-    /// All tenants deploy something that does not start on these nodes.
-    pub(super) fn release_bad(&mut self, fault: u32, nodes: Vec<u32>) {
-        let shown = self.faults[fault as usize].shown;
-        self.bad = Some(Bad { shown, nodes: nodes.into_iter().collect() });
-        self.release_all();
-    }
-
-    /// They see it, and deploy what does.
-    pub(super) fn release_good(&mut self) {
-        self.bad = None;
-        self.release_all();
-    }
-
-    fn release_all(&mut self) {
+    /// All tenants deploy: while a bad release is out that one, else one that starts.
+    pub(super) fn release_all(&mut self) {
         for app in 0..u32::try_from(self.apps.len()).expect("apps are fewer than numbers") {
             self.release(app, 0);
         }
@@ -54,7 +31,7 @@ impl<D: Daemon> World<D> {
         let node = members.get((app.wrapping_mul(7).wrapping_add(tries)) as usize % members.len().max(1)).copied();
         let (Some(cell), Some(node)) = (this.cell, node) else { return };
         let mut release = this.release();
-        release.env.extend(self.bad.as_ref().map(|_| (BAD.to_owned(), "1".to_owned())));
+        release.env.extend(self.lasting(What::BadRelease).next().map(|_| (BAD.to_owned(), "1".to_owned())));
         let (_, tenant) = self.population.tenant(&this.name);
         let op = OpId { session: SessionId::of(format!("release {} {}", this.name, self.at).as_bytes()), seq: 1 };
         let statement = TenantCommand {
@@ -81,9 +58,6 @@ impl<D: Daemon> World<D> {
 
     /// Whether an instance cannot start on this node because its release is bad.
     pub(super) fn is_bad_here(&mut self, node: u32, start: &Start) -> bool {
-        let Some(bad) = self.bad.as_ref().filter(|bad| bad.nodes.contains(&node)) else { return false };
-        let is_bad = start.env.iter().any(|(name, _)| name == BAD);
-        self.shown[bad.shown].touched += u64::from(is_bad);
-        is_bad
+        start.env.iter().any(|(name, _)| name == BAD) && self.touch(What::BadRelease, node)
     }
 }

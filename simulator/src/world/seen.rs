@@ -8,8 +8,9 @@ use crate::{
     geo,
     host::{Daemon, State},
     measure::ms,
-    population::Place,
     scene::{AreaSeen, CitySeen, Condition, FaultSeen, PlaceSeen, Scene},
+    seating::Place,
+    timeline::Due,
 };
 
 /// No scene tells of more pairs of areas that are cut apart: how the nodes are says enough then.
@@ -83,13 +84,13 @@ impl<D: Daemon> World<D> {
     fn faults_seen(&self, areas: &Areas) -> Vec<FaultSeen> {
         let seen = self.faults.iter().filter(|fault| fault.is_shown());
         seen.map(|fault| {
-            let (what, after, heals_after) = fault.plan();
+            let Due { ref spec, after, lasts, .. } = fault.due;
             let seconds = |nanos: u64| ms(nanos / (SECOND / 1_000) * (SECOND / 1_000)) / 1_000.0;
-            let befalls = |node| fault.befalls(&self.population, node, self.network.place(node));
+            let befalls = |node| fault.befalls(&self.population.seating, node, self.network.place(node));
             FaultSeen {
-                what: what.name(),
+                what: spec.what.name(),
                 at_s: seconds(after),
-                until_s: heals_after.map(|lasts| seconds(after + lasts)),
+                until_s: lasts.map(|lasts| seconds(after + lasts)),
                 active: fault.is_active(),
                 areas: areas.among(befalls).into_iter().collect(),
             }
@@ -99,7 +100,7 @@ impl<D: Daemon> World<D> {
 
     fn place_seen(&self, node: u32, areas: &Areas) -> PlaceSeen {
         let place = self.network.place(node);
-        let operator = self.population.operator_name(place).to_owned();
+        let operator = self.population.seating.operator_name(place).to_owned();
         PlaceSeen { area: areas.of[node as usize], site: place.site, operator }
     }
 }

@@ -56,8 +56,8 @@ impl<D: Daemon> World<D> {
     fn pair(&mut self, node: u32, peer: u32, kept: bool) {
         if !self.hosts[peer as usize].vigils.keeps(node) {
             for end in [node, peer] {
-                let pairs = &mut self.host(end).pairs;
-                *pairs = if kept { *pairs + 1 } else { *pairs - 1 };
+                let pairs = &mut self.hosts[end as usize].pairs;
+                pairs.set(self.at, if kept { pairs.get() + 1 } else { pairs.get() - 1 });
             }
         }
     }
@@ -67,11 +67,11 @@ impl<D: Daemon> World<D> {
         self.look_every * u64::from(ASKED_AFTER) + self.look_every / 2
     }
 
-    /// What drivers asked and answered in so long.
-    pub(super) fn count_pulses(&mut self, lasts: u64) {
+    /// Counts what drivers have asked and answered until then.
+    pub(super) fn count_pulses(&mut self, until: u64) {
         let heard_every = self.heard_every();
-        for (node, host) in (0..).zip(&self.hosts) {
-            let frames = host.pairs * lasts / heard_every;
+        for (node, host) in (0..).zip(&mut self.hosts) {
+            let frames = host.pairs.take(until, heard_every);
             let sent = Sent { frames, bytes: frames * PULSE_BYTES };
             self.tally.sent_many("vigil", sent);
             self.observer.iter_mut().for_each(|observer| observer.sent(node, sent));

@@ -17,8 +17,8 @@ use super::{
 use crate::{
     check::{convergence::View, exactly_once::ExactlyOnce, strangers},
     host::{Daemon, Written},
-    measure::{Measures, Samples, ms, ratio},
-    report::{FaultShown, Property},
+    measure::{Level, Measures, Samples, ms, ratio},
+    report::Property,
     scenario::{Sight, Sometimes},
     traffic::{Sent, Traffic},
 };
@@ -131,6 +131,7 @@ pub(super) struct Tally {
     pub(super) refusal: Option<String>,
     pub(super) writes: Samples,
     pub(super) reads: Samples,
+    pub(super) reads_answered: u64,
     pub(super) deploys: Samples,
     /// From a process's start after the mesh stood to its first peer.
     pub(super) rejoins: Samples,
@@ -144,7 +145,7 @@ pub(super) struct Tally {
     sent_bytes: u64,
     received_frames: u64,
     lost_frames: u64,
-    node_nanos: u64,
+    pub(super) running: Level,
 }
 
 impl Tally {
@@ -258,6 +259,8 @@ impl<D: Daemon> World<D> {
         }
         // What was sent while the mesh was founded is not counted.
         self.tally.traffic.forget();
+        self.tally.running.begin(self.at);
+        self.hosts.iter_mut().for_each(|host| host.pairs.begin(self.at));
         (self.tally.sent_frames, self.tally.sent_bytes, self.tally.payloads, self.tally.payloads_new) = (0, 0, 0, 0);
     }
 
@@ -268,8 +271,6 @@ impl<D: Daemon> World<D> {
             Beat::Stands => self.stands(),
             Beat::Herald => self.go_round(),
             Beat::Describe => {
-                self.tally.node_nanos += DESCRIBE_EVERY * self.running().len() as u64;
-                self.count_pulses(DESCRIBE_EVERY);
                 if self.scenario.check.fencing {
                     self.have_described();
                 }
@@ -563,6 +564,7 @@ impl<D: Daemon> World<D> {
 
     fn end(&mut self) {
         self.over = true;
+        self.count_pulses(self.at);
         if self.scenario.check.convergence {
             self.look_at_views();
             let found = self.checks.convergence.ended();
@@ -658,9 +660,8 @@ impl<D: Daemon> World<D> {
         self.detection.measures(&mut measures);
         measures.note("rejoin_max_ms", tally.rejoins.percentile_ms(1_000));
         measures.note("payload_redundancy", ratio(tally.payloads, tally.payloads_new));
-        let node_seconds = tally.node_nanos / SECOND;
-        measures.note("sent_bytes_per_node_s", ratio(tally.sent_bytes, node_seconds));
-        measures.note("sent_frames_per_node_s", ratio(tally.sent_frames, node_seconds));
+        measures.note("sent_bytes_per_node_s", tally.running.rate(self.at, tally.sent_bytes));
+        measures.note("sent_frames_per_node_s", tally.running.rate(self.at, tally.sent_frames));
         let running = self.running();
         let links: usize = running.iter().map(|node| self.hosts[*node as usize].peers.len()).sum();
         measures.note("links_per_node", ratio(links as u64, running.len() as u64));
@@ -679,7 +680,7 @@ impl<D: Daemon> World<D> {
         counts.insert("writes_begun", sum(ExactlyOnce::operations));
         counts.insert("writes_acknowledged", sum(ExactlyOnce::acknowledged));
         counts.insert("operations_abandoned", self.tally.abandoned);
-        counts.insert("reads_answered", self.tally.reads.len() as u64);
+        counts.insert("reads_answered", self.tally.reads_answered);
         counts.insert("agreements_compared", checks.agreement.compared());
         counts.insert(
             "reads_away_looked_at",
@@ -707,10 +708,5 @@ impl<D: Daemon> World<D> {
     /// What nodes said.
     pub(crate) fn remarks(&self) -> BTreeMap<String, u64> {
         self.tally.remarks.clone()
-    }
-
-    /// What befell the world.
-    pub(crate) fn faults_shown(&self) -> Vec<FaultShown> {
-        self.shown.clone()
     }
 }

@@ -1,6 +1,6 @@
 //! A crowd: the overlay and the broadcast that ship, in meshes larger than whole nodes could be.
 use bocage_protocol::node::Node;
-use bocage_simulator::{Cores, Ended, Options, Property, Report, Scenario, run, run_with};
+use bocage_simulator::{Cores, Ended, Options, Property, Report, Scenario, measure, run, run_with};
 
 const FOUR_HUNDRED: &str = r#"
 name = "four-hundred"
@@ -31,6 +31,13 @@ fn what_one_node_says_comes_to_all_soon_and_hardly_twice() {
     assert_eq!((report.counts["nodes_ever"], report.counts["broadcasts"]), (400, 4));
     assert!(report.measures["broadcast_p99_ms"] < 2_000.0, "{}", report.to_text());
     assert!(report.measures["payload_redundancy"] < 2.5, "{}", report.to_text());
+}
+
+#[test]
+fn each_node_that_hears_a_broadcast_is_a_row() {
+    let scenario = Scenario::parse(FOUR_HUNDRED).expect("it is a scenario");
+    let rows = measure::<Node>(&scenario, 1, &Options::default()).rows;
+    assert_eq!(rows.iter().filter(|row| row.measure == "broadcast_ms").count(), 4 * 400);
 }
 
 #[test]

@@ -218,8 +218,8 @@ fn a_panic_is_a_crash_with_its_last_steps() {
 
 #[test]
 fn a_declared_fault_that_touched_nothing_fails_the_run() {
-    let nobody = "[[fault]]\nat_s = 1\nwhat = \"crash\"\nwho = { operator = \"XX-1\" }\n";
-    let report = run(&scenario(nobody), 1, &Options::default());
+    let leaves_twice = "[[fault]]\nat_s = 1\nwhat = \"leave\"\nwho = { node = 4 }\n".repeat(2);
+    let report = run(&scenario(&leaves_twice), 1, &Options::default());
     assert_eq!((properties(&report), report.exit_code()), (vec![Property::Fault], 1));
 }
 

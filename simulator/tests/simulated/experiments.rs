@@ -89,9 +89,9 @@ fn what_must_be_seen_and_was_not_fails_the_run() {
 
 #[test]
 fn a_run_stops_at_its_first_violation_if_told_to() {
-    let nobody = "[[fault]]\nat_s = 1\nwhat = \"crash\"\nwho = { operator = \"XX-1\" }\n";
-    let whole = run(&parsed(&format!("{SMALL}{nobody}")), 1);
-    let stopped = run(&parsed(&format!("{SMALL}{nobody}[stop]\nat_first_violation = true\n")), 1);
+    let unfelt = "[[fault]]\nat_s = 1\nwhat = \"disk-full\"\n";
+    let whole = run(&parsed(&format!("{SMALL}{unfelt}")), 1);
+    let stopped = run(&parsed(&format!("{SMALL}{unfelt}[stop]\nat_first_violation = true\n")), 1);
     assert_eq!((whole.violations.len(), stopped.violations.len()), (1, 1));
     assert!(stopped.simulated_s < whole.simulated_s, "{} {}", stopped.simulated_s, whole.simulated_s);
 }

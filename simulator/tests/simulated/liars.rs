@@ -49,10 +49,19 @@ fn a_write_signed_by_another_node_than_its_instances_does_nothing() {
     }
 }
 
+/// It once knew only those whose presence happened to pass after it had begun.
+#[test]
+fn who_begins_to_lie_late_accuses_everybody() {
+    let for_ten_seconds = "[[liar]]\nwho = { node = 3 }\nwhat = \"false-verdicts\"\nfrom_s = 20\nuntil_s = 30\n";
+    let report = run(&twelve(for_ten_seconds), 1);
+    assert!(report.liars[0].touched >= 2 * 7 * 3, "twice, its seven fellows, to three peers: {}", report.to_text());
+}
+
 #[test]
 fn a_lie_that_touched_nothing_fails_the_run() {
-    let nobody = "[[liar]]\nwho = { operator = \"XX-1\" }\nwhat = \"replay\"\n";
-    let report = run(&twelve(nobody), 1);
+    let lies_when_gone = "[[liar]]\nwho = { node = 3 }\nwhat = \"replay\"\nfrom_s = 20\n\
+        [[fault]]\nat_s = 1\nwhat = \"leave\"\nwho = { node = 3 }\n";
+    let report = run(&twelve(lies_when_gone), 1);
     assert!(violates(&report, Property::Fault), "{}", report.to_text());
 }
 

@@ -1,6 +1,8 @@
 //! A crowd that gossips and places: membership, market and sponsor of each node.
 use bocage_protocol::node::Node;
-use bocage_simulator::{Cores, Options, Property, Report, Scenario, run, run_with};
+use bocage_simulator::{Cores, Options, Property, Report, Scenario, measure, results::Measured, run, run_with};
+
+use crate::common::parsed;
 
 const PARTS: &str = "parts = \"gossip-and-placement\"";
 
@@ -53,10 +55,25 @@ fn after_a_fire_and_churn_everybody_knows_who_runs_however_the_mesh_began() {
     for start in ["warm", "cold"] {
         let report = clean(&format!("{}{FIRE}", MESH.replace("warm", start)));
         let touched: Vec<u64> = report.faults.iter().map(|fault| fault.touched).collect();
-        assert_eq!((touched, report.counts["nodes_ever"]), (vec![3, 3, 3], 122), "{}", report.to_text());
+        assert_eq!((touched, report.counts["nodes_ever"]), (vec![3, 3, 4], 122), "{}", report.to_text());
         assert!(report.counts["deaths_known"] >= 9, "{}", report.to_text());
         assert!(report.measures["plans_sound"] >= 0.95, "{}", report.to_text());
     }
+}
+
+#[test]
+fn a_crowd_is_measured_over_time_and_is_the_same_run_for_it() {
+    let text = format!("{MESH}{FIRE}");
+    let Measured { report, rows, .. } = measure::<Node>(&parsed(&text), 1, &Options::default());
+    assert_eq!(report.trace_hash, ran(&text).trace_hash);
+    let of = |measure: &'static str| rows.iter().filter(move |row| row.measure == measure);
+    assert_eq!([of("death").count(), of("plan_ms").count()].map(|rows| rows as u64), [report.counts["deaths"], 100]);
+    assert!(of("detect_ms").count() > 100 && of("fault_begins").any(|row| row.by.as_deref() == Some("fault.0")));
+    let in_france = |time_s: f64| {
+        let row = of("live_nodes").find(|row| row.time_s >= time_s && row.jurisdiction.as_deref() == Some("FR"));
+        row.expect("each second has one").value
+    };
+    assert!(in_france(10.0) < in_france(1.0) - 7.0, "a campus is dark");
 }
 
 /// Gates once named the same sixteen to everybody, as long as these had room.

@@ -8,7 +8,7 @@ use bocage_simulator::{
     run, write_report,
 };
 
-use crate::common::{five, parsed, small};
+use crate::common::{count, five, parsed, small};
 
 fn experiment(more: &str) -> Experiment {
     Experiment::parse(&small(more)).unwrap()
@@ -47,6 +47,9 @@ fn a_run_that_is_measured_is_the_same_run() {
             "converge_ms",
             "false_death",
             "stale_read_ms",
+            "abandoned_ms",
+            "broadcast_ms",
+            "plan_ms",
         ];
         assert!(counts.contains_key(name) || rare.contains(&name), "{name} was never taken: {counts:?}");
     }
@@ -58,6 +61,39 @@ fn a_run_that_is_measured_is_the_same_run() {
     let available = rows.iter().filter(|row| row.measure == "availability");
     assert!(available.clone().all(|row| (0.0..=1.0).contains(&row.value)));
     assert!(available.clone().any(|row| row.value < 1.0), "a cut is seen");
+}
+
+/// What drivers ask each other was once counted every five seconds in a lump, and the last five were left out of the time.
+#[test]
+fn the_traffic_of_a_quiet_mesh_is_even_and_its_rows_add_up_to_the_whole() {
+    let results::Measured { report, rows, .. } = measured(&five(45, ""), 1);
+    let of = |row: &&Row| row.measure == "sent_frames_per_node_s" && row.jurisdiction.as_deref() == Some("FR");
+    let mut rates: Vec<f64> = rows.iter().filter(of).map(|row| row.value).collect();
+    rates.sort_by(f64::total_cmp);
+    assert!(rates[rates.len() * 9 / 10] < 3.0 * rates[rates.len() / 10], "{rates:?}");
+    let sent: f64 = rows.iter().filter(|row| row.measure == "sent_bytes").map(|row| row.value).sum();
+    let rate = report.measures["sent_bytes_per_node_s"];
+    assert!((rate * 5.0 * 105.0 / sent - 1.0).abs() < 1e-4, "{rate} of {sent}");
+}
+
+#[test]
+fn replicas_that_found_a_cell_are_no_repairs() {
+    for seed in 1..9 {
+        let mut scenario = five(1, "[[app]]\nname = \"a\"\ncount = 3\n");
+        scenario.settle_s = 45;
+        assert_eq!(count(&run(&scenario, seed), "replicas_repaired"), 0, "seed {seed}");
+    }
+}
+
+#[test]
+fn an_operation_that_is_never_answered_counts_with_what_it_has_waited() {
+    let lost = "[[app]]\nname = \"a\"\nhome = [\"FR\"]\n[workload]\nreads_per_mille = 0\n\
+        [[fault]]\nat_s = 10\nwhat = \"leave\"\nwho = { jurisdiction = \"FR\" }\n";
+    let results::Measured { report, rows, .. } = measured(&five(30, lost), 1);
+    assert!(report.measures["write_max_ms"] > 60_000.0, "{}", report.to_text());
+    assert_eq!(rows.iter().filter(|row| row.measure == "abandoned_ms").count(), 1);
+    let late = rows.iter().filter(|row| row.measure == "availability" && row.time_s > 15.0);
+    assert!(late.clone().count() > 50 && late.clone().all(|row| row.value < 0.001), "an outage is no gap");
 }
 
 #[test]
@@ -125,11 +161,31 @@ fn results_are_kept_whole_and_no_other_results_are_overwritten() {
     let left = folder.path().join("left");
     assert!(run_into(&left, &leaves).expect("the folder is new").is_none());
     assert!(!left.join("manifest.json").exists(), "that of a run which did not end");
+    fs::write(left.join(".measures.csv.part"), b"half").expect("the folder is there");
+    assert!(run_into(&left, &stays).is_ok_and(|report| report.is_some()), "the same command does it again");
 }
 
 fn sweep(experiment: &Experiment, seeds: std::ops::Range<u64>, out: &Path) -> Result<results::Swept, ResultsError> {
     let variants = experiment.variants().unwrap();
     results::sweep_into(experiment, &variants, seeds, out, NonZero::new(2).unwrap(), &|_, _, _| {})
+}
+
+#[test]
+fn a_sweep_tells_of_variants_that_are_none_of_runs_that_failed_and_of_files_that_are_not_theirs() {
+    let folder = tempfile::tempdir().expect("there is room");
+    let out = folder.path();
+    let too_long = experiment("[[sometimes]]\nwhat = \"line-ended\"\n[sweep.grid]\nfault.1.for_s = [600, 70]\n");
+    let swept = sweep(&too_long, 1..3, out).expect("the folder is empty");
+    assert_eq!(swept.variants["fault.1.for_s=70"].same_as.as_deref(), Some("fault.1.for_s=600"));
+    assert_eq!(results::kept(out).expect("they are whole")[0].manifest.variant, "fault.1.for_s=70", "by numbers");
+    let runs = out.join("runs/fault.1.for_s=70");
+    assert!(results::compare(&runs, &runs).expect("they are whole").to_text().contains("VIOLATED in 2 runs of A"));
+    fs::copy(runs.join("1.parquet"), runs.join("2.parquet")).expect("both are there");
+    let error = sweep(&too_long, 1..3, out).expect_err("one is another's").to_string();
+    assert!(error.contains("2.parquet: it is the run of") && error.contains("delete it"), "{error}");
+    fs::remove_file(out.join("manifest.json")).expect("the first sweep ended");
+    write_report(out).expect("they are whole");
+    assert!(fs::read_to_string(out.join("report.html")).is_ok_and(|page| page.contains("has not ended")));
 }
 
 #[test]

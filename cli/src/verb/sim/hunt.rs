@@ -12,7 +12,7 @@ use bocage_simulator::{
 };
 use clap::Args;
 
-use super::{bug, cores, sweep::progress, wrong};
+use super::{bug, cores, seeds_from, sweep::progress, wrong};
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -51,6 +51,7 @@ pub(crate) struct Hunt {
 impl Hunt {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
         let Self { scenario, seeds, seed, capsules, threads, bug } = self;
+        let seeds = seeds_from(seed, seeds.get())?;
         let within = scenario.map(|path| experiment(&path)).transpose()?;
         let made =
             |error: std::io::Error| Failure::io(format_args!("cannot write into {}", capsules.display()), &error);
@@ -60,7 +61,6 @@ impl Hunt {
             bar.set_length(all);
             bar.set_position(done);
         };
-        let seeds = seed..seed.saturating_add(seeds.get());
         let threads = threads.unwrap_or_else(cores);
         let mut hunted: Hunted = hunt::hunt(&hunt::Hunt { within, seeds, threads, bug }, &told);
         bar.finish_and_clear();

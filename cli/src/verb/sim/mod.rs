@@ -12,9 +12,9 @@ mod calibrate;
 mod validate;
 mod schema;
 
-use std::{num::NonZero, path::Path, process::ExitCode, thread};
+use std::{num::NonZero, ops::Range, path::Path, process::ExitCode, thread};
 
-use bocage_simulator::{Bug, ScenarioError, results::ResultsError};
+use bocage_simulator::{Bug, ScenarioError, results::ResultsError, scenario::SEEDS_MAX};
 use clap::Subcommand;
 
 use crate::{
@@ -74,6 +74,15 @@ fn cores() -> NonZero<usize> {
     thread::available_parallelism().unwrap_or(NonZero::<usize>::MIN)
 }
 
+/// So many seeds, from the first on.
+fn seeds_from(first: u64, count: u64) -> Result<Range<u64>, Failure> {
+    let end = first.checked_add(count).filter(|_| count <= SEEDS_MAX);
+    end.map(|end| first..end).ok_or_else(|| {
+        let what = format!("{count} seeds from {first} on are too many");
+        Failure::new(Exit::Usage, "seeds", what).next(format!("ask for at most {SEEDS_MAX}, all below {}", u64::MAX))
+    })
+}
+
 /// A planted bug by its name.
 fn bug(name: &str) -> Result<Bug, String> {
     serde_json::from_value(name.into()).map_err(|error| error.to_string())
@@ -106,6 +115,7 @@ fn unkept(error: &ResultsError) -> Failure {
         ResultsError::Many { .. }
         | ResultsError::Full { .. }
         | ResultsError::Io { .. }
+        | ResultsError::Damaged { .. }
         | ResultsError::Unreadable { .. } => failure,
     }
 }

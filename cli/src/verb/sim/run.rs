@@ -6,7 +6,7 @@ use bocage_simulator::{Experiment, Options, Spectator, results, run_before};
 use clap::Args;
 use indicatif::ProgressBar;
 
-use super::{cores, sweep::progress, unkept, wrong};
+use super::{cores, seeds_from, sweep::progress, unkept, wrong};
 use crate::{failure::Failure, invocation::Invocation, say};
 
 /// The same scenario and seed give the same run, event by event: the trace hash shows it.
@@ -59,7 +59,7 @@ impl Run {
         let scenario = experiment.scenario();
         if let Some(count) = seeds {
             at.say.step(format!("{} with {count} seeds from {seed}", scenario.name));
-            let sweep = bocage_simulator::sweep::sweep(scenario, seed..seed.saturating_add(count.get()), cores());
+            let sweep = bocage_simulator::sweep::sweep(scenario, seeds_from(seed, count.get())?, cores());
             say::to_stdout(&if at.say.is_json() { sweep.to_json() + "\n" } else { sweep.to_text() });
             return Ok(ExitCode::from(u8::from(sweep.ended())));
         }

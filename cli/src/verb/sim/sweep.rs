@@ -5,7 +5,7 @@ use bocage_simulator::{Experiment, results};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use super::{cores, unkept, wrong};
+use super::{cores, seeds_from, unkept, wrong};
 use crate::{failure::Failure, invocation::Invocation};
 
 /// One file a run, each whole or not there: broken off, the same command goes on where it was.
@@ -41,7 +41,7 @@ impl Sweep {
         let variants = experiment.variants().map_err(|error| wrong(&path, &error))?;
         let grid = &experiment.scenario().sweep;
         let first = seed.unwrap_or(grid.first_seed);
-        let seeds = first..first.saturating_add(seeds.map_or(grid.seeds, NonZero::get));
+        let seeds = seeds_from(first, seeds.map_or(grid.seeds, NonZero::get))?;
         let bar = progress(at.say.quiet, "runs");
         let told = |done: usize, all: usize, found: usize| {
             bar.set_length(all as u64);
@@ -62,7 +62,11 @@ impl Sweep {
                 swept.scenario, swept.runs, swept.found, swept.violated, swept.crashed, swept.wall_s
             )];
             let variant = |(name, of): (&String, &results::OfVariant)| {
-                format!("  {name:40} {:>6} runs {:>6} violated", of.runs, of.violated)
+                let same = of
+                    .same_as
+                    .as_ref()
+                    .map(|other| format!("; the very same runs as {other}: what differs has no effect"));
+                format!("  {name:40} {:>6} runs {:>6} violated{}", of.runs, of.violated, same.unwrap_or_default())
             };
             lines.extend(swept.variants.iter().map(variant));
             let missed = swept.variants.iter().flat_map(|(name, of)| of.missed.iter().map(move |what| (name, what)));

@@ -82,7 +82,9 @@ pub(super) struct Machinery {
     probe: Option<Probe>,
     /// When the time for the next probe comes.
     beat: Instant,
-    /// It came while one was under way.
+    /// Gossip has a beat of its own, as in memberlist, though nobody is woken for it while there is no news.
+    gossip_beat: Instant,
+    /// The time for a probe came while one was under way.
     late: bool,
     awareness: Awareness,
     /// By the number of the ping: who asked for it, under which number.
@@ -99,6 +101,7 @@ impl Machinery {
         let mut agenda = Agenda::default();
         let beat = now + rng.duration_below(swim.probe_interval);
         let exchange = now + rng.duration_below(swim.push_pull_interval);
+        let gossip_beat = now + rng.duration_below(swim.gossip_interval);
         agenda.set(Timer::Probe, Some(Deadline { at: beat, reason: "probe" }));
         agenda.set(Timer::Exchange, Some(Deadline { at: exchange, reason: "exchange states" }));
         Self {
@@ -110,6 +113,7 @@ impl Machinery {
             round: Vec::new(),
             probe: None,
             beat,
+            gossip_beat,
             late: false,
             awareness: Awareness::new(swim.awareness_max),
             for_others: BTreeMap::new(),
@@ -163,10 +167,16 @@ impl Machinery {
 
     fn spread(&mut self, now: Instant, rumour: Rumour) {
         if self.rumours.is_empty() {
-            let wait = self.swim.gossip_interval;
-            self.wake(Timer::Gossip, now + wait, "spread news");
+            self.wake_to_gossip(now);
         }
         self.rumours.add(rumour);
+    }
+
+    fn wake_to_gossip(&mut self, now: Instant) {
+        while self.gossip_beat <= now {
+            self.gossip_beat = self.gossip_beat + self.swim.gossip_interval;
+        }
+        self.wake(Timer::Gossip, self.gossip_beat, "spread news");
     }
 
     fn gossip(&mut self, now: Instant) {
@@ -181,8 +191,7 @@ impl Machinery {
             }
         }
         if !self.rumours.is_empty() {
-            let wait = self.swim.gossip_interval;
-            self.wake(Timer::Gossip, now + wait, "spread news");
+            self.wake_to_gossip(now);
         }
     }
 

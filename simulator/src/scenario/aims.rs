@@ -1,0 +1,159 @@
+//! What a scenario says must be about somebody. A fault that names nobody, or a delay between places where nobody stands, is a slip of
+//! the pen, and would pass for a finding: that it makes no difference.
+use std::collections::BTreeSet;
+
+use super::{Scenario, ScenarioError, Select, What, source::Places};
+use crate::seating::Seating;
+
+/// No run has more deaths by one kind of churn.
+const CHURNED_MAX: u64 = 1_000_000;
+
+impl Scenario {
+    /// How many nodes churn of this rate befalls in a run, in thousandths.
+    pub(crate) fn churned_per_mille(&self, per_mille_per_minute: u64) -> u64 {
+        per_mille_per_minute * self.nodes() * self.duration_s / 60
+    }
+
+    /// See the module. The population and all numbers are within their bounds.
+    pub(super) fn validate_aims(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
+        self.validate_churn(places)?;
+        self.validate_between(places)?;
+        let behind_strangers = self.population.windows(2).position(|pair| !pair[0].admitted && pair[1].admitted);
+        if let Some(number) = behind_strangers.filter(|_| !self.liar.is_empty()) {
+            let what = "the run that liars are held against leaves this group out, and later nodes would have other numbers there";
+            return Err(places.wrong(
+                &format!("population.{number}.admitted"),
+                what.into(),
+                Some("put such groups last"),
+            ));
+        }
+        if !self.check.faults {
+            return Ok(());
+        }
+        let faults = self
+            .fault
+            .iter()
+            .map(|it| ("fault", [("who", Some(&it.get_ref().who)), ("from", it.get_ref().from.as_ref())]));
+        let liars = self
+            .liar
+            .iter()
+            .map(|it| ("liar", [("who", Some(&it.get_ref().who)), ("target", it.get_ref().target.as_ref())]));
+        let mut seating = None;
+        for (number, (table, keys)) in faults.enumerate().chain(liars.enumerate()) {
+            for (key, select) in keys.into_iter().filter_map(|(key, select)| Some((key, select?))) {
+                let aimed =
+                    self.aims_at_somebody(select, seating.get_or_insert_with(|| Seating::new(&self.population)));
+                aimed.map_err(|(what, help)| places.wrong(&format!("{table}.{number}.{key}"), what, Some(help)))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// What is wrong, and what to do.
+    fn aims_at_somebody(&self, select: &Select, seating: &Seating) -> Result<(), (String, &'static str)> {
+        let last = select.node.max(select.nodes.map(|[_, last]| last));
+        if let Some(last) = last.filter(|last| u64::from(*last) >= self.nodes()) {
+            // Who takes another's place has the next number.
+            let replaces = |fault: &toml::Spanned<super::Fault>| fault.get_ref().what == What::Replace;
+            if self.churn.replaced_per_mille > 0 || self.fault.iter().any(replaces) {
+                return Ok(());
+            }
+            let what = format!("there is no node {last} among {}", self.nodes());
+            return Err((what, "nodes have numbers from 0 up, in the order of the population"));
+        }
+        let matching = (0..).zip(&seating.places).filter(|(node, place)| seating.matches(select, *node, place)).count();
+        match select.any {
+            _ if matching == 0 => Err((
+                "no node of the population is all that".into(),
+                "operators are called FR-1, FR-2 and so on, their sites FR-1/1; every key that is given must match",
+            )),
+            Some(any) if !(1..=matching).contains(&(any as usize)) => Err((
+                format!("any = {any}, of {matching} nodes that match"),
+                "ask for one at least, and no more than there are",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    fn validate_churn(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
+        let rates = [
+            ("replaced_per_mille", self.churn.replaced_per_mille),
+            ("crashed_per_mille", self.churn.crashed_per_mille),
+        ];
+        for (key, rate) in rates.into_iter().filter(|(_, rate)| *rate > 0) {
+            let (what, help) = match self.churned_per_mille(rate) / 1_000 {
+                0 => ("not one".to_owned(), "raise it, or duration_s"),
+                1..=CHURNED_MAX => continue,
+                _ => (format!("more than {CHURNED_MAX}"), "lower it, or duration_s"),
+            };
+            let what =
+                format!("{key} = {rate} a minute, of {} nodes for {} s, is {what}", self.nodes(), self.duration_s);
+            return Err(places.wrong(&format!("churn.{key}"), what, Some(help)));
+        }
+        Ok(())
+    }
+
+    fn validate_between(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
+        let groups = |law| self.population.iter().filter(move |group| group.jurisdiction == law);
+        let mut said = BTreeSet::new();
+        for (number, between) in self.network.between.iter().enumerate() {
+            let [a, b] = between.jurisdictions;
+            let (what, help) = if let Some(law) = [a, b].into_iter().find(|law| groups(*law).next().is_none()) {
+                (format!("the population has no node in {law}"), "mend the name, or take this out")
+            } else if a == b {
+                (format!("{a} is named twice"), "within a jurisdiction inside_ms counts")
+            } else if !said.insert((a.min(b), a.max(b))) {
+                (format!("the delay between {a} and {b} was said before"), "take one of the two out")
+            } else if groups(a).chain(groups(b)).all(|group| group.cities().next().is_some()) {
+                (format!("all nodes of {a} and {b} stand in cities, and these count"), "say it by [[network.route]]")
+            } else {
+                continue;
+            };
+            return Err(places.wrong(&format!("network.between.{number}.jurisdictions"), what, Some(help)));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MESH: &str = r#"name = "aims"
+duration_s = 10
+population = [
+    { jurisdiction = "FR", operators = 3, city = "Lyon" },
+    { jurisdiction = "DE", city = "Berlin" },
+    { jurisdiction = "BE" },
+]
+"#;
+
+    #[test]
+    fn what_is_about_nobody_is_named_where_it_stands() {
+        let crash = |who: &str| format!("fault = [{{ at_s = 1, what = \"crash\", who = {{ {who} }} }}]");
+        let between = |laws: &str| format!("{{ jurisdictions = [{laws}], delay_ms = 470 }}");
+        let route = |cities: &str| format!("{{ cities = [{cities}], delay_us = 5 }}");
+        for (more, expected) in [
+            (crash("operator = \"FR-4\""), "no node of the population is all that"),
+            (crash("jurisdiction = \"DE\", node = 0"), "no node of the population is all that"),
+            (crash("nodes = [0, 5]"), "there is no node 5 among 5"),
+            (crash("city = \"Lyon\", any = 4"), "any = 4, of 3 nodes that match"),
+            ("liar = [{ what = \"replay\", who = { site = \"FR-1/2\" } }]".into(), "no node of the population"),
+            ("churn.crashed_per_mille = 1_000".into(), "of 5 nodes for 10 s, is not one"),
+            (format!("network.between = [{}]", between(r#""FR", "ED""#)), "no node in ED"),
+            (format!("network.between = [{}]", between(r#""FR", "DE""#)), "stand in cities"),
+            (format!("network.between = [{}, {}]", between(r#""FR", "BE""#), between(r#""BE", "FR""#)), "said before"),
+            (format!("network.route = [{}]", route(r#""Lyon", "Paris""#)), "no node stands in Paris"),
+            (format!("network.route = [{0}, {0}]", route(r#""Lyon", "Berlin""#)), "said before"),
+        ] {
+            let text = Scenario::parse(&format!("{MESH}{more}")).expect_err(&more).to_string();
+            assert!(text.contains("line 8") && text.contains(expected), "{more}\n{text}");
+        }
+    }
+
+    #[test]
+    fn who_takes_anothers_place_may_be_named_by_number() {
+        let more = "churn.replaced_per_mille = 2_000\nfault = [{ at_s = 9, what = \"crash\", who = { node = 5 } }]";
+        Scenario::parse(&format!("{MESH}{more}")).expect("node 5 will come");
+    }
+}

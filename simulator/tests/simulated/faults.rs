@@ -1,0 +1,109 @@
+//! Faults do what the scenario says, however they overlap, and results say what they did.
+#![expect(clippy::float_cmp, reason = "rows count nodes in floats, which are exact for that")]
+use bocage_protocol::node::Node;
+use bocage_simulator::{Options, Property, Scenario, measure, replay_run, results::Row, run};
+
+use crate::common::{count, fault, five, parsed, violates};
+
+const DE: &str = "who = { jurisdiction = \"DE\" }";
+
+/// Of the two in DE.
+const LAST: &str = "who = { node = 4 }";
+
+fn rows(scenario: &Scenario) -> Vec<Row> {
+    let measured = measure::<Node>(scenario, 1, &Options::default());
+    assert_eq!(measured.report.violations, [], "{}", measured.report.to_text());
+    measured.rows
+}
+
+/// The most nodes that ran in DE within these seconds.
+fn most_in_de(rows: &[Row], seconds: std::ops::Range<f64>) -> f64 {
+    let is_meant = |row: &&Row| row.measure == "live_nodes" && row.jurisdiction.as_deref() == Some("DE");
+    rows.iter().filter(is_meant).filter(|row| seconds.contains(&row.time_s)).map(|row| row.value).fold(-1.0, f64::max)
+}
+
+#[test]
+fn a_node_that_is_down_when_a_fault_begins_does_not_escape_it() {
+    let crashed = fault(3, 10, "crash", LAST);
+    for (what, after) in [
+        (fault(5, 40, "power", DE), 2.0),
+        (fault(5, 40, "blackout", &format!("battery_s = [0, 0]\n{DE}")), 2.0),
+        (fault(5, 40, "fire", DE), 0.0),
+        (format!("[[fault]]\nat_s = 5\nwhat = \"leave\"\n{DE}\n"), 0.0),
+    ] {
+        let rows = rows(&five(60, &format!("{crashed}{what}")));
+        assert_eq!([most_in_de(&rows, 6.0..45.0), most_in_de(&rows, 50.0..60.0)], [0.0, after], "{what}");
+        assert_eq!(rows.iter().filter(|row| row.measure == "death").count(), 2, "nobody dies twice: {what}");
+    }
+}
+
+#[test]
+fn a_newcomer_has_power_when_its_place_has() {
+    let replaced = format!("[[fault]]\nat_s = 10\nwhat = \"replace\"\n{LAST}\n");
+    let rows = rows(&five(60, &format!("{}{replaced}", fault(5, 40, "power", DE))));
+    assert_eq!([most_in_de(&rows, 6.0..45.0), most_in_de(&rows, 50.0..60.0)], [0.0, 2.0]);
+    let on_battery = fault(5, 40, "blackout", &format!("battery_s = [20, 20]\n{DE}"));
+    let rows = self::rows(&five(60, &format!("{on_battery}{replaced}")));
+    assert_eq!([14.0..25.0, 26.0..45.0, 50.0..60.0].map(|seconds| most_in_de(&rows, seconds)), [2.0, 0.0, 2.0]);
+}
+
+#[test]
+fn a_short_stall_does_not_end_a_long_one() {
+    let scenario = five(60, &format!("{}{}", fault(5, 50, "stall", LAST), fault(10, 2, "stall", LAST)));
+    let sent_until = |until_s: f64| {
+        let replayed = replay_run(&scenario, 1, Some(until_s), Some(4)).expect("they are whole nodes");
+        replayed.frames.iter().filter(|frame| frame.to == 4).map(|frame| frame.at_s).fold(0.0, f64::max)
+    };
+    let stood = run(&scenario, 1).stood_s.expect("the mesh stands");
+    assert!(sent_until(stood + 40.0) <= stood + 5.0);
+}
+
+#[test]
+fn a_short_ailment_does_not_end_a_long_one() {
+    for (what, rest) in [("slow", "slow_us = 1_000"), ("throttle", "mbit = 1")] {
+        let of_last = format!("{rest}\n{LAST}");
+        let long = fault(5, 50, what, &of_last);
+        let touched = |faults: &str| run(&five(60, faults), 1).faults[0].touched;
+        let (alone, with_another) = (touched(&long), touched(&format!("{long}{}", fault(7, 2, what, &of_last))));
+        assert!(alone > 20 && with_another * 10 > alone * 8, "{what}: {alone} and {with_another}");
+    }
+}
+
+#[test]
+fn a_fault_that_nobody_feels_fails_the_run() {
+    let one_site = "name = \"one\"\nduration_s = 20\npopulation = [{ jurisdiction = \"FR\", nodes = 3 }]\n";
+    for (idle, said) in [
+        (five(20, &fault(5, 1, "loss", &format!("per_mille = 1\n{LAST}"))), "Loss"),
+        (five(20, &fault(5, 10, "disk-full", "")), "lower disk.segment_kib"),
+        (parsed(&format!("{one_site}{}", fault(5, 10, "throttle", "mbit = 1"))), "Throttle"),
+        (five(20, "[churn]\nmodel = \"planetlab-2005\"\n"), "churn"),
+    ] {
+        let report = run(&idle, 1);
+        assert!(violates(&report, Property::Fault) && report.violations[0].what.contains(said), "{}", report.to_text());
+        assert_eq!(count(&report, "deaths_known"), 0, "and it harms nobody");
+    }
+}
+
+#[test]
+fn rows_say_which_fault_began_and_healed_when_and_all_that_it_touched() {
+    let faults = [
+        fault(5, 40, "crash", LAST),
+        fault(10, 5, "crash", "who = { node = 3 }"),
+        fault(20, 9, "blackout", "battery_s = [1, 2]\nwho = { node = 0 }"),
+        "[[fault]]\nat_s = 30\nwhat = \"stall\"\nwho = { node = 1 }\n".into(),
+        "[[fault]]\nat_s = 50\nwhat = \"leave\"\nwho = { node = 2 }\n".into(),
+    ];
+    let rows = rows(&five(60, &faults.concat()));
+    let of = |number: usize| -> Vec<(f64, f64)> {
+        let name = format!("fault.{number}");
+        rows.iter().filter(|row| row.by.as_deref() == Some(&name)).map(|row| (row.time_s, row.value)).collect()
+    };
+    let expected = [
+        vec![(5.0, 1.0), (45.0, 1.0)],
+        vec![(10.0, 1.0), (15.0, 1.0)],
+        vec![(20.0, 1.0), (29.0, 1.0)],
+        vec![(30.0, 1.0), (35.0, 1.0)],
+        vec![(50.0, 1.0)],
+    ];
+    assert_eq!([0, 1, 2, 3, 4].map(of), expected);
+}
