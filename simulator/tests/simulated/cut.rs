@@ -72,6 +72,33 @@ fn each_app_keeps_its_contract_on_both_sides_and_all_agree_after_healing() {
     }
 }
 
+/// Gates name sixteen, and its host was seldom among them: the copy stood elsewhere, and the instance had nothing to read in a cut.
+#[test]
+fn a_copy_stands_beside_its_instance_in_a_large_jurisdiction_too() {
+    let mut scenario = small(30);
+    scenario.population[1].operators = 60;
+    scenario.app[0].count = 6;
+    let report = run(&scenario, 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+    assert!(count(&report, "reads_stale_in_a_cut") > 20, "{}", report.to_text());
+}
+
+#[test]
+fn a_copy_stands_elsewhere_if_the_host_of_the_instance_is_gone() {
+    let text = r#"name = "gone"
+        duration_s = 90
+        population = [{ jurisdiction = "FR", operators = 3 }, { jurisdiction = "DE", operators = 3 }]
+        app = [{ name = "french", home = ["FR"], away = ["DE"] }]
+        workload = { think_ms = 200, reads_per_mille = 900 }"#;
+    // One of the three has the first instance.
+    for node in 3..6 {
+        let leaves = format!("fault = [{{ at_s = 0, what = \"leave\", who = {{ node = {node} }} }}]");
+        let report = run(&parsed(&format!("{text}\n{leaves}")), 1);
+        assert_eq!(report.violations, [], "{}", report.to_text());
+        assert!(count(&report, "reads_fresh_away") > 10, "node {node}: {}", report.to_text());
+    }
+}
+
 /// They were left out, and a country whose copies answered all through a cut looked as if nothing did.
 #[test]
 fn reads_of_copies_count_as_answered_and_stale_ones_are_told_with_their_age() {

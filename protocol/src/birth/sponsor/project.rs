@@ -116,6 +116,8 @@ pub(super) struct Project {
     pub(super) exclude: BTreeMap<NodeId, String>,
     /// By what those who were asked are members.
     pub(super) credentials: BTreeMap<OperatorId, Credentials>,
+    /// It is asked for by name, and others only if it will not do: gates name a few of their choice.
+    pub(super) first_choice: Option<NodeId>,
     shortlist: Shortlist,
     /// Whom the cap on dominance keeps out of it.
     withheld: BTreeSet<NodeId>,
@@ -184,6 +186,7 @@ impl Project {
         };
         Ok(Self {
             context,
+            first_choice: first_choice(&goal),
             goal,
             stage: Stage::Describing,
             policy,
@@ -207,10 +210,10 @@ impl Project {
         }
     }
 
-    /// The one node that can help, if it is one.
-    pub(super) const fn only(&self) -> Option<NodeId> {
+    /// The one node that is asked for, if it is one.
+    pub(super) fn only(&self) -> Option<NodeId> {
         match &self.goal {
-            Goal::Seek { need, .. } => need.node,
+            Goal::Seek { need, .. } => need.node.or(self.first_choice),
             Goal::Deploy { .. } | Goal::Plan { .. } | Goal::Release { .. } => None,
         }
     }
@@ -364,6 +367,14 @@ fn speaks(
         return Ok(());
     }
     Err("the release is not signed by the tenant's current key: a key that was replaced deploys nothing".to_owned())
+}
+
+/// A copy belongs beside the instance that runs under its law: in a cut that one can read from no other node.
+fn first_choice(goal: &Goal) -> Option<NodeId> {
+    let Goal::Seek { description, need } = goal else { return None };
+    let law = need.law.filter(|_| need.role == Seeking::Copy)?;
+    let mut hosts = description.leases.iter().filter(|lease| lease.jurisdiction == law).map(|lease| lease.node);
+    hosts.find(|host| description.members.iter().all(|member| member.node != *host))
 }
 
 /// What a living cell has already.
