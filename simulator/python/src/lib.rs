@@ -139,6 +139,7 @@ fn unkept(error: &ResultsError) -> PyErr {
         | ResultsError::Full { .. }
         | ResultsError::Io { .. }
         | ResultsError::Unreadable { .. }
+        | ResultsError::Damaged { .. }
         | ResultsError::Differs { .. } => PyOSError::new_err(error.to_string()),
     }
 }

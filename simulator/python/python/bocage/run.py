@@ -111,8 +111,8 @@ def run(
     for name, number in (("seeds", seeds), ("threads", threads)):
         if number is not None and number < 1:
             raise ValueError(f"{name} is {number}: at least 1, please")
-    if not 0 <= seed < 2**64:
-        raise ValueError(f"seed is {seed}: from 0 up to 2**64 - 1, please")
+    if not 0 <= seed < 2**64 - (seeds or 1):
+        raise ValueError(f"seed is {seed}: from 0 up, and the last one below 2**64 - 1, please")
     given, start = _given(scenario)
     parquet, told = start(given, seed, seeds or 1, threads, None if out is None else os.fspath(out))
     manifests = tuple(json.loads(manifest) for manifest, _ in told)
