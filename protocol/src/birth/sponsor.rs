@@ -315,10 +315,7 @@ impl Sponsor {
         project.rounds += 1;
         let plan = match project.plan(now, self.placing.as_deref()) {
             Ok(plan) => plan,
-            Err(_) if project.first_choice.is_some() => {
-                project.first_choice = None;
-                return self.gather(now, id);
-            }
+            Err(_) if project.pass_over() => return self.gather(now, id),
             Err(unplaceable) => return self.end(id, Err(unplaceable.into())),
         };
         match &project.goal {

@@ -117,7 +117,9 @@ pub(super) struct Project {
     /// By what those who were asked are members.
     pub(super) credentials: BTreeMap<OperatorId, Credentials>,
     /// It is asked for by name, and others only if it will not do: gates name a few of their choice.
-    pub(super) first_choice: Option<NodeId>,
+    first_choice: Option<NodeId>,
+    /// The first choice, once it did not.
+    passed_over: Option<NodeId>,
     shortlist: Shortlist,
     /// Whom the cap on dominance keeps out of it.
     withheld: BTreeSet<NodeId>,
@@ -187,6 +189,7 @@ impl Project {
         Ok(Self {
             context,
             first_choice: first_choice(&goal),
+            passed_over: None,
             goal,
             stage: Stage::Describing,
             policy,
@@ -218,6 +221,12 @@ impl Project {
         }
     }
 
+    /// Others are asked for than the first choice from now on; false if they were already.
+    pub(super) const fn pass_over(&mut self) -> bool {
+        self.passed_over = self.first_choice.take();
+        self.passed_over.is_some()
+    }
+
     /// What orders equal candidates.
     pub(super) fn salt(&self) -> u64 {
         self.purpose.0.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
@@ -245,6 +254,12 @@ impl Project {
     pub(super) fn gathered(&mut self, now: Now, gate: NodeId, named: Named) {
         let Stage::Gathering { pending } = &mut self.stage else { return };
         let Some(asked) = pending.iter().find(|(_, asked)| *asked == gate).copied() else { return };
+        // An answer to the question before, from the slower of two gates.
+        if let (Some(passed_over), [(only, _)]) = (self.passed_over, &named.candidates[..])
+            && only.certificate.open().is_ok_and(|certificate| certificate.node == passed_over)
+        {
+            return;
+        }
         pending.remove(&asked);
         if !named.candidates.is_empty() {
             pending.retain(|(jurisdiction, _)| *jurisdiction != asked.0);

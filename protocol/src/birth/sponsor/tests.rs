@@ -151,6 +151,30 @@ fn who_lost_its_disk_again_while_it_rejoined_is_asked_once_more() {
     assert!(outputs.iter().any(asked), "{outputs:?}");
 }
 
+/// Both gates named the host of the instance, which would not do. The second answer was taken for one to the next question, who else
+/// there is, and the app got no copy.
+#[test]
+fn a_late_answer_about_the_first_choice_for_a_copy_is_no_answer_about_others() {
+    let mut story = Story::begin();
+    story.drain();
+    let host = TestNode::new("hui", "hui-1", "moved", "DE");
+    let other = TestNode::new("lan", "lan-1", "pier", "CN");
+    let mut description = State::found(&fixture::Founding::of(&fixture::hosts(3)).genesis()).unwrap().description();
+    description.policy = policy();
+    (description.leases[0].node, description.leases[0].jurisdiction) = (host.id(), law("CN"));
+    let context = Context::until(RequestId(8), START.instant + Duration::from_secs(10));
+    let goal = Goal::Seek { description: Arc::new(description), need: Need::copy(law("CN"), None) };
+    story.sponsor.handle_input(START, Input::Start { context, goal: Box::new(goal) });
+    let asked = story.asked();
+    let request = asked[0].1.request;
+    let naming = |node: &TestNode| vec![(node.candidate(), vec![node.address()])];
+    story.gate_answers(asked[0].0, request, naming(&host));
+    assert_eq!(story.asked().len(), 2, "both gates are asked for others");
+    story.gate_answers(asked[1].0, request, naming(&host));
+    story.gate_answers(asked[0].0, request, naming(&other));
+    assert_eq!(wanted(story.drain()).into_keys().collect::<Vec<_>>(), [other.id()]);
+}
+
 /// What each node is asked to grant, by the last plan.
 fn wanted(outputs: Vec<Output>) -> BTreeMap<NodeId, (RequestId, Vec<Role>)> {
     let asked = outputs.into_iter().filter_map(|output| match output {
