@@ -192,7 +192,7 @@ pub struct Cells {
     expected: BTreeMap<CellId, Instant>,
     /// Peers that this node is linked to.
     linked: BTreeSet<NodeId>,
-    /// Which cells have a member on a node.
+    /// Which cells have a member on a node, or had one.
     by_node: BTreeMap<NodeId, FlatSet<CellId>>,
     keyring: Arc<Keyring>,
     /// Presences of nodes that drain.
@@ -376,7 +376,9 @@ impl Cells {
                 self.ended.set(cell, ended::forgotten(now, description));
                 let hosts = description.leases.iter().map(|lease| lease.node);
                 for node in description.members.iter().map(|member| member.node).chain(hosts) {
-                    if self.by_node.entry(node).or_default().insert(cell) {
+                    let is_new = self.by_node.entry(node).or_default().insert(cell);
+                    // One that is back is new to a replica that has left memory meanwhile.
+                    if is_new || (self.linked.contains(&node) && !replica.is_linked(node)) {
                         newcomers.insert(node);
                     }
                 }
@@ -406,9 +408,7 @@ impl Cells {
             if self.linked.contains(&node) {
                 self.hand(now, cell, CellInput::Link { node, up: true });
             }
-            if let Some(presence) = self.draining.get(&node).cloned() {
-                self.hand(now, cell, CellInput::Drain { node, presence: Some(presence) });
-            }
+            self.tell_of(now, cell, node);
         }
     }
 

@@ -58,7 +58,7 @@ pub use scenario::{Experiment, Layout, Mistake, Question, Scenario, ScenarioErro
 pub use spectator::{Spectator, Until};
 pub use tape::Tape;
 pub use traffic::Sent;
-pub use world::{Bug, Cores, Delivery, NodeShown, Options};
+pub use world::{Befell, Bug, Cores, Delivery, NodeShown, Options};
 
 use results::Measured;
 use spectator::{Blind, Nobody};
@@ -70,8 +70,8 @@ pub fn run(scenario: &Scenario, seed: u64) -> Report {
     run_with::<Node>(scenario, seed, &Options::default()).0
 }
 
-/// Runs a scenario with any daemon; gives the tape of the node that was asked for. One with liars is run twice: first the
-/// same mesh without them, to know how fast offers spread there.
+/// Runs a scenario with any daemon; gives the tape of the node that was asked for. One with liars and offers that change is run twice:
+/// first the same mesh without them, to know how fast offers spread there.
 #[must_use]
 pub fn run_with<D: Daemon>(scenario: &Scenario, seed: u64, options: &Options) -> (Report, Option<Tape>) {
     run_before::<D>(scenario, seed, options, &mut Nobody).expect("nobody does not leave")
@@ -127,7 +127,7 @@ fn ended<D: Daemon>(
     let mut options = *options;
     #[cfg(feature = "planted")]
     let _planted = Bug::plant(options.bug);
-    if options.quiet_p99_ns.is_none() && !scenario.liar.is_empty() {
+    if options.quiet_p99_ns.is_none() && !scenario.liar.is_empty() && scenario.workload.offer_changes_per_minute > 0 {
         let quiet = judged::<D>(&scenario.quiet(), seed, Options::default(), &mut Blind(&mut *spectator))?;
         options.quiet_p99_ns = quiet.offers_p99_ns();
     }

@@ -4,7 +4,7 @@ use bocage_protocol::{
     codec,
     frame::Frame,
     identity::{BadSignature, Envelope, Envelopes, PublicKey, Statement, Verified},
-    record::{Kind, RecordBody},
+    record::{Kind, Order, RecordBody},
 };
 use rustc_hash::FxHashMap;
 
@@ -24,8 +24,9 @@ pub(crate) enum Seen {
 pub(crate) struct RecordSeen {
     pub(crate) kind: Kind,
     pub(crate) signer: PublicKey,
-    /// Of signer, kind, scope, subject and order: two records of one slot contradict each other.
+    /// Of signer, kind, scope and subject: two records of one slot and order contradict each other.
     pub(crate) slot: u128,
+    pub(crate) order: Order,
     /// It came to some node. It is read before that, when a node takes its turn early.
     pub(crate) arrived: bool,
 }
@@ -116,8 +117,9 @@ impl Memo {
         slot.bytes(&envelope.key.0);
         slot.bytes(&body.subject.0);
         slot.value(&body.scope);
-        slot.words([u64::from(body.kind.0), body.order.line, body.order.generation, body.order.version]);
-        self.records.push(RecordSeen { kind: body.kind, signer: envelope.key, slot: slot.finish(), arrived: false });
+        slot.words([u64::from(body.kind.0)]);
+        let RecordBody { kind, order, .. } = body;
+        self.records.push(RecordSeen { kind, signer: envelope.key, slot: slot.finish(), order, arrived: false });
         Some(Seen::Record(number))
     }
 }

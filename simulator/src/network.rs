@@ -38,6 +38,8 @@ pub(crate) struct Network {
     /// Which frames come twice.
     twice: Rng,
     links: FxHashMap<(u32, u32), Link>,
+    /// Some link is relayed, or was: a frame asks for its way.
+    has_relays: bool,
     cuts: Vec<Cut>,
     losses: Vec<Loss>,
     late: Vec<Late>,
@@ -137,6 +139,7 @@ impl Network {
             bursts,
             twice: seed.split("duplicates").rng(),
             links: FxHashMap::default(),
+            has_relays: false,
             cuts: Vec::new(),
             losses: Vec::new(),
             late: Vec::new(),
@@ -201,10 +204,9 @@ impl Network {
 
     fn across(&self, fault: usize) -> Vec<(u32, u32)> {
         let Some(cut) = self.cuts.iter().find(|cut| cut.fault == fault) else { return Vec::new() };
-        let alive = |link: &Link| link.up != [false; 2] || link.coming != [false; 2];
         let across = |(a, b): (u32, u32)| cut.stops(a, b) || cut.stops(b, a);
         let mut pairs: Vec<(u32, u32)> =
-            self.links.iter().filter(|(pair, link)| alive(link) && across(**pair)).map(|(pair, _)| *pair).collect();
+            self.links.iter().filter(|(pair, link)| link.is_alive() && across(**pair)).map(|(pair, _)| *pair).collect();
         // In order of the nodes, not of the map.
         pairs.sort_unstable();
         pairs
@@ -292,11 +294,17 @@ impl Network {
         self.cuts.iter().filter(|cut| cut.stops(a, b) || cut.stops(b, a)).map(|cut| cut.fault).collect()
     }
 
+    /// Who carries what two nodes say to each other, if it does not go straight.
+    fn relay(&self, a: u32, b: u32) -> Option<u32> {
+        self.has_relays.then(|| self.known(a, b).filter(|link| link.is_alive())?.relay)?
+    }
+
     /// Whether this one frame is dropped though the link is up.
     pub(crate) fn loses(&mut self, from: u32, to: u32) -> bool {
-        if !self.reaches(from, to) {
-            return true;
-        }
+        !self.reaches(from, to) || legs(from, self.relay(from, to), to).any(|(from, to)| self.leg_loses(from, to))
+    }
+
+    fn leg_loses(&mut self, from: u32, to: u32) -> bool {
         let befalls = |loss: &Loss| loss.whom[from as usize] || loss.whom[to as usize];
         let of_faults = self.losses.iter().filter(|loss| befalls(loss)).map(|loss| loss.per_mille);
         let worst = of_faults.fold(self.settings.loss_per_mille, u64::max);
@@ -307,8 +315,38 @@ impl Network {
         is_lost
     }
 
+    /// How long a datagram takes that leaves at `at`; none if it is lost. It goes straight, and is sent once.
+    pub(crate) fn datagram_delay(&mut self, from: u32, to: u32, at: u64) -> Option<u64> {
+        let is_lost = !self.reaches(from, to)
+            || self.leg_loses(from, to)
+            || self.bursts_between(from, to).is_some_and(|bursts| bursts.swallows(from, to, at));
+        (!is_lost).then(|| self.leg_delay_now(from, to))
+    }
+
+    /// By how much a burst holds up a frame that leaves at `at`; none if it is lost for good.
+    pub(crate) fn held_up(&mut self, from: u32, to: u32, at: u64) -> Option<u64> {
+        let Some(round_trip) = self.bursts.as_ref().map(|_| self.delay(from, to) + self.delay(to, from)) else {
+            return Some(0);
+        };
+        match self.bursts_between(from, to).map(|bursts| bursts.fate(from, to, at, round_trip)) {
+            Some(Fate::Late(late)) => Some(late),
+            Some(Fate::Lost) => None,
+            None => Some(0),
+        }
+    }
+
+    /// There are none within a site.
+    fn bursts_between(&mut self, a: u32, b: u32) -> Option<&mut Bursts> {
+        let is_apart = self.place(a).site != self.place(b).site;
+        self.bursts.as_deref_mut().filter(|_| is_apart)
+    }
+
     /// The delay from one node to another without jitter, in nanoseconds.
     pub(crate) fn delay(&self, from: u32, to: u32) -> u64 {
+        legs(from, self.relay(from, to), to).map(|(from, to)| self.leg_delay(from, to)).sum()
+    }
+
+    fn leg_delay(&self, from: u32, to: u32) -> u64 {
         let delay = self.delay_over_ground(from, to);
         if self.late.is_empty() {
             return delay;
@@ -360,7 +398,17 @@ impl Network {
 
     /// The delay of one frame, with jitter: mostly little, seldom all of it.
     pub(crate) fn delay_now(&mut self, from: u32, to: u32) -> u64 {
-        let delay = self.delay(from, to);
+        self.delay_now_by(from, self.relay(from, to), to)
+    }
+
+    /// The same, through a relay or straight.
+    pub(crate) fn delay_now_by(&mut self, from: u32, relay: Option<u32>, to: u32) -> u64 {
+        legs(from, relay, to).map(|(from, to)| self.leg_delay_now(from, to)).sum()
+    }
+
+    fn leg_delay_now(&mut self, from: u32, to: u32) -> u64 {
+        self.late.iter_mut().filter(|late| late.lies_between(from, to)).for_each(|late| late.frames += 1);
+        let delay = self.leg_delay(from, to);
         let right_skewed = self.rng.below(self.late_max(from, to, delay) + 1);
         delay + self.rng.below(right_skewed + 1)
     }
@@ -369,9 +417,7 @@ impl Network {
     pub(crate) fn delay_on_a_stream(&mut self, from: u32, to: u32, at: u64) -> u64 {
         let round_trip = self.delay(from, to) + self.delay(to, from);
         let mut late: u64 = bursts::waits(round_trip).take_while(|_| self.loses(from, to)).sum();
-        if self.place(from).site != self.place(to).site {
-            late += self.bursts.as_mut().map_or(0, |bursts| bursts.late(from, to, at, round_trip));
-        }
+        late += self.bursts_between(from, to).map_or(0, |bursts| bursts.late(from, to, at, round_trip));
         late + self.delay_now(from, to)
     }
 
@@ -405,7 +451,6 @@ impl Network {
 
     /// When a frame arrives that leaves at `at`.
     fn arrival(&mut self, from: u32, to: u32, at: u64) -> u64 {
-        self.late.iter_mut().filter(|late| late.lies_between(from, to)).for_each(|late| late.frames += 1);
         at + self.delay_now(from, to) + self.settings.frame_us * 1_000
     }
 
@@ -421,9 +466,7 @@ impl Network {
         }
         let left = self.lanes.as_mut().map_or(Some(at), |lanes| lanes.leaves(from, at, size_bytes));
         let Some(left) = left else { return Sent::QueueFull };
-        let round_trip = self.delay(from, to) + self.delay(to, from);
-        let fate = self.bursts.as_mut().map_or(Fate::Late(0), |bursts| bursts.fate(from, to, left, round_trip));
-        let Fate::Late(late) = fate else { return Sent::Lost };
+        let Some(late) = self.held_up(from, to, left) else { return Sent::Lost };
         let arrival = self.arrival(from, to, left + late);
         let bounded = self.lanes.as_ref().is_some_and(|lanes| lanes.bounds(to));
         if bounded { Sent::AtLine(arrival) } else { Sent::Arrives(arrival) }
@@ -447,12 +490,20 @@ impl Network {
     }
 
     /// Opens a link by a [handshake](Self::handshake): its epoch, and when it is up at each end.
-    pub(crate) fn open(&mut self, from: u32, to: u32, at: u64, delays: [u64; 2]) -> (u32, [u64; 2]) {
+    pub(crate) fn open(
+        &mut self,
+        from: u32,
+        relay: Option<u32>,
+        to: u32,
+        at: u64,
+        delays: [u64; 2],
+    ) -> (u32, [u64; 2]) {
+        self.has_relays |= relay.is_some();
         let [here_at, there_at] = self.handshake(at, delays);
         let link = self.link(from, to);
         link.epoch += 1;
         link.coming = [true; 2];
-        link.relay = None;
+        link.relay = relay;
         // No frame comes before its receiver has the link.
         link.last[end(from, to)] = there_at;
         link.last[end(to, from)] = here_at;
@@ -481,6 +532,13 @@ impl Network {
     /// Transfers over shared lines that have ended by now.
     pub(crate) fn ended_flows(&mut self, at: u64) -> Vec<Flow> {
         self.lanes.as_mut().map_or_else(Vec::new, |lanes| lanes.ended(at))
+    }
+
+    /// Takes out the transfers over shared lines that a cut parts, and those from or to a node that died.
+    pub(crate) fn broken_flows(&mut self, at: u64, died: Option<u32>) -> Vec<Flow> {
+        let is_cut = |a, b| self.cuts.iter().any(|cut| cut.stops(a, b) || cut.stops(b, a));
+        let is_broken = |flow: &Flow| is_cut(flow.from, flow.to) || [Some(flow.from), Some(flow.to)].contains(&died);
+        self.lanes.as_mut().map_or_else(Vec::new, |lanes| lanes.break_off(at, is_broken))
     }
 
     /// When the next transfer over shared lines ends, and what that was worked out from.
@@ -524,6 +582,12 @@ impl Network {
     }
 }
 
+impl Link {
+    fn is_alive(&self) -> bool {
+        self.up != [false; 2] || self.coming != [false; 2]
+    }
+}
+
 impl Late {
     fn lies_between(&self, from: u32, to: u32) -> bool {
         let (a, b) = (from as usize, to as usize);
@@ -543,6 +607,11 @@ impl Cut {
         let (low, high) = if a < b { (a, b) } else { (b, a) };
         mix(base ^ mix(((low as u64) << 32) | high as u64)) % 1_000 < per_mille
     }
+}
+
+/// The way from one node to another: straight, or to a relay and on.
+fn legs(from: u32, relay: Option<u32>, to: u32) -> impl Iterator<Item = (u32, u32)> {
+    std::iter::once((from, relay.unwrap_or(to))).chain(relay.map(|relay| (relay, to)))
 }
 
 /// Which end of their link `node` is.
@@ -614,6 +683,32 @@ mod tests {
         assert_eq!(network.delay(0, 1), before.1);
         network.heal(3, 0);
         assert_eq!(network.delay(0, 2), before.0);
+    }
+
+    #[test]
+    fn a_relayed_link_has_the_delays_and_losses_of_both_legs() {
+        let mut network = network();
+        network.open(0, Some(2), 1, 0, [0; 2]);
+        assert_eq!(network.round_trip(0, 1), Duration::from_millis(80), "to DE and back, twice");
+        assert!(network.delay_now(1, 0) >= 40 * MILLI);
+        network.lose(3, vec![false, false, true], 1_000);
+        assert!(network.loses(0, 1));
+        network.open(0, None, 1, 0, [0; 2]);
+        assert_eq!((network.round_trip(0, 1), network.loses(0, 1)), (Duration::from_millis(16), false));
+    }
+
+    #[test]
+    fn bursts_swallow_datagrams_and_hold_up_what_is_sent_again() {
+        let mut network = network();
+        let burst = scenario::Burst { every_s: 10, lasts_ms: 5_000, loss_per_mille: 1_000, dropped: false };
+        network.bursts = Some(Box::new(Bursts::new(burst, Seed([2; 32]).rng())));
+        let mut lost = 0;
+        for at in (0..3_000).map(|second| second * 1_000 * MILLI) {
+            let is_lost = network.datagram_delay(0, 2, at).is_none();
+            assert_eq!(is_lost, network.held_up(0, 2, at) > Some(0));
+            lost += u32::from(is_lost);
+        }
+        assert!((800..1_200).contains(&lost), "a third: {lost}");
     }
 
     #[test]

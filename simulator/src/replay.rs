@@ -5,12 +5,13 @@ use bocage_protocol::node::Node;
 use serde::Serialize;
 
 use crate::{
-    Bug, Options, Scenario, Violation, alike,
+    Bug, Options, Scenario, Violation,
     capsule::Capsule,
-    world::{Delivery, MILLI, NodeShown, World},
+    spectator::Nobody,
+    world::{Befell, Delivery, MILLI, NodeShown},
 };
 
-/// So many frames are shown.
+/// So many frames are shown, and no more faults.
 const FRAMES_SHOWN: usize = 40;
 
 /// A violation's time is told in whole milliseconds: it was seen less than this later.
@@ -29,6 +30,8 @@ pub struct Replayed {
     pub same: Option<bool>,
     #[serde(skip)]
     of_a_capsule: bool,
+    /// The last faults that had begun until then, oldest first.
+    pub faults: Vec<Befell>,
     /// The node that was asked for, or on which it was violated, or that votes in the first app's cell.
     pub node: Option<NodeShown>,
     /// The last frames that may have led to that, oldest first.
@@ -55,11 +58,7 @@ pub fn replay_run(scenario: &Scenario, seed: u64, until_s: Option<f64>, node: Op
 
 fn play(scenario: &Scenario, seed: u64, bug: Option<Bug>, until_s: Option<f64>, node: Option<u32>) -> Replayed {
     let options = Options { bug, recorded: true, until_ns: until_s.map(nanos), ..Options::default() };
-    #[cfg(feature = "planted")]
-    let _planted = Bug::plant(bug);
-    let _gathered = alike::gathered(scenario.nodes());
-    let mut world = World::<Node>::new(scenario, seed, &options);
-    world.run();
+    let mut world = crate::ended::<Node>(scenario, seed, &options, &mut Nobody).expect("nobody does not leave");
     let node = node.or_else(|| world.some_voter());
     Replayed {
         stopped_at_s: crate::measure::ms(world.stopped_at()) / 1_000.0,
@@ -67,6 +66,7 @@ fn play(scenario: &Scenario, seed: u64, bug: Option<Bug>, until_s: Option<f64>, 
         trace_hash: world.trace_hash(),
         same: None,
         of_a_capsule: false,
+        faults: world.befell(FRAMES_SHOWN),
         frames: node.map(|node| world.led_to(node, FRAMES_SHOWN)).unwrap_or_default(),
         node: node.and_then(|node| world.inspect(node)),
     }
@@ -101,6 +101,10 @@ impl Replayed {
         for Violation { property, at_s, node, what } in &self.violations {
             let node = node.map(|node| format!(" on node {node}")).unwrap_or_default();
             line(format_args!("VIOLATED {property:?} at {at_s:.3} s{node}: {what}"));
+        }
+        for Befell { what, who, began_s, healed_s } in &self.faults {
+            let healed = healed_s.map(|at| format!(" to {at:.3} s")).unwrap_or_default();
+            line(format_args!("fault from {began_s:.3} s{healed}: {} of {who}", what.name()));
         }
         if let Some(node) = &self.node {
             let NodeShown {

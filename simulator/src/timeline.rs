@@ -133,7 +133,7 @@ fn named(who: &Select) -> String {
 pub(crate) fn drawn(mut matching: Vec<u32>, select: &Select, stream: Seed) -> Vec<u32> {
     if let Some(any) = select.any.map(|any| any as usize).filter(|any| *any < matching.len()) {
         let base = stream.split("any").rng().next();
-        matching.select_nth_unstable_by_key(any, |node| (mix(base ^ mix(u64::from(*node))), *node));
+        matching.select_nth_unstable_by_key(any.saturating_sub(1), |node| (mix(base ^ mix(u64::from(*node))), *node));
         matching.truncate(any);
         matching.sort_unstable();
     }

@@ -155,6 +155,16 @@ impl Cells {
         self.outbox.push(Output::Of { cell, output });
     }
 
+    /// Tells a replica what was said of a node before it cared.
+    pub(super) fn tell_of(&mut self, now: Now, cell: CellId, node: NodeId) {
+        if let Some(presence) = self.draining.get(&node).cloned() {
+            self.hand(now, cell, CellInput::Drain { node, presence: Some(presence) });
+        }
+        if let Some(evidence) = self.said.verdicts.get(&node).cloned() {
+            self.hand(now, cell, CellInput::Verdict { node, down: true, evidence });
+        }
+    }
+
     /// Tells one that is back how its nodes are, and what was said to all.
     fn brief(&mut self, now: Now, cell: CellId, dormant: &Dormant) {
         self.tell_of_this_node(now, cell);
@@ -163,12 +173,7 @@ impl Cells {
         let members: BTreeSet<NodeId> = description.members.iter().map(|member| member.node).collect();
         let hosts = description.leases.iter().map(|lease| lease.node);
         for node in members.iter().copied().chain(hosts).collect::<BTreeSet<_>>() {
-            if let Some(presence) = self.draining.get(&node).cloned() {
-                self.hand(now, cell, CellInput::Drain { node, presence: Some(presence) });
-            }
-            if let Some(evidence) = self.said.verdicts.get(&node).cloned() {
-                self.hand(now, cell, CellInput::Verdict { node, down: true, evidence });
-            }
+            self.tell_of(now, cell, node);
             // A host without a replica need not be linked, unless the leader relies on it.
             let up = self.linked.contains(&node);
             let counts = up || dormant.relies_on(node) || members.contains(&node);

@@ -11,6 +11,7 @@ use std::{
 use bocage_simulator::{
     Experiment, Scenario, ScenarioError,
     results::{self, Gathered, Program, ResultsError},
+    scenario::SEEDS_MAX,
 };
 use pyo3::{
     exceptions::{PyOSError, PyValueError},
@@ -89,8 +90,9 @@ fn run<'py>(
     threads: Option<NonZero<usize>>,
     out: Option<PathBuf>,
 ) -> PyResult<Answer<'py>> {
-    let end = seed.checked_add(seeds.get());
-    let range = seed..end.ok_or_else(|| PyValueError::new_err("all seeds must be below 2**64 - 1"))?;
+    let end = seed.checked_add(seeds.get()).filter(|_| seeds.get() <= SEEDS_MAX);
+    let too_many = || PyValueError::new_err(format!("at most {SEEDS_MAX} seeds, all below 2**64 - 1, please"));
+    let range = seed..end.ok_or_else(too_many)?;
     let threads = threads.or_else(|| thread::available_parallelism().ok()).unwrap_or(NonZero::<usize>::MIN);
     let enough = AtomicBool::new(false);
     let gathered = thread::scope(|scope| {

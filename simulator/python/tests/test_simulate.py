@@ -142,7 +142,7 @@ def test_a_folder_keeps_what_sim_run_keeps_and_is_not_written_over(file: pathlib
 
 
 def test_numbers_that_cannot_be_are_refused() -> None:
-    for wrong in ({"seeds": 0}, {"threads": 0}, {"seed": -1}, {"seed": 2**64 - 1}):
+    for wrong in ({"seeds": 0}, {"threads": 0}, {"seed": -1}, {"seed": 2**64 - 1}, {"seeds": 10**7}):
         with pytest.raises(ValueError, match="please"):
             bocage.run(SMALL, **wrong)
 

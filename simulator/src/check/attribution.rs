@@ -1,12 +1,14 @@
-//! Attribution: whoever's two statements of one version both came to honest nodes is named as their signer by honest
-//! nodes. The checker looks at what arrived, not at what a liar says that it did.
+//! Attribution: whoever's two statements of one version both came to honest nodes, before any of a later version, is named
+//! as their signer by honest nodes. The checker looks at what arrived, not at what a liar says that it did.
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use bocage_protocol::record::Order;
 
 /// The checker's memory.
 #[derive(Debug, Default)]
 pub(crate) struct Attribution {
-    /// The first record that came to any honest node, of each signer, kind, subject and order.
-    first: HashMap<u128, u32>,
+    /// Of each signer, kind and subject: the highest order that came to any honest node, and the first record of it.
+    newest: HashMap<u128, (Order, u32)>,
     /// Who contradicted itself, and when the second half came.
     told: BTreeMap<u32, u64>,
     /// By whom each was named.
@@ -15,9 +17,11 @@ pub(crate) struct Attribution {
 
 impl Attribution {
     /// A record came to an honest node for the first time.
-    pub(crate) fn arrived(&mut self, at: u64, slot: u128, record: u32, signer: u32) {
-        let first = *self.first.entry(slot).or_insert(record);
-        if first != record {
+    pub(crate) fn arrived(&mut self, at: u64, (slot, order): (u128, Order), record: u32, signer: u32) {
+        let newest = self.newest.entry(slot).or_insert((order, record));
+        if order > newest.0 {
+            *newest = (order, record);
+        } else if order == newest.0 && record != newest.1 {
             self.told.entry(signer).or_insert(at);
         }
     }
@@ -47,12 +51,15 @@ mod tests {
 
     #[test]
     fn a_contradiction_that_nobody_names_is_found() {
+        let version = |version| (100, Order { line: 0, generation: 0, version });
         let mut checker = Attribution::default();
-        checker.arrived(5, 100, 1, 7);
-        checker.arrived(6, 100, 1, 7);
-        checker.arrived(7, 101, 2, 7);
+        checker.arrived(5, version(1), 1, 7);
+        checker.arrived(6, version(1), 1, 7);
+        checker.arrived(7, version(2), 2, 7);
         assert!(checker.ended(90).is_empty(), "one statement of each version is no contradiction");
-        checker.arrived(8, 100, 3, 7);
+        checker.arrived(7, version(1), 4, 7);
+        assert!(checker.ended(90).is_empty(), "nobody keeps what is outdated");
+        checker.arrived(8, version(2), 3, 7);
         assert_eq!(checker.ended(90)[0].0, 7);
         assert!(checker.ended(7).is_empty(), "it came a moment ago");
         checker.named(1, 7);

@@ -26,6 +26,14 @@ struct Written {
     node: u32,
     began: u64,
     answered: bool,
+    is_excused: bool,
+}
+
+impl Written {
+    /// Whether it must be there in the end.
+    const fn is_owed(&self) -> bool {
+        self.answered && !self.is_excused
+    }
 }
 
 /// What a member holds: the counter, then the registers.
@@ -43,7 +51,7 @@ impl Converge {
     /// A write begins at a node. Its number.
     pub(crate) fn begun(&mut self, node: u32, at: u64, kind: Kind) -> i64 {
         let number = i64::try_from(self.written.len()).unwrap_or(i64::MAX) + 1;
-        self.written.insert(number, Written { kind, node, began: at, answered: false });
+        self.written.insert(number, Written { kind, node, began: at, answered: false, is_excused: false });
         number
     }
 
@@ -52,6 +60,12 @@ impl Converge {
         if let Some(written) = self.written.get_mut(&number) {
             written.answered = true;
         }
+    }
+
+    /// A node's disk is lost. What was written there since then may have been on no other, as if it had never been acknowledged.
+    pub(crate) fn lost(&mut self, node: u32, since: u64) {
+        let late = self.written.values_mut().rev().take_while(|written| written.began >= since);
+        late.filter(|written| written.node == node).for_each(|written| written.is_excused = true);
     }
 
     /// What a member holds in the end.
@@ -73,8 +87,8 @@ impl Converge {
             return Err(format!("nodes {first} and {other} hold other values: {held:?} and {theirs:?}"));
         }
         let counter = held.first().copied().flatten().unwrap_or(0);
-        let added = |only_answered: bool| -> i64 {
-            let counted = self.written.values().filter(|it| it.answered || !only_answered);
+        let added = |only_owed: bool| -> i64 {
+            let counted = self.written.values().filter(|it| it.is_owed() || !only_owed);
             counted.filter_map(|it| if let Kind::Add(delta) = it.kind { Some(delta) } else { None }).sum()
         };
         let (least, most) = (added(true), added(false));
@@ -90,7 +104,7 @@ impl Converge {
         let of = |it: &&Written| it.kind == Kind::Set(register) || it.kind == Kind::Delete(register);
         let Some(number) = value else {
             let deleted = self.written.values().any(|it| it.kind == Kind::Delete(register));
-            let set = self.written.values().any(|it| it.kind == Kind::Set(register) && it.answered);
+            let set = self.written.values().any(|it| it.kind == Kind::Set(register) && it.is_owed());
             return if set && !deleted {
                 Err(format!("register {register} was set, never deleted, and is gone"))
             } else {
@@ -106,7 +120,7 @@ impl Converge {
         let over = self
             .written
             .iter()
-            .filter(|(_, it)| of(it) && it.answered)
+            .filter(|(_, it)| of(it) && it.is_owed())
             .find(|(later, it)| **later > number && knew(it));
         over.map_or(Ok(()), |(later, it)| {
             Err(format!(
@@ -155,6 +169,16 @@ mod tests {
             let mut checker = written();
             checker.held(0, [Some(counter)].into_iter().chain((0..REGISTERS).map(|_| None)).collect());
             assert!(checker.ended(HEALED).unwrap_err().contains("the counter"), "{counter}");
+        }
+    }
+
+    #[test]
+    fn a_lost_disk_excuses_the_last_writes_of_its_node_and_no_others() {
+        for (node, since, is_excused) in [(1, 2, true), (1, 3, false), (0, 2, false)] {
+            let mut checker = written();
+            checker.lost(node, since);
+            checker.held(0, [Some(1)].into_iter().chain((0..REGISTERS).map(|_| None)).collect());
+            assert_eq!(checker.ended(HEALED).is_ok(), is_excused, "node {node} since {since}");
         }
     }
 

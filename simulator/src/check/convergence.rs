@@ -1,9 +1,10 @@
-//! Convergence: once the faults are over, all nodes that live come to know the same within their scope, and every app
-//! takes writes again; and they get there within the time that the scenario gives them. An app whose majority the faults
-//! destroyed is excused.
+//! Convergence: once the faults are over, all nodes that live are one mesh and come to know the same within their scope,
+//! and every app takes writes again; and they get there within the time that the scenario gives them. An app whose majority the
+//! faults destroyed is excused.
 use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::resources::Jurisdiction;
+use rustc_hash::FxHashMap;
 
 /// What one node knows when asked.
 #[derive(Clone, Debug)]
@@ -11,7 +12,8 @@ pub(crate) struct View {
     pub(crate) node: u32,
     pub(crate) jurisdiction: Jurisdiction,
     pub(crate) known_nodes: usize,
-    pub(crate) peers: usize,
+    /// Whom it has a link to, by number.
+    pub(crate) peers: Vec<u32>,
 }
 
 /// The checker's memory: what still stands against convergence.
@@ -98,7 +100,7 @@ fn apart(views: &[View], living: &BTreeMap<Jurisdiction, usize>, alike: bool) ->
     let mut first: BTreeMap<Jurisdiction, &View> = BTreeMap::new();
     for view in views {
         let View { node, jurisdiction, known_nodes, peers } = view;
-        if *peers == 0 && views.len() > 1 {
+        if peers.is_empty() && views.len() > 1 {
             return Some(format!("node {node} has no peer"));
         }
         if known_nodes < living.get(jurisdiction).unwrap_or(&0) {
@@ -113,7 +115,22 @@ fn apart(views: &[View], living: &BTreeMap<Jurisdiction, usize>, alike: bool) ->
             ));
         }
     }
-    None
+    // Liars are not asked, and a way may lead through them.
+    alike.then(|| split(views))?
+}
+
+/// Two nodes between which no links lead, if there are any.
+fn split(views: &[View]) -> Option<String> {
+    let first = views.first()?.node;
+    let mut unreached: FxHashMap<u32, &View> = views.iter().map(|view| (view.node, view)).collect();
+    let mut reached: Vec<&View> = unreached.remove(&first).into_iter().collect();
+    while let Some(view) = reached.pop() {
+        reached.extend(view.peers.iter().filter_map(|peer| unreached.remove(peer)));
+    }
+    unreached
+        .into_keys()
+        .min()
+        .map(|other| format!("the mesh is split: no links lead from node {first} to node {other}"))
 }
 
 #[cfg(test)]
@@ -121,7 +138,7 @@ mod tests {
     use super::*;
 
     fn view(node: u32, jurisdiction: &str, known_nodes: usize) -> View {
-        View { node, jurisdiction: jurisdiction.parse().unwrap(), known_nodes, peers: 2 }
+        View { node, jurisdiction: jurisdiction.parse().unwrap(), known_nodes, peers: vec![0, 1, 2] }
     }
 
     fn living() -> BTreeMap<Jurisdiction, usize> {
@@ -152,6 +169,15 @@ mod tests {
     }
 
     #[test]
+    fn two_countries_that_are_each_well_by_themselves_are_no_mesh() {
+        let at_home = |node, law, peer| View { peers: vec![peer], ..view(node, law, 2) };
+        let mut views = [at_home(0, "FR", 1), at_home(1, "FR", 0), at_home(2, "DE", 3), at_home(3, "DE", 2)];
+        assert!(apart(&views, &living(), true).unwrap().contains("from node 0 to node 2"));
+        views[1].peers.push(3);
+        assert_eq!(apart(&views, &living(), true), None);
+    }
+
+    #[test]
     fn a_silent_app_a_lonely_node_and_differing_views_are_not() {
         let mut checker = Convergence::default();
         checker.faults_over(["a".to_owned()].into_iter());
@@ -165,7 +191,7 @@ mod tests {
         assert!(checker.ended().unwrap_err().contains("knows 1 nodes"));
         checker.views(9, &[view(0, "FR", 2), view(1, "FR", 3)], &living(), false);
         assert_eq!(checker.ended(), Ok(()), "where somebody lies, honest nodes may have heard of more");
-        let lonely = View { peers: 0, ..view(1, "FR", 2) };
+        let lonely = View { peers: Vec::new(), ..view(1, "FR", 2) };
         checker.views(10, &[view(0, "FR", 2), lonely], &living(), true);
         assert!(checker.ended().unwrap_err().contains("no peer"));
     }

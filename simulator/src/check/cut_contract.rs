@@ -27,9 +27,9 @@ pub(crate) struct Contract {
 pub(crate) enum Link {
     /// It can reach home, and has for a while.
     Whole,
-    /// A cut has just begun or ended.
+    /// A cut has just begun or ended, or home is not well.
     Changing,
-    /// It cannot, and has not for a while.
+    /// It can reach nobody there, and has not for a while.
     Cut,
 }
 

@@ -1,7 +1,7 @@
 //! Exactly once, and in order: every operation is "add one to the app's counter and leave an entry". So a counter's value
 //! names one operation for ever; an operation answered before another began has the lower one; a read sees every write
-//! answered before it began; and in the end there are as many entries as the counter says, each acknowledged one among
-//! them. That is linearizability of a counter, checked in constant time per answer.
+//! that was answered or seen before it began, and a write gets a higher value than all of these; and in the end there are as many entries
+//! as the counter says, each acknowledged one among them. That is linearizability of a counter, checked in constant time per answer.
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Which operation: the client's number and the client's count.
@@ -16,7 +16,8 @@ pub(crate) struct ExactlyOnce {
     answered: BTreeMap<i64, (Op, u64)>,
     /// Answered, and then lost, perhaps, with the majority of the app's voters: their entries may be there or not.
     excused: BTreeSet<Op>,
-    reads: u64,
+    /// The highest value that a read saw: its write has happened, whether it was answered or not.
+    seen: i64,
 }
 
 impl ExactlyOnce {
@@ -30,9 +31,9 @@ impl ExactlyOnce {
         Some((client.parse().ok()?, count.parse().ok()?))
     }
 
-    /// The highest counter value answered so far: what whoever begins now must exceed, or see.
+    /// The highest counter value answered or seen so far: what whoever begins now must exceed, or see.
     pub(crate) fn floor(&self) -> i64 {
-        self.answered.last_key_value().map_or(0, |(value, _)| *value)
+        self.answered.last_key_value().map_or(0, |(value, _)| *value).max(self.seen)
     }
 
     /// A client begins an operation. Its repetitions are not told.
@@ -67,6 +68,7 @@ impl ExactlyOnce {
         for value in &lost {
             self.excused.extend(self.answered.remove(value).map(|(op, _)| op));
         }
+        self.seen = 0;
         let floor = self.floor();
         self.begun.values_mut().for_each(|begun| *begun = floor.min(*begun));
         (floor, lost.len())
@@ -74,13 +76,13 @@ impl ExactlyOnce {
 
     /// A read that began when `floor` was the highest answered value saw `value`.
     pub(crate) fn read(&mut self, floor: i64, value: i64) -> Result<(), String> {
-        self.reads += 1;
         if value < floor {
             return Err(format!("a read saw {value}, though {floor} had been answered before it began"));
         }
         if value > i64::try_from(self.begun.len()).unwrap_or(i64::MAX) {
             return Err(format!("a read saw {value}, though only {} operations had begun", self.begun.len()));
         }
+        self.seen = self.seen.max(value);
         Ok(())
     }
 
@@ -93,6 +95,9 @@ impl ExactlyOnce {
                 "{count} of {all} acknowledged entries are lost, that of operation {key}, acknowledged as {value}, first; \
                  {there} are there, and the counter says {counter}"
             ));
+        }
+        if counter < self.seen {
+            return Err(format!("a read saw {}, and in the end the counter says {counter}", self.seen));
         }
         if let Some(key) = keys.iter().find(|key| Self::read_key(key).is_none_or(|op| !self.begun.contains_key(&op))) {
             return Err(format!("there is an entry {key:?} that no operation left"));
@@ -164,6 +169,17 @@ mod tests {
         assert!(checker.answered((1, 3), 7, 9).unwrap_err().contains("both got 7"));
         assert!(checker.read(3, 2).is_err());
         assert!(checker.read(3, 99).is_err());
+    }
+
+    #[test]
+    fn what_a_read_saw_has_happened_though_its_write_was_never_answered() {
+        let mut checker = three_answered();
+        checker.begun((1, 1));
+        checker.read(checker.floor(), 4).unwrap();
+        assert!(checker.read(checker.floor(), 3).is_err(), "a later read goes back");
+        assert!(checker.ended(3, &keys(&[(0, 1), (0, 2), (0, 3)])).unwrap_err().contains("a read saw 4"));
+        checker.begun((2, 1));
+        assert!(checker.answered((2, 1), 4, 9).is_err(), "it was seen before this write began");
     }
 
     #[test]

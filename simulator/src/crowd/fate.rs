@@ -1,6 +1,7 @@
 //! Who of a crowd stops and starts when. Nothing that nodes do has a say in it, so it is all drawn before the run, and two variants of a
 //! scenario see the same.
 use bocage_protocol::random::Seed;
+use rustc_hash::FxHashMap;
 
 use super::sector::Death;
 use crate::{
@@ -30,6 +31,8 @@ pub(super) struct Fate {
     pub(super) befell: Vec<(Due, u64, u64)>,
     /// From when each node runs, after all that was drawn so far.
     runs_from: Vec<u64>,
+    /// Where among the changes the last start of a node is.
+    starts: FxHashMap<u32, usize>,
     /// Everything heals then.
     over: u64,
 }
@@ -42,11 +45,13 @@ impl Fate {
         let Timeline { mut faults, lines } = Timeline::new(scenario, seating, seed);
         let places = seating.places.clone();
         let (runs_from, over) = (vec![0; places.len()], scenario.duration_s * SECOND);
-        let mut this = Self { places, changes: Vec::new(), lines, befell: Vec::new(), runs_from, over };
+        let (changes, befell, starts) = (Vec::new(), Vec::new(), FxHashMap::default());
+        let mut this = Self { places, changes, lines, befell, runs_from, starts, over };
         faults.sort_by_key(|due| due.after);
         for due in faults {
             this.befall(seating, due);
         }
+        this.changes.retain(|(at, ..)| *at != NEVER);
         this
     }
 
@@ -99,20 +104,25 @@ impl Fate {
 
     /// A node does not run from `at` until `back`, or for longer if it is down already.
     fn stop(&mut self, node: u32, death: Death, at: u64, back: u64) {
-        let runs_from = &mut self.runs_from[node as usize];
-        if *runs_from <= at {
+        let runs_from = self.runs_from[node as usize];
+        if runs_from <= at {
             self.changes.push((at, node, Change::Stop(death)));
-        } else {
-            self.changes.retain(|(then, other, _)| *other != node || *then <= at);
+        } else if let Some(start) = self.starts.get(&node) {
+            self.changes[*start].0 = NEVER;
         }
-        *runs_from = back.max(*runs_from);
-        self.changes.extend((back != NEVER).then_some((*runs_from, node, Change::Start)));
+        self.start(node, back.max(runs_from));
+    }
+
+    fn start(&mut self, node: u32, at: u64) {
+        self.runs_from[node as usize] = at;
+        self.starts.insert(node, self.changes.len());
+        self.changes.push((at, node, Change::Start));
     }
 
     fn settle(&mut self, place: Place, at: u64) {
         let node = u32::try_from(self.places.len()).expect("nodes are fewer than numbers");
         self.places.push(place);
         self.runs_from.push(at);
-        self.changes.push((at, node, Change::Start));
+        self.start(node, at);
     }
 }

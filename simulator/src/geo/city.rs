@@ -1,5 +1,6 @@
 //! The cities that a scenario may name: a table of our own. Coordinates of 242 of them are those of `ConsenSys`'s wittgenstein
-//! (Apache-2.0), which took the list from `WonderNetwork`'s ping servers; the others are approximate city centres.
+//! (Apache-2.0), which took the list from `WonderNetwork`'s ping servers, but for those that it had wrong; these and the others are
+//! approximate city centres.
 use std::sync::OnceLock;
 
 use crate::scenario::nearest;
@@ -67,7 +68,7 @@ impl Spot {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::globe::metres, *};
 
     #[test]
     fn the_table_is_in_order_and_each_city_stands_on_the_globe() {
@@ -77,6 +78,18 @@ mod tests {
             assert!(city.at.latitude.abs() <= 90_000_000 && city.at.longitude.abs() <= 180_000_000, "{}", city.name);
             assert!(city.country.len() == 2 && city.country.bytes().all(|byte| byte.is_ascii_uppercase()));
         }
+    }
+
+    /// Of the table that these came from, Maidstone lay in Jamaica, St Louis in Senegal, and Toledo, Ohio, in Spain.
+    #[test]
+    fn a_city_is_near_another_of_its_country() {
+        let far = |city: &&City| {
+            let others = cities().iter().filter(|other| other.country == city.country && other != city);
+            others.map(|other| metres(city.at, other.at)).min().is_some_and(|metres| metres > 850_000)
+        };
+        let far: Vec<&str> = cities().iter().filter(far).map(|city| city.name.as_str()).collect();
+        let remote = "Anchorage, Brasilia, Cape Town, Hanoi, Ho Chi Minh City, Honolulu, Joao Pessoa, Johannesburg, Kuala Lumpur, Malaysia, Novosibirsk, Perth, Sao Paulo, Shenzhen, Vladivostok";
+        assert_eq!(far.join(", "), remote);
     }
 
     #[test]

@@ -45,8 +45,11 @@ impl Figures {
         metres * NANOS_A_METRE * self.fibre_per_mille / 1_000 + self.fixed_us * 1_000
     }
 
-    /// By how much a frame between two cities is late on average, in nanoseconds: always the same for a pair.
+    /// By how much a frame between two cities is late on average, in nanoseconds: always the same for a pair, and least within a city.
     pub(crate) fn jitter(&self, a: &City, b: &City) -> u64 {
+        if a == b {
+            return self.jitter_us[0] * 1_000;
+        }
         let mut ends = [a.name.as_str(), b.name.as_str()];
         ends.sort_unstable();
         self.jitter_us[mean::tenth(ends)] * 1_000

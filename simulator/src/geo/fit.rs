@@ -27,6 +27,8 @@ pub struct Fitted {
     pub error: Deviation,
     /// How far from those of another set, if there is one.
     pub checked: Option<Deviation>,
+    /// Places that were left out, of either set: see [`Measured::misplaced`].
+    pub misplaced: Vec<String>,
 }
 
 /// How far figures are from round trips, as a share of these.
@@ -104,12 +106,44 @@ pub struct Measured {
     /// Metres, microseconds.
     pairs: Vec<(u64, f64)>,
     matrix: Matrix,
+    misplaced: Vec<String>,
+}
+
+/// A round trip between two places.
+struct Trip<'a> {
+    ends: [&'a str; 2],
+    metres: u64,
+    micros: u64,
+}
+
+impl Trip<'_> {
+    /// Light in fibre takes 10 µs to go a kilometre and back.
+    const fn is_faster_than_light(&self) -> bool {
+        self.micros * 100 < self.metres
+    }
+}
+
+/// Takes out places that cannot be where they are said to be, the one with most impossible round trips first; gives back their names.
+fn take_misplaced(trips: &mut Vec<Trip<'_>>) -> Vec<String> {
+    /// Of fewer, either end may be to blame.
+    const IMPOSSIBLE_MIN: usize = 3;
+    let mut misplaced = Vec::new();
+    loop {
+        let mut impossible = BTreeMap::<&str, usize>::new();
+        for place in trips.iter().filter(|trip| trip.is_faster_than_light()).flat_map(|trip| trip.ends) {
+            *impossible.entry(place).or_default() += 1;
+        }
+        let worst = impossible.into_iter().max_by_key(|(_, count)| *count);
+        let Some((place, IMPOSSIBLE_MIN..)) = worst else { return misplaced };
+        trips.retain(|trip| !trip.ends.contains(&place));
+        misplaced.push(place.to_owned());
+    }
 }
 
 impl Measured {
     /// Reads round trips (a square CSV, or `{"data": {FROM: {TO: ms}}}` as cloudping.co gives it) and where their ends are: a
     /// CSV with the columns `city` or `region`, `lat` and `lon`. What a place takes to itself is not the network's, and
-    /// is taken off.
+    /// is taken off. What is faster than light in fibre is left out.
     ///
     /// # Errors
     /// When a file cannot be read, or holds too little.
@@ -117,20 +151,29 @@ impl Measured {
         let path = matrix;
         let matrix = read_matrix(path)?;
         let places = read_places(places)?;
-        let mut pairs = Vec::new();
+        let mut trips = Vec::new();
         for (a, b, micros) in matrix.pairs() {
             let (Some(at), Some(bt)) = (places.get(a), places.get(b)) else { continue };
             let own = |name: &str| matrix.one_way(name, name).unwrap_or(0);
             let micros = micros.saturating_sub(u64::midpoint(own(a), own(b)));
             // What takes no time was not measured.
             if micros > 0 {
-                pairs.push((globe::metres(*at, *bt), float(micros)));
+                trips.push(Trip { ends: [a, b], metres: globe::metres(*at, *bt), micros });
             }
         }
+        let misplaced = take_misplaced(&mut trips);
+        let possible = trips.iter().filter(|trip| !trip.is_faster_than_light());
+        let pairs: Vec<(u64, f64)> = possible.map(|trip| (trip.metres, float(trip.micros))).collect();
         if pairs.len() < PAIRS_MIN {
             return Err(FitError::TooFew { path: path.to_owned(), pairs: pairs.len() });
         }
-        Ok(Self { path: path.to_owned(), pairs, matrix })
+        Ok(Self { path: path.to_owned(), pairs, matrix, misplaced })
+    }
+
+    /// Places that are not where their coordinates say, for light would take longer from there. None of their pairs counts.
+    #[must_use]
+    pub fn misplaced(&self) -> &[String] {
+        &self.misplaced
     }
 
     /// The figures with the least deviation. `average`: the mean round trips of the same pairs, whose excess over those read
@@ -308,8 +351,8 @@ mod tests {
         *,
     };
 
-    const NAMES: [&str; 9] =
-        ["Paris", "New York", "Tokyo", "Sydney", "Lyon", "Madrid", "Singapore", "Sao Paulo", "Oslo"];
+    const NAMES: [&str; 10] =
+        ["Paris", "New York", "Tokyo", "Sydney", "Lyon", "Madrid", "Singapore", "Sao Paulo", "Oslo", "Rome"];
 
     /// Round trips as figures would have them, every seventh pair five times as long.
     fn written(folder: &Path, figures: &Figures, wild: bool) -> (PathBuf, PathBuf) {
@@ -353,8 +396,21 @@ mod tests {
             assert!(fitted.fixed_us.abs_diff(2_100) <= 50, "{fitted:?}");
             assert_eq!(fitted.jitter_us, [0; 10], "the mean is the least here");
             assert!(measured.deviation(&fitted).median < 0.01);
-            assert_eq!(measured.deviation(&fitted).pairs, 36);
+            assert_eq!(measured.deviation(&fitted).pairs, 45);
         }
+    }
+
+    #[test]
+    fn a_namesake_on_another_continent_is_named_and_left_out() {
+        let folder = tempfile::tempdir().unwrap();
+        let (matrix, places) = written(folder.path(), &Figures::default(), false);
+        assert!(Measured::read(&matrix, &places).unwrap().misplaced().is_empty());
+        // The later row counts: this one is in Texas.
+        let text = std::fs::read_to_string(&places).unwrap();
+        std::fs::write(&places, format!("{text}Paris,33.661,-95.556\n")).unwrap();
+        let measured = Measured::read(&matrix, &places).unwrap();
+        assert_eq!(measured.misplaced(), ["Paris"]);
+        assert!(measured.deviation(&Figures::default()).p90 < 0.01);
     }
 
     #[test]

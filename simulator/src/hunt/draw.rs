@@ -8,7 +8,7 @@ use toml::Spanned;
 
 use crate::{
     chance::seed_of,
-    scenario::{App, Checks, Fault, Population, Scenario, Select, Stop, What},
+    scenario::{App, Checks, Expect, Fault, Liar, Lie, Population, Scenario, Select, Stop, What},
 };
 
 /// How long faults and clients go on.
@@ -27,8 +27,6 @@ const FAULTS_WITHIN: u64 = 40;
 const EVERYWHERE_PER_MILLE: u64 = 300;
 
 /// Kinds of fault that the swarm draws from. Those that take a disk for ever are drawn no more often than a cell survives.
-/// Drains and dead keys are left out: what a drained node still holds is held against it, though another fault may be why;
-/// and whose key is dead never comes back.
 const KINDS: [What; 9] = [
     What::Crash,
     What::Power,
@@ -48,6 +46,28 @@ const AILMENTS: [What; 7] =
 /// No seed has more of them.
 const AILMENTS_MAX: u64 = 8;
 
+/// And kinds that people bring about, or a country's grid. A fire is `leave` here, for nobody has two sites. Dead keys and recoveries
+/// are left out: their checkers want a quiet mesh.
+const UPHEAVALS: [What; 3] = [What::Blackout, What::Drain, What::Crowd];
+
+/// What one node of some seeds does, for a while. The lies of rings need more than one.
+const LIES: [Lie; 11] = [
+    Lie::FalseCapacity,
+    Lie::FalseVerdicts,
+    Lie::Equivocation,
+    Lie::Withheld,
+    Lie::Replay,
+    Lie::Stale,
+    Lie::Silence,
+    Lie::FreeRide,
+    Lie::FalseRoot,
+    Lie::Forgery,
+    Lie::Accomplice,
+];
+
+/// Batteries last no longer, nor does it take longer until all have power again.
+const BLACKOUT_S_MAX: u64 = 20;
+
 const HOUR_MS: i64 = 3_600_000;
 
 /// What clients do all along.
@@ -62,13 +82,32 @@ pub enum Load {
 /// The experiment of a seed.
 #[must_use]
 pub fn scenario(seed: u64, load: Load) -> Scenario {
+    let mut scenario = ailing(seed, load);
+    let stream = |name| seed_of(seed).split(name).rng();
+    vary_app(&mut scenario, &mut stream("app"));
+    add_upheavals(&mut scenario, load, &mut stream("upheavals"));
+    add_liar(&mut scenario, &mut stream("liar"));
+    if stream("crashes").chance(500) {
+        // As between daemons, where no kernel says that a process is gone.
+        scenario.network.crash_noticed_ms = [800, 2_000];
+    }
+    // No fault takes a majority of disks: a cell that has lost one all the same is not excused.
+    let measure = "apps_lost_with_their_majority".to_owned();
+    let kept = Expect { measure, at_most: Some(0.0), at_least: None, mean_at_most: None, mean_at_least: None };
+    scenario.expect.push(Spanned::new(0..0, kept));
+    scenario
+}
+
+/// The same with a plain app, without liars and upheavals.
+#[must_use]
+pub fn ailing(seed: u64, load: Load) -> Scenario {
     let mut scenario = breakdowns(seed, load);
     let (nodes, voters) = (scenario.nodes(), scenario.app[0].voters);
     add_ailments(&mut scenario.fault, nodes, voters, &mut seed_of(seed).split("ailments").rng());
     scenario
 }
 
-/// The same with only those faults by which something stops working.
+/// And that with only those faults by which something stops working.
 #[must_use]
 pub fn breakdowns(seed: u64, load: Load) -> Scenario {
     let mut rng = seed_of(seed).split("hunt").rng();
@@ -185,8 +224,48 @@ fn add_ailments(faults: &mut Vec<Spanned<Fault>>, nodes: u64, voters: u32, rng: 
     }
 }
 
+/// Some apps have a store that converges, some a secret, and some serve away from home.
+fn vary_app(scenario: &mut Scenario, rng: &mut Rng) {
+    let nodes = u32::try_from(scenario.nodes()).unwrap_or(u32::MAX);
+    let app = &mut scenario.app[0];
+    (app.converging, app.secrets) = (rng.chance(250), rng.chance(250));
+    if app.converging {
+        // Its guests write as often as one more client.
+        let workload = &mut scenario.workload;
+        workload.think_ms = workload.think_ms * u64::from(workload.clients + 1) / u64::from(workload.clients);
+    }
+    // Home keeps nodes enough for all votes, whoever leaves.
+    let at_home = app.voters + (app.voters - 1) / 2;
+    if rng.chance(250) && nodes > at_home {
+        let [home, away] = ["FR", "DE"].map(|name| name.parse().expect("these are jurisdictions"));
+        (app.home, app.away) = (vec![home], vec![away]);
+        scenario.population = vec![Population::of(home, at_home), Population::of(away, nodes - at_home)];
+    }
+}
+
+/// One or two of each kind that the seed takes. Light seeds have no crowd, which would make them busy.
+fn add_upheavals(scenario: &mut Scenario, load: Load, rng: &mut Rng) {
+    for what in UPHEAVALS {
+        let count = if rng.chance(200) { 1 + rng.below(2) } else { 0 };
+        for _ in (0..count).filter(|_| what != What::Crowd || load == Load::Busy) {
+            scenario.fault.push(Spanned::new(0..0, fault(what, scenario.nodes(), DURATION_S, rng)));
+        }
+    }
+    scenario.fault.sort_by_key(|fault| fault.get_ref().at_s);
+}
+
+fn add_liar(scenario: &mut Scenario, rng: &mut Rng) {
+    if rng.chance(150) {
+        let who = Select { node: u32::try_from(rng.below(scenario.nodes())).ok(), ..Select::default() };
+        let (what, from_s) = (LIES[index(rng, LIES.len())], 1 + rng.below(DURATION_S / 2));
+        let liar = Liar { who, what, from_s, until_s: Some(from_s + DURATION_S / 2), target: None };
+        scenario.liar.push(Spanned::new(0..0, liar));
+    }
+}
+
+/// Or the key that goes with it.
 const fn takes_a_disk(what: What) -> bool {
-    matches!(what, What::Wipe | What::Replace | What::Leave | What::Rot | What::Fire)
+    matches!(what, What::Wipe | What::Replace | What::Leave | What::Rot | What::Fire | What::Revoke | What::Recover)
 }
 
 fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
@@ -227,10 +306,21 @@ fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
                 fault.who = Select::default();
             }
         }
-        What::Crash | What::Power | What::Wipe | What::Stall | What::FailSync | What::DiskFull | What::Rot => {}
-        What::Drain | What::Revoke | What::Recover | What::RecoverApps | What::Blackout | What::Fire | What::Crowd => {
-            unreachable!("they are not drawn")
+        What::Blackout => {
+            fault.who = Select::default();
+            (fault.battery_s, fault.back_s) = (Some([0, BLACKOUT_S_MAX]), rng.below(BLACKOUT_S_MAX));
+            fault.at_s = at_s.min(duration_s - lasts - fault.back_s);
         }
+        What::Crowd => (fault.who, fault.times) = (Select::default(), 3),
+        What::Crash
+        | What::Power
+        | What::Wipe
+        | What::Stall
+        | What::FailSync
+        | What::DiskFull
+        | What::Rot
+        | What::Drain => {}
+        What::Revoke | What::Recover | What::RecoverApps | What::Fire => unreachable!("they are not drawn"),
     }
     fault
 }

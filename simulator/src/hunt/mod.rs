@@ -27,7 +27,7 @@ use crate::{
     run_with,
     scenario::{Fault, Scenario, Sight},
 };
-pub use draw::{Load, breakdowns, scenario as drawn};
+pub use draw::{Load, ailing, breakdowns, scenario as drawn};
 use shrink::{SHRINK_MAX, shrink};
 
 /// So many failing seeds are shrunk; of others only the first violation is told.
@@ -85,6 +85,8 @@ pub struct Failed {
     pub faults: usize,
     /// Faults that are left of it; none if it was not shrunk.
     pub left: Option<usize>,
+    /// How long shrinking took, if it was shrunk.
+    pub shrunk_in_s: Option<f64>,
     /// The run in one file, if it was shrunk.
     #[serde(skip)]
     pub capsule: Option<Box<Capsule>>,
@@ -183,11 +185,14 @@ fn look_closer(hunt: &Hunt, seed: u64, load: Load, report: &Report, shrinks: boo
         what: violation.what.clone(),
         faults: scenario.fault.len(),
         left: None,
+        shrunk_in_s: None,
         capsule: None,
         capsule_file: None,
     };
     if shrinks {
+        let began = Instant::now();
         let capsule = shrunk(&scenario, seed, hunt.bug, violation.property);
+        failed.shrunk_in_s = Some(began.elapsed().as_secs_f64());
         failed.left = Some(capsule.scenario.fault.len());
         failed.capsule = Some(Box::new(capsule));
     }

@@ -58,8 +58,13 @@ impl Bursts {
         if !self.settings.dropped {
             return Fate::Late(self.late(from, to, at, round_trip));
         }
+        if self.swallows(from, to, at) { Fate::Lost } else { Fate::Late(0) }
+    }
+
+    /// Whether what is sent now, and never again, is lost.
+    pub(super) fn swallows(&mut self, from: u32, to: u32, at: u64) -> bool {
         let (_, weather) = self.weather(from, to, at);
-        if self.loses(weather) { Fate::Lost } else { Fate::Late(0) }
+        self.loses(weather)
     }
 
     /// How much later something comes that is sent again when it is lost.

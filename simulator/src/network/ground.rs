@@ -46,7 +46,10 @@ impl Ground {
         let pairs = || cities.iter().flat_map(|a| cities.iter().map(move |b| (city(a), city(b))));
         let routes: FxHashMap<(&str, &str), u64> = settings.route.iter().flat_map(both_ways).collect();
         let said = |a: &City, b: &City| routes.get(&(a.name.as_str(), b.name.as_str())).copied();
-        let delay = pairs().map(|(a, b)| said(a, b).unwrap_or_else(|| settings.figures.delay(a, b))).collect();
+        let between = |a: &City, b: &City| said(a, b).unwrap_or_else(|| settings.figures.delay(a, b));
+        // Next door is no further than another city.
+        let within = |a: &City| said(a, a).or_else(|| cities.iter().map(|b| between(a, city(b))).min());
+        let delay = pairs().map(|(a, b)| if a == b { within(a).unwrap_or_default() } else { between(a, b) }).collect();
         let jitter = pairs().map(|(a, b)| settings.figures.jitter(a, b)).collect();
         let said =
             |class: &Access| settings.access.iter().map(|line| *line.get_ref()).find(|line| line.class == *class);
@@ -144,6 +147,14 @@ mod tests {
         assert_eq!((by.delay(0, 0), by.delay(0, 2)), (Some(MILLI), None));
         let said = ground("[[network.route]]\ncities = [\"New York\", \"Paris\"]\ndelay_us = 40_000\n");
         assert_eq!((said.delay(0, 1), said.delay(1, 0)), (Some(40 * MILLI), Some(40 * MILLI)));
+    }
+
+    #[test]
+    fn within_a_city_frames_are_calm_and_no_slower_than_to_another_one() {
+        let near = ground("[[network.route]]\ncities = [\"New York\", \"Paris\"]\ndelay_us = 900\n");
+        assert_eq!(near.delay(0, 0), Some(900_000));
+        let figures = geo::Figures::default();
+        assert!(geo::cities().iter().all(|city| figures.jitter(city, city) == figures.jitter_us[0] * 1_000));
     }
 
     #[test]

@@ -4,6 +4,8 @@
 //! A frame that finds no room in the node's own buffer is dropped, as the daemon's link drops it when its send queue is full.
 //! On the provider's side nothing is dropped: a link is a stream, so what finds no room there is held back at its sender and
 //! comes when the line has carried what is before it. So both directions are one queue each, known by when its line is free.
+use std::collections::BTreeMap;
+
 use crate::geo::Line;
 
 /// The lines of all nodes.
@@ -92,7 +94,7 @@ impl Lanes {
     fn throttles_change(&mut self, at: u64) {
         self.move_on(at);
         for (node, lane) in self.nodes.iter_mut().enumerate() {
-            lane.throttled = narrowest(&self.throttles, node);
+            lane.throttle(narrowest(&self.throttles, node), at);
         }
         self.share();
     }
@@ -148,15 +150,22 @@ impl Lanes {
 
     /// Takes out those that have ended by now.
     pub(super) fn ended(&mut self, at: u64) -> Vec<Flow> {
+        self.take_out(at, |flow| flow.bits_left == 0)
+    }
+
+    /// Takes out those that are broken; if none is, nothing changes.
+    pub(super) fn break_off(&mut self, at: u64, is_broken: impl Fn(&Flow) -> bool) -> Vec<Flow> {
+        if self.flows.iter().any(&is_broken) { self.take_out(at, is_broken) } else { Vec::new() }
+    }
+
+    fn take_out(&mut self, at: u64, is_over: impl Fn(&Flow) -> bool) -> Vec<Flow> {
         self.move_on(at);
-        let (ended, under_way): (Vec<Flow>, Vec<Flow>) = self.flows.drain(..).partition(|flow| flow.bits_left == 0);
-        self.flows = under_way;
-        for flow in &ended {
-            self.nodes[flow.from as usize].flows[UP] -= 1;
-            self.nodes[flow.to as usize].flows[DOWN] -= 1;
+        let over: Vec<Flow> = self.flows.extract_if(.., |flow| is_over(flow)).collect();
+        for (node, way) in over.iter().flat_map(Flow::lines) {
+            self.nodes[node as usize].flows[way] -= 1;
         }
         self.share();
-        ended
+        over
     }
 
     /// When the first of those under way ends if nothing changes.
@@ -174,15 +183,26 @@ impl Lanes {
         }
     }
 
-    /// Each transfer gets an equal share of either line, and no more than its path carries.
+    /// Max-min fairness, by progressive filling (D. Bertsekas, R. Gallager, *Data Networks*, 6.5.2): those that can have least get it,
+    /// and the others share what that leaves of each line.
     fn share(&mut self) {
         self.ticket += 1;
-        for flow in &mut self.flows {
-            let share = |node: u32, way: usize| {
-                let lane = &self.nodes[node as usize];
-                lane.kbit(way).map_or(u64::MAX, |kbit| kbit / lane.flows[way].max(1))
-            };
-            flow.kbit = share(flow.from, UP).min(share(flow.to, DOWN)).min(flow.kbit_max).max(KBIT_MIN);
+        let room = |(node, way): (u32, usize)| {
+            let lane = &self.nodes[node as usize];
+            Some(((node, way), (lane.kbit(way)?, lane.flows[way])))
+        };
+        // Of each line with a bound: what is left, and how many still want some.
+        let mut left: BTreeMap<_, _> = self.flows.iter().flat_map(Flow::lines).filter_map(room).collect();
+        let mut open: Vec<&mut Flow> = self.flows.iter_mut().collect();
+        while !open.is_empty() {
+            for flow in &mut open {
+                let shares = flow.lines().into_iter().filter_map(|line| left.get(&line));
+                flow.kbit = shares.map(|(kbit, flows)| kbit / flows).fold(flow.kbit_max, u64::min).max(KBIT_MIN);
+            }
+            let least = open.iter().map(|flow| flow.kbit).min().unwrap_or(KBIT_MIN);
+            for line in open.extract_if(.., |flow| flow.kbit == least).flat_map(|flow| flow.lines()) {
+                left.entry(line).and_modify(|(kbit, flows)| (*kbit, *flows) = (kbit.saturating_sub(least), *flows - 1));
+            }
         }
     }
 }
@@ -195,6 +215,17 @@ fn narrowest(throttles: &[Throttle], node: usize) -> Option<u64> {
 }
 
 impl Lane {
+    /// What waits is carried at the new pace.
+    fn throttle(&mut self, mbit: Option<u64>, at: u64) {
+        let before = [UP, DOWN].map(|way| self.kbit(way).unwrap_or(0));
+        self.throttled = mbit;
+        for way in [UP, DOWN] {
+            let waits = u128::from(self.free[way].saturating_sub(at)) * u128::from(before[way]);
+            let takes = self.kbit(way).map_or(0, |kbit| waits / u128::from(kbit));
+            self.free[way] = at.saturating_add(u64::try_from(takes).unwrap_or(u64::MAX));
+        }
+    }
+
     fn mbit_of_line(&self, way: usize) -> Option<u64> {
         self.line.map(|line| if way == UP { line.up_mbit } else { line.down_mbit })
     }
@@ -225,6 +256,11 @@ impl Lane {
 impl Flow {
     pub(crate) const fn new(from: u32, to: u32, life: u32, slot: u32, then: u64) -> Self {
         Self { from, to, life, slot, then, bits_left: 0, kbit: KBIT_MIN, kbit_max: KBIT_MIN }
+    }
+
+    /// Whose lines it takes, and which way.
+    const fn lines(&self) -> [(u32, usize); 2] {
+        [(self.from, UP), (self.to, DOWN)]
     }
 }
 
@@ -283,6 +319,28 @@ mod tests {
         assert_eq!(lanes.comes(0, 1_000 * MILLI, 12_500).0, 1_004 * MILLI);
         assert_eq!(lanes.ended(1_500 * MILLI).len(), 1);
         assert_eq!(lanes.next_end(), None);
+    }
+
+    #[test]
+    fn what_a_slow_sender_leaves_of_a_line_is_the_fast_ones_until_one_is_broken_off() {
+        let mut lanes = lanes();
+        lanes.throttle(4, vec![false, true, false, false], 10, 0);
+        lanes.begin(0, 1 << 30, 200_000, Flow::new(1, 0, 1, 7, 0));
+        lanes.begin(0, 1 << 30, 200_000, Flow::new(2, 0, 1, 8, 0));
+        let kbit = |lanes: &Lanes| lanes.flows.iter().map(|flow| flow.kbit).collect::<Vec<_>>();
+        assert_eq!(kbit(&lanes), [10_000, 40_000]);
+        assert_eq!(lanes.break_off(MILLI, |flow| flow.from == 1).len(), 1);
+        assert_eq!(kbit(&lanes), [50_000]);
+    }
+
+    /// Eight seconds of waiting were held against the 67 ms that its buffer holds at full speed, and all was dropped.
+    #[test]
+    fn what_waited_behind_a_throttle_leaves_room_once_that_is_over() {
+        let mut lanes = lanes();
+        lanes.throttle(4, vec![false, true, false, false], 1, 0);
+        assert_eq!(lanes.leaves(1, 0, 1_000_000), Some(8_000 * MILLI));
+        lanes.unthrottle(4, 0);
+        assert_eq!(lanes.leaves(1, 0, 125_000), Some(9 * MILLI));
     }
 
     #[test]

@@ -302,7 +302,8 @@ fn counted(
 ) -> Option<Figure> {
     let mut lines = Vec::new();
     // A crowd has no cells, of which none would be news.
-    for variant in variants.iter().filter(|variant| variant.rows.iter().any(|row| row.measure == "sent_frames")) {
+    let has_cells = |variant: &&OfVariant| variant.rows.iter().any(|row| row.measure == "sent_frames_per_node_s");
+    for variant in variants.iter().filter(has_cells) {
         let mut times: Vec<f64> =
             variant.rows.iter().filter(|row| row.measure == measure).map(|row| row.time_s).collect();
         times.sort_unstable_by(f64::total_cmp);

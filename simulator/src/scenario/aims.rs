@@ -2,7 +2,7 @@
 //! the pen, and would pass for a finding: that it makes no difference.
 use std::collections::BTreeSet;
 
-use super::{Scenario, ScenarioError, Select, What, source::Places};
+use super::{Network, Scenario, ScenarioError, Select, What, source::Places};
 use crate::seating::Seating;
 
 /// No run has more deaths by one kind of churn.
@@ -94,6 +94,11 @@ impl Scenario {
     }
 
     fn validate_between(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
+        let in_cities = self.population.iter().all(|group| group.cities().next().is_some());
+        if in_cities && self.network.jitter_percent != Network::default().jitter_percent {
+            let what = "all nodes stand in cities, between which this does not count".into();
+            return Err(places.wrong("network.jitter_percent", what, Some("say it by network.figures.jitter_us")));
+        }
         let groups = |law| self.population.iter().filter(move |group| group.jurisdiction == law);
         let mut said = BTreeSet::new();
         for (number, between) in self.network.between.iter().enumerate() {
@@ -149,6 +154,16 @@ population = [
             let text = Scenario::parse(&format!("{MESH}{more}")).expect_err(&more).to_string();
             assert!(text.contains("line 8") && text.contains(expected), "{more}\n{text}");
         }
+    }
+
+    #[test]
+    fn what_would_change_nothing_is_refused() {
+        let in_cities = MESH.replace("\"BE\"", "\"BE\", city = \"Ghent\"");
+        let text = Scenario::parse(&format!("{in_cities}network.jitter_percent = 90")).unwrap_err().to_string();
+        assert!(text.contains("line 8") && text.contains("jitter_us"), "{text}");
+        let at_home = MESH.replace("\"BE\"", "\"BE\", at_home = true");
+        let text = Scenario::parse(&format!("{at_home}[broadcast]")).unwrap_err().to_string();
+        assert!(text.contains("line 6") && text.contains("at_home"), "{text}");
     }
 
     #[test]

@@ -63,6 +63,9 @@ impl Scenario {
             ("fault", !self.fault.is_empty()),
         ];
         self.refuse("[broadcast]", &keys, places)?;
+        for (number, group) in self.population.iter().enumerate() {
+            self.refuse("[broadcast]", &[(&format!("population.{number}.at_home"), group.at_home)], places)?;
+        }
         let Broadcast { count, size_bytes, dark_per_mille, .. } = *broadcast;
         if (1..=BROADCASTS_MAX).contains(&count) && size_bytes <= CONTENT_BYTES_MAX && dark_per_mille < 1_000 {
             return Ok(());

@@ -43,6 +43,11 @@ impl Scenario {
         }
         let names: Vec<&String> = used.keys().collect();
         for (number, a) in names.iter().enumerate() {
+            // What takes no time was not measured.
+            if let Some(round_trip) = read.one_way(a, a).filter(|micros| *micros > 0 && !said.contains(&pair(a, a))) {
+                let route = Route { cities: pair(a, a), delay_us: round_trip / 2 };
+                self.network.route.push(Spanned::new(matrix.span(), route));
+            }
             for b in names.iter().skip(number + 1).filter(|b| !said.contains(&pair(a, b))) {
                 let help = format!(
                     "fill it in, or say it in the scenario: [[network.route]] with cities = [\"{a}\", \"{b}\"]"

@@ -114,7 +114,7 @@ pub struct Network {
     pub burst: Option<Burst>,
     /// Of frames: so many of 1,000 come twice. A stream does not do so; this is what is sent again by something below it.
     pub duplicates_per_mille: u64,
-    /// Of each node to each other: what a transfer gets. Those over a line share it.
+    /// No transfer gets more, whatever the lines at its ends carry.
     pub bandwidth_mbit: u64,
     /// A cut link or a machine without power is noticed within this range.
     pub silence_noticed_ms: [u64; 2],
@@ -407,7 +407,7 @@ pub struct Checks {
     pub cut_contract: bool,
     /// Converging stores end up alike, with all that was acknowledged.
     pub converge: bool,
-    /// Every declared fault and lie touches something.
+    /// Every declared fault and lie touches something, and a drained node is empty when its time is over.
     pub faults: bool,
 }
 

@@ -16,7 +16,7 @@ use bocage_protocol::{
     route::{Attempt, Decision, RequestFacts, Target},
 };
 
-use super::{Bug, Event, MILLI, WORLD, Waiting, World, early::Concerns};
+use super::{Bug, Event, MILLI, WORLD, Waiting, World, early::Concerns, offers::WELL_AFTER};
 use crate::{
     check::{
         cut_contract::{Link, NOTICED},
@@ -487,22 +487,25 @@ impl<D: Daemon> World<D> {
         self.note(Property::CutContract, Some(node), found.map_err(|what| format!("app {name}: {what}")));
     }
 
-    /// Whether a node can reach any of an app's home, and has been able to for a while.
+    /// Whether a node and a majority of an app's voters have been well for a while, which nobody is beside any cut or loss; or whether it
+    /// reaches nobody of the app's home.
     fn link_home(&self, app: u32, node: u32) -> Link {
-        let at = self.at;
-        let lately = |since: u64| at.saturating_sub(since) < NOTICED;
-        let Some(began) = self.cut_began else {
-            return if lately(self.last_cut_at) && self.last_cut_at > 0 { Link::Changing } else { Link::Whole };
-        };
-        let count = u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers");
         let app = &self.apps[app as usize];
-        let is_home = |number: &u32| app.is_home(self.network.place(*number).jurisdiction);
-        let reaches = (0..count).filter(is_home).any(|number| self.network.linked(node, number));
-        match (reaches, lately(began)) {
-            (true, false) => Link::Whole,
-            (false, false) => Link::Cut,
-            (_, true) => Link::Changing,
+        let is_well = |node: u32| {
+            let host = &self.hosts[node as usize];
+            self.is_well(node, WELL_AFTER) && !host.disk.fails() && !host.let_down
+        };
+        let voters = app.newest().into_iter().flat_map(|(_, newest)| newest.voters());
+        let (well, ill): (Vec<_>, Vec<_>) =
+            voters.partition(|voter| self.numbers.get(voter).is_some_and(|it| is_well(*it)));
+        if well.len() > ill.len() && is_well(node) {
+            return Link::Whole;
         }
+        let count = u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers");
+        let is_home = |number: &u32| app.is_home(self.network.place(*number).jurisdiction);
+        let is_noticed = self.cut_began.is_some_and(|began| self.at - began >= NOTICED);
+        let is_cut = is_noticed && !(0..count).filter(is_home).any(|number| self.network.linked(node, number));
+        if is_cut { Link::Cut } else { Link::Changing }
     }
 
     fn check_fence(&mut self, app: u32, instance: InstanceId, generation: u64, index: u64) {

@@ -125,6 +125,7 @@ impl<D: Daemon> World<D> {
         self.tally.running.set(self.at, self.up.len() as u64);
         self.end_vigils(node);
         self.edges_lost(node, silently);
+        self.break_flows(Some(node), silently);
         self.checks.eviction.ended(node);
         self.checks.offers.ended(node);
         let at = self.at;

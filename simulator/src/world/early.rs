@@ -299,7 +299,7 @@ who = { any = 1 }
     #[test]
     fn a_run_on_two_cores_is_the_run_on_one() {
         for start in ["cold", "warm"] {
-            is_one_run(&Scenario::parse(&format!("start = \"{start}\"{MESH}")).expect("it is a scenario"));
+            is_one_run(&Scenario::parse(&format!("start = \"{start}\"{MESH}")).expect("it is a scenario"), 5_000);
         }
     }
 
@@ -308,7 +308,7 @@ who = { any = 1 }
     fn it_is_the_same_run_where_clients_keep_their_edges() {
         let mut scenario = Scenario::parse(MESH).expect("it is a scenario");
         scenario.workload.keeps_edge = true;
-        is_one_run(&scenario);
+        is_one_run(&scenario, 5_000);
     }
 
     #[test]
@@ -317,20 +317,20 @@ who = { any = 1 }
         let cities = cities.replace("\"DE\"", "\"DE\"\ncity = \"Berlin\"\naccess = \"dsl\"");
         let faults = "[[fault]]\nat_s = 9\nfor_s = 4\nwhat = \"cut\"\nwho = { city = \"Berlin\" }\n\
             [[fault]]\nat_s = 14\nfor_s = 4\nwhat = \"loss\"\nper_mille = 50\n";
-        is_one_run(&Scenario::parse(&format!("{cities}{faults}")).expect("it is a scenario"));
+        is_one_run(&Scenario::parse(&format!("{cities}{faults}")).expect("it is a scenario"), 1_000);
     }
 
-    fn is_one_run(scenario: &Scenario) {
+    fn is_one_run(scenario: &Scenario, early_min: u64) {
         let run = |cores| {
             let mut world = World::<Node>::new(scenario, 1, &Options { cores, ..Options::default() });
-            world.run();
+            assert!(world.run_before(&mut crate::spectator::Nobody));
             assert!(!world.is_misjudged());
             assert_eq!(world.violations(), []);
             (world.steps.count, world.trace_hash(), world.measures(), world.counts())
         };
         let (alone, together) = (run(Cores::One), run(Cores::Two));
         assert_eq!(alone.0, 0);
-        assert!(together.0 > 1_000, "only {} steps were taken early", together.0);
+        assert!(together.0 > early_min, "only {} steps were taken early", together.0);
         assert_eq!((alone.1, alone.2, alone.3), (together.1, together.2, together.3));
     }
 }

@@ -180,6 +180,7 @@ impl<D: Daemon> World<D> {
             What::Power => self.keep_down(number, node, true),
             What::Wipe => {
                 self.keep_down(number, node, false);
+                self.lose_unshared(node);
                 let host = self.host(node);
                 host.disk.wipe();
                 host.content.clear();
@@ -188,6 +189,7 @@ impl<D: Daemon> World<D> {
             }
             What::Rot => {
                 self.keep_down(number, node, false);
+                self.lose_unshared(node);
                 let mut rng = stream.split_for("rot", &node.to_be_bytes()).rng();
                 let host = self.host(node);
                 host.disk.rot(&mut rng);
@@ -266,6 +268,7 @@ impl<D: Daemon> World<D> {
 
     pub(super) fn leave(&mut self, node: u32) {
         self.end_process(node, true);
+        self.lose_unshared(node);
         let host = self.host(node);
         host.state = State::Gone;
         host.disk.wipe();

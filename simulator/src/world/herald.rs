@@ -194,7 +194,7 @@ workload = { clients = 1, think_ms = 20_000 }
 
     fn run<D: Daemon>() -> crate::Report {
         let mut world = World::<D>::new(&Scenario::parse(MESH).expect("it is a scenario"), 1, &Options::default());
-        world.run();
+        assert!(world.run_before(&mut crate::spectator::Nobody));
         world.report(1, std::time::Duration::ZERO).0
     }
 

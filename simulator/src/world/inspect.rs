@@ -18,6 +18,7 @@ use super::{World, watch::ASK_MAX};
 use crate::{
     host::{Daemon, State},
     measure::ms,
+    scenario::What,
 };
 
 /// So many deliveries are remembered, the last ones.
@@ -39,6 +40,19 @@ pub struct Delivery {
     pub to: u32,
     /// How it begins.
     pub frame: String,
+}
+
+/// A fault that has begun. Its times count from the first node's start, as those of frames; in a scenario they count from when the mesh stood.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Befell {
+    /// Of which kind.
+    pub what: What,
+    /// Whom, as the scenario says it.
+    pub who: String,
+    /// When it began.
+    pub began_s: f64,
+    /// When it was over, if it was.
+    pub healed_s: Option<f64>,
 }
 
 /// A node as it was when the run was stopped.
@@ -179,6 +193,20 @@ impl<D: Daemon> World<D> {
     /// The last frames that may have led to what a node is now.
     pub(crate) fn led_to(&self, node: u32, count: usize) -> Vec<Delivery> {
         self.recorder.as_ref().map(|recorder| recorder.led_to(node, count)).unwrap_or_default()
+    }
+
+    /// The last faults that have begun, oldest first.
+    pub(crate) fn befell(&self, count: usize) -> Vec<Befell> {
+        let mut begun: Vec<_> = self.faults.iter().filter_map(|fault| Some((fault.began?, fault))).collect();
+        begun.sort_by_key(|(began, _)| *began);
+        let shown = begun.drain(begun.len().saturating_sub(count)..).map(|(began, fault)| {
+            let what = fault.due.spec.what;
+            let who = toml::to_string(&fault.due.spec.who).expect("it was read from TOML");
+            let who = if who.is_empty() { "everybody".to_owned() } else { who.trim_end().replace('\n', ", ") };
+            let healed_s = fault.healed.filter(|_| what.heals()).map(|at| ms(at) / 1_000.0);
+            Befell { what, who, began_s: ms(began) / 1_000.0, healed_s }
+        });
+        shown.collect()
     }
 
     /// When it was stopped, from the first node's start.

@@ -98,12 +98,12 @@ impl<D: Daemon> World<D> {
             let after = self.network.dial_max();
             return self.unreachable(node, peer, path, after, "no answer");
         }
-        let (there, back) = (self.network.delay_now(node, number), self.network.delay_now(number, node));
+        let [there, back] =
+            [(node, number), (number, node)].map(|(from, to)| self.network.delay_now_by(from, relay, to));
         if !self.runs(number) {
             return self.unreachable(node, peer, path, there + back, "nobody listens there");
         }
-        let (epoch, [here_at, there_at]) = self.network.open(node, number, self.at, [there, back]);
-        self.network.link(node, number).relay = relay;
+        let (epoch, [here_at, there_at]) = self.network.open(node, relay, number, self.at, [there, back]);
         // A handshake that a fault holds up takes its time though the fault ends, and nobody dials meanwhile.
         for late in [node, number].into_iter().filter(|end| self.network.lateness(*end) > 0) {
             let host = &mut self.hosts[late as usize];
@@ -212,8 +212,9 @@ impl<D: Daemon> World<D> {
         self.queue.push(self.at + there, number, Event::LinkLost { peer: node, epoch });
     }
 
-    /// Both ends of these links will notice a silence.
+    /// A cut begins: both ends of these links will notice a silence, and so will who takes a transfer across it.
     pub(super) fn silence(&mut self, pairs: &[(u32, u32)]) {
+        self.break_flows(None, true);
         for (a, b) in pairs {
             let epoch = self.network.link(*a, *b).epoch;
             for (node, peer) in [(*a, *b), (*b, *a)] {
@@ -375,10 +376,9 @@ impl<D: Daemon> World<D> {
         self.tally.count("datagrams_sent");
         self.observer.iter_mut().for_each(|observer| observer.sent(node, traffic::Sent::one(size_bytes)));
         let Some(peer) = self.numbers.get(&to).copied() else { return self.tally.count("datagrams_lost") };
-        if self.network.loses(node, peer) || self.network.place(peer).at_home || !self.runs(peer) {
-            return self.tally.count("datagrams_lost");
-        }
-        let after = self.network.delay_now(node, peer);
+        let is_there = self.runs(peer) && !self.network.place(peer).at_home;
+        let after = self.network.datagram_delay(node, peer, self.at).filter(|_| is_there);
+        let Some(after) = after else { return self.tally.count("datagrams_lost") };
         let from = self.hosts[node as usize].id;
         self.later(peer, after, Input::Datagram { from, bytes });
     }

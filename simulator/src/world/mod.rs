@@ -72,7 +72,7 @@ use crate::{
     scenario::{Scenario, Start},
     seating::Place,
     slab::Slab,
-    spectator::{Nobody, Spectator},
+    spectator::Spectator,
     tape::Tape,
     trace::{FrameMark, Trace},
 };
@@ -82,7 +82,7 @@ use early::Steps;
 use faults::Fault;
 use found::App;
 use inspect::Recorder;
-pub use inspect::{Delivery, NodeShown};
+pub use inspect::{Befell, Delivery, NodeShown};
 use keys::Deaths;
 use liars::Liars;
 use observed::Turns;
@@ -435,11 +435,6 @@ impl<D: Daemon> World<D> {
         this.found();
         this.plan_liars();
         this
-    }
-
-    /// Runs to the end.
-    pub(crate) fn run(&mut self) {
-        assert!(self.run_before(&mut Nobody), "nobody does not leave");
     }
 
     /// Runs to the end, or until the spectator leaves: then the run is good for nothing, and false is said.

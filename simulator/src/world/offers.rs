@@ -90,7 +90,7 @@ impl<D: Daemon> World<D> {
                 && self.liars.are_there()
                 && let Some(signer) = self.numbers.get(&NodeId(seen.signer.0))
             {
-                self.checks.attribution.arrived(self.at, seen.slot, *record, *signer);
+                self.checks.attribution.arrived(self.at, (seen.slot, seen.order), *record, *signer);
             }
         }
     }

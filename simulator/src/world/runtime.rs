@@ -54,6 +54,21 @@ impl<D: Daemon> World<D> {
         self.plan_flows();
     }
 
+    /// Transfers over shared lines end that a cut parts, or the death of a node.
+    pub(super) fn break_flows(&mut self, died: Option<u32>, silently: bool) {
+        let broken = self.network.broken_flows(self.at, died);
+        for Flow { to, life, slot, .. } in broken.iter().copied() {
+            let result = Err(TransferFault::Broken("the link went down".into()));
+            let under_way = UnderWay { result, ..self.transfers.take(slot) };
+            let slot = self.transfers.put(under_way);
+            let noticed = if silently { self.network.silence_noticed() } else { self.network.crash_noticed() };
+            self.queue.push(self.at + noticed, to, Event::Transferred { life, slot });
+        }
+        if !broken.is_empty() {
+            self.plan_flows();
+        }
+    }
+
     /// What will come of a transfer if nothing befalls it, and when.
     fn fetched(
         &mut self,

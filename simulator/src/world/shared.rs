@@ -1,4 +1,6 @@
 //! Guests that write to converging stores wherever they run, on both sides of a cut, and what all members hold in the end.
+use std::cmp::Reverse;
+
 use bocage_protocol::{
     cell::{Answer, Answered, Barrier, Outcome, Query, Write},
     command::{Command, Reply},
@@ -9,13 +11,15 @@ use bocage_protocol::{
 use super::{
     Beat, Event, MILLI, SECOND, WORLD, Waiting, World,
     clients::number,
+    faults::Fault,
+    found::App,
     watch::{ASK_MAX, DESCRIBE_EVERY},
 };
 use crate::{
     check::converge::{Kind, REGISTERS},
     host::Daemon,
     report::Property,
-    scenario::SHARED,
+    scenario::{SHARED, What},
 };
 
 const COUNTER: &str = "visits";
@@ -23,6 +27,11 @@ const COUNTER: &str = "visits";
 const TWICE_PER_MILLE: u64 = 200;
 /// A member that did not answer is asked again after so long.
 const AGAIN: u64 = SECOND;
+
+/// In a mesh that is left in peace a write is on other disks within this.
+const SPREADS_WITHIN: u64 = 5 * SECOND;
+/// After a fault, and after the last site has its power again, links are up within this.
+const PEACE_AFTER: u64 = 20 * SECOND;
 
 fn register(of: u64) -> String {
     format!("who/{of}")
@@ -87,6 +96,24 @@ impl<D: Daemon> World<D> {
             Ok(other) => self.violated(Property::Converge, None, format!("a write was answered by {other:?}")),
             Err(refusal) => self.tally.remark("a shared write refused", &refusal.detail),
         }
+    }
+
+    /// A disk is lost, and with it what it had told nobody: what it acknowledged since the mesh was last left in peace.
+    pub(super) fn lose_unshared(&mut self, node: u32) {
+        if !self.apps.iter().any(App::shares) {
+            return;
+        }
+        let unrest = |fault: &Fault| {
+            let (began, spec) = (fault.began?, &fault.due.spec);
+            let over = if spec.what.heals() { fault.healed.unwrap_or(self.at) } else { began };
+            Some((began, over + spec.back_s * SECOND + PEACE_AFTER))
+        };
+        let parts = |fault: &&Fault| !matches!(fault.due.spec.what, What::Crowd | What::BadRelease | What::Drain);
+        let mut unrests: Vec<(u64, u64)> = self.faults.iter().filter(parts).filter_map(unrest).collect();
+        unrests.sort_unstable_by_key(|(_, over)| Reverse(*over));
+        let since =
+            unrests.iter().fold(self.at, |since, (began, over)| if *over > since { since.min(*began) } else { since });
+        self.checks.converge.iter_mut().for_each(|checker| checker.lost(node, since.saturating_sub(SPREADS_WITHIN)));
     }
 
     /// All members of an app that live are asked what they hold.

@@ -20,7 +20,7 @@ use crate::{
 /// What befalls somebody is over for those who look after so long: links that broke by it are gone.
 const AMISS_FOR: u64 = 30 * SECOND;
 
-/// Whoever stands still for longer answers the next question after it.
+/// Whoever stands still for longer, or is held up for longer by a burst, answers the next question after it.
 const BUSY_MAX: u64 = SECOND / 5;
 
 /// A frame that says only that somebody lives, or asks.
@@ -175,7 +175,8 @@ impl<D: Daemon> World<D> {
         if !up || !self.runs(to) || busy > BUSY_MAX || self.network.loses(from, to) {
             return None;
         }
-        let after = after + busy + self.network.delay(from, to);
+        let late = self.network.held_up(from, to, at).filter(|late| *late <= BUSY_MAX)?;
+        let after = after + busy + late + self.network.delay(from, to);
         let host = self.host(to);
         let now = host.clock.now(at + after).instant;
         if host.vigils.heard(now, from) {

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     check::{convergence::View, exactly_once::ExactlyOnce, strangers},
-    host::{Daemon, Written},
+    host::{Daemon, State, Written},
     measure::{Level, Measures, Samples, ms, ratio},
     report::Property,
     scenario::{Sight, Sometimes},
@@ -271,9 +271,7 @@ impl<D: Daemon> World<D> {
             Beat::Stands => self.stands(),
             Beat::Herald => self.go_round(),
             Beat::Describe => {
-                if self.scenario.check.fencing {
-                    self.have_described();
-                }
+                self.have_described();
                 again(self, DESCRIBE_EVERY);
             }
             Beat::Offer => {
@@ -371,7 +369,8 @@ impl<D: Daemon> World<D> {
                         return;
                     }
                     let (jurisdiction, known_nodes) = (status.jurisdiction, status.known_nodes);
-                    self.tally.views.push(View { node, jurisdiction, known_nodes, peers: status.peers.len() });
+                    let peers = status.peers.iter().filter_map(|peer| self.numbers.get(&peer.node).copied()).collect();
+                    self.tally.views.push(View { node, jurisdiction, known_nodes, peers });
                 }
             }
             Waiting::Counter { app } => self.counter_read(app, result),
@@ -389,10 +388,10 @@ impl<D: Daemon> World<D> {
         }
     }
 
-    /// What a drained node still holds, it had time enough to hand over.
+    /// What a drained node still holds, it had time enough to hand over; unless faults were drawn, of which another may be why.
     fn drained(&mut self, node: u32, result: Result<Reply, Refusal>) {
         let Ok(Reply::Drained(shown)) = result else { return };
-        if shown.stage == DrainStage::Empty {
+        if shown.stage == DrainStage::Empty || !self.scenario.check.faults {
             return;
         }
         for held in shown.held {
@@ -405,8 +404,10 @@ impl<D: Daemon> World<D> {
         let Ok(Reply::Cells(descriptions)) = result else { return };
         let mut of = std::mem::take(&mut self.host(node).described);
         for description in descriptions {
-            let found = self.checks.fencing.described(&description);
-            self.note(Property::Fencing, Some(node), found);
+            if self.scenario.check.fencing {
+                let found = self.checks.fencing.described(&description);
+                self.note(Property::Fencing, Some(node), found);
+            }
             if let Some(admitted) = self.population.admitted() {
                 let found = strangers::described(&description, admitted);
                 self.note(Property::Strangers, Some(node), found);
@@ -501,6 +502,12 @@ impl<D: Daemon> World<D> {
         owing.filter_map(lacking).take(EXPLAINED_MAX).collect()
     }
 
+    /// A node that nothing keeps down any more, and that does not run: nobody has asked it anything.
+    fn never_up(&self) -> Option<String> {
+        let node = self.hosts.iter().position(|host| matches!(host.state, State::Down | State::Booting))?;
+        Some(format!("node {node} is {:?}, though all faults are over", self.hosts[node].state))
+    }
+
     fn stop(&mut self) {
         self.tally.clients_stopped = true;
         self.queue.push(self.at + PATIENCE, WORLD, Event::Beat(Beat::Abandon));
@@ -576,7 +583,7 @@ impl<D: Daemon> World<D> {
                 .take(EXPLAINED_MAX)
                 .map(|app| self.explain(app))
                 .collect();
-            for what in silent.into_iter().chain(self.lacking_instances()) {
+            for what in silent.into_iter().chain(self.lacking_instances()).chain(self.never_up()) {
                 self.violated(Property::Convergence, None, what);
             }
         }

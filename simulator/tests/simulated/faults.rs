@@ -50,12 +50,12 @@ fn a_newcomer_has_power_when_its_place_has() {
 #[test]
 fn a_short_stall_does_not_end_a_long_one() {
     let scenario = five(60, &format!("{}{}", fault(5, 50, "stall", LAST), fault(10, 2, "stall", LAST)));
-    let sent_until = |until_s: f64| {
+    let heard_until = |until_s: f64| {
         let replayed = replay_run(&scenario, 1, Some(until_s), Some(4)).expect("they are whole nodes");
         replayed.frames.iter().filter(|frame| frame.to == 4).map(|frame| frame.at_s).fold(0.0, f64::max)
     };
     let stood = run(&scenario, 1).stood_s.expect("the mesh stands");
-    assert!(sent_until(stood + 40.0) <= stood + 5.0);
+    assert!((stood..=stood + 5.0).contains(&heard_until(stood + 40.0)));
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn a_matrix_says_the_delays_and_what_it_lacks_is_shown_in_it() {
 
     write(
         "ms.csv",
-        "from,Lyon,Paris,Strasbourg,New York\nLyon,0,8,,80\nParis,8.5,0,9,75.5\nStrasbourg,,9,0,82\nNew York,80,,82,0\n",
+        "from,Lyon,Paris,Strasbourg,New York\nLyon,0,8,,80\nParis,8.5,1.2,9,75.5\nStrasbourg,,9,0,82\nNew York,80,,82,0\n",
     );
     let text = complaint();
     assert!(text.contains("ms.csv: line 2, column 10"), "{text}");
@@ -88,7 +88,8 @@ fn a_matrix_says_the_delays_and_what_it_lacks_is_shown_in_it() {
             (route.cities.join("-"), route.delay_us)
         })
         .collect();
-    assert_eq!(routes.len(), 6);
+    assert_eq!(routes.len(), 7);
+    assert!(routes.contains(&("Paris-Paris".into(), 600)));
     assert!(routes.contains(&("Lyon-Paris".into(), 4_125)) && routes.contains(&("New York-Paris".into(), 37_750)));
     assert!(lab.hashes().keys().any(|path| path.ends_with("ms.csv")));
     // What was resolved needs no matrix any more.

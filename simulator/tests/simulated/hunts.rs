@@ -3,8 +3,8 @@ use std::num::NonZero;
 
 use bocage_simulator::{
     Bug, Capsule, Property,
-    hunt::{Hunt, Load, breakdowns, drawn, hunt},
-    replay, run,
+    hunt::{Hunt, Load, ailing, breakdowns, drawn, hunt},
+    replay, replay_run, run,
 };
 
 use crate::common::{parsed, small};
@@ -33,6 +33,25 @@ fn a_planted_bug_is_found_shrunk_and_played_back() {
     let before = replay(&read, Some(capsule.at_s - 1.0), Some(0));
     assert_eq!((before.same, before.violations.len()), (None, 0));
     assert!((before.stopped_at_s - (capsule.at_s - 1.0)).abs() < 1e-6);
+}
+
+/// It was not held against the run without liars, and was told that it had not measured what it expects.
+#[test]
+fn a_run_with_liars_is_played_back_as_it_ran_and_says_what_befell_it() {
+    let scenario = parsed(
+        r#"name = "lies"
+        duration_s = 20
+        population = [{ jurisdiction = "FR", operators = 6 }]
+        workload = { offer_changes_per_minute = 60 }
+        liar = [{ what = "stale", who = { node = 5 } }]
+        fault = [{ at_s = 3, for_s = 2, what = "crash", who = { node = 1 } }]
+        expect = [{ measure = "honest_offers_in_time", at_least = 0.1 }]"#,
+    );
+    let (report, replayed) = (run(&scenario, 1), replay_run(&scenario, 1, None, None).unwrap());
+    assert_eq!((&replayed.violations[..], &replayed.trace_hash), (&[][..], &report.trace_hash));
+    let began = report.stood_s.unwrap() + 3.0;
+    let told = format!("fault from {began:.3} s to {:.3} s: crash of node = 1", began + 2.0);
+    assert!(replayed.to_text().contains(&told), "{told}\n{}", replayed.to_text());
 }
 
 #[test]
@@ -69,7 +88,7 @@ fn what_hunts_found_is_mended() {
 #[test]
 fn what_hunts_found_among_ailments_is_mended() {
     for seed in [79, 183, 224, 289, 360, 373, 417, 638, 717, 1_546, 1_859, 3_308] {
-        let report = run(&drawn(seed, Load::Light), seed);
+        let report = run(&ailing(seed, Load::Light), seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }
 }
@@ -77,6 +96,17 @@ fn what_hunts_found_among_ailments_is_mended() {
 /// The checker held it against a cell that it took the vote of a wiped disk more than a minute later, when it had a majority again.
 #[test]
 fn a_vote_that_was_lost_with_its_disk_may_be_taken_late() {
-    let report = run(&drawn(17, Load::Busy), 17);
+    let report = run(&ailing(17, Load::Busy), 17);
     assert_eq!(report.violations, [], "{}", report.to_text());
+}
+
+/// Replicas that had left memory were not told of their link to a former member that came back, missed it, and took its vote five minutes later
+/// (152, 1623). Checkers took a dark home for one that can be reached (249, 1335), held against a converging store what a lost disk had acknowledged
+/// in a blackout (1053), and wanted a liar named for what was outdated when it came (766, 1124).
+#[test]
+fn what_hunts_found_among_apps_liars_and_upheavals_is_mended() {
+    for seed in [152, 249, 766, 1_053, 1_124, 1_335, 1_623] {
+        let report = run(&drawn(seed, Load::Light), seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+    }
 }

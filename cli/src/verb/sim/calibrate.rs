@@ -48,8 +48,9 @@ impl Calibrate {
         let figures = measured.fit(self.average.as_deref()).map_err(unfit)?;
         let others = self.check.as_ref().zip(self.check_cities.as_ref());
         let others = others.map(|(matrix, cities)| Measured::read(matrix, cities)).transpose().map_err(unfit)?;
-        let checked = others.map(|others| others.deviation(&figures));
-        let fitted = Fitted { error: measured.deviation(&figures), figures, checked };
+        let checked = others.as_ref().map(|others| others.deviation(&figures));
+        let misplaced = std::iter::once(&measured).chain(&others).flat_map(Measured::misplaced).cloned().collect();
+        let fitted = Fitted { error: measured.deviation(&figures), figures, checked, misplaced };
         if let Some(path) = &self.write {
             let name = |path: &PathBuf| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             let why = format!(
@@ -77,6 +78,10 @@ fn shown(fitted: &Fitted) -> String {
         figures.fixed_us
     ));
     line(format_args!("late by, on the average, one way, for each tenth of pairs: {:?} µs", figures.jitter_us));
+    if !fitted.misplaced.is_empty() {
+        let places = fitted.misplaced.join(", ");
+        line(format_args!("left out, for light would take longer from where they are said to be: {places}"));
+    }
     let mut deviation = |what: &str, of: &Deviation| {
         line(format_args!(
             "{what}, {} pairs: off by {:.1} % (median), {:.1} % (p90); bias {:+.1} %",

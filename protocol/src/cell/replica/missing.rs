@@ -66,6 +66,11 @@ impl Missing {
 }
 
 impl Replica {
+    /// Whether it was told that there is a link to a node.
+    pub(crate) fn is_linked(&self, node: NodeId) -> bool {
+        self.missing.is_linked(node)
+    }
+
     /// Says whom this voter misses, or misses no more: one word at a time.
     pub(super) fn tick_missing(&mut self) {
         let now = self.now.instant;
