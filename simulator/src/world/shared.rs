@@ -98,7 +98,8 @@ impl<D: Daemon> World<D> {
         }
     }
 
-    /// A disk is lost, and with it what it had told nobody: what it acknowledged since the mesh was last left in peace.
+    /// A disk is lost, and with it what it had told nobody: what it acknowledged since the mesh was last left in peace. A liar
+    /// may have told nobody anything.
     pub(super) fn lose_unshared(&mut self, node: u32) {
         if !self.apps.iter().any(App::shares) {
             return;
@@ -113,7 +114,8 @@ impl<D: Daemon> World<D> {
         unrests.sort_unstable_by_key(|(_, over)| Reverse(*over));
         let since =
             unrests.iter().fold(self.at, |since, (began, over)| if *over > since { since.min(*began) } else { since });
-        self.checks.converge.iter_mut().for_each(|checker| checker.lost(node, since.saturating_sub(SPREADS_WITHIN)));
+        let since = if self.liars.is_honest(node) { since.saturating_sub(SPREADS_WITHIN) } else { 0 };
+        self.checks.converge.iter_mut().for_each(|checker| checker.lost(node, since));
     }
 
     /// All members of an app that live are asked what they hold.

@@ -102,10 +102,10 @@ fn a_vote_that_was_lost_with_its_disk_may_be_taken_late() {
 
 /// Replicas that had left memory were not told of their link to a former member that came back, missed it, and took its vote five minutes later
 /// (152, 1623). Checkers took a dark home for one that can be reached (249, 1335), held against a converging store what a lost disk had acknowledged
-/// in a blackout (1053), and wanted a liar named for what was outdated when it came (766, 1124).
+/// in a blackout (1053) or as a silent liar's (2106), and wanted a liar named for what was outdated when it came (766, 1124).
 #[test]
 fn what_hunts_found_among_apps_liars_and_upheavals_is_mended() {
-    for seed in [152, 249, 766, 1_053, 1_124, 1_335, 1_623] {
+    for seed in [152, 249, 766, 1_053, 1_124, 1_335, 1_623, 2_106] {
         let report = run(&drawn(seed, Load::Light), seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }
