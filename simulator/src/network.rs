@@ -562,6 +562,11 @@ impl Network {
         self.draw(self.settings.crash_noticed_ms)
     }
 
+    /// One of the two: `silently`, the machine went with its process.
+    pub(crate) fn death_noticed(&mut self, silently: bool) -> u64 {
+        if silently { self.silence_noticed() } else { self.crash_noticed() }
+    }
+
     /// How long until a dial gives up.
     pub(crate) const fn dial_max(&self) -> u64 {
         self.settings.dial_ms_max * MILLI

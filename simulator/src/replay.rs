@@ -11,8 +11,8 @@ use crate::{
     world::{Befell, Delivery, MILLI, NodeShown},
 };
 
-/// So many frames are shown, and no more faults.
-const FRAMES_SHOWN: usize = 40;
+/// No more frames are shown, nor faults.
+const SHOWN_MAX: usize = 40;
 
 /// A violation's time is told in whole milliseconds: it was seen less than this later.
 const SLACK_NS: u64 = MILLI;
@@ -66,8 +66,8 @@ fn play(scenario: &Scenario, seed: u64, bug: Option<Bug>, until_s: Option<f64>, 
         trace_hash: world.trace_hash(),
         same: None,
         of_a_capsule: false,
-        faults: world.befell(FRAMES_SHOWN),
-        frames: node.map(|node| world.led_to(node, FRAMES_SHOWN)).unwrap_or_default(),
+        faults: world.befell(SHOWN_MAX),
+        frames: node.map(|node| world.led_to(node, SHOWN_MAX)).unwrap_or_default(),
         node: node.and_then(|node| world.inspect(node)),
     }
 }

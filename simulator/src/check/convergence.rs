@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     fn view(node: u32, jurisdiction: &str, known_nodes: usize) -> View {
-        View { node, jurisdiction: jurisdiction.parse().unwrap(), known_nodes, peers: vec![0, 1, 2] }
+        View { node, jurisdiction: jurisdiction.parse().expect("it is a law"), known_nodes, peers: vec![0, 1, 2] }
     }
 
     fn living() -> BTreeMap<Jurisdiction, usize> {
@@ -172,7 +172,7 @@ mod tests {
     fn two_countries_that_are_each_well_by_themselves_are_no_mesh() {
         let at_home = |node, law, peer| View { peers: vec![peer], ..view(node, law, 2) };
         let mut views = [at_home(0, "FR", 1), at_home(1, "FR", 0), at_home(2, "DE", 3), at_home(3, "DE", 2)];
-        assert!(apart(&views, &living(), true).unwrap().contains("from node 0 to node 2"));
+        assert!(apart(&views, &living(), true).expect("they are apart").contains("from node 0 to node 2"));
         views[1].peers.push(3);
         assert_eq!(apart(&views, &living(), true), None);
     }

@@ -175,7 +175,7 @@ mod tests {
     fn what_a_read_saw_has_happened_though_its_write_was_never_answered() {
         let mut checker = three_answered();
         checker.begun((1, 1));
-        checker.read(checker.floor(), 4).unwrap();
+        checker.read(checker.floor(), 4).expect("a write that is under way may be seen");
         assert!(checker.read(checker.floor(), 3).is_err(), "a later read goes back");
         assert!(checker.ended(3, &keys(&[(0, 1), (0, 2), (0, 3)])).unwrap_err().contains("a read saw 4"));
         checker.begun((2, 1));

@@ -402,13 +402,14 @@ mod tests {
 
     #[test]
     fn a_namesake_on_another_continent_is_named_and_left_out() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = tempfile::tempdir().expect("there is a place for files");
         let (matrix, places) = written(folder.path(), &Figures::default(), false);
-        assert!(Measured::read(&matrix, &places).unwrap().misplaced().is_empty());
+        let read = || Measured::read(&matrix, &places).expect("both files are sound");
+        assert!(read().misplaced().is_empty());
         // The later row counts: this one is in Texas.
-        let text = std::fs::read_to_string(&places).unwrap();
-        std::fs::write(&places, format!("{text}Paris,33.661,-95.556\n")).unwrap();
-        let measured = Measured::read(&matrix, &places).unwrap();
+        let text = std::fs::read_to_string(&places).expect("it was just written");
+        std::fs::write(&places, format!("{text}Paris,33.661,-95.556\n")).expect("it can be written again");
+        let measured = read();
         assert_eq!(measured.misplaced(), ["Paris"]);
         assert!(measured.deviation(&Figures::default()).p90 < 0.01);
     }

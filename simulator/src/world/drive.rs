@@ -108,7 +108,7 @@ impl<D: Daemon> World<D> {
     pub(super) fn die(&mut self, node: u32, silently: bool) {
         let peers = std::mem::take(&mut self.host(node).peers);
         for peer in peers {
-            let noticed = if silently { self.network.silence_noticed() } else { self.network.crash_noticed() };
+            let noticed = self.network.death_noticed(silently);
             let link = self.network.link(node, peer);
             let (mine, epoch) = (crate::network::end(node, peer), link.epoch);
             link.up[mine] = false;

@@ -61,7 +61,7 @@ impl<D: Daemon> World<D> {
             let result = Err(TransferFault::Broken("the link went down".into()));
             let under_way = UnderWay { result, ..self.transfers.take(slot) };
             let slot = self.transfers.put(under_way);
-            let noticed = if silently { self.network.silence_noticed() } else { self.network.crash_noticed() };
+            let noticed = self.network.death_noticed(silently);
             self.queue.push(self.at + noticed, to, Event::Transferred { life, slot });
         }
         if !broken.is_empty() {

@@ -47,9 +47,9 @@ fn a_run_with_liars_is_played_back_as_it_ran_and_says_what_befell_it() {
         fault = [{ at_s = 3, for_s = 2, what = "crash", who = { node = 1 } }]
         expect = [{ measure = "honest_offers_in_time", at_least = 0.1 }]"#,
     );
-    let (report, replayed) = (run(&scenario, 1), replay_run(&scenario, 1, None, None).unwrap());
+    let (report, replayed) = (run(&scenario, 1), replay_run(&scenario, 1, None, None).expect("they are whole nodes"));
     assert_eq!((&replayed.violations[..], &replayed.trace_hash), (&[][..], &report.trace_hash));
-    let began = report.stood_s.unwrap() + 3.0;
+    let began = report.stood_s.expect("the mesh stands") + 3.0;
     let told = format!("fault from {began:.3} s to {:.3} s: crash of node = 1", began + 2.0);
     assert!(replayed.to_text().contains(&told), "{told}\n{}", replayed.to_text());
 }

@@ -159,7 +159,8 @@ fn a_late_answer_about_the_first_choice_for_a_copy_is_no_answer_about_others() {
     story.drain();
     let host = TestNode::new("hui", "hui-1", "moved", "DE");
     let other = TestNode::new("lan", "lan-1", "pier", "CN");
-    let mut description = State::found(&fixture::Founding::of(&fixture::hosts(3)).genesis()).unwrap().description();
+    let genesis = fixture::Founding::of(&fixture::hosts(3)).genesis();
+    let mut description = State::found(&genesis).expect("the fixture founds a cell").description();
     description.policy = policy();
     (description.leases[0].node, description.leases[0].jurisdiction) = (host.id(), law("CN"));
     let context = Context::until(RequestId(8), START.instant + Duration::from_secs(10));
