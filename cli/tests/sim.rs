@@ -106,7 +106,7 @@ fn a_hunt_answers_in_numbers_and_its_capsule_plays_back() {
     let capsule = hunted["failed"][0]["capsule_file"].as_str().unwrap();
     let replayed = person.types(&["sim", "replay", capsule]);
     assert_eq!(replayed.code, 1);
-    for words in ["the same as in the capsule", "VIOLATED", "the frames that led there", "peers:"] {
+    for words in ["the same as in the capsule", "VIOLATED", "the chain of causes", "peers:"] {
         assert!(replayed.out.contains(words), "no {words:?} in:\n{}", replayed.out);
     }
     let before = person.types(&["sim", "replay", capsule, "--until", "5", "--node", "0"]);

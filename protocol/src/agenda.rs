@@ -51,6 +51,12 @@ impl<K: Copy + Ord> Agenda<K> {
         self.by_time.peek().map(|Reverse((deadline, _))| *deadline)
     }
 
+    /// Whether `key` has a deadline.
+    #[must_use]
+    pub fn has(&self, key: &K) -> bool {
+        self.by_key.contains_key(key)
+    }
+
     /// Takes the earliest key due at or before `now`.
     pub fn pop_due(&mut self, now: Now) -> Option<K> {
         let Reverse((deadline, key)) = *self.by_time.peek()?;

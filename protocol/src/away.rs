@@ -21,6 +21,7 @@ use crate::{
     id::{CellId, InstanceId, NodeId, RequestId},
     machine::{Deadline, Machine, Outbox},
     placement::AwayInCut,
+    property::{Properties, Witness},
     refusal::{Code, Refusal},
     resources::Jurisdiction,
     time::{Now, Timestamp},
@@ -354,6 +355,19 @@ impl Away {
             return self.outbox.push(Output::Refuse { request: context.request, refusal });
         }
         self.outbox.push(Output::Write { context, instance, generation, writes });
+    }
+}
+
+impl Properties for Away {
+    fn properties(&self, witness: &mut dyn Witness) {
+        witness.eventually("what home was asked is answered", self.asked.keys());
+    }
+}
+
+impl Away {
+    /// Whom it takes for linked.
+    pub(crate) fn linked_peers(&self) -> impl Iterator<Item = NodeId> {
+        self.linked.iter().copied()
     }
 }
 

@@ -3,6 +3,7 @@
 mod ended;
 mod former;
 mod marks;
+mod properties;
 mod resting;
 
 use std::{
@@ -402,7 +403,13 @@ impl Cells {
         let rests = Deadline { at: now.instant + rest_after, reason: "a sleeping replica leaves memory" };
         self.agenda.set(cell, replica.poll_timeout().or_else(|| replica.is_asleep().then_some(rests)));
         if left {
-            return self.close(cell);
+            let was_being_brought_in = replica.is_being_brought_in();
+            self.close(cell);
+            // As after a restart: a leader that was only cut off may bring it in again.
+            if was_being_brought_in {
+                self.expect(now, cell);
+            }
+            return;
         }
         for node in newcomers {
             if self.linked.contains(&node) {
@@ -707,59 +714,4 @@ impl Machine for Cells {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{cell::fixture, store::HardState};
-
-    #[test]
-    fn a_node_that_holds_nothing_of_a_cell_joins_it_only_when_its_leader_is_expected() {
-        let hosts = fixture::hosts(4);
-        let cell = fixture::genesis(&hosts[..3]).cell();
-        let me = hosts[2].identity();
-        let mut cells =
-            Cells::open(CellConfig::default(), Seed([1; 32]), me, BTreeMap::new(), &BTreeMap::new(), Now::default());
-        let mut hears = |input: Input| {
-            cells.handle_input(Now::default(), input);
-            while cells.poll_output().is_some() {}
-            cells.open.get(&cell).map(|replica| replica.replica().0)
-        };
-        let heartbeat = |to| {
-            let message = crate::cell::RaftMessage { kind: 8, to, from: 1, term: 3, ..Default::default() };
-            let message = Message::Raft { line: 1, message };
-            Input::Received { from: hosts[0].identity().node(), cell, message }
-        };
-        assert_eq!(hears(heartbeat(3)), None, "it was replica 3, and has forgotten it");
-        assert_eq!(hears(Input::Expect(cell)), None);
-        // A farewell to the one that it was may come first.
-        assert_eq!(hears(heartbeat(3)), Some(3));
-        assert_eq!(hears(heartbeat(4)), Some(4));
-    }
-
-    /// Seed 2 of `simulator/tests/planted.rs`, two votes in one term.
-    #[test]
-    fn a_newcomer_that_restarts_before_its_first_snapshot_came_is_brought_in_again() {
-        let hosts = fixture::hosts(4);
-        let (leader, newcomer) = (hosts[0].identity().node(), hosts[3].identity());
-        let cell = fixture::genesis(&hosts[..3]).cell();
-        let boot = CellBoot { hard_state: HardState { term: 3, ..HardState::default() }, ..CellBoot::default() };
-        let config = CellConfig::default();
-        let mut cells = Cells::open(
-            config,
-            Seed([1; 32]),
-            newcomer,
-            BTreeMap::from([(cell, boot)]),
-            &BTreeMap::new(),
-            Now::default(),
-        );
-        let said: Vec<Output> = std::iter::from_fn(|| cells.poll_output()).collect();
-        assert!(
-            matches!(said[..], [Output::Closed(it)] if it == cell),
-            "nothing is here, and no harm is done: {said:?}"
-        );
-        let heartbeat = crate::cell::RaftMessage { kind: 8, to: 4, from: 1, term: 3, ..Default::default() };
-        let message = Message::Raft { line: 1, message: heartbeat };
-        cells.handle_input(Now::default(), Input::Received { from: leader, cell, message });
-        while cells.poll_output().is_some() {}
-        assert!(cells.open.contains_key(&cell));
-    }
-}
+mod tests;

@@ -19,6 +19,7 @@ pub mod refusal;
 pub mod resources;
 pub mod outbound;
 pub mod ties;
+pub mod property;
 pub mod planted;
 
 pub mod identity;

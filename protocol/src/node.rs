@@ -16,6 +16,7 @@ mod fetches;
 mod herald;
 mod loading;
 mod loss;
+mod properties;
 mod roll;
 mod status;
 mod ties;

@@ -41,6 +41,10 @@ pub enum Planted {
     ServileLeader,
     /// The same, and replicas do not ask whether a newcomer's operator is a member.
     OpenDoor,
+    /// A call that a replica turned down has no deadline any more.
+    ForgottenCall,
+    /// A link that was wanted for a transfer is wanted for ever.
+    EndlessErrand,
 }
 
 #[cfg(any(test, feature = "planted"))]

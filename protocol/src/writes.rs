@@ -1,7 +1,10 @@
 //! Whose write became durable: the node numbers all writes of its parts in one row, for one store.
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::id::{CellId, WriteId};
+use crate::{
+    id::{CellId, WriteId},
+    property::{Properties, Witness},
+};
 
 /// Whose a write is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +61,12 @@ impl Writes {
             oldest.entry(writer).or_insert(own);
         }
         oldest
+    }
+}
+
+impl Properties for Writes {
+    fn properties(&self, witness: &mut dyn Witness) {
+        witness.eventually("a write becomes durable, or fails", self.waiting.front());
     }
 }
 

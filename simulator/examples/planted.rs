@@ -37,8 +37,11 @@ struct Caught {
 }
 
 /// The bugs, and the properties that each breaks.
-const BUGS: [(Planted, &[Property]); 15] = {
-    use Property::{Agreement, Attribution, Converge, Convergence, Crash, Eviction, ExactlyOnce, Fencing, Strangers};
+const BUGS: [(Planted, &[Property]); 17] = {
+    use Property::{
+        Agreement, Always, Attribution, Converge, Convergence, Crash, Eventually, Eviction, ExactlyOnce, Fencing,
+        Strangers,
+    };
     [
         (Planted::SkippedSync, &[ExactlyOnce, Agreement, Convergence, Crash]),
         (Planted::HastyAnswer, &[ExactlyOnce, Agreement, Convergence, Crash]),
@@ -55,6 +58,8 @@ const BUGS: [(Planted, &[Property]); 15] = {
         (Planted::SummedCounter, &[Converge]),
         (Planted::UnfencedLine, &[ExactlyOnce, Fencing, Convergence]),
         (Planted::OpenDoor, &[Strangers]),
+        (Planted::ForgottenCall, &[Always]),
+        (Planted::EndlessErrand, &[Eventually]),
     ]
 };
 

@@ -15,6 +15,7 @@ use bocage_protocol::{
     io::{Input, Output},
     machine::{Deadline, Machine},
     node::Node,
+    property::{Properties, Witness},
     random::Seed,
     record::Kind,
     route::Table,
@@ -35,6 +36,11 @@ pub trait Daemon: Machine<Input = Input, Output = Output> + Send + 'static {
         let _ = (now, kind, fellow);
         false
     }
+
+    /// As [`Properties::properties`], if it has any.
+    fn testify(&self, witness: &mut dyn Witness) {
+        let _ = witness;
+    }
 }
 
 impl Daemon for Node {
@@ -44,6 +50,10 @@ impl Daemon for Node {
 
     fn take_over(&mut self, now: Now, kind: Kind, fellow: &Self) -> bool {
         Self::take_over(self, now, kind, fellow)
+    }
+
+    fn testify(&self, witness: &mut dyn Witness) {
+        self.properties(witness);
     }
 }
 

@@ -58,7 +58,7 @@ pub use scenario::{Experiment, Layout, Mistake, Question, Scenario, ScenarioErro
 pub use spectator::{Spectator, Until};
 pub use tape::Tape;
 pub use traffic::Sent;
-pub use world::{Befell, Bug, Cores, Delivery, NodeShown, Options};
+pub use world::{Befell, Bug, Cause, Cores, Delivery, NodeShown, Options};
 
 use results::Measured;
 use spectator::{Blind, Nobody};

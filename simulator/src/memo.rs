@@ -4,7 +4,7 @@ use bocage_protocol::{
     codec,
     frame::Frame,
     identity::{BadSignature, Envelope, Envelopes, PublicKey, Statement, Verified},
-    record::{Kind, Order, RecordBody},
+    record::{Kind, Order, RecordBody, Scope},
 };
 use rustc_hash::FxHashMap;
 
@@ -24,6 +24,7 @@ pub(crate) enum Seen {
 pub(crate) struct RecordSeen {
     pub(crate) kind: Kind,
     pub(crate) signer: PublicKey,
+    pub(crate) scope: Scope,
     /// Of signer, kind, scope and subject: two records of one slot and order contradict each other.
     pub(crate) slot: u128,
     pub(crate) order: Order,
@@ -118,8 +119,8 @@ impl Memo {
         slot.bytes(&body.subject.0);
         slot.value(&body.scope);
         slot.words([u64::from(body.kind.0)]);
-        let RecordBody { kind, order, .. } = body;
-        self.records.push(RecordSeen { kind, signer: envelope.key, slot: slot.finish(), order, arrived: false });
+        let RecordBody { kind, scope, order, .. } = body;
+        self.records.push(RecordSeen { kind, signer: envelope.key, scope, slot: slot.finish(), order, arrived: false });
         Some(Seen::Record(number))
     }
 }

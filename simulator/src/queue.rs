@@ -50,6 +50,8 @@ pub(crate) struct Queue<E> {
     /// The number of the current bucket since the start of time.
     turn: u64,
     sequence: u64,
+    /// That of the event that was taken last.
+    taken: u64,
 }
 
 impl<E> Default for Queue<E> {
@@ -64,6 +66,7 @@ impl<E> Default for Queue<E> {
             far: BTreeMap::new(),
             turn: 0,
             sequence: 0,
+            taken: 0,
         }
     }
 }
@@ -90,8 +93,14 @@ impl<E> Queue<E> {
     pub(crate) fn pop(&mut self) -> Option<(u64, u32, E)> {
         self.fill()?;
         // Both are ordered so that the earlier is the greater.
-        let entry = if self.late.peek() > self.current.last() { self.late.pop() } else { self.current.pop() };
-        entry.map(|entry| (entry.at, entry.node, entry.event))
+        let entry = if self.late.peek() > self.current.last() { self.late.pop() } else { self.current.pop() }?;
+        self.taken = entry.sequence;
+        Some((entry.at, entry.node, entry.event))
+    }
+
+    /// Events are numbered from 1 up as they are added: the number of the one that was taken last, and of the one that was added last.
+    pub(crate) const fn numbers(&self) -> (u64, u64) {
+        (self.taken, self.sequence)
     }
 
     /// When the earliest event is due.

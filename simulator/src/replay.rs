@@ -1,4 +1,4 @@
-//! Playing a capsule back, or any run: the run up to a moment, what a node was like then, and which frames led there.
+//! Playing a capsule back, or any run: the run up to a moment, what a node was like then, and what led there.
 use std::fmt::Write as _;
 
 use bocage_protocol::node::Node;
@@ -8,10 +8,10 @@ use crate::{
     Bug, Options, Scenario, Violation,
     capsule::Capsule,
     spectator::Nobody,
-    world::{Befell, Delivery, MILLI, NodeShown},
+    world::{Befell, Cause, Delivery, MILLI, NodeShown},
 };
 
-/// No more frames are shown, nor faults.
+/// No more frames are shown, nor faults or causes.
 const SHOWN_MAX: usize = 40;
 
 /// A violation's time is told in whole milliseconds: it was seen less than this later.
@@ -34,8 +34,11 @@ pub struct Replayed {
     pub faults: Vec<Befell>,
     /// The node that was asked for, or on which it was violated, or that votes in the first app's cell.
     pub node: Option<NodeShown>,
-    /// The last frames that may have led to that, oldest first.
+    /// The last frames by which it could know anything, oldest first.
     pub frames: Vec<Delivery>,
+    /// The events of which each caused the next, up to the one that showed the first violation. Where the world found that by looking at all
+    /// nodes, or there is none: up to the last frame that came to the node.
+    pub causes: Vec<Cause>,
 }
 
 /// Plays a capsule back until a moment, or until what it is about was violated.
@@ -68,6 +71,7 @@ fn play(scenario: &Scenario, seed: u64, bug: Option<Bug>, until_s: Option<f64>, 
         of_a_capsule: false,
         faults: world.befell(SHOWN_MAX),
         frames: node.map(|node| world.led_to(node, SHOWN_MAX)).unwrap_or_default(),
+        causes: world.causes(node, SHOWN_MAX),
         node: node.and_then(|node| world.inspect(node)),
     }
 }
@@ -130,10 +134,17 @@ impl Replayed {
             for cell in cells {
                 line(format_args!("{cell}"));
             }
-            line(format_args!("\nthe frames that led there:"));
+            line(format_args!("\nthe last frames by which it could know anything:"));
         }
         for Delivery { sent_s, at_s, from, to, frame } in &self.frames {
             line(format_args!("{at_s:>14.6} s  {from} → {to}, sent {:.3} ms before  {frame}", (at_s - sent_s) * 1e3));
+        }
+        if !self.causes.is_empty() {
+            line(format_args!("\nthe chain of causes:"));
+        }
+        for Cause { at_s, node, what } in &self.causes {
+            let node = node.map(|node| format!("node {node}")).unwrap_or_default();
+            line(format_args!("{at_s:>14.6} s  {node:10} {what}"));
         }
         text
     }

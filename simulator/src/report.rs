@@ -111,6 +111,10 @@ pub enum Property {
     Converge,
     /// An instance started without the secrets that its release has, or somebody has their key who should not, or has not who should.
     Secrets,
+    /// What a part of a node says must always hold of it does not.
+    Always,
+    /// What a part of a node says must end eventually does not.
+    Eventually,
     /// A declared fault or lie touched nothing.
     Fault,
     /// What should be seen in the run was not.

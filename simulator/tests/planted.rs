@@ -110,6 +110,16 @@ fn a_line_that_has_ended_and_goes_on() {
 }
 
 #[test]
+fn a_call_without_a_deadline() {
+    caught(Planted::ForgottenCall, &storm("crash", 1, "who = { any = 1 }"), &[Property::Always]);
+}
+
+#[test]
+fn a_link_that_is_wanted_for_ever() {
+    caught(Planted::EndlessErrand, "", &[Property::Eventually]);
+}
+
+#[test]
 fn a_newcomer_whom_nobody_admitted() {
     let hostile = ground(Planted::ServileLeader, "");
     // A leader that proposes what its accomplices hand it gets nobody past the replicas.

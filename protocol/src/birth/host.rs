@@ -19,6 +19,7 @@ use crate::{
     identity::{Admitted, NodeIdentity},
     machine::{Deadline, Machine, Outbox},
     planted::{self, Planted},
+    property::{Properties, Witness},
     reach::Place,
     record::Keyring,
     refusal::{Code, Refusal},
@@ -334,6 +335,13 @@ impl Host {
         } else {
             self.answer(from, Message::Founded { request, result: Ok(()) });
         }
+    }
+}
+
+impl Properties for Host {
+    fn properties(&self, witness: &mut dyn Witness) {
+        witness.eventually("bytes are stored, or given up", self.storing.keys());
+        witness.eventually("who waits for a founding is answered", self.opening.keys());
     }
 }
 

@@ -36,6 +36,7 @@ use crate::{
     machine::{Deadline, Machine, Outbox},
     membership::{Address, GatesOf},
     placement::{self, Placing, Plan, Policy, Want},
+    property::{Properties, Witness},
     reach::Place,
     record::Keyring,
     refusal::{Code, Refusal},
@@ -622,6 +623,12 @@ impl Sponsor {
     fn forget(&mut self, id: u64) {
         self.projects.remove(&id);
         self.agenda.set(id, None);
+    }
+}
+
+impl Properties for Sponsor {
+    fn properties(&self, witness: &mut dyn Witness) {
+        witness.always_each("what is being placed has a deadline", self.projects.keys(), |id| self.agenda.has(id));
     }
 }
 

@@ -14,6 +14,8 @@ use crate::{
     context::Context,
     id::{CellId, NodeId, RequestId},
     machine::{Deadline, Machine, Outbox},
+    planted::{self, Planted},
+    property::{Properties, Rare, Witness},
     refusal::{Certainty, Code, Refusal},
     time::{Instant, Now},
 };
@@ -358,6 +360,9 @@ impl Caller {
                     located.leader = None;
                 }
                 self.arm(id);
+                if planted::has(Planted::ForgottenCall) {
+                    self.agenda.set(id, None);
+                }
             }
         }
     }
@@ -419,6 +424,23 @@ impl Caller {
 
 fn is_lost(lost: &BTreeMap<NodeId, Instant>, now: Now, node: NodeId) -> bool {
     lost.get(&node).is_some_and(|since| now.instant.since(*since) < LOST_FOR)
+}
+
+impl Properties for Caller {
+    fn properties(&self, witness: &mut dyn Witness) {
+        witness.always_each("a call has a deadline", self.calls.keys(), |id| self.agenda.has(id));
+        let by_cell = self.by_cell.values().flatten();
+        witness.always_each("a call that has ended is forgotten", by_cell, |id| self.calls.contains_key(id));
+        witness.eventually("a call is answered", self.calls.keys());
+        witness.sometimes(Rare::CallOpen, self.calls.values().any(|call| call.open));
+    }
+}
+
+impl Caller {
+    /// Whom it takes for linked.
+    pub(crate) fn linked_peers(&self) -> impl Iterator<Item = NodeId> {
+        self.linked.iter().copied()
+    }
 }
 
 impl Machine for Caller {

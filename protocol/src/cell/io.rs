@@ -167,7 +167,7 @@ pub enum Output {
     Described(Arc<Description>),
     /// The leader wants a candidate.
     Seek(Need),
-    /// The cell has agreed that this replica left: it does nothing any more, and what is on disk of it is of no use.
+    /// The cell has agreed that this replica left, or never brought it a state: it does nothing any more, and what is on disk of it is of no use.
     Left,
     /// Its line has ended: it does nothing any more, and what is on disk of it is gone. What it held beyond the next line's base
     /// is kept there under another name: the encoded state.

@@ -46,6 +46,7 @@ use crate::{
     context::Context,
     id::{CellId, DiskId, NodeId},
     machine::{Deadline, Machine, Outbox},
+    property::{Properties, Witness},
     random::Seed,
     refusal::{Code, Refusal},
     store::Rot,
@@ -249,6 +250,19 @@ fn written(command: &cell::Command) -> Option<Vec<Write>> {
         | TenantAction::Scale { .. }
         | TenantAction::Secrets(_)
         | TenantAction::Remove => None,
+    }
+}
+
+impl Properties for Converge {
+    fn properties(&self, witness: &mut dyn Witness) {
+        self.shared.values().for_each(|sharing| sharing.properties(witness));
+    }
+}
+
+impl Converge {
+    /// Whom it takes for linked.
+    pub(crate) fn linked_peers(&self) -> impl Iterator<Item = NodeId> {
+        self.linked.iter().copied()
     }
 }
 

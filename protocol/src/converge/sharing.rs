@@ -26,6 +26,7 @@ use crate::{
     cell::{Answer, Answered, Applied, Description, Outcome, Query, Write},
     id::{CellId, NodeId, OpId, RequestId, WriteId},
     machine::{Deadline, Outbox},
+    property::{Properties, Rare, Witness},
     refusal::{Code, Refusal},
     store::{DiskFault, WriteBatch},
     time::{Instant, Now},
@@ -561,6 +562,18 @@ impl Sharing {
     /// Forgets all of it on disk.
     pub(super) fn drop_all(&self) -> WriteBatch {
         WriteBatch { ops: keep::drop_all(self.cell, &self.stores, &self.ops) }
+    }
+}
+
+impl Properties for Sharing {
+    fn properties(&self, witness: &mut dyn Witness) {
+        let (cell, seen) = (self.cell, &self.stores.head.seen);
+        let stands = (!self.work.is_empty()).then_some((cell, self.last_write));
+        witness.eventually("work for a converging store is done", stands);
+        let behind = self.peers.iter().filter(|(_, peer)| peer.linked && !peer.gone && !peer.is_in_step(seen));
+        let behind = behind.filter(|(node, _)| self.failed.is_none() && self.company.members.contains(node));
+        witness.eventually("a member that is linked has the same", behind.map(|(node, peer)| (cell, node, &peer.has)));
+        witness.sometimes(Rare::StoresHandedOver, self.over);
     }
 }
 

@@ -82,7 +82,9 @@ pub(super) struct Piece {
 
 impl Stores {
     /// As found on disk.
-    pub(super) fn recall(head: Head, entries: impl IntoIterator<Item = Entry>) -> Self {
+    pub(super) fn recall(mut head: Head, entries: impl IntoIterator<Item = Entry>) -> Self {
+        // Earlier versions could write down a writer of nothing.
+        head.seen = head.seen.meet(&head.seen);
         let mut this = Self { head, ..Self::default() };
         for Entry { store, key, held } in entries {
             this.replace(&Name { store, key }, held);
@@ -212,9 +214,7 @@ impl Stores {
                 format!("the app's converging stores would count {bytes} bytes of at most {BYTES_MAX}: delete keys");
             return Err(no(Code::Full, detail));
         }
-        if number > 0 {
-            self.head.seen.see(slot, number);
-        }
+        self.head.seen.see(slot, number);
         let changed = staged.keys().cloned().collect();
         for (name, held) in staged {
             self.replace(&name, held);
@@ -291,9 +291,6 @@ impl Stores {
             }
             piece.upto.see(slot, last);
         }
-        // A vector names nobody at nothing.
-        piece.basis = strict(&piece.basis);
-        piece.upto = strict(&piece.upto);
         let named = |(name, held): (&Name, Held)| Entry { store: name.store.clone(), key: name.key.clone(), held };
         piece.entries = entries.into_iter().map(named).collect();
         piece
@@ -412,14 +409,6 @@ fn part(held: &Held, dot: Dot) -> Option<Held> {
     }
     let count = held.counts.get(&dot.slot).filter(|count| count.number == dot.number)?;
     Some(Held { register: None, counts: BTreeMap::from([(dot.slot, *count)]) })
-}
-
-fn strict(vector: &Vector) -> Vector {
-    let mut strict = Vector::default();
-    for (slot, number) in vector.iter().filter(|(_, number)| *number > 0) {
-        strict.see(slot, number);
-    }
-    strict
 }
 
 fn counted(name: &Name, held: &Held) -> u64 {

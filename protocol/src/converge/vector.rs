@@ -68,10 +68,11 @@ impl Vector {
         self.0.iter().map(|(slot, number)| (*slot, *number))
     }
 
-    /// All up to this one is seen.
+    /// All up to this one is seen. Nobody is named at nothing: members drop a message with such a vector.
     pub(super) fn see(&mut self, slot: Slot, number: u64) {
-        let seen = self.0.entry(slot).or_default();
-        *seen = number.max(*seen);
+        if number > self.of(slot) {
+            self.0.insert(slot, number);
+        }
     }
 
     /// What both have seen.

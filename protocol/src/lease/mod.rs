@@ -7,6 +7,7 @@ mod held;
 mod search;
 mod sleep;
 mod custody;
+mod properties;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -159,7 +159,10 @@ impl Membership {
             }
             if record.signer().0 == self.me.0 && !self.is_ours(tier, &record) {
                 self.overtaken(now, &record);
-                continue;
+                // Of itself it says anew how it is. All else it said once, or only carried: while that lasts nobody says it again.
+                if matches!(record.body.kind, Kind::PRESENCE | Kind::OFFER) {
+                    continue;
+                }
             }
             self.take_one(now, from, tier, &record, how);
         }

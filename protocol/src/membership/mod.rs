@@ -29,6 +29,7 @@ mod wants;
 mod outsiders;
 mod herald;
 mod expect;
+mod properties;
 pub mod detector;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -295,6 +296,11 @@ impl Membership {
     #[must_use]
     pub fn addresses(&self, node: NodeId) -> Vec<Address> {
         self.addresses_of(node).to_vec()
+    }
+
+    /// Whom it takes for linked.
+    pub(crate) fn linked_peers(&self) -> impl Iterator<Item = NodeId> {
+        self.links.keys().copied()
     }
 
     fn wake(&mut self, timer: Timer, at: Instant, reason: &'static str) {

@@ -277,7 +277,8 @@ impl Membership {
             Inserted::Fresh | Inserted::Newer(_) => {
                 self.learned(now, presence, false, Some(from), super::broadcast::How::Found);
             }
-            Inserted::Duplicate | Inserted::Stale | Inserted::Contradiction { .. } => {}
+            Inserted::Contradiction { proof, .. } => self.accuse(&proof),
+            Inserted::Duplicate | Inserted::Stale => {}
             Inserted::Refused(reason) => return self.refused(from, reason.to_string()),
         }
         self.watch_node(now, from, jurisdiction, Post::Asked(now.instant + ASKED_FOR));

@@ -11,6 +11,8 @@ use crate::{
     id::{CellId, ContentHash, NodeId, RequestId, TransferId},
     io::{Content, ContentKind, Output},
     lease,
+    planted::{self, Planted},
+    property::{Properties, Witness},
     reach::Wanter,
     refusal::{Code, Refusal},
 };
@@ -44,6 +46,12 @@ pub(super) struct Fetches {
     under_way: BTreeMap<TransferId, (Fetcher, NodeId, ContentHash)>,
     last: TransferId,
     brought: BTreeMap<RequestId, Brought>,
+}
+
+impl Properties for Fetches {
+    fn properties(&self, witness: &mut dyn Witness) {
+        witness.eventually("a transfer ends", &self.under_way);
+    }
 }
 
 impl Node {
@@ -85,7 +93,7 @@ impl Node {
     /// Bytes came, with a snapshot's content, or did not.
     pub(super) fn on_transferred(&mut self, id: TransferId, arrived: Option<Option<Blob>>) {
         if let Some((fetcher, from, content)) = self.fetches.under_way.remove(&id) {
-            self.want(Wanter::Transfer(id), from, false);
+            self.want(Wanter::Transfer(id), from, planted::has(Planted::EndlessErrand));
             self.on_fetched(fetcher, content, arrived);
         }
     }

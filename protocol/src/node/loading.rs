@@ -10,6 +10,7 @@ use crate::{
     io::Output,
     lease,
     notice::Notice,
+    property::{Properties, Rare, Witness},
     route,
     store::{CellBoot, DiskFault, Rot, StoreKey, StoreOp, WriteBatch},
     survey::Surveyor,
@@ -26,6 +27,20 @@ pub(super) struct Loads {
     under_way: BTreeMap<ReadId, CellId>,
     waiting: BTreeMap<CellId, Vec<HandOver>>,
     count: usize,
+}
+
+impl Properties for Loads {
+    fn properties(&self, witness: &mut dyn Witness) {
+        let is_read = |cell: &CellId| self.under_way.values().any(|other| other == cell);
+        witness.always_each("a replica for which something waits is being read", self.waiting.keys(), is_read);
+        witness.always(
+            "all that waits is counted",
+            self.count,
+            self.waiting.values().map(Vec::len).sum::<usize>() == self.count,
+        );
+        witness.eventually("a replica is read back", &self.under_way);
+        witness.sometimes(Rare::ReplicaRoused, !self.under_way.is_empty());
+    }
 }
 
 impl Node {

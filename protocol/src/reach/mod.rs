@@ -25,6 +25,7 @@ mod search;
 mod shown;
 mod twins;
 mod fellow;
+mod properties;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -59,6 +59,7 @@ impl Reach {
             let in_vain = !self.book.knows(target);
             if let Some(peer) = self.peers.get_mut(&target).filter(|peer| in_vain && !peer.has_link()) {
                 peer.waiting.clear();
+                self.arm(target);
             }
         }
         self.agenda.set(Timer::Finds, self.finds.next_due());

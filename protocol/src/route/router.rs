@@ -4,6 +4,7 @@
 //! An edge that is asked for an unknown host looks for its binding and subscribes to a voter, which sends an `Update` now
 //! and on each change. A subscription lasts [`SUBSCRIPTION`] and is renewed at half of it.
 mod claims;
+mod properties;
 mod serving;
 
 use std::{

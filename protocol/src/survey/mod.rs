@@ -24,6 +24,7 @@ use crate::{
     machine::{Deadline, Machine, Outbox},
     membership::{Address, GatesOf},
     notice::Notice,
+    property::{Properties, Witness},
     refusal::{Code, Refusal},
     resources::Jurisdiction,
     time::{Instant, Now},
@@ -503,6 +504,19 @@ fn is_short(report: &Report) -> bool {
 
 fn unreadable() -> Refusal {
     Refusal::definite(Code::Invalid, "the recovery cannot be read")
+}
+
+impl Properties for Surveyor {
+    fn properties(&self, witness: &mut dyn Witness) {
+        witness.always_each("an inquiry has a deadline", self.inquiries.keys(), |id| self.agenda.has(id));
+    }
+}
+
+impl Surveyor {
+    /// Whom it takes for linked.
+    pub(crate) fn linked_peers(&self) -> impl Iterator<Item = NodeId> {
+        self.linked.keys().copied()
+    }
 }
 
 impl Machine for Surveyor {

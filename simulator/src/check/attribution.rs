@@ -1,4 +1,4 @@
-//! Attribution: whoever's two statements of one version both came to honest nodes, before any of a later version, is named
+//! Attribution: whoever's two statements of one version both came to honest nodes among which they spread, or to one, before any of a later version, is named
 //! as their signer by honest nodes. The checker looks at what arrived, not at what a liar says that it did.
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

@@ -66,8 +66,13 @@ impl Eviction {
         if (of.line, of.applied) <= (*line, *applied) {
             return Ok(());
         }
+        let is_recovered = of.line > *line;
         (*line, *applied) = (of.line, of.applied);
         let before = std::mem::replace(before, now);
+        // A line begins with one voter, whoever else has survived.
+        if is_recovered {
+            return Ok(());
+        }
         let now = &self.voters[&of.cell].2;
         let held = before.iter().filter(|(_, replica)| !self.forfeit.contains(&(of.cell, **replica)));
         match held.map(|(node, _)| node).find(|node| !now.contains_key(node) && steady(**node)) {

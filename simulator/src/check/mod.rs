@@ -12,3 +12,4 @@ pub(crate) mod attribution;
 pub(crate) mod offers;
 pub(crate) mod cut_contract;
 pub(crate) mod converge;
+pub(crate) mod stated;

@@ -6,13 +6,14 @@ use std::num::NonZero;
 use bocage_protocol::{random::Rng, resources::Jurisdiction};
 use toml::Spanned;
 
+use super::calamity;
 use crate::{
     chance::seed_of,
     scenario::{App, Checks, Expect, Fault, Liar, Lie, Population, Scenario, Select, Stop, What},
 };
 
 /// How long faults and clients go on.
-const DURATION_S: u64 = 600;
+pub(super) const DURATION_S: u64 = 600;
 
 /// How long the mesh then has to converge.
 const SETTLE_S: u64 = 90;
@@ -46,11 +47,10 @@ const AILMENTS: [What; 7] =
 /// No seed has more of them.
 const AILMENTS_MAX: u64 = 8;
 
-/// And kinds that people bring about, or a country's grid. A fire is `leave` here, for nobody has two sites. Dead keys and recoveries
-/// are left out: their checkers want a quiet mesh.
+/// And kinds that people bring about, or a country's grid.
 const UPHEAVALS: [What; 3] = [What::Blackout, What::Drain, What::Crowd];
 
-/// What one node of some seeds does, for a while. The lies of rings need more than one.
+/// What one node of some seeds does, for a while. The lies of rings need more than one: they are calamities.
 const LIES: [Lie; 11] = [
     Lie::FalseCapacity,
     Lie::FalseVerdicts,
@@ -85,13 +85,15 @@ pub fn scenario(seed: u64, load: Load) -> Scenario {
     let mut scenario = ailing(seed, load);
     let stream = |name| seed_of(seed).split(name).rng();
     vary_app(&mut scenario, &mut stream("app"));
+    add_instances(&mut scenario, &mut stream("instances"));
     add_upheavals(&mut scenario, load, &mut stream("upheavals"));
     add_liar(&mut scenario, &mut stream("liar"));
+    calamity::add(&mut scenario, &mut stream("calamity"));
     if stream("crashes").chance(500) {
         // As between daemons, where no kernel says that a process is gone.
         scenario.network.crash_noticed_ms = [800, 2_000];
     }
-    // No fault takes a majority of disks: a cell that has lost one all the same is not excused.
+    // No fault takes a majority of disks for ever: a cell that has lost one all the same is not excused.
     let measure = "apps_lost_with_their_majority".to_owned();
     let kept = Expect { measure, at_most: Some(0.0), at_least: None, mean_at_most: None, mean_at_least: None };
     scenario.expect.push(Spanned::new(0..0, kept));
@@ -243,6 +245,16 @@ fn vary_app(scenario: &mut Scenario, rng: &mut Rng) {
     }
 }
 
+/// Some apps run on more nodes than hold their replicas.
+fn add_instances(scenario: &mut Scenario, rng: &mut Rng) {
+    let nodes = scenario.nodes();
+    let app = &mut scenario.app[0];
+    let outlives = u64::from(app.voters + 1 + (app.voters - 1) / 2) <= nodes;
+    if rng.chance(250) && outlives && app.away.is_empty() {
+        app.min = app.voters + 1;
+    }
+}
+
 /// One or two of each kind that the seed takes. Light seeds have no crowd, which would make them busy.
 fn add_upheavals(scenario: &mut Scenario, load: Load, rng: &mut Rng) {
     for what in UPHEAVALS {
@@ -259,12 +271,15 @@ fn add_liar(scenario: &mut Scenario, rng: &mut Rng) {
         let who = Select { node: u32::try_from(rng.below(scenario.nodes())).ok(), ..Select::default() };
         let (what, from_s) = (LIES[index(rng, LIES.len())], 1 + rng.below(DURATION_S / 2));
         let liar = Liar { who, what, from_s, until_s: Some(from_s + DURATION_S / 2), target: None };
-        scenario.liar.push(Spanned::new(0..0, liar));
+        // A converging store believes whoever hosts it (`docs/threat-model.md`), also when he says again what is over.
+        if what != Lie::Replay || !scenario.app[0].converging {
+            scenario.liar.push(Spanned::new(0..0, liar));
+        }
     }
 }
 
 /// Or the key that goes with it.
-const fn takes_a_disk(what: What) -> bool {
+pub(super) const fn takes_a_disk(what: What) -> bool {
     matches!(what, What::Wipe | What::Replace | What::Leave | What::Rot | What::Fire | What::Revoke | What::Recover)
 }
 
@@ -320,7 +335,7 @@ fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
         | What::DiskFull
         | What::Rot
         | What::Drain => {}
-        What::Revoke | What::Recover | What::RecoverApps | What::Fire => unreachable!("they are not drawn"),
+        What::Revoke | What::Recover | What::RecoverApps | What::Fire => unreachable!("they are calamities"),
     }
     fault
 }
@@ -344,6 +359,17 @@ mod tests {
             texts.insert(text);
         }
         assert_eq!(texts.len(), 300);
+    }
+
+    #[test]
+    fn each_kind_of_fault_and_of_lie_is_drawn() {
+        let drawn: String = (0..2_000).map(|seed| scenario(seed, Load::Busy).to_toml()).collect();
+        let schema = serde_json::to_value(schemars::schema_for!(Scenario)).expect("a schema is JSON");
+        for kinds in ["What", "Lie"] {
+            for kind in schema["$defs"][kinds]["oneOf"].as_array().expect("each kind says what it is") {
+                assert!(drawn.contains(&format!("what = {}\n", kind["const"])), "{kind}");
+            }
+        }
     }
 
     #[test]

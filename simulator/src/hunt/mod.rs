@@ -1,5 +1,6 @@
 //! A hunt: a swarm of random experiments with all checkers on, on all cores. A seed that fails is shrunk and put into a
 //! capsule.
+mod calamity;
 mod draw;
 mod shrink;
 
@@ -36,6 +37,9 @@ const SHRUNK_MAX: usize = 8;
 /// One of so many seeds is run under load, besides.
 const BUSY_ONE_OF: u64 = 10;
 
+/// In so many random seeds the rarest sight is seen some seven times: one that is not has got out of the swarm's reach.
+const ALL_SEEN_WITHIN: u64 = 2_000;
+
 /// What to hunt with.
 #[derive(Clone, Debug)]
 pub struct Hunt {
@@ -68,6 +72,8 @@ pub struct Hunted {
     pub sights: BTreeMap<String, u64>,
     /// What was never seen: the swarm says nothing about it.
     pub never_seen: Vec<String>,
+    /// There were random seeds enough to see everything, and something was never seen: the hunt fails.
+    pub blind: bool,
 }
 
 /// A seed that failed.
@@ -110,9 +116,9 @@ pub fn hunt(hunt: &Hunt, told: &(dyn Fn(u64, u64) + Sync)) -> Hunted {
     let light = swarm(hunt, hunt.seeds.clone(), Load::Light, &|done| told(done, all));
     let busy = swarm(hunt, busy, Load::Busy, &|done| told(count + done, all));
     let mut sights: BTreeMap<String, u64> = BTreeMap::new();
-    for sight in Sight::ALL {
-        let seen = [&light, &busy].map(|swarm| swarm.counts.get(sight.count()).copied().unwrap_or(0));
-        sights.insert(name(sight), seen.iter().sum());
+    for sight in Sight::all() {
+        let seen = [&light, &busy].map(|swarm| swarm.counts.get(sight.count).copied().unwrap_or(0));
+        sights.insert(sight.name.to_owned(), seen.iter().sum());
     }
     let mut failed: Vec<Failed> = Vec::new();
     for (swarm, load) in [(&light, Load::Light), (&busy, Load::Busy)] {
@@ -121,6 +127,7 @@ pub fn hunt(hunt: &Hunt, told: &(dyn Fn(u64, u64) + Sync)) -> Hunted {
             failed.push(look_closer(hunt, *seed, load, report, shrinks));
         }
     }
+    let never_seen: Vec<_> = sights.iter().filter(|(_, seen)| **seen == 0).map(|(sight, _)| sight.clone()).collect();
     Hunted {
         seeds: light.seeds,
         seeds_per_s: light.seeds_per_s,
@@ -128,14 +135,10 @@ pub fn hunt(hunt: &Hunt, told: &(dyn Fn(u64, u64) + Sync)) -> Hunted {
         busy_seeds_per_s: busy.seeds_per_s,
         violations: (light.failed.len() + busy.failed.len()) as u64,
         failed,
-        never_seen: sights.iter().filter(|(_, seen)| **seen == 0).map(|(sight, _)| sight.clone()).collect(),
+        blind: hunt.within.is_none() && count >= ALL_SEEN_WITHIN && !never_seen.is_empty(),
+        never_seen,
         sights,
     }
-}
-
-fn name(sight: Sight) -> String {
-    let value = serde_json::to_value(sight).ok();
-    value.and_then(|value| Some(value.as_str()?.to_owned())).unwrap_or_default()
 }
 
 /// What came of seeds under one load.
@@ -242,9 +245,12 @@ impl Hunted {
             "{seeds} seeds, {seeds_per_s:.1} a second; {busy_seeds} busy ones, {busy_seeds_per_s:.1} a second; {violations} \
              violated something"
         )];
-        lines.extend(self.sights.iter().map(|(sight, seen)| format!("  {sight:32} {seen:>12}")));
+        lines.extend(self.sights.iter().map(|(sight, seen)| format!("  {sight:36} {seen:>12}")));
         if !self.never_seen.is_empty() {
             lines.push(format!("never seen, so nothing is known of it: {}", self.never_seen.join(", ")));
+        }
+        if self.blind {
+            lines.push(format!("FAILED: {ALL_SEEN_WITHIN} seeds are enough to see everything"));
         }
         for failed in &self.failed {
             let busy = if failed.busy { ", busy" } else { "" };

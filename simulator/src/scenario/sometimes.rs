@@ -1,6 +1,9 @@
 //! What must be seen at least once in a run: a run in which it never happens proves less than it seems to.
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use std::{borrow::Cow, sync::LazyLock};
+
+use bocage_protocol::property::Rare;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 /// Something that must happen, or the run fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
@@ -17,85 +20,66 @@ const fn once() -> std::num::NonZero<u64> {
     std::num::NonZero::<u64>::MIN
 }
 
-/// What may be seen in a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Sight {
-    /// A client's write was acknowledged. Wherever clients write, it must be seen, declared or not.
-    WriteAcknowledged,
-    /// A client's read was answered.
-    ReadAnswered,
-    /// A client repeated an attempt that failed.
-    AttemptRepeated,
-    /// A cell elected a leader anew.
-    LeaderChanged,
-    /// A node counted another as down.
-    NodeCalledDown,
-    /// A replica was opened to mend a cell.
-    ReplicaRepaired,
-    /// A frame was lost on its way.
-    FrameLost,
-    /// A node dialled and nobody answered.
-    DialInVain,
-    /// A peer was turned away.
-    PeerRefused,
-    /// A record was refused.
-    RecordRefused,
-    /// It became known that a node contradicted itself.
-    ContradictionKnown,
-    /// A sync failed and its node stopped acknowledging.
-    DiskFailed,
-    /// A frame came with a signature that is not valid.
-    BadSignature,
-    /// An app that had lost its majority went on from what a survivor held.
-    AppRecovered,
-    /// A replica stopped because its line had ended.
-    LineEnded,
-    /// A write to a converging store was acknowledged during a cut.
-    SharedWriteInACut,
+/// What may be seen in a run: something that the world counts, or a state that the protocol's code names as [`Rare`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sight {
+    /// As a scenario says it.
+    pub name: &'static str,
+    /// The count of a report that says how often it was seen.
+    pub count: &'static str,
 }
 
 impl Sight {
-    /// All of them.
-    pub const ALL: [Self; 16] = [
-        Self::WriteAcknowledged,
-        Self::ReadAnswered,
-        Self::AttemptRepeated,
-        Self::LeaderChanged,
-        Self::NodeCalledDown,
-        Self::ReplicaRepaired,
-        Self::FrameLost,
-        Self::DialInVain,
-        Self::PeerRefused,
-        Self::RecordRefused,
-        Self::ContradictionKnown,
-        Self::DiskFailed,
-        Self::BadSignature,
-        Self::AppRecovered,
-        Self::LineEnded,
-        Self::SharedWriteInACut,
-    ];
+    /// Wherever clients write it must be seen, declared or not.
+    pub(crate) const WRITE_ACKNOWLEDGED: Self = Self { name: "write-acknowledged", count: "writes_acknowledged" };
 
-    /// The count of a report that says how often it was seen.
-    #[must_use]
-    pub const fn count(self) -> &'static str {
-        match self {
-            Self::WriteAcknowledged => "writes_acknowledged",
-            Self::ReadAnswered => "reads_answered",
-            Self::AttemptRepeated => "attempts_repeated",
-            Self::LeaderChanged => "leaders_changed",
-            Self::NodeCalledDown => "nodes_called_down",
-            Self::ReplicaRepaired => "replicas_repaired",
-            Self::FrameLost => "frames_lost",
-            Self::DialInVain => "dials_in_vain",
-            Self::PeerRefused => "notice_peer_refused",
-            Self::RecordRefused => "notice_record_refused",
-            Self::ContradictionKnown => "notice_contradicted",
-            Self::DiskFailed => "notice_disk_failed",
-            Self::BadSignature => "frames_with_bad_signatures",
-            Self::AppRecovered => "apps_recovered",
-            Self::LineEnded => "notice_fenced",
-            Self::SharedWriteInACut => "shared_writes_in_a_cut",
-        }
+    /// All of them.
+    pub fn all() -> impl Iterator<Item = Self> {
+        let of_the_world = [
+            ("read-answered", "reads_answered"),
+            ("attempt-repeated", "attempts_repeated"),
+            ("leader-changed", "leaders_changed"),
+            ("node-called-down", "nodes_called_down"),
+            ("replica-repaired", "replicas_repaired"),
+            ("frame-lost", "frames_lost"),
+            ("dial-in-vain", "dials_in_vain"),
+            ("peer-refused", "notice_peer_refused"),
+            ("record-refused", "notice_record_refused"),
+            ("contradiction-known", "notice_contradicted"),
+            ("disk-failed", "notice_disk_failed"),
+            ("node-revoked", "notice_ruled"),
+            ("key-succeeded", "notice_succeeded"),
+            ("app-recovered", "apps_recovered"),
+            ("line-ended", "notice_fenced"),
+            ("shared-write-in-a-cut", "shared_writes_in_a_cut"),
+        ];
+        let of_the_protocol = Rare::ALL.iter().map(|rare| (rare.name(), rare.name()));
+        let others = of_the_world.into_iter().chain(of_the_protocol).map(|(name, count)| Self { name, count });
+        std::iter::once(Self::WRITE_ACKNOWLEDGED).chain(others)
+    }
+}
+
+impl Serialize for Sight {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name)
+    }
+}
+
+impl<'de> Deserialize<'de> for Sight {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| Sight::all().map(|sight| sight.name).collect());
+        let name = String::deserialize(deserializer)?;
+        Self::all().find(|sight| sight.name == name).ok_or_else(|| D::Error::unknown_variant(&name, &NAMES))
+    }
+}
+
+impl JsonSchema for Sight {
+    fn schema_name() -> Cow<'static, str> {
+        "Sight".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        let names: Vec<&str> = Self::all().map(|sight| sight.name).collect();
+        json_schema!({ "description": "What may be seen in a run.", "type": "string", "enum": names })
     }
 }

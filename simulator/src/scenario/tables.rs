@@ -407,6 +407,8 @@ pub struct Checks {
     pub cut_contract: bool,
     /// Converging stores end up alike, with all that was acknowledged.
     pub converge: bool,
+    /// What the parts of a node state of themselves holds: always, or eventually.
+    pub stated: bool,
     /// Every declared fault and lie touches something, and a drained node is empty when its time is over.
     pub faults: bool,
 }
@@ -423,6 +425,7 @@ impl Default for Checks {
             attribution: true,
             cut_contract: true,
             converge: true,
+            stated: true,
             faults: true,
         }
     }

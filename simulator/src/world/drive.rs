@@ -9,7 +9,7 @@ use bocage_protocol::{
     store::{self, BlockOp, Boot, DiskFault, Store, StoreConfig},
 };
 
-use super::{Bug, Event, World};
+use super::{Beat, Bug, Event, WORLD, World};
 use crate::{
     blocks::Cost,
     host::{self, Daemon, State, Stepped, UNARMED, Written},
@@ -102,6 +102,9 @@ impl<D: Daemon> World<D> {
             self.inbox.push_back((node, life, herald));
         }
         self.inbox.push_back((node, life, Input::Link { peer: id, change }));
+        if self.hosts[node as usize].drained_until.is_some() {
+            self.queue.push(at, WORLD, Event::Beat(Beat::Undrain { node }));
+        }
     }
 
     /// The process of a host dies. `silently`: its machine with it, so that peers notice by silence only.
@@ -238,6 +241,7 @@ impl<D: Daemon> World<D> {
         {
             tape.outputs(stepped.outputs.iter());
         }
+        self.hear_now_and_then(node);
         self.act(node, stepped.outputs, marks);
         self.arm(node, stepped.deadline);
     }

@@ -186,6 +186,7 @@ impl<D: Daemon> World<D> {
                 host.content.clear();
                 let id = host.id;
                 self.checks.eviction.wiped(id);
+                self.deaths.forgotten_by(node);
             }
             What::Rot => {
                 self.keep_down(number, node, false);
@@ -262,6 +263,13 @@ impl<D: Daemon> World<D> {
         }
         for node in nodes.iter().filter(|node| self.runs(**node)).copied().collect::<Vec<_>>() {
             self.ask(node, Waiting::Drained, None, Command::Drained, ASK_MAX);
+            self.ask(node, Waiting::Told, None, Command::Drain(None), ASK_MAX);
+        }
+    }
+
+    /// A drain may have ended while its node was down, or could write nothing down: its operator says so again.
+    pub(super) fn undrain(&mut self, node: u32) {
+        if self.runs(node) && self.holding(What::Drain, node).next().is_none() {
             self.ask(node, Waiting::Told, None, Command::Drain(None), ASK_MAX);
         }
     }

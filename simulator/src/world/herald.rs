@@ -190,6 +190,8 @@ duration_s = 10
 population = [{ jurisdiction = "FR", operators = 75, nodes = 2 }, { jurisdiction = "DE", operators = 150 }]
 app = [{ name = "guestbook", count = 40, home = ["FR", "DE"] }]
 workload = { clients = 1, think_ms = 20_000 }
+# They take other numbers of steps, and would be asked after other ones.
+check = { stated = false }
 "#;
 
     fn run<D: Daemon>() -> crate::Report {

@@ -1,7 +1,7 @@
 //! Keys that are stolen, and what their owners do: revoke a node, or take an operator's key back by recovery. From then on
 //! the nodes concerned are dead to the mesh, though their machines run on as if nothing had happened; the world measures
 //! when each other node knows, and looks that none of them deals with the dead.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::{
     command::{Command, NodeStatus},
@@ -31,7 +31,20 @@ pub(super) struct Deaths {
 struct Death {
     about: About,
     at: u64,
+    /// When each node first knew.
     known: BTreeMap<u32, u64>,
+    /// Of those, who does no longer.
+    forgotten: BTreeSet<u32>,
+}
+
+impl Death {
+    const fn new(about: About, at: u64) -> Self {
+        Self { about, at, known: BTreeMap::new(), forgotten: BTreeSet::new() }
+    }
+
+    fn is_known_to(&self, node: u32) -> bool {
+        self.known.contains_key(&node) && !self.forgotten.contains(&node)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +54,11 @@ enum About {
 }
 
 impl Deaths {
+    /// A node has lost its disk, and must learn them again.
+    pub(super) fn forgotten_by(&mut self, node: u32) {
+        self.told.iter_mut().for_each(|death| death.forgotten.extend(death.known.contains_key(&node).then_some(node)));
+    }
+
     /// How long it took until each node knew.
     pub(super) fn samples(&self) -> Samples {
         let mut samples = Samples::default();
@@ -54,7 +72,17 @@ impl Deaths {
 impl<D: Daemon> World<D> {
     /// Nodes that run and whose keys count.
     pub(super) fn members(&self) -> Vec<u32> {
-        self.running().into_iter().filter(|node| !self.deaths.of_nodes.contains_key(node)).collect()
+        self.up.iter().copied().filter(|node| self.is_member(*node)).collect()
+    }
+
+    pub(super) fn is_member(&self, node: u32) -> bool {
+        self.runs(node) && !self.deaths.of_nodes.contains_key(&node)
+    }
+
+    /// Nobody will take anything from this node any more: what it alone holds is lost, as with its disk.
+    fn key_dies(&mut self, node: u32) {
+        self.lose_unshared(node);
+        self.deaths.of_nodes.insert(node, self.at);
     }
 
     /// The operators of these nodes revoke them: the key of each was stolen.
@@ -67,8 +95,8 @@ impl<D: Daemon> World<D> {
             let operator = lineage.genesis.operator();
             let ruling = Ruling { operator, node: id, below: FOR_EVER, resolved: 0, made };
             let signed = Signed::seal(&keys, &ruling);
-            self.deaths.of_nodes.insert(*node, self.at);
-            self.deaths.told.push(Death { about: About::Node(*node), at: self.at, known: BTreeMap::new() });
+            self.key_dies(*node);
+            self.deaths.told.push(Death::new(About::Node(*node), self.at));
             self.tell(KeyWord::Ruling(Ruled { lineage, signed }));
         }
     }
@@ -79,12 +107,13 @@ impl<D: Daemon> World<D> {
         let mut operators: Vec<u32> = nodes.iter().map(|node| self.network.place(*node).operator).collect();
         operators.sort_unstable();
         operators.dedup();
-        let at = self.at;
-        self.deaths.of_nodes.extend(nodes.iter().map(|node| (*node, at)));
+        for node in nodes {
+            self.key_dies(*node);
+        }
         for operator in operators {
             let lineage = self.population.recover(operator, self.wall());
             let about = About::Party(lineage.genesis.party_id());
-            self.deaths.told.push(Death { about, at: self.at, known: BTreeMap::new() });
+            self.deaths.told.push(Death::new(about, self.at));
             let theirs: Vec<u32> = (0..u32::try_from(self.hosts.len()).unwrap_or(u32::MAX))
                 .filter(|node| self.network.place(*node).operator == operator && !nodes.contains(node))
                 .collect();
@@ -126,6 +155,7 @@ impl<D: Daemon> World<D> {
         let at = self.at;
         if let Some(death) = self.deaths.told.iter_mut().rev().find(|death| Some(death.about) == about) {
             death.known.entry(node).or_insert(at);
+            death.forgotten.remove(&node);
         }
     }
 
@@ -151,12 +181,10 @@ impl<D: Daemon> World<D> {
             .deaths
             .told
             .iter()
-            .flat_map(|death| {
-                members.iter().filter(|node| !death.known.contains_key(node)).map(|node| (*node, death.about))
-            })
+            .flat_map(|death| members.iter().filter(|node| !death.is_known_to(**node)).map(|node| (*node, death.about)))
             .collect();
         for (node, about) in missing {
-            self.violated(Property::Keys, Some(node), format!("it never learnt that the key of {about:?} is dead"));
+            self.violated(Property::Keys, Some(node), format!("it does not know that the key of {about:?} is dead"));
         }
     }
 }

@@ -129,7 +129,8 @@ impl<D: Daemon> World<D> {
     pub(super) fn is_superseded(&mut self, node: u32, input: &Input) -> bool {
         let Input::Link { peer, change: LinkChange::Unreachable { path, .. } } = input else { return false };
         let dial = (node, *peer, *path);
-        let is_last = self.dials.get(&dial) == Some(&self.at);
+        // A node that stood still hears of it later than it was due.
+        let is_last = self.dials.get(&dial).is_some_and(|due| *due <= self.at);
         if is_last {
             self.dials.remove(&dial);
         }

@@ -30,6 +30,8 @@ mod liars;
 mod observed;
 mod probe;
 mod seen;
+mod testimony;
+mod causes;
 mod inspect;
 
 use std::{
@@ -58,6 +60,7 @@ use crate::{
     check::{
         agreement::Agreement, attribution::Attribution, blame::Blame, converge::Converge, convergence::Convergence,
         cut_contract::CutContract, eviction::Eviction, exactly_once::ExactlyOnce, fencing::Fencing, offers::Offers,
+        stated::Awaited,
     },
     clock::Clock,
     cores::Busy,
@@ -77,6 +80,8 @@ use crate::{
     trace::{FrameMark, Trace},
 };
 
+pub use causes::Cause;
+use causes::Causes;
 use clients::{Client, ClientStep};
 use early::Steps;
 use faults::Fault;
@@ -87,6 +92,7 @@ use keys::Deaths;
 use liars::Liars;
 use observed::Turns;
 use probe::Probe;
+use testimony::Hearings;
 use watch::{Beat, Tally, Waiting};
 
 /// Events that are no node's come after those of nodes at the same time.
@@ -192,6 +198,7 @@ pub(crate) struct Checkers {
     pub(crate) blame: Blame,
     pub(crate) attribution: Attribution,
     pub(crate) offers: Offers,
+    pub(crate) awaited: Awaited,
     pub(crate) violations: Vec<Violation>,
     pub(crate) left_out: u64,
 }
@@ -343,11 +350,13 @@ pub(crate) struct World<D> {
     quiet_p99_ns: Option<u64>,
     over: bool,
     checks: Checkers,
+    hearings: Hearings,
     tally: Tally,
     turns: Turns,
     observer: Option<Box<Observer>>,
     probe: Option<Box<Probe>>,
     recorder: Option<Recorder>,
+    causes: Option<Causes>,
     until: u64,
     bug: Option<Bug>,
     /// So many frames until one is delivered 1 ns later.
@@ -416,6 +425,7 @@ impl<D: Daemon> World<D> {
             quiet_p99_ns: options.quiet_p99_ns,
             over: false,
             checks: Checkers::default(),
+            hearings: Hearings::of(scenario),
             tally: Tally::default(),
             turns: Turns::default(),
             observer,
@@ -424,6 +434,7 @@ impl<D: Daemon> World<D> {
                 .filter(|_| options.probed)
                 .map(|asked| Box::new(Probe::new(asked, stream("probe")))),
             recorder: options.recorded.then(Recorder::default),
+            causes: options.recorded.then(Causes::default),
             until: options.until_ns.unwrap_or(u64::MAX),
             bug: options.bug,
             nudge: options.nudge,
@@ -453,6 +464,7 @@ impl<D: Daemon> World<D> {
                 return false;
             }
             self.at = at;
+            self.remember(node, &event);
             if let Some(host) = self.hosts.get_mut(node as usize)
                 && host.stalled_until > at
             {
@@ -562,6 +574,7 @@ impl<D: Daemon> World<D> {
             return;
         }
         let at_s = crate::measure::ms(self.at / MILLI * MILLI) / 1_000.0;
+        self.causes.iter_mut().for_each(|causes| causes.violated(node));
         self.checks.violations.push(Violation { property, at_s, node, what });
         self.over |= self.scenario.stop.at_first_violation;
     }

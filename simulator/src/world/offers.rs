@@ -1,6 +1,11 @@
 //! Offers that change, and when which node hears of it; and what else honest nodes come to know or hold against others.
 use bocage_protocol::{
-    cell::Description, command::Command, id::NodeId, membership::Liveness, notice::Notice, record::Kind,
+    cell::Description,
+    command::Command,
+    id::NodeId,
+    membership::Liveness,
+    notice::Notice,
+    record::{Kind, Scope},
 };
 
 use super::{
@@ -90,7 +95,11 @@ impl<D: Daemon> World<D> {
                 && self.liars.are_there()
                 && let Some(signer) = self.numbers.get(&NodeId(seen.signer.0))
             {
-                self.checks.attribution.arrived(self.at, (seen.slot, seen.order), *record, *signer);
+                // Nodes abroad do not compare what they were given: there both halves must come to one.
+                let spreads =
+                    [Scope::Mesh, Scope::Jurisdiction(self.network.place(node).jurisdiction)].contains(&seen.scope);
+                let slot = if spreads { seen.slot } else { seen.slot ^ (u128::from(node) + 1) };
+                self.checks.attribution.arrived(self.at, (slot, seen.order), *record, *signer);
             }
         }
     }

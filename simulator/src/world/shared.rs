@@ -56,7 +56,7 @@ impl<D: Daemon> World<D> {
         let Some(cell) = self.apps[app as usize].cell else { return };
         let there: Vec<(u32, InstanceId, u64)> = (0_u32..)
             .zip(&self.hosts)
-            .filter(|(_, host)| host.runs() && host.stalled_until <= self.at)
+            .filter(|(node, host)| self.is_member(*node) && host.stalled_until <= self.at)
             .flat_map(|(node, host)| host.instances.iter().map(move |(id, running)| (node, id, running)))
             .filter(|(_, id, running)| id.cell == cell && running.serves)
             .map(|(node, id, running)| (node, *id, running.generation))
@@ -130,7 +130,7 @@ impl<D: Daemon> World<D> {
     fn sharers(&self, app: u32) -> Vec<u32> {
         let lately = self.at.saturating_sub(2 * DESCRIBE_EVERY);
         let said =
-            self.apps[app as usize].described.iter().filter(|(node, (at, _))| *at >= lately && self.runs(**node));
+            self.apps[app as usize].described.iter().filter(|(node, (at, _))| *at >= lately && self.is_member(**node));
         let belongs = said.filter(|(node, (_, it))| {
             let id = self.hosts[**node as usize].id;
             it.members.iter().any(|member| member.node == id) || it.leases.iter().any(|lease| lease.node == id)

@@ -84,6 +84,8 @@ pub(super) enum Beat {
     Share { app: u32 },
     /// A tenant sets its app's secret anew.
     Secret { app: u32 },
+    /// A node that was drained once has started.
+    Undrain { node: u32 },
     /// A tenant deploys again.
     Release { app: u32, tries: u32 },
     /// All members of an app say what they hold of its converging store.
@@ -272,6 +274,9 @@ impl<D: Daemon> World<D> {
             Beat::Herald => self.go_round(),
             Beat::Describe => {
                 self.have_described();
+                if self.healed.is_some() {
+                    self.hear_all();
+                }
                 again(self, DESCRIBE_EVERY);
             }
             Beat::Offer => {
@@ -289,6 +294,7 @@ impl<D: Daemon> World<D> {
             }
             Beat::Heal => {
                 self.heal_all();
+                self.hear_all();
                 if self.scenario.check.convergence {
                     let founded = self.apps.iter().filter(|app| app.cell.is_some()).map(|app| app.name.clone());
                     let clients = self.scenario.workload.clients;
@@ -309,6 +315,7 @@ impl<D: Daemon> World<D> {
             Beat::Read { app } => self.read_whole(app),
             Beat::Share { app } => self.share(app),
             Beat::Secret { app } => self.secret(app),
+            Beat::Undrain { node } => self.undrain(node),
             Beat::Release { app, tries } => self.release(app, tries),
             Beat::Compare { app } => self.compare(app),
             Beat::CompareAt { app, node } => self.compare_at(app, node),
@@ -597,6 +604,7 @@ impl<D: Daemon> World<D> {
         self.check_lines();
         self.check_deaths();
         self.end_attribution();
+        self.end_hearings();
         self.idle_liars();
         self.check_expectations();
         self.check_sights();
@@ -632,13 +640,15 @@ impl<D: Daemon> World<D> {
         let owes = |app: &App| app.cell.is_some() && !self.checks.convergence.is_excused(&app.name);
         let mut expected = self.scenario.sometimes.clone();
         if writes && self.apps.iter().any(owes) {
-            expected.push(Sometimes { what: Sight::WriteAcknowledged, at_least: std::num::NonZero::<u64>::MIN });
+            expected.push(Sometimes { what: Sight::WRITE_ACKNOWLEDGED, at_least: std::num::NonZero::<u64>::MIN });
         }
         for Sometimes { what, at_least } in expected {
-            let seen = counts.get(what.count()).copied().unwrap_or(0);
+            let seen = counts.get(what.count).copied().unwrap_or(0);
             if seen < at_least.get() {
-                let what =
-                    format!("{what:?} was seen {seen} times, and should be at least {at_least}: the run shows less");
+                let what = format!(
+                    "{} was seen {seen} times, and should be at least {at_least}: the run shows less",
+                    what.name
+                );
                 self.violated(Property::Sometimes, None, what);
             }
         }

@@ -49,6 +49,8 @@ pub(crate) fn ground(bug: Planted, more: &str) -> Scenario {
         | Planted::StaleRead
         | Planted::ForgottenFence
         | Planted::ClockAtApply
+        | Planted::ForgottenCall
+        | Planted::EndlessErrand
         | Planted::LostSession => five(""),
         Planted::HastyAnswer => five("[disk]\nsync_us = [2_000, 60_000]\n"),
         // Votes of one term overlap.

@@ -127,3 +127,24 @@ fn the_cut_of_the_scenario_file_is_kept() {
     println!("{}", report.to_text());
     soundness(&report);
 }
+
+/// The instance stayed where the copy had been, and refused reads in the cut (hunts, seed 2678).
+#[test]
+fn no_instance_stays_behind_when_a_copy_away_moves() {
+    let scenario = parsed(
+        r#"name = "moved"
+        duration_s = 240
+        population = [{ jurisdiction = "FR", operators = 3 }, { jurisdiction = "DE", operators = 2 }]
+        app = [{ name = "shop", home = ["FR"], away = ["DE"] }]
+        workload = { clients = 4, think_ms = 1_000, reads_per_mille = 900 }
+        fault = [
+            { at_s = 10, for_s = 45, what = "crash", who = { node = 3 } },
+            { at_s = 100, for_s = 45, what = "crash", who = { node = 4 } },
+            { at_s = 200, for_s = 30, what = "cut", who = { jurisdiction = "DE" } },
+        ]"#,
+    );
+    for seed in 1..4 {
+        let report = run(&scenario, seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+    }
+}

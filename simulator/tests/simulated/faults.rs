@@ -107,3 +107,30 @@ fn rows_say_which_fault_began_and_healed_when_and_all_that_it_touched() {
     ];
     assert_eq!([0, 1, 2, 3, 4].map(of), expected);
 }
+
+/// It never heard that its dial had failed, and so never dialled again (hunts, seed 10).
+#[test]
+fn a_dial_that_fails_while_its_node_stands_still_has_failed_when_it_goes_on() {
+    let stalls: String = (1..8).map(|turn| fault(turn * 7, 4, "stall", "who = { nodes = [0, 3] }")).collect();
+    let report = run(&five(60, &format!("[[fault]]\nat_s = 1\nwhat = \"leave\"\n{LAST}\n{stalls}")), 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+}
+
+/// It drained for ever, and the app lacked an instance (hunts, seed 2439).
+#[test]
+fn a_drain_that_ends_while_its_node_is_down_is_over_when_it_starts() {
+    let faults = fault(5, 10, "drain", LAST) + &fault(10, 10, "crash", LAST);
+    let report = run(&five(60, &format!("[[app]]\nname = \"everywhere\"\nmin = 5\n{faults}")), 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+}
+
+#[test]
+fn a_rare_state_of_the_protocol_that_is_declared_must_be_reached() {
+    let asked = "[[app]]\nname = \"guestbook\"\nvoters = 5\n[[sometimes]]\nwhat = \"member-wiped\"\n";
+    assert!(violates(&run(&five(60, asked), 1), Property::Sometimes));
+    let wipes = fault(5, 1, "wipe", LAST) + &fault(35, 1, "wipe", "who = { node = 0 }");
+    let report = run(&five(60, &format!("{asked}{wipes}")), 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+    let wrong = Scenario::parse("name = \"a\"\nsometimes = [{ what = \"member-wipd\" }]").expect_err("it is misspelt");
+    assert!(wrong.to_string().contains("did you mean \"member-wiped\"?"), "{wrong}");
+}

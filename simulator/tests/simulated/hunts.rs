@@ -28,6 +28,9 @@ fn a_planted_bug_is_found_shrunk_and_played_back() {
     let node = replayed.node.unwrap().node;
     assert!(replayed.frames.iter().all(|frame| frame.at_s <= replayed.stopped_at_s && frame.sent_s <= frame.at_s));
     assert!(replayed.frames.last().is_some_and(|frame| frame.to == node), "the last one came to the node itself");
+    let last = replayed.causes.last().expect("something showed it");
+    assert!(last.node == capsule.node && (last.at_s - capsule.at_s).abs() < 1e-3, "{last:?}");
+    assert!(replayed.causes.len() > 2 && replayed.causes.is_sorted_by(|cause, effect| cause.at_s <= effect.at_s));
     let of_another_build = Capsule { trace_hash: "0".into(), ..read.clone() };
     assert_eq!(replay(&of_another_build, None, None).same, Some(false));
     let before = replay(&read, Some(capsule.at_s - 1.0), Some(0));

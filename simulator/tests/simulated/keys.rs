@@ -135,3 +135,23 @@ fn a_node_that_offers_two_things_at_once_is_known_to_all_for_a_liar_and_nobody_e
     assert!(known >= 12, "every node has the proof of each version it came to know: {known}\n{}", report.to_text());
     assert_eq!(report.counts["nodes_running"], 12);
 }
+
+/// One of the three was told, and published it. It took no record under its own key that it did not remember (hunts, seed 2673).
+#[test]
+fn whoever_published_a_revocation_learns_it_again_after_the_loss_of_its_disk() {
+    let scenario = parsed(
+        r#"name = "forgetful"
+        duration_s = 200
+        population = [{ jurisdiction = "FR", operators = 4 }]
+        fault = [
+            { at_s = 5, what = "revoke", who = { node = 3 } },
+            { at_s = 20, for_s = 1, what = "wipe", who = { node = 0 } },
+            { at_s = 60, for_s = 1, what = "wipe", who = { node = 1 } },
+            { at_s = 100, for_s = 1, what = "wipe", who = { node = 2 } },
+        ]"#,
+    );
+    for seed in 1..4 {
+        let report = run(&scenario, seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+    }
+}

@@ -26,7 +26,7 @@ use crate::{
   bocage sim hunt --seeds 1000
   bocage sim hunt lab.toml --seeds 200      the nodes, apps and liars of lab.toml, and random faults besides its own
 
-Exit codes: 0 nothing was violated, 1 something was, 2 the scenario cannot be run.")]
+Exit codes: 0 nothing was violated, 1 something was, or 2,000 random seeds never saw what must be seen sometimes, 2 the scenario cannot be run.")]
 pub(crate) struct Hunt {
     /// Hunt in this experiment instead of random cells
     #[arg(value_name = "SCENARIO.toml")]
@@ -72,7 +72,7 @@ impl Hunt {
             failed.capsule_file = Some(file.display().to_string());
         }
         say::to_stdout(&if at.say.is_json() { hunted.to_json() + "\n" } else { hunted.to_text() });
-        Ok(ExitCode::from(u8::from(hunted.violations > 0)))
+        Ok(ExitCode::from(u8::from(hunted.violations > 0 || hunted.blind)))
     }
 }
 

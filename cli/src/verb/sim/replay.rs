@@ -11,8 +11,8 @@ use crate::{
     say,
 };
 
-/// Plays a failing run back until what failed, or until a moment, and shows a node as it was then and the frames that led
-/// there: the one that --node gives by its number, else the one that the violation is about. With --seed it plays the run
+/// Plays a failing run back until what failed, or until a moment, and shows the chain of causes that led there, and a node
+/// as it was then: the one that --node gives by its number, else the one that the violation is about. With --seed it plays the run
 /// of a scenario, for what is odd and violates nothing.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -1,14 +1,14 @@
 //! What a leader does for those who read away, once its voters are whole: one copy under each law that the policy calls away, and
-//! an instance beside it. Decided, like all mending, by a pure function of the agreed state and of what the leader sees.
+//! an instance beside it and nowhere else there. Decided, like all mending, by a pure function of the agreed state and of what the leader sees.
 //!
 //! A copy that merely cannot be reached is left alone, for a cut is what it is there for; one whose node is called down is
 //! replaced by another under the same law, if one is found: where the whole of it is cut off there is none.
 use std::collections::BTreeSet;
 
-use super::mend::{Seen, Step};
+use super::mend::{Seen, Step, end_lease};
 use crate::{
     cell::{
-        Evidence, Member, Need, State,
+        Evidence, InstanceState, LeaseInfo, Member, Need, State,
         state::{COPIES_MAX, RULES_OF_CUT},
     },
     id::ReplicaId,
@@ -31,7 +31,8 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
             None if state.copies().any(|copy| copy.jurisdiction == law) => None,
             None => Some(Step::Seek(Need::copy(law, None))),
             Some(copy) if is_lost(seen, copy) => Some(Step::Seek(Need::copy(law, Some(copy.replica)))),
-            Some(copy) => wants_instance(state, seen, copy).then(|| Step::Seek(Need::beside(law, copy.node))),
+            Some(copy) if wants_instance(state, seen, copy) => Some(Step::Seek(Need::beside(law, copy.node))),
+            Some(copy) => left_behind(state, seen, copy).map(|lease| end_lease(lease, Evidence::Policy)),
         });
     }
     steps.extend(ended);
@@ -72,6 +73,21 @@ fn wants_instance(state: &State, seen: &Seen<'_>, copy: &Member) -> bool {
         && !seen.is_unlinked(copy.node)
         && state.leases().count() < scale.max as usize
         && state.leases().all(|lease| lease.node != copy.node)
+}
+
+/// An instance under the law of a copy that has no replica beside it, and so would refuse reads in a cut, once the one beside the copy serves.
+fn left_behind<'a>(state: &'a State, seen: &Seen<'_>, copy: &Member) -> Option<&'a LeaseInfo> {
+    let serves = |lease: &LeaseInfo| lease.node == copy.node && lease.state == InstanceState::Running;
+    let may_go = state.leases().any(serves)
+        && !seen.is_unlinked(copy.node)
+        && state.leases().count() > state.policy().scale.min as usize;
+    // One that drains lets go by itself.
+    let is_alone = |lease: &&LeaseInfo| {
+        lease.jurisdiction == copy.jurisdiction
+            && state.replica_of(lease.node).is_none()
+            && seen.drains(state, lease.node).is_none()
+    };
+    state.leases().find(is_alone).filter(|_| may_go)
 }
 
 #[cfg(test)]

@@ -52,6 +52,10 @@ impl Clocks {
         self.distrusted.is_some_and(|it| it.leader == leader && it.term == term && now < it.until)
     }
 
+    pub(super) fn distrusts_anybody(&self, now: Instant) -> bool {
+        self.distrusted.is_some_and(|it| now < it.until)
+    }
+
     fn refuses_since(&self, now: Instant) -> Option<Instant> {
         self.distrusted.filter(|it| now < it.until + REFUSED_MAX).map(|it| it.since)
     }

@@ -29,6 +29,10 @@ const AS_MEMBER: &[u8] = b"as a member";
 /// Whoever hears no leader for so long, or for two election timeouts if that is more, asks, and again after as long.
 const ASK_AFTER: Duration = Duration::from_secs(5);
 
+/// A newcomer that has no state yet knows nobody to ask, and nobody tells it that another came instead: it ends when it has heard no leader
+/// for so long. It has promised nothing.
+const NEWCOMER_SILENCE_MAX: Duration = Duration::from_secs(45);
+
 /// Whether a message asks who leads, and whether the sender still belongs.
 pub(crate) fn asks_who_leads(message: &RaftMessage) -> bool {
     message.kind == letter::REQUEST_PRE_VOTE && message.context.0 == AM_I_A_MEMBER
@@ -45,10 +49,20 @@ impl Replica {
     /// One tick of a replica that may hear no leader.
     pub(super) fn tick_farewell(&mut self) {
         let heard = self.contact.led().max(Some(self.asked_who_leads));
-        let silent = heard.is_some_and(|heard| self.now.instant.since(heard) >= self.ask_after());
-        if silent && !self.is_leader() && self.fetching.is_none() {
-            self.ask_who_leads();
+        let silence = heard.map_or(Duration::ZERO, |heard| self.now.instant.since(heard));
+        if self.is_leader() || self.fetching.is_some() || self.stopped.is_some() {
+            return;
         }
+        match self.state {
+            Some(_) if silence >= self.ask_after() => self.ask_who_leads(),
+            None if silence >= NEWCOMER_SILENCE_MAX => self.end(),
+            Some(_) | None => {}
+        }
+    }
+
+    /// Whether a leader has spoken to it, and it has no state yet.
+    pub(crate) const fn is_being_brought_in(&self) -> bool {
+        self.state.is_none() && self.contact.led().is_some()
     }
 
     fn ask_after(&self) -> Duration {

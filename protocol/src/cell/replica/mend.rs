@@ -145,7 +145,7 @@ fn mend_leases(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
     let counts = |lease: &LeaseInfo| state.rules() < RULES_OF_CUT || state.policy().is_home(lease.jurisdiction);
     for lease in state.leases() {
         if let Some(evidence) = seen.ends(state, lease) {
-            steps.push(end(lease, evidence));
+            steps.push(end_lease(lease, evidence));
             continue;
         }
         held += 1;
@@ -162,7 +162,7 @@ fn mend_leases(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
         }
     }
     if state.removed().is_some() {
-        steps.extend(unwanted.into_iter().map(|lease| end(lease, Evidence::Policy)));
+        steps.extend(unwanted.into_iter().map(|lease| end_lease(lease, Evidence::Policy)));
         return;
     }
     // An app that served from a draining node goes on serving, whatever its lower bound. What stands there may exceed the upper
@@ -173,10 +173,10 @@ fn mend_leases(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
         return;
     }
     // Those that failed make room once enough others live, or when there is no room for another try.
-    steps.extend(unwanted.iter().map(|lease| end(lease, Evidence::Policy)));
+    steps.extend(unwanted.iter().map(|lease| end_lease(lease, Evidence::Policy)));
     if serving >= enough {
         let drained = |(lease, draining): &(&LeaseInfo, &Draining)| {
-            end(lease, Evidence::Drain(Box::new(draining.presence.clone())))
+            end_lease(lease, Evidence::Drain(Box::new(draining.presence.clone())))
         };
         let let_go = |(lease, _): &&(&LeaseInfo, &Draining)| {
             let idle = lease.state != InstanceState::Running && seen.stamp > lease.renewed + LET_GO_FOR;
@@ -188,10 +188,10 @@ fn mend_leases(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
     let stays = |lease: &&LeaseInfo| seen.lives(lease) && seen.drains(state, lease.node).is_none();
     let living: Vec<&LeaseInfo> = state.leases().filter(stays).collect();
     let surplus = held.saturating_sub(max).min(live.saturating_sub(min));
-    steps.extend(living.into_iter().rev().take(surplus).map(|lease| end(lease, Evidence::Policy)));
+    steps.extend(living.into_iter().rev().take(surplus).map(|lease| end_lease(lease, Evidence::Policy)));
 }
 
-fn end(lease: &LeaseInfo, evidence: Evidence) -> Step {
+pub(super) fn end_lease(lease: &LeaseInfo, evidence: Evidence) -> Step {
     Step::End { instance: lease.instance, generation: lease.generation, evidence }
 }
 

@@ -39,6 +39,7 @@ mod capturing;
 mod recovering;
 mod returning;
 mod fresh;
+mod properties;
 #[cfg(test)]
 mod tests;
 

@@ -388,6 +388,24 @@ fn what_a_disk_lost_comes_back_from_others() {
     world.all_count(4);
 }
 
+/// It named itself at nothing, and the others dropped all that it said of what it has, for ever (hunts, seed 416).
+#[test]
+fn who_has_never_written_is_heard_after_its_disk_rotted() {
+    let mut world = World::new();
+    world.add(1);
+    world.restart(0, 1, &Rot { unnamed: 1, ..Rot::default() });
+    world.pass(Duration::from_secs(5));
+    world.cut(0, 1);
+    world.cut(0, 2);
+    world.add(1);
+    world.heal();
+    world.pass(Duration::from_secs(10));
+    world.all_count(2);
+    world.sent = 0;
+    world.pass(Duration::from_hours(1));
+    assert_eq!(world.sent, 0);
+}
+
 #[test]
 fn a_newcomer_that_can_ask_nobody_serves_after_a_while() {
     let mut world = World::new();
