@@ -191,7 +191,7 @@ pub fn decide(
     if let Some(age) = proven.filter(|age| *age <= policy.max_staleness) {
         return Decision::Here { age, stale: false };
     }
-    let age = proven.or_else(|| copy.map(|copy| by_clocks(now.wall, copy.stamped)));
+    let age = proven.or_else(|| by_clocks(now.wall, copy?.stamped));
     match age.filter(|age| *age <= policy.cut.stale_for_max) {
         Some(age) if cut => Decision::Here { age, stale: true },
         Some(_) if policy.cut.away == AwayInCut::Stale => Decision::HomeFirst,
@@ -199,10 +199,13 @@ pub fn decide(
         _ => {
             let detail = match (copy, age) {
                 (None, _) => "home cannot be reached from here, and there is no copy here that could answer".to_owned(),
-                (Some(_), age) => format!(
+                (Some(_), None) => {
+                    "home cannot be reached from here, and the copy here may be of any age: this node's clock is behind it".to_owned()
+                }
+                (Some(_), Some(age)) => format!(
                     "home cannot be reached from here, and the copy here may be {} s old: the app's policy lets it answer for {} s \
                      ([cut] stale_for_max)",
-                    age.unwrap_or_default().as_secs(),
+                    age.as_secs(),
                     policy.cut.stale_for_max.as_secs()
                 ),
             };
@@ -211,9 +214,9 @@ pub fn decide(
     }
 }
 
-/// How old something is that was stamped then, by the clock of another, if no clock is further off than it may be.
-fn by_clocks(wall: Timestamp, stamped: Timestamp) -> Duration {
-    wall.since(stamped) + CLOCKS_MAX
+/// How old something is that was stamped then, by the clock of another, if no clock is further off than it may be; none if one plainly is.
+fn by_clocks(wall: Timestamp, stamped: Timestamp) -> Option<Duration> {
+    (stamped <= wall + CLOCKS_MAX).then(|| wall.since(stamped) + CLOCKS_MAX)
 }
 
 #[derive(Debug)]
@@ -492,6 +495,9 @@ mod tests {
         assert_eq!(decided(&view, 100, None, false, false), here(160, true));
         assert_eq!(decided(&view, 100, None, true, false), Decision::HomeFirst, "never while home can be asked");
         assert!(matches!(decided(&view, 541, None, false, false), Decision::Refuse(_)));
+        let ahead = view.copy.map(|copy| Standing { stamped: WALL + Duration::from_hours(1), ..copy });
+        let by_a_wrong_clock = decided(&View { copy: ahead, ..view.clone() }, 100, None, false, false);
+        assert!(matches!(by_a_wrong_clock, Decision::Refuse(_)), "{by_a_wrong_clock:?}");
         let none = View { copy: None, ..view };
         assert!(matches!(decided(&none, 100, None, false, false), Decision::Refuse(_)));
         assert_eq!(decided(&none, 100, None, true, false), Decision::Home);

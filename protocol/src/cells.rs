@@ -49,6 +49,8 @@ const EXPECTED_MAX: usize = 4_096;
 pub enum Input {
     /// Start the replica that this genesis gives to this node. Answered by `Opened`.
     Found(Box<CellGenesis>),
+    /// Whether a founded replica of this cell is here. Answered by `Opened`.
+    Confirm(CellId),
     /// A leader of this cell may bring this node in.
     Expect(CellId),
     /// To one replica; dropped when there is none.
@@ -97,7 +99,7 @@ pub enum Input {
         /// Records of verdicts.
         evidence: Vec<Signed<RecordBody>>,
     },
-    /// A node says that it drains, or does not any more: for the replicas that have a member or a lease there.
+    /// A node says that it drains, or does not any more, or its presence has ended: for the replicas that have a member or a lease there.
     Drain {
         /// Which.
         node: NodeId,
@@ -527,13 +529,24 @@ impl Cells {
         self.outbox.push(Output::Of { cell, output: CellOutput::Send { to, message } });
     }
 
+    fn has(&self, cell: CellId) -> bool {
+        self.open.contains_key(&cell) || self.resting.contains_key(&cell)
+    }
+
+    /// One that is being founded is answered for when it is durable.
+    fn confirm(&mut self, cell: CellId) {
+        if !self.founding.contains(&cell) {
+            let detail =
+                "this host's grant for this cell is used up or void, or it has started anew since: deploy again";
+            let result = if self.has(cell) { Ok(()) } else { Err(Refusal::definite(Code::Expired, detail)) };
+            self.outbox.push(Output::Opened { cell, result });
+        }
+    }
+
     fn found(&mut self, now: Now, genesis: &CellGenesis) {
         let cell = genesis.cell();
-        if self.open.contains_key(&cell) || self.resting.contains_key(&cell) {
-            if !self.founding.contains(&cell) {
-                self.outbox.push(Output::Opened { cell, result: Ok(()) });
-            }
-            return;
+        if self.has(cell) {
+            return self.confirm(cell);
         }
         let seed = self.seed.split_for("cell", &cell.0);
         match Replica::found(self.config.clone(), seed, self.identity.clone(), genesis, now) {
@@ -649,6 +662,7 @@ impl Machine for Cells {
         self.outbox.begin_step();
         match input {
             Input::Found(genesis) => self.found(now, &genesis),
+            Input::Confirm(cell) => self.confirm(cell),
             Input::Expect(cell) => self.expect(now, cell),
             Input::To { cell, input } => self.hand(now, cell, *input),
             Input::Received { from, cell, message } => self.received(now, from, cell, message),

@@ -1,6 +1,9 @@
 //! A node that its operator empties: it offers nothing, says so in its presence, and cells take over what it holds. What is
 //! left, and whether the node may stop with that, is a pure function of what its cells say.
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use minicbor::{Decode, Encode};
 
@@ -10,6 +13,8 @@ use crate::{
     command::{DrainShown, DrainStage, HeldShown, Terms},
     id::{CellId, NodeId, RequestId},
     machine::{Deadline, Machine, Outbox},
+    refusal::{Code, Refusal},
+    store::DiskFault,
     time::{Now, Timestamp},
 };
 
@@ -43,12 +48,19 @@ struct Drain {
 /// Input of the departure.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Input {
-    /// The operator wants the node emptied, or with `None` no more. Answered by `Done`.
+    /// The operator wants the node emptied, or with `None` no more. It holds at once, and is answered by `Done` when it is kept.
     Order {
         /// Whose.
         request: RequestId,
         /// What.
         order: Option<Order>,
+    },
+    /// The answer to `Keep`.
+    Kept {
+        /// Whose order.
+        request: RequestId,
+        /// Why it is not durable.
+        result: Result<(), DiskFault>,
     },
     /// The operator changes what the node offers.
     Terms(Option<Terms>),
@@ -57,8 +69,10 @@ pub enum Input {
 /// Output of the departure.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Output {
-    /// Keep under this key, or forget.
+    /// Keep under this key, or forget. Answered by `Kept`.
     Keep {
+        /// For whose order.
+        request: RequestId,
         /// Its key.
         key: Blob,
         /// Replaces the one before.
@@ -68,8 +82,13 @@ pub enum Output {
     Drains(Option<Timestamp>),
     /// What the node offers from now on: nothing while it drains.
     Offers(Option<Terms>),
-    /// An order was taken.
-    Done(RequestId),
+    /// What became of an order.
+    Done {
+        /// Whose.
+        request: RequestId,
+        /// Why it may not outlast this process.
+        result: Result<(), Refusal>,
+    },
 }
 
 /// See the module.
@@ -98,14 +117,14 @@ impl Departure {
         self.outbox.push(Output::Offers(self.terms.filter(|_| self.drain.is_none())));
     }
 
-    fn order(&mut self, now: Now, order: Option<Order>) {
+    fn order(&mut self, now: Now, request: RequestId, order: Option<Order>) {
         let since = self.drain.map_or(now.wall, |drain| drain.since);
         self.drain = order.map(|Order { within, as_crash }| Drain {
             since,
             deadline: now.wall + within.min(DRAIN_MAX),
             as_crash,
         });
-        self.outbox.push(Output::Keep { key: KEPT.into(), value: self.drain.as_ref().map(codec::encode) });
+        self.outbox.push(Output::Keep { request, key: KEPT.into(), value: self.drain.as_ref().map(codec::encode) });
         self.tell();
     }
 
@@ -128,7 +147,7 @@ impl Departure {
         now: Timestamp,
         me: NodeId,
         cells: impl Iterator<Item = &'a Description>,
-        replicas: &[CellId],
+        replicas: &BTreeSet<CellId>,
         down: impl Fn(NodeId) -> bool,
     ) -> DrainShown {
         let held = cells.filter_map(|cell| held(cell, me, replicas.contains(&cell.cell), &down));
@@ -184,9 +203,11 @@ impl Machine for Departure {
     fn handle_input(&mut self, now: Now, input: Input) {
         self.outbox.begin_step();
         match input {
-            Input::Order { request, order } => {
-                self.order(now, order);
-                self.outbox.push(Output::Done(request));
+            Input::Order { request, order } => self.order(now, request, order),
+            Input::Kept { request, result } => {
+                let lost = |fault| format!("this holds only until the node stops, for its disk failed: {fault}");
+                let result = result.map_err(|fault| Refusal::indefinite(Code::DiskFailed, lost(fault)));
+                self.outbox.push(Output::Done { request, result });
             }
             Input::Terms(terms) => {
                 self.terms = terms;
@@ -235,7 +256,7 @@ mod tests {
     }
 
     fn stage(departure: &Departure, at: Timestamp, me: NodeId, cell: &Description, down: &[NodeId]) -> DrainStage {
-        departure.progress(at, me, [cell].into_iter(), &[], |node| down.contains(&node)).stage
+        departure.progress(at, me, [cell].into_iter(), &BTreeSet::new(), |node| down.contains(&node)).stage
     }
 
     #[test]
@@ -261,7 +282,7 @@ mod tests {
         let order = Some(Order { within: Duration::from_mins(1), as_crash: false });
         departure.handle_input(now, Input::Order { request: RequestId(1), order });
         let said: Vec<Output> = std::iter::from_fn(|| departure.poll_output()).collect();
-        let Output::Keep { key, value: Some(value) } = said[0].clone() else { panic!("{said:?}") };
+        let Output::Keep { key, value: Some(value), .. } = said[0].clone() else { panic!("{said:?}") };
         assert_eq!(said[1..3], [Output::Drains(Some(NOW)), Output::Offers(None)]);
 
         let mut again = Departure::open(&BTreeMap::from([(key, value)]), Some(terms));
@@ -269,6 +290,21 @@ mod tests {
         assert_eq!(said, [Output::Drains(Some(NOW)), Output::Offers(None)]);
         again.handle_input(now, Input::Order { request: RequestId(2), order: None });
         let said: Vec<Output> = std::iter::from_fn(|| again.poll_output()).collect();
-        assert_eq!(said[1..], [Output::Drains(None), Output::Offers(Some(terms)), Output::Done(RequestId(2))]);
+        assert_eq!(said[1..], [Output::Drains(None), Output::Offers(Some(terms))]);
+    }
+
+    #[test]
+    fn an_order_is_answered_when_it_is_durable_or_never_will_be() {
+        let mut departure = Departure::open(&BTreeMap::new(), None);
+        let mut answers = |input| {
+            departure.handle_input(Now::default(), input);
+            let said = std::iter::from_fn(|| departure.poll_output());
+            let answers = said.filter_map(|it| if let Output::Done { result, .. } = it { Some(result) } else { None });
+            answers.map(|result| result.map_err(|refusal| refusal.code)).collect::<Vec<_>>()
+        };
+        let request = RequestId(1);
+        assert_eq!(answers(Input::Order { request, order: None }), []);
+        assert_eq!(answers(Input::Kept { request, result: Ok(()) }), [Ok(())]);
+        assert_eq!(answers(Input::Kept { request, result: Err(DiskFault::Full) }), [Err(Code::DiskFailed)]);
     }
 }

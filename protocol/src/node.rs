@@ -16,11 +16,13 @@ mod fetches;
 mod herald;
 mod loading;
 mod loss;
+mod placing;
 mod properties;
 mod roll;
 mod status;
 mod ties;
 mod wiring;
+mod writing;
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -31,13 +33,12 @@ use self::{
 use crate::{
     agenda::Timetable,
     away::{self, Away},
-    birth::{self, Goal, Host, HostInput, HostOutput, Sponsor, SponsorInput, SponsorOutput},
+    birth::{Goal, Host, HostInput, Sponsor, SponsorInput},
     caller::{self, Caller, Owner, What},
     capacity::{self, Market},
     cell,
     cells::{self, Cells},
     charter::{self, Roll},
-    codec::Blob,
     command::{Command, Reply},
     config::Config,
     context::Context,
@@ -50,7 +51,6 @@ use crate::{
     lease::{self, Leases},
     machine::{Deadline, Machine, Outbox},
     membership::{self, Membership},
-    notice::Notice,
     random::Seed,
     reach::{self, Reach, Wanter},
     record::{Keyring, Kind, Shared},
@@ -246,30 +246,8 @@ impl Node {
                 }
             }
             Input::Link { peer, change } => self.hand(HandOver::Reach(reach::Input::Link { peer, change })),
-            Input::Persisted(write) => {
-                for (writer, write) in self.writes.persisted(write) {
-                    self.hand(match writer {
-                        Writer::Replica(cell) => HandOver::Cells(cells::Input::Persisted { cell, write }),
-                        Writer::Stores(cell) => HandOver::Converge(converge::Input::Persisted { cell, write }),
-                    });
-                }
-            }
-            Input::PersistFailed(write, fault) => {
-                for (writer, write) in self.writes.failed(write) {
-                    let fault = fault.clone();
-                    self.hand(match writer {
-                        Writer::Replica(cell) => {
-                            let input = Box::new(cell::Input::PersistFailed(write, fault));
-                            HandOver::Cells(cells::Input::To { cell, input })
-                        }
-                        Writer::Stores(cell) => HandOver::Converge(converge::Input::PersistFailed { cell, fault }),
-                    });
-                }
-                if self.disk_failed.is_none() {
-                    self.disk_failed = Some(fault.clone());
-                    self.outbox.push(Output::Notice(Notice::DiskFailed(fault)));
-                }
-            }
+            Input::Persisted(write) => self.on_persisted(write),
+            Input::PersistFailed(write, fault) => self.on_persist_failed(write, fault),
             Input::Loaded { read, result } => self.on_loaded(read, result),
             Input::Reading(_) => {}
             Input::Transferred { id, result } => self.on_transferred(id, result.ok()),
@@ -335,25 +313,6 @@ impl Node {
             Frame::Mark(mark) => self.hand(HandOver::Cells(cells::Input::Mark { from, mark })),
             Frame::Converge { cell, message } => {
                 self.hand(HandOver::Converge(converge::Input::Received { from, cell, message }));
-            }
-        }
-    }
-
-    /// A frame of placing, from another node or from this one: to the host if it asks, to the sponsor if it answers.
-    fn on_birth(&mut self, from: NodeId, message: birth::Message) {
-        use birth::Message;
-        match message {
-            Message::Candidates { context, ask } => {
-                self.send(from, Frame::Birth(Message::naming(context.request, self.market.answer(&ask))));
-            }
-            Message::Grant { .. } | Message::Store { .. } | Message::Found { .. } => {
-                self.hand(HandOver::Host(HostInput::Received { from, message }));
-            }
-            Message::CandidatesFound { .. }
-            | Message::Granted { .. }
-            | Message::Stored { .. }
-            | Message::Founded { .. } => {
-                self.hand(HandOver::Sponsor(SponsorInput::Received { from, message }));
             }
         }
     }
@@ -487,6 +446,10 @@ impl Node {
                     self.hand(HandOver::Roll(charter::Input::Expired(record)));
                 } else if record.body.kind == Kind::BINDING {
                     self.hand(HandOver::Router(route::Input::Expired(record)));
+                } else if record.body.kind == Kind::PRESENCE {
+                    let node = NodeId(record.signer().0);
+                    self.hand(HandOver::Reach(reach::Input::Relays { peer: node, willing: false }));
+                    self.hand(HandOver::Cells(cells::Input::Drain { node, presence: None }));
                 }
             }
             membership::Output::Verdict { about, state, evidence } => {
@@ -651,49 +614,6 @@ impl Node {
         }
     }
 
-    fn on_host(&mut self, output: HostOutput) {
-        match output {
-            HostOutput::Send { to, message } => self.send(to, Frame::Birth(message)),
-            HostOutput::Fetch { from, content, size_bytes } => self.fetch(Fetcher::Host, from, content, size_bytes),
-            HostOutput::Hint(place) => self.hint(place.node, place.addresses),
-            HostOutput::Open(genesis) => self.hand(HandOver::Cells(cells::Input::Found(genesis))),
-            HostOutput::Host(description) => {
-                let description = (*description).into();
-                self.hand(HandOver::Leases(lease::Input::Described { description, local: false }));
-            }
-            HostOutput::Expect(cell) => self.hand(HandOver::Cells(cells::Input::Expect(cell))),
-            HostOutput::Look(cell) => self.hand(HandOver::Leases(lease::Input::Granted(cell))),
-        }
-    }
-
-    fn on_sponsor(&mut self, output: SponsorOutput) {
-        match output {
-            SponsorOutput::AskHere { request, ask } => {
-                let named = self.market.answer(&ask);
-                self.hand(HandOver::Sponsor(SponsorInput::Candidates { request, named }));
-            }
-            SponsorOutput::Introduce { request, operators } => {
-                let credentials = self.roll.credentials(operators);
-                self.hand(HandOver::Sponsor(SponsorInput::Introduced { request, credentials }));
-            }
-            SponsorOutput::Send { to, addresses, message } => {
-                self.hint(to, addresses);
-                self.send(to, Frame::Birth(message));
-            }
-            SponsorOutput::Call { call, context, cell, what } => {
-                self.call(Owner::Sponsor(call), context, cell, what);
-            }
-            SponsorOutput::Submit { context, cell, command } => {
-                self.call(Owner::Person(context.request), context, cell, What::Submit(command));
-            }
-            SponsorOutput::Found { cell, need, found } => {
-                let input = Box::new(cell::Input::Found { need, found: found.map(Box::new) });
-                self.hand(HandOver::Cells(cells::Input::To { cell, input }));
-            }
-            SponsorOutput::Reply { request, result } => self.reply(request, result),
-        }
-    }
-
     fn on_router(&mut self, output: route::Output) {
         match output {
             route::Output::Send { to, message } => self.send(to, Frame::Route(message)),
@@ -740,15 +660,6 @@ impl Node {
 
     fn want(&mut self, by: Wanter, peer: NodeId, wanted: bool) {
         self.hand(HandOver::Reach(reach::Input::Want { by, peer, addresses: Vec::new(), wanted }));
-    }
-
-    fn keep(&mut self, key: Blob, value: Option<Blob>) {
-        let op = match value {
-            Some(value) => StoreOp::Put { key, value },
-            None => StoreOp::Delete { key },
-        };
-        let write = self.writes.number();
-        self.outbox.push(Output::Persist { write, batch: WriteBatch { ops: vec![op] } });
     }
 
     fn hand(&mut self, hand_over: HandOver) {

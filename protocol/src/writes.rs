@@ -2,7 +2,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::{
-    id::{CellId, WriteId},
+    id::{CellId, RequestId, WriteId},
     property::{Properties, Witness},
 };
 
@@ -13,6 +13,8 @@ pub enum Writer {
     Replica(CellId),
     /// The converging stores of this cell's app.
     Stores(CellId),
+    /// This order of the operator's, to drain or to end that.
+    Order(RequestId),
 }
 
 /// Writes on their way to the disk, oldest first. As many as the parts have under way: each part bounds its own.

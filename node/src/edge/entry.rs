@@ -99,15 +99,18 @@ impl Entry {
                         Tried::Answered(response) => return response,
                         Tried::Failed { perhaps_done, why } => {
                             attempt.tried.push(target.instance);
+                            // That a later instance has not done it says nothing of an earlier one.
+                            if perhaps_done || !attempt.perhaps_done {
+                                last = Some(why);
+                            }
                             attempt.perhaps_done |= perhaps_done;
-                            last = Some(why);
                         }
                     }
                 }
                 Decision::Resolve => {
                     let ask = Ask { trace, ..Ask::within(Duration::from_secs(5)) };
                     if let Err(refusal) = self.node.ask(ask, Command::Resolve { host: host.clone() }).await {
-                        return problem(&refusal);
+                        return problem(&attempt.ends_with(refusal));
                     }
                     attempt.resolved = true;
                 }

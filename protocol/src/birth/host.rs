@@ -14,7 +14,6 @@ use crate::{
         state::{LEASE, RULES_MAX, RULES_OF_CREDENTIALS},
     },
     command::Terms,
-    context::WireContext,
     id::{CellId, ContentHash, MeshId, NodeId, RequestId, TenantId},
     identity::{Admitted, NodeIdentity},
     machine::{Deadline, Machine, Outbox},
@@ -24,7 +23,7 @@ use crate::{
     record::Keyring,
     refusal::{Code, Refusal},
     resources::Resources,
-    time::{Instant, Now},
+    time::{Instant, Now, Timestamp},
 };
 
 /// A grant that was not used by then is void: long enough for bytes to be placed on a slow line.
@@ -36,8 +35,21 @@ const LOOK_AFTER: Duration = Duration::from_millis(500);
 const GRANTS_MAX: usize = 4_096;
 /// Contents being fetched for others; one more is refused.
 const STORES_MAX: usize = 256;
+/// So many wait for one of them; one more is refused.
+const ASKERS_MAX: usize = 256;
 /// The largest content that is stored for anybody.
 const CONTENT_BYTES_MAX: u64 = 256 << 20;
+
+/// Bytes that a sponsor wants stored. Who names another holder or size does not wait for these: a slow holder delays nobody but his own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Consignment {
+    /// Which.
+    pub content: ContentHash,
+    /// How many at most.
+    pub size_bytes: u64,
+    /// Who has them.
+    pub holder: NodeId,
+}
 
 /// Input of the host.
 #[derive(Clone, Debug, PartialEq)]
@@ -60,7 +72,7 @@ pub enum Input {
     /// Bytes asked for with `Fetch` are on disk here, or are not to be had from there.
     Fetched {
         /// Which.
-        content: ContentHash,
+        what: Consignment,
         /// Here now.
         here: bool,
     },
@@ -88,14 +100,14 @@ pub enum Output {
         /// Who may have them.
         from: NodeId,
         /// Which.
-        content: ContentHash,
-        /// How many at most.
-        size_bytes: u64,
+        what: Consignment,
     },
     /// A node that this one is about to need is said to be there.
     Hint(Place),
     /// Start the replica that this genesis gives to this node. Answered by `Opened`.
     Open(Box<CellGenesis>),
+    /// A genesis came again, or too late: whether its replica is here. Answered by `Opened`.
+    Confirm(CellId),
     /// This genesis gives a lease to this node.
     Host(Box<Description>),
     /// A leader of this cell may soon bring this node in as a learner.
@@ -107,14 +119,14 @@ pub enum Output {
 #[derive(Debug)]
 struct Granted {
     at: Instant,
+    /// As the grants say: what tells them from others of the same purpose.
+    expires: Timestamp,
     purpose: ContentHash,
     resources: Resources,
 }
 
 #[derive(Debug)]
 struct Storing {
-    size_bytes: u64,
-    holder: NodeId,
     /// The holder was asked; else only this node's own store was.
     asked_holder: bool,
     /// Who waits for the receipt.
@@ -130,7 +142,7 @@ pub struct Host {
     used: Resources,
     /// Oldest first, so that they expire in order.
     granted: VecDeque<Granted>,
-    storing: BTreeMap<ContentHash, Storing>,
+    storing: BTreeMap<Consignment, Storing>,
     /// Foundings that wait for their replica to be durable.
     opening: BTreeMap<CellId, Vec<(NodeId, RequestId)>>,
     keyring: Arc<Keyring>,
@@ -186,7 +198,8 @@ impl Host {
         let held = self.granted.iter().fold(self.used, |sum, granted| sum.plus(&granted.resources));
         let prices = accept(self.terms.as_ref(), &held, roles, tenant)?;
         let resources = roles.iter().fold(Resources::default(), |sum, (_, need)| sum.plus(need));
-        self.granted.push_back(Granted { at: now.instant, purpose, resources });
+        let expires = now.wall + GRANT_LIFETIME;
+        self.granted.push_back(Granted { at: now.instant, expires, purpose, resources });
         if roles.iter().any(|(role, _)| *role == Role::Learn) {
             self.outbox.push(Output::Expect(CellId(purpose.0)));
         }
@@ -194,7 +207,6 @@ impl Host {
             self.look_at(purpose, now.instant + LOOK_AFTER);
         }
         let node = self.identity.node();
-        let expires = now.wall + GRANT_LIFETIME;
         let grant = |((role, resources), price_per_hour): (&(Role, Resources), u64)| {
             let (role, resources) = (*role, *resources);
             let rules = Some(RULES_MAX);
@@ -216,37 +228,34 @@ impl Host {
         }
     }
 
-    fn store(&mut self, from: NodeId, context: &WireContext, content: ContentHash, size_bytes: u64, holder: NodeId) {
-        let asker = (from, context.request);
-        if let Some(storing) = self.storing.get_mut(&content) {
-            storing.askers.push(asker);
-            return;
-        }
-        if size_bytes > CONTENT_BYTES_MAX || self.storing.len() >= STORES_MAX {
+    fn store(&mut self, from: NodeId, request: RequestId, what: Consignment) {
+        let has_room = match self.storing.get(&what) {
+            Some(storing) => storing.askers.len() < ASKERS_MAX,
+            None => what.size_bytes <= CONTENT_BYTES_MAX && self.storing.len() < STORES_MAX,
+        };
+        if !has_room {
             let detail = format!(
-                "a host stores {STORES_MAX} contents of at most {CONTENT_BYTES_MAX} bytes at a time; this one has \
-                 {size_bytes}"
+                "a host stores {STORES_MAX} contents of at most {CONTENT_BYTES_MAX} bytes at a time, each for {ASKERS_MAX} \
+                 who ask; this one has {} bytes",
+                what.size_bytes
             );
-            let result = Err(Refusal::definite(Code::Full, detail));
-            self.answer(from, Message::Stored { request: context.request, result });
-            return;
+            return self.answer(from, Message::Stored { request, result: Err(Refusal::definite(Code::Full, detail)) });
         }
-        let storing = Storing { size_bytes, holder, asked_holder: false, askers: vec![asker] };
-        self.storing.insert(content, storing);
-        self.outbox.push(Output::Fetch { from: self.identity.node(), content, size_bytes });
+        let storing = self.storing.entry(what).or_insert_with(|| {
+            self.outbox.push(Output::Fetch { from: self.identity.node(), what });
+            Storing { asked_holder: false, askers: Vec::new() }
+        });
+        storing.askers.push((from, request));
     }
 
-    fn on_fetched(&mut self, now: Now, content: ContentHash, here: bool) {
-        let me = self.identity.node();
-        let Some(storing) = self.storing.get_mut(&content) else { return };
-        if !here && !storing.asked_holder && storing.holder != me {
+    fn on_fetched(&mut self, now: Now, what: Consignment, here: bool) {
+        let (me, Consignment { content, size_bytes, holder }) = (self.identity.node(), what);
+        let Some(storing) = self.storing.get_mut(&what) else { return };
+        if !here && !storing.asked_holder && holder != me {
             storing.asked_holder = true;
-            let (from, size_bytes) = (storing.holder, storing.size_bytes);
-            self.outbox.push(Output::Fetch { from, content, size_bytes });
-            return;
+            return self.outbox.push(Output::Fetch { from: holder, what });
         }
-        let Some(storing) = self.storing.remove(&content) else { return };
-        let size_bytes = storing.size_bytes;
+        let Some(storing) = self.storing.remove(&what) else { return };
         let receipt = here.then(|| self.identity.seal(&Receipt { content, size_bytes, node: me, stored: now.wall }));
         for (to, request) in storing.askers {
             let why = || Refusal::definite(Code::NotFound, "the bytes could not be fetched from their holder");
@@ -302,7 +311,18 @@ impl Host {
         Ok(())
     }
 
-    fn found(&mut self, from: NodeId, request: RequestId, genesis: Box<CellGenesis>, places: &[Place]) {
+    /// Whether a genesis rests on a grant that this process gave, and that has founded nothing yet. Whoever holds a genesis can show it
+    /// for ever: to a node that has lost its disk since, it would give its old vote back, with an empty log.
+    fn is_granted(&self, now: Now, genesis: &CellGenesis) -> bool {
+        let grants = genesis.voters.iter().chain(&genesis.instances).filter_map(|founder| founder.grant.open().ok());
+        let is_out = |grant: Grant| {
+            let mut out = self.granted.iter().filter(|granted| now.instant < granted.at + GRANT_LIFETIME);
+            out.any(|granted| (granted.purpose, granted.expires) == (grant.purpose, grant.expires))
+        };
+        grants.filter(|grant| grant.node == self.identity.node()).any(is_out)
+    }
+
+    fn found(&mut self, now: Now, from: NodeId, request: RequestId, genesis: Box<CellGenesis>, places: &[Place]) {
         let me = self.identity.node();
         let state = match State::found(&genesis) {
             Ok(state) if genesis.mesh == self.mesh => state,
@@ -315,25 +335,35 @@ impl Host {
         if let Err(refusal) = self.heed(&genesis).and_then(|()| self.heed_charter(&genesis, &state)) {
             return self.answer(from, Message::Founded { request, result: Err(refusal) });
         }
+        let (cell, description) = (state.cell(), state.description());
+        let (has_replica, has_lease) =
+            (state.replica_of(me).is_some(), description.leases.iter().any(|it| it.node == me));
+        if has_replica {
+            self.opening.entry(cell).or_default().push((from, request));
+        } else {
+            self.answer(from, Message::Founded { request, result: Ok(()) });
+        }
+        if !self.is_granted(now, &genesis) {
+            // It starts nothing. Whether a lease holds, its cell knows.
+            if has_replica {
+                self.outbox.push(Output::Confirm(cell));
+            } else if has_lease {
+                self.outbox.push(Output::Look(cell));
+            }
+            return;
+        }
         let purpose = ContentHash(genesis.release.hash());
         self.granted.retain(|granted| granted.purpose != purpose);
         self.agenda.set(purpose, None);
-        let cell = state.cell();
-        let description = state.description();
         let members = description.members.iter().map(|member| member.node);
         let founders: BTreeSet<NodeId> = members.chain(description.leases.iter().map(|lease| lease.node)).collect();
-        if founders.contains(&me) {
-            let place = |node: &NodeId| places.iter().find(|place| place.node == *node && *node != me);
-            founders.iter().filter_map(place).for_each(|place| self.outbox.push(Output::Hint(place.clone())));
-        }
-        if description.leases.iter().any(|lease| lease.node == me) {
+        let place = |node: &NodeId| places.iter().find(|place| place.node == *node && *node != me);
+        founders.iter().filter_map(place).for_each(|place| self.outbox.push(Output::Hint(place.clone())));
+        if has_lease {
             self.outbox.push(Output::Host(Box::new(description)));
         }
-        if state.replica_of(me).is_some() {
-            self.opening.entry(cell).or_default().push((from, request));
+        if has_replica {
             self.outbox.push(Output::Open(genesis));
-        } else {
-            self.answer(from, Message::Founded { request, result: Ok(()) });
         }
     }
 }
@@ -358,10 +388,10 @@ impl Machine for Host {
                     self.answer(from, Message::Granted { request: context.request, result });
                 }
                 Message::Store { context, content, size_bytes, holder } => {
-                    self.store(from, &context, content, size_bytes, holder);
+                    self.store(from, context.request, Consignment { content, size_bytes, holder });
                 }
                 Message::Found { context, genesis, places } => {
-                    self.found(from, context.request, genesis, &places.unwrap_or_default());
+                    self.found(now, from, context.request, genesis, &places.unwrap_or_default());
                 }
                 Message::Candidates { .. }
                 | Message::CandidatesFound { .. }
@@ -373,7 +403,7 @@ impl Machine for Host {
             Input::Counted(admitted) => self.admitted = admitted,
             Input::Terms(terms) => self.terms = terms,
             Input::Used(used) => self.used = used,
-            Input::Fetched { content, here } => self.on_fetched(now, content, here),
+            Input::Fetched { what, here } => self.on_fetched(now, what, here),
             Input::Opened { cell, result } => {
                 for (to, request) in self.opening.remove(&cell).unwrap_or_default() {
                     self.answer(to, Message::Founded { request, result: result.clone() });
@@ -399,30 +429,4 @@ impl Machine for Host {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{cell::fixture, context::Context, time::Instant};
-
-    #[test]
-    fn a_founder_is_told_where_the_other_founders_are_and_nobody_else_anything() {
-        let hosts = fixture::hosts(4);
-        let now = Now { instant: Instant::START, wall: fixture::FOUNDED };
-        let hinted = |at: usize| {
-            let place = |host: &fixture::Host| Place { node: host.node(), addresses: vec!["/ip4/192.0.2.7".into()] };
-            let message = Message::Found {
-                context: Context::until(RequestId(1), now.instant + LEASE).to_wire(now),
-                genesis: Box::new(fixture::Founding::of(&hosts[..3]).genesis()),
-                places: Some(hosts.iter().chain(&hosts).map(place).collect()),
-            };
-            let mut host = Host::new(hosts[at].identity(), fixture::mesh(), None);
-            host.handle_input(now, Input::Received { from: hosts[3].node(), message });
-            let outputs = std::iter::from_fn(|| host.poll_output());
-            let hints = outputs.filter_map(|output| if let Output::Hint(place) = output { Some(place) } else { None });
-            let mut places: Vec<_> =
-                hints.filter_map(|it| hosts.iter().position(|host| host.node() == it.node)).collect();
-            places.sort_unstable();
-            places
-        };
-        assert_eq!((hinted(0), hinted(3)), (vec![1, 2], vec![]));
-    }
-}
+mod tests;

@@ -4,6 +4,6 @@ mod wire;
 mod host;
 mod sponsor;
 
-pub use host::{Host, Input as HostInput, Output as HostOutput};
+pub use host::{Consignment, Host, Input as HostInput, Output as HostOutput};
 pub use sponsor::{Goal, Input as SponsorInput, Output as SponsorOutput, Sponsor, host_of};
 pub use wire::Message;

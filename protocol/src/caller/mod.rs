@@ -135,7 +135,7 @@ pub enum Output {
         /// `Propose` or `Read`.
         message: Message,
     },
-    /// Nobody knows who votes there: find out.
+    /// Nobody knows who votes there, or those who did answer no more: find out.
     Locate(CellId),
     /// The one answer.
     Done {
@@ -154,7 +154,7 @@ struct Call {
     what: What,
     /// Who was asked last, and has not answered.
     asked: Option<NodeId>,
-    /// Somebody was asked who never answered: he may do it yet.
+    /// Somebody was asked who never answered, or does not know what became of it: it may be done yet.
     open: bool,
     /// How many were asked; chooses the next voter.
     attempts: u32,
@@ -312,6 +312,10 @@ impl Caller {
 
     fn give_up(&mut self, id: u64) {
         let Some(call) = self.calls.get(&id) else { return };
+        if !call.told.is_empty() {
+            // It may have other voters by now, and nobody here follows it any more.
+            self.outbox.push(Output::Locate(call.cell));
+        }
         let detail = format!("cell {} did not answer in time", call.cell.short());
         let may_be_done = !call.told.is_empty() && matches!(call.what, What::Submit(_));
         let refusal = if may_be_done {
@@ -351,6 +355,7 @@ impl Caller {
             }
             Reached::No(_) | Reached::NotLeader(_) => {
                 let Some(call) = self.calls.get_mut(&id).filter(|call| call.asked == Some(from)) else { return };
+                call.open |= matches!(result, Reached::No(_));
                 call.asked = None;
                 call.hops = 0;
                 call.retry_at = now.instant + NOBODY_LEADS;

@@ -223,3 +223,26 @@ fn a_no_is_not_for_certain_while_an_earlier_attempt_is_open() {
         assert_eq!(refusal.certainty, certainty, "the first one answered: {answers}");
     }
 }
+
+/// A leader that loses its lead may have passed the entry on, and the next one commits it.
+#[test]
+fn a_no_is_not_for_certain_after_an_attempt_of_unknown_fate() {
+    let mut caller = Caller::new(node(0), 0);
+    call(&mut caller, at(0), Some(node(1)), 5_000);
+    let unknown = Reached::No(Refusal::indefinite(Code::Unreachable, "it leads no more"));
+    assert_eq!(step(&mut caller, at(10), outcome(node(1), unknown)), []);
+    let (now, again) = timeout(&mut caller);
+    let no = Reached::No(Refusal::definite(Code::Full, "too many proposals wait in this cell"));
+    let outputs = step(&mut caller, now, outcome(sent_to(&again).expect("it is tried again"), no));
+    let [Output::Done { result: Err(refusal), .. }] = &outputs[..] else { panic!("{outputs:?}") };
+    assert_eq!(refusal.certainty, Certainty::Indefinite);
+}
+
+#[test]
+fn a_cell_whose_voters_answer_no_more_is_located_anew() {
+    let mut caller = Caller::new(node(0), 0);
+    call(&mut caller, at(0), Some(node(1)), 100);
+    assert!(timeout(&mut caller).1.contains(&Output::Locate(cell())));
+    step(&mut caller, at(200), Input::Located { cell: cell(), voters: vec![node(4)], leader: None });
+    assert_eq!(sent_to(&step(&mut caller, at(300), submit(5_000))), Some(node(4)));
+}

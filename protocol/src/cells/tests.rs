@@ -66,3 +66,19 @@ fn a_newcomer_that_restarts_before_its_first_snapshot_came_is_brought_in_again()
     while cells.poll_output().is_some() {}
     assert!(cells.open.contains_key(&cell));
 }
+
+#[test]
+fn a_replica_is_confirmed_once_it_is_durable_and_one_that_is_not_here_is_refused() {
+    let hosts = fixture::hosts(3);
+    let (genesis, me, now) = (fixture::genesis(&hosts), hosts[1].identity(), Now::default());
+    let cell = genesis.cell();
+    let mut cells = Cells::open(CellConfig::default(), Seed([1; 32]), me, BTreeMap::new(), &BTreeMap::new(), now);
+    let mut opened = |input| {
+        cells.handle_input(now, input);
+        let said = std::iter::from_fn(|| cells.poll_output());
+        said.filter_map(|it| if let Output::Opened { result, .. } = it { Some(result.is_ok()) } else { None }).last()
+    };
+    assert_eq!(opened(Input::Confirm(cell)), Some(false));
+    assert_eq!([opened(Input::Found(Box::new(genesis))), opened(Input::Confirm(cell))], [None; 2]);
+    assert_eq!([opened(Input::Persisted { cell, write: WriteId(1) }), opened(Input::Confirm(cell))], [Some(true); 2]);
+}

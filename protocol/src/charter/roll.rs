@@ -328,6 +328,17 @@ impl Roll {
         Ok(())
     }
 
+    /// Anybody may say Hello, and what is taken is written down and told to all: so only an admission that was carried is.
+    fn shown_by_peer(&mut self, now: Now, statements: Vec<Envelope>) {
+        let is_carried = |case: &Case| {
+            self.register.version(&case.motion.charter).is_some_and(|version| case.decided(&version.electors).is_some())
+        };
+        if Case::read(&statements, self.mesh).is_ok_and(|case| case.newcomer().is_some() && is_carried(&case)) {
+            // A peer shows the same to everybody: what is known is no news.
+            let _ = self.take(now, Papers { statements, founding: None }, LATER);
+        }
+    }
+
     /// The mesh's founding is known from now on, so strangers are.
     fn founded(&mut self, now: Now) {
         if let Some(founding) = self.register.founding() {
@@ -364,10 +375,20 @@ impl Roll {
         if !case.is_claimed() || case.stamp().is_some() {
             return;
         }
+        // A use admits once: by a second motion an operator would come back after its exclusion.
+        let is_again = self.register.cases().any(|other| {
+            let by_the_same = other.newcomer().is_some_and(|it| it.operator() == newcomer);
+            other.invite() == Some(invite.id) && by_the_same && matches!(other.stamp(), Some(Counted::Use(_)))
+        });
+        if is_again && !self.register.admitted().excluded(&newcomer) {
+            // Another node of that operator joins: the first motion holds for it.
+            return;
+        }
         let uses = self.uses.entry(invite.id).or_default();
         uses.until = uses.until.max(invite.expires);
         let number = uses.operators.iter().position(|user| *user == newcomer);
         let counted = match number {
+            _ if is_again => Counted::Used,
             Some(number) => Counted::Use(u32::try_from(number).unwrap_or(u32::MAX)),
             None if over || invite.expires <= now.wall => Counted::Expired,
             None if uses.operators.len() >= usize::try_from(invite.uses).unwrap_or(usize::MAX) => Counted::Used,
@@ -548,10 +569,7 @@ impl Machine for Roll {
                 let reply = Ok(Reply::Roll(Box::new(self.shown(now.wall))));
                 self.outbox.push(Output::Reply { request: context.request, result: reply });
             }
-            Input::Shown(statements) => {
-                // A peer shows the same to everybody: what is void, or known, is no news.
-                let _ = self.take(now, Papers { statements, founding: None }, LATER);
-            }
+            Input::Shown(statements) => self.shown_by_peer(now, statements),
             Input::Submit { context, papers } => {
                 let taken = self.take(now, papers, Duration::ZERO);
                 let result = match taken {

@@ -525,3 +525,23 @@ fn only_a_tenant_asks_for_a_name_only_with_its_own_key_and_only_for_a_name_that_
     story.carried(&motion, &["alder"]);
     assert_eq!(story.holder("bakery").as_deref(), Some("wren"), "a tenant whose key was changed is the same tenant");
 }
+
+#[test]
+fn of_what_a_peer_shows_only_an_admission_that_was_carried_is_taken() {
+    use crate::{cell::fixture, machine::Machine as _, random::Seed, time::Now};
+    let story = Story::of(&["alder"]);
+    let (mesh, now) = (story.charter().mesh, Now { wall: story.now, ..Now::default() });
+    let (me, keyed) = (fixture::hosts(1)[0].identity(), std::collections::BTreeMap::new());
+    let mut roll = Roll::open(Seed([1; 32]), me, mesh, Some(founding(&["alder"])), None, &keyed, now);
+    let mut cases_after = |statements| {
+        while roll.poll_output().is_some() {}
+        roll.handle_input(now, Input::Shown(statements));
+        roll.shown(now.wall).cases.len()
+    };
+    let matter = Matter::Exclude { operator: id("alder"), reason: "none".into() };
+    let junk = Signed::seal(&keys("mallow"), &Motion { mesh, charter: [9; 32], matter, made: story.now });
+    let request = story.request("birch");
+    assert_eq!(cases_after(vec![junk.envelope().clone()]), 0);
+    assert_eq!(cases_after(vec![request.envelope().clone()]), 0);
+    assert_eq!(cases_after(vec![request.envelope().clone(), story.ballot(&request, "alder", true)]), 1);
+}

@@ -194,6 +194,10 @@ impl Sharing {
         }
         for node in &members {
             let peer = self.peers.entry(*node).or_insert_with(|| Peer::new(now));
+            // That it held nothing was so before it came back.
+            if peer.gone && !self.company.members.contains(node) {
+                *peer = Peer::new(now);
+            }
             peer.linked = linked.contains(node);
         }
         self.company.members = members;
@@ -341,7 +345,7 @@ impl Sharing {
         let own = self.stores.head.seen.of(slot);
         for (node, peer) in &mut self.peers {
             let in_step = peer.has.is_some() && peer.sent.of(slot) < own;
-            if !in_step || !peer.linked {
+            if !in_step || !peer.linked || peer.gone {
                 continue;
             }
             let Piece { basis, entries, upto, more } = self.stores.lacking(&peer.sent, Some(slot));

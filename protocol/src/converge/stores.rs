@@ -83,8 +83,7 @@ pub(super) struct Piece {
 impl Stores {
     /// As found on disk.
     pub(super) fn recall(mut head: Head, entries: impl IntoIterator<Item = Entry>) -> Self {
-        // Earlier versions could write down a writer of nothing.
-        head.seen = head.seen.meet(&head.seen);
+        head.seen.forget_zeros();
         let mut this = Self { head, ..Self::default() };
         for Entry { store, key, held } in entries {
             this.replace(&Name { store, key }, held);

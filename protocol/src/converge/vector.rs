@@ -75,6 +75,11 @@ impl Vector {
         }
     }
 
+    /// Earlier versions could write down a writer of nothing.
+    pub(super) fn forget_zeros(&mut self) {
+        self.0.retain(|_, number| *number > 0);
+    }
+
     /// What both have seen.
     pub(super) fn meet(&self, other: &Self) -> Self {
         let both = self.iter().map(|(slot, number)| (slot, number.min(other.of(slot))));

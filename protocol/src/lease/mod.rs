@@ -6,6 +6,8 @@
 mod held;
 mod search;
 mod sleep;
+#[cfg(test)]
+mod tests;
 mod custody;
 mod properties;
 
@@ -349,6 +351,10 @@ impl Leases {
         if concerns {
             let asleep = self.cells.get(&cell).and_then(|seen| seen.asleep);
             self.cells.insert(cell, Seen { told: Told::Whole(description), local, looking: false, asleep, uses });
+            // A host that has been given a replica is told by no leader to wake: it sleeps as that does.
+            if local && asleep.is_some_and(|on| on != me) {
+                self.local_sleeps(now, cell, false);
+            }
         } else if self.cells.remove(&cell).is_some() {
             self.outbox.push(Output::Over(Arc::clone(&description)));
         }
@@ -477,8 +483,18 @@ impl Leases {
             return self.start_all(content);
         }
         let me = self.identity.node();
-        let Some(seen) = self.searches.cell(content).and_then(|cell| self.cells.get(&cell)) else {
-            return self.searches.forget(content);
+        let size_in = |seen: &Seen| {
+            let (named, size_bytes) = seen.told.read().release()?.workload.content()?;
+            (named == content).then_some(size_bytes)
+        };
+        let seen = self.searches.cell(content).and_then(|cell| self.cells.get(&cell));
+        let Some(seen) = seen.filter(|seen| size_in(seen).is_some()) else {
+            // The cell that wanted it first has left, or runs something else. Another may have waited for the same.
+            self.searches.forget(content);
+            if let Some((cell, size_bytes)) = self.cells.iter().find_map(|(cell, seen)| Some((*cell, size_in(seen)?))) {
+                self.need(cell, content, size_bytes);
+            }
+            return;
         };
         if let Some((from, size_bytes)) = self.searches.next(now, content, &seen.told.read(), me) {
             self.outbox.push(Output::Fetch { from, content, size_bytes });
@@ -569,6 +585,8 @@ impl Leases {
                 if !is_local
                     && let Ok(Answer::Answered(answered)) = result
                     && let Some(cell::Answer::Description(description)) = answered.answers.into_iter().next()
+                    // Who votes in one cell says nothing of another: he would have his code run with its secrets.
+                    && description.cell == cell
                 {
                     self.described(now, Arc::from(description), false);
                 }
@@ -692,29 +710,4 @@ fn key_of(cell: CellId) -> Blob {
 #[must_use]
 pub fn session_of_key(cell: CellId, key: &str) -> SessionId {
     SessionId::of(&[&cell.0[..], key.as_bytes()].concat())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::cell::{State, fixture};
-
-    #[test]
-    fn what_cells_use_here_is_free_again_when_nothing_of_them_is_here() {
-        let hosts = fixture::hosts(3);
-        let mut leases = Leases::open(hosts[0].identity(), &BTreeMap::new(), Now::default());
-        let description = State::found(&fixture::genesis(&hosts)).expect("it is a sound genesis").description();
-        let policy = description.policy.clone();
-        let mut uses = |input| {
-            leases.handle_input(Now::default(), input);
-            while leases.poll_output().is_some() {}
-            leases.used()
-        };
-        let described = |description| Input::Described { description: Arc::new(description), local: true };
-        assert_eq!(uses(described(description.clone())), policy.replica.plus(&policy.instance));
-        let (cell, applied) = (description.cell, description.applied + 1);
-        let ended = Description { applied, leases: Vec::new(), ..description };
-        assert_eq!(uses(described(ended)), policy.replica);
-        assert_eq!(uses(Input::Closed(cell)), Resources::default(), "it is a member still, but has no replica");
-    }
 }

@@ -20,7 +20,7 @@ use crate::{
     flat::FlatSet,
     id::NodeId,
     machine::Deadline,
-    record::{Shared, Subject},
+    record::{Kind, Shared, Subject},
     time::{Instant, Now},
 };
 
@@ -67,8 +67,13 @@ impl Membership {
         if self.followed.subjects.remove(&subject) {
             self.say_subscriptions(now);
         }
-        // No word of it comes any more, so none may stand.
-        self.count(now, NodeId(subject.0));
+        // No word of it comes any more, so none may stand: not now, and not when it is asked about again.
+        let node = NodeId(subject.0);
+        let of_others = self.tally.votes_about(node).filter(|vote| vote.signer().0 != self.me.0);
+        for record in self.set.take_asked(Kind::VERDICT, of_others.map(|vote| vote.body.subject)) {
+            self.ended(now, record);
+        }
+        self.count(now, node);
     }
 
     /// Whether a record that would not come by itself is wanted here.

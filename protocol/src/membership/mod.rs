@@ -160,6 +160,8 @@ pub struct Membership {
     subscriptions: Subscriptions,
     /// When the record expires for which a wake-up is set.
     expiring: Option<Timestamp>,
+    /// Of the step before.
+    last_wall: Timestamp,
     /// Incarnation of each node whose presence is in force here.
     present: MixedMap<NodeId, u64>,
     /// The nodes of this jurisdiction.
@@ -221,6 +223,7 @@ impl Membership {
             followed: Followed::default(),
             subscriptions: Subscriptions::default(),
             expiring: None,
+            last_wall: now.wall,
             present: MixedMap::default(),
             field: draw::Field::default(),
             double: keys::Double::new(now.instant),
@@ -531,6 +534,7 @@ impl Membership {
     }
 
     fn end_step(&mut self, now: Now) {
+        self.mind_clock(now);
         self.on_news(now);
         self.flush(now);
         self.schedule_expiry(now);

@@ -174,8 +174,11 @@ impl Membership {
         if self.own.clock_off || self.own.version <= (now.wall + WRONG_AHEAD).0 {
             return;
         }
-        self.set.take_back(self.me, now.wall.0);
+        let taken = self.set.take_back(self.me, now.wall.0);
         (self.own.version, self.own.stored.floor) = (now.wall.0, 0);
+        for record in &taken {
+            self.verdict_expired(now, record);
+        }
         for standing in self.own.drafts.values_mut() {
             (standing.due, standing.along) = (now.instant, now.instant);
         }

@@ -150,6 +150,16 @@ impl Membership {
         self.count(now, verdict.about);
     }
 
+    /// Verdicts that were signed while clocks were ahead end when these are set back. The accused refuses them then, and so refutes
+    /// nothing; and whatever their observers say next would be taken for older.
+    pub(super) fn mind_clock(&mut self, now: Now) {
+        if now.wall < std::mem::replace(&mut self.last_wall, now.wall) {
+            for record in self.set.take_ahead(Kind::VERDICT, now.wall) {
+                self.ended(now, record);
+            }
+        }
+    }
+
     /// A node's presence is void: it is forgotten, and whoever counted it as down does so no more, for nobody says it any
     /// longer. If it comes back it is a newcomer.
     pub(super) fn forget_state(&mut self, now: Now, node: NodeId) {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{HandOver, Node};
 use crate::{
-    birth::HostInput,
+    birth::{Consignment, HostInput},
     cell, cells,
     codec::Blob,
     command::Reply,
@@ -21,7 +21,7 @@ use crate::{
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fetcher {
     Leases,
-    Host,
+    Host(Consignment),
     Cell(CellId),
     /// Whoever asks for bytes to be brought here.
     Person(RequestId),
@@ -59,7 +59,7 @@ impl Node {
         self.fetches.last = TransferId(self.fetches.last.0 + 1);
         let id = self.fetches.last;
         let kind = match fetcher {
-            Fetcher::Leases | Fetcher::Host | Fetcher::Person(_) => ContentKind::Component,
+            Fetcher::Leases | Fetcher::Host(_) | Fetcher::Person(_) => ContentKind::Component,
             Fetcher::Cell(_) => ContentKind::Snapshot,
         };
         self.fetches.under_way.insert(id, (fetcher, from, hash));
@@ -102,7 +102,7 @@ impl Node {
         let here = arrived.is_some();
         match fetcher {
             Fetcher::Leases => self.hand(HandOver::Leases(lease::Input::Fetched { content, here })),
-            Fetcher::Host => self.hand(HandOver::Host(HostInput::Fetched { content, here })),
+            Fetcher::Host(what) => self.hand(HandOver::Host(HostInput::Fetched { what, here })),
             Fetcher::Cell(cell) => {
                 let input = Box::new(cell::Input::Fetched { content, bytes: arrived.flatten() });
                 self.hand(HandOver::Cells(cells::Input::To { cell, input }));

@@ -61,7 +61,7 @@ impl Node {
 
     pub(super) fn drain_shown(&self, now: Timestamp) -> DrainShown {
         let descriptions: Vec<_> = self.leases.descriptions(None).collect();
-        let replicas: Vec<_> = self.cells.ids().collect();
+        let replicas = self.cells.ids().collect();
         let cells = descriptions.iter().map(std::convert::AsRef::as_ref);
         let down = |node| self.market.inventory().is_down(node);
         self.departure.progress(now, self.identity.node(), cells, &replicas, down)

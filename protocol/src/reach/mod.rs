@@ -20,6 +20,7 @@ mod vigil;
 mod heal;
 mod own;
 mod relays;
+mod relayed;
 mod find;
 mod search;
 mod shown;
@@ -42,7 +43,7 @@ use self::{
     find::Finds,
     own::Own,
     peer::{Peer, State, Way},
-    relays::{Candidate, Relays, Step},
+    relays::Relays,
 };
 use crate::{
     agenda::Agenda,
@@ -428,6 +429,7 @@ impl Reach {
             if in_vain {
                 self.look_for(now, id);
             }
+            self.pass_over_relay(now, id);
         }
         self.dial_if_due(now, id);
     }
@@ -455,40 +457,6 @@ impl Reach {
             self.outbox.push(Output::Notice(Notice::PeerDown(id)));
         }
         self.dial_if_due(now, id);
-    }
-
-    /// Sees to it that enough others relay for this node, and says where it can be reached if that changed.
-    fn mind_relays(&mut self, now: Now) {
-        let wanted = self.own.relays_wanted();
-        let direct =
-            |peer: &Peer| matches!(peer.state, State::Linked) && peer.over.is_some_and(|over| !over.is_relayed());
-        let linked = self.peers.iter().filter(|(_, peer)| direct(peer)).filter_map(|(node, peer)| {
-            let operator = peer.certificate.as_ref()?.operator;
-            Some(Candidate { node: *node, operator, round_trip: peer.round_trip.unwrap_or(ROUND_TRIP_UNKNOWN) })
-        });
-        let candidates: Vec<Candidate> = (wanted > 0).then_some(linked).into_iter().flatten().collect();
-        for step in self.relays.mind(wanted, &candidates, now.instant) {
-            let (relay, wanted) = match step {
-                Step::Reserve(relay) => (relay, true),
-                Step::Release(relay) => (relay, false),
-            };
-            self.outbox.push(Output::Reserve { relay, wanted });
-        }
-        for relay in self.relays.worth_a_link(wanted) {
-            if !self.peers.get(&relay).is_some_and(|peer| peer.wanted_by.contains(&Wanter::Relay)) {
-                self.want(now, Wanter::Relay, relay, &[], true);
-                self.arm(relay);
-            }
-        }
-        self.agenda.set(Timer::Relays, self.relays.next_due());
-        let mut relayed = Vec::new();
-        for relay in self.relays.agreeing() {
-            let (direct, _) = self.ways(relay);
-            relayed.extend(direct.iter().take(RELAY_ADDRESSES_MAX).map(|at| address::through(relay, at)));
-        }
-        if let Some(addresses) = self.own.news(&relayed) {
-            self.outbox.push(Output::Reachable(addresses));
-        }
     }
 
     fn hello(&mut self, now: Now, to: NodeId) -> Hello {
@@ -566,7 +534,7 @@ impl Reach {
         if unheard || (again && hello.asks_the_time == Some(true)) {
             self.greet(now, from);
         }
-        self.relays.is_willing(from, hello.relays == Some(true));
+        self.relays.is_willing(from, hello.relays == Some(true) && self.admitted.counts(&certificate.operator));
         // First of all: who learns here that his clock is off says nothing to this peer.
         self.judge_clock(now);
         if !known {
@@ -703,8 +671,7 @@ impl Machine for Reach {
             }
             Input::Relays { peer, willing } => {
                 if peer != self.identity.node() {
-                    self.relays.is_willing(peer, willing);
-                    self.mind_relays(now);
+                    self.on_willing(now, peer, willing);
                 }
                 peer
             }

@@ -73,6 +73,11 @@ impl Relays {
         }
     }
 
+    /// It cannot be reached.
+    pub(super) fn is_away(&mut self, node: NodeId, now: Instant) {
+        self.resting.insert(node, now + REST);
+    }
+
     /// Whether one relays for this node, or was asked to.
     pub(super) fn holds(&self, node: NodeId) -> bool {
         self.held.contains_key(&node)

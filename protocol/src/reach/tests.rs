@@ -1,4 +1,5 @@
 mod pairs;
+mod relayed;
 
 use std::collections::BTreeSet;
 
@@ -553,6 +554,17 @@ fn a_node_whose_address_nobody_here_knows_is_found_by_asking_those_closest_to_it
     let answer = Message::Found { target: lost, places: vec![place(lost, "/ip4/198.51.100.7/tcp/1")] };
     let outputs = step(&mut reach, at(14), Input::Received { from: far.node(), message: answer });
     assert!(outputs.iter().any(|output| matches!(output, Output::Dial { peer, .. } if *peer == lost)), "{outputs:?}");
+}
+
+#[test]
+fn who_was_looked_for_in_vain_is_forgotten() {
+    let (mut reach, lost) = (reach(&[]), identity(4, mesh()).node());
+    introduce(&mut reach, &identity(2, mesh()), WALL);
+    step(&mut reach, at(10), Input::Send { to: lost, frame: Frame::Reach(Message::Find(lost)) });
+    while reach.poll_timeout().is_some_and(|due| due.at < at(3_600_000).instant) {
+        tick(&mut reach);
+    }
+    assert!(!reach.peers.contains_key(&lost));
 }
 
 /// A node that started again wanted the members of its cells before it had a link, and did not look for them for half a minute.

@@ -222,10 +222,30 @@ impl RecordSet {
     }
 
     /// Takes out what a node signed with versions above `newest`.
-    pub fn take_back(&mut self, signer: NodeId, newest: u64) {
+    pub fn take_back(&mut self, signer: NodeId, newest: u64) -> Vec<Shared> {
         let is_meant = |record: &Known| record.signer().0 == signer.0 && record.body.order.version > newest;
         let keys = self.entries.iter().filter(|(_, entry)| is_meant(&entry.record)).map(|(key, _)| *key).collect();
-        self.take_out(keys);
+        self.take_out(keys)
+    }
+
+    /// Takes out the records of a kind that would be [refused](Refused::Ahead) at `wall`: they came before this clock was set back.
+    pub fn take_ahead(&mut self, kind: Kind, wall: Timestamp) -> Vec<Shared> {
+        let all = [Tier::Mesh, Tier::Home, Tier::Asked].into_iter().flat_map(|tier| self.of_kinds(tier, kind, kind));
+        let ahead = all.filter(|(_, record)| record.body.order.version > (wall + authority::AHEAD_MAX).0);
+        self.forget(ahead.map(|(key, _)| *key).collect())
+    }
+
+    /// Takes out records that were asked for, and of which nobody will say any more when they are outdated.
+    pub fn take_asked(&mut self, kind: Kind, subjects: impl Iterator<Item = Subject>) -> Vec<Shared> {
+        self.forget(subjects.map(|subject| Key { tier: Tier::Asked, kind, subject }).collect())
+    }
+
+    fn forget(&mut self, keys: Vec<Key>) -> Vec<Shared> {
+        let gone = self.take_out(keys);
+        for record in &gone {
+            self.forget_signer(NodeId(record.signer().0));
+        }
+        gone
     }
 
     fn take_out(&mut self, keys: Vec<Key>) -> Vec<Shared> {

@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use crate::{
     id::{CellId, InstanceId, NodeId, TenantId},
-    refusal::{Code, Refusal},
+    refusal::{Certainty, Code, Refusal},
 };
 
 /// Where requests may go. Edges keep a copy, changed by [`RouteDelta`]s only.
@@ -109,6 +109,14 @@ const HOLD_MAX: Duration = Duration::from_secs(10);
 /// A request goes to at most so many instances.
 const ATTEMPTS_MAX: usize = 4;
 
+impl Attempt {
+    /// No refusal is certain of a request that an instance may have done.
+    #[must_use]
+    pub fn ends_with(&self, refusal: Refusal) -> Refusal {
+        if self.perhaps_done { Refusal { certainty: Certainty::Indefinite, ..refusal } } else { refusal }
+    }
+}
+
 impl Table {
     /// Takes a change in.
     pub fn change(&mut self, delta: RouteDelta) {
@@ -149,7 +157,7 @@ impl Table {
     /// What to do with a request that came so far.
     ///
     /// A request that may have been done and may not be repeated is refused *indefinite*; anything else goes to the best
-    /// instance not tried yet, waits for one, or is refused *definite* in the end.
+    /// instance not tried yet, waits for one, or is refused in the end: *definite* unless an instance may have done it.
     #[must_use]
     pub fn decide(&self, request: &RequestFacts<'_>, attempt: &Attempt) -> Decision {
         if attempt.perhaps_done && !request.repeatable {
@@ -162,7 +170,7 @@ impl Table {
                 return Decision::Resolve;
             }
             let detail = format!("no app answers for {} in this mesh", request.host);
-            return Decision::Refuse(Refusal::definite(Code::NotFound, detail));
+            return Decision::Refuse(attempt.ends_with(Refusal::definite(Code::NotFound, detail)));
         };
         let untried = |target: &&Target| target.up && !attempt.tried.contains(&target.instance);
         if attempt.tried.len() < ATTEMPTS_MAX
@@ -173,9 +181,24 @@ impl Table {
         let left = HOLD_MAX.saturating_sub(request.waited);
         if left.is_zero() || attempt.tried.len() >= ATTEMPTS_MAX {
             let detail = format!("no instance of {} answered in time; try again", route.app);
-            return Decision::Refuse(Refusal::definite(Code::Unreachable, detail));
+            return Decision::Refuse(attempt.ends_with(Refusal::definite(Code::Unreachable, detail)));
         }
         let reason = if attempt.tried.is_empty() { HoldReason::NoInstance } else { HoldReason::AllTried };
         Decision::Hold { at_most: left.min(Duration::from_millis(100)), reason }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_that_may_have_been_done_is_never_refused_for_certain() {
+        let request = RequestFacts { host: "gone.example", repeatable: true, waited: HOLD_MAX };
+        for (perhaps_done, certainty) in [(false, Certainty::Definite), (true, Certainty::Indefinite)] {
+            let decision =
+                Table::default().decide(&request, &Attempt { perhaps_done, resolved: true, ..Attempt::default() });
+            assert!(matches!(&decision, Decision::Refuse(refusal) if refusal.certainty == certainty), "{decision:?}");
+        }
     }
 }

@@ -418,6 +418,10 @@ impl Surveyor {
         let Some(inquiry) = self.inquiries.get(&id) else { return };
         let (asker, cell) = (inquiry.asker, inquiry.cell);
         let refusal = match inquiry.goal {
+            // The deadline is the asker's: by a short one he would have those taken for lost who hold more.
+            Goal::Carry(_) if inquiry.ends == inquiry.deadline => {
+                Refusal::definite(Code::Timeout, "too little time was left to ask the others; try again")
+            }
             Goal::Show | Goal::Carry(_) => return self.judge(now, id),
             Goal::Bring(_, node, false) => {
                 let detail = format!("the survivor's node {} cannot be reached from here", node.short());

@@ -223,6 +223,22 @@ fn a_recovery_is_brought_to_the_survivor_which_asks_all_others_by_itself_before_
 }
 
 #[test]
+fn a_survivor_that_is_left_no_time_to_ask_the_others_does_not_act() {
+    let (hosts, state) = three();
+    let base = Base { node: hosts[0].node(), replica: ReplicaId(1), term: 3, index: 50 };
+    let papers = Box::new(fixture::recovery(&state, base, &fixture::Party::tenant("tess"), &[], FOUNDED));
+    let mut survivor = Story::of(&hosts[0]);
+    let report = report(Holding { home: vec![law("FR")], ..holding(&hosts, &state, 0, (3, 50)) });
+    let message =
+        Message::Recover { context: Context::until(RequestId(1), Instant::START).to_wire(survivor.now), papers };
+    let view = View { report, members: Vec::new(), weighed: Some(Ok(())) };
+    survivor.give(Some(view), Input::Received { from: hosts[2].node(), cell: state.cell(), message });
+    let said = survivor.pass(Duration::ZERO);
+    let refuses = |it: &Output| matches!(it, Output::Send { message: Message::Carried { result: Err(_), .. }, .. });
+    assert!(said.iter().any(refuses) && !said.iter().any(|it| matches!(it, Output::Carry { .. })), "{said:?}");
+}
+
+#[test]
 fn whoever_is_not_reached_was_not_asked_and_whoever_was_may_have_done_it() {
     let (hosts, state) = three();
     let base = Base { node: hosts[0].node(), replica: ReplicaId(1), term: 3, index: 50 };

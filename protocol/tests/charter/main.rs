@@ -156,6 +156,23 @@ fn an_excluded_operator_is_hung_up_on_everywhere_and_counts_no_more() {
 }
 
 #[test]
+fn an_invite_that_has_admitted_an_operator_does_not_undo_its_exclusion() {
+    let mut world = World::of(&["alder", "birch"]);
+    let invite = world.invite(&["alder", "birch"], "alder", 1);
+    let asks = |world: &mut World| {
+        world.bring("alder", world.invited("mallow", &invite)).expect("they are sound papers");
+        world.run(secs(5));
+        world.counts("birch", "mallow")
+    };
+    assert_eq!([asks(&mut world), asks(&mut world)], [true; 2], "each of its nodes asks");
+    let motion = world.motion("alder", Matter::Exclude { operator: id("mallow"), reason: "floods us".into() });
+    let said = ["alder", "birch"].map(|elector| world.ballot(elector, motion.hash()));
+    world.bring("alder", [vec![motion.envelope().clone()], said.to_vec()].concat()).expect("they are sound papers");
+    world.run(secs(5));
+    assert!(!asks(&mut world));
+}
+
+#[test]
 fn a_node_that_does_not_know_how_its_mesh_was_founded_learns_it_from_its_peers() {
     let mut world = World::of(&["alder", "birch"]);
     world.run(secs(60));

@@ -154,6 +154,29 @@ fn a_node_that_merely_stalled_is_back_within_two_seconds() {
     assert_eq!(last_verdict(&world, other, stalled), Some(Liveness::Alive));
 }
 
+/// It refused them as too far ahead, so it refuted nothing, and was down for all others until that time had come (hunts, seed 4307).
+#[test]
+fn verdicts_that_were_signed_while_all_clocks_were_ahead_count_no_more_once_they_are_right() {
+    // Beyond two minutes observers go back with their versions.
+    for ahead_s in [100, 200] {
+        let mut world = settled_with(23, 6, &["FR"], 6, Config { record_lifetime: secs(600), ..Config::default() });
+        let accused = node_keys(4).node();
+        world.ahead = secs(ahead_s);
+        world.stall(&[accused], secs(5));
+        let accusers = |world: &World| {
+            world.alive().into_iter().filter(|node| last_verdict(world, *node, accused) == Some(Liveness::Down)).count()
+        };
+        assert_eq!(accusers(&world), 5);
+        world.ahead = secs(0);
+        world.run(secs(5));
+        assert_eq!(accusers(&world), 0);
+        world.run(secs(60));
+        world.kill(accused, secs(1));
+        world.run(secs(5));
+        assert_eq!(accusers(&world), 5, "its death is known as ever");
+    }
+}
+
 #[test]
 fn who_comes_back_after_its_presence_ended_is_not_counted_as_down_any_more() {
     let mut world = settled(21, 24, &["FR"], 8);
@@ -486,6 +509,22 @@ fn who_asks_again_about_a_node_that_is_back_never_holds_it_for_down() {
     world.run(secs(10));
     let said: Vec<_> = world.hosts[&member].verdicts[before..].iter().filter(|(_, node, ..)| *node == about).collect();
     assert!(said.is_empty(), "{said:?}");
+}
+
+/// Who watches a node may be told before that they have taken their words back, which is a frame of its own (hunts, seed 399).
+#[test]
+fn who_asks_about_a_node_no_more_forgets_what_others_said_of_it() {
+    let (mut world, about, subscriber) = cut_off_and_counted_down();
+    let held = |world: &World| {
+        let verdicts = world.hosts[&subscriber].member.records().of_kind(Tier::Asked, Kind::VERDICT);
+        verdicts.filter(|record| record.signer().0 != subscriber.0).count()
+    };
+    assert!(held(&world) >= 2);
+    world.input(subscriber, Input::Subscribe { subject: Subject(about.0), wanted: false });
+    assert_eq!(held(&world), 0);
+    world.input(subscriber, Input::Subscribe { subject: Subject(about.0), wanted: true });
+    world.run(secs(5));
+    assert!(held(&world) >= 2, "what still stands is said again");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use bocage_protocol::{
     codec,
     id::{NodeId, RequestId},
     identity::{FOR_EVER, Genesis, Lineage, NodeIdentity, Party, Ruled, Ruling, Signed},
-    membership::{Input, Message, Parcel},
+    membership::{Input, Message, Parcel, Presence, Verdict},
     record::{KeyWord, Kind, Known, Order, Record, RecordBody, Scope, Shared, Subject},
     time::Timestamp,
 };
@@ -128,6 +128,38 @@ fn a_node_that_tells_one_thing_here_and_another_there_is_found_out_by_all() {
     for host in world.hosts.values() {
         assert_eq!(host.member.records().keyring().barred(operator, liar), None);
     }
+}
+
+#[test]
+fn an_observer_abroad_keeps_the_proof_of_two_presences_of_one_version() {
+    let mut world = settled(45, 4, &["FR", "DE"], 4);
+    let (liar, observer) = (node_keys(0).node(), node_keys(1).node());
+    world.link(liar, observer);
+    let honest = world.record(liar, Kind::PRESENCE, Subject(liar.0)).expect("it has said where it is");
+    for address in ["/here", "/there"] {
+        let presence = Presence { addresses: vec![address.to_owned()].into(), ..(*world.presence(liar, liar)).clone() };
+        let order = Order { version: world.clock().wall.0 + 1, ..honest.body.order };
+        let body = RecordBody { order, content: codec::encode(&presence), ..honest.body.clone() };
+        let record = Record { signed: Signed::seal(&node_keys(0), &body), ..honest.record.clone() };
+        let parcel = Parcel(Shared::new(Known::read(record).expect("it is well made")));
+        world
+            .input(observer, Input::Received { from: liar, message: Message::Watch { presence: parcel, ended: None } });
+    }
+    assert!(world.hosts[&observer].member.records().keyring().barred(genesis(0).operator(), liar).is_some());
+}
+
+/// It took them for its own, and so for known.
+#[test]
+fn a_node_that_has_started_anew_learns_again_what_it_said_of_others() {
+    let mut world = settled(46, 4, &["FR"], 4);
+    let (node, about) = (node_keys(1).node(), node_keys(2).node());
+    crate::failure::lie(&mut world, node, about, 99);
+    world.run(secs(2));
+    let host = world.kill(node, secs(1));
+    world.run(secs(2));
+    world.start_with(host.identity, host.keyed, 1);
+    world.run(secs(15));
+    assert!(world.record(node, Kind::VERDICT, Verdict::subject(about, node)).is_some());
 }
 
 #[test]

@@ -125,6 +125,8 @@ enum Event {
 
 pub(crate) struct World {
     pub(crate) now: Instant,
+    /// All wall clocks are so far ahead.
+    pub(crate) ahead: Duration,
     pub(crate) hosts: BTreeMap<NodeId, Host>,
     pub(crate) links: BTreeSet<(NodeId, NodeId)>,
     queue: BTreeMap<(Instant, u64), Event>,
@@ -170,6 +172,7 @@ impl World {
         bytes[..8].copy_from_slice(&seed.to_le_bytes());
         Self {
             now: Instant::START,
+            ahead: Duration::ZERO,
             hosts: BTreeMap::new(),
             links: BTreeSet::new(),
             queue: BTreeMap::new(),
@@ -197,7 +200,7 @@ impl World {
     }
 
     pub(crate) fn clock(&self) -> Now {
-        Now { instant: self.now, wall: Timestamp(EPOCH_MS) + self.now.as_duration() }
+        Now { instant: self.now, wall: Timestamp(EPOCH_MS) + self.now.as_duration() + self.ahead }
     }
 
     pub(crate) fn start(&mut self, number: usize, operator: usize, jurisdiction: Jurisdiction) -> NodeId {

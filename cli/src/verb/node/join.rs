@@ -242,7 +242,9 @@ async fn watch(node: &bocage_node::handle::NodeHandle, operator: OperatorId, wai
         let status = ask_status(node).await?;
         let roll = ask_roll(node).await?;
         clock_is_right(status.last_clock_ms)?;
-        let case = roll.cases.iter().find(|case| is_request_of(case, operator));
+        let requests = roll.cases.iter().filter(|case| is_request_of(case, operator));
+        // Of two requests with one invite only the first is counted.
+        let case = requests.min_by_key(|case| case.stamp.is_none());
         if let Some(case) = case {
             invite_counts(case)?;
         }

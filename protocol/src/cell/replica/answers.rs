@@ -25,8 +25,12 @@ use crate::{
 
 /// No caller on another node is kept waiting longer, whatever it says.
 pub(super) const LEFT_MAX: Duration = Duration::from_mins(1);
-/// An entry must fit in a frame with all else in it.
+/// An entry must fit in a frame with all else in it, and so must the answers to one read from another node.
 const ENTRY_BYTES_MAX: usize = 1_800 << 10;
+/// While so many reads wait, another node's for an index that is not applied here is sent on: that may never come.
+const READS_AHEAD_MAX: usize = 256;
+/// So is one whose queries are longer.
+const READ_AHEAD_BYTES_MAX: usize = 160 << 10;
 /// Entries proposed in one step.
 const BATCH_MAX: usize = 512;
 /// Bytes proposed in one step.
@@ -204,6 +208,13 @@ impl Replica {
             self.wake_others();
             return self.tell_answers(asker, Reached::NotLeader(self.leader()));
         }
+        let applied = self.state.as_ref().map_or(0, State::applied);
+        let is_ahead = matches!((asker, barrier), (Asker::There(..), Barrier::AtLeast(index)) if index > applied);
+        if is_ahead
+            && (self.reads.asks.len() >= READS_AHEAD_MAX || codec::encode(&queries).len() > READ_AHEAD_BYTES_MAX)
+        {
+            return self.tell_answers(asker, Reached::NotLeader(self.leader()));
+        }
         if self.reads.asks.len() >= self.config.proposals_max {
             return self.tell_answers(asker, no(Refusal::definite(Code::Full, "too many reads wait in this cell")));
         }
@@ -246,9 +257,28 @@ impl Replica {
                 self.tell_answers(asker, no(refusal));
                 continue;
             }
-            let answers = read.queries.iter().map(|query| self.look_up(query)).collect();
-            self.tell_answers(asker, Reached::Yes(Answered { index: applied, answers }));
+            let answers = self.look_up_all(asker, &read.queries);
+            self.tell_answers(
+                asker,
+                answers.map_or_else(no, |answers| Reached::Yes(Answered { index: applied, answers })),
+            );
         }
+    }
+
+    /// One answer always fits in a frame; of several for another node, no more are made than do.
+    fn look_up_all(&mut self, asker: Asker, queries: &[Query]) -> Result<Vec<Answer>, Refusal> {
+        let (is_bounded, mut bytes) = (queries.len() > 1 && matches!(asker, Asker::There(..)), 0);
+        let fitting = |query| {
+            let answer = self.look_up(query);
+            bytes += if is_bounded { codec::encode(&answer).len() } else { 0 };
+            let detail = || {
+                format!(
+                    "one read of another node's replica gives at most {ENTRY_BYTES_MAX} bytes: ask for less at once"
+                )
+            };
+            if bytes <= ENTRY_BYTES_MAX { Ok(answer) } else { Err(Refusal::definite(Code::Invalid, detail())) }
+        };
+        queries.iter().map(fitting).collect()
     }
 
     /// A converging store is not the cell's: whoever asks here for one is told so, and not that it is empty.

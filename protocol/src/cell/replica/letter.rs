@@ -159,6 +159,11 @@ pub(super) fn heir(message: &RaftMessage, receiver: &Receiver) -> Result<u64, Dr
     Ok(message.index)
 }
 
+/// Whether it says what the log or the state is: entries, a commit, a snapshot.
+pub(super) fn is_of_a_leader(message: &RaftMessage) -> bool {
+    matches!(kind_of(message.kind), Some(MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot))
+}
+
 fn kind_of(kind: u8) -> Option<MessageType> {
     let kind = match kind {
         3 => MessageType::MsgAppend,

@@ -342,6 +342,9 @@ impl Replica {
             }
             return;
         }
+        if letter::is_of_a_leader(&message) && self.has_no_say(ReplicaId(message.from)) {
+            return;
+        }
         if message.to > self.id.0 {
             // A member knows this node by a later replica: this one has left in its sleep, perhaps. Awake it asks for votes, and is
             // told; then the later one finds its place free.
@@ -379,6 +382,13 @@ impl Replica {
             }
             Err(letter::Dropped::Malformed(_) | letter::Dropped::Untimely) => {}
         }
+    }
+
+    /// Whether a replica that the cell knows can never lead it: a copy away, or one that has left. It is answered, and not believed.
+    fn has_no_say(&self, replica: ReplicaId) -> bool {
+        let Some(state) = &self.state else { return false };
+        let has_left = state.members().all(|it| it.replica != replica) && self.raw.raft.prs().get(replica.0).is_none();
+        has_left || state.copies().any(|copy| copy.replica == replica)
     }
 
     /// A newcomer answers those that it heard.

@@ -105,6 +105,18 @@ impl World {
         self.begin(at);
     }
 
+    /// The others go on without it.
+    fn leave(&mut self, at: usize) {
+        let mut without = (*self.description).clone();
+        without.members.retain(|member| member.node != self.nodes[at]);
+        without.leases.retain(|lease| lease.node != self.nodes[at]);
+        let without = Arc::new(without);
+        for other in (0..self.parts.len()).filter(|other| *other != at) {
+            self.give(other, Input::Described(Arc::clone(&without)));
+        }
+        self.give(at, Input::Over(without));
+    }
+
     fn is_cut(&self, a: usize, b: usize) -> bool {
         self.cut.contains(&(a.min(b), a.max(b)))
     }
@@ -451,20 +463,43 @@ fn who_leaves_hands_over_what_only_it_has_and_forgets_the_rest() {
     world.cut(0, 1);
     world.cut(0, 2);
     world.add(0);
-    // The others go on without it.
-    let mut without = (*world.description).clone();
-    let gone = world.nodes[0];
-    without.members.retain(|member| member.node != gone);
-    without.leases.retain(|lease| lease.node != gone);
-    for at in 1..3 {
-        world.give(at, Input::Described(Arc::new(without.clone())));
-    }
-    world.give(0, Input::Over(Arc::new(without)));
+    world.leave(0);
     assert!(!world.disks[0].is_empty(), "nobody else has it");
     world.heal();
     world.pass(Duration::from_secs(10));
     assert_eq!(world.counts(), [None, Some("2".to_owned()), Some("2".to_owned())]);
     assert!(world.disks[0].is_empty());
+}
+
+/// The others remembered that it held nothing, took it for a stranger as soon as it had left again, and dropped what it brought (hunts,
+/// seed 3808).
+#[test]
+fn who_has_left_once_and_comes_back_hands_over_again() {
+    let mut world = World::new();
+    world.add(0);
+    world.pass(Duration::from_secs(10));
+    world.leave(0);
+    world.pass(Duration::from_secs(10));
+    // Frames are lost, and no link ends.
+    world.cut.extend([(0, 1), (0, 2)]);
+    (0..3).for_each(|at| world.give(at, Input::Described(Arc::clone(&world.description))));
+    world.pass(FILL_MAX * 2);
+    world.add(0);
+    world.leave(0);
+    world.cut.clear();
+    world.pass(Duration::from_mins(2));
+    assert_eq!(world.counts(), [None, Some("2".to_owned()), Some("2".to_owned())]);
+}
+
+#[test]
+fn who_has_left_and_holds_nothing_is_sent_no_more_writes() {
+    let mut world = World::new();
+    world.leave(0);
+    world.pass(Duration::from_secs(10));
+    world.cut(1, 2);
+    world.sent = 0;
+    world.add(1);
+    assert_eq!(world.sent, 0);
 }
 
 #[test]

@@ -390,3 +390,11 @@ fn a_piece_that_came_without_the_one_before_it_counts_for_nothing_seen() {
     assert!(!follows && copies.stores[1].head.seen.is_empty());
     assert_eq!(value(&copies, 1).as_deref(), Some("2"), "what came is there all the same");
 }
+
+#[test]
+fn a_writer_of_nothing_that_an_earlier_version_wrote_down_is_forgotten() {
+    let written = crate::codec::encode(&BTreeMap::from([(Slot::default(), 0_u64)]));
+    let seen: Vector = crate::codec::decode("a vector", &written).expect("it is one");
+    assert!(!seen.is_empty());
+    assert!(Stores::recall(Head { seen, ..Head::default() }, Vec::new()).head.seen.is_empty());
+}

@@ -9,12 +9,13 @@ use super::{
 };
 use crate::{
     cell::{
-        Command, Evidence, Input, Message, RaftMessage, Reached, Repair, SnapshotOffer,
+        Barrier, Command, Evidence, Input, Message, Output, Query, RaftMessage, Reached, Repair, SnapshotOffer,
         state::fixture::{self, FOUNDED},
     },
     codec::Blob,
     context::WireContext,
     id::{ContentHash, RequestId, TraceId},
+    machine::Machine as _,
     store::{LogEntry, SnapshotMeta},
 };
 
@@ -243,4 +244,48 @@ fn a_newcomer_takes_no_first_state_in_which_it_votes_already() {
     assert!(offered(&[1, 2], &[3], &[]));
     assert!(!offered(&[1, 2, 3], &[], &[]));
     assert!(!offered(&[1, 2, 4], &[], &[1, 2, 3]));
+}
+
+fn a_strangers_read(request: u64, barrier: Barrier, queries: Vec<Query>) -> Input {
+    let (request, trace, left) = (RequestId(request), TraceId::default(), Duration::from_mins(1));
+    let context = WireContext { op: None, request, tenant: None, trace, left };
+    Input::Received { from: crate::id::NodeId([9; 32]), message: Message::Read { context, barrier, queries } }
+}
+
+/// What a replica says to an input, and the world does not hear.
+fn said_aside(world: &mut World, site: usize, input: Input) -> Vec<Output> {
+    let now = world.clock();
+    let replica = world.sites[site].replica.as_mut().expect("it runs");
+    replica.handle_input(now, input);
+    std::iter::from_fn(|| replica.poll_output()).collect()
+}
+
+#[test]
+fn reads_of_an_index_that_never_comes_keep_nobody_out() {
+    let mut world = cell();
+    let leader = world.leading();
+    for request in 0..5_000 {
+        world.input(leader, a_strangers_read(request, Barrier::AtLeast(u64::MAX), Vec::new()));
+    }
+    let asked = world.read(leader, Barrier::Linear, Duration::from_secs(1));
+    world.run(Duration::from_millis(200));
+    assert!(matches!(world.answers[&asked], Reached::Yes(_)));
+}
+
+#[test]
+fn answers_that_do_not_fit_in_a_frame_are_refused() {
+    let mut world = cell();
+    let leader = world.leading();
+    let command = world.write(9, vec![fixture::set(STORE, "big", &"v".repeat(800 << 10))]);
+    world.propose(leader, command, Duration::from_secs(1));
+    world.run(Duration::from_millis(300));
+    let is_answered = |times| {
+        let queries = vec![Query::Get { store: STORE.into(), key: "big".into() }; times];
+        let said = said_aside(&mut world, leader, a_strangers_read(1, Barrier::AtLeast(0), queries));
+        said.into_iter().find_map(|output| match output {
+            Output::Send { message: Message::Answers { result, .. }, .. } => Some(matches!(result, Reached::Yes(_))),
+            _ => None,
+        })
+    };
+    assert_eq!([2, 3].map(is_answered), [Some(true), Some(false)]);
 }

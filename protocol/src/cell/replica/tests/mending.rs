@@ -4,12 +4,13 @@ use std::time::Duration;
 use super::world::{Knobs, World};
 use crate::{
     cell::{
-        Answer, CellConfig, Input, Query, Seeking,
-        replica::{mend::STALL_MAX, missing::MISSED_AFTER},
+        Answer, CellConfig, Input, Message, Query, RaftMessage, Seeking, SnapshotOffer,
+        replica::{letter, mend::STALL_MAX, missing::MISSED_AFTER},
         state::{RULES_OF_MISSES, fixture},
     },
-    id::ReplicaId,
+    id::{ContentHash, ReplicaId},
     membership::Liveness,
+    store::SnapshotMeta,
 };
 
 /// A voter whose node is called down is replaced within this.
@@ -221,6 +222,26 @@ fn agree_on_rules(world: &mut World) {
 fn is_replaced(world: &World, gone: ReplicaId) -> bool {
     let state = world.leader().map(|at| world.state(at));
     state.is_some_and(|it| it.joining().is_none() && it.members().all(|member| member.replica != gone))
+}
+
+/// By a made-up state in which they had left, it could have had every replica delete itself.
+#[test]
+fn who_has_left_shows_nobody_out() {
+    let (mut world, leader) = world(2);
+    agree_on_rules(&mut world);
+    let lost = (leader + 1) % 3;
+    let (gone, from) = (world.replica(lost).replica(), world.sites[lost].host.node());
+    world.kill(lost);
+    condemn(&mut world, lost);
+    world.run_until(REPLACED, |world| is_replaced(world, gone)).expect("the lost voter is replaced");
+    world.run(Duration::from_secs(1));
+    let at = world.leading();
+    let meta = SnapshotMeta { index: 1_000_000, term: 1, voters: vec![gone.0], ..SnapshotMeta::default() };
+    let snapshot = Some(Box::new(SnapshotOffer { meta, content: ContentHash::of(b"made up"), size_bytes: 1 }));
+    let (to, line) = (world.replica(at).replica().0, world.state(at).line());
+    let message = RaftMessage { kind: letter::SNAPSHOT, to, from: gone.0, term: 1, snapshot, ..RaftMessage::default() };
+    world.input(at, Input::Received { from, message: Message::Raft { line, message } });
+    assert!(world.replica(at).fetching.is_none());
 }
 
 /// A voter dies, nobody speaks of it any more, and there is nobody yet who could replace it. `restarted`: the others have all

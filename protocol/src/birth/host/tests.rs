@@ -1,0 +1,99 @@
+use super::*;
+use crate::{
+    cell::fixture,
+    context::{Context, WireContext},
+};
+
+const NOW: Now = Now { instant: Instant::START, wall: fixture::FOUNDED };
+const SPONSOR: NodeId = NodeId([7; 32]);
+
+fn context() -> WireContext {
+    Context::until(RequestId(1), NOW.instant + LEASE).to_wire(NOW)
+}
+
+fn started(host: &fixture::Host) -> Host {
+    let total = Resources { cpu_millis: 8_000, memory_bytes: 16 << 30, disk_bytes: 1 << 40 };
+    Host::new(host.identity(), fixture::mesh(), Some(Terms { total, price: fixture::price() }))
+}
+
+fn hears(host: &mut Host, now: Now, message: Message) -> Vec<Output> {
+    host.handle_input(now, Input::Received { from: SPONSOR, message });
+    std::iter::from_fn(|| host.poll_output()).collect()
+}
+
+/// A genesis of these three, whose second voter is `host` by its own grant.
+fn granted(host: &mut Host, now: Now, hosts: &[fixture::Host]) -> CellGenesis {
+    let mut genesis = fixture::genesis(&hosts[..3]);
+    let Grant { purpose, tenant, role, resources, .. } = genesis.voters[1].grant.open().expect("a grant");
+    let said = hears(host, now, Message::Grant { context: context(), purpose, tenant, roles: vec![(role, resources)] });
+    let [Output::Send { message: Message::Granted { result: Ok(grants), .. }, .. }] = &said[..] else {
+        panic!("{said:?}")
+    };
+    genesis.voters[1].grant = grants[0].clone();
+    genesis
+}
+
+fn found(genesis: &CellGenesis) -> Message {
+    Message::Found { context: context(), genesis: Box::new(genesis.clone()), places: None }
+}
+
+#[test]
+fn a_founder_is_told_where_the_other_founders_are_and_nobody_else_anything() {
+    let hosts = fixture::hosts(4);
+    let mut founder = started(&hosts[1]);
+    let genesis = granted(&mut founder, NOW, &hosts);
+    let hinted = |host: &mut Host| {
+        let place = |host: &fixture::Host| Place { node: host.node(), addresses: vec!["/ip4/192.0.2.7".into()] };
+        let places = Some(hosts.iter().chain(&hosts).map(place).collect());
+        let said = hears(host, NOW, Message::Found { context: context(), genesis: Box::new(genesis.clone()), places });
+        let hints = said.iter().filter_map(|output| if let Output::Hint(place) = output { Some(place) } else { None });
+        let mut places: Vec<_> = hints.filter_map(|it| hosts.iter().position(|host| host.node() == it.node)).collect();
+        places.sort_unstable();
+        places
+    };
+    assert_eq!((hinted(&mut founder), hinted(&mut started(&hosts[3]))), (vec![0, 2], vec![]));
+}
+
+/// Shown again to a voter that had lost its disk, a genesis gave it its old vote and an empty log: with one that lagged it made a
+/// majority that had forgotten what was agreed.
+#[test]
+fn a_genesis_starts_a_replica_once_and_only_in_the_process_that_granted_it() {
+    let hosts = fixture::hosts(3);
+    let mut host = started(&hosts[1]);
+    let genesis = granted(&mut host, NOW, &hosts);
+    let nothing_new = [Output::Confirm(genesis.cell())];
+    assert_eq!(hears(&mut host, NOW, found(&genesis)), [Output::Open(Box::new(genesis.clone()))]);
+    assert_eq!(hears(&mut host, NOW, found(&genesis)), nothing_new);
+
+    let mut wiped = started(&hosts[1]);
+    assert_eq!(hears(&mut wiped, NOW, found(&genesis)), nothing_new);
+    let later = Now { wall: NOW.wall + Duration::from_secs(9), ..NOW };
+    let another = granted(&mut wiped, later, &hosts);
+    assert_eq!(hears(&mut wiped, later, found(&genesis)), nothing_new, "anybody may ask for a new grant");
+    let too_late = Now { instant: NOW.instant + GRANT_LIFETIME, ..later };
+    assert_eq!(hears(&mut wiped, too_late, found(&another)), [Output::Confirm(another.cell())]);
+}
+
+#[test]
+fn few_wait_for_one_holder_and_who_names_another_does_not() {
+    let hosts = fixture::hosts(3);
+    let (mut host, me, content) = (started(&hosts[0]), hosts[0].node(), ContentHash::of(b"component"));
+    let [slow, honest] = [1, 2].map(|at| Consignment { content, size_bytes: 9, holder: hosts[at].node() });
+    let store = |Consignment { content, size_bytes, holder }| Message::Store {
+        context: context(),
+        content,
+        size_bytes,
+        holder,
+    };
+    let said: Vec<Output> = (0..ASKERS_MAX).flat_map(|_| hears(&mut host, NOW, store(slow))).collect();
+    assert_eq!(said, [Output::Fetch { from: me, what: slow }]);
+    let said = hears(&mut host, NOW, store(slow));
+    assert!(matches!(said[..], [Output::Send { message: Message::Stored { result: Err(_), .. }, .. }]), "{said:?}");
+
+    assert_eq!(hears(&mut host, NOW, store(honest)), [Output::Fetch { from: me, what: honest }]);
+    host.handle_input(NOW, Input::Fetched { what: honest, here: false });
+    assert_eq!(host.poll_output(), Some(Output::Fetch { from: honest.holder, what: honest }));
+    host.handle_input(NOW, Input::Fetched { what: honest, here: true });
+    let said: Vec<Output> = std::iter::from_fn(|| host.poll_output()).collect();
+    assert!(matches!(said[..], [Output::Send { message: Message::Stored { result: Ok(_), .. }, .. }]), "{said:?}");
+}

@@ -1,0 +1,138 @@
+//! A host without a replica: when it renews, whom it believes, what it fetches.
+use super::*;
+use crate::cell::{Answered, Message, Repair, Role, State, fixture};
+
+fn at(ms: u64) -> Now {
+    let instant = Instant::START + Duration::from_millis(ms);
+    Now { instant, wall: fixture::FOUNDED + Duration::from_millis(ms) }
+}
+
+fn step(leases: &mut Leases, ms: u64, input: Input) -> Vec<Output> {
+    leases.handle_input(at(ms), input);
+    std::iter::from_fn(|| leases.poll_output()).collect()
+}
+
+/// Renewals that it asks for until then, if woken for each.
+fn renewals(leases: &mut Leases, until_ms: u64) -> usize {
+    let mut count = 0;
+    while let Some(due) = leases.poll_timeout().filter(|due| due.at <= at(until_ms).instant) {
+        let ms = u64::try_from(due.at.since(Instant::START).as_millis()).unwrap() + 1;
+        leases.handle_timeout(at(ms));
+        let renews = |output: &Output| {
+            matches!(output, Output::Call { what: What::Submit(command), .. }
+                if matches!(**command, Command::Renew(_)))
+        };
+        count += std::iter::from_fn(|| leases.poll_output()).filter(renews).count();
+    }
+    count
+}
+
+/// A host without a replica that holds a lease, its cell, and the node that leads it.
+fn host() -> (Leases, State, NodeId) {
+    let hosts = fixture::hosts(4);
+    let mut founding = fixture::Founding::of(&hosts[..3]);
+    founding.release.policy.scale.max = 3;
+    let mut state = State::found(&founding.genesis()).unwrap();
+    let (candidate, grant) = (hosts[3].candidate(), hosts[3].grant_to(&state, Role::Instance));
+    let entry =
+        fixture::entry(&state, Command::Repair(Box::new(Repair::GrantLease { candidate, grant, relieves: None })));
+    state.apply(state.applied() + 1, &entry);
+    let mut leases = Leases::open(hosts[3].identity(), &BTreeMap::new(), at(0));
+    step(&mut leases, 0, Input::Described { description: Arc::new(state.description()), local: false });
+    assert_eq!(leases.held(), 1);
+    (leases, state, hosts[0].node())
+}
+
+fn sleep(state: &State) -> Message {
+    Message::Sleep { line: state.line(), term: 2, index: state.applied() }
+}
+
+#[test]
+fn a_host_whose_cell_sleeps_renews_nothing_until_it_is_woken_or_loses_the_leader() {
+    for wakes in [true, false] {
+        let (mut leases, state, leader) = host();
+        let cell = state.cell();
+        assert!(renewals(&mut leases, 30_000) > 5);
+        let outputs = step(&mut leases, 30_001, Input::Received { from: leader, cell, message: sleep(&state) });
+        let message = Message::Slept { line: state.line(), term: 2, index: state.applied() };
+        assert_eq!(outputs, [Output::Send { to: leader, cell, message }]);
+        assert_eq!(renewals(&mut leases, 3_600_000), 0);
+        let wake = Message::Wake { line: state.line() };
+        let input = if wakes { Input::Received { from: leader, cell, message: wake } } else { Input::PeerDown(leader) };
+        assert_eq!(step(&mut leases, 3_600_001, input), []);
+        assert!(renewals(&mut leases, 3_605_000) >= 1, "in time for a lease of ten seconds");
+    }
+}
+
+#[test]
+fn only_members_put_a_host_to_sleep_and_other_nodes_going_wakes_nothing() {
+    let (mut leases, state, leader) = host();
+    let cell = state.cell();
+    let stranger = NodeId([9; 32]);
+    assert_eq!(step(&mut leases, 1, Input::Received { from: stranger, cell, message: sleep(&state) }), []);
+    let other_line = Message::Sleep { line: state.line() + 1, term: 2, index: state.applied() };
+    assert_eq!(step(&mut leases, 2, Input::Received { from: leader, cell, message: other_line }), []);
+    assert!(!leases.sleeps(cell));
+    step(&mut leases, 3, Input::Received { from: leader, cell, message: sleep(&state) });
+    assert_eq!(step(&mut leases, 4, Input::PeerDown(stranger)), []);
+    assert!(leases.sleeps(cell));
+}
+
+#[test]
+fn a_sleeping_host_that_is_given_a_replica_renews_again() {
+    let (mut leases, state, leader) = host();
+    step(&mut leases, 1, Input::Received { from: leader, cell: state.cell(), message: sleep(&state) });
+    step(&mut leases, 2, Input::Described { description: Arc::new(state.description()), local: true });
+    assert!(renewals(&mut leases, 5_000) >= 1);
+}
+
+/// The same app under another id, with the same lease here.
+fn twin(state: &State) -> Description {
+    let mut twin = Description { cell: CellId([8; 32]), ..state.description() };
+    twin.leases.iter_mut().for_each(|lease| lease.instance.cell = CellId([8; 32]));
+    twin
+}
+
+#[test]
+fn who_is_asked_about_one_cell_is_not_believed_about_another() {
+    let (mut leases, state, _) = host();
+    let asked = step(&mut leases, 1, Input::News(state.cell()));
+    let [Output::Call { call, .. }] = asked[..] else { panic!("{asked:?}") };
+    let answers = vec![cell::Answer::Description(Box::new(twin(&state)))];
+    step(&mut leases, 2, Input::Called { call, result: Ok(Answer::Answered(Answered { index: 9, answers })) });
+    assert_eq!((leases.held(), leases.description(twin(&state).cell)), (1, None));
+}
+
+#[test]
+fn bytes_that_two_cells_wanted_are_looked_for_until_neither_does() {
+    let (mut leases, state, _) = host();
+    let (content, _) = state.description().release().and_then(|it| it.workload.content()).expect("a component");
+    step(&mut leases, 1, Input::Described { description: Arc::new(twin(&state)), local: false });
+    let mut fetches_without = |description: Description| {
+        let description = Arc::new(Description { leases: Vec::new(), ..description });
+        step(&mut leases, 2, Input::Described { description, local: false });
+        step(&mut leases, 2, Input::Fetched { content, here: false })
+            .iter()
+            .any(|it| matches!(it, Output::Fetch { .. }))
+    };
+    assert_eq!([fetches_without(state.description()), fetches_without(twin(&state))], [true, false]);
+}
+
+#[test]
+fn what_cells_use_here_is_free_again_when_nothing_of_them_is_here() {
+    let hosts = fixture::hosts(3);
+    let mut leases = Leases::open(hosts[0].identity(), &BTreeMap::new(), Now::default());
+    let description = State::found(&fixture::genesis(&hosts)).expect("it is a sound genesis").description();
+    let policy = description.policy.clone();
+    let mut uses = |input| {
+        leases.handle_input(Now::default(), input);
+        while leases.poll_output().is_some() {}
+        leases.used()
+    };
+    let described = |description| Input::Described { description: Arc::new(description), local: true };
+    assert_eq!(uses(described(description.clone())), policy.replica.plus(&policy.instance));
+    let (cell, applied) = (description.cell, description.applied + 1);
+    let ended = Description { applied, leases: Vec::new(), ..description };
+    assert_eq!(uses(described(ended)), policy.replica);
+    assert_eq!(uses(Input::Closed(cell)), Resources::default(), "it is a member still, but has no replica");
+}
