@@ -114,6 +114,8 @@ pub(crate) struct Host<D> {
     pub(crate) rotten: bool,
     /// Its operator has it drained, or had until then: cells that take its votes are right.
     pub(crate) drained_until: Option<u64>,
+    /// A drain has ended, and no process has answered that it knows.
+    pub(crate) owed_an_undrain: bool,
     /// A planted bug: this node's applied digests are made wrong.
     pub(crate) corrupt: bool,
 }
@@ -212,6 +214,7 @@ impl<D: Daemon> Host<D> {
             let_down: false,
             rotten: false,
             drained_until: None,
+            owed_an_undrain: false,
             corrupt: false,
         }
     }

@@ -15,6 +15,8 @@ use crate::{scenario, seating::Place};
 mod ground;
 mod lanes;
 mod bursts;
+mod lossy;
+mod transfers;
 
 use bursts::{Bursts, Fate};
 use ground::Ground;
@@ -229,14 +231,17 @@ impl Network {
 
     /// These nodes carry no more than so much from now on.
     pub(crate) fn throttle(&mut self, fault: usize, whom: Vec<bool>, mbit: u64, at: u64) {
-        let nodes = self.places.len();
-        let lanes = self.lanes.get_or_insert_with(|| {
-            let mut lanes = Box::<Lanes>::default();
-            (0..nodes).for_each(|_| lanes.join(None, |_| false));
-            lanes
-        });
-        lanes.throttle(fault, whom, mbit, at);
+        self.lanes().throttle(fault, whom, mbit, at);
         self.shaped = true;
+    }
+
+    /// Where no node has a line they are made when they are first needed.
+    fn lanes(&mut self) -> &mut Lanes {
+        self.lanes.get_or_insert_with(|| {
+            let mut lanes = Box::<Lanes>::default();
+            self.places.iter().for_each(|_| lanes.join(None, |_| false));
+            lanes
+        })
     }
 
     /// How many frames a fault that lasts has lost, delayed or throttled.
@@ -301,15 +306,23 @@ impl Network {
 
     /// Whether this one frame is dropped though the link is up.
     pub(crate) fn loses(&mut self, from: u32, to: u32) -> bool {
-        !self.reaches(from, to) || legs(from, self.relay(from, to), to).any(|(from, to)| self.leg_loses(from, to))
+        self.loses_by(from, self.relay(from, to), to)
+    }
+
+    fn loses_by(&mut self, from: u32, relay: Option<u32>, to: u32) -> bool {
+        !self.reaches(from, to) || legs(from, relay, to).any(|(from, to)| self.leg_loses(from, to))
+    }
+
+    /// On the straight way between two nodes, bursts aside.
+    fn loss_per_mille(&self, from: u32, to: u32) -> u64 {
+        let of_faults = self.losses.iter().filter(|loss| loss.befalls(from, to)).map(|loss| loss.per_mille);
+        of_faults.fold(self.settings.loss_per_mille, u64::max)
     }
 
     fn leg_loses(&mut self, from: u32, to: u32) -> bool {
-        let befalls = |loss: &Loss| loss.whom[from as usize] || loss.whom[to as usize];
-        let of_faults = self.losses.iter().filter(|loss| befalls(loss)).map(|loss| loss.per_mille);
-        let worst = of_faults.fold(self.settings.loss_per_mille, u64::max);
+        let worst = self.loss_per_mille(from, to);
         let is_lost = worst > 0 && self.rng.chance(worst);
-        for loss in self.losses.iter_mut().filter(|loss| is_lost && loss.per_mille == worst && befalls(loss)) {
+        for loss in self.losses.iter_mut().filter(|loss| is_lost && loss.per_mille == worst && loss.befalls(from, to)) {
             loss.frames += 1;
         }
         is_lost
@@ -416,9 +429,7 @@ impl Network {
     /// The same, of a request or an answer that leaves at `at`: whatever is lost of it is sent again.
     pub(crate) fn delay_on_a_stream(&mut self, from: u32, to: u32, at: u64) -> u64 {
         let round_trip = self.delay(from, to) + self.delay(to, from);
-        let mut late: u64 = bursts::waits(round_trip).take_while(|_| self.loses(from, to)).sum();
-        late += self.bursts_between(from, to).map_or(0, |bursts| bursts.late(from, to, at, round_trip));
-        late + self.delay_now(from, to)
+        self.sent_again(from, self.relay(from, to), to, at, round_trip) + self.delay_now(from, to)
     }
 
     /// By how much a frame is late on the average, in nanoseconds: of two even draws, one below the other, that is a quarter.
@@ -510,48 +521,6 @@ impl Network {
         (link.epoch, [here_at, there_at])
     }
 
-    /// How long a transfer of so many bytes takes once asked for, and the asking.
-    pub(crate) fn transfer_time(&mut self, from: u32, to: u32, size_bytes: u64) -> u64 {
-        let asking = 2 * self.delay_now(to, from);
-        asking + size_bytes * 8_000 / self.settings.bandwidth_mbit.max(1)
-    }
-
-    /// Whether a transfer between two nodes shares a line with others.
-    pub(crate) fn shares_lines(&self, from: u32, to: u32) -> bool {
-        let bounded = |lanes: &Lanes| lanes.bounds(from) || lanes.bounds(to);
-        self.lanes.as_ref().is_some_and(|lanes| bounded(lanes)) && self.place(from).site != self.place(to).site
-    }
-
-    /// A transfer of so many bytes over shared lines begins; how long asking for it takes.
-    pub(crate) fn begin_flow(&mut self, at: u64, size_bytes: u64, mut flow: Flow) {
-        flow.then += 2 * self.delay_now(flow.to, flow.from);
-        let kbit_max = self.settings.bandwidth_mbit.max(1) * 1_000;
-        self.lanes.iter_mut().for_each(|lanes| lanes.begin(at, size_bytes, kbit_max, flow));
-    }
-
-    /// Transfers over shared lines that have ended by now.
-    pub(crate) fn ended_flows(&mut self, at: u64) -> Vec<Flow> {
-        self.lanes.as_mut().map_or_else(Vec::new, |lanes| lanes.ended(at))
-    }
-
-    /// Takes out the transfers over shared lines that a cut parts, and those from or to a node that died.
-    pub(crate) fn broken_flows(&mut self, at: u64, died: Option<u32>) -> Vec<Flow> {
-        let is_cut = |a, b| self.cuts.iter().any(|cut| cut.stops(a, b) || cut.stops(b, a));
-        let is_broken = |flow: &Flow| is_cut(flow.from, flow.to) || [Some(flow.from), Some(flow.to)].contains(&died);
-        self.lanes.as_mut().map_or_else(Vec::new, |lanes| lanes.break_off(at, is_broken))
-    }
-
-    /// When the next transfer over shared lines ends, and what that was worked out from.
-    pub(crate) fn next_flow(&self) -> Option<(u64, u32)> {
-        let lanes = self.lanes.as_ref()?;
-        Some((lanes.next_end()?, lanes.ticket))
-    }
-
-    /// Whether a time worked out from this still holds.
-    pub(crate) fn flows_since(&self, ticket: u32) -> bool {
-        self.lanes.as_ref().is_some_and(|lanes| lanes.ticket == ticket)
-    }
-
     /// How long until silence is noticed.
     pub(crate) fn silence_noticed(&mut self) -> u64 {
         self.draw(self.settings.silence_noticed_ms)
@@ -593,6 +562,12 @@ impl Link {
     }
 }
 
+impl Loss {
+    fn befalls(&self, from: u32, to: u32) -> bool {
+        self.whom[from as usize] || self.whom[to as usize]
+    }
+}
+
 impl Late {
     fn lies_between(&self, from: u32, to: u32) -> bool {
         let (a, b) = (from as usize, to as usize);
@@ -628,7 +603,7 @@ pub(crate) fn end(node: u32, peer: u32) -> usize {
 mod tests {
     use super::*;
 
-    fn network() -> Network {
+    pub(super) fn network() -> Network {
         let mut network = Network::new(scenario::Network::default(), Seed([1; 32]));
         for (number, jurisdiction) in ["FR", "FR", "DE"].into_iter().enumerate() {
             let number = u32::try_from(number).unwrap();

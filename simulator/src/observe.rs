@@ -21,6 +21,8 @@ pub(crate) struct Observer {
     every: u64,
     /// When the mesh stood.
     stood: Option<u64>,
+    /// When all healed: how long an operation took that began later is not kept.
+    pub(crate) healed: u64,
     /// The end of the interval under way.
     next: u64,
     rows: Vec<Row>,
@@ -45,6 +47,7 @@ impl Observer {
             seed,
             every,
             stood: None,
+            healed: u64::MAX,
             next: u64::MAX,
             rows: Vec::new(),
             left_out: 0,
@@ -114,7 +117,9 @@ impl Observer {
 
     /// A client has its answer, from an edge there. `tried_at`: when the attempt began that was answered.
     pub(crate) fn acknowledged(&mut self, at: u64, kind: &'static str, law: Jurisdiction, began: u64, tried_at: u64) {
-        self.keep(self.row(at, "operation_ms", ms(at - began)).of(kind).within(law));
+        if began < self.healed {
+            self.keep(self.row(at, "operation_ms", ms(at - began)).of(kind).within(law));
+        }
         *self.acknowledged.entry((kind, law)).or_default() += 1;
         self.tried(tried_at..at, law, true);
     }
@@ -127,7 +132,9 @@ impl Observer {
 
     /// A client lets go of an operation that was never answered. `tried_at`: when its last attempt began.
     pub(crate) fn abandoned(&mut self, at: u64, kind: &'static str, law: Jurisdiction, began: u64, tried_at: u64) {
-        self.keep(self.row(at, "abandoned_ms", ms(at - began)).of(kind).within(law));
+        if began < self.healed {
+            self.keep(self.row(at, "abandoned_ms", ms(at - began)).of(kind).within(law));
+        }
         self.tried(tried_at..at, law, false);
     }
 

@@ -31,10 +31,15 @@ impl Attribution {
         self.named.entry(signer).or_default().insert(by);
     }
 
-    /// How many contradicted themselves, and how many of them are named by so many honest nodes.
-    pub(crate) fn shares(&self) -> (u64, Vec<usize>) {
-        let named = |signer: &u32| self.named.get(signer).map_or(0, BTreeSet::len);
-        (self.told.len() as u64, self.told.keys().map(named).collect())
+    /// How many contradicted themselves.
+    pub(crate) fn contradicted(&self) -> u64 {
+        self.told.len() as u64
+    }
+
+    /// How many of them each of these nodes has named, in sum.
+    pub(crate) fn named_by(&self, nodes: &[u32]) -> u64 {
+        let named = self.told.keys().filter_map(|signer| self.named.get(signer));
+        named.map(|by| nodes.iter().filter(|node| by.contains(node)).count() as u64).sum()
     }
 
     /// Who contradicted itself long before the end and is named by nobody.
@@ -64,6 +69,7 @@ mod tests {
         assert!(checker.ended(7).is_empty(), "it came a moment ago");
         checker.named(1, 7);
         assert!(checker.ended(90).is_empty());
-        assert_eq!(checker.shares(), (1, vec![1]));
+        checker.named(2, 7);
+        assert_eq!((checker.contradicted(), checker.named_by(&[1, 3])), (1, 1), "2 has left, and 3 does not know");
     }
 }

@@ -15,7 +15,7 @@ use super::{
     sector::{Death, Event, Heard},
 };
 use crate::{
-    measure::{Samples, ms, ratio},
+    measure::{Samples, ratio},
     queue::Queue,
     report::Property,
     scenario::{Broadcast, Scenario},
@@ -122,7 +122,6 @@ impl Programme for Broadcasts {
         found.measures.note("broadcast_p99_ms", delays.percentile_ms(990));
         found.measures.note("broadcast_max_ms", delays.percentile_ms(1_000));
         found.measures.note("payload_redundancy", ratio(copies, delays.len() as u64));
-        found.measures.note("converged_after_ms", crowd.stood.map(ms));
         let left = crowd.members().count();
         for (broadcast, at) in crowd.roster.said.values() {
             let reached = crowd.members().filter(|member| member.heard & (1 << broadcast) != 0).count();

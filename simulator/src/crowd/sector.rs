@@ -418,7 +418,12 @@ impl Turn<'_> {
     fn dial(&mut self, end: End) {
         let (node, peer, network) = (self.node, end.peer, &mut self.sector.network);
         let delays = [network.delay_now(node, peer), network.delay_now(peer, node)];
-        let [here_at, there_at] = network.handshake(self.sector.at, delays);
+        let Some(late) = network.dial_held_up(node, None, peer, self.sector.at) else {
+            let gives_up = self.sector.at + network.dial_max();
+            self.member().ends.push(end);
+            return self.later(gives_up, Event::Unanswered(peer));
+        };
+        let [here_at, there_at] = network.handshake(self.sector.at + late, delays);
         self.member().ends.push(End { last: there_at, ..end });
         self.later(here_at, Event::Up(peer, [self.life(node), self.life(peer)]));
         self.post(there_at, peer, Event::Up(node, [self.life(peer), self.life(node)]));
@@ -451,7 +456,9 @@ impl Turn<'_> {
     fn unanswered(&mut self, peer: u32) {
         self.member().waiting.retain(|(to, _)| *to != peer);
         let gone = self.member().ends.extract_if(.., |end| end.peer == peer && end.up.is_none()).next();
-        if let Some(end) = gone.filter(End::is_wanted) {
+        // Who has lost all its first dials tries again, as a daemon does its bootstrap nodes.
+        let is_alone = self.member().ends.is_empty() && self.roster.seat(peer).runs();
+        if let Some(end) = gone.filter(|end| end.is_wanted() || is_alone) {
             self.dial(end);
         }
     }

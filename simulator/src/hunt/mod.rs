@@ -72,8 +72,8 @@ pub struct Hunted {
     pub sights: BTreeMap<String, u64>,
     /// What was never seen: the swarm says nothing about it.
     pub never_seen: Vec<String>,
-    /// There were random seeds enough to see everything, and something was never seen: the hunt fails.
-    pub blind: bool,
+    /// There were random seeds enough to see everything.
+    pub exhaustive: bool,
 }
 
 /// A seed that failed.
@@ -135,7 +135,7 @@ pub fn hunt(hunt: &Hunt, told: &(dyn Fn(u64, u64) + Sync)) -> Hunted {
         busy_seeds_per_s: busy.seeds_per_s,
         violations: (light.failed.len() + busy.failed.len()) as u64,
         failed,
-        blind: hunt.within.is_none() && count >= ALL_SEEN_WITHIN && !never_seen.is_empty(),
+        exhaustive: hunt.within.is_none() && count >= ALL_SEEN_WITHIN,
         never_seen,
         sights,
     }
@@ -228,6 +228,16 @@ fn shrunk(scenario: &Scenario, seed: u64, bug: Option<Bug>, property: Property) 
 }
 
 impl Hunted {
+    /// Whether nothing was violated, and nothing has got out of the swarm's reach.
+    #[must_use]
+    pub const fn passed(&self) -> bool {
+        self.violations == 0 && !self.is_blind()
+    }
+
+    const fn is_blind(&self) -> bool {
+        self.exhaustive && !self.never_seen.is_empty()
+    }
+
     /// One JSON document.
     ///
     /// # Panics
@@ -249,7 +259,7 @@ impl Hunted {
         if !self.never_seen.is_empty() {
             lines.push(format!("never seen, so nothing is known of it: {}", self.never_seen.join(", ")));
         }
-        if self.blind {
+        if self.is_blind() {
             lines.push(format!("FAILED: {ALL_SEEN_WITHIN} seeds are enough to see everything"));
         }
         for failed in &self.failed {

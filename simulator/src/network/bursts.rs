@@ -43,7 +43,7 @@ const RESEND: u64 = 25 * MILLI;
 /// A frame is sent again no more often: then it comes.
 const RESENT_MAX: u32 = 6;
 
-/// How long who sends waits after each loss in a row.
+/// How long who sends waits after each loss in a row, if it takes so long for a round trip.
 pub(super) fn waits(round_trip: u64) -> impl Iterator<Item = u64> {
     (0..RESENT_MAX).map(move |losses| (round_trip + RESEND) << losses)
 }

@@ -148,6 +148,13 @@ impl Lanes {
         self.share();
     }
 
+    /// What their paths carry at most has changed.
+    pub(super) fn pace(&mut self, at: u64, kbit_max: impl Fn(&Flow) -> u64) {
+        self.move_on(at);
+        self.flows.iter_mut().for_each(|flow| flow.kbit_max = kbit_max(flow));
+        self.share();
+    }
+
     /// Takes out those that have ended by now.
     pub(super) fn ended(&mut self, at: u64) -> Vec<Flow> {
         self.take_out(at, |flow| flow.bits_left == 0)

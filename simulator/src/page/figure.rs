@@ -19,6 +19,9 @@ const NAMES: (u32, usize) = (270, 42);
 /// No drawing has more points in a line: more cannot be told apart in it. The CSV has them all.
 const POINTS_MAX: usize = 2_000;
 
+/// Nor more lines. The CSV has them all.
+pub(super) const LINES_MAX: usize = 14;
+
 /// Okabe and Ito's colours: colour-blind people tell them apart, too.
 const COLOURS: [RGBColor; 7] = [
     RGBColor(0, 114, 178),
@@ -145,7 +148,7 @@ impl Figure {
                 .y_label_formatter(&|y| self.y.shown(*y))
                 .draw()?;
             let mut row = 24;
-            for (number, (line, colour)) in self.lines.iter().zip(COLOURS.iter().cycle()).enumerate() {
+            for (number, (line, colour)) in self.lines.iter().take(LINES_MAX).zip(COLOURS.iter().cycle()).enumerate() {
                 // Where colours come again, lines are thinner.
                 let style = ShapeStyle::from(colour).stroke_width(if number < COLOURS.len() { 3 } else { 1 });
                 let place = |(x, y): &(f64, f64)| (self.x.place(*x), self.y.place(*y));
@@ -158,11 +161,18 @@ impl Figure {
                     chart.draw_series(LineSeries::new(thinned(points), style))?;
                 }
                 if named {
-                    let name: String = line.name.chars().take(longest).collect();
                     names.draw(&PathElement::new([(4, row), (22, row)], style))?;
-                    names.draw(&Text::new(name, (28, row - 7), ("sans-serif", 12).into_font()))?;
+                    names.draw(&Text::new(
+                        shortened(&line.name, longest),
+                        (28, row - 7),
+                        ("sans-serif", 12).into_font(),
+                    ))?;
                     row += 20;
                 }
+            }
+            if let Some(left_out) = self.lines.len().checked_sub(LINES_MAX).filter(|left_out| *left_out > 0) {
+                let more = format!("{left_out} more lines are in {}.csv", self.name);
+                names.draw(&Text::new(more, (4, row - 7), ("sans-serif", 12).into_font()))?;
             }
             root.present()?;
         }
@@ -234,11 +244,27 @@ fn stepped(points: &[(f64, f64)]) -> Vec<(f64, f64)> {
     std::iter::once(*first).chain(corners).collect()
 }
 
-/// No more points than can be told apart: each keeps its place, the last one stays.
+/// No more points than can be told apart. Of those that are drawn as one the lowest and the highest stay: a short outage is what one looks for.
 fn thinned(points: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
-    let every = points.len().div_ceil(POINTS_MAX).max(1);
-    let last = points.len().saturating_sub(1);
-    points.into_iter().enumerate().filter(|(at, _)| at % every == 0 || *at == last).map(|(_, point)| point).collect()
+    if points.len() <= POINTS_MAX {
+        return points;
+    }
+    let extremes = points.chunks(points.len().div_ceil(POINTS_MAX / 2)).flat_map(|alike| {
+        let by_height = |a: &usize, b: &usize| alike[*a].1.total_cmp(&alike[*b].1);
+        let (low, high) = ((0..alike.len()).min_by(by_height), (0..alike.len()).max_by(by_height));
+        [low.min(high), low.max(high)].into_iter().flatten().map(|at| alike[at])
+    });
+    points.first().copied().into_iter().chain(extremes).chain(points.last().copied()).collect()
+}
+
+/// Without its middle, if it is too long: variants differ at the start of a name, and their lines at its end.
+fn shortened(name: &str, longest: usize) -> String {
+    let letters: Vec<char> = name.chars().collect();
+    if letters.len() <= longest {
+        return name.to_owned();
+    }
+    let (start, end) = (&letters[..longest / 2], &letters[letters.len() - (longest - 1) / 2..]);
+    start.iter().chain(&['…']).chain(end).collect()
 }
 
 /// A number for people: no more digits than tell it from its neighbours.
@@ -280,8 +306,22 @@ mod tests {
     #[test]
     fn a_step_goes_across_before_it_goes_up() {
         assert_eq!(stepped(&[(1.0, 1.0), (2.0, 5.0)]), [(1.0, 1.0), (2.0, 1.0), (2.0, 5.0)]);
-        let many: Vec<_> = (0..10_001).map(|at| (f64::from(at), 0.0)).collect();
+    }
+
+    #[test]
+    fn a_long_line_keeps_its_ends_and_its_one_dip() {
+        let many: Vec<_> = (0..10_001).map(|at| (f64::from(at), f64::from(at != 4_001))).collect();
         let thin = thinned(many);
-        assert!(thin.len() <= POINTS_MAX + 1 && thin.last() == Some(&(10_000.0, 0.0)));
+        assert!(thin.len() <= POINTS_MAX + 2 && thin.is_sorted_by(|a, b| a.0 <= b.0));
+        assert!([(0.0, 1.0), (4_001.0, 0.0), (10_000.0, 1.0)].iter().all(|point| thin.contains(point)));
+    }
+
+    #[test]
+    fn what_a_drawing_has_no_room_for_is_in_its_numbers() {
+        let line = |number| Line { name: format!("{number} {} end", "long ".repeat(20)), points: vec![(1.0, 1.0)] };
+        let figure = Figure { lines: (0..20).map(line).collect(), ..figure() };
+        let svg = figure.svg().unwrap();
+        assert!(svg.matches(" end\n").count() == LINES_MAX && svg.contains("6 more lines"), "{svg}");
+        assert_eq!(String::from_utf8(figure.csv().unwrap()).unwrap().lines().count(), 21);
     }
 }

@@ -1,11 +1,8 @@
 //! Which figures a report has, made from the rows of its runs.
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::figure::{Axis, Figure, Line, Mark};
+use super::figure::{Axis, Figure, LINES_MAX, Line, Mark};
 use crate::{results::Row, timeline::CHURN};
-
-/// A figure with more lines shows none of them.
-const LINES_MAX: usize = 14;
 
 /// Rows of one variant, of all its runs.
 pub(crate) struct OfVariant {
@@ -199,7 +196,7 @@ fn latency(variants: &[OfVariant]) -> Option<Figure> {
     figure(Figure {
         name: "latency",
         title: "What clients wait for",
-        caption: "An operation from its first attempt to its answer, repetitions included; one that had none in the end, until then.".into(),
+        caption: "An operation that began while faults went on, from its first attempt to its answer, repetitions included; one that had none in the end, until then.".into(),
         x: Axis { tenfold: true, ..axis("time", "ms") },
         y: SHARE,
         steps: true,
@@ -327,15 +324,11 @@ fn counted(
     })
 }
 
-/// A figure without points is none; of too many lines those of the first variants are shown.
+/// A figure without points is none; of too many lines those of the first variants are drawn.
 fn figure(mut figure: Figure) -> Option<Figure> {
     figure.lines.retain(|line| !line.points.is_empty());
-    let names: BTreeSet<&str> = figure.lines.iter().map(|line| line.name.as_str()).collect();
-    if names.len() > LINES_MAX {
-        let left_out = figure.lines.len() - LINES_MAX;
-        figure.lines.truncate(LINES_MAX);
-        let more = format!(" {left_out} more lines are left out: make a report of one variant's folder.");
-        figure.caption.push_str(&more);
+    if figure.lines.len() > LINES_MAX {
+        figure.caption.push_str(" Not all lines are drawn: see its CSV, or make a report of one variant's folder.");
     }
     (!figure.lines.is_empty()).then_some(figure)
 }

@@ -54,7 +54,11 @@ impl Row {
 
 /// Every measure with its unit and what it says.
 pub const MEASURES: [(&str, &str, &str); 28] = [
-    ("operation_ms", "ms", "A client's operation (kind: write, read), from its first attempt to its answer."),
+    (
+        "operation_ms",
+        "ms",
+        "A client's operation (kind: write, read) that began within duration_s, from its first attempt to its answer.",
+    ),
     ("abandoned_ms", "ms", "An operation (kind: write, read) that had no answer in the end: how long it had waited."),
     ("acknowledged", "1", "Operations answered within the interval (kind: write, read), by the edge's jurisdiction."),
     (

@@ -18,6 +18,10 @@ impl Scenario {
     pub(super) fn validate_aims(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
         self.validate_churn(places)?;
         self.validate_between(places)?;
+        if self.population.iter().all(|group| group.at_home) {
+            let what = "all nodes are behind NATs, and none can dial another".into();
+            return Err(places.wrong("population.0.at_home", what, Some("add a group that is not: it relays")));
+        }
         let behind_strangers = self.population.windows(2).position(|pair| !pair[0].admitted && pair[1].admitted);
         if let Some(number) = behind_strangers.filter(|_| !self.liar.is_empty()) {
             let what = "the run that liars are held against leaves this group out, and later nodes would have other numbers there";
@@ -95,9 +99,15 @@ impl Scenario {
 
     fn validate_between(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
         let in_cities = self.population.iter().all(|group| group.cities().next().is_some());
-        if in_cities && self.network.jitter_percent != Network::default().jitter_percent {
+        let (said, default) = (&self.network, Network::default());
+        let by_law = [
+            ("jitter_percent", said.jitter_percent != default.jitter_percent, "say it by network.figures.jitter_us"),
+            ("delay_ms", said.delay_ms != default.delay_ms, "say it by [[network.route]]"),
+            ("inside_ms", said.inside_ms != default.inside_ms, "say it by [[network.route]]"),
+        ];
+        if let Some((key, _, help)) = by_law.into_iter().find(|(_, is_said, _)| in_cities && *is_said) {
             let what = "all nodes stand in cities, between which this does not count".into();
-            return Err(places.wrong("network.jitter_percent", what, Some("say it by network.figures.jitter_us")));
+            return Err(places.wrong(&format!("network.{key}"), what, Some(help)));
         }
         let groups = |law| self.population.iter().filter(move |group| group.jurisdiction == law);
         let mut said = BTreeSet::new();
@@ -161,6 +171,10 @@ population = [
         let in_cities = MESH.replace("\"BE\"", "\"BE\", city = \"Ghent\"");
         let text = Scenario::parse(&format!("{in_cities}network.jitter_percent = 90")).unwrap_err().to_string();
         assert!(text.contains("line 8") && text.contains("jitter_us"), "{text}");
+        let text = Scenario::parse(&format!("{in_cities}network.inside_ms = 200")).unwrap_err().to_string();
+        assert!(text.contains("line 8") && text.contains("network.route"), "{text}");
+        let text = Scenario::parse(&MESH.replace(" },", ", at_home = true },")).unwrap_err().to_string();
+        assert!(text.contains("line 4") && text.contains("behind NATs"), "{text}");
         let at_home = MESH.replace("\"BE\"", "\"BE\", at_home = true");
         let text = Scenario::parse(&format!("{at_home}[broadcast]")).unwrap_err().to_string();
         assert!(text.contains("line 6") && text.contains("at_home"), "{text}");

@@ -50,9 +50,9 @@ pub struct Scenario {
     /// What it shows, in a sentence.
     #[serde(default)]
     pub story: String,
-    /// Faults and clients run for so long after the mesh stands.
+    /// Faults go on for so long after the mesh stands. What clients wait for and what nodes send is measured of this time.
     pub duration_s: u64,
-    /// Then everything heals, and within this time all that should converge must.
+    /// Then everything heals, and within this time all that should converge must. Clients go on for two thirds of it.
     #[serde(default = "settle_s")]
     pub settle_s: u64,
     /// How the mesh begins.
@@ -138,7 +138,7 @@ pub enum Start {
 }
 
 const fn settle_s() -> u64 {
-    60
+    90
 }
 
 /// Why a scenario cannot be run. Nothing was run; mend the file.
@@ -279,7 +279,7 @@ operators = 3
     #[test]
     fn a_scenario_of_three_lines_has_defaults_for_the_rest() {
         let scenario = Scenario::parse(SMALL).unwrap();
-        assert_eq!((scenario.nodes(), scenario.settle_s), (3, 60));
+        assert_eq!((scenario.nodes(), scenario.settle_s), (3, 90));
         assert!(scenario.check.agreement && scenario.check.exactly_once);
     }
 

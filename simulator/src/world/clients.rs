@@ -425,6 +425,11 @@ impl<D: Daemon> World<D> {
         }
     }
 
+    /// Whether an operation began when all had healed. It shows that its app works again, and says nothing of the faults.
+    fn began_healed(&self, began: u64) -> bool {
+        self.healed.is_some_and(|healed| began >= healed)
+    }
+
     fn wrote(&mut self, client: u32, value: i64, accepted: Option<(InstanceId, u64, u64)>) {
         let at = self.at;
         let this = &self.clients[client as usize];
@@ -434,7 +439,9 @@ impl<D: Daemon> World<D> {
         let (edge, tried_at) = (current.edge, current.attempt_began);
         self.observe_answer("write", edge, began, tried_at);
         self.probe_acknowledged();
-        self.tally.writes.add(at - began);
+        if !self.began_healed(began) {
+            self.tally.writes.add(at - began);
+        }
         if self.scenario.check.exactly_once {
             let found = self.checks.exactly_once[app as usize].answered(op, value, at);
             let name = self.apps[app as usize].name.clone();
@@ -447,10 +454,11 @@ impl<D: Daemon> World<D> {
             self.check_fence(app, instance, generation, index);
         }
         self.checks.cut_contract[app as usize].told(at, value);
+        let began_healed = self.began_healed(began);
         let app = &mut self.apps[app as usize];
         app.was_silent(began, at);
         app.acknowledged_at = at;
-        if self.healed.is_some_and(|healed| began >= healed) {
+        if began_healed {
             self.checks.convergence.wrote(self.at, &app.name);
         }
         self.finish(client);
@@ -528,7 +536,9 @@ impl<D: Daemon> World<D> {
         let (floor, began) = (current.floor, current.began);
         let (edge, tried_at) = (current.edge, current.attempt_began);
         self.observe_answer("read", edge, began, tried_at);
-        self.tally.reads.add(self.at - began);
+        if !self.began_healed(began) {
+            self.tally.reads.add(self.at - began);
+        }
         self.tally.reads_answered += 1;
         let found = match answer {
             Some(Answer::Value(value)) => {
@@ -588,7 +598,9 @@ impl<D: Daemon> World<D> {
                 self.tally.abandoned += 1;
                 let (kind, samples) =
                     if current.writes { ("write", &mut self.tally.writes) } else { ("read", &mut self.tally.reads) };
-                samples.add(self.at - current.began);
+                if self.healed.is_none_or(|healed| current.began < healed) {
+                    samples.add(self.at - current.began);
+                }
                 if let Some(observer) = &mut self.observer {
                     let law = self.network.place(current.edge).jurisdiction;
                     observer.abandoned(self.at, kind, law, current.began, current.attempt_began);

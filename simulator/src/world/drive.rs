@@ -102,7 +102,7 @@ impl<D: Daemon> World<D> {
             self.inbox.push_back((node, life, herald));
         }
         self.inbox.push_back((node, life, Input::Link { peer: id, change }));
-        if self.hosts[node as usize].drained_until.is_some() {
+        if self.hosts[node as usize].owed_an_undrain {
             self.queue.push(at, WORLD, Event::Beat(Beat::Undrain { node }));
         }
     }

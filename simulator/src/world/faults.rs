@@ -135,6 +135,7 @@ impl<D: Daemon> World<D> {
             What::Delay => {
                 let (from, to) = self.both_sides(spec, stream);
                 self.network.delay_between(number as usize, from, to, spec.delay_ms * MILLI);
+                self.pace_flows();
                 return 0;
             }
             // These need a process; and chance would be wasted on a machine that is down anyway.
@@ -146,10 +147,13 @@ impl<D: Daemon> World<D> {
         };
         self.faults[number as usize].holds.clone_from(&chosen);
         match spec.what {
-            What::Loss => self.network.lose(number as usize, self.marked(&chosen), spec.per_mille),
+            What::Loss => {
+                self.network.lose(number as usize, self.marked(&chosen), spec.per_mille);
+                self.pace_flows();
+            }
             What::Throttle => {
                 self.network.throttle(number as usize, self.marked(&chosen), spec.mbit, self.at);
-                self.plan_flows();
+                self.pace_flows();
             }
             What::Blackout => self.run_on_battery(number, &chosen, spec.battery_s.unwrap_or_default(), stream),
             What::BadRelease => self.release_all(),
@@ -258,19 +262,19 @@ impl<D: Daemon> World<D> {
     fn end_drain(&mut self, mut nodes: Vec<u32>) {
         nodes.retain(|node| self.holding(What::Drain, *node).next().is_none());
         for node in &nodes {
-            let at = self.at;
-            self.host(*node).drained_until = Some(at);
+            let host = &mut self.hosts[*node as usize];
+            (host.drained_until, host.owed_an_undrain) = (Some(self.at), true);
         }
         for node in nodes.iter().filter(|node| self.runs(**node)).copied().collect::<Vec<_>>() {
             self.ask(node, Waiting::Drained, None, Command::Drained, ASK_MAX);
-            self.ask(node, Waiting::Told, None, Command::Drain(None), ASK_MAX);
+            self.undrain(node);
         }
     }
 
-    /// A drain may have ended while its node was down, or could write nothing down: its operator says so again.
+    /// Its operator says so at each start of the node, until he has an answer.
     pub(super) fn undrain(&mut self, node: u32) {
         if self.runs(node) && self.holding(What::Drain, node).next().is_none() {
-            self.ask(node, Waiting::Told, None, Command::Drain(None), ASK_MAX);
+            self.ask(node, Waiting::Undrained, None, Command::Drain(None), ASK_MAX);
         }
     }
 
@@ -334,6 +338,7 @@ impl<D: Daemon> World<D> {
     fn mend_network(&mut self, number: u32) {
         self.faults[number as usize].touched += self.network.touched(number as usize);
         self.network.heal(number as usize, self.at);
+        self.pace_flows();
     }
 
     fn end_delay(&mut self, number: u32) {
@@ -378,10 +383,7 @@ impl<D: Daemon> World<D> {
                 }
             }
             What::Delay => self.end_delay(number),
-            What::Throttle => {
-                self.mend_network(number);
-                self.plan_flows();
-            }
+            What::Throttle => self.mend_network(number),
             What::Slow => holds.iter().for_each(|node| self.bear(what, *node)),
             What::ClockJump => holds.iter().for_each(|node| self.set_clock(*node, -by_ms)),
             What::Crash | What::Power | What::Wipe | What::Rot | What::Blackout | What::Fire => {
@@ -425,6 +427,7 @@ impl<D: Daemon> World<D> {
             }
         }
         self.healed = Some(self.at);
+        self.observer.iter_mut().for_each(|observer| observer.healed = self.at);
         // Each app is to show that it takes writes.
         if self.scenario.workload.think_ms * MILLI > self.soon() {
             self.call_back(self.soon(), self.seed.split("healed"));

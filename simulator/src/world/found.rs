@@ -139,12 +139,13 @@ impl<D: Daemon> World<D> {
         self.checks.converge.push(Converge::default());
     }
 
-    /// Whom a node dials first: while the mesh is founded its first nodes, later some that run.
+    /// Whom a node dials first: while the mesh is founded its first nodes, later some that run; none behind a NAT, if there are others.
     pub(super) fn bootstrap(&mut self, node: u32) -> Vec<(u32, NodeId)> {
         let chosen: Vec<u32> = if self.herald.is_some() && self.stood.is_none() {
             acquaintances(&mut self.streams.runtime, node)
         } else if (node as usize) < self.population.seating.places.len() {
-            (0..3).filter(|number| *number != node && (*number as usize) < self.hosts.len()).collect()
+            let public = (0..).zip(&self.population.seating.places).filter(|(_, place)| !place.at_home);
+            public.map(|(number, _)| number).take(3).filter(|number| *number != node).collect()
         } else {
             let mut there = self.members();
             // The power is gone everywhere, and it starts first: the others will.
@@ -152,6 +153,7 @@ impl<D: Daemon> World<D> {
                 there = (0..node).filter(|number| self.hosts[*number as usize].state != State::Gone).collect();
             }
             self.streams.runtime.shuffle(&mut there);
+            there.sort_by_key(|number| self.network.place(*number).at_home);
             there.into_iter().take(3).collect()
         };
         chosen.into_iter().map(|number| (number, self.hosts[number as usize].id)).collect()

@@ -1,4 +1,6 @@
 //! What links do to nodes: dialling, frames, silence.
+use std::collections::BTreeSet;
+
 use bocage_protocol::{
     codec::Blob,
     frame::Frame,
@@ -66,6 +68,9 @@ impl<D: Daemon> World<D> {
     pub(super) fn reserve(&mut self, node: u32, relay: NodeId, wanted: bool) {
         let Some(number) = self.numbers.get(&relay).copied() else { return };
         let up = self.network.link(node, number).up == [true; 2];
+        if up && wanted && !self.can_be_dialled(node) {
+            self.host(node).disturbed_at = self.at;
+        }
         let nodes = self.reserved.entry(number).or_default();
         if !wanted {
             nodes.remove(&node);
@@ -79,6 +84,12 @@ impl<D: Daemon> World<D> {
         };
         let after = self.network.delay_now(node, number) + self.network.delay_now(number, node);
         self.later(node, after, Input::Link { peer: relay, change });
+    }
+
+    /// Behind a NAT that takes a relay.
+    pub(super) fn can_be_dialled(&self, node: u32) -> bool {
+        let relays = |(relay, nodes): (&u32, &BTreeSet<u32>)| nodes.contains(&node) && self.runs(*relay);
+        !self.network.place(node).at_home || self.reserved.iter().any(relays)
     }
 
     /// A link over a path that may lead there.
@@ -103,7 +114,11 @@ impl<D: Daemon> World<D> {
         if !self.runs(number) {
             return self.unreachable(node, peer, path, there + back, "nobody listens there");
         }
-        let (epoch, [here_at, there_at]) = self.network.open(node, relay, number, self.at, [there, back]);
+        let Some(late) = self.network.dial_held_up(node, relay, number, self.at) else {
+            let after = self.network.dial_max();
+            return self.unreachable(node, peer, path, after, "no answer");
+        };
+        let (epoch, [here_at, there_at]) = self.network.open(node, relay, number, self.at + late, [there, back]);
         // A handshake that a fault holds up takes its time though the fault ends, and nobody dials meanwhile.
         for late in [node, number].into_iter().filter(|end| self.network.lateness(*end) > 0) {
             let host = &mut self.hosts[late as usize];

@@ -126,7 +126,7 @@ enum Event {
     Later { life: u32, slot: u32 },
     /// A transfer ends.
     Transferred { life: u32, slot: u32 },
-    /// A transfer over shared lines ends, unless they changed meanwhile.
+    /// A flow ends, unless its pace changed meanwhile.
     FlowEnds { ticket: u32 },
     /// An instance changes.
     Instance(Box<InstanceTurn>),

@@ -45,9 +45,9 @@ impl<D: Daemon> World<D> {
         self.clients.len() as u64
     }
 
-    /// Once all has healed, clients that come more rarely than this come once more.
-    pub(super) const fn soon(&self) -> u64 {
-        self.scenario.settle_s * SECOND / 3
+    /// Once all has healed clients come within this, or the time to converge would be their pause. Many sleeping apps are not woken all at once.
+    pub(super) fn soon(&self) -> u64 {
+        (100 * MILLI + self.apps.len() as u64 * 3 * MILLI).min(self.scenario.settle_s * SECOND / 3)
     }
 
     /// Clients that do nothing come back within so long.

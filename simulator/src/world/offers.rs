@@ -15,6 +15,7 @@ use super::{
 use crate::{
     host::Daemon,
     measure::{Measures, ms, ratio},
+    policy,
     population::terms,
     report::Property,
 };
@@ -24,6 +25,9 @@ const APART: u64 = 2 * SECOND;
 
 /// After a node came back, from wherever, verdicts against it may stand for so long.
 pub(crate) const WELL_AFTER: u64 = 15 * SECOND;
+
+/// Those of another detector for so long: serf tries its dead twice a minute.
+const WELL_FOR_OTHERS_AFTER: u64 = 120 * SECOND;
 
 /// Who takes longer for each step may fall behind by seconds, and is not well.
 const WELL_SLOW_MAX: u64 = SECOND / 100;
@@ -45,6 +49,8 @@ pub(super) struct OfferChange {
     /// The record that says so, once it was seen.
     record: Option<u32>,
     knowers: usize,
+    /// Its node is not alone in its jurisdiction.
+    pub(super) concerns_others: bool,
     pub(super) known_99: bool,
 }
 
@@ -57,10 +63,11 @@ impl<D: Daemon> World<D> {
         let Some(node) = self.streams.runtime.index(nodes.len()).map(|index| nodes[index]) else { return };
         let mut terms = terms();
         terms.price.cpu_core_hour += 1 + self.streams.runtime.below(1_000_000);
-        let change = OfferChange { node, at: self.at, record: None, knowers: 0, known_99: false };
         let law = self.network.place(node).jurisdiction;
         let mut listeners = self.honest();
         listeners.retain(|other| *other != node && self.network.place(*other).jurisdiction == law);
+        let concerns_others = !listeners.is_empty();
+        let change = OfferChange { node, at: self.at, record: None, knowers: 0, concerns_others, known_99: false };
         self.checks.offers.changed(self.at, self.tally.offers.len(), node, listeners.into_iter());
         self.tally.offers.push(change);
         self.ask(node, Waiting::Offered, None, Command::Offer(Some(terms)), ASK_MAX);
@@ -142,10 +149,9 @@ impl<D: Daemon> World<D> {
         let known: Vec<bool> =
             self.liars.targets.iter().filter_map(|target| offers.eclipsed(self.at, *target)).collect();
         measures.note("eclipsed", ratio(known.iter().map(|eclipsed| u64::from(*eclipsed)).sum(), known.len() as u64));
-        let (told, named) = self.checks.attribution.shares();
-        let honest = self.honest().len() as u64;
-        let named: usize = named.into_iter().sum();
-        measures.note("contradictions_known_to", ratio(named as u64, told * honest));
+        let (attribution, honest) = (&self.checks.attribution, self.honest());
+        let pairs = attribution.contradicted() * honest.len() as u64;
+        measures.note("contradictions_known_to", ratio(attribution.named_by(&honest), pairs));
     }
 
     /// See `check::offers`.
@@ -165,6 +171,15 @@ impl<D: Daemon> World<D> {
             && self.network.is_whole()
             && host.disturbed_at + undisturbed <= self.at
             && self.last_cut_at + undisturbed <= self.at
+            && self.can_be_dialled(node)
+    }
+
+    /// Whether nobody may count a node as down any more, nor it anybody.
+    fn is_above_suspicion(&self, node: u32) -> bool {
+        let is_ours = self.scenario.knobs.detector.get_ref() == policy::SHIPPED;
+        // What was before the mesh stood excuses nothing.
+        let since_it_stood = self.at - self.stood.unwrap_or(self.at);
+        self.is_well(node, if is_ours { WELL_AFTER } else { since_it_stood.clamp(WELL_AFTER, WELL_FOR_OTHERS_AFTER) })
     }
 
     /// An honest node noticed something about another.
@@ -175,7 +190,7 @@ impl<D: Daemon> World<D> {
         match notice {
             Notice::Verdict { about, state } if self.scenario.check.eviction => {
                 let Some(about) = self.numbers.get(about).copied() else { return };
-                let well = self.stood.is_some() && self.is_well(about, WELL_AFTER) && self.is_well(by, WELL_AFTER);
+                let well = self.stood.is_some() && self.is_above_suspicion(about) && self.is_above_suspicion(by);
                 let found = self.checks.eviction.counted(by, about, *state != Liveness::Alive, well);
                 self.note(Property::Eviction, Some(by), found);
             }
@@ -209,7 +224,7 @@ impl<D: Daemon> World<D> {
             return;
         }
         let mut eviction = std::mem::take(&mut self.checks.eviction);
-        let found = eviction.look(|node| self.is_well(node, WELL_AFTER));
+        let found = eviction.look(|node| self.is_above_suspicion(node));
         self.checks.eviction = eviction;
         for (by, what) in found {
             self.violated(Property::Eviction, Some(by), what);

@@ -24,7 +24,7 @@ impl<D: Daemon> World<D> {
         let (result, after) = self.fetched(node, giver, what);
         let from = giver.unwrap_or(node);
         let from_life = self.hosts[from as usize].life;
-        let bytes = result.as_ref().ok().filter(|_| from != node && self.network.shares_lines(from, node));
+        let bytes = result.as_ref().ok().filter(|_| from != node && self.network.is_a_flow(from, node));
         let shared = bytes.map(|bytes| bytes.len() as u64);
         let hand_over = what.kind == ContentKind::Snapshot;
         let slot = self.transfers.put(UnderWay { id, from, from_life, hand_over, hash: what.hash, result });
@@ -36,8 +36,14 @@ impl<D: Daemon> World<D> {
         self.queue.push(self.at + after, node, Event::Transferred { life, slot });
     }
 
-    /// The next transfer over shared lines ends then, unless they change before.
-    pub(super) fn plan_flows(&mut self) {
+    /// A fault has changed what the network carries.
+    pub(super) fn pace_flows(&mut self) {
+        self.network.pace_flows(self.at);
+        self.plan_flows();
+    }
+
+    /// The next flow ends then, unless something changes before.
+    fn plan_flows(&mut self) {
         if let Some((at, ticket)) = self.network.next_flow() {
             self.queue.push(at.max(self.at), WORLD, Event::FlowEnds { ticket });
         }
@@ -54,7 +60,7 @@ impl<D: Daemon> World<D> {
         self.plan_flows();
     }
 
-    /// Transfers over shared lines end that a cut parts, or the death of a node.
+    /// Flows end that a cut parts, or the death of a node.
     pub(super) fn break_flows(&mut self, died: Option<u32>, silently: bool) {
         let broken = self.network.broken_flows(self.at, died);
         for Flow { to, life, slot, .. } in broken.iter().copied() {

@@ -84,7 +84,7 @@ pub(super) enum Beat {
     Share { app: u32 },
     /// A tenant sets its app's secret anew.
     Secret { app: u32 },
-    /// A node that was drained once has started.
+    /// A node has started that may not know that its drain is over.
     Undrain { node: u32 },
     /// A tenant deploys again.
     Release { app: u32, tries: u32 },
@@ -106,6 +106,7 @@ pub(super) enum Waiting {
     Guest { client: u32, ticket: u32 },
     Offered,
     Drained,
+    Undrained,
     Described,
     View,
     Counter { app: u32 },
@@ -148,6 +149,8 @@ pub(super) struct Tally {
     received_frames: u64,
     lost_frames: u64,
     pub(super) running: Level,
+    /// Bytes and frames for each node and second until all healed, once it has.
+    rates: Option<[Option<f64>; 2]>,
 }
 
 impl Tally {
@@ -167,6 +170,11 @@ impl Tally {
         self.traffic.sent(kind, sent);
         self.sent_frames += sent.frames;
         self.sent_bytes += sent.bytes;
+    }
+
+    /// Bytes and frames for each node and second so far, and no later than until all healed.
+    fn rates(&self, at: u64) -> [Option<f64>; 2] {
+        self.rates.unwrap_or_else(|| [self.sent_bytes, self.sent_frames].map(|sent| self.running.rate(at, sent)))
     }
 
     pub(super) fn refused(&mut self, refusal: &Refusal) {
@@ -293,6 +301,8 @@ impl<D: Daemon> World<D> {
                 again(self, SECOND);
             }
             Beat::Heal => {
+                self.count_pulses(self.at);
+                self.tally.rates = Some(self.tally.rates(self.at));
                 self.heal_all();
                 self.hear_all();
                 if self.scenario.check.convergence {
@@ -363,9 +373,10 @@ impl<D: Daemon> World<D> {
             Waiting::Guest { client, ticket } => self.guest_answered(client, ticket, result),
             Waiting::Offered => {}
             Waiting::Drained => self.drained(node, result),
+            Waiting::Undrained => self.host(node).owed_an_undrain &= result.is_err(),
             Waiting::Told => {
                 if let Err(refusal) = result {
-                    self.tally.remark("a word about keys refused", &refusal.detail);
+                    self.tally.remark("an operator's word refused", &refusal.detail);
                 }
             }
             Waiting::Described => self.described(node, result),
@@ -671,14 +682,16 @@ impl<D: Daemon> World<D> {
         let deaths = self.deaths.samples();
         measures.note("key_dead_p50_ms", deaths.percentile_ms(500));
         measures.note("key_dead_max_ms", deaths.percentile_ms(1_000));
-        let lasting = tally.offers.iter().filter(|change| self.runs(change.node) || change.known_99).count() as u64;
+        let lasting =
+            tally.offers.iter().filter(|it| it.known_99 || (it.concerns_others && self.runs(it.node))).count() as u64;
         measures.note("offer_changes_known_within_1s", ratio(tally.offer_times.within(SECOND) as u64, lasting));
         self.measure_offers(&mut measures);
         self.detection.measures(&mut measures);
         measures.note("rejoin_max_ms", tally.rejoins.percentile_ms(1_000));
         measures.note("payload_redundancy", ratio(tally.payloads, tally.payloads_new));
-        measures.note("sent_bytes_per_node_s", tally.running.rate(self.at, tally.sent_bytes));
-        measures.note("sent_frames_per_node_s", tally.running.rate(self.at, tally.sent_frames));
+        let [bytes, frames] = tally.rates(self.at);
+        measures.note("sent_bytes_per_node_s", bytes);
+        measures.note("sent_frames_per_node_s", frames);
         let running = self.running();
         let links: usize = running.iter().map(|node| self.hosts[*node as usize].peers.len()).sum();
         measures.note("links_per_node", ratio(links as u64, running.len() as u64));
@@ -710,7 +723,7 @@ impl<D: Daemon> World<D> {
         counts.insert("fenced_writes_looked_at", checks.fencing.looked_at());
         counts.insert("verdicts_of_honest_quorums", checks.eviction.looked_at());
         counts.insert("proofs_held_by_honest_nodes", checks.blame.looked_at());
-        counts.insert("contradicted_themselves", checks.attribution.shares().0);
+        counts.insert("contradicted_themselves", checks.attribution.contradicted());
         counts.extend(self.detection.counts());
         counts.insert("frames_sent", self.tally.sent_frames);
         counts.insert("frames_received", self.tally.received_frames);

@@ -124,6 +124,19 @@ fn a_drain_that_ends_while_its_node_is_down_is_over_when_it_starts() {
     assert_eq!(report.violations, [], "{}", report.to_text());
 }
 
+/// It had said that the drain was over, and did not know after its restart.
+#[test]
+fn a_drain_whose_end_a_disk_did_not_keep_is_ended_again() {
+    let scenario = five(30, &(fault(5, 10, "drain", LAST) + &fault(14, 6, "fail-sync", LAST)));
+    for seed in 1..5 {
+        let drains = |until| {
+            let node = replay_run(&scenario, seed, until, Some(4)).expect("they are whole nodes").node;
+            node.expect("it is there").status.contains("draining: Some")
+        };
+        assert_eq!([drains(Some(20.0)), drains(None)], [true, false], "seed {seed}");
+    }
+}
+
 #[test]
 fn a_rare_state_of_the_protocol_that_is_declared_must_be_reached() {
     let asked = "[[app]]\nname = \"guestbook\"\nvoters = 5\n[[sometimes]]\nwhat = \"member-wiped\"\n";

@@ -3,7 +3,7 @@ use std::num::NonZero;
 
 use bocage_simulator::{
     Bug, Capsule, Property,
-    hunt::{Hunt, Load, ailing, breakdowns, drawn, hunt},
+    hunt::{Hunt, Hunted, Load, ailing, breakdowns, drawn, hunt},
     replay, replay_run, run,
 };
 
@@ -63,6 +63,9 @@ fn in_an_experiment_of_ones_own_nothing_is_violated_and_a_planted_bug_is() {
     let at = |bug| Hunt { within: Some(experiment.clone()), seeds: 1..9, threads: TWO, bug };
     let well = hunt(&at(None), &|_, _| {});
     assert_eq!((well.violations, well.seeds, well.busy_seeds), (0, 8, 0), "{}", well.to_text());
+    assert!(well.passed() && well.never_seen.contains(&"app-recovered".to_owned()), "{}", well.to_text());
+    let blind = Hunted { exhaustive: true, ..well };
+    assert!(!blind.passed() && blind.to_text().contains("FAILED"), "with seeds enough, what was never seen fails it");
     let hunted = hunt(&at(Some(Bug::CorruptDigest)), &|_, _| {});
     let capsule = hunted.failed.iter().find_map(|failed| failed.capsule.as_deref()).expect("digests differ");
     assert_eq!((capsule.scenario.name.as_str(), capsule.scenario.fault.len()), ("small", 0));
@@ -109,6 +112,16 @@ fn a_vote_that_was_lost_with_its_disk_may_be_taken_late() {
 #[test]
 fn what_hunts_found_among_apps_liars_and_upheavals_is_mended() {
     for seed in [152, 249, 766, 1_053, 1_124, 1_335, 1_623, 2_106] {
+        let report = run(&drawn(seed, Load::Light), seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+    }
+}
+
+/// Who came back to a converging store and left again was a stranger to it (3808); verdicts outlasted the wrong clocks that they were signed by (4307, 5744,
+/// 5805); who asked about a node again counted what had been taken back meanwhile (399).
+#[test]
+fn what_hunts_found_among_calamities_is_mended() {
+    for seed in [399, 3_808, 4_307, 5_744, 5_805] {
         let report = run(&drawn(seed, Load::Light), seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }

@@ -14,6 +14,7 @@ mod hunts;
 mod keys;
 mod liars;
 mod looked_at;
+mod measures;
 mod mesh;
 mod mixed;
 mod policies;

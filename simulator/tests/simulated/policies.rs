@@ -73,13 +73,19 @@ fn a_mesh_with_another_detector_placement_and_gossip_keeps_every_promise() {
 #[test]
 fn every_detector_finds_who_is_gone_and_forgives_a_moment() {
     for detector in ["bocage", "swim", "swim-lifeguard"] {
-        // In seed 1 plain SWIM leaves somebody counted as down who merely stood still.
-        let report = run(&parsed(&eight(&format!("detector = \"{detector}\""))), 2);
+        let report = run(&Scenario { settle_s: 120, ..parsed(&eight(&format!("detector = \"{detector}\""))) }, 1);
         assert_eq!(report.violations, [], "{detector}");
         let first = report.measures["detect_first_p50_ms"];
         assert!((1_000.0..20_000.0).contains(&first), "{detector}: {first}");
         assert_eq!(report.counts["false_deaths_of_the_well"], 0, "{detector}");
     }
+}
+
+#[test]
+fn the_baseline_comes_together_again_after_a_cut() {
+    let cut = "[[fault]]\nat_s = 10\nfor_s = 45\nwhat = \"cut\"\nwho = { nodes = [0, 2] }";
+    let scenario = Scenario { settle_s: 150, ..parsed(&eight(&format!("detector = \"swim\"\n{cut}"))) };
+    assert_eq!(run(&scenario, 1).violations, []);
 }
 
 #[test]

@@ -56,7 +56,9 @@ fn a_run_that_is_measured_is_the_same_run() {
     let sum = |measure: &str| -> f64 { rows.iter().filter(|row| row.measure == measure).map(|row| row.value).sum() };
     let acknowledged = rows.iter().filter(|row| row.measure == "operation_ms").count();
     let known = report.counts["writes_acknowledged"] + report.counts["reads_answered"];
-    assert!(acknowledged as u64 <= known && acknowledged as u64 + 20 > known, "{acknowledged} of {known}");
+    let all = sum("acknowledged").to_string().parse::<u64>().expect("a count");
+    assert!(all <= known && all + 20 > known, "{all} of {known}");
+    assert!(acknowledged > 20 && (acknowledged as u64) < all / 2, "{acknowledged} began in 20 of 50 s");
     assert_eq!(format!("{:.0}", sum("sent_frames")), report.counts["frames_sent"].to_string());
     let available = rows.iter().filter(|row| row.measure == "availability");
     assert!(available.clone().all(|row| (0.0..=1.0).contains(&row.value)));
@@ -71,9 +73,11 @@ fn the_traffic_of_a_quiet_mesh_is_even_and_its_rows_add_up_to_the_whole() {
     let mut rates: Vec<f64> = rows.iter().filter(of).map(|row| row.value).collect();
     rates.sort_by(f64::total_cmp);
     assert!(rates[rates.len() * 9 / 10] < 3.0 * rates[rates.len() / 10], "{rates:?}");
-    let sent: f64 = rows.iter().filter(|row| row.measure == "sent_bytes").map(|row| row.value).sum();
+    let until_healed = rows.iter().filter(|row| row.measure == "sent_bytes_per_node_s" && row.time_s <= 45.0);
+    let nodes = |row: &Row| if row.jurisdiction.as_deref() == Some("FR") { 3.0 } else { 2.0 };
+    let sent: f64 = until_healed.map(|row| row.value * nodes(row)).sum();
     let rate = report.measures["sent_bytes_per_node_s"];
-    assert!((rate * 5.0 * 105.0 / sent - 1.0).abs() < 1e-4, "{rate} of {sent}");
+    assert!((rate * 5.0 * 45.0 / sent - 1.0).abs() < 1e-4, "{rate} of {sent}");
 }
 
 #[test]

@@ -72,7 +72,7 @@ impl Hunt {
             failed.capsule_file = Some(file.display().to_string());
         }
         say::to_stdout(&if at.say.is_json() { hunted.to_json() + "\n" } else { hunted.to_text() });
-        Ok(ExitCode::from(u8::from(hunted.violations > 0 || hunted.blind)))
+        Ok(ExitCode::from(u8::from(!hunted.passed())))
     }
 }
 

@@ -1,5 +1,5 @@
 //! The detector of one node.
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use bocage_protocol::{
     agenda::Agenda,
@@ -37,6 +37,7 @@ enum Timer {
     Failed,
     Gossip,
     Exchange,
+    Reconnect,
     /// A suspicion is over.
     Dead(NodeId),
     /// A ping for another was not answered.
@@ -55,6 +56,12 @@ enum State {
     Alive,
     Suspect(Suspicion),
     Dead { since: Instant },
+}
+
+impl Member {
+    fn is_dead_for(&self, now: Instant, time: Duration) -> bool {
+        matches!(self.state, State::Dead { since } if now.since(since) > time)
+    }
 }
 
 /// The probe under way.
@@ -181,11 +188,7 @@ impl Machinery {
 
     fn gossip(&mut self, now: Instant) {
         let dead_for = self.swim.gossip_to_the_dead;
-        let hears = |_: &NodeId, member: &Member| match member.state {
-            State::Alive | State::Suspect(_) => true,
-            State::Dead { since } => now.since(since) <= dead_for,
-        };
-        for node in self.some(self.swim.gossip_nodes, hears) {
+        for node in self.some(self.swim.gossip_nodes, |_, member| !member.is_dead_for(now, dead_for)) {
             if !self.rumours.is_empty() {
                 self.send(node, Say::Nothing);
             }
@@ -314,13 +317,29 @@ impl Machinery {
         let seldom = u32::try_from(doublings).unwrap_or(u32::MAX).saturating_add(1);
         self.wake(Timer::Exchange, now + self.swim.push_pull_interval * seldom, "exchange states");
         for node in self.some(1, |_, member| matches!(member.state, State::Alive)) {
-            self.tell_state(node, false);
+            self.tell_state(now, node, false);
         }
     }
 
-    fn tell_state(&mut self, to: NodeId, answer: bool) {
+    /// As serf: about one node of the cluster tries each of the dead in an interval, for nobody else speaks to them any more.
+    fn reconnect(&mut self, now: Instant) {
+        let is_dead = |member: &Member| matches!(member.state, State::Dead { .. });
+        let dead = self.members.values().filter(|member| is_dead(member)).count() as u64;
+        if dead == 0 {
+            return;
+        }
+        self.wake(Timer::Reconnect, now + self.swim.reconnect_interval, "try one of the dead");
+        if self.rng.below(1 + self.members.len() as u64 - dead) < dead {
+            for node in self.some(1, |_, member| is_dead(member)) {
+                self.tell_state(now, node, false);
+            }
+        }
+    }
+
+    fn tell_state(&mut self, now: Instant, to: NodeId, answer: bool) {
         let mine = Rumour { about: self.me, at: self.mine, claim: Claim::Alive, from: self.me };
-        let others = self.members.iter().map(|(node, member)| {
+        let remembered = self.members.iter().filter(|(_, it)| !it.is_dead_for(now, self.swim.gossip_to_the_dead));
+        let others = remembered.map(|(node, member)| {
             let claim = match member.state {
                 State::Alive => Claim::Alive,
                 State::Suspect(_) => Claim::Suspect,
@@ -360,14 +379,25 @@ impl Machinery {
     fn hear(&mut self, now: Instant, rumour: Rumour) {
         let Rumour { about, at, claim, from } = rumour;
         match claim {
-            Claim::Alive => self.alive(now, about, at),
+            Claim::Alive => {
+                // memberlist has forgotten who is dead for long, and believes of a stranger whatever incarnation is said.
+                let forgotten =
+                    self.members.get(&about).is_some_and(|it| it.is_dead_for(now, self.swim.gossip_to_the_dead));
+                if forgotten { self.revive(now, about, at) } else { self.alive(now, about, at) }
+            }
             Claim::Suspect => self.suspect(now, about, at, from),
             Claim::Dead => self.dead(now, about, at, from),
         }
     }
 
     fn alive(&mut self, now: Instant, about: NodeId, at: Incarnation) {
-        let Some(member) = self.members.get_mut(&about).filter(|member| member.at < at) else { return };
+        if self.members.get(&about).is_some_and(|member| member.at < at) {
+            self.revive(now, about, at);
+        }
+    }
+
+    fn revive(&mut self, now: Instant, about: NodeId, at: Incarnation) {
+        let Some(member) = self.members.get_mut(&about) else { return };
         member.at = at;
         let before = std::mem::replace(&mut member.state, State::Alive);
         self.agenda.set(Timer::Dead(about), None);
@@ -413,6 +443,9 @@ impl Machinery {
         }
         (member.at, member.state) = (at, State::Dead { since: now });
         self.agenda.set(Timer::Dead(about), None);
+        if !self.agenda.has(&Timer::Reconnect) {
+            self.wake(Timer::Reconnect, now + self.swim.reconnect_interval, "try one of the dead");
+        }
         self.outbox.push(Output::Down(about));
         self.spread(now, Rumour { about, at, claim: Claim::Dead, from });
     }
@@ -441,7 +474,7 @@ impl Machinery {
             }
             Say::State { answer, members } => {
                 if !answer {
-                    self.tell_state(from, true);
+                    self.tell_state(now, from, true);
                 }
                 for rumour in members {
                     // Who is dead there is only suspected here: it may have come back.
@@ -496,6 +529,7 @@ impl Machine for Machinery {
                 Timer::Failed => self.failed(now),
                 Timer::Gossip => self.gossip(now),
                 Timer::Exchange => self.exchange(now),
+                Timer::Reconnect => self.reconnect(now),
                 Timer::Dead(node) => {
                     let at = self.members.get(&node).map(|member| member.at).unwrap_or_default();
                     self.dead(now, node, at, self.me);

@@ -54,6 +54,8 @@ pub struct Swim {
     pub gossip_to_the_dead: Duration,
     /// Two nodes compare all that they know so often; less often in large clusters.
     pub push_pull_interval: Duration,
+    /// serf's: the dead are tried so often, or the two sides of a cut would never meet again.
+    pub reconnect_interval: Duration,
 }
 
 impl Swim {
@@ -70,6 +72,7 @@ impl Swim {
         retransmit_mult: 4,
         gossip_to_the_dead: Duration::from_secs(30),
         push_pull_interval: Duration::from_secs(30),
+        reconnect_interval: Duration::from_secs(30),
     };
 
     /// memberlist's defaults across the internet.

@@ -32,6 +32,8 @@ struct Cluster {
     verdicts: Vec<(NodeId, NodeId)>,
     /// What is sent to these takes so much longer.
     late: BTreeMap<NodeId, Duration>,
+    /// Nothing passes between these and the others.
+    cut_off: BTreeSet<NodeId>,
 }
 
 fn node(number: u8) -> NodeId {
@@ -55,6 +57,7 @@ impl Cluster {
             down: BTreeSet::new(),
             verdicts: Vec::new(),
             late: BTreeMap::new(),
+            cut_off: BTreeSet::new(),
         };
         for me in 1..=count {
             (1..=count).for_each(|other| this.give(node(me), Input::Present { node: node(other), life: 1 }));
@@ -107,7 +110,7 @@ impl Cluster {
             match (mail, wake) {
                 (Some((at, key)), _) if at == next => {
                     let (from, to, bytes) = self.mail.remove(&key).unwrap();
-                    if !self.dead.contains(&to) {
+                    if !self.dead.contains(&to) && self.cut_off.contains(&to) == self.cut_off.contains(&from) {
                         self.give(to, Input::Datagram { from, bytes });
                     }
                 }
@@ -139,6 +142,19 @@ fn a_dead_node_is_dead_for_all_within_seconds_and_nobody_else_is() {
         let expected: BTreeSet<_> = (1..=10).filter(|me| *me != 7).map(|me| (node(me), node(7))).collect();
         assert_eq!(cluster.down, expected);
         assert_eq!(cluster.verdicts.len(), 9);
+    }
+}
+
+#[test]
+fn the_two_sides_of_a_cut_find_each_other_again() {
+    for (apart, cut_s) in [(1, 40), (1, 300), (5, 300)] {
+        let mut cluster = Cluster::new(Swim::LAN, 10);
+        cluster.cut_off = (1..=apart).map(node).collect();
+        cluster.run(seconds(cut_s));
+        assert!(cluster.down.len() >= 9, "{apart} for {cut_s} s");
+        cluster.cut_off.clear();
+        cluster.run(seconds(65));
+        assert_eq!(cluster.down, BTreeSet::new(), "{apart} for {cut_s} s");
     }
 }
 
