@@ -188,12 +188,13 @@ fn disks_fail_under_clients_and_nothing_acknowledged_is_lost() {
     let before = length(full);
     suffers(full, r#""power", "disk-full""#, 40);
     let mut fills = 0;
-    while !said(full, before, "the disk is full") {
+    // It says so when it cannot make one ahead, and ends when it needs one.
+    while !said(full, before, "the node stopped") {
         fills += 1;
         assert!(fills < FILLS_MAX, "{FILLS_MAX} values of {FILL} bytes need no new segment");
         fill(&demo, aside);
     }
-    eventually("a node whose disk is full ends", || said(full, before, "the node stopped"));
+    assert!(said(full, before, "the disk is full"));
     client.goes_on();
     suffers(full, r#""power""#, 41);
     let _full_again = demo.start_again(full);

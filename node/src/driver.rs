@@ -195,6 +195,9 @@ where
     fn hand(&mut self, world: &mut World, input: store::Input) {
         let now = world.clock.now();
         world.record(now, Step::Store(&input));
+        if let store::Input::Failed { fault, .. } = &input {
+            tracing::warn!(%fault, "the disk did not do what the store asked for");
+        }
         self.store.handle_input(now, input);
     }
 
@@ -344,6 +347,7 @@ where
             Output::Run(order) => effects.runtime.order(order),
             Output::Serve(delta) => self.world.handles.serve(delta),
             Output::Keys(keyring) => self.world.handles.keys(keyring),
+            Output::Counted(admitted) => effects.network.count(admitted),
             Output::Recertify { expires } => self.world.handles.recertify(expires),
             Output::Reply { request, result } => self.world.handles.reply(request, result),
             Output::Notice(notice) => {

@@ -179,6 +179,10 @@ impl Network for Fake {
         self.note("hangup");
     }
 
+    fn count(&self, _: bocage_protocol::identity::Admitted) {
+        self.note("count");
+    }
+
     fn send(&self, _: NodeId, _: u16, _: &Frame) -> Sent {
         self.note("send");
         self.sent

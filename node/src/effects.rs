@@ -4,6 +4,7 @@ use bocage_protocol::{
     codec::Blob,
     frame::Frame,
     id::{ContentHash, NodeId, TransferId},
+    identity::Admitted,
     io::{Content, Input, Order, Output, Path},
     store::{self, Boot},
     time::Now,
@@ -22,6 +23,8 @@ pub trait Network: Send {
     fn reserve(&self, relay: NodeId, wanted: bool);
     /// See [`Mesh::hangup`].
     fn hangup(&self, peer: NodeId);
+    /// See [`Mesh::count`].
+    fn count(&self, admitted: Admitted);
     /// See [`Mesh::send`].
     fn send(&self, to: NodeId, wire: u16, frame: &Frame) -> Sent;
 }
@@ -99,6 +102,10 @@ impl Network for Mesh {
 
     fn hangup(&self, peer: NodeId) {
         Self::hangup(self, peer);
+    }
+
+    fn count(&self, admitted: Admitted) {
+        Self::count(self, admitted);
     }
 
     fn send(&self, to: NodeId, wire: u16, frame: &Frame) -> Sent {

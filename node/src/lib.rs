@@ -9,6 +9,7 @@ pub mod handle;
 pub mod effects;
 pub mod inbox;
 pub mod sources;
+mod idle;
 mod vigils;
 pub mod driver;
 pub mod tape;

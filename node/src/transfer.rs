@@ -3,7 +3,7 @@
 //!
 //! On the wire, one stream each (`/bocage/content/1`): the asker sends the 32 bytes of the hash and the most it takes
 //! (eight bytes, big-endian); the other answers [`HERE`], the length (eight bytes) and the bytes, or [`NOT_HERE`], or
-//! [`TOO_LONG`]. **Knowing a hash is the capability:** whoever links to this node and names a hash gets its bytes. Hashes
+//! [`TOO_LONG`]. **Knowing a hash is the capability:** whichever member links to this node and names a hash gets its bytes. Hashes
 //! of what is private (snapshots) are told to the voters of their cell only, and 32 bytes are not guessed.
 use std::{
     collections::BTreeMap,
@@ -45,6 +45,9 @@ const WAITING_MAX: usize = 256;
 
 /// Serves at once; more wait.
 const SERVES_MAX: usize = 16;
+
+/// Of these, one peer's: as many as an honest one asks for at once.
+const SERVES_PER_PEER_MAX: usize = FETCHES_MAX;
 
 /// Without a byte for so long a transfer is given up.
 const SILENT_MAX: Duration = Duration::from_secs(10);
@@ -365,10 +368,15 @@ async fn keep(inner: std::sync::Weak<Inner>, mut changes: mpsc::UnboundedReceive
 
 async fn serve_all(inner: std::sync::Weak<Inner>, mut incoming: mpsc::Receiver<Incoming>) {
     let serves = Arc::new(Semaphore::new(SERVES_MAX));
+    let mut shares: BTreeMap<NodeId, Arc<Semaphore>> = BTreeMap::new();
     while let Some((peer, stream)) = incoming.recv().await {
-        let Ok(turn) = Arc::clone(&serves).acquire_owned().await else { return };
-        let Some(this) = inner.upgrade() else { return };
+        shares.retain(|_, share| Arc::strong_count(share) > 1);
+        let share = Arc::clone(shares.entry(peer).or_insert_with(|| Arc::new(Semaphore::new(SERVES_PER_PEER_MAX))));
+        let (serves, inner) = (Arc::clone(&serves), inner.clone());
+        // Their number is bounded by the transport, per peer.
         tokio::spawn(async move {
+            let turn = (share.acquire().await, serves.acquire().await);
+            let Some(this) = inner.upgrade() else { return };
             match timeout(WITHIN, this.serve(stream)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => tracing::debug!(?peer, %error, "content was not served"),

@@ -87,15 +87,33 @@ async fn pair() -> (Side, Side) {
 
 async fn pair_that(serves: bool) -> (Side, Side) {
     let (mut one, mut two) = (Side::start(1, &[], true), Side::start(2, &["/ip4/127.0.0.1/udp/0/quic-v1"], serves));
-    let address = two.until(|input| match input {
-        Input::Link { change: LinkChange::Listening { address }, .. } => Some(address),
-        _ => None,
-    });
-    let address = address.await;
-    one.mesh.dial(two.mesh.node(), &Path::Direct(vec![address])).unwrap();
+    two.until(|input| matches!(input, Input::Link { change: LinkChange::Listening { .. }, .. }).then_some(())).await;
+    link(&mut one, &mut two).await;
+    (one, two)
+}
+
+async fn link(one: &mut Side, two: &mut Side) {
+    one.mesh.dial(two.mesh.node(), &Path::Direct(two.mesh.listening())).unwrap();
     let up = |input| matches!(input, Input::Link { change: LinkChange::Up { .. }, .. }).then_some(());
     tokio::join!(one.until(up), two.until(up));
-    (one, two)
+    two.mesh.introduce(one.mesh.node());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_that_opens_streams_and_asks_for_nothing_holds_up_nobody_else() {
+    let (idle, mut two) = pair().await;
+    let mut streams = Vec::new();
+    for _ in 0..3 * SERVES_MAX {
+        let mut stream = idle.mesh.open(two.mesh.node(), Purpose::Content).await.unwrap();
+        stream.write_u8(0).await.unwrap();
+        stream.flush().await.unwrap();
+        streams.push(stream);
+    }
+    let mut one = Side::start(3, &[], true);
+    link(&mut one, &mut two).await;
+    let what = component(b"bytes");
+    two.store.put(what.hash, &mut &b"bytes"[..]).unwrap();
+    assert_eq!(one.fetch(two.mesh.node(), what).await, Ok(None));
 }
 
 fn component(bytes: &[u8]) -> Content {

@@ -90,6 +90,8 @@ mod tests {
 
         fn hangup(&self, _: NodeId) {}
 
+        fn count(&self, _: bocage_protocol::identity::Admitted) {}
+
         fn send(&self, to: NodeId, wire: u16, frame: &Frame) -> Sent {
             self.0.lock().expect("nobody panicked").push((to, wire, frame.clone()));
             Sent::Queued

@@ -142,8 +142,9 @@ async fn deploy(daemon: &Daemon, folder: &Path, tenant: &KeyFile) -> (CellId, St
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_app_outlives_the_node_of_its_leader() {
-    if std::env::var_os("BOCAGE_LOG").is_some() {
-        tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_env("BOCAGE_LOG")).init();
+    if let Ok(said) = std::env::var("BOCAGE_LOG") {
+        use tracing_subscriber::{filter::Targets, fmt, prelude::*};
+        tracing_subscriber::registry().with(said.parse::<Targets>().unwrap()).with(fmt::layer()).init();
     }
     let folder = tempfile::tempdir().unwrap();
     let started = std::time::Instant::now();

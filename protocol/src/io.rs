@@ -11,7 +11,7 @@ use crate::{
     context::Context,
     frame::Frame,
     id::{CellId, ContentHash, InstanceId, NodeId, ReadId, RequestId, TenantId, TransferId, WriteId},
-    identity::Verified,
+    identity::{Admitted, Verified},
     membership::Address,
     notice::Notice,
     record::{Keyring, Shared},
@@ -463,6 +463,8 @@ pub enum Output {
     },
     /// What is known of keys changed, for whoever asks at the door.
     Keys(Arc<Keyring>),
+    /// Whose operators count from now on. A driver shares out its memory and streams among these, and gives little to others.
+    Counted(Admitted),
     /// The answer to a `Command`.
     Reply {
         /// Whose.

@@ -564,10 +564,10 @@ impl Node {
                 self.hand(HandOver::Router(route::Input::Described(description.clone())));
                 self.hand(HandOver::Leases(lease::Input::Described { description, local: true }));
             }
-            cell::Output::Seek(need) => {
+            cell::Output::Seek(need, brief) => {
                 let Some(description) = self.cells.description(cell) else { return };
                 let context = Context::until(RequestId::default(), crate::time::Instant::START);
-                self.start(context, Goal::Seek { description, need });
+                self.start(context, Goal::Seek { description, need, brief });
             }
             // The cells say that it is closed.
             cell::Output::Left | cell::Output::Ended(_) => {}

@@ -136,6 +136,11 @@ pub(crate) fn missed(scenario: &Scenario, mean: impl Fn(&str) -> Option<f64>) ->
     expects.filter_map(|expect| expect.missed_by(mean(&expect.measure))).collect()
 }
 
+/// What is said behind a mean that leaves runs out: of those that converged, say.
+pub(crate) fn taken_in(runs: u64, of: u64) -> String {
+    if runs < of { format!(" in {runs} of {of} runs") } else { String::new() }
+}
+
 impl Sweep {
     /// How it ended: as the worst of its seeds, or violated if an average was missed.
     #[must_use]
@@ -169,8 +174,11 @@ impl Sweep {
             "  {:32} {:>12} {:>6} {:>14} {:>12} {:>6}",
             "", heads[0], heads[1], heads[2], heads[3], heads[4]
         ));
-        for (name, Spread { least, least_seed, mean, most, most_seed, .. }) in &self.measures {
-            lines.push(format!("  {name:32} {least:>12.3} {least_seed:>6} {mean:>14.6} {most:>12.3} {most_seed:>6}"));
+        for (name, Spread { least, least_seed, mean, most, most_seed, seeds }) in &self.measures {
+            let of = taken_in(*seeds, self.seeds);
+            lines.push(format!(
+                "  {name:32} {least:>12.3} {least_seed:>6} {mean:>14.6} {most:>12.3} {most_seed:>6}{of}"
+            ));
         }
         lines.extend(self.counts.iter().map(|(name, count)| format!("  {name:32} {count:>12}")));
         lines.extend(self.missed.iter().map(|missed| format!("MISSED {missed}")));

@@ -108,10 +108,9 @@ impl Timeline {
             let mut rng = stream.split_for("node", &node.to_be_bytes()).rng();
             let mut at = 0;
             loop {
-                let up = stays.draw(&mut rng) * SECOND / churn.faster.max(1);
-                let down = (stays_away.draw(&mut rng) * SECOND / churn.faster.max(1)).max(SECOND);
+                let (up, down) = (stays.lasts(&mut rng, churn.faster), stays_away.lasts(&mut rng, churn.faster));
                 let whole_site = rng.chance(churn.whole_site_per_mille);
-                at += up.max(SECOND);
+                at += up;
                 if at >= duration {
                     break;
                 }

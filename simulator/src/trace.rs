@@ -334,6 +334,7 @@ pub(crate) fn of_output(output: &Output, mark: Option<FrameMark>) -> u128 {
         | Output::Run(_)
         | Output::Serve(_)
         | Output::Keys(_)
+        | Output::Counted(_)
         | Output::Recertify { .. }
         | Output::Reply { .. }
         | Output::Notice(_) => mixer.shown(output),

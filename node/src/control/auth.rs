@@ -24,7 +24,7 @@ use crate::keyfile::KeyFile;
 pub const AUTHORIZATION: HeaderName = HeaderName::from_static("bocage-authorization");
 /// A request older or newer than this is refused: clocks differ, but not so much.
 const AGE_MAX: Duration = Duration::from_mins(2);
-/// Nonces remembered; of more, the oldest is forgotten, and its request is too old by then at the usual rates.
+/// Nonces remembered, of the operator and of all tenants together; of more, the oldest is forgotten, and its request is too old by then at the usual rates.
 const NONCES_MAX: usize = 100_000;
 
 /// What a caller signs: this request, to whichever node, now, once.
@@ -123,7 +123,9 @@ pub struct Announced {
 #[derive(Debug)]
 pub struct Door {
     operator: OperatorId,
-    seen: Mutex<Seen>,
+    /// Apart: anybody can be a tenant, and have nonces forgotten by sending many.
+    of_operator: Mutex<Seen>,
+    of_tenants: Mutex<Seen>,
 }
 
 #[derive(Debug, Default)]
@@ -136,7 +138,7 @@ impl Door {
     /// A door of this operator's node.
     #[must_use]
     pub fn new(operator: OperatorId) -> Self {
-        Self { operator, seen: Mutex::default() }
+        Self { operator, of_operator: Mutex::default(), of_tenants: Mutex::default() }
     }
 
     /// Who asks, over TCP.
@@ -194,14 +196,15 @@ impl Door {
         if request.at.since(wall).max(wall.since(request.at)) > AGE_MAX {
             return Err(refuse("the request was signed more than two minutes from now: check this machine's clock"));
         }
-        if !self.seen.lock().unwrap_or_else(PoisonError::into_inner).first_time(request.nonce) {
-            return Err(refuse("the request came before: sign a new one"));
-        }
         let caller = match party.party {
             Party::Operator if party.operator() == self.operator => Caller::Operator,
             Party::Operator => return Err(refuse("this node is another operator's")),
             Party::Tenant => Caller::Tenant(party.tenant()),
         };
+        let seen = if caller == Caller::Operator { &self.of_operator } else { &self.of_tenants };
+        if !seen.lock().unwrap_or_else(PoisonError::into_inner).first_time(request.nonce) {
+            return Err(refuse("the request came before: sign a new one"));
+        }
         Ok(Announced { caller, body: request.body })
     }
 }
@@ -270,6 +273,18 @@ mod tests {
         let caller = check(&door, &headers, &keyring).unwrap();
         assert_eq!(caller, Caller::Tenant(tenant().genesis().unwrap().tenant()));
         assert!(check(&door, &headers, &keyring).is_err(), "a replay");
+    }
+
+    #[test]
+    fn no_flood_of_tenants_has_a_request_of_the_operator_forgotten() {
+        let operator = KeyFile::generate(Kind::Operator, "o", Timestamp(1));
+        let door = Door::new(operator.genesis().unwrap().operator());
+        let (headers, keyring) = (headers(&operator, "/v1/apps", b"x"), Keyring::default());
+        assert_eq!(check(&door, &headers, &keyring).unwrap(), Caller::Operator);
+        for nonce in 0..=NONCES_MAX as u128 {
+            door.of_tenants.lock().unwrap().first_time(nonce.to_be_bytes());
+        }
+        assert!(check(&door, &headers, &keyring).is_err());
     }
 
     #[test]

@@ -149,7 +149,11 @@ async fn of_peer(mesh: &Mesh, host: NodeId, asked: &Blob, lines: &mpsc::Sender<B
     let mut reader = BufReader::new(stream);
     loop {
         let mut line = Vec::new();
-        let read = (&mut reader).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).await;
+        let mut rest = (&mut reader).take(LINE_BYTES_MAX);
+        let read = tokio::select! {
+            read = rest.read_until(b'\n', &mut line) => read,
+            () = lines.closed() => return,
+        };
         if !matches!(read, Ok(bytes) if bytes > 0) || lines.send(line.into()).await.is_err() {
             return;
         }
@@ -189,6 +193,8 @@ async fn answer(from: NodeId, mut stream: MeshStream, control: &Control) -> std:
                 continue;
             }
             line = gathered.recv() => line,
+            // The peer has nothing more to say: this ends when it, or its link, has gone.
+            _ = stream.read_u8() => return Ok(()),
             () = std::future::ready(()), if ended => gathered.try_recv().ok(),
         };
         let Some(line) = line else { return stream.shutdown().await };

@@ -41,6 +41,7 @@ pub use logs::serve_peers;
 use crate::{
     content::Contents,
     handle::NodeHandle,
+    idle::Requests,
     runtime::Logs,
     sources::Places,
     transport::{Mesh, Metrics},
@@ -148,6 +149,12 @@ async fn serve_tcp(router: axum::Router, listener: TcpListener) {
         let Some(place) = places.take(client.ip()) else { continue };
         let service = TowerToHyperService::new(router.clone());
         tokio::spawn(async move {
+            let requests = Requests::default();
+            let ceased = requests.cease(HEADERS_MAX);
+            let service = hyper::service::service_fn(move |request: http::Request<hyper::body::Incoming>| {
+                requests.note();
+                hyper::service::Service::call(&service, request)
+            });
             let mut server = auto::Builder::new(TokioExecutor::new());
             server
                 .http1()
@@ -157,8 +164,17 @@ async fn serve_tcp(router: axum::Router, listener: TcpListener) {
                 .http2()
                 .timer(TokioTimer::new())
                 .max_concurrent_streams(STREAMS_MAX)
-                .max_header_list_size(HEADER_BYTES_MAX);
-            if let Err(error) = server.serve_connection(TokioIo::new(socket), service).await {
+                .max_header_list_size(HEADER_BYTES_MAX)
+                .keep_alive_interval(Duration::from_secs(30));
+            let mut connection = std::pin::pin!(server.serve_connection(TokioIo::new(socket), service));
+            let served = tokio::select! {
+                served = connection.as_mut() => served,
+                any = ceased => {
+                    connection.as_mut().graceful_shutdown();
+                    if any { connection.await } else { Ok(()) }
+                }
+            };
+            if let Err(error) = served {
                 tracing::trace!(%error, %client, "a caller's connection ended");
             }
             drop(place);
@@ -180,6 +196,17 @@ pub fn socket_of(folder: &Path) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn who_connects_and_asks_nothing_is_closed_on() {
+        use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut silent = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        tokio::spawn(serve_tcp(axum::Router::new(), listener));
+        // It might become the preface of HTTP/2.
+        silent.write_all(b"P").await.unwrap();
+        assert!(tokio::time::timeout(HEADERS_MAX * 6, silent.read_u8()).await.expect("it is closed").is_err());
+    }
 
     #[tokio::test]
     async fn a_socket_in_a_deep_folder_is_reached() {

@@ -35,6 +35,8 @@ use crate::{edge::problem, handle::Ask, settings::wall, transfer::ContentStore a
 pub(super) const COMMAND_MAX: Duration = Duration::from_secs(10);
 /// A deploy is answered within this.
 pub(super) const DEPLOY_MAX: Duration = Duration::from_mins(1);
+/// Uploads leave so much of the disk to the store, for its largest segment and the next: without these the node would end.
+const UPLOADS_LEAVE_BYTES: u64 = 256 << 20;
 
 pub(super) type Shared = Arc<Control>;
 
@@ -381,6 +383,13 @@ async fn secrets(State(control): State<Shared>, known: Known, Path(cell): Path<C
 async fn upload(State(control): State<Shared>, Path(hash): Path<ContentHash>, body: Bytes) -> Result<StatusCode, No> {
     if ContentHash::of(&body) != hash {
         return Err(no(Code::Invalid, "these bytes have another hash: the upload was damaged"));
+    }
+    let left = doctor::disk_free_bytes(&control.folder).map(|free| free.saturating_sub(body.len() as u64));
+    if left.is_some_and(|left| left < UPLOADS_LEAVE_BYTES) {
+        return Err(no(
+            Code::Full,
+            "this node's disk is nearly full: deploy through another node, or have its hoster make room",
+        ));
     }
     let contents = Arc::clone(&control.content);
     let kept = tokio::task::spawn_blocking(move || contents.put(hash, &mut &body[..])).await;

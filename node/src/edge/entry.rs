@@ -21,6 +21,7 @@ use super::{
     forward::{self, Forwarded},
     headers,
     problem::{problem, with_status},
+    spool::Spool,
 };
 use crate::{
     handle::{Ask, NodeHandle},
@@ -41,6 +42,7 @@ pub struct Entry {
     runtime: Arc<WasmRuntime>,
     /// Memory for bodies that are kept for a repetition.
     kept: Arc<Semaphore>,
+    spool: Spool,
 }
 
 /// What became of one attempt.
@@ -57,7 +59,7 @@ impl Entry {
     /// An entry on node `me`.
     #[must_use]
     pub fn new(me: NodeId, node: NodeHandle, mesh: Mesh, runtime: Arc<WasmRuntime>) -> Self {
-        Self { me, node, mesh, runtime, kept: Arc::new(Semaphore::new(KEPT_BYTES_MAX)) }
+        Self { me, node, mesh, runtime, kept: Arc::new(Semaphore::new(KEPT_BYTES_MAX)), spool: Spool::default() }
     }
 
     /// Answers one request.
@@ -129,7 +131,7 @@ impl Entry {
         *request.uri_mut() = parts.uri.clone();
         *request.headers_mut() = parts.headers.clone();
         if !target.local {
-            return match forward::send(&self.mesh, target, request, context).await {
+            return match forward::send(&self.mesh, &self.spool, target, request, context).await {
                 Forwarded::Answered(response) => Tried::Answered(response),
                 Forwarded::Failed { perhaps_done, why } => Tried::Failed { perhaps_done, why },
             };

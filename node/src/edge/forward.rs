@@ -13,6 +13,7 @@ use super::{
     body::{Body, Keeping, boxed},
     headers,
     problem::problem,
+    spool::Spool,
 };
 use crate::{
     runtime::RequestContext,
@@ -31,6 +32,7 @@ pub(super) enum Forwarded {
 /// Sends `request` to the target's node and waits for the head of the answer.
 pub(super) async fn send(
     mesh: &Mesh,
+    spool: &Spool,
     target: &Target,
     mut request: Request<Body>,
     context: RequestContext,
@@ -61,7 +63,8 @@ pub(super) async fn send(
         }
         Ok(Ok(response)) => {
             let kept = (watch, sender, AbortOnDrop(driver));
-            Forwarded::Answered(response.map(|body| Keeping::new(boxed(body), kept).boxed_unsync()))
+            let spooled = |body| spool.take(target.node, Keeping::new(boxed(body), kept).boxed_unsync());
+            Forwarded::Answered(strip(response).map(spooled))
         }
         Ok(Err(error)) => {
             let detail = format!("the instance stopped answering ({error}); whether the request was done is unknown");
@@ -78,7 +81,9 @@ fn untouched(why: &str) -> Forwarded {
     Forwarded::Failed { perhaps_done: false, why: problem(&Refusal::definite(Code::Unreachable, why)) }
 }
 
+/// Without what is between the two nodes only. That the porch closes its stream is no reason for a client to close its connection.
 fn strip<B>(mut response: Response<B>) -> Response<B> {
+    response.headers_mut().remove(http::header::CONNECTION);
     response.headers_mut().remove(headers::REFUSED);
     response
 }

@@ -13,6 +13,7 @@ mod forward;
 mod headers;
 mod porch;
 mod problem;
+mod spool;
 
 use std::{sync::Arc, time::Duration};
 
@@ -28,7 +29,7 @@ pub use porch::Porch;
 pub use problem::problem;
 use tokio::net::TcpListener;
 
-use crate::{leaving::Leaving, sources::Places};
+use crate::{idle::Requests, leaving::Leaving, sources::Places};
 
 /// Connections of clients at once; a further one is closed.
 const CONNECTIONS_MAX: usize = 4_096;
@@ -67,7 +68,10 @@ pub async fn serve(listener: TcpListener, kept: bool, entry: Arc<Entry>, leaving
         let (entry, mut ends) = (Arc::clone(&entry), leaving.clone());
         let parts = leaving.clone();
         leaving.under_way.spawn(async move {
+            let requests = Requests::default();
+            let ceased = requests.cease(HEADERS_MAX);
             let service = hyper::service::service_fn(move |request: Request<Incoming>| {
+                requests.note();
                 let (entry, parts) = (Arc::clone(&entry), parts.clone());
                 async move {
                     let version = request.version();
@@ -82,6 +86,10 @@ pub async fn serve(listener: TcpListener, kept: bool, entry: Arc<Entry>, leaving
             let mut connection = std::pin::pin!(server.serve_connection(TokioIo::new(socket), service));
             let served = tokio::select! {
                 served = connection.as_mut() => served,
+                any = ceased => {
+                    connection.as_mut().graceful_shutdown();
+                    if any { connection.await } else { Ok(()) }
+                }
                 () = ends.closing() => {
                     connection.as_mut().graceful_shutdown();
                     connection.await

@@ -8,7 +8,7 @@ use std::{
 
 use bocage_protocol::{
     frame::{FRAME_BYTES_MAX, Frame, Hello, Urgency},
-    identity::{NodeCertificate, Verified},
+    identity::{Certified, Verified},
     io::Input,
     wire::WireRange,
 };
@@ -20,6 +20,7 @@ use tokio::{
 
 use super::{
     link::Link,
+    members::Members,
     metrics::{Metrics, Refused},
     quota::{Cost, Shares},
 };
@@ -32,8 +33,11 @@ const CHECKS_MAX: usize = 1;
 /// Shorter frames hold so few signatures that handing them to another thread costs more than checking them.
 const INLINE_BYTES_MAX: usize = 1024;
 
-/// Bytes of all frames between their streams and the machine.
+/// Bytes of all members' frames between their streams and the machine.
 const BYTES_MAX: usize = 64 << 20;
+
+/// The same of all others', beyond what each link is allowed by itself.
+const STRANGERS_BYTES_MAX: usize = 8 << 20;
 
 /// A frame is read in pieces of this length, each accounted for before it is read.
 const PIECE_BYTES: usize = 64 << 10;
@@ -55,12 +59,14 @@ pub(super) struct Checker {
     known: Known,
     urgent_checks: Semaphore,
     other_checks: Semaphore,
+    members: Members,
     memory: Arc<Semaphore>,
+    strangers_memory: Arc<Semaphore>,
     shares: Shares,
 }
 
 impl Checker {
-    pub(super) fn new(inlet: Inlet, metrics: Metrics, wire: WireRange) -> Self {
+    pub(super) fn new(inlet: Inlet, metrics: Metrics, members: Members, wire: WireRange) -> Self {
         let checks = || Semaphore::new(CHECKS_MAX);
         let memory = Arc::new(Semaphore::new(BYTES_MAX));
         let (urgent_checks, other_checks) = (checks(), checks());
@@ -70,7 +76,9 @@ impl Checker {
             known: Known { wire, halves: Mutex::default() },
             urgent_checks,
             other_checks,
+            members,
             memory,
+            strangers_memory: Arc::new(Semaphore::new(STRANGERS_BYTES_MAX)),
             shares: Shares::default(),
         }
     }
@@ -122,11 +130,14 @@ impl Checker {
     /// jurisdiction too, so far as its certificate is its own.
     fn introduce(&self, link: &Link, hello: &Hello) {
         link.introduce();
-        let certificate = NodeCertificate::accept(&hello.certificate, hello.mesh, wall());
-        if let Ok(certificate) = certificate
-            && certificate.node == link.peer
-        {
-            self.shares.join(&link.account, certificate.operator_id(), certificate.jurisdiction);
+        let Ok(by) = Certified::read((*hello.certificate).clone()) else { return };
+        if by.certificate.node != link.peer {
+            return;
+        }
+        // Whether it holds now, the machine says, which knows whose clock is wrong. It hangs up if not.
+        link.operator.get_or_init(|| by.operator);
+        if by.certificate.check(hello.mesh, wall()).is_ok() {
+            self.shares.join(&link.account, by.operator, by.certificate.jurisdiction);
         }
     }
 
@@ -145,39 +156,41 @@ impl Checker {
             return Err(Refused::Oversized);
         }
         let Ok(of_peer) = Arc::clone(&link.memory).acquire_many_owned(len).await else { return Ok(None) };
-        match timeout(FRAME_WITHIN, self.read_body(stream, len as usize)).await {
-            Ok(Ok(Some((bytes, of_all)))) => Ok(Some((bytes, [Some(of_peer), of_all].into_iter().flatten().collect()))),
-            Ok(Ok(None)) => Ok(None),
-            Ok(Err(refused)) => Err(refused),
-            Err(_) => Err(Refused::Slow),
-        }
+        let body = timeout(FRAME_WITHIN, self.read_body(link, stream, len as usize, vec![of_peer]));
+        body.await.unwrap_or(Err(Refused::Slow))
     }
 
     async fn read_body(
         &self,
+        link: &Link,
         stream: &mut (impl AsyncRead + Unpin),
         len: usize,
-    ) -> Result<Option<(Vec<u8>, Option<OwnedSemaphorePermit>)>, Refused> {
+        mut permits: Vec<OwnedSemaphorePermit>,
+    ) -> Result<Option<(Vec<u8>, Vec<OwnedSemaphorePermit>)>, Refused> {
         let mut bytes = Vec::new();
-        let mut memory: Option<OwnedSemaphorePermit> = None;
         while bytes.len() < len {
             let piece = PIECE_BYTES.min(len - bytes.len());
-            let permits = u32::try_from(piece).expect("a piece is 64 KiB");
-            let Ok(Ok(permit)) = timeout(MEMORY_WITHIN, Arc::clone(&self.memory).acquire_many_owned(permits)).await
-            else {
-                return Err(Refused::Memory);
-            };
-            match &mut memory {
-                Some(memory) => memory.merge(permit),
-                None => memory = Some(permit),
-            }
+            permits.push(self.memory_for(link, piece).await.ok_or(Refused::Memory)?);
             let begin = bytes.len();
             bytes.resize(begin + piece, 0);
             if stream.read_exact(&mut bytes[begin..]).await.is_err() {
                 return Ok(None);
             }
         }
-        Ok(Some((bytes, memory)))
+        Ok(Some((bytes, permits)))
+    }
+
+    /// Memory is taken before its bytes have come, so whoever only announces frames holds it. Strangers hold none of the members'.
+    async fn memory_for(&self, link: &Link, piece: usize) -> Option<OwnedSemaphorePermit> {
+        let bytes = u32::try_from(piece).expect("a piece is 64 KiB");
+        let memory = if self.members.has(link) {
+            &self.memory
+        } else if let Ok(own) = Arc::clone(&link.allowance).try_acquire_many_owned(bytes) {
+            return Some(own);
+        } else {
+            &self.strangers_memory
+        };
+        timeout(MEMORY_WITHIN, Arc::clone(memory).acquire_many_owned(bytes)).await.ok()?.ok()
     }
 
     /// Decodes and checks, and says how many signatures that took.

@@ -4,7 +4,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, RwLock,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -12,7 +12,7 @@ use std::{
 
 use bocage_protocol::{
     frame::{FRAME_BYTES_MAX, Frame, Urgency},
-    id::NodeId,
+    id::{NodeId, OperatorId},
     io::Over,
 };
 use futures::AsyncWriteExt as _;
@@ -31,6 +31,9 @@ use super::{
 
 /// Bytes of one peer's frames between its stream and the machine. At the bound its streams are not read.
 pub(super) const PEER_BYTES_MAX: usize = 4 * FRAME_BYTES_MAX;
+
+/// So many of these a peer that is not known as a member has for itself: enough to show that it is one, whatever other strangers hold.
+const ALLOWANCE_BYTES: usize = 256 << 10;
 
 /// Streams of frames and pulses that one peer may have open to us: each kind on each of its connections, and as many
 /// that are just being replaced.
@@ -57,6 +60,8 @@ pub(super) struct Link {
     /// Rises with everything valid that the peer sends.
     heard: AtomicU64,
     introduced: AtomicBool,
+    /// Who has certified the peer, once it has shown that.
+    pub(super) operator: OnceLock<OperatorId>,
     round_trip_us: AtomicU64,
     /// Something was sent that wants an answer, and none has come.
     expecting: AtomicBool,
@@ -64,6 +69,7 @@ pub(super) struct Link {
     pub(super) wanted: Notify,
     pub(super) account: Account,
     pub(super) memory: Arc<Semaphore>,
+    pub(super) allowance: Arc<Semaphore>,
     /// Places for its frames before the machine, each urgency its own.
     places: [Arc<Semaphore>; 3],
     pub(super) readers: Arc<Semaphore>,
@@ -80,11 +86,13 @@ impl Link {
             closed: CancellationToken::new(),
             heard: AtomicU64::new(0),
             introduced: AtomicBool::new(false),
+            operator: OnceLock::new(),
             round_trip_us: AtomicU64::new(0),
             expecting: AtomicBool::new(false),
             wanted: Notify::new(),
             account: Account::default(),
             memory: Arc::new(Semaphore::new(PEER_BYTES_MAX)),
+            allowance: Arc::new(Semaphore::new(ALLOWANCE_BYTES)),
             places: std::array::from_fn(|_| Arc::new(Semaphore::new(WAITING_MAX))),
             readers: Arc::new(Semaphore::new(READERS_MAX)),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),

@@ -21,7 +21,7 @@ use std::{
 use bocage_protocol::{
     frame::Frame,
     id::NodeId,
-    identity::Keypair,
+    identity::{Admitted, Keypair},
     io::{Over, Path},
     membership::Address,
     wire::WireRange,
@@ -48,6 +48,7 @@ mod relay;
 mod streams;
 mod link;
 mod lane;
+mod members;
 mod check;
 mod quota;
 mod pulse;
@@ -167,6 +168,7 @@ pub struct Mesh(Arc<Shared>);
 pub(crate) struct Shared {
     node: NodeId,
     links: Links,
+    members: members::Members,
     orders: mpsc::Sender<Order>,
     metrics: Metrics,
     incoming: Mutex<IncomingReceivers>,
@@ -202,6 +204,7 @@ impl Mesh {
         let shared = Arc::new(Shared {
             node: keys.node(),
             links: Links::default(),
+            members: members::Members::default(),
             orders,
             metrics,
             incoming: Mutex::new(IncomingReceivers { http: Some(http), content: Some(content), logs: Some(logs) }),
@@ -272,6 +275,19 @@ impl Mesh {
     /// Answered by `Link`: `Reserved` or `Unreserved`.
     pub fn reserve(&self, relay: NodeId, wanted: bool) {
         self.order(Order::Reserve { relay, wanted });
+    }
+
+    /// Whose operators count from now on. Until it is said, all do.
+    pub fn count(&self, admitted: Admitted) {
+        self.0.members.set(admitted);
+    }
+
+    /// As if a linked peer had said Hello.
+    #[cfg(test)]
+    pub(crate) fn introduce(&self, peer: NodeId) {
+        let link = self.0.links.of(peer).expect("there is a link");
+        link.introduce();
+        link.operator.get_or_init(|| bocage_protocol::id::OperatorId(peer.0));
     }
 
     /// Closes the link. Answered by `Link`: `Down`, if there was one.

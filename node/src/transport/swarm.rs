@@ -107,7 +107,8 @@ impl Task {
         for address in &config.listen {
             setup::listen(&mut swarm, address)?;
         }
-        let checker = Arc::new(Checker::new(inlet.clone(), shared.metrics.clone(), config.wire));
+        let checker =
+            Arc::new(Checker::new(inlet.clone(), shared.metrics.clone(), shared.members.clone(), config.wire));
         let (book, dialing) = (Book::new(shared.node), Dialing::default());
         let reserved = BTreeMap::new();
         Ok(Self { swarm, shared, inlet, incoming, checker, book, dialing, reserved, settle_at: Instant::now() })
@@ -530,9 +531,12 @@ impl Task {
                 };
                 let Some(opener) = self.swarm.behaviour().streams.opener(connection) else { return };
                 let stream = MeshStream::new(stream, &link, opener.hold(), Some(share));
-                if sender.try_send((from, stream)).is_err() {
-                    self.shared.metrics.refuse(Refused::Stream);
-                }
+                let (shared, sender) = (Arc::clone(&self.shared), sender.clone());
+                tokio::spawn(async move {
+                    if !shared.members.will_have(&link).await || sender.try_send((from, stream)).is_err() {
+                        shared.metrics.refuse(Refused::Stream);
+                    }
+                });
             }
         }
     }

@@ -6,7 +6,7 @@ use bocage_protocol::{
     codec::Blob,
     context::WireContext,
     frame::{FRAME_BYTES_MAX, Frame, Hello, Urgency},
-    id::{CellId, DiskId, MeshId, RequestId, TraceId},
+    id::{CellId, DiskId, MeshId, OperatorId, RequestId, TraceId},
     identity::{Genesis, NodeCertificate, Party, Signed},
     io::{Input, LinkChange, Over, Path},
     membership::{self, Parcel},
@@ -115,7 +115,7 @@ async fn linked(one: &mut Peer, other: &mut Peer) {
 /// As if both had said Hello.
 fn introduced(one: &Peer, other: &Peer) {
     for (here, there) in [(one, other), (other, one)] {
-        here.mesh.0.links.of(there.node()).unwrap().introduce();
+        here.mesh.introduce(there.node());
     }
 }
 
@@ -282,6 +282,42 @@ async fn write_raw(from: &Peer, to: &Peer, bytes: &[u8]) -> libp2p::Stream {
     futures::AsyncWriteExt::write_all(&mut stream, bytes).await.unwrap();
     futures::AsyncWriteExt::flush(&mut stream).await.unwrap();
     stream
+}
+
+/// Sixteen keys and four kilobytes took all memory for frames, and every link was closed for want of it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn strangers_that_announce_frames_hold_nothing_that_members_need() {
+    let (mut one, mut two) = (peer(1, &[]).await, peer(2, &[QUIC]).await);
+    two.mesh.count(Admitted::these([OperatorId(one.node().0)].into(), BTreeSet::new()));
+    linked(&mut one, &mut two).await;
+    let mut held = Vec::new();
+    for seed in 10..30 {
+        let mut stranger = peer(seed, &[]).await;
+        linked(&mut stranger, &mut two).await;
+        let mut streams = Vec::new();
+        for _ in 0..60 {
+            streams.push(write_raw(&stranger, &two, &(64_u32 << 10).to_be_bytes()).await);
+        }
+        held.push((stranger, streams));
+    }
+    for term in 1..=20 {
+        one.mesh.send(two.node(), WIRE_NEWEST, &control(term));
+        assert_eq!(two.frame().await, (one.node(), control(term)));
+        sleep(Duration::from_millis(10)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stranger_gets_no_stream() {
+    let (mut one, mut two) = (peer(1, &[]).await, peer(2, &[QUIC]).await);
+    two.mesh.count(Admitted::these(BTreeSet::new(), BTreeSet::new()));
+    linked(&mut one, &mut two).await;
+    let mut incoming = two.mesh.incoming(Purpose::Http).unwrap();
+    let mut stream = one.mesh.open(two.node(), Purpose::Http).await.unwrap();
+    stream.write_all(b"GET").await.unwrap();
+    stream.flush().await.unwrap();
+    assert!(timeout(PATIENT, stream.read_u8()).await.expect("it is closed").is_err());
+    assert!(incoming.try_recv().is_err());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -587,10 +623,11 @@ async fn a_link_through_a_relay_moves_to_a_direct_connection_and_is_never_down()
     one.mesh.dial(two.node(), &through(&relay)).unwrap();
     while !matches!(link(&mut one.inbox).await, (_, LinkChange::Up { over: found, .. }) if found == over) {}
     while !matches!(link(&mut two.inbox).await, (_, LinkChange::Up { over: found, .. }) if found == over) {}
+    introduced(&one, &two);
     let mut incoming = two.mesh.incoming(Purpose::Content).unwrap();
     let mut there = one.mesh.open(two.node(), Purpose::Content).await.unwrap();
     there.write_all(b"before").await.unwrap();
-    let (_, mut here) = incoming.recv().await.unwrap();
+    let (_, mut here) = timeout(PATIENT, incoming.recv()).await.expect("the stream arrives").unwrap();
     let mut read = [0; 6];
     here.read_exact(&mut read).await.unwrap();
     assert_eq!(&read, b"before");
@@ -618,10 +655,11 @@ async fn a_relay_carries_no_faster_than_it_was_told() {
     one.mesh.dial(two.node(), &through(&relay)).unwrap();
     one.up().await;
     two.up().await;
+    introduced(&one, &two);
     let mut incoming = two.mesh.incoming(Purpose::Content).unwrap();
     let mut there = one.mesh.open(two.node(), Purpose::Content).await.unwrap();
     there.write_all(b"x").await.unwrap();
-    let (_, mut here) = incoming.recv().await.unwrap();
+    let (_, mut here) = timeout(PATIENT, incoming.recv()).await.expect("the stream arrives").unwrap();
     let began = std::time::Instant::now();
     let sending = tokio::spawn(async move {
         there.write_all(&vec![7; 512 << 10]).await.unwrap();

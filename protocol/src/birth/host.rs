@@ -122,7 +122,9 @@ struct Granted {
     /// As the grants say: what tells them from others of the same purpose.
     expires: Timestamp,
     purpose: ContentHash,
-    resources: Resources,
+    /// Who asked, and for what. Nothing is held for it any more once he has asked for the same again.
+    by: NodeId,
+    roles: Vec<(Role, Resources)>,
 }
 
 #[derive(Debug)]
@@ -184,6 +186,7 @@ impl Host {
     fn grant(
         &mut self,
         now: Now,
+        by: NodeId,
         purpose: ContentHash,
         tenant: TenantId,
         roles: &[(Role, Resources)],
@@ -195,11 +198,13 @@ impl Host {
             let detail = format!("this host has {GRANTS_MAX} grants out; ask another");
             return Err(Refusal::definite(Code::Full, detail));
         }
-        let held = self.granted.iter().fold(self.used, |sum, granted| sum.plus(&granted.resources));
+        let is_same = |granted: &Granted| (granted.by, granted.purpose, &granted.roles[..]) == (by, purpose, roles);
+        let others = self.granted.iter().filter(|granted| !is_same(granted)).flat_map(|granted| &granted.roles);
+        let held = others.fold(self.used, |sum, (_, need)| sum.plus(need));
         let prices = accept(self.terms.as_ref(), &held, roles, tenant)?;
-        let resources = roles.iter().fold(Resources::default(), |sum, (_, need)| sum.plus(need));
+        self.granted.iter_mut().filter(|granted| is_same(granted)).for_each(|granted| granted.roles.clear());
         let expires = now.wall + GRANT_LIFETIME;
-        self.granted.push_back(Granted { at: now.instant, expires, purpose, resources });
+        self.granted.push_back(Granted { at: now.instant, expires, purpose, by, roles: roles.to_vec() });
         if roles.iter().any(|(role, _)| *role == Role::Learn) {
             self.outbox.push(Output::Expect(CellId(purpose.0)));
         }
@@ -384,7 +389,7 @@ impl Machine for Host {
         match input {
             Input::Received { from, message } => match message {
                 Message::Grant { context, purpose, tenant, roles } => {
-                    let result = self.grant(now, purpose, tenant, &roles);
+                    let result = self.grant(now, from, purpose, tenant, &roles);
                     self.answer(from, Message::Granted { request: context.request, result });
                 }
                 Message::Store { context, content, size_bytes, holder } => {

@@ -26,7 +26,7 @@ use crate::{
     capacity::{Ask, Gates, Named},
     cell::{
         self, Barrier, Candidate, CellGenesis, Command, Description, Founder, Grant, Need, Query, Receipt, Role,
-        Seeking, TenantAction, state::RULES_OF_CONVERGING,
+        Seeking, TenantAction,
     },
     charter::Credentials,
     command::{PlacedShown, PlanShown, Reply},
@@ -46,8 +46,6 @@ use crate::{
 
 /// Projects under way at once; one more is refused `Full`.
 const PROJECTS_MAX: usize = 1_024;
-/// Candidates asked for in each jurisdiction.
-const CANDIDATES: u32 = 16;
 /// A jurisdiction that does not answer so long is planned without.
 const GATHER_MAX: Duration = Duration::from_millis(1_500);
 /// Grants that do not come so long count as a no.
@@ -262,7 +260,7 @@ impl Sponsor {
         let mut pending = BTreeSet::new();
         let mut asks = Vec::new();
         for jurisdiction in wanted {
-            let ask = Ask { jurisdiction, need, count: CANDIDATES, salt, only };
+            let ask = Ask { jurisdiction, need, count: project.candidates_wanted(), salt, only };
             if jurisdiction == here {
                 asks.push(Output::AskHere { request: RequestId(id), ask });
                 pending.insert((here, me));
@@ -355,6 +353,7 @@ impl Sponsor {
 
     fn on_granted(&mut self, now: Now, from: NodeId, id: u64, result: Result<Vec<Signed<Grant>>, Refusal>) {
         let Some(project) = self.projects.get_mut(&id) else { return };
+        let as_planned = result.as_ref().is_ok_and(|given| project.is_as_planned(now, from, given));
         let Stage::Granting { pending, grants, .. } = &mut project.stage else { return };
         let Some(asked) = pending.get(&from) else { return };
         let answers = |given: &Vec<Signed<Grant>>| {
@@ -366,18 +365,19 @@ impl Sponsor {
             return;
         }
         pending.remove(&from);
-        match result {
-            Ok(given) => {
+        let why = match result {
+            Ok(given) if as_planned => {
                 grants.insert(from, given);
                 if pending.is_empty() {
                     self.granted(now, id);
                 }
+                return;
             }
-            Err(refusal) => {
-                project.exclude.insert(from, refusal.detail);
-                self.plan_anew(now, id);
-            }
-        }
+            Ok(_) => format!("node {} granted something else than it offered and was asked for", from.short()),
+            Err(refusal) => refusal.detail,
+        };
+        project.exclude.insert(from, why);
+        self.plan_anew(now, id);
     }
 
     fn plan_anew(&mut self, now: Now, id: u64) {
@@ -537,13 +537,7 @@ impl Sponsor {
             Err(refusal) => return self.end(id, Err(refusal)),
         };
         let Some(description) = description else { return };
-        let converges = self.projects.get(&id).is_some_and(|project| !project.policy.converging.is_empty());
-        if converges && description.rules < RULES_OF_CONVERGING {
-            let detail = format!(
-                "a store of this release converges, and not all voters of the app know of such stores: the cell is on rules {}, \
-                 and {RULES_OF_CONVERGING} are needed; deploy it once their hosters have upgraded",
-                description.rules
-            );
+        if let Some(detail) = self.projects.get(&id).and_then(|project| project.cannot_become(&description)) {
             return self.end(id, Err(Refusal::definite(Code::Unsupported, detail)));
         }
         let members = description.members.iter().map(|member| member.node);
@@ -614,7 +608,7 @@ impl Sponsor {
 
     fn end_seek(&mut self, id: u64, found: Option<(Candidate, Signed<Grant>)>) {
         let Some(project) = self.projects.get(&id) else { return };
-        let Goal::Seek { description, need } = &project.goal else { return };
+        let Goal::Seek { description, need, .. } = &project.goal else { return };
         let output = Output::Found { cell: description.cell, need: need.clone(), found };
         self.forget(id);
         self.outbox.push(output);

@@ -465,7 +465,7 @@ impl Market {
     }
 
     /// Each gate once: those that most operators name first, then one of each operator's in turn, so that who names many
-    /// for itself has no more of them than others.
+    /// for itself has no more of them than others. They are told in this order: sponsors ask the first.
     fn tell_gates(&mut self, jurisdiction: Jurisdiction) {
         let mut said: Vec<Said> = Vec::new();
         for (by, record, summary) in self.of(jurisdiction) {
@@ -478,7 +478,6 @@ impl Market {
         let mut best: Vec<NamedGate> = gates.filter_map(NamedGate::of).collect();
         best.sort_by_key(|gate| (Reverse(gate.by), gate.place, gate.node));
         best.truncate(GATES_KNOWN_MAX);
-        best.sort_by_key(|gate| gate.node);
         let before = self.gates.get(&jurisdiction).map_or(&[][..], |gates| gates.as_slice());
         if before
             .iter()

@@ -277,7 +277,7 @@ fn one_operator_that_names_forty_gates_in_the_newest_summaries_hides_none_of_the
     }
     let Some(Output::Gates(known)) = told.last() else { panic!("told {told:?}") };
     let known: Vec<_> = known[0].1.iter().map(|(gate, _)| *gate).collect();
-    assert!(gates.iter().all(|gate| known.contains(&gate.id())), "{known:?}");
+    assert!(gates.iter().all(|gate| known[..4].contains(&gate.id())), "they come first: {known:?}");
     let refused = (10..100).find(|district| {
         let outputs = learn(&liar, &summary(*district, &gates), 9);
         outputs.iter().any(|output| matches!(output, Output::Notice(Notice::RecordRefused { .. })))

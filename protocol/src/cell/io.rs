@@ -1,5 +1,9 @@
 //! What may happen to a replica of a cell, and what it asks of its node.
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use minicbor::{Decode, Encode};
 
@@ -166,7 +170,7 @@ pub enum Output {
     /// The head of the state changed, or who leads.
     Described(Arc<Description>),
     /// The leader wants a candidate.
-    Seek(Need),
+    Seek(Need, Box<Brief>),
     /// The cell has agreed that this replica left, or never brought it a state: it does nothing any more, and what is on disk of it is of no use.
     Left,
     /// Its line has ended: it does nothing any more, and what is on disk of it is gone. What it held beyond the next line's base
@@ -228,6 +232,19 @@ impl Need {
     pub const fn beside(law: Jurisdiction, node: NodeId) -> Self {
         Self { role: Seeking::Instance, replaces: None, law: Some(law), node: Some(node) }
     }
+}
+
+/// What a leader knows beside its cell's description, and placement must: a repair that the cell refuses would be found again and again.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Brief {
+    /// What each member costs, in micro-units of the minor unit an hour.
+    pub replica_prices: BTreeMap<ReplicaId, u64>,
+    /// Likewise each instance, by its number, but for one that the newcomer relieves.
+    pub instance_prices: BTreeMap<u64, u64>,
+    /// The voter that the member to be replaced came for, if that one is a learner: it goes too.
+    pub came_for: Option<ReplicaId>,
+    /// Nodes that were tried lately: asked only if nobody else fits.
+    pub tried: BTreeSet<NodeId>,
 }
 
 /// [`Role`] with an order.

@@ -22,14 +22,13 @@ pub use command::{
 };
 pub use description::{Description, LeaseInfo, Member, ReleaseInfo};
 pub use genesis::{Candidate, CellGenesis, Founder, Grant, Receipt, Role};
-pub use io::{CellConfig, Input, Need, Output, Seeking};
+pub use io::{Brief, CellConfig, Input, Need, Output, Seeking};
 pub use recovery::{
     Base, Carried, Holding, KeptLine, RECOVERERS_MAX, RECOVERY_VALID_MAX, Recovered, Recovery, RecoveryPapers, Report,
 };
 pub use replica::{Dormant, Kept, PIECE_BYTES_MAX, Replica, Slumber, Standing};
 pub(crate) use replica::{MEMBER_ASKED, asks_who_leads};
 pub use secrets::{Care, Custody, DataKey, Rewrap, Secrets, Wrapping};
-#[cfg(any(test, feature = "fixtures"))]
 pub use state::fixture;
 pub use state::{Effects, Membership, REMOVAL_GRACE, State};
 pub use told::{Folder, Told};

@@ -129,7 +129,6 @@ impl Converge {
     }
 
     /// What this node holds of an app, for who compares: each key that there is, with its value.
-    #[cfg(any(test, feature = "fixtures"))]
     #[must_use]
     pub fn shown(&self, cell: CellId) -> BTreeMap<(String, String), Blob> {
         let entries = self.shared.get(&cell).into_iter().flat_map(|it| it.stores.entries());

@@ -55,6 +55,9 @@ const SOURCES_MAX: usize = 4;
 /// Records sent at one request; the rest comes by repair.
 pub(super) const GIVEN_MAX: usize = 2_048;
 
+/// So much a peer is sent of records that it asks for or lacks, on average.
+const FOUND_BYTES_PER_S: u64 = 4 << 20;
+
 /// Whoever was asked for a record that it announced has so long, and one round trip, before the next is asked.
 const ANSWER_SLACK: Duration = Duration::from_millis(50);
 
@@ -130,12 +133,17 @@ impl Trees {
     }
 }
 
+/// With signature and certificate, at most.
+fn bytes_of(parcel: &Parcel) -> usize {
+    parcel.record.signed.envelope().payload.len() + 1_024
+}
+
 /// Cuts records into messages within the bounds.
 fn packed(mut parcels: Vec<Parcel>) -> impl Iterator<Item = Vec<Parcel>> {
     std::iter::from_fn(move || {
         let mut bytes = 0;
         let fits = |parcel: &&Parcel| {
-            bytes += parcel.record.signed.envelope().payload.len() + 1_024;
+            bytes += bytes_of(parcel);
             bytes <= RECORDS_BYTES_MAX
         };
         let count = parcels.iter().take(RECORDS_MAX).take_while(fits).count().max(1);
@@ -445,9 +453,10 @@ impl Membership {
 
     /// Sends what is here of these, or newer, as far as the peer may see it.
     pub(super) fn give(&mut self, to: NodeId, headers: &[Header]) {
+        let mut asked = BTreeSet::new();
         let parcels = headers
             .iter()
-            .filter(|header| self.shares(header.tier, to))
+            .filter(|header| self.shares(header.tier, to) && asked.insert(header.slot()))
             .take(GIVEN_MAX)
             .filter_map(|header| self.set.in_slot(header).filter(|ours| ours.body.order >= header.order))
             .map(|known| Parcel(known.clone()))
@@ -456,6 +465,10 @@ impl Membership {
     }
 
     pub(super) fn send_found(&mut self, to: NodeId, parcels: Vec<Parcel>) {
+        if let Some(link) = self.links.get_mut(&to) {
+            let bytes = parcels.iter().map(bytes_of).sum::<usize>() as u64;
+            link.answers.add(Duration::from_micros(bytes * 1_000_000 / FOUND_BYTES_PER_S));
+        }
         for parcels in packed(parcels) {
             self.send(to, Message::Found(parcels));
         }

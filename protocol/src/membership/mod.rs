@@ -15,6 +15,7 @@ mod tree;
 mod broadcast;
 mod waiting;
 mod repair;
+mod pace;
 mod own;
 mod renewal;
 mod draw;
@@ -123,6 +124,8 @@ struct Link {
     round_trip: Duration,
     /// Nothing comes over it: the driver says so of those whom this node observes.
     silent: bool,
+    /// Of the answers to its questions about records.
+    answers: pace::Pace,
 }
 
 /// See the top of this file.
@@ -365,7 +368,7 @@ impl Membership {
             }
         };
         let jurisdiction = by.certificate.jurisdiction;
-        let link = Link { jurisdiction, round_trip: ROUND_TRIP_UNKNOWN, silent: false };
+        let link = Link { jurisdiction, round_trip: ROUND_TRIP_UNKNOWN, silent: false, answers: pace::Pace::default() };
         self.links.insert(peer, link);
         self.forget_subscriber(peer);
         self.heard(now, peer);
@@ -397,6 +400,9 @@ impl Membership {
         }
         self.watch.spoken_to = now.instant;
         if self.set.is_outsider(&from) && !Self::hears_from_outsider(&message) {
+            return;
+        }
+        if !self.has_time_for(now, from, &message) {
             return;
         }
         match message {

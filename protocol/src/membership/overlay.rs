@@ -518,6 +518,13 @@ impl Membership {
         self.fill_now(now);
     }
 
+    /// A node takes this one for its neighbour and is none: it was called down meanwhile, or a word was lost. It would look for no other.
+    pub(super) fn undeceive(&mut self, node: NodeId) {
+        if !self.overlay.pending.contains_key(&node) {
+            self.send(node, Message::Part);
+        }
+    }
+
     pub(super) fn on_part(&mut self, now: Now, from: NodeId) {
         if let Some(home) = self.overlay.active.get(&from).map(|jurisdiction| *jurisdiction == self.home) {
             if !home {

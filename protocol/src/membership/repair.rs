@@ -1,6 +1,9 @@
 //! Repair: now and then two neighbours compare sums of what they hold, then headers where those differ, and each gets
 //! what it lacks. It finds what broadcasts lost, brings newcomers up to date, and mends both sides of a healed cut.
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use super::{
     Membership, Timer,
@@ -15,7 +18,20 @@ use crate::{
     time::Now,
 };
 
+/// A peer has a tier read for it once in so long, on average.
+const READ_APART: Duration = Duration::from_millis(100);
+
 impl Membership {
+    /// Whether a message is no question about records, or its peer has not asked too much lately. Who gets no answer compares again.
+    pub(super) fn has_time_for(&mut self, now: Now, from: NodeId, message: &Message) -> bool {
+        let reads_a_tier = matches!(message, Message::Digest { .. } | Message::Have { .. });
+        if !reads_a_tier && !matches!(message, Message::Fetch(_)) {
+            return true;
+        }
+        let takes = if reads_a_tier { READ_APART } else { Duration::ZERO };
+        self.links.get_mut(&from).is_some_and(|link| link.answers.admits(now.instant, takes))
+    }
+
     /// Compares with one random neighbour, or with one of those who watch this node or are watched by it: whoever surrounds
     /// it in the overlay has not chosen these.
     pub(super) fn repair(&mut self, now: Now) {
@@ -90,14 +106,16 @@ impl Membership {
         }
     }
 
-    /// As many of these buckets as fit into one message, each whole.
-    fn headers_of(&self, tier: Tier, mut buckets: Vec<u8>, settled: Settled) -> (Vec<u8>, Vec<Header>) {
+    /// As many of these buckets as fit into one message, each whole. Which, chance says: one that was stuffed must not stand before the
+    /// others for ever.
+    fn headers_of(&mut self, tier: Tier, mut buckets: Vec<u8>, settled: Settled) -> (Vec<u8>, Vec<Header>) {
         loop {
             let all = self.set.of_buckets(tier, &buckets, settled);
             let headers: Vec<Header> = all.map(|known| Header::of(tier, known)).collect();
             if headers.len() <= HEADERS_MAX {
                 return (buckets, headers);
             }
+            self.rng.shuffle(&mut buckets);
             buckets.truncate(buckets.len() / 2);
         }
     }
@@ -110,13 +128,13 @@ impl Membership {
         let theirs: BTreeMap<_, &Header> =
             headers.iter().filter(|header| header.tier == tier).map(|header| (header.slot(), header)).collect();
         let lacked = |header: &Header| theirs.get(&header.slot()).is_none_or(|theirs| header.outranks(theirs));
-        let given: Vec<Parcel> = self
-            .set
-            .of_buckets(tier, buckets, settled)
-            .filter(|known| lacked(&Header::of(tier, known)))
-            .take(GIVEN_MAX)
-            .map(|known| Parcel(known.clone()))
-            .collect();
+        let mut lacking: Vec<&Shared> =
+            self.set.of_buckets(tier, buckets, settled).filter(|known| lacked(&Header::of(tier, known))).collect();
+        if lacking.len() > GIVEN_MAX {
+            // The first ones may be such as he refuses.
+            self.rng.shuffle(&mut lacking);
+        }
+        let given: Vec<Parcel> = lacking.into_iter().take(GIVEN_MAX).map(|known| Parcel(known.clone())).collect();
         let wanted: Vec<Header> =
             theirs.values().filter(|it| self.set.standing(it) == Standing::Lacking).map(|it| **it).collect();
         self.send_found(from, given);

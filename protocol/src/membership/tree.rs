@@ -23,7 +23,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Membership, Timer, broadcast::IN_TIME, wire::Message};
+use super::{Membership, Timer, broadcast::IN_TIME, pace::Pace, wire::Message};
 use crate::{
     flat::{FlatMap, FlatSet},
     id::NodeId,
@@ -41,6 +41,9 @@ const WIDE_EVERY: u64 = 2;
 
 /// A root's beats are at most so many times [`Config::beat`](super::Config::beat) apart.
 const SLOWEST: u32 = 8;
+
+/// New beats are taken and passed on so far apart, on average: whoever makes them up has not the whole mesh repeat thousands a second.
+const TAKEN_APART: Duration = Duration::from_millis(100);
 
 /// A tier is calm so long after the last record that was more than a renewal.
 const CALM_AFTER: Duration = Duration::from_mins(1);
@@ -86,6 +89,7 @@ pub(super) struct Tree {
     narrow: u64,
     /// Who failed as a parent, and neighbours of the same operator, until.
     shunned: BTreeMap<NodeId, Instant>,
+    taken: Pace,
 }
 
 /// How a beat came.
@@ -262,7 +266,10 @@ impl Membership {
         let Beat { root, number, .. } = beat;
         // A root that beats ahead of time would outlive itself; numbers are its wall milliseconds.
         let ahead = number > now.wall.0.saturating_add(60_000);
-        if root == self.me || ahead || !self.shares(tier, from) || !self.overlay.active.contains_key(&from) {
+        if !self.overlay.active.contains_key(&from) {
+            return self.undeceive(from);
+        }
+        if root == self.me || ahead || !self.shares(tier, from) {
             return;
         }
         let same = self.tree(tier).root == Some(root);
@@ -284,7 +291,8 @@ impl Membership {
             return;
         }
         tree.shunned.retain(|_, until| *until > now.instant);
-        if tree.shunned.contains_key(&from) && tree.others_bring(from) {
+        if (tree.shunned.contains_key(&from) && tree.others_bring(from)) || !tree.taken.admits(now.instant, TAKEN_APART)
+        {
             return;
         }
         tree.hear(now.instant, beat, usual);

@@ -12,6 +12,7 @@ impl Node {
         match output {
             charter::Output::Say(draft) => self.hand(HandOver::Membership(membership::Input::Say(draft))),
             charter::Output::Counted { admitted, dominance_permille } => {
+                self.outbox.push(Output::Counted(admitted.clone()));
                 self.hand(HandOver::Reach(reach::Input::Counted(admitted.clone())));
                 self.hand(HandOver::Membership(membership::Input::Counted(admitted.clone())));
                 self.hand(HandOver::Sponsor(SponsorInput::Counted(admitted.clone())));

@@ -4,7 +4,7 @@ use std::{
     fmt,
 };
 
-use super::{Policy, Request};
+use super::{Policy, Request, Want};
 use crate::{
     capacity::{Capacity, Health},
     id::{NodeId, OperatorId},
@@ -84,7 +84,7 @@ pub(super) fn sift<'a>(request: &Request, inventory: impl IntoIterator<Item = &'
     }
     let withheld = request.withheld.iter().filter(|node| !known.contains(node));
     rejected.extend(withheld.map(|node| (*node, Reason::Dominant)));
-    let currency = policy.max_price.map(|price| price.currency).or_else(|| commonest_currency(&feasible));
+    let currency = policy.max_price.map(|price| price.currency).or_else(|| commonest_currency(request.want, &feasible));
     feasible.retain(|candidate| {
         let asks = candidate.capacity.offer.price.currency;
         let Some(plan) = currency.filter(|plan| *plan != asks) else { return true };
@@ -129,11 +129,13 @@ fn examine<'a>(request: &Request, capacity: &'a Capacity) -> Result<Feasible<'a>
 }
 
 /// Prices in two currencies cannot be compared or added. Where the tenant names none, the plan is made in the one in
-/// which most operators ask; ties go to the first in the alphabet.
-fn commonest_currency(feasible: &[Feasible<'_>]) -> Option<Currency> {
+/// which most operators ask: those at home, unless something is wanted away. Ties go to the first in the alphabet.
+fn commonest_currency(want: Want, feasible: &[Feasible<'_>]) -> Option<Currency> {
+    let for_home = matches!(want, Want::All | Want::Replica { .. } | Want::Instance);
+    let feasible = feasible.iter().filter(|candidate| candidate.home || !for_home);
     let asks = |candidate: &Feasible<'_>| candidate.capacity.offer.price.currency;
-    let first = asks(feasible.first()?);
-    if feasible.iter().all(|candidate| asks(candidate) == first) {
+    let first = asks(feasible.clone().next()?);
+    if feasible.clone().all(|candidate| asks(candidate) == first) {
         return Some(first);
     }
     let mut operators = BTreeMap::<Currency, BTreeSet<OperatorId>>::new();

@@ -172,10 +172,10 @@ impl<'a> Draft<'a> {
         Ok(Self { voters: vec![voter], instances: Vec::new(), others, loads: Loads::default(), price_per_hour })
     }
 
+    /// At home. Instances away go beside copies.
     fn instance(request: &'a Request, sifted: &Sifted<'a>, aim: Aim<'_>) -> Result<Self, Unplaceable> {
         let policy = &request.policy;
         let mut loads = Loads::default();
-        let (mut at_home, mut served) = (0, BTreeSet::new());
         for current in &request.current {
             if current.role != Role::Instance {
                 loads.voting.insert(current.node);
@@ -183,23 +183,9 @@ impl<'a> Draft<'a> {
             }
             *loads.of_operator.entry(current.standing.operator).or_default() += 1;
             loads.hosting.insert(current.node);
-            at_home += u32::from(feasible::is_home(policy, current.standing.jurisdiction));
-            served.insert(current.standing.jurisdiction);
         }
         let hosts = rank::hosts(&sifted.feasible, aim, request.salt);
-        let unserved = policy.away.iter().filter(|law| !served.contains(law) && at_home >= policy.scale.min.max(1));
-        let mut chosen = Vec::new();
-        for law in unserved {
-            let there = hosts.iter().filter(|host| host.of.capacity.by.standing.jurisdiction == *law).copied();
-            chosen = spread::instances(there, &policy.instance, &mut loads, 1);
-            if !chosen.is_empty() {
-                break;
-            }
-        }
-        if chosen.is_empty() {
-            let there = hosts.iter().filter(|host| host.of.home).copied();
-            chosen = spread::instances(there, &policy.instance, &mut loads, 1);
-        }
+        let chosen = spread::instances(hosts.into_iter().filter(|host| host.of.home), &policy.instance, &mut loads, 1);
         let Some(host) = chosen.first() else { return Err(explain::no_room(policy, sifted, 1, 0)) };
         let stays = request.current.iter().map(|current| current.price_per_hour);
         let price_per_hour = stays.fold(host.of.instance_price, u64::saturating_add);

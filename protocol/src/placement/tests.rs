@@ -262,6 +262,20 @@ fn who_asks_in_another_currency_cannot_serve() {
 }
 
 #[test]
+fn the_currency_is_that_of_home_however_many_ask_another_away() {
+    let mut mesh = mesh(&DEMO[..4]);
+    for name in ["cai", "cao", "cen", "chu", "cui"] {
+        let node = TestNode::new(name, &format!("{name}-1"), name, "CN");
+        mesh.push(capacity_of(&TestNode {
+            offer: crate::capacity::Offer { price: price("CNY", 1), ..node.offer },
+            ..node
+        }));
+    }
+    let plan = planned(&all(policy(&["FR", "DE", "BE"], &["CN"])), &mesh).unwrap();
+    assert_eq!(plan.currency, "EUR".parse().ok());
+}
+
+#[test]
 fn instances_spread_over_operators_next_to_voters_first() {
     let mut policy = policy(&["FR", "DE", "BE"], &["CN"]);
     policy.scale = Scale { min: 4, max: 20, target_concurrency: 50 };
@@ -342,7 +356,7 @@ fn a_lost_voter_of_the_side_that_keeps_the_quorum_is_replaced_there() {
 }
 
 #[test]
-fn one_more_instance_goes_where_there_is_none_yet() {
+fn one_more_instance_goes_where_there_is_none_yet_and_never_away() {
     let mesh = mesh(&DEMO);
     let policy = policy(&["FR", "DE", "BE"], &["CN"]);
     let mut current: Vec<_> = [0, 2, 3].map(|at| as_current(&mesh[at], Role::Vote, at as u64 + 1)).to_vec();
@@ -357,7 +371,7 @@ fn one_more_instance_goes_where_there_is_none_yet() {
         current.push(as_current(of, Role::Instance, order.len() as u64 + 1));
         order.push(host);
     }
-    assert_eq!(order, ["ada", "cai", "dan", "bea", "bob"]);
+    assert_eq!(order, ["ada", "dan", "bea", "bob"]);
 }
 
 #[test]

@@ -330,10 +330,16 @@ impl RecordSet {
             return Inserted::Stale;
         }
         let before = before.cloned();
-        match self.accept(key, record, before.as_ref(), wall) {
-            Ok(()) => self.replace(key, record, before),
-            Err(reason) => Inserted::Refused(reason),
+        if let Err(reason) = self.accept(key, record, before.as_ref(), wall) {
+            return Inserted::Refused(reason);
         }
+        let former = before.as_ref().map(|entry| NodeId(entry.record.signer().0));
+        let former = former.or_else(|| self.floors.get(&key).map(|floor| floor.signer));
+        let inserted = self.replace(key, record, before);
+        if let Some(former) = former.filter(|former| former.0 != record.signer().0) {
+            self.forget_signer(former);
+        }
+        inserted
     }
 
     /// Whether what is here makes the record old, without looking at its signer.

@@ -102,6 +102,16 @@ fn in_force(set: &RecordSet, of: &Signer) -> Shared {
     set.find(Tier::Home, Kind::OFFER, Subject(of.node().0)).unwrap().clone()
 }
 
+/// Throw-away keys that took one place in turn filled the table of certificates, and no newcomer was heard any more.
+#[test]
+fn whose_last_record_another_replaces_is_forgotten() {
+    let (mut set, first, second) = (set(), signer(1), signer(2));
+    set.insert(&first.binds("host", WALL.0), WALL);
+    assert!(set.certificate(&first.node()).is_some());
+    assert!(matches!(set.insert(&second.binds("host", WALL.0 + 1), WALL), Inserted::Newer(_)));
+    assert!(set.certificate(&first.node()).is_none() && set.certificate(&second.node()).is_some());
+}
+
 #[test]
 fn a_newer_record_replaces_an_older_one_and_never_the_other_way_round() {
     let (mut set, signer) = (set(), signer(1));

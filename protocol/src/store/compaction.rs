@@ -19,8 +19,10 @@ use crate::codec::Blob;
 /// Compaction under way.
 #[derive(Debug, Default)]
 pub(super) struct Compaction {
-    /// A read or trim failed: no space is freed any more.
-    pub(super) fault: Option<DiskFault>,
+    /// A read or trim failed: it is tried again when the log has grown by a segment.
+    failed: Option<DiskFault>,
+    /// No space is freed until the disk is opened anew.
+    stopped: Option<DiskFault>,
     reading: bool,
     trimming: bool,
     /// Read, but not yet written anew.
@@ -68,7 +70,7 @@ impl Compaction {
     pub(super) fn carried(&mut self, usage: &Usage) {
         if let Some(left) = self.spots(usage).first() {
             let (segment, offset) = (left.segment.0, left.offset);
-            self.fault = Some(DiskFault::Failed(format!("segment {segment} at byte {offset}: cannot be moved")));
+            self.stop(DiskFault::Failed(format!("segment {segment} at byte {offset}: cannot be moved")));
         }
         self.piece = None;
     }
@@ -96,8 +98,25 @@ impl Compaction {
         self.trim_after = None;
     }
 
+    pub(super) fn failed(&mut self, fault: DiskFault) {
+        (self.failed, self.reading, self.trimming) = (Some(fault), false, false);
+    }
+
+    pub(super) fn try_again(&mut self) {
+        self.failed = None;
+    }
+
+    pub(super) fn stop(&mut self, fault: DiskFault) {
+        self.stopped = Some(fault);
+    }
+
+    /// Why no space is freed now.
+    pub(super) fn fault(&self) -> Option<&DiskFault> {
+        self.stopped.as_ref().or(self.failed.as_ref())
+    }
+
     fn is_busy(&self) -> bool {
-        self.fault.is_some() || self.reading || self.trimming
+        self.fault().is_some() || self.reading || self.trimming
     }
 
     /// The needed frames of the piece.

@@ -7,9 +7,9 @@ use super::segment::{FRAMES_AT, SEGMENT_BYTES_MAX};
 pub const KEY_BYTES_MAX: usize = 1 << 10;
 /// Longest value of keyed state.
 pub const VALUE_BYTES_MAX: usize = 1 << 20;
-/// Largest batch, as the sum of its entries, states, keys and values: a snapshot of the largest cell state (64 MiB), and
-/// then some. A larger one fails, and every write after it.
-pub const BATCH_BYTES_MAX: u64 = 80 << 20;
+/// Largest batch, as the sum of its entries, states, keys and values: the largest snapshot of a cell (96 MiB), and
+/// entries that are written with it. A larger one fails, and every write after it.
+pub const BATCH_BYTES_MAX: u64 = 120 << 20;
 
 /// Settings of a [`super::Store`].
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -35,7 +35,7 @@ const LOADS_MAX: usize = 16;
 ///
 /// Opening asks for reads and ends in [`Output::Booted`], or [`Output::Unopened`]. Before that, writes and loads wait.
 /// While one sync is under way, all writes that come are gathered, then written and synced as one; `Persisted` names
-/// the highest. The first verb that fails (but for reads and trims) ends it: `PersistFailed`, and no write is ever
+/// the highest. The first verb that fails (but for reads, trims, and a segment made ahead on a full disk) ends it: `PersistFailed`, and no write is ever
 /// acknowledged again until the disk is opened anew.
 #[derive(Debug)]
 pub struct Store {
@@ -123,7 +123,7 @@ pub struct StoreStatus {
     pub queue_bytes: u64,
     /// Why nothing is acknowledged any more.
     pub fault: Option<DiskFault>,
-    /// Why no space is freed any more, though all else goes on.
+    /// Why no space is freed now, though all else goes on.
     pub compaction_fault: Option<DiskFault>,
     /// What cannot be read any more.
     pub rot: Rot,
@@ -181,7 +181,7 @@ impl Store {
             live_bytes,
             queue_bytes: self.queue_bytes,
             fault: self.fault.clone(),
-            compaction_fault: self.compaction.fault.clone(),
+            compaction_fault: self.compaction.fault().cloned(),
             rot: rot(&self.index),
         }
     }
@@ -329,6 +329,7 @@ impl Store {
             Spare::Ready(segment, size) if size >= bytes_min => {
                 self.spare = Spare::None;
                 self.wants_segment = false;
+                self.compaction.try_again();
                 if let Some(head) = &mut self.head {
                     head.at = Some(End { segment, offset: FRAMES_AT, size });
                 }
@@ -340,7 +341,7 @@ impl Store {
                 self.ask(Purpose::TrimUnused, |op| Output::Trim { op, segment });
                 self.create(bytes_min);
             }
-            Spare::None => self.create(bytes_min),
+            Spare::None | Spare::Refused => self.create(bytes_min),
             Spare::Creating(..) | Spare::Heading(..) => {}
         }
     }
@@ -434,6 +435,9 @@ impl Store {
             Purpose::Trim(segment) => {
                 self.index.usage.trimmed(segment);
                 self.compaction.trimmed();
+                if self.spare == Spare::Refused {
+                    self.spare = Spare::None;
+                }
             }
             Purpose::TrimUnused => {}
         }
@@ -484,13 +488,17 @@ impl Store {
 
     fn on_failed(&mut self, purpose: Purpose, fault: DiskFault) {
         match purpose {
+            // Nobody needs it yet, and what is left of the current one may be enough to free others.
+            Purpose::SpareCreate if fault == DiskFault::Full && !self.wants_segment => self.spare = Spare::Refused,
             Purpose::Opening | Purpose::Flush | Purpose::SpareCreate | Purpose::SpareHead { .. } => self.fail(&fault),
             Purpose::Load(read) => {
                 self.loads.remove(&read);
                 self.outbox.push(Output::Loaded { read, result: Err(fault) });
             }
-            // Space is no longer freed, but nothing is lost by it.
-            Purpose::Compact(_) | Purpose::Trim(_) | Purpose::TrimUnused => self.compaction.fault = Some(fault),
+            // No space is freed meanwhile, but nothing is lost by it.
+            Purpose::Compact(_) | Purpose::Trim(_) => self.compaction.failed(fault),
+            // What is left of it must not become the oldest segment.
+            Purpose::TrimUnused => self.compaction.stop(fault),
         }
     }
 

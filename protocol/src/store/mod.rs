@@ -15,8 +15,9 @@
 //!   synced when they were written: so replay tells the torn tail of a crash (dropped: nobody was told of it) from rot
 //!   in what was synced (named in [`Rot`], and never served).
 //! - A *segment* is preallocated, written once from front to back, and never used again.
-//! - What is known not to be detected: rot of the very last write when the node dies within `mark_after` of it, and a
-//!   whole disk put back to an earlier state (for that, peers remember [`Boot::boots`]).
+//! - What is known not to be detected: rot of the very last write when the node dies within `mark_after` of it, the loss of the
+//!   page in which the log ends, for the mark is in it too, and a whole disk put back to an earlier state (for that, peers
+//!   remember [`Boot::boots`]).
 mod config;
 mod batch;
 mod boot;
@@ -35,13 +36,11 @@ mod replay;
 mod load;
 mod compaction;
 
-#[cfg(any(test, feature = "fixtures"))]
 pub mod blocks;
 #[cfg(test)]
 mod tests;
 
 pub use batch::{DiskFault, HardState, LogEntry, SnapshotMeta, StoreKey, StoreOp, WriteBatch};
-#[cfg(any(test, feature = "fixtures"))]
 pub use blocks::Blocks;
 pub use boot::{Boot, CellBoot, CellSnapshot, Rot};
 pub use config::{BATCH_BYTES_MAX, KEY_BYTES_MAX, StoreConfig, VALUE_BYTES_MAX};

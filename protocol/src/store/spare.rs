@@ -6,6 +6,8 @@ use super::io::SegmentId;
 pub(super) enum Spare {
     #[default]
     None,
+    /// The disk had no room for one. None is made ahead until a segment was trimmed.
+    Refused,
     /// `Create` is under way.
     Creating(SegmentId, u64),
     /// Its head is being written and synced.

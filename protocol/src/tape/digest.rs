@@ -70,6 +70,7 @@ pub fn digest(output: &Output) -> Digest {
         | Output::Serve(_)
         | Output::Recertify { .. }
         | Output::Keys(_)
+        | Output::Counted(_)
         | Output::Reply { .. }
         | Output::Notice(_) => {
             hasher.0.update(&[4]);

@@ -65,6 +65,21 @@ fn a_dead_node_is_down_within_three_and_a_half_seconds_by_the_word_of_several_op
     assert!(world.hosts.values().all(|host| host.verdicts.iter().all(|(_, about, ..)| *about == victim)));
 }
 
+/// Its neighbours dropped it and kept their links: it went on counting on them, and heard of news by repair only.
+#[test]
+fn who_was_called_down_in_error_has_neighbours_again_that_know_it() {
+    let mut world = settled(21, 24, &["FR"], 8);
+    let victim = node_keys(9).node();
+    let incarnation = world.presence(victim, victim).incarnation;
+    for liar in watchers_of(&world, victim) {
+        lie(&mut world, liar, victim, incarnation);
+    }
+    world.run(secs(90));
+    assert!(world.hosts.values().any(|host| host.verdicts.iter().any(|(_, _, state, _)| *state == Liveness::Down)));
+    let neighbours = |node: NodeId| world.hosts[&node].member.neighbours().collect::<Vec<_>>();
+    assert!(neighbours(victim).len() >= 2 && neighbours(victim).into_iter().all(|it| neighbours(it).contains(&victim)));
+}
+
 #[test]
 fn where_two_of_three_observers_stand_still_others_step_in_for_them() {
     for seed in 21..25 {

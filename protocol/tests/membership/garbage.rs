@@ -158,3 +158,41 @@ fn a_record_of_another_jurisdiction_is_refused_and_not_passed_on() {
     assert!(world.record(nodes[0], Kind::OFFER, Subject(nodes[2].0)).is_none());
     assert!(world.record(nodes[1], Kind::OFFER, Subject(nodes[2].0)).is_none());
 }
+
+#[test]
+fn beats_that_a_neighbour_makes_up_go_on_at_a_pace() {
+    let (mut world, nodes) = demo(44);
+    world.run(secs(20));
+    let (root, last) = world.last_beat.expect("a root beats");
+    let [at, from] = nodes.iter().copied().filter(|node| *node != root).take(2).collect::<Vec<_>>()[..] else {
+        panic!()
+    };
+    let before = world.messages;
+    for number in (last.next_multiple_of(2)..).step_by(2).take(5_000) {
+        let message = Message::Beat { tier: Tier::Mesh, root, number, hops: 0, untried: None, apart_ms: None };
+        world.input(at, Input::Received { from, message });
+    }
+    world.run(secs(1));
+    let sent = world.messages - before;
+    assert!((100..2_000).contains(&sent), "{sent}");
+}
+
+#[test]
+fn who_asks_for_all_records_again_and_again_is_answered_at_a_pace() {
+    let (mut world, nodes) = demo(45);
+    let (at, from) = (nodes[0], nodes[1]);
+    let mut answers = |wait| {
+        world.run(wait);
+        let before = world.fetched;
+        for _ in 0..1_000 {
+            let (settled, buckets) = (Settled::with_young(world.clock().wall), (0..64).collect());
+            let message = Message::Have { settled, tier: Tier::Home, buckets, headers: Vec::new() };
+            world.input(at, Input::Received { from, message });
+        }
+        world.run(secs(1));
+        world.fetched - before
+    };
+    for sent in [answers(secs(5)), answers(secs(0))] {
+        assert!((1..500).contains(&sent), "{sent}");
+    }
+}

@@ -22,8 +22,8 @@ use pyo3::{
 /// So often it is looked whether somebody pressed Ctrl-C.
 const SIGNALS_EVERY: Duration = Duration::from_millis(50);
 
-/// A Parquet file of all rows; of each run its manifest and its report, both JSON.
-type Answer<'py> = (Bound<'py, PyBytes>, Vec<(String, String)>);
+/// A Parquet file of all rows; of each run its manifest and its report, both JSON; what was missed on the average.
+type Answer<'py> = (Bound<'py, PyBytes>, Vec<(String, String)>, Vec<String>);
 
 #[pymodule]
 mod _bocage {
@@ -93,6 +93,9 @@ fn run<'py>(
     let end = seed.checked_add(seeds.get()).filter(|_| seeds.get() <= SEEDS_MAX);
     let too_many = || PyValueError::new_err(format!("at most {SEEDS_MAX} seeds, all below 2**64 - 1, please"));
     let range = seed..end.ok_or_else(too_many)?;
+    for warning in experiment.warnings() {
+        py.import("warnings")?.call_method1("warn", (warning.to_string(),))?;
+    }
     let threads = threads.or_else(|| thread::available_parallelism().ok()).unwrap_or(NonZero::<usize>::MIN);
     let enough = AtomicBool::new(false);
     let gathered = thread::scope(|scope| {
@@ -107,9 +110,10 @@ fn run<'py>(
         interrupted.map(|()| gathered)
     })?;
     let gathered = gathered.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-    let Gathered { parquet, runs } = gathered.map_err(|error| unkept(&error))?.expect("nobody said that it is enough");
+    let Gathered { parquet, runs, missed } =
+        gathered.map_err(|error| unkept(&error))?.expect("nobody said that it is enough");
     let told = runs.iter().map(|(manifest, report)| (manifest.to_json(), report.to_json()));
-    Ok((PyBytes::new(py, &parquet), told.collect()))
+    Ok((PyBytes::new(py, &parquet), told.collect(), missed))
 }
 
 /// A scenario that cannot be run, as the exception of `python/bocage/errors.py`.

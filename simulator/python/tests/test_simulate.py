@@ -147,6 +147,16 @@ def test_numbers_that_cannot_be_are_refused() -> None:
             bocage.run(SMALL, **wrong)
 
 
+def test_a_mean_that_is_missed_warns() -> None:
+    with pytest.warns(bocage.ViolationWarning, match="on the average"):
+        bocage.simulate(SMALL + '[[expect]]\nmeasure = "write_p50_ms"\nmean_at_most = 0.001\n', seeds=2)
+
+
+def test_a_key_without_effect_warns() -> None:
+    with pytest.warns(UserWarning, match="churn.faster has no effect"):
+        bocage.run(SMALL + "[churn]\nfaster = 2\n")
+
+
 def test_the_schema_is_json() -> None:
     assert "duration_s" in json.loads(bocage.schema())["properties"]
 

@@ -1,10 +1,10 @@
 //! Eviction: no honest node that lives and is linked is called down by a quorum, as any honest node counts it, and none
 //! loses its vote in a cell. Verdicts that came while a node was down, stalled or cut off may stand for a while after:
-//! the world says who is well.
+//! the world says who is well. A vote may move to the side of home that is to keep the quorum (`home_cut`), while that lacks it.
 use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::{
-    cell::Description,
+    cell::{Description, Member},
     id::{CellId, NodeId, ReplicaId},
 };
 
@@ -14,10 +14,17 @@ pub(crate) struct Eviction {
     /// About whom, by whom. Nearly all are about the dead, and need not be looked at.
     in_force: BTreeMap<u32, BTreeSet<u32>>,
     /// Of each cell, as of which line and index, who votes.
-    voters: BTreeMap<CellId, (u64, u64, BTreeMap<NodeId, ReplicaId>)>,
+    voters: BTreeMap<CellId, (u64, u64, BTreeMap<NodeId, Vote>)>,
     /// Votes that were lost with a disk: their cell is right to take them, however late it can.
     forfeit: BTreeSet<(CellId, ReplicaId)>,
     verdicts: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Vote {
+    replica: ReplicaId,
+    /// Whether it stands on the side of home that is to keep the quorum.
+    keeps_quorum: bool,
 }
 
 impl Eviction {
@@ -45,7 +52,7 @@ impl Eviction {
 
     /// A node lost its disk, and the votes on it.
     pub(crate) fn wiped(&mut self, node: NodeId) {
-        let votes = self.voters.iter().filter_map(|(cell, (_, _, voters))| Some((*cell, *voters.get(&node)?)));
+        let votes = self.voters.iter().filter_map(|(cell, (_, _, voters))| Some((*cell, voters.get(&node)?.replica)));
         self.forfeit.extend(votes);
     }
 
@@ -61,7 +68,9 @@ impl Eviction {
 
     /// A replica described its cell. `steady`: honest, and well for long.
     pub(crate) fn described(&mut self, of: &Description, steady: impl Fn(NodeId) -> bool) -> Result<(), String> {
-        let now = of.members.iter().filter(|member| member.votes).map(|member| (member.node, member.replica)).collect();
+        let side = of.policy.cut.home_cut;
+        let vote = |it: &Member| (it.node, Vote { replica: it.replica, keeps_quorum: Some(it.jurisdiction) == side });
+        let now = of.members.iter().filter(|member| member.votes).map(vote).collect();
         let (line, applied, before) = self.voters.entry(of.cell).or_default();
         if (of.line, of.applied) <= (*line, *applied) {
             return Ok(());
@@ -74,7 +83,11 @@ impl Eviction {
             return Ok(());
         }
         let now = &self.voters[&of.cell].2;
-        let held = before.iter().filter(|(_, replica)| !self.forfeit.contains(&(of.cell, **replica)));
+        let on_side = |votes: &BTreeMap<NodeId, Vote>| votes.values().filter(|vote| vote.keeps_quorum).count();
+        let comes_home = on_side(&before) <= before.len() / 2 && on_side(now) > on_side(&before);
+        let may_go =
+            |vote: &Vote| self.forfeit.contains(&(of.cell, vote.replica)) || (comes_home && !vote.keeps_quorum);
+        let held = before.iter().filter(|(_, vote)| !may_go(vote));
         match held.map(|(node, _)| node).find(|node| !now.contains_key(node) && steady(**node)) {
             Some(node) => Err(format!("cell {:?} took the vote of node {node:?}, which is honest and lives", of.cell)),
             None => Ok(()),
@@ -118,6 +131,26 @@ mod tests {
         };
         assert_eq!(judged(taken), Ok(()));
         assert!(judged(after.members[0].node).unwrap_err().contains("took the vote"));
+    }
+
+    #[test]
+    fn a_vote_may_move_to_the_side_that_is_to_keep_the_quorum_until_that_has_it() {
+        let founded = State::found(&fixture::genesis(&fixture::hosts(3))).unwrap().description();
+        let (side, beyond) = ("FR".parse().unwrap(), "DE".parse().unwrap());
+        let last_moves_home = |on_side: usize| {
+            let mut before = founded.clone();
+            before.policy.cut.home_cut = Some(side);
+            for (number, member) in before.members.iter_mut().enumerate() {
+                member.jurisdiction = if number < on_side { side } else { beyond };
+            }
+            let mut after = Description { applied: before.applied + 1, ..before.clone() };
+            (after.members[2].node, after.members[2].jurisdiction) = (NodeId::default(), side);
+            let mut checker = Eviction::default();
+            checker.described(&before, |_| true).unwrap();
+            checker.described(&after, |_| true)
+        };
+        assert_eq!(last_moves_home(1), Ok(()));
+        assert!(last_moves_home(2).is_err());
     }
 
     #[test]

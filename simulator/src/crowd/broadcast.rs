@@ -35,6 +35,7 @@ pub(super) struct Broadcasts {
     /// From the first broadcast to the last, and from there to the end.
     lasts: u64,
     settles: u64,
+    must_reach_all: bool,
     steps: Queue<Step>,
     rng: Rng,
 }
@@ -43,7 +44,8 @@ impl Broadcasts {
     pub(super) fn begin(crowd: &mut Crowd, scenario: &Scenario, settings: Broadcast, rng: Rng) -> Self {
         let mut steps = Queue::default();
         steps.push(crowd.gather(0, settings.gather_s * SECOND), 0, Step::Look);
-        Self { settings, lasts: scenario.duration_s * SECOND, settles: scenario.settle_s * SECOND, steps, rng }
+        let (lasts, settles) = (scenario.duration_s * SECOND, scenario.settle_s * SECOND);
+        Self { settings, lasts, settles, must_reach_all: scenario.check.convergence, steps, rng }
     }
 
     /// Nodes lose their power all at once.
@@ -125,7 +127,7 @@ impl Programme for Broadcasts {
         let left = crowd.members().count();
         for (broadcast, at) in crowd.roster.said.values() {
             let reached = crowd.members().filter(|member| member.heard & (1 << broadcast) != 0).count();
-            if reached < left {
+            if reached < left && self.must_reach_all {
                 let what = format!("what was said to all came to {reached} of {left} nodes");
                 found.violated(Property::Convergence, *at, None, what);
             }

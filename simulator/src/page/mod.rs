@@ -14,6 +14,7 @@ use crate::{
         kept,
         runs::{RUNS, missed as missed_by},
     },
+    sweep::taken_in,
 };
 use figures::OfVariant;
 
@@ -31,6 +32,8 @@ struct Page<'a> {
     runs: usize,
     /// The sweep was broken off, or still goes on.
     unfinished: bool,
+    /// Runs that had more rows than are kept.
+    cut_short: usize,
     violated: usize,
     seeds: String,
     kept: &'a [Kept],
@@ -111,6 +114,7 @@ fn page(path: &Path, runs: &[Kept], figures: Vec<Shown>) -> Result<String, Resul
         story,
         runs: runs.len(),
         unfinished: path.join(RUNS).is_dir() && !path.join(MANIFEST).is_file(),
+        cut_short: runs.iter().filter(|run| run.manifest.rows_left_out > 0).count(),
         violated: runs.iter().filter(|run| run.manifest.ended != "well").count(),
         seeds,
         kept: runs,
@@ -137,7 +141,7 @@ fn missed(path: &Path, runs: &[Kept], variants: &[String]) -> Vec<(String, Strin
     let by_itself = !path.join(RUNS).is_dir() && path.join("measures.parquet").is_file();
     let of_variant = |variant: &String| {
         let scenario = Scenario::parse(&config(path, variant)).ok()?;
-        let of = runs.iter().filter(|run| run.manifest.variant == *variant);
+        let of = runs.iter().map(|run| &run.manifest).filter(|run| run.variant == *variant);
         Some(missed_by(&scenario, of).into_iter().map(|what| (variant.clone(), what)).collect::<Vec<_>>())
     };
     variants.iter().filter(|_| !by_itself).filter_map(of_variant).flatten().collect()
@@ -152,16 +156,18 @@ fn measures(runs: &[Kept], variants: &[String]) -> Vec<(String, Vec<String>)> {
             values.entry(measure).or_default().entry(&run.manifest.variant).or_default().push(*value);
         }
     }
-    let shown = |values: Option<&Vec<f64>>| {
+    let shown = |variant: &String, values: Option<&Vec<f64>>| {
         let Some(values) = values else { return "—".to_owned() };
         let mean = values.iter().sum::<f64>() / values.len() as f64;
         let (low, high) = values
             .iter()
             .fold((f64::INFINITY, f64::NEG_INFINITY), |(low, high), value| (low.min(*value), high.max(*value)));
-        if values.len() == 1 { format!("{mean:.3}") } else { format!("{mean:.3} ({low:.3} … {high:.3})") }
+        let range = if values.len() == 1 { String::new() } else { format!(" ({low:.3} … {high:.3})") };
+        let all = runs.iter().filter(|run| run.manifest.variant == *variant).count();
+        format!("{mean:.3}{range}{}", taken_in(values.len() as u64, all as u64))
     };
     let row = |(measure, of): (&String, BTreeMap<&String, Vec<f64>>)| {
-        (measure.clone(), variants.iter().map(|variant| shown(of.get(variant))).collect())
+        (measure.clone(), variants.iter().map(|variant| shown(variant, of.get(variant))).collect())
     };
     values.into_iter().map(row).collect()
 }

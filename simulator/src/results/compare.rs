@@ -150,7 +150,8 @@ impl Compared {
             mean_b: mean(&|(_, b)| *b),
             difference,
             interval,
-            effect: (pairs.len() > 1 && deviation > 0.0).then(|| difference / deviation),
+            // Differences that are all the same deviate by what their mean was rounded.
+            effect: (pairs.len() > 1 && deviation > 1e-9 * difference.abs()).then(|| difference / deviation),
             significant,
         }
     }
@@ -239,6 +240,7 @@ mod tests {
         assert_eq!((one.interval, one.effect, one.significant), (None, None, false));
         let alike = Compared::of("x", &[(1.0, 1.0), (5.0, 5.0)]);
         assert_eq!((alike.interval, alike.effect, alike.significant), (Some([0.0, 0.0]), None, false));
+        assert_eq!(Compared::of("x", &[(0.0, 0.1); 3]).effect, None);
         let mixed = Compared::of("x", &[(1.0, 2.0), (2.0, 1.0), (3.0, 3.0)]);
         assert!(!mixed.significant);
     }

@@ -13,7 +13,7 @@ use std::{
 
 use bocage_protocol::node::Node;
 
-use super::{BASE, Manifest, Measured, ResultsError, base, begin, folder::Folder, keep, table::Parquet};
+use super::{BASE, Manifest, Measured, ResultsError, base, begin, folder::Folder, keep, runs::missed, table::Parquet};
 use crate::{
     Experiment, Options, Report, Until,
     cores::{each, held},
@@ -26,6 +26,8 @@ pub struct Gathered {
     pub parquet: Vec<u8>,
     /// Each one's manifest and report, by seed.
     pub runs: Vec<(Manifest, Report)>,
+    /// What must hold on the average of several and does not.
+    pub missed: Vec<String>,
 }
 
 /// Runs the scenario of an experiment as it stands with each of these seeds. Nothing is given if `enough` becomes true before
@@ -82,5 +84,7 @@ fn together(
         told.push((base(experiment, &measured), measured.report));
     }
     let parquet = table.finish().map_err(|error| ResultsError::table(Path::new("measures.parquet"), &error))?;
-    Ok(Gathered { parquet, runs: told })
+    let manifests = told.iter().map(|(manifest, _)| manifest);
+    let missed = if told.len() > 1 { missed(experiment.scenario(), manifests) } else { Vec::new() };
+    Ok(Gathered { parquet, runs: told, missed })
 }

@@ -77,9 +77,9 @@ fn in_order(variant: &str) -> Vec<(Option<u64>, String)> {
 }
 
 /// What a scenario expects on the average of its runs and did not come true.
-pub(crate) fn missed<'r>(scenario: &Scenario, runs: impl Iterator<Item = &'r Kept>) -> Vec<String> {
+pub(crate) fn missed<'r>(scenario: &Scenario, runs: impl Iterator<Item = &'r Manifest>) -> Vec<String> {
     let mut values: BTreeMap<&str, (f64, f64)> = BTreeMap::new();
-    for (measure, value) in runs.flat_map(|run| &run.manifest.measures) {
+    for (measure, value) in runs.flat_map(|run| &run.measures) {
         let (total, count) = values.entry(measure).or_default();
         (*total, *count) = (*total + value, *count + 1.0);
     }

@@ -10,7 +10,7 @@
 //!   manifest.json               of the sweep; written last
 //! ```
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     fs,
     io::{self, Write as _},
     num::NonZero,
@@ -144,12 +144,12 @@ pub fn sweep_into(
         folder.remove(MANIFEST)?;
     }
     progress(found, all.len(), found);
-    run_all(experiment, &missing, &folder, threads, &|done| progress(found + done, all.len(), found))?;
-    let wanted: BTreeSet<(&str, u64)> = all.iter().map(|(variant, seed)| (variant.name.as_str(), *seed)).collect();
-    let mut runs = kept(path)?;
-    runs.retain(|run| wanted.contains(&(run.manifest.variant.as_str(), run.manifest.seed)));
+    run_all(&missing, &folder, threads, &|done| progress(found + done, all.len(), found))?;
+    // Those of other seeds too, which an earlier command asked for: figures and comparisons are of all that lies here.
+    let runs = kept(path)?;
+    let found = runs.len().saturating_sub(missing.len());
     let missed_by = |variant: &Variant| {
-        let of = runs.iter().filter(|run| run.manifest.variant == variant.name);
+        let of = runs.iter().map(|run| &run.manifest).filter(|run| run.variant == variant.name);
         (variant.name.clone(), missed(&variant.scenario, of))
     };
     let missed = variants.iter().map(missed_by).collect();
@@ -194,7 +194,6 @@ fn begin(folder: &Folder, path: &Path, begun: &Begun) -> Result<(), ResultsError
 
 /// Runs these, each into its file; ends at the first that cannot be written.
 fn run_all(
-    experiment: &Experiment,
     missing: &[(&Variant, u64)],
     folder: &Folder,
     threads: NonZero<usize>,
@@ -202,17 +201,17 @@ fn run_all(
 ) -> Result<(), ResultsError> {
     let ran = AtomicUsize::new(0);
     each(missing.iter(), threads, |(variant, seed)| {
-        run_one(experiment, variant, *seed, folder)?;
+        run_one(variant, *seed, folder)?;
         done(ran.fetch_add(1, Ordering::Relaxed) + 1);
         Ok(())
     })
 }
 
-fn run_one(experiment: &Experiment, variant: &Variant, seed: u64, folder: &Folder) -> Result<(), ResultsError> {
+fn run_one(variant: &Variant, seed: u64, folder: &Folder) -> Result<(), ResultsError> {
     let measured = crate::measure::<Node>(&variant.scenario, seed, &Options::default());
     let (rows, left_out) = (measured.rows.len() as u64, measured.rows_left_out);
     let config = variant.scenario.to_toml();
-    let manifest = Manifest::new(&measured.report, &variant.name, &config, experiment.hashes(), rows, left_out);
+    let manifest = Manifest::new(&measured.report, &variant.name, &config, variant.hashes.clone(), rows, left_out);
     let folder = Folder::open(&folder.path(RUNS).join(&variant.name))?;
     let name = format!("{seed}.parquet");
     let bytes = parquet(&folder.path(&name), &manifest, &measured.rows)?;

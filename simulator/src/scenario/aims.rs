@@ -47,20 +47,26 @@ impl Scenario {
             for (key, select) in keys.into_iter().filter_map(|(key, select)| Some((key, select?))) {
                 let aimed =
                     self.aims_at_somebody(select, seating.get_or_insert_with(|| Seating::new(&self.population)));
+                let aimed = aimed.and_then(|nodes| match nodes {
+                    2.. if key == "target" => {
+                        Err((format!("an eclipse surrounds one node, not {nodes}"), "add any = 1"))
+                    }
+                    _ => Ok(()),
+                });
                 aimed.map_err(|(what, help)| places.wrong(&format!("{table}.{number}.{key}"), what, Some(help)))?;
             }
         }
         Ok(())
     }
 
-    /// What is wrong, and what to do.
-    fn aims_at_somebody(&self, select: &Select, seating: &Seating) -> Result<(), (String, &'static str)> {
+    /// At how many of the first nodes; or what is wrong, and what to do.
+    fn aims_at_somebody(&self, select: &Select, seating: &Seating) -> Result<usize, (String, &'static str)> {
         let last = select.node.max(select.nodes.map(|[_, last]| last));
         if let Some(last) = last.filter(|last| u64::from(*last) >= self.nodes()) {
             // Who takes another's place has the next number.
             let replaces = |fault: &toml::Spanned<super::Fault>| fault.get_ref().what == What::Replace;
             if self.churn.replaced_per_mille > 0 || self.fault.iter().any(replaces) {
-                return Ok(());
+                return Ok(0);
             }
             let what = format!("there is no node {last} among {}", self.nodes());
             return Err((what, "nodes have numbers from 0 up, in the order of the population"));
@@ -75,7 +81,7 @@ impl Scenario {
                 format!("any = {any}, of {matching} nodes that match"),
                 "ask for one at least, and no more than there are",
             )),
-            _ => Ok(()),
+            any => Ok(any.map_or(matching, |any| any as usize)),
         }
     }
 
@@ -154,6 +160,10 @@ population = [
             (crash("nodes = [0, 5]"), "there is no node 5 among 5"),
             (crash("city = \"Lyon\", any = 4"), "any = 4, of 3 nodes that match"),
             ("liar = [{ what = \"replay\", who = { site = \"FR-1/2\" } }]".into(), "no node of the population"),
+            (
+                "liar = [{ what = \"eclipse\", who = { node = 4 }, target = { city = \"Lyon\" } }]".into(),
+                "one node, not 3",
+            ),
             ("churn.crashed_per_mille = 1_000".into(), "of 5 nodes for 10 s, is not one"),
             (format!("network.between = [{}]", between(r#""FR", "ED""#)), "no node in ED"),
             (format!("network.between = [{}]", between(r#""FR", "DE""#)), "stand in cities"),

@@ -3,7 +3,7 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 
 use bocage_protocol::{charter::ELECTORS_MAX, id::ContentHash};
 
-use super::{App, Burst, Population, Scenario, ScenarioError, Start, nearest, source::Places};
+use super::{App, Burst, Lie, Population, Scenario, ScenarioError, Start, nearest, source::Places};
 use crate::{policy, traffic};
 
 /// No scenario has more nodes: their complete state must fit in memory.
@@ -105,13 +105,30 @@ impl Scenario {
             let what = format!("{nodes} nodes are more than the {nodes_max} that this version simulates");
             return Err(places.wrong("population", what, None));
         }
-        Ok(())
+        self.validate_admission(places)
+    }
+
+    /// A mesh with more founders than a charter has electors is left without one, and then everybody counts as admitted.
+    fn validate_admission(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
+        let founders: u64 = self.population.iter().filter(|it| it.admitted).map(|it| u64::from(it.operators)).sum();
+        let strangers = self.population.iter().position(|group| !group.admitted);
+        let accomplice = self.liar.iter().position(|liar| liar.get_ref().what == Lie::Accomplice);
+        let key = (strangers.map(|number| format!("population.{number}.admitted")))
+            .or_else(|| accomplice.map(|number| format!("liar.{number}.what")));
+        let has_no_charter = self.absent_founders == 0 && founders > ELECTORS_MAX as u64 && !self.is_a_crowd();
+        let Some(key) = key.filter(|_| has_no_charter) else { return Ok(()) };
+        let what = format!(
+            "{founders} operators are more than the {ELECTORS_MAX} that can found a mesh, so nobody is kept out"
+        );
+        Err(places.wrong(&key, what, Some("have a few admit them all: absent_founders = 3")))
     }
 
     /// Numbers that cannot be just any, by their keys.
     fn numbers(&self) -> Vec<(String, u64, RangeInclusive<u64>)> {
         let Self { network, workload, churn, knobs, .. } = self;
         let settle_min = if self.app.is_empty() { 0 } else { SETTLE_S_MIN };
+        // A write to a converging store takes no time: guests that did not pause would make them all at one instant.
+        let think_min = u64::from(self.app.iter().any(|app| app.converging));
         let mut numbers = vec![
             ("duration_s", self.duration_s, 1..=DURATION_S_MAX),
             ("settle_s", self.settle_s, settle_min..=DURATION_S_MAX),
@@ -133,7 +150,7 @@ impl Scenario {
             ("clock.drift_ppm_max", self.clock.drift_ppm_max, 0..=100_000),
             ("workload.reads_per_mille", workload.reads_per_mille, PER_MILLE),
             ("workload.clients", workload.clients.into(), 0..=CLIENTS_MAX),
-            ("workload.think_ms", workload.think_ms, 0..=LASTS_MS_MAX),
+            ("workload.think_ms", workload.think_ms, think_min..=LASTS_MS_MAX),
             ("workload.attempt_ms_max", workload.attempt_ms_max, 1..=LASTS_MS_MAX),
             ("workload.offer_changes_per_minute", workload.offer_changes_per_minute, 0..=60_000),
             // Each node once a second.
@@ -309,6 +326,15 @@ name = "a"
                 "line 16, column 9: 2 sites of each operator, and 1 nodes",
             ),
             ("[sweep.grid]\nduration_s = [5, 5]\n", "two variants of the grid are called duration_s=5"),
+            (
+                "[sweep.grid]\n\"knobs.probe_ms\" = [250, 500]\nknobs.probe_ms = [500]\n",
+                "the grid varies knobs.probe_ms twice",
+            ),
+            ("converging = true\n[workload]\nthink_ms = 0\n", "line 16, column 12: think_ms = 0: it must be 1 to"),
+            (
+                "[[population]]\njurisdiction = \"DE\"\noperators = 46\n[[population]]\njurisdiction = \"DE\"\nadmitted = false\n",
+                "line 19, column 12: 49 operators are more than the 48",
+            ),
         ];
         for (more, expected) in impossible {
             let text = Scenario::parse(&format!("{SMALL}\n{more}")).expect_err(more).to_string();

@@ -1,7 +1,7 @@
 //! An experiment: a scenario, and the grid of its variants that a sweep runs with many seeds each.
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 use schemars::JsonSchema;
@@ -12,7 +12,8 @@ use toml::{
 };
 
 use super::{
-    Scenario, ScenarioError,
+    Mistake, Scenario, ScenarioError,
+    idle::idle_keys,
     source::{Places, Source},
 };
 
@@ -44,8 +45,8 @@ impl Default for Grid {
 pub struct Experiment {
     pub(super) source: Source,
     scenario: Scenario,
-    /// The file of delays that it names.
-    matrix: Option<PathBuf>,
+    hashes: Hashes,
+    warnings: Vec<Mistake>,
 }
 
 /// The scenario with one value of the grid for each of its keys.
@@ -55,7 +56,12 @@ pub struct Variant {
     pub name: String,
     /// What it says.
     pub scenario: Scenario,
+    /// Of the files that it was read from: a grid may name other matrices.
+    pub hashes: Hashes,
 }
+
+/// The BLAKE3 hashes of files as they were read, by their paths.
+type Hashes = BTreeMap<String, String>;
 
 /// A key of the grid: its path in the scenario, and how many values it takes.
 type Axis = (Vec<String>, usize);
@@ -78,10 +84,28 @@ impl Experiment {
     }
 
     fn of(source: Source) -> Result<Self, ScenarioError> {
-        let (scenario, matrix) = read(&source, &source.merged()?)?;
-        let this = Self { source, scenario, matrix };
-        this.variants()?;
+        let (scenario, hashes) = read(&source, &source.merged()?)?;
+        let mut this = Self { source, scenario, hashes, warnings: Vec::new() };
+        this.warnings = this.idle(&this.variants()?)?;
         Ok(this)
+    }
+
+    fn idle(&self, variants: &[Variant]) -> Result<Vec<Mistake>, ScenarioError> {
+        let all: Vec<&Scenario> = [&self.scenario].into_iter().chain(variants.iter().map(|it| &it.scenario)).collect();
+        let merged = self.source.merged()?;
+        let places = Places::new(&self.source, merged.get_ref());
+        let warning = |(key, why): (String, &str)| {
+            let path: Vec<String> = key.split('.').map(str::to_owned).collect();
+            let span = grid_value(merged.get_ref(), &path, 0).map_or_else(|| places.of(&key), |value| value.span());
+            self.source.at(span, format!("{key} has no effect: {why}"), None)
+        };
+        Ok(idle_keys(&all).into_iter().map(warning).collect())
+    }
+
+    /// Keys that are said and have no effect, in the scenario and in any of its variants. It runs all the same.
+    #[must_use]
+    pub fn warnings(&self) -> &[Mistake] {
+        &self.warnings
     }
 
     /// As it stands, whatever the grid says.
@@ -97,13 +121,8 @@ impl Experiment {
 
     /// The BLAKE3 hashes of its files.
     #[must_use]
-    pub fn hashes(&self) -> BTreeMap<String, String> {
-        let mut hashes = self.source.hashes();
-        let bytes = self.matrix.as_ref().and_then(|path| Some((path, std::fs::read(path).ok()?)));
-        if let Some((path, bytes)) = bytes {
-            hashes.insert(path.display().to_string(), blake3::hash(&bytes).to_hex().to_string());
-        }
-        hashes
+    pub fn hashes(&self) -> Hashes {
+        self.hashes.clone()
     }
 
     /// Every combination of the grid's values, in the order of its keys.
@@ -148,7 +167,8 @@ impl Experiment {
         }
         names.reverse();
         let name = if names.is_empty() { "base".to_owned() } else { names.join(",") };
-        Ok(Variant { name, scenario: read(&self.source, &tables)?.0 })
+        let (scenario, hashes) = read(&self.source, &tables)?;
+        Ok(Variant { name, scenario, hashes })
     }
 
     /// The keys of the grid with their counts of values.
@@ -170,6 +190,14 @@ impl Experiment {
                     return Err(self.source.mistake(key.span(), "a sweep does not vary itself".into(), help));
                 }
                 DeValue::Table(inner) => self.add_axes(inner, at, axes)?,
+                _ if axes.iter().any(|(path, _)| path == at) => {
+                    let help = Some("spell its key alike wherever it stands, with quotes or without".to_owned());
+                    return Err(self.source.mistake(
+                        key.span(),
+                        format!("the grid varies {} twice", at.join(".")),
+                        help,
+                    ));
+                }
                 DeValue::Array(values) if !values.is_empty() => axes.push((at.clone(), values.len())),
                 _ => {
                     let what = format!("{} takes a list of values", at.join("."));
@@ -254,11 +282,11 @@ fn name(path: &[String], value: &Spanned<DeValue<'_>>) -> String {
     if path.is_empty() { shown } else { format!("{}={shown}", path.join(".")) }
 }
 
-fn read(source: &Source, tables: &Spanned<DeTable<'_>>) -> Result<(Scenario, Option<PathBuf>), ScenarioError> {
+fn read(source: &Source, tables: &Spanned<DeTable<'_>>) -> Result<(Scenario, Hashes), ScenarioError> {
     let read = Scenario::deserialize(toml::Deserializer::from(tables.clone()));
     let mut scenario = read.map_err(|error| source.malformed(&error))?;
     let places = Places::new(source, tables.get_ref());
     let matrix = scenario.survey(&places)?;
     scenario.validate(&places)?;
-    Ok((scenario, matrix))
+    Ok((scenario, source.hashes().into_iter().chain(matrix).collect()))
 }

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 use toml::Spanned;
@@ -25,8 +25,8 @@ impl Population {
 
 impl Scenario {
     /// Looks that every city is one and that there is a delay between any two; makes routes of what the matrix says. Gives
-    /// back the matrix's path.
-    pub(super) fn survey(&mut self, places: &Places<'_>) -> Result<Option<PathBuf>, ScenarioError> {
+    /// back the matrix's path and hash.
+    pub(super) fn survey(&mut self, places: &Places<'_>) -> Result<Option<(String, String)>, ScenarioError> {
         let source = places.source;
         let used = self.used_cities(source)?;
         self.survey_lines(places)?;
@@ -57,7 +57,8 @@ impl Scenario {
                 self.network.route.push(Spanned::new(matrix.span(), route));
             }
         }
-        Ok(Some(path))
+        let bytes = std::fs::read(&path).map_err(|why| ScenarioError::Unreadable { path: path.clone(), why })?;
+        Ok(Some((path.display().to_string(), blake3::hash(&bytes).to_hex().to_string())))
     }
 
     /// The pairs of cities that routes are said for.

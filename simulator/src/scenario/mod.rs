@@ -1,6 +1,7 @@
 //! An experiment: one strict TOML file. Whatever it does not say has a default that stands here; whatever it says wrong is
 //! named with line, column and what to do.
 mod aims;
+mod idle;
 mod app;
 mod bounds;
 mod crowd;

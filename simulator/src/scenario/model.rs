@@ -4,7 +4,7 @@ use bocage_protocol::random::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::chance;
+use crate::{chance, world::SECOND};
 
 const TABLE: &str = include_str!("../../data/churn.csv");
 
@@ -89,8 +89,14 @@ impl Model {
 }
 
 impl Fit {
+    /// So many nanoseconds where all goes so many times as fast: a second at least, and no more than a century, which some fits exceed.
+    pub(crate) fn lasts(self, rng: &mut Rng, faster: u64) -> u64 {
+        const CENTURY_S: u64 = 100 * 365 * 24 * 3_600;
+        (self.draw(rng).min(CENTURY_S) * SECOND / faster.max(1)).max(SECOND)
+    }
+
     /// So many seconds.
-    pub(crate) fn draw(self, rng: &mut Rng) -> u64 {
+    fn draw(self, rng: &mut Rng) -> u64 {
         match self.family {
             Family::Weibull => chance::weibull(rng.next(), self.per_mille, self.seconds),
             Family::Lognormal => chance::lognormal(rng, self.seconds, self.per_mille),
@@ -124,6 +130,13 @@ mod tests {
                 assert!(model.fits(family).iter().all(|fit| fit.seconds > 0 && fit.per_mille > 0));
             }
         }
+    }
+
+    #[test]
+    fn the_longest_stays_can_be_reckoned_with() {
+        let fit = Fit { family: Family::Lognormal, seconds: 1_000_000_000, per_mille: 3_000 };
+        let mut rng = Seed([9; 32]).rng();
+        assert!((0..1_000).all(|_| (SECOND..u64::MAX / 4).contains(&fit.lasts(&mut rng, 1))));
     }
 
     #[test]

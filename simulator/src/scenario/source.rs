@@ -147,11 +147,16 @@ impl Source {
 
     /// Something is wrong at `span`.
     pub(crate) fn mistake(&self, span: Range<usize>, message: String, help: Option<String>) -> ScenarioError {
+        ScenarioError::Wrong(Box::new(self.at(span, message, help)))
+    }
+
+    /// The same, as no error yet.
+    pub(super) fn at(&self, span: Range<usize>, message: String, help: Option<String>) -> Mistake {
         let file = self.files.iter().rev().find(|file| file.start <= span.start).unwrap_or(&self.files[0]);
         let text = &file.padded[file.start..];
         let within = |at: usize| at.saturating_sub(file.start).min(text.len());
         let span = within(span.start)..within(span.end);
-        ScenarioError::Wrong(Box::new(Mistake::at(file.path.clone(), text, span, message, help)))
+        Mistake::at(file.path.clone(), text, span, message, help)
     }
 
     /// The file that a value names, whose path starts at the folder of the file that says so.

@@ -304,7 +304,7 @@ impl<D: Daemon> World<D> {
                 Output::Run(order) => self.run_order(node, order),
                 Output::Serve(delta) => self.host(node).table.change(delta),
                 // Nobody asks at a door in this world.
-                Output::Keys(_) => {}
+                Output::Keys(_) | Output::Counted(_) => {}
                 // Certificates last a year here; their operators' keys lie elsewhere.
                 Output::Recertify { .. } => self.tally.count("certificates_ending"),
                 Output::Reply { request, result } => self.reply(node, request, result),

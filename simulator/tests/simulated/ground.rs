@@ -96,6 +96,12 @@ fn a_matrix_says_the_delays_and_what_it_lacks_is_shown_in_it() {
     let resolved = lab.scenario().to_toml();
     assert_eq!(parsed(&resolved).to_toml(), resolved);
 
+    fs::copy(folder.path().join("ms.csv"), folder.path().join("other.csv")).unwrap();
+    let grid = "[sweep.grid]\nnetwork.matrix = [\"other.csv\"]\n";
+    write("lab.toml", &format!("{CITIES}[network]\nmatrix = \"ms.csv\"\n{route}{grid}"));
+    let read = load().unwrap().variants().unwrap().remove(0).hashes;
+    assert!(read.keys().any(|path| path.ends_with("other.csv")) && read.len() == 2, "{read:?}");
+
     write("ms.csv", "from,Lyon,Paris,Strasburg,New York\n");
     let text = complaint();
     assert!(

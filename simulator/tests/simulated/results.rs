@@ -223,8 +223,12 @@ fn a_sweep_that_was_broken_off_runs_what_is_missing_and_nothing_twice() {
     assert!(matches!(other, ResultsError::Differs { .. }), "{other}");
     assert!(sweep(&two, 1..4, &out).is_ok_and(|third| (third.runs, third.found) == (6, 4)), "more seeds are added");
 
+    let fewer = sweep(&two, 3..4, &out).unwrap();
+    assert_eq!((fewer.runs, fewer.found), (6, 6), "the tables are of all runs, whichever command asked for them");
+
     let figures = write_report(&out).unwrap();
     let page = fs::read_to_string(out.join("report.html")).unwrap();
+    assert!(page.contains("scenario of the variant <code>network.delay_ms=5</code>"));
     assert_eq!(page.matches("<svg").count(), figures);
     for name in ["availability", "latency", "bytes", "nakamoto", "largest-share", "herfindahl"] {
         assert!(page.contains(&format!("id=\"{name}\"")), "{name}");

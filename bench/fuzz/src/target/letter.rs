@@ -60,7 +60,7 @@ fn drain(replica: &mut Replica, now: Now) {
                 | Output::Outcome { .. }
                 | Output::Answers { .. }
                 | Output::Described(_)
-                | Output::Seek(_)
+                | Output::Seek(..)
                 | Output::Left
                 | Output::Ended(_)
                 | Output::Carried { .. }

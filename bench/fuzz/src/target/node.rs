@@ -112,6 +112,7 @@ fn drain(node: &mut Node, now: Now) {
                 | Output::Serve(_)
                 | Output::Recertify { .. }
                 | Output::Keys(_)
+                | Output::Counted(_)
                 | Output::Reply { .. }
                 | Output::Notice(_) => {}
             }

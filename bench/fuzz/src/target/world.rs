@@ -344,7 +344,7 @@ fn settle(
                 | Output::Outcome { .. }
                 | Output::Answers { .. }
                 | Output::Described(_)
-                | Output::Seek(_)
+                | Output::Seek(..)
                 | Output::Left
                 | Output::Ended(_)
                 | Output::Carried { .. }

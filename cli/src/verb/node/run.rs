@@ -17,7 +17,8 @@ use bocage_node::{
 use clap::{Args, ValueEnum};
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tracing_subscriber::{EnvFilter, fmt};
+use tracing::Level;
+use tracing_subscriber::{filter::Targets, fmt, layer::SubscriberExt as _, util::SubscriberInitExt as _};
 
 use super::{Folder, attempt::Attempt, init::refused, make::known_to_iso};
 use crate::{
@@ -221,19 +222,25 @@ impl Signals {
 
 fn log(format: LogFormat, verbose: u8) {
     let usual = match verbose {
-        0 => "info",
-        1 => "debug",
-        2.. => "trace",
+        0 => Level::INFO,
+        1 => Level::DEBUG,
+        2.. => Level::TRACE,
     };
-    let filter = EnvFilter::try_from_env("BOCAGE_LOG")
-        .unwrap_or_else(|_| EnvFilter::new(format!("warn,bocage={usual},bocage_node={usual},bocage_protocol={usual}")));
-    let log = fmt().with_env_filter(filter).with_writer(io::stderr);
+    let said = std::env::var("BOCAGE_LOG").ok().filter(|said| !said.is_empty()).map(|said| said.parse::<Targets>());
+    let filter = match &said {
+        Some(Ok(said)) => said.clone(),
+        None | Some(Err(_)) => Targets::new().with_default(Level::WARN).with_target("bocage", usual),
+    };
+    let (log, layer) = (tracing_subscriber::registry().with(filter), fmt::layer().with_writer(io::stderr));
     match format {
         LogFormat::Pretty => {
             let color = anstream::AutoStream::choice(&io::stderr()) != anstream::ColorChoice::Never;
-            log.with_ansi(color).with_target(false).init();
+            log.with(layer.with_ansi(color).with_target(false)).init();
         }
-        LogFormat::Json => log.json().flatten_event(true).init(),
+        LogFormat::Json => log.with(layer.json().flatten_event(true)).init(),
+    }
+    if let Some(Err(error)) = said {
+        tracing::warn!(%error, "BOCAGE_LOG is left aside: write it like \"info,bocage_node::transport=debug\"");
     }
 }
 

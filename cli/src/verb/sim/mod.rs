@@ -14,7 +14,7 @@ mod schema;
 
 use std::{num::NonZero, ops::Range, path::Path, process::ExitCode, thread};
 
-use bocage_simulator::{Bug, ScenarioError, results::ResultsError, scenario::SEEDS_MAX};
+use bocage_simulator::{Bug, Experiment, ScenarioError, results::ResultsError, scenario::SEEDS_MAX};
 use clap::Subcommand;
 
 use crate::{
@@ -86,6 +86,15 @@ fn seeds_from(first: u64, count: u64) -> Result<Range<u64>, Failure> {
 /// A planted bug by its name.
 fn bug(name: &str) -> Result<Bug, String> {
     serde_json::from_value(name.into()).map_err(|error| error.to_string())
+}
+
+/// Reads a scenario, and says what in it has no effect.
+fn load(path: &Path) -> Result<Experiment, Failure> {
+    let experiment = Experiment::load(path).map_err(|error| wrong(path, &error))?;
+    for warning in experiment.warnings() {
+        eprintln!("warning: {warning}");
+    }
+    Ok(experiment)
 }
 
 /// A scenario that cannot be run. A mistake in it is drawn where it stands.

@@ -2,11 +2,11 @@
 use std::{num::NonZero, path::PathBuf, process::ExitCode, time::Duration};
 
 use bocage_protocol::node::Node;
-use bocage_simulator::{Experiment, Options, Spectator, results, run_before};
+use bocage_simulator::{Options, Spectator, results, run_before};
 use clap::Args;
 use indicatif::ProgressBar;
 
-use super::{cores, seeds_from, sweep::progress, unkept, wrong};
+use super::{cores, load, seeds_from, sweep::progress, unkept};
 use crate::{failure::Failure, invocation::Invocation, say};
 
 /// The same scenario and seed give the same run, event by event: the trace hash shows it.
@@ -52,7 +52,7 @@ impl Spectator for Clock {
 impl Run {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
         let Self { scenario: path, seed, seeds, out, previous_wire_per_mille } = self;
-        let mut experiment = Experiment::load(&path).map_err(|error| wrong(&path, &error))?;
+        let mut experiment = load(&path)?;
         if let Some(share) = previous_wire_per_mille {
             experiment.scenario_mut().knobs.previous_wire_per_mille = share;
         }

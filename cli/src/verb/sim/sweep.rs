@@ -1,11 +1,11 @@
 //! `bocage sim sweep`: every variant of a scenario's grid with every seed, into a folder.
 use std::{num::NonZero, path::PathBuf, process::ExitCode, time::Duration};
 
-use bocage_simulator::{Experiment, results};
+use bocage_simulator::results;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use super::{cores, seeds_from, unkept, wrong};
+use super::{cores, load, seeds_from, unkept, wrong};
 use crate::{failure::Failure, invocation::Invocation};
 
 /// One file a run, each whole or not there: broken off, the same command goes on where it was.
@@ -37,7 +37,7 @@ pub(crate) struct Sweep {
 impl Sweep {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
         let Self { scenario: path, out, seeds, seed, threads } = self;
-        let experiment = Experiment::load(&path).map_err(|error| wrong(&path, &error))?;
+        let experiment = load(&path)?;
         let variants = experiment.variants().map_err(|error| wrong(&path, &error))?;
         let grid = &experiment.scenario().sweep;
         let first = seed.unwrap_or(grid.first_seed);

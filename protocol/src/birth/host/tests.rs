@@ -97,3 +97,22 @@ fn few_wait_for_one_holder_and_who_names_another_does_not() {
     let said: Vec<Output> = std::iter::from_fn(|| host.poll_output()).collect();
     assert!(matches!(said[..], [Output::Send { message: Message::Stored { result: Ok(_), .. }, .. }]), "{said:?}");
 }
+
+#[test]
+fn what_is_asked_for_again_is_held_once() {
+    let mut host = started(&fixture::hosts(1)[0]);
+    let mut is_granted = |purpose: &[u8]| {
+        let roles = vec![(Role::Vote, Resources { cpu_millis: 5_000, ..Resources::default() })];
+        let asks = Message::Grant {
+            context: context(),
+            purpose: ContentHash::of(purpose),
+            tenant: TenantId::default(),
+            roles,
+        };
+        matches!(
+            hears(&mut host, NOW, asks)[..],
+            [Output::Send { message: Message::Granted { result: Ok(_), .. }, .. }]
+        )
+    };
+    assert_eq!([b"one", b"one", b"two"].map(|purpose| is_granted(purpose)), [true, true, false]);
+}

@@ -10,9 +10,9 @@ use super::{
     Refusal, Resources, Role, Seeking, Signed, TenantAction, Want, placement,
 };
 use crate::{
-    capacity::{Capacity, Named, Shortlist, WITHHELD_MAX},
+    capacity::{Named, Shortlist, WITHHELD_MAX},
     cell::{
-        TenantCommand, Workload,
+        Brief, TenantCommand, Workload,
         state::{RULES_MAX, RULES_OF_CONVERGING, RULES_OF_CREDENTIALS},
     },
     charter::Credentials,
@@ -24,6 +24,9 @@ use crate::{
     resources::VoterPlace,
     time::{Now, Timestamp},
 };
+
+/// Candidates asked for in each jurisdiction, at least.
+const CANDIDATES: u32 = 16;
 
 /// What round trip is assumed between voters that never measured one: across a continent.
 const ROUND_TRIP_ASSUMED: Duration = Duration::from_millis(30);
@@ -58,6 +61,8 @@ pub enum Goal {
         description: Arc<Description>,
         /// What it lacks.
         need: Need,
+        /// What else its leader knows.
+        brief: Box<Brief>,
     },
 }
 
@@ -261,26 +266,25 @@ impl Project {
             return;
         }
         pending.remove(&asked);
-        if !named.candidates.is_empty() {
-            pending.retain(|(jurisdiction, _)| *jurisdiction != asked.0);
-        }
         self.withheld.extend(named.withheld.into_iter().take(WITHHELD_MAX));
         for (candidate, addresses) in named.candidates {
-            let _unusable = self.shortlist.add(candidate, &addresses, now.wall);
+            if self.shortlist.add(candidate, &addresses, now.wall).is_ok() {
+                pending.retain(|(jurisdiction, _)| *jurisdiction != asked.0);
+            }
         }
     }
 
     /// Whom to ask, by what was gathered.
     pub(super) fn plan(&self, now: Now, placing: Option<&dyn Placing>) -> Result<Plan, Unplaceable> {
         let (want, current) = match &self.goal {
-            Goal::Seek { description, need } => {
+            Goal::Seek { description, need, brief } => {
                 let want = match (need.role, need.law, need.node) {
                     (Seeking::Copy, Some(law), _) => Want::Copy { law, replaces: need.replaces },
                     (Seeking::Instance, _, Some(node)) => Want::InstanceOn(node),
                     (Seeking::Instance, _, None) => Want::Instance,
                     (Seeking::Replica | Seeking::Copy, ..) => Want::Replica { replaces: need.replaces },
                 };
-                (want, current_of(description))
+                (want, current_of(description, brief))
             }
             Goal::Deploy { .. } | Goal::Plan { .. } | Goal::Release { .. } => (Want::All, Vec::new()),
         };
@@ -296,8 +300,60 @@ impl Project {
         let stays = |at: &Current| at.role == Role::Instance || Some(at.node) != rejoins;
         let current = current.into_iter().filter(stays).collect();
         let request = placement::Request { policy, current, want, exclude, withheld, at: now.wall, salt };
-        let may_serve = |capacity: &&Capacity| rejoins.is_none_or(|node| capacity.offer.node == node);
-        placement::plan_by(placing, &request, self.shortlist.candidates().filter(may_serve))
+        let (tried, goes) = match &self.goal {
+            Goal::Seek { description, brief, .. } if rejoins.is_none() => {
+                let goes = description.members.iter().find(|member| Some(member.replica) == brief.came_for);
+                (&brief.tried, goes.map(|member| member.node))
+            }
+            Goal::Seek { .. } | Goal::Deploy { .. } | Goal::Plan { .. } | Goal::Release { .. } => {
+                (&BTreeSet::new(), None)
+            }
+        };
+        let without = |tried: &BTreeSet<NodeId>| {
+            let may_serve = |node| rejoins.is_none_or(|it| it == node) && Some(node) != goes && !tried.contains(&node);
+            placement::plan_by(placing, &request, self.shortlist.candidates().filter(|it| may_serve(it.offer.node)))
+        };
+        without(tried).or_else(|nobody| if tried.is_empty() { Err(nobody) } else { without(&BTreeSet::new()) })
+    }
+
+    /// How many candidates are asked for in each jurisdiction: gates name the cheapest, also such as the app has already.
+    pub(super) fn candidates_wanted(&self) -> u32 {
+        let instances = match &self.goal {
+            Goal::Seek { description, .. } => u32::try_from(description.leases.len()).unwrap_or(u32::MAX),
+            Goal::Deploy { .. } | Goal::Plan { .. } | Goal::Release { .. } => self.policy.scale.min,
+        };
+        CANDIDATES.max(instances.saturating_add(CANDIDATES / 2))
+    }
+
+    /// Whether a host's grants are what the plan asked of it, at the price that it offered: a cell takes no others.
+    pub(super) fn is_as_planned(&self, now: Now, host: NodeId, grants: &[Signed<Grant>]) -> bool {
+        let Stage::Granting { plan, .. } = &self.stage else { return false };
+        let fits = |grant: Grant| {
+            let (placed, resources) = match grant.role {
+                Role::Vote | Role::Learn => (&plan.voters, self.policy.replica),
+                Role::Instance => (&plan.instances, self.policy.instance),
+            };
+            (grant.node, grant.tenant, grant.purpose, grant.resources) == (host, self.tenant, self.purpose, resources)
+                && grant.expires > now.wall
+                && placed.iter().any(|placed| placed.node == host && placed.price_per_hour == grant.price_per_hour)
+        };
+        grants.iter().all(|signed| signed.key() == host.into() && signed.open().is_ok_and(fits))
+    }
+
+    /// Why a living cell cannot become what this release says, if it cannot.
+    pub(super) fn cannot_become(&self, cell: &Description) -> Option<String> {
+        if !self.policy.converging.is_empty() && cell.rules < RULES_OF_CONVERGING {
+            return Some(format!(
+                "a store of this release converges, and not all voters of the app know of such stores: the cell is on rules {}, \
+                 and {RULES_OF_CONVERGING} are needed; deploy it once their hosters have upgraded",
+                cell.rules
+            ));
+        }
+        // No repair adds votes or takes any away; and a cell with more than its policy says replaces none that is lost.
+        let (before, wanted) = (cell.policy.voters, self.policy.voters);
+        (wanted != before && wanted as usize != cell.voters().count()).then(|| {
+            format!("this app was founded with {before} voters and keeps that number: say voters = {before}, or deploy another app")
+        })
     }
 
     /// The first candidate that said yes.
@@ -386,15 +442,16 @@ fn speaks(
 
 /// A copy belongs beside the instance that runs under its law: in a cut that one can read from no other node.
 fn first_choice(goal: &Goal) -> Option<NodeId> {
-    let Goal::Seek { description, need } = goal else { return None };
+    let Goal::Seek { description, need, .. } = goal else { return None };
     let law = need.law.filter(|_| need.role == Seeking::Copy)?;
     let mut hosts = description.leases.iter().filter(|lease| lease.jurisdiction == law).map(|lease| lease.node);
     hosts.find(|host| description.members.iter().all(|member| member.node != *host))
 }
 
 /// What a living cell has already.
-fn current_of(description: &Description) -> Vec<Current> {
-    let members = description.members.iter().map(|member| Current {
+fn current_of(description: &Description, brief: &Brief) -> Vec<Current> {
+    let members = description.members.iter().filter(|member| Some(member.replica) != brief.came_for);
+    let members = members.map(|member| Current {
         role: if member.votes { Role::Vote } else { Role::Learn },
         number: member.replica.0,
         node: member.node,
@@ -403,14 +460,14 @@ fn current_of(description: &Description) -> Vec<Current> {
             site: member.site.clone(),
             jurisdiction: member.jurisdiction,
         },
-        price_per_hour: 0,
+        price_per_hour: brief.replica_prices.get(&member.replica).copied().unwrap_or(0),
     });
     let leases = description.leases.iter().map(|lease| Current {
         role: Role::Instance,
         number: lease.instance.number,
         node: lease.node,
         standing: VoterPlace { operator: lease.operator, site: lease.site.clone(), jurisdiction: lease.jurisdiction },
-        price_per_hour: 0,
+        price_per_hour: brief.instance_prices.get(&lease.instance.number).copied().unwrap_or(0),
     });
     members.chain(leases).collect()
 }

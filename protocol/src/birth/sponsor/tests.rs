@@ -4,9 +4,10 @@ use std::{sync::Arc, time::Duration};
 use super::*;
 use crate::{
     capacity::fixture::{TestNode, WALL, law, mesh},
-    cell::{Member, Need, State, fixture},
+    cell::{Brief, Member, Need, State, fixture},
     context::WireContext,
-    id::{ContentHash, ReplicaId},
+    id::{ContentHash, ReplicaId, TenantId},
+    resources::Money,
     time::Instant,
 };
 
@@ -133,7 +134,7 @@ fn who_lost_its_disk_again_while_it_rejoined_is_asked_once_more() {
     let need = Need::rejoin(newcomer.replica, newcomer.node);
     description.members.push(newcomer);
     let context = Context::until(RequestId(7), START.instant + Duration::from_secs(10));
-    let goal = Goal::Seek { description: Arc::new(description), need };
+    let goal = Goal::Seek { description: Arc::new(description), need, brief: Box::default() };
     sponsor.handle_input(START, Input::Start { context, goal: Box::new(goal) });
     let mut outputs: Vec<Output> = std::iter::from_fn(|| sponsor.poll_output()).collect();
     let request = outputs
@@ -164,7 +165,8 @@ fn a_late_answer_about_the_first_choice_for_a_copy_is_no_answer_about_others() {
     description.policy = policy();
     (description.leases[0].node, description.leases[0].jurisdiction) = (host.id(), law("CN"));
     let context = Context::until(RequestId(8), START.instant + Duration::from_secs(10));
-    let goal = Goal::Seek { description: Arc::new(description), need: Need::copy(law("CN"), None) };
+    let goal =
+        Goal::Seek { description: Arc::new(description), need: Need::copy(law("CN"), None), brief: Box::default() };
     story.sponsor.handle_input(START, Input::Start { context, goal: Box::new(goal) });
     let asked = story.asked();
     let request = asked[0].1.request;
@@ -219,10 +221,11 @@ fn what_a_host_grants_to_an_earlier_plan_is_no_answer_to_the_next() {
     assert_eq!(second[&next].1, [Role::Vote, Role::Instance], "the instance goes to the next cheapest");
 
     let grant = |from: NodeId, roles: &[Role]| {
-        let host = &fixture::hosts(1)[0];
+        let host = nodes.iter().find(|node| node.id() == from).expect("one of these was asked");
         let purpose = ContentHash(founding.signed_release().hash());
-        let grants =
-            roles.iter().map(|role| host.grant(purpose, *role, founding.tenant.tenant_id(), &founding.release.policy));
+        let grants = roles.iter().map(|role| {
+            host.identity.seal(&granted(host, purpose, *role, founding.tenant.tenant_id(), &founding.release.policy))
+        });
         Input::Received { from, message: Message::Granted { request: second[&from].0, result: Ok(grants.collect()) } }
     };
     let is_stored = |outputs: &[Output]| {
@@ -235,4 +238,118 @@ fn what_a_host_grants_to_an_earlier_plan_is_no_answer_to_the_next() {
     }
     sponsor.handle_input(START, grant(next, &second[&next].1));
     assert!(is_stored(&drain(&mut sponsor)));
+}
+
+/// What an honest host says.
+fn granted(host: &TestNode, purpose: ContentHash, role: Role, tenant: TenantId, policy: &Policy) -> Grant {
+    let resources = if role == Role::Instance { policy.instance } else { policy.replica };
+    let (price_per_hour, expires) = (host.offer.price.per_hour(&resources), WALL + Duration::from_mins(2));
+    Grant { purpose, node: host.id(), role, tenant, resources, price_per_hour, expires, rules: None }
+}
+
+/// A cell whose voters stand in France seeks a stand-in for the third, among a cheap node there and a dear one in Germany.
+struct Search {
+    sponsor: Sponsor,
+    cell: Description,
+    cheap: TestNode,
+    dear: TestNode,
+}
+
+impl Search {
+    fn new() -> Self {
+        let cheap = TestNode::new("ada", "ada-1", "attic", "FR").asking(1_000);
+        let dear = TestNode::new("dan", "dan-1", "den", "DE").asking(2_000);
+        let mut cell = State::found(&fixture::genesis(&fixture::hosts(3))).unwrap().description();
+        let replica = Resources { cpu_millis: 1_000, ..Resources::default() };
+        cell.policy = Policy { home: vec![law("FR"), law("DE")], voters: 3, replica, ..Policy::default() };
+        cell.members.iter_mut().for_each(|member| member.jurisdiction = law("FR"));
+        Self { sponsor: Sponsor::new(cheap.identity.clone(), mesh(), "localhost".into(), None), cell, cheap, dear }
+    }
+
+    fn give(&mut self, input: Input) -> Vec<Output> {
+        self.sponsor.handle_input(START, input);
+        std::iter::from_fn(|| self.sponsor.poll_output()).collect()
+    }
+
+    /// Who is asked to take this replica's place.
+    fn asks(&mut self, replaces: u64, brief: Brief) -> Vec<NodeId> {
+        let (description, need) = (Arc::new(self.cell.clone()), Need::vote(Some(ReplicaId(replaces))));
+        let goal = Box::new(Goal::Seek { description, need, brief: Box::new(brief) });
+        let said = self.give(Input::Start { context: Context::until(RequestId(7), START.instant), goal });
+        let [Output::AskHere { request, .. }] = said[..] else { panic!("{said:?}") };
+        let candidates = [&self.cheap, &self.dear].map(|node| (node.candidate(), vec![node.address()])).to_vec();
+        wanted(self.give(Input::Candidates { request, named: Named { candidates, withheld: vec![] } }))
+            .into_keys()
+            .collect()
+    }
+}
+
+/// The dear one fitted the price by itself, the cell refused it, and it was found again every five seconds.
+#[test]
+fn what_stays_counts_towards_the_price_of_a_repair() {
+    let mut search = Search::new();
+    search.cell.policy.max_price = Some(Money { minor: 3, currency: "EUR".parse().unwrap() });
+    assert_eq!(search.asks(3, Brief::default()), [search.dear.id()], "another law is worth more");
+    let replica_prices = (1..=3).map(|replica| (ReplicaId(replica), 1_500)).collect();
+    assert_eq!(search.asks(3, Brief { replica_prices, ..Brief::default() }), [search.cheap.id()]);
+}
+
+#[test]
+fn who_was_tried_in_vain_is_asked_again_only_if_nobody_else_fits() {
+    let mut search = Search::new();
+    let (cheap, dear) = (search.cheap.id(), search.dear.id());
+    assert_eq!(search.asks(3, Brief { tried: [dear].into(), ..Brief::default() }), [cheap]);
+    assert_eq!(search.asks(3, Brief { tried: [cheap, dear].into(), ..Brief::default() }), [dear]);
+}
+
+#[test]
+fn the_voter_that_a_lost_learner_came_for_stands_in_nobodys_way() {
+    let mut search = Search::new();
+    search.cell.policy.home = vec![law("FR")];
+    let learner =
+        Member { replica: ReplicaId(4), votes: false, node: NodeId([4; 32]), ..search.cell.members[2].clone() };
+    search.cell.members[2].operator = search.cheap.identity.certificate().operator_id();
+    search.cell.members.push(learner);
+    assert_eq!(search.asks(4, Brief::default()), []);
+    assert_eq!(search.asks(4, Brief { came_for: Some(ReplicaId(3)), ..Brief::default() }), [search.cheap.id()]);
+}
+
+/// Whoever offered least and granted at another price spoilt every deploy and repair for which he was chosen.
+#[test]
+fn a_grant_at_another_price_than_was_offered_is_a_no() {
+    let mut search = Search::new();
+    let (host, cell) = (search.dear.clone(), search.cell.clone());
+    assert_eq!(search.asks(3, Brief::default()), [host.id()]);
+    let honest = granted(&host, ContentHash(cell.cell.0), Role::Learn, cell.tenant, &cell.policy);
+    let result = Ok(vec![host.identity.seal(&Grant { price_per_hour: honest.price_per_hour + 1, ..honest })]);
+    let said =
+        search.give(Input::Received { from: host.id(), message: Message::Granted { request: RequestId(1), result } });
+    assert_eq!(wanted(said).into_keys().collect::<Vec<_>>(), [search.cheap.id()]);
+}
+
+#[test]
+fn a_release_with_another_number_of_voters_is_refused() {
+    let mut founding = fixture::Founding::of(&fixture::hosts(3));
+    let cell = State::found(&founding.genesis()).unwrap().description();
+    let mut refused = |voters| {
+        founding.release.policy.voters = voters;
+        let goal = Goal::Release { cell: cell.cell, signed: founding.signed_release() };
+        let context = Context::until(RequestId(7), START.instant);
+        Project::new(context, goal, mesh(), Arc::default(), Admitted::everybody())
+            .unwrap()
+            .cannot_become(&cell)
+            .is_some()
+    };
+    assert_eq!([1, 3, 5].map(&mut refused), [true, false, true]);
+}
+
+#[test]
+fn a_gate_that_names_what_does_not_count_leaves_the_word_to_the_other() {
+    let mut story = Story::begin();
+    let asked = story.asked();
+    let request = asked[0].1.request;
+    story.market_answers(request);
+    let forged = Candidate { offer: story.gates[0].candidate().offer, ..story.gates[1].candidate() };
+    story.gate_answers(asked[0].0, request, vec![(forged, vec![story.gates[1].address()])]);
+    assert_eq!(story.drain(), []);
 }

@@ -9,14 +9,17 @@ use super::{
     snapshots::{Fetching, Provided},
 };
 use crate::{
-    cell::{Message as CellMessage, Output, RaftMessage, SnapshotOffer, State},
+    cell::{Message as CellMessage, Output, RaftMessage, SnapshotOffer, State, state::STATE_BYTES_MAX},
     codec::Blob,
     id::{ContentHash, NodeId, ReplicaId},
-    store::{LogEntry, SnapshotMeta, StoreOp},
+    store::{BATCH_BYTES_MAX, LogEntry, SnapshotMeta, StoreOp},
 };
 
-/// What a snapshot holds beside the keyed state, at most.
-const SNAPSHOT_EXTRA_BYTES_MAX: u64 = 64 << 20;
+/// What a snapshot holds beside the keyed state, at most: the sessions of tenant and instances, releases, members.
+const SNAPSHOT_EXTRA_BYTES_MAX: u64 = 32 << 20;
+/// No larger snapshot is fetched or made. A batch that the store does not take would end the node, with all its other cells.
+const SNAPSHOT_BYTES_MAX: u64 = STATE_BYTES_MAX + SNAPSHOT_EXTRA_BYTES_MAX;
+const _: () = assert!(SNAPSHOT_BYTES_MAX + (16 << 20) <= BATCH_BYTES_MAX);
 /// Whoever wakes a replica waits until the log behind its snapshot was read and applied: one that falls asleep leaves no more of it than
 /// this, or than the state itself.
 const NIGHT_BYTES: u64 = 16 << 10;
@@ -69,6 +72,10 @@ impl Replica {
 
     fn save(&mut self) {
         let (meta, bytes) = self.snapshot_now();
+        assert!(
+            bytes.len() as u64 <= SNAPSHOT_BYTES_MAX,
+            "a state is within its bounds, unless it came as a forged snapshot"
+        );
         let index = meta.index;
         self.saved = Saved { index, bytes_since: 0 };
         self.write(vec![StoreOp::Snapshot { cell: self.cell, meta, state: bytes }], None, Vec::new());
@@ -192,7 +199,7 @@ impl Replica {
         let Some(offer) = &kept.snapshot else { return };
         let (content, size_bytes) = (offer.content, offer.size_bytes);
         let bytes_max = self.config.state_bytes_max.saturating_mul(2).saturating_add(SNAPSHOT_EXTRA_BYTES_MAX);
-        if size_bytes > bytes_max {
+        if size_bytes > bytes_max.min(SNAPSHOT_BYTES_MAX) {
             return;
         }
         let again = self.fetching.as_ref().is_some_and(|fetching| fetching.is_of(content) && fetching.from == from);

@@ -12,7 +12,9 @@ use super::{
     wiped::Wiped,
 };
 use crate::{
-    cell::{Candidate, Command, Evidence, Grant, LeaseInfo, Message, Need, Output, Relief, Repair, Seeking, State},
+    cell::{
+        Brief, Candidate, Command, Evidence, Grant, LeaseInfo, Message, Need, Output, Relief, Repair, Seeking, State,
+    },
     id::{InstanceId, NodeId, ReplicaId},
     identity::Signed,
     record::{Keyring, RecordBody},
@@ -27,6 +29,8 @@ const SEEK_AGAIN: Duration = Duration::from_secs(10);
 const SEEK_LOST: Duration = Duration::from_secs(30);
 /// A repair that did not show in the state is proposed again after so long.
 const REPAIR_AGAIN: Duration = Duration::from_secs(5);
+/// Who was found for a need goes behind all others for so long, when that is sought again.
+const TRIED_FOR: Duration = Duration::from_mins(10);
 /// A leader whose clock is off hands over once it has led for so long: if all voters' are, the lead does not go round all the time.
 const OFF_LEADS_MAX: Duration = Duration::from_secs(15);
 /// Links and verdicts remembered, of members and hosts; the cell has far fewer.
@@ -54,6 +58,8 @@ pub(super) struct Leading {
     keyring: Arc<Keyring>,
     /// Searches under way or failed: not before then again.
     sought: BTreeMap<Need, Instant>,
+    /// Who was found lately, until when that counts. If the same is sought again, it was of no use.
+    tried: BTreeMap<(Need, NodeId), Instant>,
     /// Repairs proposed: not before then again.
     proposed: BTreeMap<Proposed, Instant>,
     /// The joining learner, and an index by which it was a member.
@@ -264,7 +270,8 @@ impl Replica {
             Step::HandOver { to } => self.hand_over(to),
             Step::Seek(need) => {
                 if Leading::may(&mut self.leading.sought, need.clone(), now, SEEK_LOST) {
-                    self.outbox.push(Output::Seek(need));
+                    let brief = self.brief(&need);
+                    self.outbox.push(Output::Seek(need, Box::new(brief)));
                 }
             }
             Step::Promote { learner, leaves } => {
@@ -290,6 +297,19 @@ impl Replica {
         }
     }
 
+    fn brief(&self, need: &Need) -> Brief {
+        let Some(state) = &self.state else { return Brief::default() };
+        let relieved = self.relief().filter(|_| need.role == Seeking::Instance).map(|relief| relief.instance.number);
+        let lately = self.leading.tried.iter().filter(|((of, _), until)| of == need && **until > self.now.instant);
+        let replaced = state.members().filter(|member| Some(member.replica) == need.replaces).map(|member| member.node);
+        Brief {
+            replica_prices: state.replica_prices().collect(),
+            instance_prices: state.instance_prices().filter(|(number, _)| Some(*number) != relieved).collect(),
+            came_for: state.joining().filter(|(learner, _)| Some(*learner) == need.replaces).and_then(|(_, vote)| vote),
+            tried: lately.map(|((_, node), _)| *node).chain(replaced).collect(),
+        }
+    }
+
     fn repair(&mut self, key: Proposed, repair: Repair) {
         if Leading::may(&mut self.leading.proposed, key, self.now.instant, REPAIR_AGAIN) {
             self.proposals.push_own(Command::Repair(Box::new(repair)));
@@ -306,6 +326,8 @@ impl Replica {
         let again = if found.is_some() { REPAIR_AGAIN } else { SEEK_AGAIN };
         self.leading.sought.insert(need.clone(), now + again);
         let (Some((mut candidate, grant)), Some(state)) = (found.map(|found| *found), &self.state) else { return };
+        self.leading.tried.retain(|_, until| *until > now);
+        self.leading.tried.insert((need.clone(), NodeId(grant.key().0)), now + TRIED_FOR);
         candidate.credentials = state.unshown(candidate.credentials);
         let repair = match need.role {
             Seeking::Instance => Repair::GrantLease { candidate, grant, relieves: self.relief() },

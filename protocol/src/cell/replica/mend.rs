@@ -3,7 +3,8 @@
 //!
 //! A lost instance gets a stand-in at once; its own lease ends only when it has run out, and counts against the policy's upper bound
 //! until then.
-//! What stands on a draining node is replaced likewise, but goes on until the stand-in is ready; a leader there hands over first.
+//! What stands on a draining node is replaced likewise, but goes on until the stand-in is ready; a leader there hands over first. So is
+//! what stands under a law that a new release has left.
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -125,10 +126,12 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>) -> Vec<Step> {
     let mut steps = Vec::new();
     steps.extend(seen.succession(state).map(Step::Succeed));
     if state.removed().is_none() {
-        let votes = Votes { state, seen }.mend();
-        let whole = votes.is_none() && state.joining().is_none();
-        steps.extend(votes);
-        if whole {
+        let votes = Votes { state, seen };
+        if let Some(step) = votes.mend() {
+            steps.push(step);
+        } else if state.joining().is_none() {
+            // There may be nobody to move to, for long: copies do not wait for that.
+            steps.extend(votes.bring_home());
             abroad::mend(state, seen, &mut steps);
         }
     }
@@ -141,6 +144,7 @@ fn mend_leases(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
     let (min, max) = (scale.min as usize, scale.max as usize);
     let (mut held, mut live, mut serving) = (0_usize, 0, 0);
     let (mut unwanted, mut leaving): (Vec<&LeaseInfo>, Vec<(&LeaseInfo, &Draining)>) = (Vec::new(), Vec::new());
+    let mut misplaced = Vec::new();
     // Instances away serve those who are there; they do not stand in for one at home.
     let counts = |lease: &LeaseInfo| state.rules() < RULES_OF_CUT || state.policy().is_home(lease.jurisdiction);
     for lease in state.leases() {
@@ -156,6 +160,8 @@ fn mend_leases(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
             unwanted.push(lease);
         } else if let Some(draining) = seen.drains(state, lease.node) {
             leaving.push((lease, draining));
+        } else if state.is_misplaced(lease) {
+            misplaced.push(lease);
         } else if seen.lives(lease) && counts(lease) {
             live += 1;
             serving += usize::from(lease.state == InstanceState::Running);
@@ -184,7 +190,14 @@ fn mend_leases(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
         };
         steps.extend(leaving.iter().filter(let_go).map(drained));
     }
-    held -= unwanted.len() + leaving.len();
+    // Those under a law that the app has left go once others serve. Where there is no room for another they go one by one, but never the
+    // last that serves.
+    let runs = |lease: &LeaseInfo| lease.state == InstanceState::Running && seen.lives(lease);
+    let is_spare =
+        serving == live && unwanted.is_empty() && (serving > 0 || misplaced.iter().skip(1).any(|it| runs(it)));
+    let may_go = if serving >= enough { misplaced.len() } else { usize::from(is_spare) };
+    steps.extend(misplaced.iter().take(may_go).map(|lease| end_lease(lease, Evidence::Policy)));
+    held -= unwanted.len() + leaving.len() + misplaced.len();
     let stays = |lease: &&LeaseInfo| seen.lives(lease) && seen.drains(state, lease.node).is_none();
     let living: Vec<&LeaseInfo> = state.leases().filter(stays).collect();
     let surplus = held.saturating_sub(max).min(live.saturating_sub(min));
@@ -540,6 +553,43 @@ mod tests {
         let lease = hosts[0].lease(&state);
         let ends = Step::End { instance: lease.instance, generation: lease.generation, evidence: Evidence::Policy };
         assert_eq!(mend(&state, &seen(&state)), [ends]);
+    }
+
+    /// A release whose home is everywhere but where the first host stands.
+    fn leave_the_first_law(hosts: &[fixture::Host], state: &mut State, instances_max: u32) {
+        let left = hosts[0].lease(state).jurisdiction;
+        let laws = hosts.iter().map(|host| host.identity().certificate().jurisdiction);
+        let home: BTreeSet<_> = laws.filter(|law| *law != left).collect();
+        let mut policy = crate::placement::Policy { home: home.into_iter().collect(), ..state.policy().clone() };
+        policy.scale.max = instances_max;
+        let release = fixture::release("guestbook", b"moved", policy);
+        let receipts = hosts[..3].iter().map(|host| host.receipt(&release.workload)).collect();
+        let action = TenantAction::Release(Box::new(release));
+        let signed = fixture::Party::tenant("tess").sign(Some(state.cell()), fixture::op("t", 1), state.time(), action);
+        apply(state, Command::Tenant { signed, receipts });
+    }
+
+    #[test]
+    fn the_only_instance_that_an_app_may_have_is_not_ended_for_a_move() {
+        let (hosts, mut state) = cell_on(RULES_MAX);
+        leave_the_first_law(&hosts, &mut state, 1);
+        assert_eq!(mend(&state, &seen(&state)), [seek(Seeking::Replica, Some(1))]);
+    }
+
+    /// Such a release was taken, and votes, data and instances stayed where they were.
+    #[test]
+    fn what_stands_under_a_law_that_a_release_has_left_moves() {
+        let (hosts, mut state) = cell_on(RULES_MAX);
+        leave_the_first_law(&hosts, &mut state, 3);
+        let vote = seek(Seeking::Replica, Some(1));
+        assert_eq!(mend(&state, &seen(&state)), [vote.clone(), seek(Seeking::Instance, None)]);
+
+        let (candidate, grant) = (hosts[1].candidate(), hosts[1].grant_to(&state, Role::Instance));
+        repair(&mut state, Repair::GrantLease { candidate, grant, relieves: None });
+        assert_eq!(mend(&state, &seen(&state)), std::slice::from_ref(&vote), "it serves until the other does");
+        let running = hosts[1].renewal(&state, 1, InstanceState::Running);
+        apply(&mut state, running);
+        assert_eq!(mend(&state, &seen(&state)), [vote, end_lease(hosts[0].lease(&state), Evidence::Policy)]);
     }
 
     #[test]

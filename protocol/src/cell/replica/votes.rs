@@ -28,8 +28,13 @@ impl Votes<'_> {
             return Some(again);
         }
         let gone = gone.or_else(|| voters().find(|voter| self.drains(voter)));
-        let gone = gone.or_else(|| voters().find(|voter| self.state.should_bring_home(voter)));
         gone.map(|voter| search(Some(voter.replica))).or_else(|| self.state.wants_another_voter().then(|| search(None)))
+    }
+
+    /// Once they are whole: a successor for one that stands where the policy does not want it.
+    pub(super) fn bring_home(&self) -> Option<Step> {
+        let astray = self.state.members().find(|member| member.votes && self.state.should_bring_home(member));
+        astray.map(|voter| search(Some(voter.replica)))
     }
 
     /// Somebody joins, to take over a vote.
@@ -99,9 +104,9 @@ impl Votes<'_> {
         self.seen.drains(self.state, member.node).is_some()
     }
 
-    /// A member that has lost its disk comes back on its own node, unless that drains.
+    /// A member that has lost its disk comes back on its own node, unless that drains or is at home no more.
     fn rejoins(&self, member: &Member) -> Option<Step> {
-        let again = self.is_wiped(member) && !self.drains(member);
+        let again = self.is_wiped(member) && !self.drains(member) && self.state.policy().is_home(member.jurisdiction);
         again.then(|| Step::Seek(Need::rejoin(member.replica, member.node)))
     }
 }

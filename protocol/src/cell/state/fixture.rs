@@ -1,5 +1,5 @@
 //! Parties, hosts and cells for tests: everything really signed, everything derived from names, so that a story names who
-//! takes part and nothing else. Behind the feature `fixtures`, for the tests of other crates.
+//! takes part and nothing else. For the tests of other crates too.
 //!
 //! ```
 //! use bocage_protocol::cell::{State, fixture};

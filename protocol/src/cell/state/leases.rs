@@ -286,7 +286,17 @@ impl State {
         self.leases.len() > self.policy.scale.min as usize
             || matches!(lease.state, InstanceState::Failed(_))
             || self.is_stuck(lease)
-            || !place::allows(&self.policy, Role::Instance, lease.jurisdiction)
+            || self.is_misplaced(lease)
+    }
+
+    /// Whether it stands where the policy of the current release places no instance.
+    pub(in crate::cell) fn is_misplaced(&self, lease: &LeaseInfo) -> bool {
+        !place::allows(&self.policy, Role::Instance, lease.jurisdiction)
+    }
+
+    /// What each instance costs an hour, by its number.
+    pub(in crate::cell) fn instance_prices(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.leases.by_number.iter().map(|(number, held)| (*number, held.cost.per_hour))
     }
 }
 

@@ -353,10 +353,19 @@ impl State {
         })
     }
 
-    /// Whether a voter's place should be taken by one on the side of home that is to keep the quorum, which lacks its majority.
+    /// Whether a voter's place should be taken by another, though it is well: it stands where the current release has no home, or
+    /// beyond the side of home that is to keep the quorum, which lacks its majority.
     pub(in crate::cell) fn should_bring_home(&self, voter: &Member) -> bool {
+        if voter.votes && !place::allows(&self.policy, Role::Vote, voter.jurisdiction) {
+            return true;
+        }
         let side = self.policy.cut.home_cut.filter(|_| self.rules >= RULES_OF_CUT && !self.policy.allow_degraded);
         side.is_some_and(|side| voter.jurisdiction != side && self.lacks_quorum_on(side))
+    }
+
+    /// What each member costs an hour.
+    pub(in crate::cell) fn replica_prices(&self) -> impl Iterator<Item = (ReplicaId, u64)> {
+        self.members.by_id.iter().map(|(replica, seat)| (*replica, seat.cost.per_hour))
     }
 
     fn lacks_quorum_on(&self, side: Jurisdiction) -> bool {

@@ -23,7 +23,6 @@ mod copies;
 mod drain;
 mod recovery;
 mod place;
-#[cfg(any(test, feature = "fixtures"))]
 pub mod fixture;
 #[cfg(test)]
 mod tests;

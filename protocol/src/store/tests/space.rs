@@ -90,7 +90,7 @@ fn each_step_of_compaction_moves_little() {
 }
 
 #[test]
-fn a_failed_read_or_trim_stops_compaction_and_nothing_else() {
+fn a_failed_read_holds_compaction_up_and_nothing_else() {
     let mut bench = Bench::opened(small());
     bench.persist(vec![put("old", "1")]);
     bench.blocks.fail_reads(SegmentId(1), true);
@@ -99,10 +99,28 @@ fn a_failed_read_or_trim_stops_compaction_and_nothing_else() {
     }
     assert!(bench.store.status().compaction_fault.is_some());
     bench.blocks.fail_reads(SegmentId(1), false);
+    (400..450).for_each(|n| bench.persist(vec![snapshot(2, n, 400)]));
+    assert!(bench.blocks.segments().len() < 6, "it goes on by itself");
+    assert_eq!(bench.reopen().boot().keyed.len(), 1);
+}
+
+/// It failed at each start for want of a spare, before it had freed anything.
+#[test]
+fn a_disk_that_is_full_of_garbage_is_freed_with_what_room_the_log_has() {
+    let mut bench = Bench::opened(small());
+    bench.persist(vec![put("old", "1")]);
+    bench.blocks.fail_reads(SegmentId(1), true);
+    let mut writes = 0..;
+    while bench.blocks.segments().len() < 10 {
+        bench.persist(vec![snapshot(2, writes.next().unwrap(), 400)]);
+    }
+    let segments = bench.blocks.segments();
+    bench.blocks.remove(segments[9].0);
+    bench.blocks.fill(segments[..9].iter().map(|(_, bytes)| bytes).sum());
+    bench.blocks.fail_reads(SegmentId(1), false);
     let mut bench = bench.reopen();
-    assert_eq!(bench.boot().keyed.len(), 1);
-    bench.persist(vec![snapshot(2, 400, 400)]);
-    assert!(bench.blocks.segments().len() < 6, "it goes on after a restart");
+    writes.take(100).for_each(|n| bench.persist(vec![snapshot(2, n, 400)]));
+    assert!(bench.blocks.segments().len() < 6);
 }
 
 /// Found by the first hunt with small segments: it wanted waking at once, again and again, until the disk had made one.

@@ -1,6 +1,6 @@
 """The simulator itself: see src/lib.rs."""
 
-_Answer = tuple[bytes, list[tuple[str, str]]]
+_Answer = tuple[bytes, list[tuple[str, str]], list[str]]
 
 def run_file(path: str, seed: int, seeds: int, threads: int | None, out: str | None) -> _Answer: ...
 def run_text(text: str, seed: int, seeds: int, threads: int | None, out: str | None) -> _Answer: ...

@@ -51,6 +51,8 @@ class Run:
     manifests: tuple[dict[str, Any], ...] = field(repr=False)
     #: Of each seed, in order: what ``bocage sim run --output json`` says.
     reports: tuple[dict[str, Any], ...] = field(repr=False)
+    #: What the scenario expects on the average of several seeds and did not come true.
+    missed: tuple[str, ...] = ()
 
     @property
     def manifest(self) -> dict[str, Any]:
@@ -84,6 +86,8 @@ def simulate(
         more = f", and {len(done.violations) - 1} more" if len(done.violations) > 1 else ""
         text = f"seed {first.seed} violated {first.property} at {first.at_s:.3f} s: {first.what}{more}"
         warnings.warn(text, ViolationWarning, stacklevel=2)
+    for missed in done.missed:
+        warnings.warn(missed, ViolationWarning, stacklevel=2)
     return done.table
 
 
@@ -114,7 +118,7 @@ def run(
     if not 0 <= seed < 2**64 - (seeds or 1):
         raise ValueError(f"seed is {seed}: from 0 up, and the last one below 2**64 - 1, please")
     given, start = _given(scenario)
-    parquet, told = start(given, seed, seeds or 1, threads, None if out is None else os.fspath(out))
+    parquet, told, missed = start(given, seed, seeds or 1, threads, None if out is None else os.fspath(out))
     manifests = tuple(json.loads(manifest) for manifest, _ in told)
     reports = tuple(json.loads(report) for _, report in told)
     violations = tuple(
@@ -128,7 +132,7 @@ def run(
         MANIFESTS: json.dumps(manifests).encode(),
         VIOLATIONS: json.dumps([vars(violation) for violation in violations]).encode(),
     }
-    return Run(table.replace_schema_metadata(metadata), violations, manifests, reports)
+    return Run(table.replace_schema_metadata(metadata), violations, manifests, reports, tuple(missed))
 
 
 def _given(scenario: Scenario) -> tuple[str, Any]:

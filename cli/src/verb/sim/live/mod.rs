@@ -17,7 +17,7 @@ use tokio::{
     task,
 };
 
-use super::wrong;
+use super::load;
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -57,7 +57,7 @@ struct Served {
 
 impl Live {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        let experiment = Experiment::load(&self.scenario).map_err(|error| wrong(&self.scenario, &error))?;
+        let experiment = load(&self.scenario)?;
         if experiment.scenario().is_a_crowd() {
             let what = format!("{}: of a crowd there is nothing to draw", self.scenario.display());
             return Err(Failure::new(Exit::Usage, "scenario", what).next("run it: bocage sim run"));

@@ -10,13 +10,13 @@ use std::{num::NonZero, ops::RangeInclusive, path::PathBuf, process::ExitCode};
 
 use bocage_protocol::random::{Rng, Seed};
 use bocage_simulator::{
-    Experiment, Layout, Question,
+    Layout, Question,
     validate::{ANSWERS_A_MESH, Held, Kept, simulated},
 };
 use clap::Args;
 
 use self::nodes::Nodes;
-use super::{unkept, wrong};
+use super::{load, unkept, wrong};
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -56,7 +56,7 @@ pub(crate) struct Validate {
 impl Validate {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
         let Self { scenario: path, runs, seeds, seed, out } = self;
-        let experiment = Experiment::load(&path).map_err(|error| wrong(&path, &error))?;
+        let experiment = load(&path)?;
         let layout = experiment.layout().map_err(|error| wrong(&path, &error))?;
         let kept = out.as_ref().map(|out| Kept::begin(&experiment, out)).transpose().map_err(|error| unkept(&error))?;
         let scenario = experiment.scenario();

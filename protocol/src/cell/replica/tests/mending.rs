@@ -244,6 +244,20 @@ fn who_has_left_shows_nobody_out() {
     assert!(world.replica(at).fetching.is_none());
 }
 
+/// It was fetched and handed to the store, which failed, and the node ended with all its cells.
+#[test]
+fn no_snapshot_is_fetched_that_the_store_would_not_take() {
+    let (mut world, leader) = world(2);
+    let (from, at) = (world.sites[leader].host.node(), (leader + 1) % 3);
+    let mut is_fetched = |size_bytes| {
+        let offer = SnapshotOffer { meta: SnapshotMeta::default(), content: ContentHash::of(b"made up"), size_bytes };
+        let replica = world.sites[at].replica.as_mut().expect("it runs");
+        replica.fetch(from, RaftMessage { snapshot: Some(Box::new(offer)), ..RaftMessage::default() });
+        replica.fetching.is_some()
+    };
+    assert_eq!([crate::store::BATCH_BYTES_MAX, 90 << 20].map(&mut is_fetched), [false, true]);
+}
+
 /// A voter dies, nobody speaks of it any more, and there is nobody yet who could replace it. `restarted`: the others have all
 /// started again since.
 fn a_late_newcomer_replaces_a_voter_that_died_long_ago(restarted: bool) {

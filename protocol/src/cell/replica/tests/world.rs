@@ -463,7 +463,7 @@ impl World {
             }
             Output::Outcome { request, result } => self.outcome(request, result),
             Output::Answers { request, result } => self.answer(request, result),
-            Output::Seek(need) => {
+            Output::Seek(need, _) => {
                 self.sought.push((self.now, need.clone()));
                 if self.knobs.places {
                     let found = self.place(site, &need).map(Box::new);
