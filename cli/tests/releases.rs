@@ -1,4 +1,5 @@
-//! A release that does not start takes nothing away from the one that serves, and one that names a domain nothing from others.
+//! A release that does not start takes nothing away from the one that serves, one that names a domain nothing from others, and one with
+//! another home moves its app.
 mod common;
 
 use std::fs;
@@ -54,6 +55,41 @@ fn an_app_whose_new_release_does_not_start_goes_on_with_the_one_before() {
     let good = demo.deploys(MANIFEST);
     assert_eq!(good.code, 0, "{}", good.err);
     assert_eq!(demo.serves(), [3]);
+}
+
+#[test]
+fn an_app_moves_with_its_home_and_its_tenant_is_told_what_stays() {
+    let demo = Demo::start("moves");
+    let node = control(&demo.nodes()[0]);
+    let wasm = root().join("examples/fixtures/exerciser/exerciser.wasm");
+    demo.person.has("exerciser/exerciser.wasm", fs::read(wasm).unwrap());
+    let deploys_to = |home: &str| {
+        let said = demo.deploys(&MANIFEST.replace(r#"["FR", "DE", "BE"]"#, home));
+        assert_eq!(said.code, 0, "{}", said.err);
+        said.err
+    };
+    // The law of each replica, and whether it is to move.
+    let replicas = || {
+        let status = demo.person.asks(&["status", "exerciser", "--node", node]);
+        let replicas = status["cells"][0]["replicas"].as_array().unwrap().iter();
+        let shown = |it: &serde_json::Value| format!("{} {}", it["jurisdiction"].as_str().unwrap(), it["misplaced"]);
+        let mut replicas: Vec<String> = replicas.map(shown).collect();
+        replicas.sort();
+        replicas
+    };
+    deploys_to(r#"["FR", "DE"]"#);
+    demo.person.asks(&["kv", "set", "exerciser", "motto", "hedges", "--node", node]);
+
+    // France has two hosters for three votes.
+    let said = deploys_to(r#"["FR"]"#);
+    assert!(said.contains("still to move out of DE: 1 replica"), "{said}");
+    assert_eq!(replicas(), ["DE true", "FR false", "FR false"]);
+    let shown = demo.person.types(&["status", "exerciser", "--node", node]).out;
+    assert!(shown.contains("still to move out of DE"), "{shown}");
+
+    deploys_to(r#"["FR", "BE"]"#);
+    eventually("the vote has left Germany", || replicas() == ["BE false", "FR false", "FR false"]);
+    assert_eq!(demo.person.types(&["kv", "get", "exerciser", "motto", "--node", node]).out, "hedges");
 }
 
 /// Deploys the example that counts visits, under these domains too.

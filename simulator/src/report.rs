@@ -64,7 +64,7 @@ pub struct FaultShown {
     /// When, after the mesh stood.
     pub at_s: u64,
     /// So many nodes were touched. Of a cut: links broken and dials in vain; of a loss, delay or throttle: frames; of a slow node: its steps;
-    /// of a disk: what it refused; of a bad release: instances that did not start.
+    /// of a disk: what it refused; of a bad release: instances that did not start; of a move: apps.
     pub touched: u64,
 }
 
@@ -107,6 +107,8 @@ pub enum Property {
     Attribution,
     /// A read away was older than it says or its app allows, or was not given where it is owed.
     CutContract,
+    /// Something of an app stands under a law that its tenant has not named, or has left.
+    Residence,
     /// Converging stores differ in the end, or something acknowledged is lost, doubled or back.
     Converge,
     /// An instance started without the secrets that its release has, or somebody has their key who should not, or has not who should.

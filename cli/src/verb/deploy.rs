@@ -113,6 +113,7 @@ pub(crate) async fn release(control: &Control, tenant: &Tenant, package: &Packag
                 "{min} to {max} instances from now on, as the manifest says; it was {was_min} to {was_max}"
             ));
         }
+        super::status::tell_of_a_move(control, cell).await;
         let host = there.hosts.into_iter().next().unwrap_or_default();
         return Ok(Deployed { app: app.clone(), cell: there.cell, release: applied.number, host });
     }

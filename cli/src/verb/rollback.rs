@@ -33,6 +33,7 @@ impl Rollback {
                 .next(format!("see which: bocage releases {}", self.app)));
         }
         let applied = control.submit(cell, &tenant.command(Some(cell), TenantAction::Rollback { to })).await?;
+        super::status::tell_of_a_move(&control, cell).await;
         at.say.done(&applied, format!("{} is back at release {to}, as release {}.", self.app, applied.number));
         Ok(())
     }

@@ -1,10 +1,11 @@
 //! `bocage status APP`: each replica and instance with operator, jurisdiction and site, and why it was placed there.
-use std::fmt::Write as _;
+use std::{collections::BTreeSet, fmt::Write as _};
 
 use bocage_node::control::api::{AppStatus, Cell};
+use bocage_protocol::id::CellId;
 use clap::Args;
 
-use crate::{failure::Failure, invocation::Invocation, say};
+use crate::{control::Control, failure::Failure, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct Status {
@@ -60,10 +61,37 @@ fn shown(status: &AppStatus) -> String {
             ]
         }),
     ));
+    if let Some(misplaced) = misplaced(status) {
+        let stays =
+            "Each stays until it has a successor, which takes a hoster with room, within max_price and scale.max.";
+        let _ = writeln!(text, "\n{}. {stays}", say::red(&misplaced));
+    }
     if !status.secrets.is_empty() {
         let _ = writeln!(text, "\nsecrets: {}", status.secrets.join(", "));
     }
     text
+}
+
+/// What stands where the current release has no place for it, if anything does.
+fn misplaced(status: &AppStatus) -> Option<String> {
+    let replicas = status.cells.iter().flat_map(|cell| &cell.replicas).filter(|it| it.misplaced);
+    let replicas: Vec<&str> = replicas.map(|it| it.jurisdiction.as_str()).collect();
+    let instances = status.instances.iter().filter(|it| it.misplaced);
+    let instances: Vec<&str> = instances.map(|it| it.jurisdiction.as_str()).collect();
+    let laws: BTreeSet<&str> = replicas.iter().chain(&instances).copied().collect();
+    let counts =
+        [(replicas.len(), "replica"), (instances.len(), "instance")].into_iter().filter(|(count, _)| *count > 0);
+    let counts: Vec<String> = counts.map(|(count, noun)| say::counted(count, noun)).collect();
+    let laws = laws.into_iter().collect::<Vec<_>>().join(", ");
+    (!counts.is_empty()).then(|| format!("still to move out of {laws}: {}", counts.join(" and ")))
+}
+
+/// Tells who has just made a release current that it moves his app, if it does. It is current whether or not a node can say so now.
+pub(super) async fn tell_of_a_move(control: &Control, cell: CellId) {
+    let Ok(status) = control.app_status(cell).await else { return };
+    if let Some(misplaced) = misplaced(&status) {
+        control.say.step(format!("{misplaced}; what finds no successor stays, see: bocage status {}", status.app));
+    }
 }
 
 fn of_cell(cell: &Cell) -> String {

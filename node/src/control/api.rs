@@ -88,6 +88,9 @@ pub struct Replica {
     pub applied: Option<u64>,
     /// Why it was placed there.
     pub why: String,
+    /// The current release has no place for it under that law: it stays until it has a successor.
+    #[serde(default)]
+    pub misplaced: bool,
 }
 
 /// A running copy of an app.
@@ -113,6 +116,9 @@ pub struct Instance {
     pub generation: u64,
     /// Why it was placed there.
     pub why: String,
+    /// The current release has no place for it under that law: it stays until it has a successor.
+    #[serde(default)]
+    pub misplaced: bool,
 }
 
 /// A retained release.
@@ -416,6 +422,7 @@ impl AppStatus {
     /// As a cell describes it.
     #[must_use]
     pub fn of(description: &Description) -> Self {
+        let policy = &description.policy;
         let progress = |replica| description.progress.iter().find(|(known, _)| *known == replica).map(|(_, at)| *at);
         let cell = Cell {
             cell: description.cell.to_string(),
@@ -435,23 +442,25 @@ impl AppStatus {
                     role: if member.votes { "voter" } else { "learner" }.to_owned(),
                     applied: progress(member.replica),
                     why: member.why.clone(),
+                    misplaced: !policy.allows(member.jurisdiction)
+                        || (member.votes && !policy.is_home(member.jurisdiction)),
                 })
                 .collect(),
         };
         Self {
             app: description.app.clone(),
             cells: vec![cell],
-            instances: description.leases.iter().map(instance).collect(),
+            instances: description.leases.iter().map(|lease| instance(lease, policy)).collect(),
             releases: description.releases.iter().map(|release| self::release(release, description.current)).collect(),
             secrets: description.secrets.values.iter().map(|(name, _)| name.clone()).collect(),
-            scale_min: description.policy.scale.min,
-            scale_max: description.policy.scale.max,
+            scale_min: policy.scale.min,
+            scale_max: policy.scale.max,
             removed_ms: description.removed.map(|removed| removed.0),
         }
     }
 }
 
-fn instance(lease: &bocage_protocol::cell::LeaseInfo) -> Instance {
+fn instance(lease: &bocage_protocol::cell::LeaseInfo, policy: &bocage_protocol::placement::Policy) -> Instance {
     let (state, reason) = match &lease.state {
         InstanceState::Starting => ("starting", None),
         InstanceState::Running => ("running", lease.served.as_ref().and_then(|served| served.stuck.clone())),
@@ -468,6 +477,7 @@ fn instance(lease: &bocage_protocol::cell::LeaseInfo) -> Instance {
         reason,
         generation: lease.generation,
         why: lease.why.clone(),
+        misplaced: !policy.allows(lease.jurisdiction),
     }
 }
 

@@ -26,7 +26,7 @@ use crate::{
     capacity::{Ask, Gates, Named},
     cell::{
         self, Barrier, Candidate, CellGenesis, Command, Description, Founder, Grant, Need, Query, Receipt, Role,
-        Seeking, TenantAction,
+        Seeking, TenantAction, state::RULES_OF_MOVES,
     },
     charter::Credentials,
     command::{PlacedShown, PlanShown, Reply},
@@ -401,14 +401,14 @@ impl Sponsor {
                 let Stage::Granting { plan, .. } = &project.stage else { return };
                 let placed = plan.voters.iter().chain(&plan.instances);
                 let hosts = placed.map(|placed| (placed.node, placed.addresses.clone())).collect();
-                self.store(now, id, hosts);
+                self.store(now, id, hosts, STORE_MAX);
             }
             Goal::Plan { .. } | Goal::Release { .. } => {}
         }
     }
 
-    /// Has the release's bytes put on `hosts`.
-    fn store(&mut self, now: Now, id: u64, hosts: BTreeMap<NodeId, Vec<Address>>) {
+    /// Has the release's bytes put on `hosts`, and waits so long for their receipts.
+    fn store(&mut self, now: Now, id: u64, hosts: BTreeMap<NodeId, Vec<Address>>, patience: Duration) {
         let holder = self.identity.node();
         let Some(project) = self.projects.get_mut(&id) else { return };
         let Some((content, size_bytes)) = project.content else {
@@ -421,7 +421,7 @@ impl Sponsor {
             let message = Message::Store { context, content, size_bytes, holder };
             self.outbox.push(Output::Send { to, addresses, message });
         }
-        self.arm(now, id, STORE_MAX);
+        self.arm(now, id, patience);
     }
 
     fn on_stored(&mut self, now: Now, from: NodeId, id: u64, result: Result<Signed<Receipt>, Refusal>) {
@@ -537,13 +537,17 @@ impl Sponsor {
             Err(refusal) => return self.end(id, Err(refusal)),
         };
         let Some(description) = description else { return };
-        if let Some(detail) = self.projects.get(&id).and_then(|project| project.cannot_become(&description)) {
+        let Some(project) = self.projects.get(&id) else { return };
+        if let Some(detail) = project.cannot_become(&description) {
             return self.end(id, Err(Refusal::definite(Code::Unsupported, detail)));
         }
         let members = description.members.iter().map(|member| member.node);
         let nodes = members.chain(description.leases.iter().map(|lease| lease.node));
         let hosts = nodes.map(|node| (node, Vec::new())).collect();
-        self.store(now, id, hosts);
+        // Bytes that need no receipts are offered all the same: a deploy is how a tenant brings back what all disks have lost.
+        let current = description.release().and_then(|release| release.workload.content());
+        let is_known = description.rules >= RULES_OF_MOVES && current == project.content;
+        self.store(now, id, hosts, if is_known { GRANT_MAX } else { STORE_MAX });
     }
 
     fn on_timeout(&mut self, now: Now, id: u64) {

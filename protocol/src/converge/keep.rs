@@ -6,6 +6,7 @@ use minicbor::{Decode, Encode};
 
 use super::{
     clock::{Slot, Stamp},
+    company::Company,
     stores::{Head, Name, Stores},
     vector::Vector,
     wire::Entry,
@@ -45,6 +46,9 @@ struct KeptHead {
     /// Of `before`, what has to come back from others. Left out: nothing.
     #[n(8)]
     given_up: Option<Vector>,
+    /// When this node has left the app, and began to hand over. Left out: it has not.
+    #[n(9)]
+    left: Option<Timestamp>,
 }
 
 /// An op that was done.
@@ -57,13 +61,6 @@ struct KeptOp {
     /// The later of two has the higher.
     #[n(2)]
     turn: u64,
-}
-
-/// Who shares an app's converging stores with this node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Company {
-    pub(super) members: BTreeSet<NodeId>,
-    pub(super) former: BTreeMap<NodeId, Timestamp>,
 }
 
 /// The ops that were done last, and what increments among them answered.
@@ -139,7 +136,7 @@ pub(super) fn found(keyed: &BTreeMap<Blob, Blob>, lost: &BTreeSet<Blob>) -> BTre
     let whole = |(head, entries, mut found): (Option<KeptHead>, Vec<Entry>, Found)| {
         found.doubtful |= head.is_none();
         let head = head.map(|kept| {
-            found.company = Company { members: kept.members, former: kept.former };
+            found.company = Company::new(kept.members, kept.former, kept.left);
             let KeptHead { slot, seen, filled, floor, forgotten, before, given_up, .. } = kept;
             Head { slot, seen, filled, floor, forgotten, before, given_up: given_up.unwrap_or_default() }
         });
@@ -160,8 +157,8 @@ fn of(key: &Blob) -> Option<(CellId, u8)> {
 pub(super) fn ops(cell: CellId, stores: &Stores, company: &Company, changed: &BTreeSet<Name>) -> Vec<StoreOp> {
     let Head { slot, seen, filled, floor, forgotten, before, given_up } = stores.head.clone();
     let given_up = (!given_up.is_empty()).then_some(given_up);
-    let Company { members, former } = company.clone();
-    let head = KeptHead { slot, seen, filled, floor, forgotten, members, former, before, given_up };
+    let Company { members, former, left, .. } = company.clone();
+    let head = KeptHead { slot, seen, filled, floor, forgotten, members, former, before, given_up, left };
     let mut ops = vec![StoreOp::Put { key: head_key(cell), value: codec::encode(&head) }];
     for name in changed {
         let key = value_key(cell, name);

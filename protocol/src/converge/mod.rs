@@ -9,9 +9,11 @@
 //! ```
 //!
 //! What keys hold is a matter of [`value`] alone, in which order writes stand one of [`clock`]. `stores` is one app's state, `keep`
-//! how it lies on disk, `sharing` when it is said to whom. The app's members, home and away, and the holders of its leases share
+//! how it lies on disk, `company` who shares it, `sharing` when it is said to whom. The app's members, home and away, and the holders of its leases share
 //! it, as this node last knew them: a cut changes nothing of that. See ADR 0018.
 pub mod clock;
+mod company;
+mod heirs;
 mod io;
 mod keep;
 mod sharing;
@@ -29,10 +31,12 @@ use std::{
 };
 
 use clock::Clock;
+pub use company::FORMER_KEPT;
+use heirs::Heirs;
 pub use io::{Input, Output};
 use keep::Found;
 pub use keep::OPS_MAX;
-pub use sharing::{FILL_MAX, FORMER_KEPT};
+pub use sharing::FILL_MAX;
 use sharing::{Sharing, Work};
 use slots::Slots;
 pub use stores::{BYTES_MAX, MERGED_BYTES_MAX};
@@ -63,6 +67,7 @@ pub struct Converge {
     slots: Slots,
     clock: Clock,
     shared: BTreeMap<CellId, Sharing>,
+    heirs: Heirs,
     linked: BTreeSet<NodeId>,
     /// Of the cell that the next input is about.
     view: Option<Arc<Description>>,
@@ -86,6 +91,7 @@ impl Converge {
             slots: Slots::new(seed, me, disk, boots),
             clock: Clock::default(),
             shared: BTreeMap::new(),
+            heirs: Heirs::open(keyed),
             linked: BTreeSet::new(),
             view: None,
             agenda: Agenda::default(),
@@ -98,7 +104,11 @@ impl Converge {
                     this.clock.hear(now.wall, latest);
                 }
             }
-            this.shared.insert(cell, Sharing::open(cell, found, this.slots.fresh(), now));
+            let has_left = found.company.left.is_some();
+            this.shared.insert(cell, Sharing::open(me, cell, found, this.slots.fresh(), now));
+            if has_left {
+                this.want(cell);
+            }
             this.step(now, cell);
         }
         this
@@ -184,42 +194,57 @@ impl Converge {
 
     fn described(&mut self, now: Now, description: &Description) {
         let cell = description.cell;
-        let belongs = description.members.iter().any(|member| member.node == self.me)
-            || description.leases.iter().any(|lease| lease.node == self.me);
+        let belongs = self.belongs(description);
         let wanted = !description.policy.converging.is_empty() && description.removed.is_none();
         if !self.shared.contains_key(&cell) {
             if !belongs || !wanted {
                 return;
             }
-            let sharing = Sharing::open(cell, Found::default(), self.slots.fresh(), now);
+            let sharing = Sharing::open(self.me, cell, Found::default(), self.slots.fresh(), now);
             self.shared.insert(cell, sharing);
         }
         let Some(sharing) = self.shared.get_mut(&cell).filter(|_| belongs) else { return };
-        if sharing.described(now, self.me, description, &self.linked) {
-            self.outbox.push(Output::Want { cell, nodes: BTreeSet::new() });
+        if sharing.described(now, description, &self.linked) {
+            self.want(cell);
         }
         self.step(now, cell);
     }
 
+    fn belongs(&self, description: &Description) -> bool {
+        description.members.iter().any(|member| member.node == self.me)
+            || description.leases.iter().any(|lease| lease.node == self.me)
+    }
+
     fn over(&mut self, now: Now, description: &Description) {
         let (cell, removed) = (description.cell, description.removed.is_some());
+        let is_without_it = !self.belongs(description);
         let Some(sharing) = self.shared.get_mut(&cell) else { return };
-        let nodes = sharing.leave(removed);
-        self.outbox.push(Output::Want { cell, nodes });
+        // It may know nobody else who stays.
+        if is_without_it {
+            sharing.described(now, description, &self.linked);
+        }
+        sharing.leave(now, removed);
+        self.want(cell);
         self.step(now, cell);
+    }
+
+    fn want(&mut self, cell: CellId) {
+        let nodes = self.shared.get(&cell).map(Sharing::wanted).unwrap_or_default();
+        self.outbox.push(Output::Want { cell, nodes });
     }
 
     fn step(&mut self, now: Now, cell: CellId) {
         let Some(sharing) = self.shared.get_mut(&cell) else { return };
         sharing.step(now, &mut self.clock, &mut self.slots, &mut self.outbox);
         if sharing.done {
-            let batch = sharing.drop_all();
+            let mut batch = sharing.drop_all();
+            batch.ops.extend(self.heirs.remember(cell, sharing.heirs(), now.wall));
             for to in sharing.farewell() {
-                self.outbox.push(Output::Send { to, cell, message: Message::Gone });
+                self.outbox.push(Output::Send { to, cell, message: Message::Gone { heirs: self.heirs.of(cell) } });
             }
             self.outbox.push(Output::Forget { cell, batch });
-            self.outbox.push(Output::Want { cell, nodes: BTreeSet::new() });
             self.shared.remove(&cell);
+            self.want(cell);
             return self.agenda.set(cell, None);
         }
         self.agenda.set(cell, sharing.deadline(now));
@@ -277,10 +302,13 @@ impl Machine for Converge {
             Input::Over(description) => self.over(now, &description),
             Input::Received { from, cell, message } => {
                 if let Some(sharing) = self.shared.get_mut(&cell) {
-                    sharing.received(now, from, message, &mut self.slots);
+                    if sharing.received(now, from, message, &mut self.slots, &self.linked) {
+                        self.want(cell);
+                    }
                     self.step(now, cell);
                 } else if matches!(message, Message::Have { ask: true, .. }) {
-                    self.outbox.push(Output::Send { to: from, cell, message: Message::Gone });
+                    let message = Message::Gone { heirs: self.heirs.of(cell) };
+                    self.outbox.push(Output::Send { to: from, cell, message });
                 }
             }
             Input::PeerUp(node) => self.link(now, node, true),

@@ -15,12 +15,13 @@ use std::{
 
 use super::{
     clock::{Clock, Slot},
+    company::{Company, FORMER_KEPT},
     io::Output,
-    keep::{self, Company, Found, Ops},
+    keep::{self, Found, Ops},
     slots::Slots,
     stores::{Name, Piece, Stores, no},
     vector::Vector,
-    wire::{Entry, Message},
+    wire::{Entry, HEIRS_MAX, Message},
 };
 use crate::{
     cell::{Answer, Answered, Applied, Description, Outcome, Query, Write},
@@ -29,7 +30,7 @@ use crate::{
     property::{Properties, Rare, Witness},
     refusal::{Code, Refusal},
     store::{DiskFault, WriteBatch},
-    time::{Instant, Now},
+    time::{Instant, Now, Timestamp},
 };
 
 /// What waits for the disk; a request more is refused `Full`, a peer's word more is dropped, for it says it again.
@@ -46,10 +47,8 @@ const ASK_MAX: Duration = Duration::from_mins(1);
 const RESEND_AFTER: Duration = Duration::from_secs(1);
 /// A node that came to an app waits so long for another's state before it serves what it has.
 pub const FILL_MAX: Duration = Duration::from_secs(5);
-/// Who was a member may bring what it wrote for so long, by wall clocks.
-pub const FORMER_KEPT: Duration = Duration::from_hours(7 * 24);
-/// Former members remembered; of more, the one that left first is forgotten.
-const FORMER_MAX: usize = 64;
+/// Who has left deletes what nobody took no sooner than so long after that, or after its start, by its steady clock: the other may jump.
+const OFFERED_MIN: Duration = Duration::from_hours(24);
 
 /// Something that waits for its turn.
 #[derive(Debug)]
@@ -98,6 +97,8 @@ struct Peer {
     heard: bool,
     /// It says that it holds nothing of this app any more.
     gone: bool,
+    /// It says that it has left the app: what it has is not safe there.
+    left: bool,
     ask_at: Instant,
     patience: Duration,
 }
@@ -105,6 +106,7 @@ struct Peer {
 /// See the module.
 #[derive(Debug)]
 pub(super) struct Sharing {
+    me: NodeId,
     cell: CellId,
     pub(super) stores: Stores,
     company: Company,
@@ -120,17 +122,17 @@ pub(super) struct Sharing {
     seen_by_all: Vector,
     /// Since when it waits to be filled.
     opened: Instant,
+    /// Since when this process tries to hand it over, if this node has left.
+    offered: Instant,
     /// The disk has failed, and how: nothing is answered or told any more.
     failed: Option<String>,
-    /// This node is no member any more.
-    over: bool,
     /// It is no member, and everything is with others: forget it.
     pub(super) done: bool,
 }
 
 impl Sharing {
     /// As found on disk; `fresh`: a slot that nobody ever had.
-    pub(super) fn open(cell: CellId, found: Found, fresh: Slot, now: Now) -> Self {
+    pub(super) fn open(me: NodeId, cell: CellId, found: Found, fresh: Slot, now: Now) -> Self {
         let Found { mut stores, company, ops, doubtful } = found;
         let is_new = stores.head.slot == Slot::default();
         if is_new {
@@ -145,6 +147,7 @@ impl Sharing {
         }
         let peers = company.members.iter().map(|node| (*node, Peer::new(now))).collect();
         let mut this = Self {
+            me,
             cell,
             stores,
             company,
@@ -156,8 +159,8 @@ impl Sharing {
             tell_at: None,
             seen_by_all: Vector::default(),
             opened: now.instant,
+            offered: now.instant,
             failed: None,
-            over: false,
             done: false,
         };
         if is_new || doubtful {
@@ -169,28 +172,13 @@ impl Sharing {
     /// Who belongs to the app, as far as known here.
     ///
     /// Returns whether this node had left it, and is back.
-    pub(super) fn described(
-        &mut self,
-        now: Now,
-        me: NodeId,
-        description: &Description,
-        linked: &BTreeSet<NodeId>,
-    ) -> bool {
+    pub(super) fn described(&mut self, now: Now, description: &Description, linked: &BTreeSet<NodeId>) -> bool {
         let members = description.members.iter().map(|member| member.node);
         let hosts = description.leases.iter().map(|lease| lease.node);
-        let members: BTreeSet<NodeId> = members.chain(hosts).filter(|node| *node != me).collect();
-        let is_back = std::mem::take(&mut self.over);
-        if members == self.company.members {
-            return is_back;
-        }
-        for gone in self.company.members.difference(&members) {
-            self.company.former.insert(*gone, now.wall);
-        }
-        self.company.former.retain(|node, since| !members.contains(node) && now.wall.since(*since) < FORMER_KEPT);
-        while self.company.former.len() > FORMER_MAX {
-            let first = self.company.former.iter().min_by_key(|(node, since)| (**since, **node)).map(|(node, _)| *node);
-            let Some(first) = first else { break };
-            self.company.former.remove(&first);
+        let members: BTreeSet<NodeId> = members.chain(hosts).filter(|node| *node != self.me).collect();
+        let is_back = self.company.left.take().is_some();
+        if members == self.company.members && !is_back {
+            return false;
         }
         for node in &members {
             let peer = self.peers.entry(*node).or_insert_with(|| Peer::new(now));
@@ -200,33 +188,67 @@ impl Sharing {
             }
             peer.linked = linked.contains(node);
         }
-        self.company.members = members;
-        let company = &self.company;
-        self.peers.retain(|node, _| company.members.contains(node) || company.former.contains_key(node));
+        self.company.become_of(members, now.wall);
+        self.peers.retain(|node, _| self.company.admits(*node));
+        self.tell_company();
         self.tell_at = Some(now.instant);
-        self.push_work(Work::Head);
         is_back
     }
 
-    /// This node belongs to it no more. Whom it must reach to hand over what only it has.
-    pub(super) fn leave(&mut self, removed: bool) -> BTreeSet<NodeId> {
-        self.over = true;
-        self.done = removed || self.stores.is_empty() || self.company.members.is_empty();
-        self.settle_leaving();
-        if self.done { BTreeSet::new() } else { self.company.members.clone() }
+    /// It has changed: the disk is to know, and the members, if there is anybody whom they may not have met.
+    fn tell_company(&mut self) {
+        self.push_work(Work::Head);
+        if !self.company.former.is_empty() {
+            let members = self.peers.iter_mut().filter(|(node, _)| self.company.members.contains(node));
+            members.for_each(|(_, peer)| peer.asks = true);
+        }
     }
 
-    fn settle_leaving(&mut self) {
-        let has = |node: &NodeId| self.peers.get(node).and_then(|peer| peer.has.as_ref());
+    /// This node belongs to it no more.
+    pub(super) fn leave(&mut self, now: Now, removed: bool) {
+        self.company.left.get_or_insert(now.wall);
+        if removed {
+            self.company.members.clear();
+        }
+        self.done = self.stores.is_empty() || self.company.members.is_empty();
+        self.offered = now.instant;
+        // All are asked anew: who had everything may have left since, and who held nothing was not asked then who does.
+        for peer in self.peers.values_mut() {
+            *peer = Peer { linked: peer.linked, ..Peer::new(now) };
+        }
+        self.push_work(Work::Head);
+    }
+
+    /// Whom it must reach to hand over what only it has, once it has left.
+    pub(super) fn wanted(&self) -> BTreeSet<NodeId> {
+        self.company.members.iter().copied().filter(|_| self.company.left.is_some() && !self.done).collect()
+    }
+
+    /// Who take over, as far as this node knows; first those that have answered and stay.
+    pub(super) fn heirs(&self) -> BTreeSet<NodeId> {
+        let mut members: Vec<NodeId> = self.company.members.iter().copied().collect();
+        members.sort_by_key(|node| self.peers.get(node).map(|peer| (peer.gone || peer.left, peer.has.is_none())));
+        members.into_iter().take(HEIRS_MAX).collect()
+    }
+
+    fn settle_leaving(&mut self, now: Now) {
+        let Some(until) = self.offered_until(now) else { return };
+        let has = |node: &NodeId| self.peers.get(node).filter(|peer| !peer.left)?.has.as_ref();
         let head = &self.stores.head;
         let kept =
             self.company.members.iter().filter_map(has).any(|has| has.covers(&head.seen) && has.covers(&head.before));
-        self.done |= self.over && self.under_way.is_none() && kept;
+        self.done |= self.under_way.is_none() && (kept || until <= now.instant);
+    }
+
+    /// When nobody would hear this node any more, if it has left.
+    fn offered_until(&self, now: Now) -> Option<Instant> {
+        let heard_for = FORMER_KEPT.saturating_sub(now.wall.since(self.company.left?));
+        Some((now.instant + heard_for).max(self.offered + OFFERED_MIN))
     }
 
     /// Whether it may speak about this app.
     pub(super) fn admits(&self, from: NodeId) -> bool {
-        self.company.members.contains(&from) || self.company.former.contains_key(&from)
+        self.company.admits(from)
     }
 
     pub(super) fn link(&mut self, now: Now, node: NodeId, up: bool) {
@@ -238,7 +260,7 @@ impl Sharing {
         // What it has stays true for who asks whether a deletion may be forgotten.
         if let (Some(peer), Some(before)) = (self.peers.get_mut(&node), before) {
             peer.has = before.has;
-            peer.filled = before.filled;
+            (peer.filled, peer.left) = (before.filled, before.left);
             peer.sent = peer.has.clone().unwrap_or_default();
         }
     }
@@ -267,16 +289,24 @@ impl Sharing {
         }
     }
 
-    pub(super) fn received(&mut self, now: Now, from: NodeId, message: Message, slots: &mut Slots) {
+    /// Returns whether others are [wanted](Self::wanted) by that.
+    pub(super) fn received(
+        &mut self,
+        now: Now,
+        from: NodeId,
+        message: Message,
+        slots: &mut Slots,
+        linked: &BTreeSet<NodeId>,
+    ) -> bool {
         if self.failed.is_some() || !message.is_lawful() || !self.admits(from) {
-            return;
+            return false;
         }
         let peer = self.peers.entry(from).or_insert_with(|| Peer::new(now));
         peer.linked = true;
         peer.patience = ASK_AFTER;
         peer.ask_at = now.instant + ASK_AFTER;
         match message {
-            Message::Have { seen, filled, ask } => {
+            Message::Have { seen, filled, ask, former, left } => {
                 // It has what it was sent: the rest may follow at once.
                 if seen.covers(&peer.sent) {
                     peer.resend_at = now.instant;
@@ -288,12 +318,13 @@ impl Sharing {
                 }
                 let peer = self.peers.entry(from).or_insert_with(|| Peer::new(now));
                 peer.gone = false;
-                peer.filled = filled;
+                (peer.filled, peer.left) = (filled, left == Some(true));
                 // Who has more than this node must know what it lacks.
                 let lacks = !self.stores.head.seen.covers(&seen);
                 peer.asks |= ask || (lacks && peer.told.as_ref() != Some(&self.stores.head.seen));
                 peer.heard = true;
                 peer.has = Some(seen);
+                self.hear_of(now, from, former.unwrap_or_default(), linked);
             }
             Message::Delta { basis, entries, upto, more } => {
                 self.push_work(Work::Delta { from, basis, entries, upto, more });
@@ -301,8 +332,41 @@ impl Sharing {
             Message::Anew { seen } => {
                 self.push_work(Work::Anew { seen });
             }
-            Message::Gone => peer.gone = true,
+            Message::Gone { heirs } => {
+                (peer.gone, peer.has) = (true, None);
+                return self.follow(now, from, heirs.unwrap_or_default(), linked);
+            }
         }
+        false
+    }
+
+    /// Those who left before this node came may bring what they wrote, too.
+    fn hear_of(&mut self, now: Now, from: NodeId, former: BTreeMap<NodeId, Timestamp>, linked: &BTreeSet<NodeId>) {
+        let before = self.company.former.len();
+        for (node, since) in former {
+            let holds_nothing = node == self.me || self.peers.get(&node).is_some_and(|peer| peer.gone);
+            if !holds_nothing && self.company.hear_of(from, node, since, now.wall) {
+                self.link(now, node, linked.contains(&node));
+            }
+        }
+        if self.company.former.len() > before {
+            self.tell_company();
+        }
+    }
+
+    /// Who should have taken over from this node has left as well, and names others. Whether any of them is new.
+    fn follow(&mut self, now: Now, from: NodeId, heirs: BTreeSet<NodeId>, linked: &BTreeSet<NodeId>) -> bool {
+        let before = self.company.members.len();
+        for heir in heirs {
+            if heir != self.me && self.company.follow(from, heir) {
+                self.link(now, heir, linked.contains(&heir));
+            }
+        }
+        let is_news = self.company.members.len() > before;
+        if is_news {
+            self.push_work(Work::Head);
+        }
+        is_news
     }
 
     pub(super) fn persisted(&mut self, write: WriteId, outbox: &mut Outbox<Output>) {
@@ -372,7 +436,7 @@ impl Sharing {
         self.do_work(now, clock, slots, outbox);
         if self.under_way.is_none() {
             self.speak(now, outbox);
-            self.settle_leaving();
+            self.settle_leaving(now);
         }
     }
 
@@ -517,7 +581,9 @@ impl Sharing {
             let news = peer.told.as_ref() != Some(seen) && (tell || peer.told.is_none());
             if news || asks_again || peer.asks {
                 let ask = asks_again || peer.told.is_none();
-                send(Message::Have { seen: seen.clone(), filled, ask });
+                let former = &self.company.former;
+                let former = (!former.is_empty() && self.company.members.contains(node)).then(|| former.clone());
+                send(Message::Have { seen: seen.clone(), filled, ask, former, left: self.company.left.map(|_| true) });
                 peer.told = Some(seen.clone());
                 peer.asks = false;
             }
@@ -555,7 +621,8 @@ impl Sharing {
         let fill =
             (!self.stores.head.filled).then(|| at(self.opened + FILL_MAX, "a converging store waits to be filled"));
         let due = (!self.work.is_empty() && self.serves(now)).then(|| at(now.instant, "work of a converging store"));
-        asks.chain(tell).chain(fill).chain(due).min()
+        let waited = self.offered_until(now).map(|until| at(until, "nobody takes a converging store over any more"));
+        asks.chain(tell).chain(fill).chain(due).chain(waited).min()
     }
 
     /// Whom to tell that nothing of it is here any more.
@@ -577,7 +644,11 @@ impl Properties for Sharing {
         let behind = self.peers.iter().filter(|(_, peer)| peer.linked && !peer.gone && !peer.is_in_step(seen));
         let behind = behind.filter(|(node, _)| self.failed.is_none() && self.company.members.contains(node));
         witness.eventually("a member that is linked has the same", behind.map(|(node, peer)| (cell, node, &peer.has)));
-        witness.sometimes(Rare::StoresHandedOver, self.over);
+        let has_left = self.company.left.is_some();
+        let is_linked = |node: &NodeId| self.peers.get(node).is_some_and(|peer| peer.linked);
+        let could = has_left && self.failed.is_none() && self.company.members.iter().all(is_linked);
+        witness.eventually("who has left an app hands its converging stores over", could.then_some(cell));
+        witness.sometimes(Rare::StoresHandedOver, has_left);
     }
 }
 
@@ -593,6 +664,7 @@ impl Peer {
             asks: false,
             heard: false,
             gone: false,
+            left: false,
             ask_at: now.instant + ASK_AFTER,
             patience: ASK_AFTER,
         }

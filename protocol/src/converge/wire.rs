@@ -4,9 +4,9 @@
 //!   one ──Have: all up to these numbers──→ other      when a link comes up, a second after a change, and until both agree
 //!       ←──Delta: what you lack, up to these───       at most 256 KiB; the next piece follows the next Have
 //!       ←──Anew: you were away too long────────       what I have seen and do not hold is over: begin from nothing
-//!       ←──Gone───────────────────────────────       I hold nothing of this app any more
+//!       ←──Gone───────────────────────────────       I hold nothing of this app any more, and these took it over
 //! ```
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 
@@ -15,7 +15,11 @@ use super::{
     value::Held,
     vector::{SLOTS_MAX, Vector},
 };
-use crate::cell::state::{KEY_BYTES_MAX, STORE_BYTES_MAX};
+use crate::{
+    cell::state::{KEY_BYTES_MAX, STORE_BYTES_MAX},
+    id::NodeId,
+    time::Timestamp,
+};
 
 /// A value of a converging store has at most so many bytes: it travels in frames.
 pub const VALUE_BYTES_MAX: usize = 256 << 10;
@@ -23,6 +27,10 @@ pub const VALUE_BYTES_MAX: usize = 256 << 10;
 pub const DELTA_BYTES_MAX: u64 = 256 << 10;
 /// Entries of one `Delta`.
 pub const DELTA_ENTRIES_MAX: usize = 4_096;
+/// Former members that a node remembers, and that a `Have` names; of more, the one that left first is forgotten.
+pub const FORMER_MAX: usize = 64;
+/// A `Gone` names at most so many that took over.
+pub const HEIRS_MAX: usize = 8;
 /// Numbers of writes end here.
 const NUMBER_MAX: u64 = 1 << 53;
 
@@ -41,6 +49,12 @@ pub enum Message {
         /// Say the same of yourself.
         #[n(2)]
         ask: bool,
+        /// Who were members until when, and may still bring what they wrote: you may have come after they left.
+        #[n(3)]
+        former: Option<BTreeMap<NodeId, Timestamp>>,
+        /// This node has left the app and hands over: leave nothing to it. Left out: it has not.
+        #[n(4)]
+        left: Option<bool>,
     },
     /// What you lack.
     #[n(1)]
@@ -67,7 +81,11 @@ pub enum Message {
     },
     /// Nothing of it is here any more.
     #[n(3)]
-    Gone,
+    Gone {
+        /// Some of the members when this node left, if it remembers.
+        #[n(0)]
+        heirs: Option<BTreeSet<NodeId>>,
+    },
 }
 
 /// What is new of one key.
@@ -92,8 +110,9 @@ impl Message {
             vector.len() <= SLOTS_MAX && vector.iter().all(|(_, number)| (1..=NUMBER_MAX).contains(&number))
         };
         match self {
-            Self::Gone => true,
-            Self::Have { seen, .. } | Self::Anew { seen } => lawful(seen),
+            Self::Gone { heirs } => heirs.as_ref().is_none_or(|heirs| heirs.len() <= HEIRS_MAX),
+            Self::Have { seen, former, .. } => lawful(seen) && former.as_ref().is_none_or(|it| it.len() <= FORMER_MAX),
+            Self::Anew { seen } => lawful(seen),
             Self::Delta { basis, entries, upto, .. } => {
                 let few = entries.len() <= DELTA_ENTRIES_MAX;
                 few && lawful(basis) && lawful(upto) && entries.iter().all(Entry::is_lawful)

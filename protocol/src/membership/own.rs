@@ -16,7 +16,7 @@ use crate::{
     id::NodeId,
     machine::Deadline,
     notice::Notice,
-    record::{Inserted, Kind, Known, Record, Scope, Shared, Subject, Tier},
+    record::{AHEAD_MAX, Inserted, Kind, Known, Record, Scope, Shared, Subject, Tier},
     time::{Instant, Now, millis},
 };
 
@@ -157,7 +157,10 @@ impl Membership {
             return;
         }
         let order = record.body.order;
-        self.own.version = self.own.version.max(order.version);
+        // Above what a wrong clock signed it would go back at once, and sign the version of this millisecond a second time.
+        if order.version <= (now.wall + AHEAD_MAX).0 {
+            self.own.version = self.own.version.max(order.version);
+        }
         if record.body.kind == Kind::PRESENCE {
             self.refute(now, order.generation);
             return;
@@ -312,6 +315,23 @@ mod tests {
         outputs
             .filter_map(|output| if let Output::Keep { key, value } = output { Some((key, value?)) } else { None })
             .collect()
+    }
+
+    /// Two presences of one version are a proof against it (hunts, seed 5700).
+    #[test]
+    fn what_it_signed_by_a_wrong_clock_makes_it_sign_no_version_twice() {
+        let wrong = open(&BTreeMap::new(), at(0, HOUR));
+        let offer = Draft { kind: Kind::OFFER, ..wrong.own.drafts.iter().next().unwrap().1.draft.clone() };
+        let body = offer.body(at(0, HOUR).wall.0, at(0, HOUR).wall);
+        let shown = Known::of(Record { signed: wrong.identity.seal(&body), certificate: None }, body);
+        let now = at(9_000, Duration::ZERO);
+        let mut membership = open(&BTreeMap::new(), now);
+        let first = version(&membership);
+        for later in 1..=2 {
+            membership.overtaken(now, &shown);
+            membership.publish_presence(now);
+            assert_eq!(version(&membership), first + later);
+        }
     }
 
     #[test]

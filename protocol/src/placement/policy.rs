@@ -151,6 +151,12 @@ impl Policy {
     pub fn is_away(&self, law: Jurisdiction) -> bool {
         self.away.contains(&law) && !self.home.contains(&law)
     }
+
+    /// Whether anything of the app may stand under that law: it is home, or away.
+    #[must_use]
+    pub fn allows(&self, law: Jurisdiction) -> bool {
+        self.is_home(law) || self.is_away(law)
+    }
 }
 
 impl Default for Policy {

@@ -10,7 +10,7 @@ use crate::{
 
 /// A record that claims to be newer than this reader's clock by more is refused: a signer with a wild clock would
 /// otherwise outrank everything that it says later.
-pub(super) const AHEAD_MAX: Duration = Duration::from_mins(1);
+pub(crate) const AHEAD_MAX: Duration = Duration::from_mins(1);
 
 /// What the owner of a kind demands of its content before the set takes it in, for what must not outrank an honest
 /// record: `Err` says what is wrong.

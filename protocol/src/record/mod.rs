@@ -12,6 +12,7 @@ mod tests;
 #[cfg(test)]
 mod keyring_tests;
 
+pub(crate) use authority::AHEAD_MAX;
 pub use authority::{ContentRule, Likeness, Refused, lifetime_max};
 pub use digest::{BUCKETS, Header, Settled, Standing};
 pub use keyring::{CONTRADICTIONS_MAX, Keyring, LINEAGES_MAX, Learned, RULINGS_MAX};

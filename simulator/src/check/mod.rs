@@ -11,5 +11,6 @@ pub(crate) mod blame;
 pub(crate) mod attribution;
 pub(crate) mod offers;
 pub(crate) mod cut_contract;
+pub(crate) mod residence;
 pub(crate) mod converge;
 pub(crate) mod stated;

@@ -6,7 +6,7 @@ use std::num::NonZero;
 use bocage_protocol::{random::Rng, resources::Jurisdiction};
 use toml::Spanned;
 
-use super::calamity;
+use super::{calamity, moves};
 use crate::{
     chance::seed_of,
     scenario::{App, Checks, Expect, Fault, Liar, Lie, Population, Scenario, Select, Stop, What},
@@ -82,6 +82,14 @@ pub enum Load {
 /// The experiment of a seed.
 #[must_use]
 pub fn scenario(seed: u64, load: Load) -> Scenario {
+    let mut scenario = sedentary(seed, load);
+    moves::add(&mut scenario, &mut seed_of(seed).split("moves").rng());
+    scenario
+}
+
+/// The same with an app that never moves.
+#[must_use]
+pub fn sedentary(seed: u64, load: Load) -> Scenario {
     let mut scenario = ailing(seed, load);
     let stream = |name| seed_of(seed).split(name).rng();
     vary_app(&mut scenario, &mut stream("app"));
@@ -100,7 +108,7 @@ pub fn scenario(seed: u64, load: Load) -> Scenario {
     scenario
 }
 
-/// The same with a plain app, without liars and upheavals.
+/// And that with a plain app, without liars and upheavals.
 #[must_use]
 pub fn ailing(seed: u64, load: Load) -> Scenario {
     let mut scenario = breakdowns(seed, load);
@@ -336,6 +344,7 @@ fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
         | What::Rot
         | What::Drain => {}
         What::Revoke | What::Recover | What::RecoverApps | What::Fire => unreachable!("they are calamities"),
+        What::Move => unreachable!("it needs a place to go to"),
     }
     fault
 }

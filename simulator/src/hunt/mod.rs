@@ -2,6 +2,7 @@
 //! capsule.
 mod calamity;
 mod draw;
+mod moves;
 mod shrink;
 
 use std::{
@@ -28,7 +29,7 @@ use crate::{
     run_with,
     scenario::{Fault, Scenario, Sight},
 };
-pub use draw::{Load, ailing, breakdowns, scenario as drawn};
+pub use draw::{Load, ailing, breakdowns, scenario as drawn, sedentary};
 use shrink::{SHRINK_MAX, shrink};
 
 /// So many failing seeds are shrunk; of others only the first violation is told.

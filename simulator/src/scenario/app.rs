@@ -68,7 +68,50 @@ pub struct App {
     pub component_bytes: usize,
 }
 
+/// Under which laws an app is to stand.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Residence {
+    /// Where its votes may stand. Empty: wherever it is not away.
+    #[schemars(with = "Vec<String>")]
+    pub home: Vec<Jurisdiction>,
+    /// Where copies stand, and instances beside them.
+    #[schemars(with = "Vec<String>")]
+    pub away: Vec<Jurisdiction>,
+    /// The side of home that is to keep the quorum in a cut.
+    #[schemars(with = "Option<String>")]
+    pub home_cut: Option<Jurisdiction>,
+}
+
+impl Residence {
+    /// Whether copies stand there, and no votes.
+    pub(crate) fn is_away(&self, law: Jurisdiction) -> bool {
+        self.away.contains(&law) && !self.home.contains(&law)
+    }
+
+    /// Whether votes may stand there.
+    pub(crate) fn is_home(&self, law: Jurisdiction) -> bool {
+        if self.home.is_empty() { !self.is_away(law) } else { self.home.contains(&law) }
+    }
+
+    /// Whether anything of the app may stand there.
+    pub(crate) fn allows(&self, law: Jurisdiction) -> bool {
+        self.is_home(law) || self.is_away(law)
+    }
+}
+
 impl App {
+    /// Where they stand at first.
+    pub(crate) fn residence(&self) -> Residence {
+        Residence { home: self.home.clone(), away: self.away.clone(), home_cut: self.home_cut }
+    }
+
+    /// The same apps elsewhere.
+    pub(crate) fn moved(&self, to: &Residence) -> Self {
+        let Residence { home, away, home_cut } = to.clone();
+        Self { home, away, home_cut, ..self.clone() }
+    }
+
     /// What they are called, each.
     pub(crate) fn names(&self) -> impl Iterator<Item = String> {
         (1..=self.count)

@@ -70,6 +70,7 @@ impl Scenario {
         for (span, valid) in faults.chain(liars).chain(expects) {
             valid.map_err(|what| places.source.mistake(span, what, None))?;
         }
+        self.validate_moves(places)?;
         self.validate_aims(places)
     }
 
@@ -246,29 +247,44 @@ impl Scenario {
                 let help = "results are told by an app's name: give each its own";
                 return wrong("name", format!("a second app is called \"{name}\""), Some(help));
             }
-            let is_there = |law| self.population.iter().any(|group| group.jurisdiction == law);
-            if let Some(home) = app.home.iter().find(|home| !is_there(**home)) {
-                let what = format!("app \"{}\" has its home in {home}, where the population has no node", app.name);
-                return wrong("home", what, None);
-            }
-            if let Some(what) = self.lacks_operators(app) {
-                let help = "add operators or a jurisdiction to its home, or set allow_degraded";
-                return wrong("voters", what, Some(help));
-            }
-            let name = app.names().next().unwrap_or_else(|| app.name.clone());
-            if let Err(refusal) = app.release(&name, ContentHash::of(&[])).check() {
-                return wrong("", format!("nobody can deploy app \"{}\": {}", app.name, refusal.detail), None);
+            if let Some((key, what, help)) = self.cannot_place(app) {
+                return wrong(key, what, help);
             }
         }
         Ok(())
     }
 
+    /// Each app must find room wherever it is moved to.
+    fn validate_moves(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
+        for (number, fault) in self.fault.iter().enumerate() {
+            let Some(to) = &fault.get_ref().to else { continue };
+            if let Some((_, what, help)) = self.app.iter().find_map(|app| self.cannot_place(&app.moved(to))) {
+                return Err(places.wrong(&format!("fault.{number}.to"), what, help));
+            }
+        }
+        Ok(())
+    }
+
+    /// Why an app cannot stand on this population, if it cannot: by which of its keys, and what to do.
+    fn cannot_place(&self, app: &App) -> Option<(&'static str, String, Option<&'static str>)> {
+        let is_there = |law| self.population.iter().any(|group| group.jurisdiction == law);
+        if let Some(home) = app.home.iter().find(|home| !is_there(**home)) {
+            let what = format!("app \"{}\" has its home in {home}, where the population has no node", app.name);
+            return Some(("home", what, None));
+        }
+        if let Some(what) = self.lacks_operators(app) {
+            let help = "add operators or a jurisdiction to its home, or set allow_degraded";
+            return Some(("voters", what, Some(help)));
+        }
+        let name = app.names().next().unwrap_or_else(|| app.name.clone());
+        let refusal = app.release(&name, ContentHash::of(&[])).check().err()?;
+        Some(("", format!("nobody can deploy app \"{}\": {}", app.name, refusal.detail), None))
+    }
+
     /// Why a population cannot give an app the voters that it asks for, if it cannot: they are of as many operators.
     fn lacks_operators(&self, app: &App) -> Option<String> {
-        let is_home = |group: &&Population| {
-            let (home, law) = (&app.home, &group.jurisdiction);
-            if home.is_empty() { !app.away.contains(law) } else { home.contains(law) }
-        };
+        let residence = app.residence();
+        let is_home = |group: &&Population| residence.is_home(group.jurisdiction);
         let able = |group: &&Population| group.admitted && group.nodes > 0;
         let operators: u64 =
             self.population.iter().filter(is_home).filter(able).map(|group| u64::from(group.operators)).sum();

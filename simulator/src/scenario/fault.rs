@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Scenario,
+    Residence, Scenario,
     bounds::{CLOCK_MS_MAX, DELAY_MS_MAX, DURATION_S_MAX, LASTS_MS_MAX, MBIT_MAX},
 };
 use crate::geo::{self, Access};
@@ -62,6 +62,9 @@ pub struct Fault {
     /// Of recover-apps: also while a jurisdiction that they are at home in is unreachable as a whole.
     #[serde(default)]
     pub fork: bool,
+    /// Of a move: where all apps are to stand from then on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<Residence>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks so")]
@@ -122,6 +125,8 @@ pub enum What {
     RecoverApps,
     /// All tenants deploy a release that does not start on these nodes. When the fault heals they deploy one that does.
     BadRelease,
+    /// All tenants deploy a release that is to stand under other laws, those of `to`. It befalls apps: who does not fit.
+    Move,
 }
 
 /// Who is meant: all that match every key given.
@@ -172,7 +177,7 @@ impl What {
     /// Whether it is ever over. Others are done at once, and for ever.
     #[must_use]
     pub const fn heals(self) -> bool {
-        !matches!(self, Self::Replace | Self::Leave | Self::Revoke | Self::Recover | Self::RecoverApps)
+        !matches!(self, Self::Replace | Self::Leave | Self::Revoke | Self::Recover | Self::RecoverApps | Self::Move)
     }
 
     /// As a scenario says it.
@@ -202,6 +207,7 @@ impl What {
             Self::Recover => "recover",
             Self::RecoverApps => "recover-apps",
             Self::BadRelease => "bad-release",
+            Self::Move => "move",
         }
     }
 }
@@ -227,6 +233,7 @@ impl Fault {
             back_s: 0,
             times: 0,
             fork: false,
+            to: None,
         }
     }
 
@@ -315,12 +322,15 @@ impl Fault {
         }
         self.who.validate()?;
         self.from.as_ref().map_or(Ok(()), Select::validate)?;
-        let of_apps = self.what == What::RecoverApps;
+        let of_apps = matches!(self.what, What::RecoverApps | What::Move);
         if of_apps && (self.who != Select::default() || self.for_s.is_some()) {
-            return Err("recover-apps befalls all apps, at once: who and for_s do not fit".into());
+            return Err(format!("{} befalls all apps, at once: who and for_s do not fit", self.what.name()));
         }
-        if self.fork && !of_apps {
+        if self.fork && self.what != What::RecoverApps {
             return Err("fork belongs to recover-apps".into());
+        }
+        if self.to.is_some() != (self.what == What::Move) {
+            return Err("a move, and nothing else, says where to: to = { home = [\"DE\"] }".into());
         }
         if !self.what.heals() && self.for_s.is_some() {
             return Err("who leaves, or whose key is dead, is gone for ever: for_s does not fit".into());

@@ -68,7 +68,9 @@ impl Scenario {
             if self.is_a_crowd() {
                 all.push(("a crowd plans apps and founds none", keys(&["converging", "secrets", "component_bytes"])));
             }
-            if population.iter().all(|group| !app.away.contains(&group.jurisdiction)) {
+            let later = self.fault.iter().filter_map(|fault| fault.get_ref().to.as_ref()).flat_map(|to| &to.away);
+            let mut away = app.away.iter().chain(later);
+            if away.all(|law| population.iter().all(|group| group.jurisdiction != *law)) {
                 all.push((
                     "no node stands where this app is away",
                     keys(&["away", "cut_away", "stale_for_max_s", "max_staleness_s"]),

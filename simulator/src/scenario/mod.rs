@@ -22,7 +22,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
-pub use app::App;
+pub use app::{App, Residence};
 pub use bounds::SEEDS_MAX;
 pub use crowd::Parts;
 pub use experiment::{Experiment, Grid, Variant};

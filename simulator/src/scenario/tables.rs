@@ -405,6 +405,8 @@ pub struct Checks {
     pub attribution: bool,
     /// Reads away keep what their apps' policies say.
     pub cut_contract: bool,
+    /// Nothing of an app stands under a law that its tenant has not named, nor in the end under one that it has left.
+    pub residence: bool,
     /// Converging stores end up alike, with all that was acknowledged.
     pub converge: bool,
     /// What the parts of a node state of themselves holds: always, or eventually.
@@ -424,6 +426,7 @@ impl Default for Checks {
             blame: true,
             attribution: true,
             cut_contract: true,
+            residence: true,
             converge: true,
             stated: true,
             faults: true,

@@ -469,7 +469,9 @@ impl<D: Daemon> World<D> {
         let this = &self.clients[client as usize];
         let (Some(current), app) = (&this.current, this.app) else { return };
         let law = self.network.place(node).jurisdiction;
-        if current.writes || !self.scenario.check.cut_contract || !self.apps[app as usize].is_away(law) {
+        // Where a move has brought the app, or taken it from, there may be no copy to owe anything.
+        let is_away = self.apps[app as usize].residences.iter().all(|residence| residence.is_away(law));
+        if current.writes || !self.scenario.check.cut_contract || !is_away {
             return;
         }
         let (contract, link, at) = (self.apps[app as usize].contract(), self.link_home(app, node), self.at);
@@ -510,7 +512,8 @@ impl<D: Daemon> World<D> {
             return Link::Whole;
         }
         let count = u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers");
-        let is_home = |number: &u32| app.is_home(self.network.place(*number).jurisdiction);
+        let is_home =
+            |number: &u32| app.residences.iter().any(|it| it.is_home(self.network.place(*number).jurisdiction));
         let is_noticed = self.cut_began.is_some_and(|began| self.at - began >= NOTICED);
         let is_cut = is_noticed && !(0..count).filter(is_home).any(|number| self.network.linked(node, number));
         if is_cut { Link::Cut } else { Link::Changing }

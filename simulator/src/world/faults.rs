@@ -50,7 +50,7 @@ impl Fault {
     /// Whether it befalls a node now, as far as that is known: by its name in the scenario, or because it is held down.
     pub(super) fn befalls(&self, seating: &Seating, number: u32, place: &Place) -> bool {
         match self.due.spec.what {
-            What::Crowd | What::RecoverApps | What::BadRelease => false,
+            What::Crowd | What::RecoverApps | What::BadRelease | What::Move => false,
             _ => self.is_active() && (seating.names(&self.due.spec.who, number, place) || self.holds(number)),
         }
     }
@@ -130,6 +130,7 @@ impl<D: Daemon> World<D> {
         let Due { ref spec, stream, .. } = *due;
         let chosen = match spec.what {
             What::RecoverApps => return self.recover_apps(spec.fork),
+            What::Move => return spec.to.as_ref().map_or(0, |to| self.move_all(to)),
             What::Cut => return self.cut(number, spec, stream),
             What::Crowd => return self.crowd(stream),
             What::Delay => {
@@ -399,7 +400,8 @@ impl<D: Daemon> World<D> {
             | What::Leave
             | What::Revoke
             | What::Recover
-            | What::RecoverApps => {}
+            | What::RecoverApps
+            | What::Move => {}
         }
     }
 

@@ -13,7 +13,6 @@ use bocage_protocol::{
     id::{CellId, ContentHash, NodeId, OpId, SessionId},
     identity::{Keypair, Signed},
     refusal::Refusal,
-    resources::Jurisdiction,
 };
 use bytes::Bytes;
 
@@ -27,7 +26,7 @@ use crate::{
     host::{Component, Daemon, State},
     population::acquaintances,
     report::Property,
-    scenario,
+    scenario::{self, Residence},
 };
 
 /// Nodes start one after the other, so far apart.
@@ -56,6 +55,8 @@ const SECRET_AFTER: u64 = 3 * SECOND;
 pub(super) struct App {
     pub(super) name: String,
     spec: scenario::App,
+    /// Where its tenant wanted it at first, and by each move since.
+    pub(super) residences: Vec<Residence>,
     keys: Keypair,
     pub(super) component: Component,
     pub(super) cell: Option<CellId>,
@@ -120,6 +121,7 @@ impl<D: Daemon> World<D> {
         self.apps.push(App {
             name,
             spec: spec.clone(),
+            residences: vec![spec.residence()],
             keys,
             component,
             cell: None,
@@ -269,14 +271,9 @@ impl App {
         self.silent_max = self.silent_max.max(at - self.acknowledged_at.max(began));
     }
 
-    /// Whether its copies stand there, and not its quorum.
-    pub(super) fn is_away(&self, law: Jurisdiction) -> bool {
-        self.spec.away.contains(&law) && !self.spec.home.contains(&law)
-    }
-
-    /// Whether its quorum may stand there.
-    pub(super) fn is_home(&self, law: Jurisdiction) -> bool {
-        if self.spec.home.is_empty() { !self.is_away(law) } else { self.spec.home.contains(&law) }
+    /// Where its tenant wants it now.
+    pub(super) fn residence(&self) -> &Residence {
+        self.residences.last().expect("it has one from its first release on")
     }
 
     /// Whether it has a converging store.
@@ -305,6 +302,6 @@ impl App {
     }
 
     pub(super) fn release(&self) -> Release {
-        self.spec.release(&self.name, self.component.0)
+        self.spec.moved(self.residence()).release(&self.name, self.component.0)
     }
 }

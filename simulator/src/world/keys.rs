@@ -134,9 +134,14 @@ impl<D: Daemon> World<D> {
         Timestamp(crate::clock::EPOCH_MS + self.at / super::MILLI)
     }
 
-    /// Tells some node, as its operator does who sits at another one.
+    /// Tells some node, as its operator does who sits at another one; of those that can take it, if any can: he would try the next.
     fn tell(&mut self, word: KeyWord) {
-        let members = self.members();
+        let can_take_it = |node: &u32| {
+            let host = &self.hosts[*node as usize];
+            host.stalled_until <= self.at && !host.disk.fails() && !host.let_down
+        };
+        let (able, others): (Vec<u32>, Vec<u32>) = self.members().into_iter().partition(can_take_it);
+        let members = if able.is_empty() { others } else { able };
         let Some(told) = self.streams.faults.index(members.len()).map(|index| members[index]) else { return };
         self.ask(told, Waiting::Told, None, Command::Word(Box::new(word)), ASK_MAX);
     }

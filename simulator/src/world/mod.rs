@@ -23,6 +23,7 @@ mod watch;
 mod lost;
 mod recovering;
 mod releases;
+mod moves;
 mod shared;
 mod secrets;
 mod offers;

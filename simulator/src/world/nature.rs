@@ -35,7 +35,9 @@ impl<D: Daemon> World<D> {
     pub(super) fn set_clock(&mut self, node: u32, by_ms: i64) {
         let host = &mut self.hosts[node as usize];
         host.clock.jump(by_ms);
-        host.disturbed_at = host.disturbed_at.max(self.at);
+        // Others hear nothing that is dated more than a minute ahead, and versions go back only with a clock that was two ahead.
+        let unheard_ms = if (-120_000..-60_000).contains(&by_ms) { by_ms.unsigned_abs() - 60_000 } else { 0 };
+        host.disturbed_at = host.disturbed_at.max(self.at + unheard_ms * MILLI);
     }
 
     /// Clients come back sooner; those that are away do now.

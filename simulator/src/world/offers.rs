@@ -247,9 +247,11 @@ impl<D: Daemon> World<D> {
         let drained = |node: u32| {
             self.hosts[node as usize].drained_until.is_some_and(|until| until.saturating_add(STEADY_AFTER) > self.at)
         };
+        let app = self.by_cell.get(&description.cell).map(|app| &self.apps[*app as usize]);
+        let left = |node: u32| app.is_some_and(|app| self.may_move_from(app, node));
         let steady = |node: NodeId| {
             let number = self.numbers.get(&node).copied().filter(|_| self.stood.is_some());
-            number.is_some_and(|node| self.is_well(node, STEADY_AFTER) && !drained(node))
+            number.is_some_and(|node| self.is_well(node, STEADY_AFTER) && !drained(node) && !left(node))
         };
         let found = eviction.described(description, steady);
         self.checks.eviction = eviction;

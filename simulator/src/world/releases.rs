@@ -1,8 +1,8 @@
-//! Releases after the first: a bad one, which does not start on some nodes, and later a good one.
+//! Releases after the first: a bad one, which does not start on some nodes, and later a good one; or one that [moves](super::moves) its app.
 use bocage_protocol::{
     cell::{self, Outcome, TenantAction, TenantCommand},
     command::{Command, Reply},
-    id::{OpId, SessionId},
+    id::{OpId, RequestId, SessionId},
     identity::Signed,
     io::Start,
     refusal::Refusal,
@@ -29,8 +29,9 @@ impl<D: Daemon> World<D> {
         let (members, wall) = (self.members(), self.wall());
         let this = &self.apps[app as usize];
         let node = members.get((app.wrapping_mul(7).wrapping_add(tries)) as usize % members.len().max(1)).copied();
-        let (Some(cell), Some(node)) = (this.cell, node) else { return };
-        let mut release = this.release();
+        let Some(cell) = this.cell else { return };
+        let Some(node) = node else { return self.release_later(app, tries) };
+        let (mut release, moves) = (this.release(), this.residences.len());
         release.env.extend(self.lasting(What::BadRelease).next().map(|_| (BAD.to_owned(), "1".to_owned())));
         let (_, tenant) = self.population.tenant(&this.name);
         let op = OpId { session: SessionId::of(format!("release {} {}", this.name, self.at).as_bytes()), seq: 1 };
@@ -45,15 +46,30 @@ impl<D: Daemon> World<D> {
         let (hash, bytes) = (this.component.0, this.component.1.clone());
         self.host(node).content.insert(hash, bytes);
         let command = Box::new(cell::Command::Tenant { signed, receipts: Vec::new() });
-        self.ask(node, Waiting::Released { app, tries }, Some(op), Command::Submit { cell, command }, ASK_MAX);
+        self.ask(node, Waiting::Released { app, tries, moves }, Some(op), Command::Submit { cell, command }, ASK_MAX);
+        let unanswered = Beat::Unanswered { app, tries, node, request: RequestId(self.requests) };
+        self.queue.push(self.at + ASK_MAX.as_secs() * SECOND + AGAIN, WORLD, Event::Beat(unanswered));
     }
 
-    pub(super) fn released(&mut self, app: u32, tries: u32, result: &Result<Reply, Refusal>) {
-        if matches!(result, Ok(Reply::Applied(applied)) if matches!(applied.outcome, Outcome::Released(_))) {
-            return self.tally.count("releases");
+    /// The node that was asked may have died.
+    pub(super) fn release_unless_answered(&mut self, app: u32, tries: u32, node: u32, request: RequestId) {
+        if self.waiting.contains_key(&(node, request)) {
+            self.release(app, tries + 1);
         }
-        self.tally.count("releases_refused");
+    }
+
+    fn release_later(&mut self, app: u32, tries: u32) {
         self.queue.push(self.at + AGAIN, WORLD, Event::Beat(Beat::Release { app, tries: tries + 1 }));
+    }
+
+    /// `moves`: so many residences the app had when it was asked for.
+    pub(super) fn released(&mut self, app: u32, tries: u32, moves: usize, result: &Result<Reply, Refusal>) {
+        let is_taken = matches!(result, Ok(Reply::Applied(applied)) if matches!(applied.outcome, Outcome::Released(_)));
+        self.tally.count(if is_taken { "releases" } else { "releases_refused" });
+        // It may have been taken after a later one.
+        if !is_taken || moves != self.apps[app as usize].residences.len() {
+            self.release_later(app, tries);
+        }
     }
 
     /// Whether an instance cannot start on this node because its release is bad.

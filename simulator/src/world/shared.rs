@@ -109,7 +109,8 @@ impl<D: Daemon> World<D> {
             let over = if spec.what.heals() { fault.healed.unwrap_or(self.at) } else { began };
             Some((began, over + spec.back_s * SECOND + PEACE_AFTER))
         };
-        let parts = |fault: &&Fault| !matches!(fault.due.spec.what, What::Crowd | What::BadRelease | What::Drain);
+        let parts =
+            |fault: &&Fault| !matches!(fault.due.spec.what, What::Crowd | What::BadRelease | What::Drain | What::Move);
         let mut unrests: Vec<(u64, u64)> = self.faults.iter().filter(parts).filter_map(unrest).collect();
         unrests.sort_unstable_by_key(|(_, over)| Reverse(*over));
         let since =

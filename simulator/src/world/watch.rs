@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 use bocage_protocol::{
     cell::{Answer, Answered, Barrier, InstanceState, LeaseInfo, Query},
     command::{Command, DrainStage, Reply},
+    id::RequestId,
     notice::Notice,
     refusal::Refusal,
 };
@@ -15,7 +16,7 @@ use super::{
     offers::OfferChange,
 };
 use crate::{
-    check::{convergence::View, exactly_once::ExactlyOnce, strangers},
+    check::{convergence::View, exactly_once::ExactlyOnce, residence, strangers},
     host::{Daemon, State, Written},
     measure::{Level, Measures, Samples, ms, ratio},
     report::Property,
@@ -88,6 +89,10 @@ pub(super) enum Beat {
     Undrain { node: u32 },
     /// A tenant deploys again.
     Release { app: u32, tries: u32 },
+    /// He has waited long enough for an answer.
+    Unanswered { app: u32, tries: u32, node: u32, request: RequestId },
+    /// Nodes under laws that an app has left say whether they still hold anything of it.
+    Search { app: u32 },
     /// All members of an app say what they hold of its converging store.
     Compare { app: u32 },
     /// One says it again.
@@ -114,7 +119,8 @@ pub(super) enum Waiting {
     Shared { app: u32, write: i64 },
     Holders { app: u32 },
     SecretSet { app: u32 },
-    Released { app: u32, tries: u32 },
+    Released { app: u32, tries: u32, moves: usize },
+    Searched { app: u32 },
     Same { app: u32 },
     Reckoned { asked_at: u64 },
     Told,
@@ -327,6 +333,8 @@ impl<D: Daemon> World<D> {
             Beat::Secret { app } => self.secret(app),
             Beat::Undrain { node } => self.undrain(node),
             Beat::Release { app, tries } => self.release(app, tries),
+            Beat::Unanswered { app, tries, node, request } => self.release_unless_answered(app, tries, node, request),
+            Beat::Search { app } => self.search(app),
             Beat::Compare { app } => self.compare(app),
             Beat::CompareAt { app, node } => self.compare_at(app, node),
             Beat::Probe(step) => self.probe(step),
@@ -396,7 +404,8 @@ impl<D: Daemon> World<D> {
             Waiting::Shared { app, write } => self.shared(app, write, result),
             Waiting::Holders { app } => self.holders(node, app, result),
             Waiting::SecretSet { app } => self.secret_set(app, &result),
-            Waiting::Released { app, tries } => self.released(app, tries, &result),
+            Waiting::Released { app, tries, moves } => self.released(app, tries, moves, &result),
+            Waiting::Searched { app } => self.searched(node, app, &result),
             Waiting::Same { app } => self.compared(app, node, result),
             Waiting::Reckoned { asked_at } => self.reckoned(node, asked_at, result),
             Waiting::Left { app, fork, tries } => self.surveyed(node, (app, fork, tries), result),
@@ -435,6 +444,10 @@ impl<D: Daemon> World<D> {
                 self.note(Property::Eviction, Some(node), found);
             }
             if let Some(number) = self.by_cell.get(&description.cell).copied() {
+                if self.scenario.check.residence {
+                    let found = residence::described(&description, &self.apps[number as usize].residences);
+                    self.note(Property::Residence, Some(node), found);
+                }
                 let app = &mut self.apps[number as usize];
                 app.line = app.line.max(description.line);
                 app.described.insert(node, (self.at, description));
@@ -510,7 +523,7 @@ impl<D: Daemon> World<D> {
         let honest = self.honest();
         let lacking = |app: &App| {
             let (_, newest) = app.newest()?;
-            let at_home = |node: &&u32| app.is_home(self.network.place(**node).jurisdiction);
+            let at_home = |node: &&u32| app.residence().is_home(self.network.place(**node).jurisdiction);
             let wanted = honest.iter().filter(at_home).take(newest.policy.scale.min as usize).count();
             let there = newest.leases.iter().filter(serves).count();
             let what = || format!("{}: {there} of {wanted} instances serve: {}", app.name, self.explain(app));
@@ -612,6 +625,7 @@ impl<D: Daemon> World<D> {
             self.end_sharing();
         }
         self.end_secrets();
+        self.end_residence();
         self.check_lines();
         self.check_deaths();
         self.end_attribution();

@@ -3,7 +3,7 @@ use std::num::NonZero;
 
 use bocage_simulator::{
     Bug, Capsule, Property,
-    hunt::{Hunt, Hunted, Load, ailing, breakdowns, drawn, hunt},
+    hunt::{Hunt, Hunted, Load, ailing, breakdowns, drawn, hunt, sedentary},
     replay, replay_run, run,
 };
 
@@ -112,7 +112,7 @@ fn a_vote_that_was_lost_with_its_disk_may_be_taken_late() {
 #[test]
 fn what_hunts_found_among_apps_liars_and_upheavals_is_mended() {
     for seed in [152, 249, 766, 1_053, 1_124, 1_335, 1_623, 2_106] {
-        let report = run(&drawn(seed, Load::Light), seed);
+        let report = run(&sedentary(seed, Load::Light), seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }
 }
@@ -122,6 +122,29 @@ fn what_hunts_found_among_apps_liars_and_upheavals_is_mended() {
 #[test]
 fn what_hunts_found_among_calamities_is_mended() {
     for seed in [399, 3_808, 4_307, 5_744, 5_805] {
+        let report = run(&sedentary(seed, Load::Light), seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+    }
+}
+
+/// Votes stayed where a release without a home was away (16); an app could not leave a country whose only hoster was gone (384); a move waited five minutes for
+/// a learner that had lost its disk in the country that was left (91), or beyond the side that was to keep the quorum (25941); a simulated tenant whose node died never deployed again (24474);
+/// a voter that was down meanwhile knew no leader (1377).
+#[test]
+fn what_hunts_found_among_moves_is_mended() {
+    let light = [16, 91, 384, 24_474, 25_941].map(|seed| (seed, Load::Light));
+    for (seed, load) in light.into_iter().chain([(1_377, Load::Busy)]) {
+        let report = run(&drawn(seed, load), seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+        assert!(report.faults.iter().any(|fault| fault.what.name() == "move"), "seed {seed} draws others now");
+    }
+}
+
+/// A node that was shown what it had signed by a wrong clock signed one version twice (5700). The checker held it against others that they did
+/// not hear one whose clock had been 100 s ahead (9330). An operator told a revocation to a node that stood still, and to no other (10653).
+#[test]
+fn what_hunts_found_among_clocks_and_keys_is_mended() {
+    for seed in [5_700, 9_330, 10_653] {
         let report = run(&drawn(seed, Load::Light), seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }

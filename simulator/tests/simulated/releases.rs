@@ -1,5 +1,5 @@
-//! Releases that do not start: nowhere, or on some nodes only.
-use bocage_simulator::run;
+//! Releases that do not start, nowhere or on some nodes only; and those that move their apps.
+use bocage_simulator::{Scenario, run};
 
 use crate::common::shipped;
 
@@ -10,5 +10,30 @@ fn a_bad_release_takes_no_app_down_and_who_alone_cannot_start_one_is_replaced() 
         let report = run(&scenario, seed);
         assert!(report.violations.is_empty(), "seed {seed}: {}", report.to_text());
         assert!(report.counts["releases"] >= 32, "seed {seed}: {}", report.to_text());
+    }
+}
+
+/// What the hoster that is dark had counted and told nobody was lost, and stayed in France.
+#[test]
+fn apps_leave_a_country_with_all_that_they_hold() {
+    let report = run(&shipped("change-of-law"), 1);
+    assert!(report.violations.is_empty(), "{}", report.to_text());
+    assert!(report.counts["replicas_repaired"] >= 36, "{}", report.to_text());
+}
+
+#[test]
+fn a_move_says_where_to_and_there_is_room() {
+    let mesh = "name = \"a\"\nduration_s = 9\napp = [{ name = \"a\" }]\n\
+        population = [{ jurisdiction = \"FR\", operators = 3 }, { jurisdiction = \"DE\", operators = 2 }]";
+    for (keys, expected) in [
+        ("what = \"move\"", "says where to"),
+        ("what = \"crash\", to = {}", "says where to"),
+        ("what = \"move\", to = {}, for_s = 1", "who and for_s do not fit"),
+        ("what = \"move\", to = { home = [\"BE\"] }", "where the population has no node"),
+        ("what = \"move\", to = { away = [\"FR\"] }", "its home has 2"),
+        ("what = \"move\", to = { home = [\"FR\"], home_cut = \"DE\" }", "not at home"),
+    ] {
+        let error = Scenario::parse(&format!("{mesh}\nfault = [{{ at_s = 1, {keys} }}]")).unwrap_err().to_string();
+        assert!(error.contains(expected) && error.contains("fault = "), "{error}");
     }
 }

@@ -74,8 +74,13 @@ impl Replica {
         self.asked_who_leads = self.now.instant;
         let raft = &self.raw.raft;
         let (term, index, log_term) = (raft.term, raft.raft_log.last_index(), raft.raft_log.last_term());
-        let voters = self.state.iter().flat_map(State::members).filter(|it| it.votes && it.replica != self.id);
-        let peers: Vec<_> = voters.map(|member| (member.replica.0, member.node)).collect();
+        // Who was joining may be the only one of them that is left.
+        let voters = self.state.iter().flat_map(|state| {
+            let learner = state.joining().map(|(learner, _)| learner);
+            state.members().filter(move |it| it.votes || Some(it.replica) == learner)
+        });
+        let peers: Vec<_> =
+            voters.filter(|it| it.replica != self.id).map(|member| (member.replica.0, member.node)).collect();
         let (line, from, kind) = (self.line(), self.id.0, letter::REQUEST_PRE_VOTE);
         for (to, node) in peers {
             let context = Blob::from(AM_I_A_MEMBER);

@@ -248,6 +248,7 @@ impl Replica {
         Seen {
             down: Some(&self.leading.down),
             draining: Some(&self.leading.draining),
+            leader: Some(self.me),
             departs: (self.leading.departs || is_unfit || self.leading.is_draining(self.me)).then_some(self.me),
             unwilling: self.leading.unwilling.keys().copied().collect(),
             unlinked: Some(&self.leading.unlinked),

@@ -44,6 +44,8 @@ pub(super) struct Seen<'a> {
     pub(super) down: Option<&'a BTreeMap<NodeId, Down>>,
     /// Nodes that say that they drain.
     pub(super) draining: Option<&'a BTreeMap<NodeId, Draining>>,
+    /// This node.
+    pub(super) leader: Option<NodeId>,
     /// This node, if it is about to stop, drains or has a wrong clock: another should lead.
     pub(super) departs: Option<NodeId>,
     /// Voters that lately did not take the lead over.
@@ -221,13 +223,19 @@ impl Seen<'_> {
         (state.rules() >= RULES_OF_DRAIN && draining.expires > self.stamp).then_some(draining)
     }
 
-    /// Who should lead instead of a node that departs: a voter that can be reached, stays and has caught up; the one that
-    /// knows most.
+    /// Who should lead instead of a node that departs, or for whose vote a successor at home has come: a voter that can be reached, stays and has caught up;
+    /// the one that knows most.
     fn heir(&self, state: &State) -> Option<ReplicaId> {
-        let me = self.departs.filter(|_| state.rules() >= RULES_OF_DRAIN)?;
+        let is_astray = |member: &Member| member.votes && state.should_bring_home(member);
+        let relieved = state.joining().and_then(|(_, vote)| vote);
+        let moves = state.members().find(|member| Some(member.replica) == relieved && is_astray(member));
+        let moves = moves.map(|member| member.node).filter(|node| Some(*node) == self.leader);
+        let answers = |member: &Member| self.logs.get(&member.replica).is_some_and(|known| known.answers);
+        let me = self.departs.or(moves).filter(|_| state.rules() >= RULES_OF_DRAIN)?;
         let fit = |member: &&Member| {
             member.votes
                 && member.node != me
+                && (self.departs.is_some() || (answers(member) && !is_astray(member)))
                 && !self.is_down(member.node)
                 && !self.is_unlinked(member.node)
                 && self.drains(state, member.node).is_none()
@@ -590,6 +598,35 @@ mod tests {
         let running = hosts[1].renewal(&state, 1, InstanceState::Running);
         apply(&mut state, running);
         assert_eq!(mend(&state, &seen(&state)), [vote, end_lease(hosts[0].lease(&state), Evidence::Policy)]);
+    }
+
+    /// It came back a voter that knew none of the others, and listened to no leader ever after (hunts, busy seed 1377).
+    #[test]
+    fn no_vote_moves_while_a_voter_that_stays_is_not_there() {
+        let (hosts, mut state) = cell_on(RULES_MAX);
+        leave_the_first_law(&hosts, &mut state, 1);
+        let unlinked = BTreeSet::from([hosts[1].node()]);
+        assert_eq!(mend(&state, &Seen { unlinked: Some(&unlinked), ..seen(&state) }), []);
+    }
+
+    /// It took its own vote, and nobody led until the others had noticed.
+    #[test]
+    fn a_leader_under_a_law_that_a_release_has_left_hands_over_first() {
+        let (hosts, mut state) = cell_on(RULES_MAX);
+        leave_the_first_law(&hosts, &mut state, 1);
+        let known = Known { matched: 9, committed: 9, answers: true };
+        let logs: BTreeMap<_, _> = (1..=3).map(|replica| (ReplicaId(replica), known)).collect();
+        let led_by_the_first =
+            |state: &State| Seen { leader: Some(hosts[0].node()), logs: logs.clone(), ..seen(state) };
+        assert_eq!(
+            mend(&state, &led_by_the_first(&state)),
+            [seek(Seeking::Replica, Some(1))],
+            "there may be no successor"
+        );
+        let (candidate, grant) = (hosts[3].candidate(), hosts[3].grant_to(&state, Role::Learn));
+        let join = Repair::AddLearner { replaces: Some(ReplicaId(1)), evidence: Evidence::Policy, candidate, grant };
+        repair(&mut state, join);
+        assert_eq!(mend(&state, &led_by_the_first(&state)), [Step::HandOver { to: ReplicaId(2) }]);
     }
 
     #[test]

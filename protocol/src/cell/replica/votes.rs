@@ -3,7 +3,7 @@
 //! A voter that has lost its disk rejoins by itself. A lost one is replaced by a learner first. The learner is promoted once it has
 //! caught up *and* all who stay know it, for a voter does not listen to a stranger; who is lost as well need not know it, and is told
 //! when he is back (`farewell`). A learner that does not catch up in time is replaced, and one whose voter is back before it is ready is
-//! sent away.
+//! sent away; so is one that has lost its disk where the app has no place for it any more.
 use super::mend::{CAUGHT_UP_WITHIN, Known, Seen, Step};
 use crate::{
     cell::{Evidence, Member, Need, State, state::RULES_OF_DISMISSAL},
@@ -31,10 +31,17 @@ impl Votes<'_> {
         gone.map(|voter| search(Some(voter.replica))).or_else(|| self.state.wants_another_voter().then(|| search(None)))
     }
 
-    /// Once they are whole: a successor for one that stands where the policy does not want it.
+    /// Once they are whole: a successor for one that stands where the policy does not want it. First for one that is of no use where
+    /// it is, last for who leads: he can hand over by then. While a voter that stays is not there the others stay too: it would know nobody when it is back.
     pub(super) fn bring_home(&self) -> Option<Step> {
-        let astray = self.state.members().find(|member| member.votes && self.state.should_bring_home(member));
-        astray.map(|voter| search(Some(voter.replica)))
+        let voters = self.state.members().filter(|member| member.votes);
+        let (astray, staying): (Vec<_>, Vec<_>) = voters.partition(|voter| self.state.should_bring_home(voter));
+        if staying.iter().any(|voter| self.seen.is_unlinked(voter.node) || self.seen.is_down(voter.node)) {
+            return None;
+        }
+        let is_of_use = |voter: &Member| self.known(voter).answers && !self.is_wiped(voter);
+        let first = astray.into_iter().min_by_key(|voter| (is_of_use(voter), Some(voter.node) == self.seen.leader));
+        first.map(|voter| search(Some(voter.replica)))
     }
 
     /// Somebody joins, to take over a vote.
@@ -48,7 +55,9 @@ impl Votes<'_> {
         }
         let back =
             replaces.and_then(|it| self.member(it)).filter(|voter| voter.node != learner.node && self.stays(voter));
-        if back.is_some() && self.state.rules() >= RULES_OF_DISMISSAL {
+        // Who joins for no vote cannot be sent away.
+        let cannot_rejoin = replaces.is_some() && self.is_wiped(learner) && !self.has_a_place(learner);
+        if (back.is_some() || cannot_rejoin) && self.state.rules() >= RULES_OF_DISMISSAL {
             return Some(Step::EndCopy { replica, evidence: Evidence::Policy });
         }
         if goes || (!caught_up && self.state.is_joining_for_long()) {
@@ -104,9 +113,14 @@ impl Votes<'_> {
         self.seen.drains(self.state, member.node).is_some()
     }
 
-    /// A member that has lost its disk comes back on its own node, unless that drains or is at home no more.
+    /// Whether a vote could be placed on its node anew: a release may have come since.
+    fn has_a_place(&self, member: &Member) -> bool {
+        self.state.policy().is_home(member.jurisdiction) && !self.state.should_bring_home(member)
+    }
+
+    /// A member that has lost its disk comes back on its own node, unless that drains or is no place for a vote any more.
     fn rejoins(&self, member: &Member) -> Option<Step> {
-        let again = self.is_wiped(member) && !self.drains(member) && self.state.policy().is_home(member.jurisdiction);
+        let again = self.is_wiped(member) && !self.drains(member) && self.has_a_place(member);
         again.then(|| Step::Seek(Need::rejoin(member.replica, member.node)))
     }
 }

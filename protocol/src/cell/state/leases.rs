@@ -291,7 +291,7 @@ impl State {
 
     /// Whether it stands where the policy of the current release places no instance.
     pub(in crate::cell) fn is_misplaced(&self, lease: &LeaseInfo) -> bool {
-        !place::allows(&self.policy, Role::Instance, lease.jurisdiction)
+        !self.policy.allows(lease.jurisdiction)
     }
 
     /// What each instance costs an hour, by its number.

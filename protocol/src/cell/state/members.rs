@@ -335,7 +335,7 @@ impl State {
             Evidence::Drain(presence) => self.drains(presence, member.node),
             Evidence::Missed => self.may_give_up(replica),
             Evidence::Policy => {
-                let misplaced = !place::allows(&self.policy, Role::Vote, member.jurisdiction);
+                let misplaced = !place::allows(&self.policy, self.rules, Role::Vote, member.jurisdiction);
                 if misplaced || self.brings_quorum_home(member, newcomer) || grade(voters) > self.members.grade() {
                     return Ok(());
                 }
@@ -356,7 +356,7 @@ impl State {
     /// Whether a voter's place should be taken by another, though it is well: it stands where the current release has no home, or
     /// beyond the side of home that is to keep the quorum, which lacks its majority.
     pub(in crate::cell) fn should_bring_home(&self, voter: &Member) -> bool {
-        if voter.votes && !place::allows(&self.policy, Role::Vote, voter.jurisdiction) {
+        if voter.votes && !place::allows(&self.policy, self.rules, Role::Vote, voter.jurisdiction) {
             return true;
         }
         let side = self.policy.cut.home_cut.filter(|_| self.rules >= RULES_OF_CUT && !self.policy.allow_degraded);

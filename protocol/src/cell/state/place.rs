@@ -3,7 +3,7 @@
 //! The signatures themselves were checked before any of it entered the machine; here it is asked who may say what.
 use std::collections::BTreeSet;
 
-use super::{RULES_OF_CREDENTIALS, Refusal, no};
+use super::{RULES_OF_CREDENTIALS, RULES_OF_MOVES, Refusal, no};
 use crate::{
     capacity::Offer,
     cell::{Candidate, Grant, Receipt, Role, Workload},
@@ -145,7 +145,7 @@ impl Wanted<'_> {
             return wrong("at another price than its offer's");
         }
         let law = certificate.jurisdiction;
-        let lawful = if self.copy { self.policy.is_away(law) } else { allows(self.policy, self.role, law) };
+        let lawful = if self.copy { self.policy.is_away(law) } else { allows(self.policy, self.rules, self.role, law) };
         if !lawful {
             let what = if self.copy { "copy" } else { role_name(self.role) };
             let detail = format!("the policy places no {what} in {law}");
@@ -170,12 +170,11 @@ impl Place {
     }
 }
 
-/// Whether `policy` lets a replica or instance stand under that law. An empty home is any.
-pub(super) fn allows(policy: &Policy, role: Role, law: Jurisdiction) -> bool {
-    let home = policy.home.is_empty() || policy.home.contains(&law);
+/// Whether `policy` lets a replica or instance stand under that law, by these rules.
+pub(super) fn allows(policy: &Policy, rules: u32, role: Role, law: Jurisdiction) -> bool {
     match role {
-        Role::Vote | Role::Learn => home,
-        Role::Instance => home || policy.away.contains(&law),
+        Role::Vote | Role::Learn => policy.is_home(law) || (policy.home.is_empty() && rules < RULES_OF_MOVES),
+        Role::Instance => policy.allows(law),
     }
 }
 

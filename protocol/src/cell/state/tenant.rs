@@ -1,7 +1,7 @@
 //! What a tenant's signed commands do, and what instances write under their leases: the two signers whose commands are
 //! made exactly once.
 use super::{
-    Effects, RULES_OF_CONVERGING, RULES_OF_FRESH_STARTS, Refusal, State, TENANT_SKEW_MAX, found, no,
+    Effects, RULES_OF_CONVERGING, RULES_OF_FRESH_STARTS, RULES_OF_MOVES, Refusal, State, TENANT_SKEW_MAX, found, no,
     place::{self, Keeper},
     release,
 };
@@ -77,7 +77,9 @@ impl State {
             );
             return Err(no(Code::Conflict, detail));
         }
-        place::durable(&release.workload, &self.keepers(), receipts)?;
+        if self.rules < RULES_OF_MOVES || release.workload != self.releases.current().release.workload {
+            place::durable(&release.workload, &self.keepers(), receipts)?;
+        }
         Ok(self.make_current(release, None))
     }
 

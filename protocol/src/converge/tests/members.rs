@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use super::super::{Converge, FILL_MAX, Input, Message, Output};
+use super::super::{Converge, FILL_MAX, FORMER_KEPT, Input, Message, Output};
 use crate::{
     cell::{Answer, Applied, Barrier, Description, Outcome, Query, State, Write, fixture, state::RULES_OF_CONVERGING},
     codec::Blob,
@@ -117,6 +117,36 @@ impl World {
         self.give(at, Input::Over(without));
     }
 
+    /// These are the members from now on, and all know it.
+    fn members(&mut self, members: &[usize]) {
+        let lease = |at: &usize| crate::cell::LeaseInfo { node: self.nodes[*at], ..self.description.leases[0].clone() };
+        let leases = members.iter().map(lease).collect();
+        let changed = Arc::new(Description { members: Vec::new(), leases, ..(*self.description).clone() });
+        let before = std::mem::replace(&mut self.description, Arc::clone(&changed));
+        for at in 0..self.parts.len() {
+            if members.contains(&at) {
+                self.give(at, Input::Described(Arc::clone(&changed)));
+            } else if before.holders().contains_key(&self.nodes[at]) {
+                self.give(at, Input::Over(Arc::clone(&changed)));
+            }
+        }
+    }
+
+    /// One more node, which is no member.
+    fn newcomer(&mut self) -> usize {
+        let at = self.nodes.len();
+        self.nodes.push(NodeId([9; 32]));
+        self.disks.push(BTreeMap::new());
+        self.parts.push(self.opened(at, 1, &Rot::default()));
+        self.begin(at);
+        at
+    }
+
+    /// Whether anything of the stores is on its disk.
+    fn holds(&self, at: usize) -> bool {
+        self.disks[at].keys().any(|key| key.starts_with(b"converge/"))
+    }
+
     fn is_cut(&self, a: usize, b: usize) -> bool {
         self.cut.contains(&(a.min(b), a.max(b)))
     }
@@ -184,11 +214,12 @@ impl World {
     }
 
     fn pass(&mut self, time: Duration) {
-        let until = self.now.instant + time;
+        let (began, until) = (self.now, self.now.instant + time);
         loop {
             let due = self.parts.iter().enumerate().filter_map(|(at, part)| Some((part.poll_timeout()?.at, at))).min();
             let Some((instant, at)) = due.filter(|(instant, _)| *instant <= until) else { break };
             self.now.instant = instant.max(self.now.instant);
+            self.now.wall = began.wall + self.now.instant.since(began.instant);
             self.parts[at].handle_timeout(self.now);
             let mut queue = VecDeque::new();
             self.drain(at, &mut queue);
@@ -196,7 +227,7 @@ impl World {
                 self.give(at, input);
             }
         }
-        self.now = Now { instant: until, wall: self.now.wall + time };
+        self.now = Now { instant: until, wall: began.wall + time };
     }
 
     fn ask(&mut self, at: usize, op: Option<OpId>, write: Write) -> RequestId {
@@ -464,11 +495,94 @@ fn who_leaves_hands_over_what_only_it_has_and_forgets_the_rest() {
     world.cut(0, 2);
     world.add(0);
     world.leave(0);
-    assert!(!world.disks[0].is_empty(), "nobody else has it");
+    assert!(world.holds(0), "nobody else has it");
     world.heal();
     world.pass(Duration::from_secs(10));
     assert_eq!(world.counts(), [None, Some("2".to_owned()), Some("2".to_owned())]);
-    assert!(world.disks[0].is_empty());
+    assert!(!world.holds(0));
+}
+
+/// It knew nobody who held the app any more, and nobody there knew it (`change-of-law.toml`, seed 1).
+#[test]
+fn who_was_away_while_all_members_changed_twice_hands_over_to_those_of_today() {
+    let mut world = World::new();
+    world.members(&[0, 1]);
+    world.add(0);
+    world.pass(Duration::from_secs(10));
+    let last = world.newcomer();
+    (1..=last).for_each(|other| world.cut(0, other));
+    world.add(0);
+    for members in [&[1][..], &[1, 2], &[2], &[2, last], &[last]] {
+        world.members(members);
+        world.pass(Duration::from_secs(10));
+    }
+    world.restart(1, 2, &Rot::default());
+    world.heal();
+    world.pass(Duration::from_secs(10));
+    assert_eq!(world.counts(), [None, None, None, Some("2".to_owned())]);
+}
+
+/// Each is only told that it has left, and takes the other for a member still.
+#[test]
+fn of_two_that_leave_at_once_neither_counts_on_the_other() {
+    let mut world = World::new();
+    world.cut(0, 2);
+    world.cut(1, 2);
+    world.add(0);
+    world.pass(Duration::from_secs(10));
+    // Each hears it before a word of the other's has come.
+    world.cut.insert((0, 1));
+    (0..2).for_each(|at| world.give(at, Input::Over(Arc::clone(&world.description))));
+    world.cut.remove(&(0, 1));
+    world.pass(Duration::from_secs(10));
+    world.heal();
+    world.pass(Duration::from_secs(10));
+    assert_eq!(world.counts(), [None, None, Some("1".to_owned())]);
+}
+
+#[test]
+fn who_took_over_alone_does_not_count_on_who_gave_it() {
+    let mut world = World::new();
+    world.cut(0, 2);
+    world.cut(1, 2);
+    world.add(0);
+    world.pass(Duration::from_secs(10));
+    world.give(0, Input::Over(Arc::clone(&world.description)));
+    world.cut(0, 1);
+    world.give(1, Input::Over(Arc::clone(&world.description)));
+    assert_eq!((world.holds(0), world.holds(1)), (false, true));
+}
+
+/// No cell tells it a second time that it has left.
+#[test]
+fn who_stops_while_it_hands_over_goes_on_when_it_starts() {
+    let mut world = World::new();
+    world.cut(0, 1);
+    world.cut(0, 2);
+    world.add(0);
+    world.members(&[1, 2]);
+    world.restart(0, 2, &Rot::default());
+    world.heal();
+    world.pass(Duration::from_secs(10));
+    assert_eq!(world.counts(), [None, Some("1".to_owned()), Some("1".to_owned())]);
+}
+
+#[test]
+fn what_nobody_takes_over_is_deleted_when_nobody_would_any_more() {
+    let mut world = World::new();
+    world.cut(0, 1);
+    world.cut(0, 2);
+    world.add(0);
+    world.members(&[1, 2]);
+    let wall = world.now.wall;
+    world.now.wall = wall + FORMER_KEPT * 2;
+    world.give(0, Input::PeerDown(world.nodes[1]));
+    assert!(world.holds(0), "a clock that jumps deletes nothing");
+    world.now.wall = wall;
+    world.pass(FORMER_KEPT.saturating_sub(Duration::from_mins(1)));
+    assert!(world.holds(0));
+    world.pass(Duration::from_mins(2));
+    assert!(!world.holds(0));
 }
 
 /// The others remembered that it held nothing, took it for a stranger as soon as it had left again, and dropped what it brought (hunts,
@@ -507,7 +621,7 @@ fn whoever_is_no_member_is_not_heard_and_an_instance_without_a_lease_writes_noth
     let mut world = World::new();
     let stranger = NodeId([42; 32]);
     let seen = super::super::vector::Vector::default();
-    let message = Message::Have { seen, filled: true, ask: true };
+    let message = Message::Have { seen, filled: true, ask: true, former: None, left: None };
     let cell = world.cell();
     world.sent = 0;
     world.give(0, Input::Received { from: stranger, cell, message });

@@ -8,7 +8,7 @@ use crate::{
     cell::{
         Base, Carried, CellGenesis, Command, DataKey, Evidence, InstanceState, Missed, Recovered, Recovery,
         RecoveryPapers, Repair, Rewrap, Role, Secrets, SetBack, State, TenantAction, Wrapping, fixture,
-        state::RULES_MAX,
+        state::RULES_OF_FRESH_STARTS,
     },
     id::{CellId, ReplicaId},
     identity::{Lineage, Signed},
@@ -64,7 +64,8 @@ pub(super) fn cells() -> Value {
     );
     for host in &hosts {
         let replica = state.replica_of(host.node()).unwrap();
-        let command = host.support(&state, replica, RULES_MAX);
+        // Not the newest: a history by earlier rules is to come to the same states for ever.
+        let command = host.support(&state, replica, RULES_OF_FRESH_STARTS);
         apply("a voter supports the newest rules", &mut state, command);
     }
     let command = holder.serving(&state, 2, 1, Some("it traps"));

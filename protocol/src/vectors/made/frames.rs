@@ -284,7 +284,9 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
         ("Converge Have", converging(stores::have())),
         ("Converge Delta", converging(stores::delta())),
         ("Converge Anew", converging(stores::anew())),
-        ("Converge Gone", converging(converge::Message::Gone)),
+        ("Converge Gone", converging(converge::Message::Gone { heirs: None })),
+        ("Converge Have, of one who has left, with former members", converging(stores::have_with_former())),
+        ("Converge Gone, with heirs", converging(stores::gone_with_heirs())),
         (
             "Birth Candidates",
             Frame::Birth(birth::Message::Candidates {

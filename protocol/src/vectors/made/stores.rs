@@ -18,7 +18,16 @@ fn seen(numbers: &[(Slot, u64)]) -> Vector {
 }
 
 pub(super) fn have() -> Message {
-    Message::Have { seen: seen(&[(ONE, 7), (OTHER, 40)]), filled: true, ask: false }
+    Message::Have { seen: seen(&[(ONE, 7), (OTHER, 40)]), filled: true, ask: false, former: None, left: None }
+}
+
+pub(super) fn have_with_former() -> Message {
+    let former = Some([(crate::id::NodeId([3; 32]), NOW)].into());
+    Message::Have { seen: seen(&[(ONE, 7)]), filled: true, ask: false, former, left: Some(true) }
+}
+
+pub(super) fn gone_with_heirs() -> Message {
+    Message::Gone { heirs: Some([crate::id::NodeId([4; 32])].into()) }
 }
 
 pub(super) fn anew() -> Message {

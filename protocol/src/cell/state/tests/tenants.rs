@@ -93,6 +93,31 @@ fn a_release_whose_bytes_are_not_durable_is_refused() {
     assert_eq!(story.state.description().current, 1);
 }
 
+/// With one of three voters gone no release was taken, not even that by which its tenant left that voter's country (hunts, seed 384).
+#[test]
+fn other_settings_for_the_same_bytes_need_no_receipts() {
+    let with_env = |story: &Story| Release { env: vec![("A".into(), "b".into())], ..story.founding.release.clone() };
+    let mut story = Story::of(3);
+    let release = with_env(&story);
+    definite(&refusal(deploy(&mut story, &release, &[])), Code::Conflict);
+    let mut story = story.by_the_newest_rules();
+    assert_eq!(deploy(&mut story, &release, &[]), Outcome::Released(2));
+    let other = next_release(&story, b"second");
+    definite(&refusal(deploy(&mut story, &other, &[])), Code::Conflict);
+}
+
+/// Hunts, seed 16.
+#[test]
+fn a_vote_leaves_a_law_that_becomes_away_though_home_is_anywhere() {
+    let mut story = Story::of(3).by_the_newest_rules();
+    let voter = story.state.members().next().unwrap().clone();
+    assert!(!story.state.should_bring_home(&voter));
+    let mut release = story.founding.release.clone();
+    (release.policy.home, release.policy.away) = (Vec::new(), vec![voter.jurisdiction]);
+    assert_eq!(deploy(&mut story, &release, &[]), Outcome::Released(2));
+    assert!(story.state.should_bring_home(&voter));
+}
+
 #[test]
 fn a_release_changes_neither_the_apps_name_nor_who_may_recover_it() {
     let mut story = Story::of(3);
