@@ -62,7 +62,7 @@ fn an_app_moves_with_its_home_and_its_tenant_is_told_what_stays() {
     let demo = Demo::start("moves");
     let node = control(&demo.nodes()[0]);
     let wasm = root().join("examples/fixtures/exerciser/exerciser.wasm");
-    demo.person.has("exerciser/exerciser.wasm", fs::read(wasm).unwrap());
+    demo.person.has("exerciser/exerciser.wasm", fs::read(wasm).expect("the fixture is in the repository"));
     let deploys_to = |home: &str| {
         let said = demo.deploys(&MANIFEST.replace(r#"["FR", "DE", "BE"]"#, home));
         assert_eq!(said.code, 0, "{}", said.err);
@@ -71,8 +71,10 @@ fn an_app_moves_with_its_home_and_its_tenant_is_told_what_stays() {
     // The law of each replica, and whether it is to move.
     let replicas = || {
         let status = demo.person.asks(&["status", "exerciser", "--node", node]);
-        let replicas = status["cells"][0]["replicas"].as_array().unwrap().iter();
-        let shown = |it: &serde_json::Value| format!("{} {}", it["jurisdiction"].as_str().unwrap(), it["misplaced"]);
+        let replicas = status["cells"][0]["replicas"].as_array().expect("a cell lists its replicas").iter();
+        let shown = |it: &serde_json::Value| {
+            format!("{} {}", it["jurisdiction"].as_str().expect("a law is text"), it["misplaced"])
+        };
         let mut replicas: Vec<String> = replicas.map(shown).collect();
         replicas.sort();
         replicas

@@ -10,6 +10,7 @@ pub mod agenda;
 pub mod random;
 pub mod prefetch;
 mod flat;
+mod kept;
 pub mod interned;
 pub mod id;
 pub mod codec;

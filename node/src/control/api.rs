@@ -442,8 +442,7 @@ impl AppStatus {
                     role: if member.votes { "voter" } else { "learner" }.to_owned(),
                     applied: progress(member.replica),
                     why: member.why.clone(),
-                    misplaced: !policy.allows(member.jurisdiction)
-                        || (member.votes && !policy.is_home(member.jurisdiction)),
+                    misplaced: member.is_misplaced(policy),
                 })
                 .collect(),
         };

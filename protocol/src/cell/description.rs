@@ -178,6 +178,14 @@ pub struct LeaseInfo {
     pub served: Option<Served>,
 }
 
+impl Member {
+    /// Whether `policy` has no place for it under its law: a vote stands at home, a copy also away.
+    #[must_use]
+    pub fn is_misplaced(&self, policy: &Policy) -> bool {
+        if self.votes { !policy.is_home(self.jurisdiction) } else { !policy.allows(self.jurisdiction) }
+    }
+}
+
 impl Description {
     /// The nodes that vote.
     pub fn voters(&self) -> impl Iterator<Item = NodeId> {

@@ -9,6 +9,7 @@ use crate::{
     cell::State,
     codec::{self, Blob},
     id::{CellId, NodeId, ReplicaId},
+    kept::{self, key_of},
     time::Timestamp,
 };
 
@@ -36,12 +37,7 @@ struct Remembered {
 impl Former {
     /// As it was kept.
     pub(super) fn open(keyed: &BTreeMap<Blob, Blob>) -> Self {
-        let kept = keyed.range(Blob::from(PREFIX)..).take_while(|(key, _)| key.starts_with(PREFIX));
-        let read = |(key, value): (&Blob, &Blob)| {
-            let cell = key.strip_prefix(PREFIX)?.try_into().ok()?;
-            Some((CellId(cell), codec::decode("a cell that was left", value).ok()?))
-        };
-        Self { cells: kept.filter_map(read).collect() }
+        Self { cells: kept::by_cell(keyed, PREFIX) }
     }
 
     /// A replica here has left; `state` is the last that it knew. What to keep, and what to forget.
@@ -55,13 +51,13 @@ impl Former {
         let mut left: Vec<_> = state.left().chain(members).filter(|it| *it != own).collect();
         left.push(own);
         let remembered = Remembered { line: state.line(), left, at };
-        let kept = (key_of(state.cell()), Some(codec::encode(&remembered)));
+        let kept = (key_of(PREFIX, state.cell()), Some(codec::encode(&remembered)));
         self.cells.insert(state.cell(), remembered);
         let surplus = self.cells.len() > CELLS_MAX;
         let oldest = self.cells.iter().filter(|_| surplus).min_by_key(|(_, it)| it.at).map(|(cell, _)| *cell);
         let forgotten = oldest.map(|cell| {
             self.cells.remove(&cell);
-            (key_of(cell), None)
+            (key_of(PREFIX, cell), None)
         });
         std::iter::once(kept).chain(forgotten).collect()
     }
@@ -70,10 +66,6 @@ impl Former {
     pub(super) fn has_left(&self, cell: CellId, line: u64, replica: ReplicaId, node: NodeId) -> bool {
         self.cells.get(&cell).is_some_and(|it| it.line == line && it.left.contains(&(replica, node)))
     }
-}
-
-fn key_of(cell: CellId) -> Blob {
-    [PREFIX, &cell.0].concat().into()
 }
 
 #[cfg(test)]
@@ -168,7 +160,7 @@ mod tests {
         let cells = (0..CELLS_MAX as u64).map(|n| (CellId::of(&n.to_be_bytes()), remembered(n + 5)));
         let mut former = Former { cells: cells.collect() };
         let kept = former.leave(&state, own, Timestamp(9_999));
-        assert_eq!(kept[1], (key_of(CellId::of(&0_u64.to_be_bytes())), None));
+        assert_eq!(kept[1], (key_of(PREFIX, CellId::of(&0_u64.to_be_bytes())), None));
         assert_eq!((kept.len(), former.cells.len()), (2, CELLS_MAX));
     }
 }

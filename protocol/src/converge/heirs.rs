@@ -7,6 +7,7 @@ use minicbor::{Decode, Encode};
 use crate::{
     codec::{self, Blob},
     id::{CellId, NodeId},
+    kept::{self, key_of},
     store::StoreOp,
     time::Timestamp,
 };
@@ -31,12 +32,7 @@ struct KeptHeirs {
 impl Heirs {
     /// As it was kept.
     pub(super) fn open(keyed: &BTreeMap<Blob, Blob>) -> Self {
-        let kept = keyed.range(Blob::from(PREFIX)..).take_while(|(key, _)| key.starts_with(PREFIX));
-        let read = |(key, value): (&Blob, &Blob)| {
-            let cell = key.strip_prefix(PREFIX)?.try_into().ok()?;
-            Some((CellId(cell), codec::decode("kept heirs", value).ok()?))
-        };
-        Self(kept.filter_map(read).collect())
+        Self(kept::by_cell(keyed, PREFIX))
     }
 
     pub(super) fn of(&self, cell: CellId) -> Option<BTreeSet<NodeId>> {
@@ -49,7 +45,7 @@ impl Heirs {
             return self.forget(cell).into_iter().collect();
         }
         let kept = KeptHeirs { nodes, at };
-        let put = StoreOp::Put { key: key_of(cell), value: codec::encode(&kept) };
+        let put = StoreOp::Put { key: key_of(PREFIX, cell), value: codec::encode(&kept) };
         self.0.insert(cell, kept);
         let is_full = self.0.len() > APPS_MAX;
         let oldest = is_full.then(|| self.0.iter().min_by_key(|(_, kept)| kept.at).map(|(cell, _)| *cell)).flatten();
@@ -57,10 +53,6 @@ impl Heirs {
     }
 
     fn forget(&mut self, cell: CellId) -> Option<StoreOp> {
-        self.0.remove(&cell).map(|_| StoreOp::Delete { key: key_of(cell) })
+        self.0.remove(&cell).map(|_| StoreOp::Delete { key: key_of(PREFIX, cell) })
     }
-}
-
-fn key_of(cell: CellId) -> Blob {
-    [PREFIX, &cell.0].concat().into()
 }

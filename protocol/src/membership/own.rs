@@ -321,7 +321,10 @@ mod tests {
     #[test]
     fn what_it_signed_by_a_wrong_clock_makes_it_sign_no_version_twice() {
         let wrong = open(&BTreeMap::new(), at(0, HOUR));
-        let offer = Draft { kind: Kind::OFFER, ..wrong.own.drafts.iter().next().unwrap().1.draft.clone() };
+        let offer = Draft {
+            kind: Kind::OFFER,
+            ..wrong.own.drafts.iter().next().expect("it stands by its presence").1.draft.clone()
+        };
         let body = offer.body(at(0, HOUR).wall.0, at(0, HOUR).wall);
         let shown = Known::of(Record { signed: wrong.identity.seal(&body), certificate: None }, body);
         let now = at(9_000, Duration::ZERO);

@@ -6,6 +6,7 @@ use super::Output;
 use crate::{
     codec::{self, Blob},
     id::CellId,
+    kept::{self, key_of},
     machine::Outbox,
     time::Timestamp,
 };
@@ -21,12 +22,7 @@ pub(super) struct Claimed {
 impl Claimed {
     /// As it was kept.
     pub(super) fn open(keyed: &BTreeMap<Blob, Blob>) -> Self {
-        let kept = keyed.range(Blob::from(PREFIX)..).take_while(|(key, _)| key.starts_with(PREFIX));
-        let read = |(key, value): (&Blob, &Blob)| {
-            let cell = key.strip_prefix(PREFIX)?.try_into().ok()?;
-            Some((CellId(cell), codec::decode("domains that an app claims", value).ok()?))
-        };
-        Self { by_cell: kept.filter_map(read).collect() }
+        Self { by_cell: kept::by_cell(keyed, PREFIX) }
     }
 
     pub(super) fn since(&self, cell: CellId, domain: &str) -> Option<Timestamp> {
@@ -46,17 +42,13 @@ impl Claimed {
         if claims.is_empty() {
             return self.forget(outbox, cell);
         }
-        outbox.push(Output::Keep { key: key_of(cell), value: Some(codec::encode(claims)) });
+        outbox.push(Output::Keep { key: key_of(PREFIX, cell), value: Some(codec::encode(claims)) });
     }
 
     /// The replica here is gone.
     pub(super) fn forget(&mut self, outbox: &mut Outbox<Output>, cell: CellId) {
         if self.by_cell.remove(&cell).is_some() {
-            outbox.push(Output::Keep { key: key_of(cell), value: None });
+            outbox.push(Output::Keep { key: key_of(PREFIX, cell), value: None });
         }
     }
-}
-
-fn key_of(cell: CellId) -> Blob {
-    [PREFIX, &cell.0].concat().into()
 }

@@ -58,7 +58,7 @@ mod tests {
 
     /// With a vote each in FR, DE and BE.
     fn cell() -> Description {
-        State::found(&fixture::genesis(&fixture::hosts(3))).unwrap().description()
+        State::found(&fixture::genesis(&fixture::hosts(3))).expect("three hosts found it").description()
     }
 
     fn residence(home: &[&str], away: &[&str]) -> Residence {

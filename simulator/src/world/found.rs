@@ -176,7 +176,7 @@ impl<D: Daemon> World<D> {
         }
         this.asked += 1;
         let wall = self.hosts[sponsor as usize].clock.now(at).wall;
-        let release = this.release();
+        let release = this.release(this.residence());
         let (_, tenant) = self.population.tenant(&this.name);
         let session = SessionId::of(format!("deploy {} {}", this.name, this.asked).as_bytes());
         let tenant_id = tenant.open().expect("made by this world").tenant();
@@ -301,7 +301,7 @@ impl App {
         }
     }
 
-    pub(super) fn release(&self) -> Release {
-        self.spec.moved(self.residence()).release(&self.name, self.component.0)
+    pub(super) fn release(&self, residence: &Residence) -> Release {
+        self.spec.moved(residence).release(&self.name, self.component.0)
     }
 }

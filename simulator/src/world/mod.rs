@@ -233,6 +233,8 @@ pub enum Bug {
     BlindEye,
     /// A read away is told to be as new as new, however old it may be.
     AgelessRead,
+    /// A release that is to move an app says what its first one said.
+    ForgottenMove,
     /// Frames are encoded as the newest version has them, whatever their link agreed on.
     ForgottenVersion,
     /// In the protocol itself, of all nodes.

@@ -1,4 +1,4 @@
-//! Tenants move their apps under other laws; in the end all stands there, and nothing is left behind.
+//! Tenants move their apps under other laws; in the end all stands there, and no replica or instance is left behind.
 use std::collections::BTreeSet;
 
 use bocage_protocol::{
@@ -55,7 +55,8 @@ impl<D: Daemon> World<D> {
         let operators = |picks: &dyn Fn(Jurisdiction) -> bool| {
             let nodes = honest.iter().map(|node| self.network.place(*node));
             let able = nodes.filter(|place| {
-                self.population.seating.operators[place.operator as usize].1 && picks(place.jurisdiction)
+                let (_, is_admitted) = self.population.seating.operators[place.operator as usize];
+                is_admitted && picks(place.jurisdiction)
             });
             able.map(|place| place.operator).collect::<BTreeSet<_>>().len()
         };

@@ -8,7 +8,7 @@ use bocage_protocol::{
     refusal::Refusal,
 };
 
-use super::{Beat, Event, SECOND, WORLD, Waiting, World, watch::ASK_MAX};
+use super::{Beat, Bug, Event, SECOND, WORLD, Waiting, World, watch::ASK_MAX};
 use crate::{host::Daemon, scenario::What};
 
 /// What a bad release has in its environment.
@@ -31,7 +31,8 @@ impl<D: Daemon> World<D> {
         let node = members.get((app.wrapping_mul(7).wrapping_add(tries)) as usize % members.len().max(1)).copied();
         let Some(cell) = this.cell else { return };
         let Some(node) = node else { return self.release_later(app, tries) };
-        let (mut release, moves) = (this.release(), this.residences.len());
+        let residence = if self.bug == Some(Bug::ForgottenMove) { &this.residences[0] } else { this.residence() };
+        let (mut release, moves) = (this.release(residence), this.residences.len());
         release.env.extend(self.lasting(What::BadRelease).next().map(|_| (BAD.to_owned(), "1".to_owned())));
         let (_, tenant) = self.population.tenant(&this.name);
         let op = OpId { session: SessionId::of(format!("release {} {}", this.name, self.at).as_bytes()), seq: 1 };

@@ -1,5 +1,6 @@
 //! Releases that do not start, nowhere or on some nodes only; and those that move their apps.
-use bocage_simulator::{Scenario, run};
+use bocage_protocol::node::Node;
+use bocage_simulator::{Bug, Options, Property, Scenario, run, run_with};
 
 use crate::common::shipped;
 
@@ -19,6 +20,14 @@ fn apps_leave_a_country_with_all_that_they_hold() {
     let report = run(&shipped("change-of-law"), 1);
     assert!(report.violations.is_empty(), "{}", report.to_text());
     assert!(report.counts["replicas_repaired"] >= 36, "{}", report.to_text());
+}
+
+#[test]
+fn an_app_that_stays_where_it_was_to_leave_is_found() {
+    let planted = Options { bug: Some(Bug::ForgottenMove), ..Options::default() };
+    let (report, _) = run_with::<Node>(&shipped("change-of-law"), 1, &planted);
+    let found = report.violations.iter().filter(|violation| violation.property == Property::Residence);
+    assert_eq!(found.count(), 12, "{}", report.to_text());
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn other_settings_for_the_same_bytes_need_no_receipts() {
 #[test]
 fn a_vote_leaves_a_law_that_becomes_away_though_home_is_anywhere() {
     let mut story = Story::of(3).by_the_newest_rules();
-    let voter = story.state.members().next().unwrap().clone();
+    let voter = story.state.members().next().expect("it has three").clone();
     assert!(!story.state.should_bring_home(&voter));
     let mut release = story.founding.release.clone();
     (release.policy.home, release.policy.away) = (Vec::new(), vec![voter.jurisdiction]);

@@ -1,0 +1,22 @@
+//! What a part keeps of each cell in the store's keyed state: one value, under the part's prefix and the cell's id.
+use std::collections::BTreeMap;
+
+use minicbor::Decode;
+
+use crate::{
+    codec::{self, Blob},
+    id::CellId,
+};
+
+pub(crate) fn key_of(prefix: &[u8], cell: CellId) -> Blob {
+    [prefix, &cell.0].concat().into()
+}
+
+/// All that a disk holds under a prefix; what cannot be read is left out.
+pub(crate) fn by_cell<T: for<'b> Decode<'b, ()>>(keyed: &BTreeMap<Blob, Blob>, prefix: &[u8]) -> BTreeMap<CellId, T> {
+    let kept = keyed.range(Blob::from(prefix)..).map_while(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
+    let read = |(cell, value): (&[u8], &Blob)| {
+        Some((CellId(cell.try_into().ok()?), codec::decode("what was kept of a cell", value).ok()?))
+    };
+    kept.filter_map(read).collect()
+}
