@@ -43,6 +43,6 @@ fn a_move_says_where_to_and_there_is_room() {
         ("what = \"move\", to = { home = [\"FR\"], home_cut = \"DE\" }", "not at home"),
     ] {
         let error = Scenario::parse(&format!("{mesh}\nfault = [{{ at_s = 1, {keys} }}]")).unwrap_err().to_string();
-        assert!(error.contains(expected) && error.contains("fault = "), "{error}");
+        assert!(error.contains(expected) && error.starts_with("line 5,"), "{error}");
     }
 }
