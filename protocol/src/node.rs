@@ -462,6 +462,8 @@ impl Node {
             membership::Output::Certified(identity) => {
                 self.identity = (*identity).clone();
                 self.hand(HandOver::Reach(reach::Input::Certificate(*identity)));
+                self.hand(HandOver::Market(capacity::Input::Recertified));
+                self.hand(HandOver::Router(route::Input::Recertified));
             }
             membership::Output::Recertify { expires } => self.outbox.push(Output::Recertify { expires }),
             membership::Output::Keys(keyring) => self.on_keys(&keyring),

@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     Membership, Timer,
+    alarms::Alarms,
     draw::Lot,
     io::{Draft, Presence},
     tally::{REFUTED_AFTER, RESERVES},
@@ -108,6 +109,7 @@ pub(super) struct Watches {
     /// When those who are missing are looked at next.
     next_look: Option<Instant>,
     looks: u64,
+    alarms: Alarms,
     /// When a peer last said anything.
     pub(super) spoken_to: Instant,
     redraw_set: bool,
@@ -226,13 +228,13 @@ impl Membership {
     }
 
     /// One voice says that a node is down. Who watches it too, or is among the reserves, gives it no more time than to answer now.
-    /// The voice may lie: nobody is down for whom there merely was no time yet to make a link.
+    /// The voice may lie: nobody is down for whom there merely was no time yet to make a link, and not every voice is heeded (`alarms`).
     pub(super) fn step_in(&mut self, now: Now, accused: &Verdict) {
         let about = accused.about;
         let is_home = self.set.find(Tier::Home, Kind::PRESENCE, Subject(about.0)).is_some();
         let is_of_this_life = self.present.get(&about) == Some(&accused.incarnation);
         let Some(of) = self.set.certificate(&about).map(|it| it.operator) else { return };
-        if !is_home || !is_of_this_life {
+        if !is_home || !is_of_this_life || !self.watch.alarms.heeds(now.instant, accused.observer) {
             return;
         }
         if !self.watch.watched.contains_key(&about) {
@@ -252,6 +254,7 @@ impl Membership {
             watched.missing = Some(Missing::pinged_since(since));
             self.look_by(now.instant + self.config.probe / OPEN_IN_PROBE);
         }
+        self.watch.alarms.raised(now.instant, about, accused.observer);
         self.send(about, Message::Ping(self.watch.looks));
         self.ask_others_to_probe(about);
     }
@@ -339,6 +342,7 @@ impl Membership {
 
     /// A watched node answered, here or to another.
     pub(super) fn answered(&mut self, now: Now, node: NodeId) {
+        self.watch.alarms.answered(now.instant, node);
         let there = self.hears(node);
         let Some(watched) = self.watch.watched.get_mut(&node) else { return };
         watched.answered = now.instant;

@@ -94,6 +94,12 @@ impl Own {
         self.sayable().map(|(_, standing)| standing.due).min()
     }
 
+    fn all_due(&mut self, now: Instant) {
+        for standing in self.drafts.values_mut() {
+            (standing.due, standing.along) = (now, now);
+        }
+    }
+
     /// What this node may sign as things are.
     fn sayable(&self) -> impl Iterator<Item = (&Slot, &Standing)> {
         self.drafts.iter().filter(|((kind, ..), _)| !self.outside || *kind == Kind::OPERATOR)
@@ -182,9 +188,15 @@ impl Membership {
         for record in &taken {
             self.verdict_expired(now, record);
         }
-        for standing in self.own.drafts.values_mut() {
-            (standing.due, standing.along) = (now.instant, now.instant);
+        self.own.all_due(now.instant);
+    }
+
+    /// This node's clock was found to be off, or right again. What it signed while that was behind has ended for everybody else.
+    pub(super) fn on_clock(&mut self, now: Now, off: bool) {
+        if std::mem::replace(&mut self.own.clock_off, off) && !off {
+            self.own.all_due(now.instant);
         }
+        self.renew(now);
     }
 
     /// Signs what is due, and what will be soon: together they travel in the same messages.
@@ -335,6 +347,15 @@ mod tests {
             membership.publish_presence(now);
             assert_eq!(version(&membership), first + later);
         }
+    }
+
+    /// It waited for its next renewal, and counted as down until then (hunts, seed 31223).
+    #[test]
+    fn a_node_whose_clock_was_an_hour_behind_speaks_once_it_is_right() {
+        let mut membership = open(&BTreeMap::new(), at(0, Duration::ZERO));
+        membership.handle_input(at(1_000, Duration::ZERO), Input::ClockOff(true));
+        membership.handle_input(at(9_000, HOUR), Input::ClockOff(false));
+        assert_eq!(version(&membership), at(9_000, HOUR).wall.0);
     }
 
     #[test]

@@ -497,7 +497,7 @@ impl<D: Daemon> World<D> {
         self.note(Property::CutContract, Some(node), found.map_err(|what| format!("app {name}: {what}")));
     }
 
-    /// Whether a node and a majority of an app's voters have been well for a while, which nobody is beside any cut or loss; or whether it
+    /// Whether a node and a majority of an app's voters, with their disks, have been well for a while, which nobody is beside any cut or loss; or whether it
     /// reaches nobody of the app's home.
     fn link_home(&self, app: u32, node: u32) -> Link {
         let app = &self.apps[app as usize];
@@ -505,9 +505,11 @@ impl<D: Daemon> World<D> {
             let host = &self.hosts[node as usize];
             self.is_well(node, WELL_AFTER) && !host.disk.fails() && !host.let_down
         };
-        let voters = app.newest().into_iter().flat_map(|(_, newest)| newest.voters());
-        let (well, ill): (Vec<_>, Vec<_>) =
-            voters.partition(|voter| self.numbers.get(voter).is_some_and(|it| is_well(*it)));
+        let voters = app.newest().into_iter().flat_map(|(_, newest)| &newest.members).filter(|member| member.votes);
+        let (well, ill): (Vec<_>, Vec<_>) = voters.partition(|voter| {
+            self.numbers.get(&voter.node).is_some_and(|it| is_well(*it))
+                && !app.cell.is_some_and(|cell| self.checks.eviction.is_forfeit(cell, voter.replica))
+        });
         if well.len() > ill.len() && is_well(node) {
             return Link::Whole;
         }
