@@ -439,6 +439,7 @@ impl Node {
                 let by = if observed { Wanter::Observation } else { Wanter::Membership };
                 self.hand(HandOver::Reach(reach::Input::Want { by, peer, addresses, wanted }));
             }
+            membership::Output::Lives(peer) => self.hand(HandOver::Reach(reach::Input::Lives(peer))),
             membership::Output::Learned(record) => self.on_learned(record),
             membership::Output::Expired(record) => {
                 self.hand(HandOver::Market(capacity::Input::Expired(record.clone())));

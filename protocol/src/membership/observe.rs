@@ -9,7 +9,7 @@ use super::{
     Membership, Timer,
     alarms::Alarms,
     draw::Lot,
-    io::{Draft, Presence},
+    io::{Draft, Output, Presence},
     tally::{REFUTED_AFTER, RESERVES},
     verdict::{Liveness, Verdict},
     wants::Reason,
@@ -351,6 +351,9 @@ impl Membership {
         watched.missing = missing.filter(|_| !there).map(|_| Missing::since(now.instant));
         if watched.said != Liveness::Alive {
             self.say(now, node, Liveness::Alive);
+            if !self.links.contains_key(&node) {
+                self.outbox.push(Output::Lives(node));
+            }
         }
         self.stand_down(node);
     }

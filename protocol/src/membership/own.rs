@@ -353,8 +353,10 @@ mod tests {
     #[test]
     fn a_node_whose_clock_was_an_hour_behind_speaks_once_it_is_right() {
         let mut membership = open(&BTreeMap::new(), at(0, Duration::ZERO));
-        membership.handle_input(at(1_000, Duration::ZERO), Input::ClockOff(true));
-        membership.handle_input(at(9_000, HOUR), Input::ClockOff(false));
+        for (now, off) in [(at(1_000, Duration::ZERO), true), (at(9_000, HOUR), false)] {
+            kept(&mut membership);
+            membership.handle_input(now, Input::ClockOff(off));
+        }
         assert_eq!(version(&membership), at(9_000, HOUR).wall.0);
     }
 

@@ -392,11 +392,12 @@ impl Router {
     fn resolve(&mut self, now: Now, context: Context, host: &str) {
         let host = self.names.certifying(host);
         let request = context.request;
-        let served = self
-            .apps
-            .values()
-            .any(|known| known.served.as_ref().is_some_and(|r| r.hosts.iter().any(|it| **it == *host)));
-        if served {
+        let serves = |known: &Known| known.served.as_ref().is_some_and(|r| r.hosts.iter().any(|it| **it == *host));
+        if let Some((cell, known)) = self.apps.iter().find(|(_, known)| serves(known)) {
+            // An edge asks for what it has when no instance answers. While a voter is being asked, the next one is anyway.
+            if known.asked == 0 && known.subscribed_at.is_some_and(|at| now.instant.since(at) >= SUBSCRIBE_AGAIN) {
+                self.subscribe(now, *cell);
+            }
             return self.outbox.push(Output::Resolved { request, result: Ok(()) });
         }
         if self.waiting.len() >= WAITING_MAX {

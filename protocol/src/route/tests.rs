@@ -225,6 +225,17 @@ fn a_voter_without_news_is_believed_though_it_applied_less() {
     assert_eq!(asked_again(&mut router, 301_200), 1, "what differs is old: another voter may know better");
 }
 
+/// One lost update left an edge without an instance until its subscription was renewed, for minutes (hunts, seed 16202).
+#[test]
+fn an_edge_that_asks_for_what_it_has_makes_its_router_ask_a_voter_once_a_second_at_most() {
+    let (cell, voter) = (CellId::of(b"cell"), Keypair::from_secret(&[3; 32]));
+    let mut router = router();
+    step(&mut router, at(0), Input::Locate(cell));
+    step(&mut router, at(0), Input::Learned(binding(cell, &voter)));
+    served(&mut router, cell, &voter, &["app"]).expect("its voter has answered");
+    assert_eq!([500, 1_000, 1_500].map(|ms| subscriptions(&step(&mut router, at(ms), asks("app")))), [0, 1, 0]);
+}
+
 #[test]
 fn a_count_that_nobody_stands_by_any_more_outranks_no_other() {
     let (cell, voter) = (CellId::of(b"cell"), Keypair::from_secret(&[3; 32]));
