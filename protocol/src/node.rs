@@ -423,6 +423,7 @@ impl Node {
                 self.hand(HandOver::Membership(membership::Input::ClockOff(off)));
                 self.hand(HandOver::Cells(cells::Input::ClockOff(off)));
             }
+            reach::Output::ClockSet => self.say_anew(),
             reach::Output::Doubled(addresses) => {
                 self.hand(HandOver::Membership(membership::Input::Doubled(addresses)));
             }
@@ -463,8 +464,7 @@ impl Node {
             membership::Output::Certified(identity) => {
                 self.identity = (*identity).clone();
                 self.hand(HandOver::Reach(reach::Input::Certificate(*identity)));
-                self.hand(HandOver::Market(capacity::Input::Recertified));
-                self.hand(HandOver::Router(route::Input::Recertified));
+                self.say_anew();
             }
             membership::Output::Recertify { expires } => self.outbox.push(Output::Recertify { expires }),
             membership::Output::Keys(keyring) => self.on_keys(&keyring),
@@ -480,6 +480,12 @@ impl Node {
         self.hand(HandOver::Host(HostInput::Keys(keyring.clone())));
         self.hand(HandOver::Cells(cells::Input::Keys(keyring.clone())));
         self.outbox.push(Output::Keys(keyring.clone()));
+    }
+
+    /// What this node has said under another certificate, or by another clock, may count no more.
+    fn say_anew(&mut self) {
+        self.hand(HandOver::Market(capacity::Input::SayAnew));
+        self.hand(HandOver::Router(route::Input::SayAnew));
     }
 
     fn on_learned(&mut self, record: Shared) {

@@ -95,8 +95,8 @@ pub enum Input {
     DominanceCap(Option<u32>),
     /// What is known of keys changed.
     Keys(Arc<Keyring>),
-    /// This node has a new certificate: what it said under the one before may count no more.
-    Recertified,
+    /// What this node has said may count no more: it has a new certificate, or its clock was set.
+    SayAnew,
 }
 
 /// Output of the market.
@@ -534,7 +534,7 @@ impl Machine for Market {
             }
             Input::DominanceCap(permille) => self.inventory.cap_dominance(permille),
             Input::Keys(keyring) => self.inventory.heed(keyring),
-            Input::Recertified => self.say_all_anew(now),
+            Input::SayAnew => self.say_all_anew(now),
         }
     }
 

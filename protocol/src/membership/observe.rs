@@ -233,8 +233,9 @@ impl Membership {
         let about = accused.about;
         let is_home = self.set.find(Tier::Home, Kind::PRESENCE, Subject(about.0)).is_some();
         let is_of_this_life = self.present.get(&about) == Some(&accused.incarnation);
-        let Some(of) = self.set.certificate(&about).map(|it| it.operator) else { return };
-        if !is_home || !is_of_this_life || !self.watch.alarms.heeds(now.instant, accused.observer) {
+        let operator_of = |node| self.set.certificate(&node).map(|it| it.operator);
+        let Some((of, by)) = operator_of(about).zip(operator_of(accused.observer)) else { return };
+        if !is_home || !is_of_this_life || !self.watch.alarms.heeds(now.instant, by) {
             return;
         }
         if !self.watch.watched.contains_key(&about) {
@@ -254,7 +255,7 @@ impl Membership {
             watched.missing = Some(Missing::pinged_since(since));
             self.look_by(now.instant + self.config.probe / OPEN_IN_PROBE);
         }
-        self.watch.alarms.raised(now.instant, about, accused.observer);
+        self.watch.alarms.raised(now.instant, about, by);
         self.send(about, Message::Ping(self.watch.looks));
         self.ask_others_to_probe(about);
     }
@@ -336,13 +337,13 @@ impl Membership {
                 self.send(node, Message::Probed(from));
             }
         }
+        self.watch.alarms.answered(now.instant, from);
         self.answered(now, from);
         self.mind_followed(now, from);
     }
 
     /// A watched node answered, here or to another.
     pub(super) fn answered(&mut self, now: Now, node: NodeId) {
-        self.watch.alarms.answered(now.instant, node);
         let there = self.hears(node);
         let Some(watched) = self.watch.watched.get_mut(&node) else { return };
         watched.answered = now.instant;

@@ -191,9 +191,13 @@ impl Membership {
         self.own.all_due(now.instant);
     }
 
-    /// This node's clock was found to be off, or right again. What it signed while that was behind has ended for everybody else.
+    /// This node's clock was found to be off, or right again. What it signed while that was behind has ended for everybody else, and is said
+    /// anew. Not otherwise: it is peers who say whether the clock is off, as often as they like.
     pub(super) fn on_clock(&mut self, now: Now, off: bool) {
-        if std::mem::replace(&mut self.own.clock_off, off) && !off {
+        self.own.clock_off = off;
+        let presence = self.set.find(Tier::Home, Kind::PRESENCE, Subject(self.me.0));
+        let lasts_until = |due: Instant| presence.is_some_and(|it| it.body.expires > now.wall + due.since(now.instant));
+        if self.own.next_due().is_some_and(|due| !lasts_until(due)) {
             self.own.all_due(now.instant);
         }
         self.renew(now);
@@ -353,11 +357,15 @@ mod tests {
     #[test]
     fn a_node_whose_clock_was_an_hour_behind_speaks_once_it_is_right() {
         let mut membership = open(&BTreeMap::new(), at(0, Duration::ZERO));
-        for (now, off) in [(at(1_000, Duration::ZERO), true), (at(9_000, HOUR), false)] {
-            kept(&mut membership);
-            membership.handle_input(now, Input::ClockOff(off));
-        }
-        assert_eq!(version(&membership), at(9_000, HOUR).wall.0);
+        let mut version_once_right = |now: Now| {
+            for off in [true, false] {
+                kept(&mut membership);
+                membership.handle_input(now, Input::ClockOff(off));
+            }
+            version(&membership)
+        };
+        assert_eq!(version_once_right(at(1_000, Duration::ZERO)), at(0, Duration::ZERO).wall.0, "peers erred");
+        assert_eq!(version_once_right(at(9_000, HOUR)), at(9_000, HOUR).wall.0);
     }
 
     #[test]

@@ -93,8 +93,8 @@ pub enum Input {
     Locate(CellId),
     /// Whose each short name is from now on.
     Named(BTreeMap<String, TenantId>),
-    /// This node has a new certificate: what it said under the one before may count no more.
-    Recertified,
+    /// What this node has said may count no more: it has a new certificate, or its clock was set.
+    SayAnew,
     /// A peer can be sent to.
     PeerUp(NodeId),
     /// It cannot.
@@ -183,7 +183,7 @@ struct Known {
     local: Option<Told>,
     /// What a voter elsewhere said last.
     heard: Option<Box<Update>>,
-    /// When somebody last said so.
+    /// When somebody last said so, with that count.
     heard_at: Instant,
     /// Voters by the binding, in the order in which they are asked.
     voters: Vec<NodeId>,
@@ -550,13 +550,13 @@ impl Router {
         if older.is_some() && !no_news {
             return;
         }
-        (known.asked, known.given_up_at, known.heard_at) = (0, None, now.instant);
+        (known.asked, known.given_up_at) = (0, None);
         let deadline = Deadline { at: now.instant + SUBSCRIPTION / 2, reason: "renew a subscription" };
         self.agenda.set(Due::Subscribe(cell), Some(deadline));
         if no_news {
             return;
         }
-        known.heard = Some(Box::new(update));
+        (known.heard, known.heard_at) = (Some(Box::new(update)), now.instant);
         self.located(cell);
         self.serve(cell);
         self.outbox.push(Output::News(cell));
@@ -718,7 +718,7 @@ impl Machine for Router {
             },
             Input::Resolve { context, host } => self.resolve(now, context, &host),
             Input::Named(names) => self.on_named(names),
-            Input::Recertified => self.publish_all_anew(now),
+            Input::SayAnew => self.publish_all_anew(now),
             Input::Locate(cell) => self.locate(now, cell),
             Input::PeerUp(peer) => {
                 self.peers.get_or_insert_with(peer, || None);

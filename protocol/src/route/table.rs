@@ -110,7 +110,7 @@ pub enum HoldReason {
 /// A request waits at most so long for an instance.
 const HOLD_MAX: Duration = Duration::from_secs(10);
 
-/// A request that has found no instance for so long has the route refreshed: the update that names one may have been lost.
+/// A request that has found no instance for so long, or has tried all that it may, has the route refreshed: the update that names one may have been lost.
 const REFRESH_AFTER: Duration = Duration::from_secs(1);
 
 /// A request goes to at most so many instances.
@@ -195,13 +195,13 @@ impl Table {
         {
             return Decision::Go(target.clone());
         }
+        if !attempt.refreshed && (request.waited >= REFRESH_AFTER || attempt.tried.len() >= ATTEMPTS_MAX) {
+            return Decision::Refresh;
+        }
         let left = HOLD_MAX.saturating_sub(request.waited);
         if left.is_zero() || attempt.tried.len() >= ATTEMPTS_MAX {
             let detail = format!("no instance of {} answered in time; try again", route.app);
             return Decision::Refuse(attempt.ends_with(Refusal::definite(Code::Unreachable, detail)));
-        }
-        if request.waited >= REFRESH_AFTER && !attempt.refreshed {
-            return Decision::Refresh;
         }
         let reason = if attempt.tried.is_empty() { HoldReason::NoInstance } else { HoldReason::AllTried };
         Decision::Hold { at_most: left.min(Duration::from_millis(100)), reason }

@@ -148,7 +148,7 @@ fn who_leads_again_after_its_renewal_was_due_says_the_binding_anew() {
     assert!(said(&mut router, half, me));
 }
 
-/// Edges that had not served the app yet said for half an hour that there is none (hunts, seed 12863).
+/// Edges that had not served the app yet said for up to twelve hours that there is none (hunts, seed 12863).
 #[test]
 fn the_binding_in_force_is_its_leaders_under_his_newest_certificate() {
     let hosts = fixture::hosts(3);
@@ -157,10 +157,10 @@ fn the_binding_in_force_is_its_leaders_under_his_newest_certificate() {
     let mut router = router_of(me);
     let mut says = |input| step(&mut router, at(0), input).iter().any(|output| matches!(output, Output::Say(_)));
     let led_by = |leader| Input::Described(Arc::new(Description { leader: Some(leader), ..state.description() }));
-    assert!(says(led_by(me)) && says(Input::Recertified));
+    assert!(says(led_by(me)) && says(Input::SayAnew));
     assert!(!says(led_by(other)) && !says(Input::Learned(binding(state.cell(), &Keypair::from_secret(&[3; 32])))));
     assert!(says(led_by(me)), "another has spoken since");
-    assert!(!says(led_by(other)) && !says(Input::Recertified));
+    assert!(!says(led_by(other)) && !says(Input::SayAnew));
 }
 
 fn subscriptions(outputs: &[Output]) -> usize {
@@ -244,9 +244,10 @@ fn a_count_that_nobody_stands_by_any_more_outranks_no_other() {
     step(&mut router, at(0), Input::Learned(binding(cell, &voter)));
     let mut lie = says_hosts(cell, &voter, &["lie"]);
     if let Input::Received { message: Message::Update(update), .. } = &mut lie {
-        update.line = u64::MAX;
+        update.applied = u64::MAX;
     }
     assert!(routed(&step(&mut router, at(0), lie)).is_some());
+    step(&mut router, at(150_000), says_hosts(cell, &voter, &["lie"]));
     assert_eq!(routed(&step(&mut router, at(299_000), says_hosts(cell, &voter, &["app"]))), None);
     assert!(routed(&step(&mut router, at(300_000), says_hosts(cell, &voter, &["app"]))).is_some());
 }

@@ -398,7 +398,7 @@ pub struct Checks {
     /// After the faults all agree and every app is writable.
     pub convergence: bool,
     /// No attempt of a client fails 30 s or more after a fault, where nobody lies and most voters are well. For meshes with room for their apps,
-    /// good links and patient clients: so it is on in hunts, and off elsewhere.
+    /// good links and patient clients: so it is on in the cells that hunts draw, and off elsewhere.
     pub availability: bool,
     /// No honest node is called down, or loses its vote.
     pub eviction: bool,

@@ -144,7 +144,7 @@ impl<D: Daemon> World<D> {
             ClientStep::Broken => self.repeat(client),
             ClientStep::GiveUp => {
                 self.tally.count("attempts_given_up");
-                self.failed(client, "its client lost patience");
+                self.failed(client, &Refusal::indefinite(Code::Timeout, "its client lost patience"));
             }
         }
     }
@@ -297,10 +297,10 @@ impl<D: Daemon> World<D> {
 
     fn refused(&mut self, client: u32, refusal: &Refusal) {
         self.tally.refused(refusal);
-        self.failed(client, &refusal.detail);
+        self.failed(client, refusal);
     }
 
-    fn failed(&mut self, client: u32, why: &str) {
+    fn failed(&mut self, client: u32, why: &Refusal) {
         if let Some((edge, began)) = self.tried_at(client) {
             self.check_availability(self.clients[client as usize].app, edge, began, why);
         }

@@ -144,9 +144,10 @@ fn what_hunts_found_among_moves_is_mended() {
 /// not hear one whose clock had been 100 s ahead (9330). An operator told a revocation to a node that stood still, and to no other (10653). Once a leader's
 /// operator had a new key its bindings were void, and an edge that started did not find the app (12863). A presence that was signed while all clocks were
 /// ahead outranked all later ones, and outlived its node (15339). An edge that had lost an update knew no instance for minutes (16202).
+/// A binding that was signed while all clocks were ahead was not said anew when they were set back (18963).
 #[test]
 fn what_hunts_found_among_clocks_and_keys_is_mended() {
-    for seed in [5_700, 9_330, 10_653, 12_863, 15_339, 16_202] {
+    for seed in [5_700, 9_330, 10_653, 12_863, 15_339, 16_202, 18_963] {
         let report = run(&drawn(seed, Load::Light), seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }

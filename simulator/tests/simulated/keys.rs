@@ -174,7 +174,7 @@ fn new_key() -> Scenario {
 }
 
 /// What the other node had signed counted no more, and it said only its presence anew: edges that had not served the apps that it led said
-/// for up to half an hour that there are none (hunts, seed 12863).
+/// for up to twelve hours that there are none (hunts, seed 12863).
 #[test]
 fn apps_are_found_after_their_leaders_operator_has_a_new_key() {
     for seed in 1..=8 {

@@ -31,7 +31,7 @@ fn no_lie_of_one_operator_evicts_blames_or_silences_anybody() {
     }
 }
 
-/// Its alarms had observers judge in haste, and one whose frames were late then seconded them.
+/// Its alarms had observers judge in haste, and one whose frames were late then seconded them, in each of these seeds.
 #[test]
 fn false_verdicts_hurry_no_late_observer_into_a_second_voice() {
     let scenario = parsed(
