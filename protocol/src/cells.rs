@@ -442,7 +442,7 @@ impl Cells {
             self.linked.insert(node);
         } else {
             self.linked.remove(&node);
-            self.rouse_those(Some(node), |dormant| dormant.relies_on(node));
+            self.rouse_without(node);
         }
         self.hand_to_cells_of(now, node, &CellInput::Link { node, up });
     }

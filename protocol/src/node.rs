@@ -423,7 +423,6 @@ impl Node {
                 self.hand(HandOver::Membership(membership::Input::ClockOff(off)));
                 self.hand(HandOver::Cells(cells::Input::ClockOff(off)));
             }
-            reach::Output::ClockSet => self.say_anew(),
             reach::Output::Doubled(addresses) => {
                 self.hand(HandOver::Membership(membership::Input::Doubled(addresses)));
             }
@@ -440,6 +439,7 @@ impl Node {
                 let by = if observed { Wanter::Observation } else { Wanter::Membership };
                 self.hand(HandOver::Reach(reach::Input::Want { by, peer, addresses, wanted }));
             }
+            membership::Output::WentBack => self.say_anew(),
             membership::Output::Lives(peer) => self.hand(HandOver::Reach(reach::Input::Lives(peer))),
             membership::Output::Learned(record) => self.on_learned(record),
             membership::Output::Expired(record) => {

@@ -95,7 +95,7 @@ pub enum Input {
     DominanceCap(Option<u32>),
     /// What is known of keys changed.
     Keys(Arc<Keyring>),
-    /// What this node has said may count no more: it has a new certificate, or its clock was set.
+    /// What this node has said may count no more: it has a new certificate, or its clock was far ahead.
     SayAnew,
 }
 

@@ -189,6 +189,7 @@ impl Membership {
             self.verdict_expired(now, record);
         }
         self.own.all_due(now.instant);
+        self.outbox.push(Output::WentBack);
     }
 
     /// This node's clock was found to be off, or right again. What it signed while that was behind has ended for everybody else, and is said

@@ -81,9 +81,6 @@ impl Reach {
             }
             self.judge_clock(now);
             self.tell_clock_from(now);
-            if set_by.unsigned_abs() > millis(CLOCK_OFF_MAX) {
-                self.outbox.push(Output::ClockSet);
-            }
         }
         self.tell_clock(now);
     }

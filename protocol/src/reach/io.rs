@@ -177,8 +177,6 @@ pub enum Output {
     Reachable(Vec<Address>),
     /// This node's clock is wrong, or right again.
     ClockOff(bool),
-    /// This machine's clock was set, by more than [`super::CLOCK_OFF_MAX`].
-    ClockSet,
     /// Another process runs with this node's key, and says that it is there.
     Doubled(Vec<Address>),
     /// What happened.

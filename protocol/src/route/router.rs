@@ -93,7 +93,7 @@ pub enum Input {
     Locate(CellId),
     /// Whose each short name is from now on.
     Named(BTreeMap<String, TenantId>),
-    /// What this node has said may count no more: it has a new certificate, or its clock was set.
+    /// What this node has said may count no more: it has a new certificate, or its clock was far ahead.
     SayAnew,
     /// A peer can be sent to.
     PeerUp(NodeId),

@@ -153,6 +153,13 @@ fn what_hunts_found_among_clocks_and_keys_is_mended() {
     }
 }
 
+/// Replicas on disk were roused by the loss of their leader's link, found it linked again when they were back, and slept on without one.
+#[test]
+fn a_leader_that_is_back_at_once_without_its_disk_is_replaced() {
+    let report = run(&drawn(20_042, Load::Light), 20_042);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+}
+
 /// A liar's alarms hurried an observer that was late, or lost a frame, into the second voice (7354, 10047, 10989). Who had started an hour behind said nothing anew when
 /// his clock was set (31223). The checker took voters for well that had lost their disks (32898). After a cut observers did not dial one whom others heard again (15081).
 #[test]
