@@ -442,7 +442,7 @@ impl Cells {
             self.linked.insert(node);
         } else {
             self.linked.remove(&node);
-            self.rouse_those(Some(node), |dormant| dormant.relies_on(node));
+            self.rouse_without(node);
         }
         self.hand_to_cells_of(now, node, &CellInput::Link { node, up });
     }
@@ -468,7 +468,7 @@ impl Cells {
             return self.drain(now, cell);
         }
         if let (CellInput::Read { context, queries, .. }, Some(kept)) = (&input, self.kept.get_mut(&cell)) {
-            let result = Reached::Yes(kept.answer(queries, now.instant));
+            let result = kept.answer(queries, now.instant);
             let output = CellOutput::Answers { request: context.request, result };
             return self.outbox.push(Output::Of { cell, output });
         }
@@ -578,7 +578,7 @@ impl Cells {
             return self.hand(now, cell, CellInput::Received { from, message });
         }
         if let (Message::Read { context, queries, .. }, Some(kept)) = (&message, self.kept.get_mut(&cell)) {
-            let result = Reached::Yes(kept.answer(queries, now.instant));
+            let result = kept.answer(queries, now.instant);
             let message = Message::Answers { request: context.request, result };
             return self.outbox.push(Output::Of { cell, output: CellOutput::Send { to: from, message } });
         }

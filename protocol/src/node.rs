@@ -439,6 +439,8 @@ impl Node {
                 let by = if observed { Wanter::Observation } else { Wanter::Membership };
                 self.hand(HandOver::Reach(reach::Input::Want { by, peer, addresses, wanted }));
             }
+            membership::Output::WentBack => self.say_anew(),
+            membership::Output::Lives(peer) => self.hand(HandOver::Reach(reach::Input::Lives(peer))),
             membership::Output::Learned(record) => self.on_learned(record),
             membership::Output::Expired(record) => {
                 self.hand(HandOver::Market(capacity::Input::Expired(record.clone())));
@@ -462,6 +464,7 @@ impl Node {
             membership::Output::Certified(identity) => {
                 self.identity = (*identity).clone();
                 self.hand(HandOver::Reach(reach::Input::Certificate(*identity)));
+                self.say_anew();
             }
             membership::Output::Recertify { expires } => self.outbox.push(Output::Recertify { expires }),
             membership::Output::Keys(keyring) => self.on_keys(&keyring),
@@ -477,6 +480,12 @@ impl Node {
         self.hand(HandOver::Host(HostInput::Keys(keyring.clone())));
         self.hand(HandOver::Cells(cells::Input::Keys(keyring.clone())));
         self.outbox.push(Output::Keys(keyring.clone()));
+    }
+
+    /// What this node has said under another certificate, or by another clock, may count no more.
+    fn say_anew(&mut self) {
+        self.hand(HandOver::Market(capacity::Input::SayAnew));
+        self.hand(HandOver::Router(route::Input::SayAnew));
     }
 
     fn on_learned(&mut self, record: Shared) {

@@ -93,6 +93,8 @@ pub enum Property {
     Fencing,
     /// The faults are over and the mesh does not agree, or an app is not writable.
     Convergence,
+    /// An attempt of a client failed while all was well.
+    Availability,
     /// A node deals with somebody whose key is dead, or never learnt that it is.
     Keys,
     /// A node panicked.

@@ -88,7 +88,9 @@ impl Entry {
             let table = Arc::clone(&changed.borrow_and_update());
             let facts =
                 RequestFacts { host: &host, repeatable: repeatable && body.can_repeat(), waited: started.elapsed() };
-            match table.decide(&facts, &attempt) {
+            let decision = table.decide(&facts, &attempt);
+            attempt.follows(&decision);
+            match decision {
                 Decision::Go(target) => {
                     let Some(sent) = body.take() else {
                         let detail = "the instance failed, and the request was too long to keep for another";
@@ -114,11 +116,13 @@ impl Entry {
                     if let Err(refusal) = self.node.ask(ask, Command::Resolve { host: host.clone() }).await {
                         return problem(&attempt.ends_with(refusal));
                     }
-                    attempt.resolved = true;
+                }
+                Decision::Refresh => {
+                    let ask = Ask { trace, ..Ask::within(Duration::from_millis(100)) };
+                    let _ = self.node.ask(ask, Command::Resolve { host: host.clone() }).await;
                 }
                 Decision::Hold { at_most, .. } => {
                     let _ = tokio::time::timeout(at_most, changed.changed()).await;
-                    attempt.tried.clear();
                 }
                 Decision::Refuse(refusal) => return last.unwrap_or_else(|| problem(&refusal)),
             }

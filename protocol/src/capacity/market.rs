@@ -95,6 +95,8 @@ pub enum Input {
     DominanceCap(Option<u32>),
     /// What is known of keys changed.
     Keys(Arc<Keyring>),
+    /// What this node has said may count no more: it has a new certificate, or its clock was far ahead.
+    SayAnew,
 }
 
 /// Output of the market.
@@ -317,6 +319,13 @@ impl Market {
         self.offered = Some((offer, changed));
     }
 
+    fn say_all_anew(&mut self, now: Now) {
+        self.announce_soon(now);
+        if self.summed.take().is_some() {
+            self.summary_due = now.instant;
+        }
+    }
+
     // What its jurisdiction offers.
 
     fn check_summary(&mut self, now: Now) {
@@ -525,6 +534,7 @@ impl Machine for Market {
             }
             Input::DominanceCap(permille) => self.inventory.cap_dominance(permille),
             Input::Keys(keyring) => self.inventory.heed(keyring),
+            Input::SayAnew => self.say_all_anew(now),
         }
     }
 

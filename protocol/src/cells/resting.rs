@@ -42,6 +42,8 @@ pub(super) struct Resting {
     since: Instant,
     /// The disk was asked for it.
     loading: bool,
+    /// Of the nodes on which it relies, those whose links have gone. They may be linked again before it is back, and hold nothing.
+    lost: FlatSet<NodeId>,
     /// Why it cannot come back before this node has restarted.
     pub(super) stopped: Option<String>,
 }
@@ -85,7 +87,8 @@ impl Cells {
         self.restless.remove(&cell);
         let told = dormant.fold(&mut self.folder);
         self.outbox.push(Output::Told { cell, told });
-        self.resting.insert(cell, Box::new(Resting { dormant, since: now.instant, loading: false, stopped: None }));
+        let resting = Resting { dormant, since: now.instant, loading: false, lost: FlatSet::default(), stopped: None };
+        self.resting.insert(cell, Box::new(resting));
         true
     }
 
@@ -107,6 +110,16 @@ impl Cells {
         for cell in cells {
             self.rouse(cell);
         }
+    }
+
+    /// The link to a node is gone: who relies on it comes back, and is told so.
+    pub(super) fn rouse_without(&mut self, node: NodeId) {
+        for cell in self.by_node.get(&node).into_iter().flat_map(FlatSet::iter) {
+            if let Some(resting) = self.resting.get_mut(cell).filter(|resting| resting.dormant.relies_on(node)) {
+                resting.lost.insert(node);
+            }
+        }
+        self.rouse_those(Some(node), |dormant| dormant.relies_on(node));
     }
 
     /// What the disk says of a resting replica.
@@ -134,7 +147,7 @@ impl Cells {
                     self.restless.insert(cell);
                 }
                 self.drain(now, cell);
-                self.brief(now, cell, &resting.dormant);
+                self.brief(now, cell, &resting);
             }
             Err(refusal) => {
                 let reason = refusal.to_string();
@@ -166,7 +179,7 @@ impl Cells {
     }
 
     /// Tells one that is back how its nodes are, and what was said to all.
-    fn brief(&mut self, now: Now, cell: CellId, dormant: &Dormant) {
+    fn brief(&mut self, now: Now, cell: CellId, Resting { dormant, lost, .. }: &Resting) {
         self.tell_of_this_node(now, cell);
         let description = dormant.description();
         self.ended.set(cell, ended::forgotten(now, &description));
@@ -176,6 +189,9 @@ impl Cells {
             self.tell_of(now, cell, node);
             // A host without a replica need not be linked, unless the leader relies on it.
             let up = self.linked.contains(&node);
+            if up && lost.contains(&node) {
+                self.hand(now, cell, CellInput::Link { node, up: false });
+            }
             let counts = up || dormant.relies_on(node) || members.contains(&node);
             if counts && node != self.identity.node() {
                 self.hand(now, cell, CellInput::Link { node, up });

@@ -199,7 +199,13 @@ impl Membership {
                     self.brought(tier, from);
                 }
             }
-            Inserted::Stale => {}
+            Inserted::Stale if self.own.clock_off => {}
+            Inserted::Stale => {
+                if let Some(misdated) = self.set.take_misdated(record, now.wall) {
+                    self.ended(now, misdated);
+                    self.take_one(now, from, tier, record, how);
+                }
+            }
             Inserted::Contradiction { kept, proof } => {
                 self.accuse(&proof);
                 if kept.hash == record.hash {

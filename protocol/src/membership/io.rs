@@ -192,6 +192,10 @@ pub enum Output {
         /// To see whether it lives. What is wanted so is wanted apart from all else.
         observed: bool,
     },
+    /// What this node has signed lately was dated far ahead, and is taken back.
+    WentBack,
+    /// Others hear a node that this one has called down, and has no link to.
+    Lives(NodeId),
     /// A record is new here (or newer): in force from now on. Own ones too.
     Learned(Shared),
     /// A record is void.

@@ -20,6 +20,7 @@ mod own;
 mod renewal;
 mod draw;
 mod observe;
+mod alarms;
 mod outer;
 mod tally;
 mod gates;
@@ -500,11 +501,6 @@ impl Membership {
             self.draining = draining;
             self.publish_presence(now);
         }
-    }
-
-    fn on_clock(&mut self, now: Now, off: bool) {
-        self.own.clock_off = off;
-        self.renew(now);
     }
 
     fn fire(&mut self, now: Now, timer: Timer) {

@@ -7,8 +7,9 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     Membership, Timer,
+    alarms::Alarms,
     draw::Lot,
-    io::{Draft, Presence},
+    io::{Draft, Output, Presence},
     tally::{REFUTED_AFTER, RESERVES},
     verdict::{Liveness, Verdict},
     wants::Reason,
@@ -108,6 +109,7 @@ pub(super) struct Watches {
     /// When those who are missing are looked at next.
     next_look: Option<Instant>,
     looks: u64,
+    alarms: Alarms,
     /// When a peer last said anything.
     pub(super) spoken_to: Instant,
     redraw_set: bool,
@@ -226,13 +228,14 @@ impl Membership {
     }
 
     /// One voice says that a node is down. Who watches it too, or is among the reserves, gives it no more time than to answer now.
-    /// The voice may lie: nobody is down for whom there merely was no time yet to make a link.
+    /// The voice may lie: nobody is down for whom there merely was no time yet to make a link, and not every voice is heeded (`alarms`).
     pub(super) fn step_in(&mut self, now: Now, accused: &Verdict) {
         let about = accused.about;
         let is_home = self.set.find(Tier::Home, Kind::PRESENCE, Subject(about.0)).is_some();
         let is_of_this_life = self.present.get(&about) == Some(&accused.incarnation);
-        let Some(of) = self.set.certificate(&about).map(|it| it.operator) else { return };
-        if !is_home || !is_of_this_life {
+        let operator_of = |node| self.set.certificate(&node).map(|it| it.operator);
+        let Some((of, by)) = operator_of(about).zip(operator_of(accused.observer)) else { return };
+        if !is_home || !is_of_this_life || !self.watch.alarms.heeds(now.instant, by) {
             return;
         }
         if !self.watch.watched.contains_key(&about) {
@@ -252,6 +255,7 @@ impl Membership {
             watched.missing = Some(Missing::pinged_since(since));
             self.look_by(now.instant + self.config.probe / OPEN_IN_PROBE);
         }
+        self.watch.alarms.raised(now.instant, about, by);
         self.send(about, Message::Ping(self.watch.looks));
         self.ask_others_to_probe(about);
     }
@@ -333,6 +337,7 @@ impl Membership {
                 self.send(node, Message::Probed(from));
             }
         }
+        self.watch.alarms.answered(now.instant, from);
         self.answered(now, from);
         self.mind_followed(now, from);
     }
@@ -347,6 +352,9 @@ impl Membership {
         watched.missing = missing.filter(|_| !there).map(|_| Missing::since(now.instant));
         if watched.said != Liveness::Alive {
             self.say(now, node, Liveness::Alive);
+            if !self.links.contains_key(&node) {
+                self.outbox.push(Output::Lives(node));
+            }
         }
         self.stand_down(node);
     }

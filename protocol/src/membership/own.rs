@@ -94,6 +94,12 @@ impl Own {
         self.sayable().map(|(_, standing)| standing.due).min()
     }
 
+    fn all_due(&mut self, now: Instant) {
+        for standing in self.drafts.values_mut() {
+            (standing.due, standing.along) = (now, now);
+        }
+    }
+
     /// What this node may sign as things are.
     fn sayable(&self) -> impl Iterator<Item = (&Slot, &Standing)> {
         self.drafts.iter().filter(|((kind, ..), _)| !self.outside || *kind == Kind::OPERATOR)
@@ -182,9 +188,20 @@ impl Membership {
         for record in &taken {
             self.verdict_expired(now, record);
         }
-        for standing in self.own.drafts.values_mut() {
-            (standing.due, standing.along) = (now.instant, now.instant);
+        self.own.all_due(now.instant);
+        self.outbox.push(Output::WentBack);
+    }
+
+    /// This node's clock was found to be off, or right again. What it signed while that was behind has ended for everybody else, and is said
+    /// anew. Not otherwise: it is peers who say whether the clock is off, as often as they like.
+    pub(super) fn on_clock(&mut self, now: Now, off: bool) {
+        self.own.clock_off = off;
+        let presence = self.set.find(Tier::Home, Kind::PRESENCE, Subject(self.me.0));
+        let lasts_until = |due: Instant| presence.is_some_and(|it| it.body.expires > now.wall + due.since(now.instant));
+        if self.own.next_due().is_some_and(|due| !lasts_until(due)) {
+            self.own.all_due(now.instant);
         }
+        self.renew(now);
     }
 
     /// Signs what is due, and what will be soon: together they travel in the same messages.
@@ -335,6 +352,21 @@ mod tests {
             membership.publish_presence(now);
             assert_eq!(version(&membership), first + later);
         }
+    }
+
+    /// It waited for its next renewal, and counted as down until then (hunts, seed 31223).
+    #[test]
+    fn a_node_whose_clock_was_an_hour_behind_speaks_once_it_is_right() {
+        let mut membership = open(&BTreeMap::new(), at(0, Duration::ZERO));
+        let mut version_once_right = |now: Now| {
+            for off in [true, false] {
+                kept(&mut membership);
+                membership.handle_input(now, Input::ClockOff(off));
+            }
+            version(&membership)
+        };
+        assert_eq!(version_once_right(at(1_000, Duration::ZERO)), at(0, Duration::ZERO).wall.0, "peers erred");
+        assert_eq!(version_once_right(at(9_000, HOUR)), at(9_000, HOUR).wall.0);
     }
 
     #[test]

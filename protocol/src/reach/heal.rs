@@ -28,6 +28,15 @@ impl Reach {
         self.peers.get(&id).is_some_and(|peer| peer.was_cut_off())
     }
 
+    /// Who was dialled in vain, and lives, is dialled at once: his observers would else go by the word of others until a back-off ends.
+    pub(super) fn dial_the_living(&mut self, now: Now, id: NodeId) {
+        let lost = self.peers.get_mut(&id).filter(|peer| peer.was_cut_off() && !peer.refused);
+        if let Some(State::Idle { dial_at }) = lost.map(|peer| &mut peer.state) {
+            *dial_at = now.instant.min(*dial_at);
+            self.dial_if_due(now, id);
+        }
+    }
+
     /// Dials those again soon who were dialled in vain, or still are.
     pub(super) fn dial_the_lost(&mut self, now: Now) {
         if self.healed.is_some_and(|at| now.instant.since(at) < HEAL_EVERY) {

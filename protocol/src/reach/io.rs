@@ -76,6 +76,8 @@ pub enum Input {
         /// Who says so.
         source: Source,
     },
+    /// Others hear somebody again who was taken for dead here.
+    Lives(NodeId),
     /// Somebody stands in this jurisdiction: there he is looked for.
     Stands {
         /// Who.

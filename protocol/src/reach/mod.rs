@@ -661,6 +661,10 @@ impl Machine for Reach {
                 self.dial_if_due(now, peer);
                 peer
             }
+            Input::Lives(peer) => {
+                self.dial_the_living(now, peer);
+                peer
+            }
             Input::Stands { peer, law } => {
                 self.peer(peer, now.instant).stands_in = Some(law);
                 peer

@@ -331,6 +331,17 @@ fn whoever_comes_back_after_a_long_cut_has_others_dialled_at_once() {
 }
 
 #[test]
+fn who_was_dialled_in_vain_is_again_at_once_when_others_hear_him() {
+    let (mut reach, first, _) = with_two_known();
+    let peer = first.node();
+    reach.handle_timeout(at(0));
+    drain(&mut reach);
+    step(&mut reach, at(0), Input::Link { peer, change: failed(PathKind::Direct) });
+    assert_eq!(dials(&step(&mut reach, at(1), Input::Lives(peer))).len(), 1);
+    assert_eq!(dials(&step(&mut reach, at(2), Input::Lives(peer))).len(), 0, "one is under way");
+}
+
+#[test]
 fn when_a_cut_heals_a_dial_under_way_is_made_again() {
     let (mut reach, first, second) = with_two_known();
     let mut now = at(0);

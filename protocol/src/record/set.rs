@@ -235,6 +235,17 @@ impl RecordSet {
         self.forget(ahead.map(|(key, _)| *key).collect())
     }
 
+    /// Takes out what outranks a record in time by a version alone that would be [refused](Refused::Ahead) at `wall`: its signer's clock
+    /// and this one were ahead together, and all that he has said since they were set back is taken for older.
+    pub fn take_misdated(&mut self, record: &Known, wall: Timestamp) -> Option<Shared> {
+        let key = Key::of(self.tier(record.body.scope), &record.body);
+        let (held, ours) = self.entries.get(&key).map(|entry| (&entry.record, entry.record.body.order))?;
+        let (theirs, newest) = (record.body.order, (wall + authority::AHEAD_MAX).0);
+        let is_in_time = theirs.version <= newest && wall < record.body.expires;
+        let is_misdated = ours.version > newest && (ours.line, ours.generation) == (theirs.line, theirs.generation);
+        (is_in_time && is_misdated && held.signer() == record.signer()).then(|| self.forget(vec![key]).pop())?
+    }
+
     /// Takes out records that were asked for, and of which nobody will say any more when they are outdated.
     pub fn take_asked(&mut self, kind: Kind, subjects: impl Iterator<Item = Subject>) -> Vec<Shared> {
         self.forget(subjects.map(|subject| Key { tier: Tier::Asked, kind, subject }).collect())

@@ -112,6 +112,21 @@ fn whose_last_record_another_replaces_is_forgotten() {
     assert!(set.certificate(&first.node()).is_none() && set.certificate(&second.node()).is_some());
 }
 
+/// Hunts, seed 15339.
+#[test]
+fn what_was_signed_while_all_clocks_were_ahead_gives_way_to_what_its_signer_says_in_time() {
+    let (mut set, signer, ahead) = (set(), signer(1), WALL + Duration::from_hours(1));
+    let offer = signer.offers(ahead.0, "ahead");
+    let misdated = signer.says(&RecordBody { expires: ahead + Duration::from_mins(2), ..offer.body.clone() });
+    let in_time = signer.offers(WALL.0, "in time");
+    assert_eq!(set.insert(&misdated, ahead), Inserted::Fresh);
+    assert_eq!(set.insert(&in_time, WALL), Inserted::Stale);
+    assert_eq!(set.take_misdated(&in_time, ahead), None, "by that clock it is old");
+    assert_eq!(set.take_misdated(&in_time, WALL), Some(misdated));
+    assert_eq!(set.insert(&in_time, WALL), Inserted::Fresh);
+    assert_eq!(set.take_misdated(&signer.offers(WALL.0 - 1, "older"), WALL), None);
+}
+
 #[test]
 fn a_newer_record_replaces_an_older_one_and_never_the_other_way_round() {
     let (mut set, signer) = (set(), signer(1));

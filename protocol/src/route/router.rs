@@ -93,6 +93,8 @@ pub enum Input {
     Locate(CellId),
     /// Whose each short name is from now on.
     Named(BTreeMap<String, TenantId>),
+    /// What this node has said may count no more: it has a new certificate, or its clock was far ahead.
+    SayAnew,
     /// A peer can be sent to.
     PeerUp(NodeId),
     /// It cannot.
@@ -181,6 +183,8 @@ struct Known {
     local: Option<Told>,
     /// What a voter elsewhere said last.
     heard: Option<Box<Update>>,
+    /// When somebody last said so, with that count.
+    heard_at: Instant,
     /// Voters by the binding, in the order in which they are asked.
     voters: Vec<NodeId>,
     /// Where in that order asking began: at a voter that is linked.
@@ -336,6 +340,7 @@ impl Router {
                 app: app.to_owned(),
                 local: None,
                 heard: None,
+                heard_at: Instant::START,
                 voters: Vec::new(),
                 first: 0,
                 asked: 0,
@@ -387,11 +392,12 @@ impl Router {
     fn resolve(&mut self, now: Now, context: Context, host: &str) {
         let host = self.names.certifying(host);
         let request = context.request;
-        let served = self
-            .apps
-            .values()
-            .any(|known| known.served.as_ref().is_some_and(|r| r.hosts.iter().any(|it| **it == *host)));
-        if served {
+        let serves = |known: &Known| known.served.as_ref().is_some_and(|r| r.hosts.iter().any(|it| **it == *host));
+        if let Some((cell, known)) = self.apps.iter().find(|(_, known)| serves(known)) {
+            // An edge asks for what it has when no instance answers. While a voter is being asked, the next one is anyway.
+            if known.asked == 0 && known.subscribed_at.is_some_and(|at| now.instant.since(at) >= SUBSCRIBE_AGAIN) {
+                self.subscribe(now, *cell);
+            }
             return self.outbox.push(Output::Resolved { request, result: Ok(()) });
         }
         if self.waiting.len() >= WAITING_MAX {
@@ -484,7 +490,7 @@ impl Router {
         let binding = self.bindings.of_cell(cell).next();
         let named = binding.map(|binding| binding.voters.iter().map(|(node, _)| *node).collect());
         let Some(known) = self.apps.get_mut(&cell) else { return };
-        known.asked = 0;
+        (known.asked, known.heard_at) = (0, now.instant);
         known.voters = named.or_else(|| Some(last.as_ref()?.voters.clone())).unwrap_or_default();
         (known.local, known.heard) = (None, last.map(Box::new));
         self.subscribe(now, cell);
@@ -531,8 +537,9 @@ impl Router {
         if !(known.voters().contains(&from) || known.voters.contains(&from)) {
             return;
         }
-        let older =
-            known.heard.as_deref().filter(|before| (update.line, update.applied) < (before.line, before.applied));
+        // Counts are not proven: one that nobody stands by any more must not outrank all others for ever.
+        let standing = known.heard.as_deref().filter(|_| now.instant.since(known.heard_at) < SUBSCRIPTION);
+        let older = standing.filter(|before| (update.line, update.applied) < (before.line, before.applied));
         // A voter counts what it applied when it last had news: without any, the same news may come with an older count. Who leads
         // is no news of the cell's, but what that voter believes.
         let same = |before: &Update| {
@@ -549,7 +556,7 @@ impl Router {
         if no_news {
             return;
         }
-        known.heard = Some(Box::new(update));
+        (known.heard, known.heard_at) = (Some(Box::new(update)), now.instant);
         self.located(cell);
         self.serve(cell);
         self.outbox.push(Output::News(cell));
@@ -577,8 +584,12 @@ impl Router {
     }
 
     fn on_learned(&mut self, now: Now, record: Shared) {
-        let line = record.body.order.line;
+        let (line, signer) = (record.body.order.line, NodeId(record.signer().0));
         let Some(news) = self.bindings.learn(record, &self.names) else { return };
+        if signer != self.me {
+            // Should this node lead again it says it anew: nobody stands by the word of an earlier leader.
+            self.published.remove(&news.binding.cell);
+        }
         self.settle(&news);
         let binding = news.binding;
         let here = self.apps.get(&binding.cell).and_then(|known| known.local.as_ref()).map(Told::read);
@@ -707,6 +718,7 @@ impl Machine for Router {
             },
             Input::Resolve { context, host } => self.resolve(now, context, &host),
             Input::Named(names) => self.on_named(names),
+            Input::SayAnew => self.publish_all_anew(now),
             Input::Locate(cell) => self.locate(now, cell),
             Input::PeerUp(peer) => {
                 self.peers.get_or_insert_with(peer, || None);
@@ -741,14 +753,7 @@ impl Machine for Router {
         while let Some(due) = self.agenda.pop_due(now) {
             match due {
                 Due::Subscribe(cell) => self.subscribe(now, cell),
-                Due::Publish(cell) => {
-                    let local = self.apps.get(&cell).and_then(|known| known.local.as_ref().map(Told::read));
-                    match local.filter(|local| local.leader == Some(self.me)) {
-                        Some(description) => self.publish(now, &description, true),
-                        // Whoever leads renews it. This node would say it anew if it led again.
-                        None => drop(self.published.remove(&cell)),
-                    }
-                }
+                Due::Publish(cell) => self.publish_anew(now, cell),
                 Due::Waiting(id) => {
                     let Some(waiting) = self.waiting.get(&id) else { continue };
                     debug_assert!(waiting.until <= now.instant, "only what is due is popped");

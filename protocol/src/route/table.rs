@@ -72,6 +72,8 @@ pub struct Attempt {
     pub tried: Vec<InstanceId>,
     /// The machine was asked to resolve the host.
     pub resolved: bool,
+    /// The machine was asked to refresh the route.
+    pub refreshed: bool,
     /// Bytes of the request may have reached an instance that did not answer.
     pub perhaps_done: bool,
 }
@@ -83,6 +85,8 @@ pub enum Decision {
     Go(Target),
     /// Ask the machine to resolve the host, then decide again.
     Resolve,
+    /// The route may be out of date: ask the machine to resolve the host, and decide again whatever it answers.
+    Refresh,
     /// Wait for a change of the table, at most so long, then decide again.
     Hold {
         /// At most.
@@ -106,10 +110,23 @@ pub enum HoldReason {
 /// A request waits at most so long for an instance.
 const HOLD_MAX: Duration = Duration::from_secs(10);
 
+/// A request that has found no instance for so long, or has tried all that it may, has the route refreshed: the update that names one may have been lost.
+const REFRESH_AFTER: Duration = Duration::from_secs(1);
+
 /// A request goes to at most so many instances.
 const ATTEMPTS_MAX: usize = 4;
 
 impl Attempt {
+    /// The edge does what was decided. After a wait all instances may be tried again.
+    pub fn follows(&mut self, decision: &Decision) {
+        match decision {
+            Decision::Resolve => self.resolved = true,
+            Decision::Refresh => self.refreshed = true,
+            Decision::Hold { .. } => self.tried.clear(),
+            Decision::Go(_) | Decision::Refuse(_) => {}
+        }
+    }
+
     /// No refusal is certain of a request that an instance may have done.
     #[must_use]
     pub fn ends_with(&self, refusal: Refusal) -> Refusal {
@@ -178,6 +195,9 @@ impl Table {
         {
             return Decision::Go(target.clone());
         }
+        if !attempt.refreshed && (request.waited >= REFRESH_AFTER || attempt.tried.len() >= ATTEMPTS_MAX) {
+            return Decision::Refresh;
+        }
         let left = HOLD_MAX.saturating_sub(request.waited);
         if left.is_zero() || attempt.tried.len() >= ATTEMPTS_MAX {
             let detail = format!("no instance of {} answered in time; try again", route.app);
@@ -191,6 +211,20 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_request_that_finds_no_instance_for_a_second_has_the_route_refreshed_once() {
+        let (cell, tenant, hosts) = (CellId::of(b"cell"), TenantId::of(b"tenant"), vec!["app".into()]);
+        let mut table = Table::default();
+        table.change(RouteDelta::Put(Arc::new(AppRoute { cell, tenant, app: "app".into(), hosts, targets: vec![] })));
+        let mut attempt = Attempt::default();
+        let refreshes = [Duration::ZERO, REFRESH_AFTER, REFRESH_AFTER * 2].map(|waited| {
+            let decision = table.decide(&RequestFacts { host: "app", repeatable: true, waited }, &attempt);
+            attempt.follows(&decision);
+            decision == Decision::Refresh
+        });
+        assert_eq!(refreshes, [false, true, false]);
+    }
 
     #[test]
     fn a_request_that_may_have_been_done_is_never_refused_for_certain() {

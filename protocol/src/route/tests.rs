@@ -148,6 +148,21 @@ fn who_leads_again_after_its_renewal_was_due_says_the_binding_anew() {
     assert!(said(&mut router, half, me));
 }
 
+/// Edges that had not served the app yet said for up to twelve hours that there is none (hunts, seed 12863).
+#[test]
+fn the_binding_in_force_is_its_leaders_under_his_newest_certificate() {
+    let hosts = fixture::hosts(3);
+    let state = State::found(&fixture::Founding::of(&hosts).genesis()).expect("the fixture founds a cell");
+    let [me, other] = [&hosts[0], &hosts[1]].map(fixture::Host::node);
+    let mut router = router_of(me);
+    let mut says = |input| step(&mut router, at(0), input).iter().any(|output| matches!(output, Output::Say(_)));
+    let led_by = |leader| Input::Described(Arc::new(Description { leader: Some(leader), ..state.description() }));
+    assert!(says(led_by(me)) && says(Input::SayAnew));
+    assert!(!says(led_by(other)) && !says(Input::Learned(binding(state.cell(), &Keypair::from_secret(&[3; 32])))));
+    assert!(says(led_by(me)), "another has spoken since");
+    assert!(!says(led_by(other)) && !says(Input::SayAnew));
+}
+
 fn subscriptions(outputs: &[Output]) -> usize {
     outputs.iter().filter(|output| matches!(output, Output::Send { message: Message::Subscribe { .. }, .. })).count()
 }
@@ -203,11 +218,38 @@ fn a_voter_without_news_is_believed_though_it_applied_less() {
     };
     step(&mut router, at(1), update(9, "app", None));
     assert_eq!(asked_again(&mut router, 150_001), 1, "it is renewed");
-    step(&mut router, at(150_100), update(7, "app", Some(voter.node())));
-    assert_eq!(asked_again(&mut router, 152_000), 0, "who leads is no news");
-    assert_eq!(asked_again(&mut router, 300_100), 1);
-    step(&mut router, at(300_200), update(7, "other", None));
-    assert_eq!(asked_again(&mut router, 301_200), 1, "what differs is old: another voter may know better");
+    step(&mut router, at(150_100), update(7, "other", None));
+    assert_eq!(asked_again(&mut router, 151_100), 1, "what differs is old: another voter may know better");
+    step(&mut router, at(151_200), update(7, "app", Some(voter.node())));
+    assert_eq!(asked_again(&mut router, 153_000), 0, "who leads is no news");
+    assert_eq!(asked_again(&mut router, 301_200), 1);
+}
+
+/// One lost update left an edge without an instance until its subscription was renewed, for minutes (hunts, seed 16202).
+#[test]
+fn an_edge_that_asks_for_what_it_has_makes_its_router_ask_a_voter_once_a_second_at_most() {
+    let (cell, voter) = (CellId::of(b"cell"), Keypair::from_secret(&[3; 32]));
+    let mut router = router();
+    step(&mut router, at(0), Input::Locate(cell));
+    step(&mut router, at(0), Input::Learned(binding(cell, &voter)));
+    served(&mut router, cell, &voter, &["app"]).expect("its voter has answered");
+    assert_eq!([500, 1_000, 1_500].map(|ms| subscriptions(&step(&mut router, at(ms), asks("app")))), [0, 1, 0]);
+}
+
+#[test]
+fn a_count_that_nobody_stands_by_any_more_outranks_no_other() {
+    let (cell, voter) = (CellId::of(b"cell"), Keypair::from_secret(&[3; 32]));
+    let mut router = router();
+    step(&mut router, at(0), Input::Locate(cell));
+    step(&mut router, at(0), Input::Learned(binding(cell, &voter)));
+    let mut lie = says_hosts(cell, &voter, &["lie"]);
+    if let Input::Received { message: Message::Update(update), .. } = &mut lie {
+        update.applied = u64::MAX;
+    }
+    assert!(routed(&step(&mut router, at(0), lie)).is_some());
+    step(&mut router, at(150_000), says_hosts(cell, &voter, &["lie"]));
+    assert_eq!(routed(&step(&mut router, at(299_000), says_hosts(cell, &voter, &["app"]))), None);
+    assert!(routed(&step(&mut router, at(300_000), says_hosts(cell, &voter, &["app"]))).is_some());
 }
 
 /// Which links the router asks for, and gives up.

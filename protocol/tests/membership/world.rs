@@ -317,7 +317,11 @@ impl World {
                     host.learned.insert(record.hash, now);
                 }
                 Output::Herald(record) => self.heralded.push(record),
-                Output::Expired(_) | Output::Keys(_) | Output::Datagram { .. } => {}
+                Output::Expired(_)
+                | Output::Keys(_)
+                | Output::Datagram { .. }
+                | Output::Lives(_)
+                | Output::WentBack => {}
                 Output::Verdict { about, state, evidence } => host.verdicts.push((now, about, state, evidence)),
                 Output::Keep { key, value: Some(value) } => {
                     host.keyed.insert(key, value);

@@ -44,10 +44,14 @@ fn send(from: &UdpSocket, to: &UdpSocket, number: u32) {
 fn next(socket: &UdpSocket, silence: Duration) -> Option<u32> {
     socket.set_read_timeout(Some(silence)).expect("a timeout");
     let mut bytes = [0; 4];
-    match socket.recv(&mut bytes) {
-        Ok(_) => Some(u32::from_be_bytes(bytes)),
-        Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => None,
-        Err(error) => panic!("{error}"),
+    loop {
+        match socket.recv(&mut bytes) {
+            Ok(_) => return Some(u32::from_be_bytes(bytes)),
+            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => return None,
+            // With a timeout the call is not restarted after a signal (signal(7)), and other tests' children end meanwhile.
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => panic!("{error}"),
+        }
     }
 }
 

@@ -56,6 +56,11 @@ impl Eviction {
         self.forfeit.extend(votes);
     }
 
+    /// Whether a member of a cell has lost its disk.
+    pub(crate) fn is_forfeit(&self, cell: CellId, replica: ReplicaId) -> bool {
+        self.forfeit.contains(&(cell, replica))
+    }
+
     /// Verdicts that are still in force against nodes that are well, at nodes that are well: who stands still hears nothing.
     pub(crate) fn look(&mut self, well: impl Fn(u32) -> bool) -> Vec<(u32, String)> {
         let mut wrong = Vec::new();
@@ -85,8 +90,7 @@ impl Eviction {
         let now = &self.voters[&of.cell].2;
         let on_side = |votes: &BTreeMap<NodeId, Vote>| votes.values().filter(|vote| vote.keeps_quorum).count();
         let comes_home = on_side(&before) <= before.len() / 2 && on_side(now) > on_side(&before);
-        let may_go =
-            |vote: &Vote| self.forfeit.contains(&(of.cell, vote.replica)) || (comes_home && !vote.keeps_quorum);
+        let may_go = |vote: &Vote| self.is_forfeit(of.cell, vote.replica) || (comes_home && !vote.keeps_quorum);
         let held = before.iter().filter(|(_, vote)| !may_go(vote));
         match held.map(|(node, _)| node).find(|node| !now.contains_key(node) && steady(**node)) {
             Some(node) => Err(format!("cell {:?} took the vote of node {node:?}, which is honest and lives", of.cell)),

@@ -141,7 +141,7 @@ pub fn breakdowns(seed: u64, load: Load) -> Scenario {
         Load::Light => (2, 7_500),
         Load::Busy => (10, 500),
     };
-    scenario.check = Checks { faults: false, ..Checks::default() };
+    scenario.check = Checks { availability: true, faults: false, ..Checks::default() };
     scenario.stop = Stop { at_first_violation: true };
     scenario.fault = faults(nodes, (voters - 1) / 2, DURATION_S, None, &mut rng);
     scenario

@@ -384,7 +384,7 @@ fn one_of(kind: &str) -> Schema {
     json_schema!({ "type": "string", "enum": policy::names(kind), "default": policy::SHIPPED })
 }
 
-/// Which checkers watch. All, unless said otherwise.
+/// Which checkers watch. All but `availability`, unless said otherwise.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, JsonSchema)]
 #[expect(clippy::struct_excessive_bools, reason = "each is one checker, and a file turns any of them off")]
 #[serde(deny_unknown_fields, default)]
@@ -397,6 +397,9 @@ pub struct Checks {
     pub fencing: bool,
     /// After the faults all agree and every app is writable.
     pub convergence: bool,
+    /// No attempt of a client fails 30 s or more after a fault, where nobody lies and most voters are well. For meshes with room for their apps,
+    /// good links and patient clients: so it is on in the cells that hunts draw, and off elsewhere.
+    pub availability: bool,
     /// No honest node is called down, or loses its vote.
     pub eviction: bool,
     /// No honest node is shown to have contradicted itself.
@@ -422,6 +425,7 @@ impl Default for Checks {
             exactly_once: true,
             fencing: true,
             convergence: true,
+            availability: false,
             eviction: true,
             blame: true,
             attribution: true,

@@ -144,7 +144,7 @@ impl<D: Daemon> World<D> {
             ClientStep::Broken => self.repeat(client),
             ClientStep::GiveUp => {
                 self.tally.count("attempts_given_up");
-                self.repeat(client);
+                self.failed(client, &Refusal::indefinite(Code::Timeout, "its client lost patience"));
             }
         }
     }
@@ -271,13 +271,21 @@ impl<D: Daemon> World<D> {
         }
         let waited = Duration::from_nanos(at - current.attempt_began);
         let facts = RequestFacts { host, repeatable: true, waited };
-        match self.hosts[edge as usize].table.decide(&facts, &current.attempt) {
+        let decision = self.hosts[edge as usize].table.decide(&facts, &current.attempt);
+        current.attempt.follows(&decision);
+        match decision {
             Decision::Go(target) => self.go(client, edge, target),
             Decision::Resolve => {
                 let command = Command::Resolve { host: host.clone() };
                 this.ticket += 1;
                 let waiting = Waiting::Resolve { client, ticket: this.ticket };
                 self.ask(edge, waiting, None, command, GUEST_MAX);
+            }
+            Decision::Refresh => {
+                let (command, ticket) = (Command::Resolve { host: host.clone() }, this.ticket);
+                // The next step makes the answer stale.
+                self.client_next(client, MILLI / 10, edge, ClientStep::Decide);
+                self.ask(edge, Waiting::Resolve { client, ticket }, None, command, GUEST_MAX);
             }
             Decision::Hold { at_most, .. } => {
                 let after = u64::try_from(at_most.as_nanos()).unwrap_or(MILLI).max(MILLI);
@@ -289,6 +297,13 @@ impl<D: Daemon> World<D> {
 
     fn refused(&mut self, client: u32, refusal: &Refusal) {
         self.tally.refused(refusal);
+        self.failed(client, refusal);
+    }
+
+    fn failed(&mut self, client: u32, why: &Refusal) {
+        if let Some((edge, began)) = self.tried_at(client) {
+            self.check_availability(self.clients[client as usize].app, edge, began, why);
+        }
         self.repeat(client);
     }
 
@@ -497,17 +512,19 @@ impl<D: Daemon> World<D> {
         self.note(Property::CutContract, Some(node), found.map_err(|what| format!("app {name}: {what}")));
     }
 
-    /// Whether a node and a majority of an app's voters have been well for a while, which nobody is beside any cut or loss; or whether it
+    /// Whether a node and a majority of an app's voters, with their disks, have been well for a while, which nobody is beside any cut or loss; or whether it
     /// reaches nobody of the app's home.
-    fn link_home(&self, app: u32, node: u32) -> Link {
+    pub(super) fn link_home(&self, app: u32, node: u32) -> Link {
         let app = &self.apps[app as usize];
         let is_well = |node: u32| {
             let host = &self.hosts[node as usize];
             self.is_well(node, WELL_AFTER) && !host.disk.fails() && !host.let_down
         };
-        let voters = app.newest().into_iter().flat_map(|(_, newest)| newest.voters());
-        let (well, ill): (Vec<_>, Vec<_>) =
-            voters.partition(|voter| self.numbers.get(voter).is_some_and(|it| is_well(*it)));
+        let voters = app.newest().into_iter().flat_map(|(_, newest)| &newest.members).filter(|member| member.votes);
+        let (well, ill): (Vec<_>, Vec<_>) = voters.partition(|voter| {
+            self.numbers.get(&voter.node).is_some_and(|it| is_well(*it))
+                && !app.cell.is_some_and(|cell| self.checks.eviction.is_forfeit(cell, voter.replica))
+        });
         if well.len() > ill.len() && is_well(node) {
             return Link::Whole;
         }

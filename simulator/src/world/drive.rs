@@ -302,6 +302,7 @@ impl<D: Daemon> World<D> {
                     self.host(node).content.remove(&content);
                 }
                 Output::Run(order) => self.run_order(node, order),
+                Output::Serve(_) if node == 0 && self.bug == Some(Bug::LostRoutes) => {}
                 Output::Serve(delta) => self.host(node).table.change(delta),
                 // Nobody asks at a door in this world.
                 Output::Keys(_) | Output::Counted(_) => {}

@@ -43,6 +43,13 @@ impl Fault {
         self.began.is_some() && self.healed.is_none()
     }
 
+    /// From when until when it has troubled the world, as of `at`.
+    pub(super) fn unrest(&self, at: u64) -> Option<(u64, u64)> {
+        let (began, spec) = (self.began?, &self.due.spec);
+        let over = if spec.what.heals() { self.healed.unwrap_or(at) } else { began };
+        Some((began, over + spec.back_s * SECOND))
+    }
+
     fn holds(&self, node: u32) -> bool {
         self.holds.binary_search(&node).is_ok()
     }

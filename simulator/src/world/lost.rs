@@ -1,4 +1,4 @@
-//! Apps that nothing can bring back: the faults destroyed a majority of a cell's disks, and whoever ran there never returns.
+//! Apps that nothing can bring back: the faults destroyed a majority of a cell's disks or keys, and whoever ran there never returns.
 //! Only a recovery could help, and that is their tenants' to ask for; so no run is held to account for them. The report counts them, and
 //! says when their voters went.
 use bocage_protocol::id::NodeId;
@@ -19,7 +19,8 @@ impl<D: Daemon> World<D> {
     /// In seconds since the mesh stood, as a scenario says them.
     fn obituary(&self, app: &App) -> String {
         let voters: Vec<NodeId> = app.newest().iter().flat_map(|(_, newest)| newest.voters()).collect();
-        let died = voters.iter().filter_map(|node| self.detection.died_at(*self.numbers.get(node)?));
+        let died_at = |node: &u32| self.deaths.of_nodes.get(node).copied().or_else(|| self.detection.died_at(*node));
+        let died = voters.iter().filter_map(|node| died_at(self.numbers.get(node)?));
         let mut died: Vec<u64> = died.map(|at| at.saturating_sub(self.stood.unwrap_or(0)) / SECOND).collect();
         died.sort_unstable();
         let died: Vec<String> = died.iter().map(|second| format!("one at {second} s")).collect();
@@ -31,7 +32,8 @@ impl<D: Daemon> World<D> {
     fn is_lost(&self, app: &App) -> bool {
         let Some(((_, newest), healed)) = app.newest().zip(self.healed) else { return false };
         let number = |node| self.numbers.get(&node).copied();
-        let is_gone = |node: &NodeId| number(*node).is_some_and(|it| self.hosts[it as usize].state == State::Gone);
+        let is_out = |it: u32| self.hosts[it as usize].state == State::Gone || self.deaths.of_nodes.contains_key(&it);
+        let is_gone = |node: &NodeId| number(*node).is_some_and(is_out);
         let (gone, survivors): (Vec<_>, Vec<_>) = newest.voters().partition(is_gone);
         // The newest word itself may be of one who is gone.
         let said_at = |node: &NodeId| Some(app.described.get(&number(*node)?)?.0);

@@ -15,6 +15,7 @@ mod runtime;
 mod found;
 mod herald;
 mod clients;
+mod availability;
 mod faults;
 mod power;
 mod nature;
@@ -233,6 +234,8 @@ pub enum Bug {
     BlindEye,
     /// A read away is told to be as new as new, however old it may be.
     AgelessRead,
+    /// One node's edge is told of no route.
+    LostRoutes,
     /// A release that is to move an app says what its first one said.
     ForgottenMove,
     /// Frames are encoded as the newest version has them, whatever their link agreed on.

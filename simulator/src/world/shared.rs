@@ -104,11 +104,7 @@ impl<D: Daemon> World<D> {
         if !self.apps.iter().any(App::shares) {
             return;
         }
-        let unrest = |fault: &Fault| {
-            let (began, spec) = (fault.began?, &fault.due.spec);
-            let over = if spec.what.heals() { fault.healed.unwrap_or(self.at) } else { began };
-            Some((began, over + spec.back_s * SECOND + PEACE_AFTER))
-        };
+        let unrest = |fault: &Fault| fault.unrest(self.at).map(|(began, over)| (began, over + PEACE_AFTER));
         let parts =
             |fault: &&Fault| !matches!(fault.due.spec.what, What::Crowd | What::BadRelease | What::Drain | What::Move);
         let mut unrests: Vec<(u64, u64)> = self.faults.iter().filter(parts).filter_map(unrest).collect();

@@ -147,3 +147,25 @@ fn a_rare_state_of_the_protocol_that_is_declared_must_be_reached() {
     let wrong = Scenario::parse("name = \"a\"\nsometimes = [{ what = \"member-wipd\" }]").expect_err("it is misspelt");
     assert!(wrong.to_string().contains("did you mean \"member-wiped\"?"), "{wrong}");
 }
+
+/// Bindings that were signed meanwhile were dated ahead, and an edge that started found no app until that time had come (hunts, seed 18963).
+#[test]
+fn apps_are_found_after_all_clocks_were_set_ahead_and_back() {
+    let scenario = parsed(
+        r#"name = "summer-time"
+        duration_s = 150
+        population = [{ jurisdiction = "FR", operators = 8 }]
+        app = [{ name = "guestbook", count = 4 }]
+        workload = { clients = 1, think_ms = 2000 }
+        fault = [
+            { at_s = 10, for_s = 40, what = "clock-jump", by_ms = 7200000 },
+            { at_s = 20, for_s = 1, what = "crash" },
+            { at_s = 70, for_s = 1, what = "crash", who = { node = 7 } },
+        ]"#,
+    );
+    for seed in 1..=4 {
+        let report = run(&scenario, seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+        assert_eq!(report.counts.get("refused_not_found"), None, "seed {seed}: {}", report.to_text());
+    }
+}

@@ -141,10 +141,30 @@ fn what_hunts_found_among_moves_is_mended() {
 }
 
 /// A node that was shown what it had signed by a wrong clock signed one version twice (5700). The checker held it against others that they did
-/// not hear one whose clock had been 100 s ahead (9330). An operator told a revocation to a node that stood still, and to no other (10653).
+/// not hear one whose clock had been 100 s ahead (9330). An operator told a revocation to a node that stood still, and to no other (10653). Once a leader's
+/// operator had a new key its bindings were void, and an edge that started did not find the app (12863). A presence that was signed while all clocks were
+/// ahead outranked all later ones, and outlived its node (15339). An edge that had lost an update knew no instance for minutes (16202).
+/// A binding that was signed while all clocks were ahead was not said anew when they were set back (18963).
 #[test]
 fn what_hunts_found_among_clocks_and_keys_is_mended() {
-    for seed in [5_700, 9_330, 10_653] {
+    for seed in [5_700, 9_330, 10_653, 12_863, 15_339, 16_202, 18_963] {
+        let report = run(&drawn(seed, Load::Light), seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+    }
+}
+
+/// Replicas on disk were roused by the loss of their leader's link, found it linked again when they were back, and slept on without one.
+#[test]
+fn a_leader_that_is_back_at_once_without_its_disk_is_replaced() {
+    let report = run(&drawn(20_042, Load::Light), 20_042);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+}
+
+/// A liar's alarms hurried an observer that was late, or lost a frame, into the second voice (7354, 10047, 10989). Who had started an hour behind said nothing anew when
+/// his clock was set (31223). The checker took voters for well that had lost their disks (32898). After a cut observers did not dial one whom others heard again (15081).
+#[test]
+fn what_hunts_found_among_verdicts_is_mended() {
+    for seed in [7_354, 10_047, 10_989, 15_081, 31_223, 32_898] {
         let report = run(&drawn(seed, Load::Light), seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }

@@ -14,7 +14,7 @@ use bocage_protocol::{
     store::Boot,
     time::Now,
 };
-use bocage_simulator::{Daemon, Options, Property, Report, Violation, run, run_with};
+use bocage_simulator::{Bug, Daemon, Options, Property, Report, Scenario, Violation, run, run_with};
 
 use crate::common::{count, parsed, shipped};
 
@@ -154,4 +154,38 @@ fn whoever_published_a_revocation_learns_it_again_after_the_loss_of_its_disk() {
         let report = run(&scenario, seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }
+}
+
+/// One of an operator's two nodes was certified by a thief; a minute later an edge starts again.
+fn new_key() -> Scenario {
+    parsed(
+        r#"name = "new-key"
+        duration_s = 90
+        settle_s = 60
+        population = [{ jurisdiction = "FR", operators = 6, nodes = 2 }]
+        app = [{ name = "guestbook", count = 12 }]
+        workload = { clients = 1, think_ms = 2000 }
+        check = { availability = true }
+        fault = [
+            { at_s = 10, what = "recover", who = { node = 11 } },
+            { at_s = 60, for_s = 1, what = "crash", who = { node = 0 } },
+        ]"#,
+    )
+}
+
+/// What the other node had signed counted no more, and it said only its presence anew: edges that had not served the apps that it led said
+/// for up to twelve hours that there are none (hunts, seed 12863).
+#[test]
+fn apps_are_found_after_their_leaders_operator_has_a_new_key() {
+    for seed in 1..=8 {
+        let report = run(&new_key(), seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+    }
+}
+
+#[test]
+fn an_edge_that_finds_no_app_is_found_though_clients_turn_to_others() {
+    let (report, _) = run_with::<Node>(&new_key(), 1, &Options { bug: Some(Bug::LostRoutes), ..Options::default() });
+    let found = |it: &Violation| it.property == Property::Availability && it.node == Some(0);
+    assert!(report.violations.iter().any(found), "{}", report.to_text());
 }

@@ -4,7 +4,7 @@ use std::num::NonZero;
 use bocage_protocol::node::Node;
 use bocage_simulator::{Bug, Options, Property, Report, Scenario, run, run_with, sweep::sweep};
 
-use crate::common::{forgers, shipped, shipped_with, twelve, violates};
+use crate::common::{forgers, parsed, shipped, shipped_with, twelve, violates};
 
 fn liar(what: &str) -> String {
     format!("[[liar]]\nwho = {{ operator = \"FR-7\" }}\nwhat = {what:?}\n")
@@ -29,6 +29,21 @@ fn no_lie_of_one_operator_evicts_blames_or_silences_anybody() {
         assert_eq!(report.violations, [], "{lie}: {}", report.to_text());
         assert!(report.liars[0].touched > 0, "{lie}");
     }
+}
+
+/// Its alarms had observers judge in haste, and one whose frames were late then seconded them, in each of these seeds.
+#[test]
+fn false_verdicts_hurry_no_late_observer_into_a_second_voice() {
+    let scenario = parsed(
+        r#"name = "false-alarms"
+        duration_s = 90
+        settle_s = 20
+        population = [{ jurisdiction = "FR", operators = 9 }]
+        liar = [{ what = "false-verdicts", who = { node = 8 } }]
+        fault = [{ at_s = 20, for_s = 60, what = "delay", delay_ms = 700, who = { node = 2 } }]"#,
+    );
+    let failed: Vec<u64> = (1..=20).filter(|seed| !run(&scenario, *seed).violations.is_empty()).collect();
+    assert_eq!(failed, [0; 0]);
 }
 
 #[test]

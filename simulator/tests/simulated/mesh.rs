@@ -256,7 +256,9 @@ fn a_retry_under_a_new_op_is_found() {
 
 #[test]
 fn an_answer_that_no_write_stands_behind_is_found() {
-    assert!(found(&five(POWER), Bug::InventedAnswer, Property::ExactlyOnce) >= 5);
+    // An edge tries again by itself: of so many clients some first attempt fails all the same.
+    let busy = seven_for(30, "clients = 8\nthink_ms = 20", POWER);
+    assert!(found(&busy, Bug::InventedAnswer, Property::ExactlyOnce) >= 5);
 }
 
 #[test]

@@ -265,20 +265,9 @@ impl Replica {
         }
     }
 
-    /// One answer always fits in a frame; of several for another node, no more are made than do.
     fn look_up_all(&mut self, asker: Asker, queries: &[Query]) -> Result<Vec<Answer>, Refusal> {
-        let (is_bounded, mut bytes) = (queries.len() > 1 && matches!(asker, Asker::There(..)), 0);
-        let fitting = |query| {
-            let answer = self.look_up(query);
-            bytes += if is_bounded { codec::encode(&answer).len() } else { 0 };
-            let detail = || {
-                format!(
-                    "one read of another node's replica gives at most {ENTRY_BYTES_MAX} bytes: ask for less at once"
-                )
-            };
-            if bytes <= ENTRY_BYTES_MAX { Ok(answer) } else { Err(Refusal::definite(Code::Invalid, detail())) }
-        };
-        queries.iter().map(fitting).collect()
+        let answers = queries.iter().map(|query| self.look_up(query));
+        if matches!(asker, Asker::There(..)) { in_one_frame(answers) } else { Ok(answers.collect()) }
     }
 
     /// A converging store is not the cell's: whoever asks here for one is told so, and not that it is empty.
@@ -415,4 +404,16 @@ fn lost_lead() -> Refusal {
         Code::NotLeader,
         "the leader changed before the cell agreed: repeat with the same op to find out",
     )
+}
+
+/// One answer always fits in a frame; of several no more are made than do.
+pub(super) fn in_one_frame(answers: impl ExactSizeIterator<Item = Answer>) -> Result<Vec<Answer>, Refusal> {
+    let (is_bounded, mut bytes) = (answers.len() > 1, 0);
+    let detail =
+        || format!("one read of another node's replica gives at most {ENTRY_BYTES_MAX} bytes: ask for less at once");
+    let fitting = |answer| {
+        bytes += if is_bounded { codec::encode(&answer).len() } else { 0 };
+        if bytes <= ENTRY_BYTES_MAX { Ok(answer) } else { Err(Refusal::definite(Code::Invalid, detail())) }
+    };
+    answers.map(fitting).collect()
 }

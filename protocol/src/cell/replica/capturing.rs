@@ -2,9 +2,9 @@
 //! state, or of a line that has ended and is kept.
 use std::time::Duration;
 
-use super::Replica;
+use super::{Replica, answers::in_one_frame, reads::QUERIES_MAX};
 use crate::{
-    cell::{Answer, Answered, KeptLine, Query, State},
+    cell::{Answer, Answered, KeptLine, Query, Reached, State},
     codec::{self, Blob},
     id::{CellId, ContentHash},
     time::Instant,
@@ -106,15 +106,37 @@ impl Kept {
         self.state.contents()
     }
 
-    /// Answers from it.
-    pub fn answer(&mut self, queries: &[Query], now: Instant) -> Answered {
+    /// Answers from it, with no more than fits in a frame.
+    pub fn answer(&mut self, queries: &[Query], now: Instant) -> Reached<Answered> {
         self.captured.take_if(|captured| now.since(captured.read) >= KEPT);
         let answer = |query: &Query| match query {
             Query::Capture => capture(&mut self.captured, &self.state, now),
             Query::Piece { content, offset } => piece(&mut self.captured, *content, *offset, now),
             Query::Get { .. } | Query::List { .. } | Query::Describe => self.state.answer(query),
         };
-        let answers = queries.iter().take(super::reads::QUERIES_MAX).map(answer).collect();
-        Answered { index: self.state.applied(), answers }
+        match in_one_frame(queries.iter().take(QUERIES_MAX).map(answer)) {
+            Ok(answers) => Reached::Yes(Answered { index: self.state.applied(), answers }),
+            Err(refusal) => Reached::No(refusal),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cell::{TenantAction, fixture};
+
+    /// Any member could have a node make sixty times the largest value, and queue it.
+    #[test]
+    fn a_kept_line_answers_with_no_more_than_fits_in_a_frame() {
+        let founding = fixture::Founding::of(&fixture::hosts(3));
+        let mut state = State::found(&founding.genesis()).expect("three hosts found it");
+        let write = TenantAction::Write(vec![fixture::set("default", "big", &"x".repeat(200 << 10))]);
+        let entry = fixture::entry(&state, founding.tenant.command(&state, fixture::op("t", 1), write));
+        state.apply(state.applied() + 1, &entry);
+        let mut kept = Kept { state, captured: None };
+        let get = Query::Get { store: "default".into(), key: "big".into() };
+        assert!(matches!(kept.answer(&vec![get.clone(); 2], Instant::START), Reached::Yes(_)));
+        assert!(matches!(kept.answer(&vec![get; QUERIES_MAX], Instant::START), Reached::No(_)));
     }
 }

@@ -1,7 +1,8 @@
 //! What a tenant's signed commands do, and what instances write under their leases: the two signers whose commands are
 //! made exactly once.
 use super::{
-    Effects, RULES_OF_CONVERGING, RULES_OF_FRESH_STARTS, RULES_OF_MOVES, Refusal, State, TENANT_SKEW_MAX, found, no,
+    Effects, RULES_OF_CHECKED_ROLLBACKS, RULES_OF_CONVERGING, RULES_OF_FRESH_STARTS, RULES_OF_MOVES, Refusal, State,
+    TENANT_SKEW_MAX, found, no,
     place::{self, Keeper},
     release,
 };
@@ -71,12 +72,7 @@ impl State {
         if release.policy.recovery != self.policy.recovery {
             return Err(no(Code::Conflict, "who may recover an app is fixed when it is created"));
         }
-        if let Some(store) = release.policy.converging.iter().find(|store| self.keys.holds(store)) {
-            let detail = format!(
-                "the store {store:?} holds keys of the cell: a store that converges begins empty, under another name"
-            );
-            return Err(no(Code::Conflict, detail));
-        }
+        self.hides_no_keys(&release)?;
         if self.rules < RULES_OF_MOVES || release.workload != self.releases.current().release.workload {
             place::durable(&release.workload, &self.keepers(), receipts)?;
         }
@@ -89,7 +85,19 @@ impl State {
             let detail = format!("release {to} is not among the {} retained ones", release::RELEASES_MAX);
             return Err(no(Code::NotFound, detail));
         };
+        if self.rules >= RULES_OF_CHECKED_ROLLBACKS {
+            self.hides_no_keys(&retained.release)?;
+        }
         Ok(self.make_current(retained.release.clone(), Some(to)))
+    }
+
+    /// Nobody could read the keys that the cell holds of a store, once that converges.
+    fn hides_no_keys(&self, release: &Release) -> Result<(), Refusal> {
+        let Some(store) = release.policy.converging.iter().find(|store| self.keys.holds(store)) else { return Ok(()) };
+        let detail = format!(
+            "the store {store:?} holds keys of the cell: a store that converges begins empty, under another name"
+        );
+        Err(no(Code::Conflict, detail))
     }
 
     fn make_current(&mut self, release: Release, rolled_back_to: Option<u64>) -> Effects {

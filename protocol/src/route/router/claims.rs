@@ -4,8 +4,9 @@ use std::{sync::Arc, time::Duration};
 use super::{BINDING_LIFETIME, Binding, Due, News, Output, Router};
 use crate::{
     birth::host_of,
-    cell::Description,
+    cell::{Description, Told},
     codec,
+    id::CellId,
     machine::Deadline,
     membership::Draft,
     record::{Kind, Scope, Shared},
@@ -79,6 +80,21 @@ impl Router {
         // The end is said once. By the time that it is forgotten, so is whatever it ended.
         let renewal = Deadline { at: now.instant + BINDING_LIFETIME / 2, reason: "renew a binding" };
         self.agenda.set(Due::Publish(cell), (!has_ended).then_some(renewal));
+    }
+
+    /// Whoever leads renews a cell's bindings. This node would say them anew if it led again.
+    pub(super) fn publish_anew(&mut self, now: Now, cell: CellId) {
+        let local = self.apps.get(&cell).and_then(|known| known.local.as_ref().map(Told::read));
+        match local.filter(|local| local.leader == Some(self.me)) {
+            Some(description) => self.publish(now, &description, true),
+            None => drop(self.published.remove(&cell)),
+        }
+    }
+
+    pub(super) fn publish_all_anew(&mut self, now: Now) {
+        for cell in self.published.keys().copied().collect::<Vec<_>>() {
+            self.publish_anew(now, cell);
+        }
     }
 
     /// Holds the bindings that a fellow holds from now on, in an experiment that begins. Gives those of them that are news and concern this

@@ -85,6 +85,20 @@ fn a_rollback_is_a_new_release_with_what_the_old_one_said() {
 }
 
 #[test]
+fn neither_a_release_nor_a_rollback_makes_a_store_converge_that_holds_keys() {
+    let mut story = Story::of(3).by_the_newest_rules();
+    let strong = story.founding.release.clone();
+    let mut converging = strong.clone();
+    converging.policy.converging = vec!["carts".into()];
+    assert_eq!(deploy(&mut story, &converging, &[]), Outcome::Released(2));
+    assert_eq!(deploy(&mut story, &strong, &[]), Outcome::Released(3));
+    story.tenant(TenantAction::Write(vec![fixture::set("carts", "ada", "bread")]));
+    definite(&refusal(deploy(&mut story, &converging, &[])), Code::Conflict);
+    definite(&refusal(story.tenant(TenantAction::Rollback { to: 2 })), Code::Conflict);
+    assert_eq!(story.tenant(TenantAction::Rollback { to: 1 }), Outcome::Released(4));
+}
+
+#[test]
 fn a_release_whose_bytes_are_not_durable_is_refused() {
     let mut story = Story::of(3);
     let release = next_release(&story, b"second");

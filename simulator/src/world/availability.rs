@@ -1,0 +1,32 @@
+//! Availability: while all is well, and has been for a while, no attempt of a client fails. A client that is refused turns to another edge,
+//! so an app that takes writes in the end says nothing of the one edge that has lost its way to it.
+use bocage_protocol::refusal::{Code, Refusal};
+
+use super::{SECOND, World};
+use crate::{check::cut_contract::Link, host::Daemon, report::Property};
+
+/// So long after a fault no client feels it any more.
+const CALM_AFTER: u64 = 30 * SECOND;
+
+impl<D: Daemon> World<D> {
+    /// An attempt that was made at an edge then has failed.
+    pub(super) fn check_availability(&mut self, app: u32, edge: u32, began: u64, why: &Refusal) {
+        if !self.scenario.check.availability || self.liars.are_there() {
+            return;
+        }
+        // Where frames are lost at random, now and then all repetitions of one are.
+        let network = &self.scenario.network;
+        if why.code == Code::Timeout && (network.loss_per_mille > 0 || network.burst.is_some()) {
+            return;
+        }
+        let mut unrests = self.faults.iter().filter_map(|fault| fault.unrest(self.at));
+        let is_calm = self.stood.is_some() && unrests.all(|(_, over)| over + CALM_AFTER <= began);
+        if is_calm && self.link_home(app, edge) == Link::Whole {
+            let what = format!(
+                "app {}: all is well, and an attempt at this edge failed: {}",
+                self.apps[app as usize].name, why.detail
+            );
+            self.violated(Property::Availability, Some(edge), what);
+        }
+    }
+}
