@@ -43,8 +43,8 @@ pub(super) struct Held {
     /// Of the last renewal that was asked for.
     pub(super) serial: u64,
     pub(super) renew_at: Instant,
-    /// The cell counts on it until then, on this node's clock; `None`: not renewed since the start.
-    pub(super) valid_until: Option<Instant>,
+    /// The cell has taken a renewal of this process.
+    pub(super) was_renewed: bool,
     /// For the data key.
     pub(super) wait: Option<Wait>,
     /// The release that runs, or is being started.
@@ -93,7 +93,7 @@ impl Held {
             lets_go: false,
             serial: 0,
             renew_at: now + AGAIN,
-            valid_until: None,
+            was_renewed: false,
             wait: None,
             release: None,
         }
@@ -120,6 +120,15 @@ impl Held {
             Some((content, _)) => Phase::Fetching { content },
             None => Phase::Failed("this kind of workload does not run on this node".into()),
         };
+    }
+
+    /// The cell has a later renewal than the one of this serial. Once it has taken one of this process, that is a copy or was overtaken. Until
+    /// then it may be of an earlier process, whose clock was ahead: serials begin at the time of day. Twice as much is beyond any clock's error.
+    pub(super) fn was_behind(&mut self, now: Instant, serial: u64) {
+        let is_stuck = !self.was_renewed && serial == self.serial;
+        if let Some(beyond) = serial.checked_mul(2).filter(|_| is_stuck) {
+            (self.serial, self.renew_at) = (beyond, now);
+        }
     }
 
     /// What the cell is told.

@@ -1,8 +1,7 @@
 //! The right to run an instance, as its holder keeps it: fetch the bytes, start, renew, stop when the cell says so.
 //!
-//! A lease runs on the holder's own [`Instant`], from the moment at which it *asked* for the renewal: so it ends here
-//! before the cell, which counts from the moment of the renewal's entry, gives it to anybody else. Silence ends nothing
-//! here: an instance is stopped only because a cell says that the lease is over.
+//! Only the cell counts how long a lease lasts, and it takes no write under one that it has ended. Silence ends nothing here: an
+//! instance is stopped only because a cell says that the lease is over.
 mod held;
 mod search;
 mod sleep;
@@ -26,7 +25,10 @@ use search::Searches;
 use crate::{
     agenda::Agenda,
     caller::{Answer, What},
-    cell::{self, Barrier, Command, DataBatch, DataKey, Description, Outcome, Query, Renewal, Told, Wrapping, Write},
+    cell::{
+        self, Applied, Barrier, Command, DataBatch, DataKey, Description, Outcome, Query, Renewal, Told, Wrapping,
+        Write,
+    },
     codec::{self, Blob},
     context::Context,
     id::{CellId, ContentHash, InstanceId, NodeId, RequestId, SessionId},
@@ -214,7 +216,7 @@ pub enum Output {
 /// What a call that is under way is for.
 #[derive(Clone, Copy, Debug)]
 enum Asked {
-    Renewal { instance: InstanceId, generation: u64, at: Instant },
+    Renewal { instance: InstanceId, generation: u64, serial: u64 },
     Look(CellId),
     Rewrap(CellId),
 }
@@ -540,7 +542,7 @@ impl Leases {
 
     fn renew(&mut self, now: Now, instance: InstanceId) {
         let Some(held) = self.held.get_mut(&instance) else { return };
-        held.serial = (held.serial + 1).max(now.wall.0);
+        held.serial = held.serial.saturating_add(1).max(now.wall.0);
         held.renew_at = now.instant + held::until_renewal(now.wall, instance.cell, held.duration / RENEWALS_PER_LEASE);
         let renewal = Renewal {
             instance,
@@ -554,7 +556,7 @@ impl Leases {
         let generation = held.generation;
         let deadline = now.instant + held.duration;
         let command = Command::Renew(self.identity.seal(&renewal));
-        let asked = Asked::Renewal { instance, generation, at: now.instant };
+        let asked = Asked::Renewal { instance, generation, serial: renewal.serial };
         self.call(asked, deadline, instance.cell, What::Submit(Box::new(command)));
         self.arm(instance);
         if self.cells.get(&instance.cell).is_some_and(|seen| !seen.local) {
@@ -591,13 +593,16 @@ impl Leases {
                     self.described(now, Arc::from(description), false);
                 }
             }
-            Some(Asked::Renewal { instance, generation, at }) => {
+            Some(Asked::Renewal { instance, generation, serial }) => {
                 let Some(held) = self.held.get_mut(&instance).filter(|held| held.generation == generation) else {
                     return;
                 };
                 match result {
-                    Ok(Answer::Applied(applied)) if applied.outcome == Outcome::Done => {
-                        held.valid_until = Some(at + held.duration);
+                    Ok(Answer::Applied(applied)) if applied.outcome == Outcome::Done => held.was_renewed = true,
+                    Ok(Answer::Applied(Applied { outcome: Outcome::Refused(refusal), .. }))
+                        if refusal.code == Code::Conflict =>
+                    {
+                        held.was_behind(now.instant, serial);
                     }
                     // The cell says that this lease is not: a look will say so too, and only then is it ended.
                     Ok(_) => self.look(now, instance.cell),

@@ -86,6 +86,53 @@ fn a_sleeping_host_that_is_given_a_replica_renews_again() {
     assert!(renewals(&mut leases, 5_000) >= 1);
 }
 
+/// Has the cell answer each renewal that is asked for until then, `copies` times over; how many it took.
+fn taken(leases: &mut Leases, state: &mut State, until_ms: u64, copies: usize) -> usize {
+    let mut count = 0;
+    while let Some(due) = leases.poll_timeout().filter(|due| due.at <= at(until_ms).instant) {
+        let ms = u64::try_from(due.at.since(Instant::START).as_millis()).unwrap() + 1;
+        leases.handle_timeout(at(ms));
+        for output in std::iter::from_fn(|| leases.poll_output()).collect::<Vec<_>>() {
+            let Output::Call { call, what: What::Submit(command), .. } = output else { continue };
+            let mut apply = || {
+                let index = state.applied() + 1;
+                let outcome = state.apply(index, &fixture::entry(state, (*command).clone())).outcome;
+                count += usize::from(outcome == Outcome::Done);
+                Applied { index, outcome }
+            };
+            let last = std::iter::repeat_with(&mut apply).take(copies).last().expect("one at least");
+            step(leases, ms, Input::Called { call, result: Ok(Answer::Applied(last)) });
+        }
+    }
+    count
+}
+
+#[test]
+fn a_host_whose_clock_was_ahead_before_it_started_renews_at_once_all_the_same() {
+    let (mut leases, mut state, _) = host();
+    let lease = state.description().leases.pop().expect("the one that was granted last");
+    let earlier = Renewal {
+        instance: lease.instance,
+        generation: lease.generation,
+        line: state.line(),
+        state: cell::InstanceState::Running,
+        serial: at(365 * 86_400_000).wall.0,
+        served: None,
+        knows: None,
+    };
+    let entry = fixture::entry(&state, Command::Renew(leases.identity.seal(&earlier)));
+    assert_eq!(state.apply(state.applied() + 1, &entry).outcome, Outcome::Done);
+    assert_eq!(taken(&mut leases, &mut state, 1_100, 1), 1);
+}
+
+#[test]
+fn renewals_that_come_twice_use_up_no_serials() {
+    let (mut leases, mut state, _) = host();
+    assert_eq!(taken(&mut leases, &mut state, 1_100, 1), 1);
+    assert!(taken(&mut leases, &mut state, 100_000, 2) > 25);
+    assert!(leases.held.values().all(|held| held.serial <= at(100_001).wall.0));
+}
+
 /// The same app under another id, with the same lease here.
 fn twin(state: &State) -> Description {
     let mut twin = Description { cell: CellId([8; 32]), ..state.description() };

@@ -204,11 +204,12 @@ fn when_all_voters_that_it_knew_have_left_it_asks_those_whom_the_binding_names()
 #[test]
 fn a_voter_without_news_is_believed_though_it_applied_less() {
     let (cell, voter) = (CellId::of(b"cell"), Keypair::from_secret(&[3; 32]));
+    let other = NodeId::of(b"another voter");
     let mut router = router();
     step(&mut router, at(0), Input::Locate(cell));
     step(&mut router, at(0), Input::Learned(binding(cell, &voter)));
     let update = |applied, host: &str, leader| {
-        let (instances, voters, hosts) = (Vec::new(), vec![voter.node()], vec![host.to_owned()]);
+        let (instances, voters, hosts) = (Vec::new(), vec![voter.node(), other], vec![host.to_owned()]);
         let update = Update { cell, line: 1, applied, instances, voters, leader, hosts, removed: false };
         Input::Received { from: voter.node(), message: Message::Update(update) }
     };

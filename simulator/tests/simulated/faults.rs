@@ -169,3 +169,25 @@ fn apps_are_found_after_all_clocks_were_set_ahead_and_back() {
         assert_eq!(report.counts.get("refused_not_found"), None, "seed {seed}: {}", report.to_text());
     }
 }
+
+/// Serials of renewals begin at the time of day, so the cell took none of the second start's, and ended every lease.
+#[test]
+fn hosts_that_started_while_all_clocks_were_ahead_keep_their_leases_when_they_start_again() {
+    let scenario = parsed(
+        r#"name = "twice"
+        duration_s = 150
+        population = [{ jurisdiction = "FR", operators = 8 }]
+        app = [{ name = "guestbook", count = 4 }]
+        workload = { clients = 1, think_ms = 2000 }
+        fault = [
+            { at_s = 10, for_s = 40, what = "clock-jump", by_ms = 7200000 },
+            { at_s = 20, for_s = 1, what = "crash" },
+            { at_s = 70, for_s = 1, what = "crash" },
+        ]"#,
+    );
+    for seed in 1..=4 {
+        let report = run(&scenario, seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+        assert_eq!(count(&report, "instances_started"), 4 * 3, "once for each start: {}", report.to_text());
+    }
+}
