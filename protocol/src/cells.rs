@@ -512,12 +512,15 @@ impl Cells {
             Message::Sleep { .. } | Message::Wake { .. } => {
                 return self.outbox.push(Output::ToHost { from: to, cell, message });
             }
+            Message::Outdated { line } => match self.former.greet(cell, line, to) {
+                Some(left) => left,
+                None => return,
+            },
             Message::Raft { .. }
             | Message::Outcome { .. }
             | Message::Answers { .. }
             | Message::Slept { .. }
             | Message::Prove { .. }
-            | Message::Outdated { .. }
             | Message::Recovered(_)
             | Message::Survey { .. }
             | Message::Surveyed { .. }
@@ -587,9 +590,7 @@ impl Cells {
             return self.absent(from, cell, message);
         };
         if !resting && cell::asks_who_leads(raft) {
-            let replica = ReplicaId(raft.from);
-            if self.former.has_left(cell, line, replica, from) {
-                let message = Message::Left { line, replica };
+            if let Some(message) = self.former.answer(cell, line, (ReplicaId(raft.from), from)) {
                 self.outbox.push(Output::Of { cell, output: CellOutput::Send { to: from, message } });
             }
             return;

@@ -168,15 +168,18 @@ pub enum Message {
         #[n(1)]
         result: Result<u64, Refusal>,
     },
-    /// The receiver asked who leads. Its replica has left: so says a node whose own replica has left since.
+    /// The receiver asked who leads, and a node answers whose own replica has left: so had the receiver's before it, or these stayed.
     #[n(16)]
     Left {
         /// The line that it has left.
         #[n(0)]
         line: u64,
-        /// Which replica.
+        /// Which replica: the receiver's, or the sender's.
         #[n(1)]
         replica: ReplicaId,
+        /// With the sender's: the voters that it left behind. At most 16 are heeded.
+        #[n(2)]
+        heirs: Option<Vec<(ReplicaId, NodeId)>>,
     },
     /// The cell is awake: a host of its instances without a replica renews its lease.
     #[n(7)]

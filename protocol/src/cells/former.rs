@@ -1,12 +1,13 @@
-//! What this node remembers of cells that its replicas have left: who had left before them. Somebody who was away for longer may
-//! know nobody else whom he could ask; without an answer his replica would wait for ever, and his node would send its clients there.
+//! What this node remembers of cells that its replicas have left: who had left before them, and who stayed. Somebody who was away for longer may
+//! know nobody else whom he could ask; without an answer his replica would wait for ever, his node would send its clients there, and
+//! his cell would count on a vote that it never gets.
 //! Where the app has ended, all have left.
 use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 
 use crate::{
-    cell::State,
+    cell::{Message, State},
     codec::{self, Blob},
     id::{CellId, NodeId, ReplicaId},
     kept::{self, key_of},
@@ -27,11 +28,14 @@ pub(super) struct Former {
 struct Remembered {
     #[n(0)]
     line: u64,
-    /// The replica that was here among them.
+    /// The replica that was here is the last of them.
     #[n(1)]
     left: Vec<(ReplicaId, NodeId)>,
     #[n(2)]
     at: Timestamp,
+    /// The voters that it left behind.
+    #[n(3)]
+    heirs: Option<Vec<(ReplicaId, NodeId)>>,
 }
 
 impl Former {
@@ -50,7 +54,9 @@ impl Former {
         let members = state.members().filter(|_| state.removed().is_some()).map(|member| (member.replica, member.node));
         let mut left: Vec<_> = state.left().chain(members).filter(|it| *it != own).collect();
         left.push(own);
-        let remembered = Remembered { line: state.line(), left, at };
+        let heirs = state.members().filter(|member| member.votes).map(|member| (member.replica, member.node));
+        let heirs = state.removed().is_none().then(|| heirs.collect());
+        let remembered = Remembered { line: state.line(), left, at, heirs };
         let kept = (key_of(PREFIX, state.cell()), Some(codec::encode(&remembered)));
         self.cells.insert(state.cell(), remembered);
         let surplus = self.cells.len() > CELLS_MAX;
@@ -62,9 +68,22 @@ impl Former {
         std::iter::once(kept).chain(forgotten).collect()
     }
 
-    /// Whether the replica of that node has left that line, as far as this node knew when it left itself.
-    pub(super) fn has_left(&self, cell: CellId, line: u64, replica: ReplicaId, node: NodeId) -> bool {
-        self.cells.get(&cell).is_some_and(|it| it.line == line && it.left.contains(&(replica, node)))
+    /// For a node that starts with a replica of that line: that it has left, if it has. It would ask only after seconds without a leader,
+    /// and hold its clients' requests so long.
+    pub(super) fn greet(&self, cell: CellId, line: u64, node: NodeId) -> Option<Message> {
+        let asker = self.cells.get(&cell)?.left.iter().filter(|(_, of)| *of == node).max()?;
+        self.answer(cell, line, *asker)
+    }
+
+    /// For a replica of that line that asks who leads: that it has left, as far as this node knew when it left itself; else whom to ask.
+    pub(super) fn answer(&self, cell: CellId, line: u64, asker: (ReplicaId, NodeId)) -> Option<Message> {
+        let remembered = self.cells.get(&cell).filter(|it| it.line == line)?;
+        if remembered.left.contains(&asker) {
+            return Some(Message::Left { line, replica: asker.0, heirs: None });
+        }
+        // With the asker's own id it would say that he has left.
+        let (own, _) = remembered.left.last().filter(|(own, _)| *own != asker.0)?;
+        Some(Message::Left { line, replica: *own, heirs: Some(remembered.heirs.clone()?) })
     }
 }
 
@@ -131,11 +150,14 @@ mod tests {
         let kept = Former::default().leave(&state, own, Timestamp(1));
         let disk = kept.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
         let former = Former::open(&disk);
-        let has_left = |line, (replica, node)| former.has_left(state.cell(), line, replica, node);
-        assert!(has_left(state.line(), own));
-        assert!(!has_left(state.line(), other));
-        assert!(!has_left(state.line(), (own.0, other.1)), "that replica was another node's");
-        assert!(!has_left(state.line() + 1, own));
+        let (line, answer) = (state.line(), |line, asker| former.answer(state.cell(), line, asker));
+        assert_eq!(answer(line, own), Some(Message::Left { line, replica: own.0, heirs: None }));
+        let heirs = Some(state.members().map(|member| (member.replica, member.node)).collect());
+        assert_eq!(answer(line, other), Some(Message::Left { line, replica: own.0, heirs }));
+        assert_eq!(answer(line, (own.0, other.1)), None, "that replica was another node's");
+        assert_eq!(answer(line + 1, own), None);
+        assert_eq!(former.greet(state.cell(), line, own.1), answer(line, own));
+        assert_eq!(former.greet(state.cell(), line, other.1), None);
     }
 
     /// Who was away from before the end until after the grace would keep his copy for ever.
@@ -148,7 +170,9 @@ mod tests {
         state.apply(state.applied() + 1, &fixture::entry(&state, remove));
         let mut former = Former::default();
         former.leave(&state, (ReplicaId(1), hosts[0].node()), Timestamp(1));
-        assert!(former.has_left(state.cell(), state.line(), ReplicaId(3), hosts[2].node()));
+        let (line, replica) = (state.line(), ReplicaId(3));
+        let answer = former.answer(state.cell(), line, (replica, hosts[2].node()));
+        assert_eq!(answer, Some(Message::Left { line, replica, heirs: None }));
     }
 
     #[test]
@@ -156,7 +180,7 @@ mod tests {
         let hosts = fixture::hosts(3);
         let state = State::found(&fixture::genesis(&hosts)).unwrap();
         let own = (ReplicaId(1), hosts[0].node());
-        let remembered = |at| Remembered { line: 1, left: vec![own], at: Timestamp(at) };
+        let remembered = |at| Remembered { line: 1, left: vec![own], at: Timestamp(at), heirs: None };
         let cells = (0..CELLS_MAX as u64).map(|n| (CellId::of(&n.to_be_bytes()), remembered(n + 5)));
         let mut former = Former { cells: cells.collect() };
         let kept = former.leave(&state, own, Timestamp(9_999));

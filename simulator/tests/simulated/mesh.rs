@@ -319,6 +319,16 @@ fn who_comes_back_when_all_whom_it_knew_have_left_lets_go_and_its_edge_finds_the
     }
 }
 
+/// It listened to none of their successors, who counted on it: the next crash stopped the app for as long as it lasted.
+#[test]
+fn a_voter_that_comes_back_when_all_whom_it_knew_have_left_follows_their_heirs() {
+    let scenario = shipped("heirs");
+    for seed in 1..=4 {
+        let report = run(&scenario, seed);
+        assert_eq!(report.violations, [], "{}", report.to_text());
+    }
+}
+
 /// Seed 56 of a hunt.
 #[test]
 fn a_process_whose_disk_fails_while_it_opens_is_started_again_when_the_disk_is_well() {

@@ -20,6 +20,7 @@ fn apps_leave_a_country_with_all_that_they_hold() {
     let report = run(&shipped("change-of-law"), 1);
     assert!(report.violations.is_empty(), "{}", report.to_text());
     assert!(report.counts["replicas_repaired"] >= 36, "{}", report.to_text());
+    assert!(report.measures["silent_app_max_ms"] < 3_000.0, "it is told at once: {}", report.to_text());
 }
 
 #[test]

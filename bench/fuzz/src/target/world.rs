@@ -580,7 +580,9 @@ pub(super) fn all_frames() -> Named<Frame> {
     kinds.insert("outdated".into(), Message::Outdated { line: 0 });
     kinds.insert("survey".into(), Message::Survey { context: context(4) });
     kinds.insert("surveyed".into(), Message::Surveyed { request: RequestId(4), report: Box::default() });
-    kinds.insert("left".into(), Message::Left { line: state.line(), replica: ReplicaId(1) });
+    kinds.insert("left".into(), Message::Left { line: state.line(), replica: ReplicaId(1), heirs: None });
+    let heirs = Some(vec![(ReplicaId(9), host.node())]);
+    kinds.insert("left-heirs".into(), Message::Left { line: state.line(), replica: ReplicaId(2), heirs });
     kinds.insert("carried".into(), Message::Carried { request: RequestId(4), result: Ok(2) });
     // By somebody who is not the tenant, and well signed: what is true would rightly stop a replica.
     let base = cell::Base { node: host.node(), replica: ReplicaId(1), term: 1, index: state.applied() };

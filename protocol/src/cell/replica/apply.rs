@@ -87,6 +87,8 @@ impl Replica {
         self.raw.apply_conf_change(&change).expect("a change computed from raft's own membership is lawful");
         self.elections.redraw(&mut self.raw.raft);
         self.dismiss(&before);
+        // Whoever named them may have left by this.
+        self.contacts.clear();
         self.head_changed = true;
     }
 

@@ -5,6 +5,7 @@
 //!
 //! Who was away while his cell chose others may know none who leads, and listens to no stranger. Whoever hears no leader for long
 //! asks those that he knows, and is told in the same way: by a member, or by the node of one that has left since (`cells/former`).
+//! That one may know only whom it left behind: he asks those too then, and listens to them.
 use std::time::Duration;
 
 use raft::{
@@ -12,7 +13,7 @@ use raft::{
     eraftpb::{Message, MessageType},
 };
 
-use super::{Replica, letter};
+use super::{CONTACTS_MAX, Replica, letter};
 use crate::{
     cell::{Message as CellMessage, Output, RaftMessage, State},
     codec::Blob,
@@ -74,18 +75,42 @@ impl Replica {
         self.asked_who_leads = self.now.instant;
         let raft = &self.raw.raft;
         let (term, index, log_term) = (raft.term, raft.raft_log.last_index(), raft.raft_log.last_term());
-        // Who was joining may be the only one of them that is left.
+        let (line, from, kind) = (self.line(), self.id.0, letter::REQUEST_PRE_VOTE);
+        for (to, node) in self.who_may_know() {
+            let context = Blob::from(AM_I_A_MEMBER);
+            let message = RaftMessage { kind, to, from, term, log_term, index, context, ..RaftMessage::default() };
+            self.send(node, CellMessage::Raft { line, message });
+        }
+    }
+
+    /// The other voters, who was joining (he may be the only one of them that is left), and their heirs.
+    fn who_may_know(&self) -> Vec<(u64, NodeId)> {
         let voters = self.state.iter().flat_map(|state| {
             let learner = state.joining().map(|(learner, _)| learner);
             state.members().filter(move |it| it.votes || Some(it.replica) == learner)
         });
-        let peers: Vec<_> =
-            voters.filter(|it| it.replica != self.id).map(|member| (member.replica.0, member.node)).collect();
-        let (line, from, kind) = (self.line(), self.id.0, letter::REQUEST_PRE_VOTE);
-        for (to, node) in peers {
-            let context = Blob::from(AM_I_A_MEMBER);
-            let message = RaftMessage { kind, to, from, term, log_term, index, context, ..RaftMessage::default() };
-            self.send(node, CellMessage::Raft { line, message });
+        let others = voters.filter(|it| it.replica != self.id).map(|member| (member.replica.0, member.node));
+        others.chain(self.contacts.iter().map(|(replica, node)| (*replica, *node))).collect()
+    }
+
+    /// To start is to ask, too (`returning`).
+    fn has_asked(&self) -> bool {
+        !self.is_leader() && self.now.instant.since(self.asked_who_leads) < self.ask_after()
+    }
+
+    /// One who was asked has left, and names the voters that he left behind. That gives him no more say than he had: this replica took
+    /// him for a member, and would have believed his entries.
+    pub(super) fn told_of_heirs(&mut self, from: NodeId, line: u64, replica: ReplicaId, heirs: &[(ReplicaId, NodeId)]) {
+        let Some(state) = self.state.as_ref().filter(|state| state.line() == line) else { return };
+        if !self.has_asked() || !self.who_may_know().contains(&(replica.0, from)) {
+            return;
+        }
+        // Ids are given in rising order: whom it does not know came after it, and the latest know most.
+        let is_new =
+            |(heir, node): &&(ReplicaId, NodeId)| *heir > self.id && *node != self.me && state.node_of(*heir).is_none();
+        self.contacts.extend(heirs.iter().take(CONTACTS_MAX).filter(is_new).map(|(heir, node)| (heir.0, *node)));
+        while self.contacts.len() > CONTACTS_MAX {
+            self.contacts.pop_first();
         }
     }
 
@@ -95,8 +120,8 @@ impl Replica {
         let is_meant = |state: &&State| state.line() == line && replica == self.id && state.removed().is_none();
         let Some(state) = self.state.as_ref().filter(is_meant) else { return };
         let was_member = state.members().any(|it| it.node == from) || state.left().any(|(_, node)| node == from);
-        let has_asked = !self.is_leader() && self.now.instant.since(self.asked_who_leads) < self.ask_after();
-        if has_asked && was_member && from != self.me {
+        let is_heir = self.contacts.values().any(|node| *node == from);
+        if self.has_asked() && (was_member || is_heir) && from != self.me {
             self.end();
         }
     }

@@ -113,7 +113,8 @@ pub struct Replica {
     elections: Elections,
     /// The agreed state; a newcomer has none until its first snapshot.
     state: Option<State>,
-    /// Who sent what to a newcomer: where it answers. At most [`CONTACTS_MAX`].
+    /// Replicas that it deals with though no state here names them: who spoke to a newcomer; the heirs of those who left while it was away.
+    /// At most [`CONTACTS_MAX`], until it learns of other members.
     contacts: BTreeMap<u64, NodeId>,
     /// The line that a newcomer was told.
     line_heard: u64,
@@ -223,10 +224,8 @@ impl Replica {
     }
 
     fn node_of(&self, replica: u64) -> Option<NodeId> {
-        match &self.state {
-            Some(state) => state.node_of(ReplicaId(replica)),
-            None => self.contacts.get(&replica).copied(),
-        }
+        let member = self.state.as_ref().and_then(|state| state.node_of(ReplicaId(replica)));
+        member.or_else(|| self.contacts.get(&replica).copied())
     }
 
     /// Runs one step, containing a panic to this replica.
@@ -316,7 +315,8 @@ impl Replica {
             Message::Slept { line, term, index } => self.hear_asleep(from, line, term, index),
             Message::Prove { line, serial } => self.asked_to_prove(from, line, serial),
             Message::Committed { line, serial, index } => self.told_committed(from, line, serial, index),
-            Message::Left { line, replica } => self.told_that_it_left(from, line, replica),
+            Message::Left { line, replica, heirs: None } => self.told_that_it_left(from, line, replica),
+            Message::Left { line, replica, heirs: Some(heirs) } => self.told_of_heirs(from, line, replica, &heirs),
             Message::Outdated { line } => self.asked_for_line(from, line),
             Message::Recovered(recovered) => self.shown_recovery(from, &recovered),
             Message::Surveyed { request, report } if request == MEMBER_ASKED => self.told_what_is_held(from, &report),
@@ -333,7 +333,7 @@ impl Replica {
 
     fn receive_raft(&mut self, from: NodeId, line: u64, message: RaftMessage) {
         let stranger = match &self.state {
-            Some(state) => state.line() != line || state.node_of(ReplicaId(message.from)) != Some(from),
+            Some(state) => state.line() != line || self.node_of(message.from) != Some(from),
             None => self.contacts.get(&message.from).is_some_and(|node| *node != from),
         };
         if stranger {
@@ -386,7 +386,7 @@ impl Replica {
 
     /// Whether a replica that the cell knows can never lead it: a copy away, or one that has left. It is answered, and not believed.
     fn has_no_say(&self, replica: ReplicaId) -> bool {
-        let Some(state) = &self.state else { return false };
+        let Some(state) = self.state.as_ref().filter(|it| it.node_of(replica).is_some()) else { return false };
         let has_left = state.members().all(|it| it.replica != replica) && self.raw.raft.prs().get(replica.0).is_none();
         has_left || state.copies().any(|copy| copy.replica == replica)
     }

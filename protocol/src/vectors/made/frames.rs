@@ -277,7 +277,15 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
         ),
         ("Cell Carried", of_cell(cell::Message::Carried { request: RequestId(42), result: Ok(2) })),
         ("Cell Carried, no", of_cell(cell::Message::Carried { request: RequestId(42), result: Err(refusal.clone()) })),
-        ("Cell Left", of_cell(cell::Message::Left { line: 1, replica: ReplicaId(4) })),
+        ("Cell Left", of_cell(cell::Message::Left { line: 1, replica: ReplicaId(4), heirs: None })),
+        (
+            "Cell Left, with heirs",
+            of_cell(cell::Message::Left {
+                line: 1,
+                replica: ReplicaId(2),
+                heirs: Some(vec![(ReplicaId(4), host.node())]),
+            }),
+        ),
         ("Mark Ask", Frame::Mark(Mark::Ask { stamp: 9, echo: 4, asleep: [7; 16] })),
         ("Mark Closed", Frame::Mark(Mark::Closed { echo: 9, stamp: 5, asleep: [7; 16], age: Some(1_042) })),
         ("Mark Closed, not proven", Frame::Mark(Mark::Closed { echo: 9, stamp: 5, asleep: [7; 16], age: None })),

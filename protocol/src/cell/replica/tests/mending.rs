@@ -244,6 +244,28 @@ fn who_has_left_shows_nobody_out() {
     assert!(world.replica(at).fetching.is_none());
 }
 
+#[test]
+fn heirs_are_heard_only_if_one_who_was_asked_names_them() {
+    let (mut world, leader) = world(2);
+    world.run(Duration::from_secs(10));
+    let (at, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (line, replica, to) = (world.state(at).line(), world.replica(other).replica(), world.replica(at).replica().0);
+    let [member, heir, stranger] = [other, 3, 4].map(|site| world.sites[site].host.node());
+    let follows_if_named_by = |world: &mut World, from| {
+        let heirs = Some(vec![(ReplicaId(9), heir)]);
+        world.input(at, Input::Received { from, message: Message::Left { line, replica, heirs } });
+        let beat = RaftMessage { kind: 8, to, from: 9, term: 50, ..RaftMessage::default() };
+        world.input(at, Input::Received { from: heir, message: Message::Raft { line, message: beat } });
+        world.replica(at).leader() == Some(heir)
+    };
+    assert!(!follows_if_named_by(&mut world, member), "it has a leader, and asked nobody");
+    world.kill(leader);
+    world.kill(other);
+    world.run(Duration::from_secs(12));
+    assert!(!follows_if_named_by(&mut world, stranger));
+    assert!(follows_if_named_by(&mut world, member));
+}
+
 /// It was fetched and handed to the store, which failed, and the node ended with all its cells.
 #[test]
 fn no_snapshot_is_fetched_that_the_store_would_not_take() {
