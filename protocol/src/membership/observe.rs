@@ -181,6 +181,7 @@ impl Membership {
 
     /// Draws whom this node watches, and who watches it from outside.
     pub(super) fn redraw(&mut self, now: Now) {
+        self.count_what_is_open(now);
         self.watch.redraw_set = false;
         if !self.watch.lot.stands() {
             self.draw_inner(now);

@@ -133,8 +133,11 @@ impl Membership {
         if lacking.len() > GIVEN_MAX {
             // The first ones may be such as he refuses.
             self.rng.shuffle(&mut lacking);
+            lacking.truncate(GIVEN_MAX);
+            // Presences first: they bring the certificates by which the rest is read.
+            lacking.sort_by_key(|known| known.body.kind);
         }
-        let given: Vec<Parcel> = lacking.into_iter().take(GIVEN_MAX).map(|known| Parcel(known.clone())).collect();
+        let given: Vec<Parcel> = lacking.into_iter().map(|known| Parcel(known.clone())).collect();
         let wanted: Vec<Header> =
             theirs.values().filter(|it| self.set.standing(it) == Standing::Lacking).map(|it| **it).collect();
         self.send_found(from, given);

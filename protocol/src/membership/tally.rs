@@ -181,6 +181,15 @@ impl Membership {
         }
     }
 
+    /// The field has changed: verdicts that came before the presence of the accused, or of an observer, may come to something now.
+    pub(super) fn count_what_is_open(&mut self, now: Now) {
+        let is_open = |about: &NodeId| *about != self.me && !self.tally.is_down(about);
+        let open: BTreeSet<NodeId> = self.tally.votes.iter().map(|((about, _), _)| *about).filter(is_open).collect();
+        for about in open {
+            self.count(now, about);
+        }
+    }
+
     /// A node is in this state from now on.
     pub(super) fn counted(&mut self, now: Now, about: NodeId, state: Liveness, evidence: Vec<Signed<RecordBody>>) {
         match state {

@@ -127,6 +127,15 @@ fn a_death_that_nobody_knows_of_and_a_fault_that_touches_nobody_are_violations()
     assert_eq!((seen(Property::Convergence), seen(Property::Fault)), (29, 1), "{}", report.to_text());
 }
 
+/// More records than one answer holds come in any order, and verdicts that came before the presence of the dead were never counted.
+#[test]
+fn who_joins_a_large_jurisdiction_counts_on_none_of_its_dead() {
+    let population = "population = [{ jurisdiction = \"FR\", operators = 250, nodes = 5 }]";
+    let rest = "name = \"latecomers\"\nstart = \"warm\"\nduration_s = 180\nchurn = { replaced_per_mille = 5 }";
+    let report = run(&parsed(&format!("{PARTS}\n{population}\n{rest}")), 2);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+}
+
 #[test]
 fn what_needs_whole_nodes_is_refused_where_it_stands() {
     for (text, expected) in [
