@@ -302,6 +302,9 @@ impl Machine for Converge {
             Input::Over(description) => self.over(now, &description),
             Input::Received { from, cell, message } => {
                 if let Some(sharing) = self.shared.get_mut(&cell) {
+                    if let Some(message) = sharing.release(from, &message) {
+                        return self.outbox.push(Output::Send { to: from, cell, message });
+                    }
                     if sharing.received(now, from, message, &mut self.slots, &self.linked) {
                         self.want(cell);
                     }

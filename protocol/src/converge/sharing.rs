@@ -340,6 +340,16 @@ impl Sharing {
         false
     }
 
+    /// What to answer one who hands over and is heard no more: it said `Gone`, and a crash undid the deletion. Nothing is taken from it,
+    /// and it learns only that all it has is durable here.
+    pub(super) fn release(&self, from: NodeId, message: &Message) -> Option<Message> {
+        let Message::Have { seen, ask: true, left: Some(true), .. } = message else { return None };
+        let is_safe_here = self.company.left.is_none() && self.failed.is_none() && self.under_way.is_none();
+        let head = &self.stores.head;
+        let may_go = !self.admits(from) && message.is_lawful() && is_safe_here && head.seen.covers(seen);
+        may_go.then(|| Message::Have { seen: seen.clone(), filled: head.filled, ask: false, former: None, left: None })
+    }
+
     /// Those who left before this node came may bring what they wrote, too.
     fn hear_of(&mut self, now: Now, from: NodeId, former: BTreeMap<NodeId, Timestamp>, linked: &BTreeSet<NodeId>) {
         let before = self.company.former.len();

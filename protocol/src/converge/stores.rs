@@ -222,7 +222,8 @@ impl Stores {
     }
 
     /// Takes over what another holds, and says which keys changed; `None`: there is no room. Whether all up to `upto` is seen now:
-    /// only if nothing is missing before `basis`.
+    /// only if nothing is missing before `basis`. Else nothing is taken: only what is seen is passed on, so it would stay on this
+    /// node alone if its writer were lost.
     pub(super) fn merge(
         &mut self,
         clock: &mut Clock,
@@ -236,6 +237,9 @@ impl Stores {
             return None;
         }
         let mut changed = BTreeSet::new();
+        if upto.iter().any(|(slot, _)| self.head.seen.of(slot) < basis.of(slot)) {
+            return Some((changed, false));
+        }
         for Entry { store, key, mut held } in entries {
             // Whatever is seen and not here is over.
             held.without(&self.head.seen);
@@ -253,12 +257,9 @@ impl Stores {
                 changed.insert(name);
             }
         }
-        let follows = upto.iter().all(|(slot, _)| self.head.seen.of(slot) >= basis.of(slot));
-        if follows {
-            self.head.seen.join(upto);
-            self.see_again();
-        }
-        Some((changed, follows))
+        self.head.seen.join(upto);
+        self.see_again();
+        Some((changed, true))
     }
 
     /// The next piece of what somebody lacks who has seen this; of one writer only, or of all.

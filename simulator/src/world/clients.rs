@@ -503,6 +503,8 @@ impl<D: Daemon> World<D> {
                 self.checks.cut_contract[app as usize].read(&contract, link, at, value, age)
             }
             Ok(_) => Ok(()),
+            // Its copy has ended with its disk.
+            Err(_) if self.hosts[node as usize].let_down => Ok(()),
             Err(refusal) => {
                 self.tally.count("reads_refused_away");
                 self.checks.cut_contract[app as usize].refused(&contract, link, cut_for, &refusal.detail)

@@ -138,8 +138,12 @@ impl<D: Daemon> World<D> {
         self.trace.note(at, node, Way::Fault, u128::from(silently));
     }
 
-    /// Gives an input to a node and drives its host until it is quiet.
+    /// Gives an input to a node and drives its host until it is quiet. What comes of an output waits until all of that step are carried out:
+    /// the writes of the next step would overtake them.
     pub(super) fn give(&mut self, node: u32, input: Input) {
+        if self.is_acting {
+            return self.inbox.push_back((node, self.hosts[node as usize].life, input));
+        }
         self.step_node(node, Step::Input(input), None);
         self.drain_inbox();
     }
@@ -158,7 +162,9 @@ impl<D: Daemon> World<D> {
     }
 
     pub(super) fn drain_inbox(&mut self) {
-        while let Some((node, life, input)) = self.inbox.pop_front() {
+        while !self.is_acting
+            && let Some((node, life, input)) = self.inbox.pop_front()
+        {
             if self.hosts[node as usize].life == life {
                 self.step_node(node, Step::Input(input), None);
             }
@@ -242,7 +248,9 @@ impl<D: Daemon> World<D> {
             tape.outputs(stepped.outputs.iter());
         }
         self.hear_now_and_then(node);
+        let was_acting = std::mem::replace(&mut self.is_acting, true);
         self.act(node, stepped.outputs, marks);
+        self.is_acting = was_acting;
         self.arm(node, stepped.deadline);
     }
 
@@ -429,6 +437,11 @@ impl<D: Daemon> World<D> {
                 }
                 store::Output::Persisted(write) => self.inbox.push_back((node, life, Input::Persisted(write))),
                 store::Output::PersistFailed(write, fault) => {
+                    let host = &self.hosts[node as usize];
+                    if !host.let_down && !host.rotten {
+                        let what = format!("its store gave up, though its disk is well: {fault}");
+                        self.violated(Property::Crash, Some(node), what);
+                    }
                     self.inbox.push_back((node, life, Input::PersistFailed(write, fault)));
                 }
                 store::Output::Loaded { read, result } => {

@@ -321,6 +321,8 @@ pub(crate) struct World<D> {
     trace: Trace,
     /// Inputs that came of the step under way, for nodes of this life.
     inbox: VecDeque<(u32, u32, Input)>,
+    /// The outputs of a step are being carried out.
+    is_acting: bool,
     /// Room for what nodes want.
     scratch: Vec<Vec<Output>>,
     store_scratch: Vec<store::Output>,
@@ -407,6 +409,7 @@ impl<D: Daemon> World<D> {
             carried: Carried::default(),
             trace: Trace::default(),
             inbox: VecDeque::new(),
+            is_acting: false,
             scratch: Vec::new(),
             store_scratch: Vec::new(),
             waiting: FxHashMap::default(),

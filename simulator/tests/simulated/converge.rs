@@ -1,7 +1,7 @@
 //! Converging stores on both sides of a cut, with deaths and wrong clocks: all members come to the same, and nothing is lost.
 use bocage_simulator::run;
 
-use crate::common::{count, shipped};
+use crate::common::{count, parsed, shipped};
 
 #[test]
 fn both_sides_of_a_cut_write_and_come_to_the_same() {
@@ -12,6 +12,27 @@ fn both_sides_of_a_cut_write_and_come_to_the_same() {
         let (begun, acknowledged) =
             (count(&report, "shared_writes_begun"), count(&report, "shared_writes_acknowledged"));
         assert!(acknowledged * 10 > begun * 9, "{acknowledged} of {begun} were acknowledged");
+    }
+}
+
+/// Whoever took what came after a lost frame held it alone for ever, once its writer was gone.
+#[test]
+fn members_come_to_the_same_though_a_writer_is_lost_amid_lost_frames() {
+    let scenario = parsed(
+        r#"name = "gap"
+        duration_s = 60
+        settle_s = 120
+        population = [{ jurisdiction = "FR", operators = 6 }]
+        app = [{ name = "visits", count = 4, min = 5, converging = true }]
+        workload = { clients = 2, think_ms = 200, reads_per_mille = 0 }
+        fault = [
+            { at_s = 10, for_s = 30, what = "loss", per_mille = 600 },
+            { at_s = 14, what = "leave", who = { any = 1 } },
+        ]"#,
+    );
+    for seed in 1..=4 {
+        let report = run(&scenario, seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }
 }
 

@@ -148,3 +148,39 @@ fn no_instance_stays_behind_when_a_copy_away_moves() {
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }
 }
+
+/// It knew only replicas that had left, on nodes that held later ones, and listened to no leader when the cut was over.
+#[test]
+fn a_copy_that_was_cut_off_while_each_hoster_at_home_was_drained_in_turn_catches_up() {
+    let scenario = parsed(
+        r#"name = "in-turn"
+        duration_s = 200
+        settle_s = 120
+        population = [{ jurisdiction = "FR", operators = 4 }, { jurisdiction = "DE", operators = 1 }]
+        app = [{ name = "away", count = 4, home = ["FR"], away = ["DE"], converging = true }]
+        workload = { clients = 1, think_ms = 1_000 }
+        fault = [
+            { at_s = 10, for_s = 170, what = "cut", who = { jurisdiction = "DE" } },
+            { at_s = 20, for_s = 30, what = "drain", who = { node = 0 } },
+            { at_s = 60, for_s = 30, what = "drain", who = { node = 1 } },
+            { at_s = 100, for_s = 30, what = "drain", who = { node = 2 } },
+            { at_s = 140, for_s = 30, what = "drain", who = { node = 3 } },
+        ]"#,
+    );
+    let report = run(&scenario, 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+}
+
+/// Its node was back before anybody replaced it, and the app had no copy there for ever.
+#[test]
+fn a_copy_that_lost_its_disk_rejoins_and_is_read_again() {
+    let whole = r#"name = "wiped-copy"
+        duration_s = 150
+        population = [{ jurisdiction = "FR", operators = 3 }, { jurisdiction = "DE", operators = 1 }]
+        app = [{ name = "away", home = ["FR"], away = ["DE"] }]
+        workload = { clients = 4, think_ms = 500, reads_per_mille = 800 }"#;
+    let wipe = r#"fault = [{ at_s = 30, for_s = 2, what = "wipe", who = { jurisdiction = "DE" } }]"#;
+    let [without, with] = [whole.to_owned(), format!("{whole}\n{wipe}")].map(|text| run(&parsed(&text), 1));
+    assert_eq!(with.violations, [], "{}", with.to_text());
+    assert!(2 * count(&with, "reads_from_copies") > count(&without, "reads_from_copies"), "{}", with.to_text());
+}

@@ -169,3 +169,10 @@ fn what_hunts_found_among_verdicts_is_mended() {
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }
 }
+
+/// A tenant who was answered asked again amid the outputs of that step: the later write overtook the earlier, and the store gave up.
+#[test]
+fn no_step_overtakes_the_outputs_of_the_one_before() {
+    let report = run(&drawn(118, Load::Light), 118);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+}

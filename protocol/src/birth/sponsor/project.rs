@@ -293,7 +293,7 @@ impl Project {
         let policy = self.policy.clone();
         let withheld = self.withheld.clone();
         let rejoins = match &self.goal {
-            Goal::Seek { need, .. } if need.role == Seeking::Replica => need.node,
+            Goal::Seek { need, .. } if need.role != Seeking::Instance => need.node,
             Goal::Seek { .. } | Goal::Deploy { .. } | Goal::Plan { .. } | Goal::Release { .. } => None,
         };
         // Who rejoins stands in nobody's way: neither the vote that it takes over again nor what came for it in vain.

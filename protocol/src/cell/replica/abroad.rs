@@ -2,7 +2,8 @@
 //! an instance beside it and nowhere else there. Decided, like all mending, by a pure function of the agreed state and of what the leader sees.
 //!
 //! A copy that merely cannot be reached is left alone, for a cut is what it is there for; one whose node is called down is
-//! replaced by another under the same law, if one is found: where the whole of it is cut off there is none.
+//! replaced by another under the same law, if one is found: where the whole of it is cut off there is none. One whose node has lost its disk
+//! rejoins there.
 use std::collections::BTreeSet;
 
 use super::mend::{Seen, Step, end_lease};
@@ -31,6 +32,9 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
             None if state.copies().any(|copy| copy.jurisdiction == law) => None,
             None => Some(Step::Seek(Need::copy(law, None))),
             Some(copy) if is_lost(seen, copy) => Some(Step::Seek(Need::copy(law, Some(copy.replica)))),
+            Some(copy) if seen.is_wiped(copy) => {
+                Some(Step::Seek(Need { node: Some(copy.node), ..Need::copy(law, Some(copy.replica)) }))
+            }
             Some(copy) if wants_instance(state, seen, copy) => Some(Step::Seek(Need::beside(law, copy.node))),
             Some(copy) => left_behind(state, seen, copy).map(|lease| end_lease(lease, Evidence::Policy)),
         });

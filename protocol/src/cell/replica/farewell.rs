@@ -99,10 +99,11 @@ impl Replica {
     }
 
     /// One who was asked has left, and names the voters that he left behind. That gives him no more say than he had: this replica took
-    /// him for a member, and would have believed his entries.
+    /// him for a member, and would have believed his entries. He may have come back and left again, as a later replica.
     pub(super) fn told_of_heirs(&mut self, from: NodeId, line: u64, replica: ReplicaId, heirs: &[(ReplicaId, NodeId)]) {
         let Some(state) = self.state.as_ref().filter(|state| state.line() == line) else { return };
-        if !self.has_asked() || !self.who_may_know().contains(&(replica.0, from)) {
+        let was_asked = self.who_may_know().iter().any(|(known, node)| *node == from && *known <= replica.0);
+        if !self.has_asked() || !was_asked {
             return;
         }
         // Ids are given in rising order: whom it does not know came after it, and the latest know most.
@@ -143,6 +144,14 @@ impl Replica {
         let log = &raft.raft_log;
         let lacks = message.index < log.committed || log.term(log.committed).is_ok_and(|term| message.log_term < term);
         !self.is_leader() && asks_who_leads(message) && lacks
+    }
+
+    /// An earlier replica of this node is asked who leads. To the asker this one is a stranger, until it is named as an heir.
+    pub(super) fn answer_for_predecessor(&mut self, from: NodeId, message: &RaftMessage) {
+        let is_for_it = asks_who_leads(message) && message.to < self.id.0 && message.to != message.from;
+        let Some(state) = self.state.as_ref().filter(|_| is_for_it) else { return };
+        let heirs = state.members().filter(|member| member.votes).map(|member| (member.replica, member.node)).collect();
+        self.send(from, CellMessage::Left { line: state.line(), replica: ReplicaId(message.to), heirs: Some(heirs) });
     }
 
     /// Sends what is committed after `index`, if that is an entry of this log; else the whole state says it.

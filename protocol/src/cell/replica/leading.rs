@@ -337,7 +337,7 @@ impl Replica {
                 Repair::AddLearner { replaces: need.replaces, evidence, candidate, grant }
             }
             Seeking::Copy => {
-                let Some(evidence) = self.evidence(need.replaces) else { return };
+                let Some(evidence) = self.rejoins(need).or_else(|| self.evidence(need.replaces)) else { return };
                 Repair::AddCopy { replaces: need.replaces, evidence, candidate, grant }
             }
         };

@@ -240,7 +240,7 @@ impl Seen<'_> {
                 && !self.is_unlinked(member.node)
                 && self.drains(state, member.node).is_none()
                 && !self.unwilling.contains(&member.replica)
-                && !self.wiped.is_some_and(|wiped| wiped.contains(&member.replica))
+                && !self.is_wiped(member)
         };
         let known = |member: &Member| Some((self.logs.get(&member.replica)?.matched, Reverse(member.replica)));
         let best = state.members().filter(fit).filter_map(known).max()?;
@@ -265,6 +265,10 @@ impl Seen<'_> {
 
     pub(super) fn is_unlinked(&self, node: NodeId) -> bool {
         self.unlinked.is_some_and(|unlinked| unlinked.contains(&node))
+    }
+
+    pub(super) fn is_wiped(&self, member: &Member) -> bool {
+        self.wiped.is_some_and(|wiped| wiped.contains(&member.replica))
     }
 
     /// Why a lease may end for good now, if it may.

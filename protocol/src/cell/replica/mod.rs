@@ -353,6 +353,7 @@ impl Replica {
         if message.kind == letter::TRANSFER_LEADER {
             return self.heard_of_heir(&message);
         }
+        self.answer_for_predecessor(from, &message);
         if self.is_asked_by_who_was_away(&message) {
             return self.tell_what_was_agreed(message.from, message.index, message.log_term);
         }

@@ -38,6 +38,10 @@ impl Replica {
         let is_joint = !self.conf().voters_outgoing.is_empty();
         witness.eventually("a joint membership is left", is_joint.then_some(cell));
         witness.eventually("leadership is handed over, or kept", self.handing.map(|handing| (cell, handing)));
+        let could = state.members().filter(|it| self.is_linked(it.node) && !self.wiped.has(it.replica));
+        let (peers, committed) = (self.raw.raft.prs(), self.raw.raft.raft_log.committed);
+        let matched = could.filter_map(|it| Some((cell, it.node, peers.get(it.replica.0)?.matched)));
+        witness.eventually("a member that is linked catches up", matched.filter(|(.., index)| *index < committed));
         let lacks = || state.members().any(|member| self.leading.lacks(member.node));
         witness.sometimes(Rare::JointMembership, is_joint);
         witness.sometimes(Rare::JointAndLacking, is_joint && lacks());

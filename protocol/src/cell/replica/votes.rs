@@ -39,7 +39,7 @@ impl Votes<'_> {
         if staying.iter().any(|voter| self.seen.is_unlinked(voter.node) || self.seen.is_down(voter.node)) {
             return None;
         }
-        let is_of_use = |voter: &Member| self.known(voter).answers && !self.is_wiped(voter);
+        let is_of_use = |voter: &Member| self.known(voter).answers && !self.seen.is_wiped(voter);
         let first = astray.into_iter().min_by_key(|voter| (is_of_use(voter), Some(voter.node) == self.seen.leader));
         first.map(|voter| search(Some(voter.replica)))
     }
@@ -49,14 +49,14 @@ impl Votes<'_> {
         let learner = self.member(replica)?;
         let goes = self.is_lost(learner) || self.drains(learner);
         let caught_up = self.known(learner).matched >= self.seen.joined_by && self.has_caught_up(learner);
-        let is_there = !goes && !self.is_wiped(learner) && self.known(learner).answers;
+        let is_there = !goes && !self.seen.is_wiped(learner) && self.known(learner).answers;
         if is_there && caught_up && self.is_introduced(replaces) && self.understands(replica) {
             return Some(Step::Promote { learner: replica, leaves: replaces });
         }
         let back =
             replaces.and_then(|it| self.member(it)).filter(|voter| voter.node != learner.node && self.stays(voter));
         // Who joins for no vote cannot be sent away.
-        let cannot_rejoin = replaces.is_some() && self.is_wiped(learner) && !self.has_a_place(learner);
+        let cannot_rejoin = replaces.is_some() && self.seen.is_wiped(learner) && !self.has_a_place(learner);
         if (back.is_some() || cannot_rejoin) && self.state.rules() >= RULES_OF_DISMISSAL {
             return Some(Step::EndCopy { replica, evidence: Evidence::Policy });
         }
@@ -69,7 +69,7 @@ impl Votes<'_> {
     /// Whether all who stay, and are there, know who joins.
     fn is_introduced(&self, leaves: Option<ReplicaId>) -> bool {
         let is_away = |voter: &Member| self.seen.away.contains(&voter.replica);
-        let is_there = |voter: &Member| !self.is_lost(voter) && !self.is_wiped(voter) && !is_away(voter);
+        let is_there = |voter: &Member| !self.is_lost(voter) && !self.seen.is_wiped(voter) && !is_away(voter);
         let mut stay = self.state.members().filter(|it| it.votes && Some(it.replica) != leaves && is_there(it));
         stay.all(|voter| self.known(voter).committed >= self.seen.joined_by)
     }
@@ -81,7 +81,7 @@ impl Votes<'_> {
     /// Whether nothing speaks against a voter any more: it is there, and up to date.
     fn stays(&self, voter: &Member) -> bool {
         let wanted = !self.drains(voter) && !self.state.should_bring_home(voter);
-        let is_there = !self.is_lost(voter) && !self.is_wiped(voter) && self.known(voter).answers;
+        let is_there = !self.is_lost(voter) && !self.seen.is_wiped(voter) && self.known(voter).answers;
         wanted && is_there && self.has_caught_up(voter)
     }
 
@@ -105,10 +105,6 @@ impl Votes<'_> {
             || self.seen.revoked(self.state, member.operator, member.node).is_some()
     }
 
-    fn is_wiped(&self, member: &Member) -> bool {
-        self.seen.wiped.is_some_and(|wiped| wiped.contains(&member.replica))
-    }
-
     fn drains(&self, member: &Member) -> bool {
         self.seen.drains(self.state, member.node).is_some()
     }
@@ -120,7 +116,7 @@ impl Votes<'_> {
 
     /// A member that has lost its disk comes back on its own node, unless that drains or is no place for a vote any more.
     fn rejoins(&self, member: &Member) -> Option<Step> {
-        let again = self.is_wiped(member) && !self.drains(member) && self.has_a_place(member);
+        let again = self.seen.is_wiped(member) && !self.drains(member) && self.has_a_place(member);
         again.then(|| Step::Seek(Need::rejoin(member.replica, member.node)))
     }
 }

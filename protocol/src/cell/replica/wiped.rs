@@ -11,7 +11,7 @@ use std::{
 
 use super::Replica;
 use crate::{
-    cell::{Member, Message, Report, State},
+    cell::{Member, Message, Report, State, state::RULES_OF_REJOINING_COPIES},
     context::Context,
     id::{NodeId, ReplicaId, RequestId},
     time::Instant,
@@ -147,7 +147,8 @@ impl Replica {
     }
 }
 
-/// Whether a member's vote is the cell's, or about to be.
+/// Whether a member could rejoin: by earlier rules only one whose vote is the cell's, or about to be.
 fn counts(state: &State, member: &Member) -> bool {
-    member.votes || state.joining().is_some_and(|(learner, _)| learner == member.replica)
+    let joins = state.joining().is_some_and(|(learner, _)| learner == member.replica);
+    state.rules() >= RULES_OF_REJOINING_COPIES || member.votes || joins
 }

@@ -478,7 +478,7 @@ impl State {
 }
 
 /// A node whose disk was wiped rejoins under a new id. The newcomer's grant, signed by that very node, is what says so.
-fn wiped(node: NodeId, member: &Member, newcomer: &Place) -> Result<(), Refusal> {
+pub(super) fn wiped(node: NodeId, member: &Member, newcomer: &Place) -> Result<(), Refusal> {
     if node == member.node && newcomer.node == node {
         return Ok(());
     }

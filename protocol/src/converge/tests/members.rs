@@ -567,6 +567,31 @@ fn who_stops_while_it_hands_over_goes_on_when_it_starts() {
     assert_eq!(world.counts(), [None, Some("1".to_owned()), Some("1".to_owned())]);
 }
 
+/// The others had heard that it held nothing, and answered it no more: its copy stayed for a week under the law that the tenant had left.
+#[test]
+fn who_lost_the_deletion_in_a_crash_is_let_go_again_but_not_with_what_only_it_has() {
+    for has_more in [false, true] {
+        let mut world = World::new();
+        world.add(0);
+        world.pass(Duration::from_secs(10));
+        world.cut(0, 1);
+        world.cut(0, 2);
+        if has_more {
+            world.add(0);
+        }
+        world.members(&[1, 2]);
+        for at in [1, 2] {
+            let (from, cell) = (world.nodes[0], world.cell());
+            world.give(at, Input::Received { from, cell, message: Message::Gone { heirs: None } });
+        }
+        world.restart(0, 2, &Rot::default());
+        world.heal();
+        world.pass(Duration::from_secs(10));
+        assert_eq!(world.holds(0), has_more);
+        assert_eq!(world.counts()[1..], [Some("1".to_owned()), Some("1".to_owned())]);
+    }
+}
+
 #[test]
 fn what_nobody_takes_over_is_deleted_when_nobody_would_any_more() {
     let mut world = World::new();

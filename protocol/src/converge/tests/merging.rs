@@ -376,7 +376,7 @@ fn a_piece_is_bounded_and_the_next_goes_on_behind_it() {
 }
 
 #[test]
-fn a_piece_that_came_without_the_one_before_it_counts_for_nothing_seen() {
+fn a_piece_that_came_without_the_one_before_it_is_not_taken() {
     let mut copies = two();
     for number in 0..3 {
         copies.write(0, set(&number.to_string())).unwrap();
@@ -388,7 +388,7 @@ fn a_piece_that_came_without_the_one_before_it_counts_for_nothing_seen() {
     let (stores, clocks) = (&mut copies.stores, &mut copies.clocks);
     let (_, follows) = stores[1].merge(&mut clocks[1], wall, &piece.basis, piece.entries, &piece.upto).unwrap();
     assert!(!follows && copies.stores[1].head.seen.is_empty());
-    assert_eq!(value(&copies, 1).as_deref(), Some("2"), "what came is there all the same");
+    assert_eq!(value(&copies, 1), None, "no other member would ever get it from here");
 }
 
 #[test]

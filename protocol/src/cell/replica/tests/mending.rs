@@ -266,6 +266,24 @@ fn heirs_are_heard_only_if_one_who_was_asked_names_them() {
     assert!(follows_if_named_by(&mut world, member));
 }
 
+/// It names its last replica, which the asker never knew.
+#[test]
+fn who_came_back_and_left_again_names_heirs_too() {
+    let (mut world, leader) = world(2);
+    world.run(Duration::from_secs(10));
+    let (at, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (line, to) = (world.state(at).line(), world.replica(at).replica().0);
+    let [member, heir] = [other, 3].map(|site| world.sites[site].host.node());
+    world.kill(leader);
+    world.kill(other);
+    world.run(Duration::from_secs(12));
+    let left = Message::Left { line, replica: ReplicaId(7), heirs: Some(vec![(ReplicaId(9), heir)]) };
+    world.input(at, Input::Received { from: member, message: left });
+    let beat = RaftMessage { kind: 8, to, from: 9, term: 50, ..RaftMessage::default() };
+    world.input(at, Input::Received { from: heir, message: Message::Raft { line, message: beat } });
+    assert_eq!(world.replica(at).leader(), Some(heir));
+}
+
 /// It was fetched and handed to the store, which failed, and the node ended with all its cells.
 #[test]
 fn no_snapshot_is_fetched_that_the_store_would_not_take() {

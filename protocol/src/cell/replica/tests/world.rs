@@ -506,7 +506,7 @@ impl World {
             let law = host.certificate.open().expect("a fixture's certificate can be read").jurisdiction;
             need.law.is_none_or(|wanted| wanted == law) && need.node.is_none_or(|wanted| wanted == host.node())
         };
-        let rejoins = |host: &Host| need.role == Seeking::Replica && need.node == Some(host.node());
+        let rejoins = |host: &Host| need.role != Seeking::Instance && need.node == Some(host.node());
         let free = |(at, other): &(usize, &Site)| {
             let taken = taken.contains(&other.host.node()) && !rejoins(&other.host);
             self.lives_with(site, *at) && !taken && lawful(&other.host)

@@ -103,6 +103,21 @@ fn a_copy_is_replaced_under_its_law_when_its_node_is_down_and_never_ended_for_th
 }
 
 #[test]
+fn a_copy_that_lost_its_disk_rejoins_by_the_grant_of_its_own_node_alone() {
+    let mut story = story(|_| {}).by_the_newest_rules();
+    let (nina, nils) = (abroad("nina", "NL"), abroad("nils", "NL"));
+    let first = add(&story, None, Evidence::Policy, &nina);
+    story.apply(first);
+    for said_of in [&nina, &nils] {
+        let another = add(&story, Some(4), Evidence::Wiped(said_of.node()), &nils);
+        definite(&story.refused(another), Code::Invalid);
+    }
+    let again = add(&story, Some(4), Evidence::Wiped(nina.node()), &nina);
+    assert_eq!(story.apply(again), Outcome::Done);
+    assert_eq!(story.state.copies().map(|copy| (copy.replica.0, copy.node)).collect::<Vec<_>>(), [(5, nina.node())]);
+}
+
+#[test]
 fn a_copy_ends_when_its_node_drains_or_it_never_comes_to_know_the_rules() {
     let mut story = story(|_| {}).by_the_newest_rules();
     let nina = abroad("nina", "NL");
