@@ -90,6 +90,12 @@ fn a_run_that_violates_nothing_is_looked_into_by_its_scenario_and_seed() {
     let said = person.types(&["sim", "replay", &three, "--seed", "7", "--until", "20", "--node", "2"]);
     let is_shown = said.out.contains("stopped at 20.0") && said.out.contains("node 2 of");
     assert!(said.code == 0 && is_shown && !said.out.contains("capsule"), "{}{}", said.out, said.err);
+    let steps = ["sim", "replay", &three, "--seed", "7", "--since", "0", "--until", "2", "--node", "2"];
+    assert!(person.types(&steps).out.contains("→ Dial { peer: #0,"));
+    person.types(&steps[..9]).failed(2, &["--since", "--node 3"]);
+    person
+        .types(&["sim", "replay", &three, "--since", "3", "--until", "2", "--node", "2"])
+        .failed(2, &["3 is after --until 2"]);
     person.types(&["sim", "replay", &three]).failed(2, &["is a scenario", "--seed 1"]);
     person.types(&["sim", "replay", &crowd, "--seed", "1"]).failed(2, &["a crowd"]);
 }
@@ -100,6 +106,7 @@ fn a_hunt_answers_in_numbers_and_its_capsule_plays_back() {
     let said =
         person.types(&["sim", "hunt", "--seeds", "2", "--bug", "corrupt-digest", "--capsules", "found", "-o", "json"]);
     assert_eq!(said.code, 1, "{}{}", said.out, said.err);
+    assert!(said.err.contains(" violates Agreement: "), "who stops a hunt knows which seeds failed: {}", said.err);
     let hunted: serde_json::Value = serde_json::from_str(&said.out).unwrap();
     assert!(hunted["seeds_per_s"].as_f64().unwrap() > 0.0 && hunted["busy_seeds_per_s"].as_f64().unwrap() > 0.0);
     assert!(hunted["violations"].as_u64().unwrap() > 0);

@@ -8,7 +8,7 @@ use std::{num::NonZero, process::ExitCode, thread};
 
 use bocage_protocol::planted::Planted;
 use bocage_simulator::{
-    Bug, Capsule, Property,
+    Bug, Capsule, Property, Sight,
     hunt::{Failed, Hunt, hunt},
     replay,
 };
@@ -92,7 +92,7 @@ fn plays_back(failed: &Failed) -> bool {
     let Some(capsule) = &failed.capsule else { return false };
     let file = tempfile::NamedTempFile::new().expect("there is a place for files");
     std::fs::write(&file, capsule.to_toml()).expect("a capsule is small");
-    Capsule::load(file.path()).is_ok_and(|read| replay(&read, None, None).same == Some(true))
+    Capsule::load(file.path()).is_ok_and(|read| replay(&read, Sight::default()).same == Some(true))
 }
 
 /// Hunts with ever more seeds until one breaks what the bug breaks, is well without it, and needs few of its faults for that; or the one
@@ -102,10 +102,10 @@ fn look_for(bug: Planted, breaks: &[Property]) -> Option<Caught> {
     let within = |seeds, planted| Hunt { within: Some(ground(bug, "")), seeds, threads, bug: planted };
     let (mut seed, mut step, mut best): (_, _, Option<Caught>) = (1, threads.get() as u64, None);
     while seed <= if best.is_some() { SEEDS_FOR_FEWER } else { SEEDS_MAX } {
-        let hunted = hunt(&within(seed..seed + step, Some(Bug::Protocol(bug))), &|_, _| {});
+        let hunted = hunt(&within(seed..seed + step, Some(Bug::Protocol(bug))), &|_| {});
         (seed, step) = (seed + step, (step * 2).min(STEP_MAX));
         let is_it = |failed: &Failed| {
-            let well = || hunt(&within(failed.seed..failed.seed + 1, None), &|_, _| {}).violations == 0;
+            let well = || hunt(&within(failed.seed..failed.seed + 1, None), &|_| {}).violations == 0;
             breaks.contains(&failed.property) && well()
         };
         if let Some(failed) = hunted.failed.into_iter().filter(is_it).min_by_key(share)

@@ -52,13 +52,13 @@ use bocage_protocol::node::Node;
 pub use capsule::Capsule;
 pub use host::Daemon;
 pub use page::write_report;
-pub use replay::{Replayed, replay, replay_run};
+pub use replay::{Replayed, Sight, replay, replay_run};
 pub use report::{Ended, Property, Report, Violation};
 pub use scenario::{Experiment, Layout, Mistake, Question, Scenario, ScenarioError, Variant, Way};
 pub use spectator::{Spectator, Until};
 pub use tape::Tape;
 pub use traffic::Sent;
-pub use world::{Befell, Bug, Cause, Cores, Delivery, NodeShown, Options};
+pub use world::{Befell, Bug, Cause, Cores, Delivery, Entry, NodeShown, Options};
 
 use results::Measured;
 use spectator::{Blind, Nobody};

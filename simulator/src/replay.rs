@@ -8,7 +8,7 @@ use crate::{
     Bug, Options, Scenario, Violation,
     capsule::Capsule,
     spectator::Nobody,
-    world::{Befell, Cause, Delivery, MILLI, NodeShown},
+    world::{Befell, Cause, Delivery, Entry, MILLI, NodeShown},
 };
 
 /// No more frames are shown, nor faults or causes.
@@ -16,6 +16,17 @@ const SHOWN_MAX: usize = 40;
 
 /// A violation's time is told in whole milliseconds: it was seen less than this later.
 const SLACK_NS: u64 = MILLI;
+
+/// What is looked at. By default: the whole run, and the node that it is about.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Sight {
+    /// The run is stopped so many seconds after the first node's start.
+    pub until_s: Option<f64>,
+    /// The node that is shown, by number.
+    pub node: Option<u32>,
+    /// Its steps are shown from then on, if it is named here or by the capsule.
+    pub since_s: Option<f64>,
+}
 
 /// What came of it.
 #[derive(Clone, Debug, Serialize)]
@@ -39,30 +50,37 @@ pub struct Replayed {
     /// The events of which each caused the next, up to the one that showed the first violation. Where the world found that by looking at all
     /// nodes, or there is none: up to the last frame that came to the node.
     pub causes: Vec<Cause>,
+    /// The first 2,000 steps of the node since the moment that was asked for.
+    pub steps: Vec<Entry>,
+    /// How many came after them.
+    pub steps_left_out: u64,
 }
 
 /// Plays a capsule back until a moment, or until what it is about was violated.
 #[must_use]
-pub fn replay(capsule: &Capsule, until_s: Option<f64>, node: Option<u32>) -> Replayed {
-    let replayed = play(&capsule.scenario, capsule.seed, capsule.bug, until_s, node.or(capsule.node));
+pub fn replay(capsule: &Capsule, sight: Sight) -> Replayed {
+    let replayed =
+        play(&capsule.scenario, capsule.seed, capsule.bug, Sight { node: sight.node.or(capsule.node), ..sight });
     let again = replayed.violations.iter().find(|violation| violation.property == capsule.property);
     let same = again.is_some_and(|violation| (violation.at_s - capsule.at_s).abs() < 1e-6);
     let same = same && replayed.trace_hash == capsule.trace_hash;
-    let reached = again.is_some() || until_s.is_none_or(|until| nanos(until) >= nanos(capsule.at_s) + SLACK_NS);
+    let reached = again.is_some() || sight.until_s.is_none_or(|until| nanos(until) >= nanos(capsule.at_s) + SLACK_NS);
     Replayed { same: reached.then_some(same), of_a_capsule: true, ..replayed }
 }
 
 /// Plays the run of a scenario and a seed until a moment, or to its end: for what is odd, and violates nothing. `None` for a crowd, which
 /// has no whole nodes to show.
 #[must_use]
-pub fn replay_run(scenario: &Scenario, seed: u64, until_s: Option<f64>, node: Option<u32>) -> Option<Replayed> {
-    (!scenario.is_a_crowd()).then(|| play(scenario, seed, None, until_s, node))
+pub fn replay_run(scenario: &Scenario, seed: u64, sight: Sight) -> Option<Replayed> {
+    (!scenario.is_a_crowd()).then(|| play(scenario, seed, None, sight))
 }
 
-fn play(scenario: &Scenario, seed: u64, bug: Option<Bug>, until_s: Option<f64>, node: Option<u32>) -> Replayed {
-    let options = Options { bug, recorded: true, until_ns: until_s.map(nanos), ..Options::default() };
+fn play(scenario: &Scenario, seed: u64, bug: Option<Bug>, Sight { until_s, node, since_s }: Sight) -> Replayed {
+    let diary = node.zip(since_s.map(nanos));
+    let options = Options { bug, recorded: true, diary, until_ns: until_s.map(nanos), ..Options::default() };
     let mut world = crate::ended::<Node>(scenario, seed, &options, &mut Nobody).expect("nobody does not leave");
     let node = node.or_else(|| world.some_voter());
+    let (steps, steps_left_out) = world.diary();
     Replayed {
         stopped_at_s: crate::measure::ms(world.stopped_at()) / 1_000.0,
         violations: world.violations().to_vec(),
@@ -73,6 +91,8 @@ fn play(scenario: &Scenario, seed: u64, bug: Option<Bug>, until_s: Option<f64>, 
         frames: node.map(|node| world.led_to(node, SHOWN_MAX)).unwrap_or_default(),
         causes: world.causes(node, SHOWN_MAX),
         node: node.and_then(|node| world.inspect(node)),
+        steps,
+        steps_left_out,
     }
 }
 
@@ -145,6 +165,18 @@ impl Replayed {
         for Cause { at_s, node, what } in &self.causes {
             let node = node.map(|node| format!("node {node}")).unwrap_or_default();
             line(format_args!("{at_s:>14.6} s  {node:10} {what}"));
+        }
+        if !self.steps.is_empty() {
+            line(format_args!("\nits steps, and below each what it asked for:"));
+        }
+        for Entry { at_s, input, outputs } in &self.steps {
+            line(format_args!("{at_s:>14.6} s  {input}"));
+            for output in outputs {
+                line(format_args!("{at_s:>14.6} s    → {output}"));
+            }
+        }
+        if self.steps_left_out > 0 {
+            line(format_args!("and {} more: a later --since shows them", self.steps_left_out));
         }
         text
     }

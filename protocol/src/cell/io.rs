@@ -227,6 +227,12 @@ impl Need {
         Self { role: Seeking::Copy, replaces, law: Some(law), node: None }
     }
 
+    /// As [`Self::rejoin`], of a copy that stands away.
+    #[must_use]
+    pub const fn rejoin_away(law: Jurisdiction, replica: ReplicaId, node: NodeId) -> Self {
+        Self { role: Seeking::Copy, replaces: Some(replica), law: Some(law), node: Some(node) }
+    }
+
     /// An instance on the node of a copy.
     #[must_use]
     pub const fn beside(law: Jurisdiction, node: NodeId) -> Self {

@@ -54,8 +54,7 @@ impl Former {
         let members = state.members().filter(|_| state.removed().is_some()).map(|member| (member.replica, member.node));
         let mut left: Vec<_> = state.left().chain(members).filter(|it| *it != own).collect();
         left.push(own);
-        let heirs = state.members().filter(|member| member.votes).map(|member| (member.replica, member.node));
-        let heirs = state.removed().is_none().then(|| heirs.collect());
+        let heirs = state.removed().is_none().then(|| state.heirs());
         let remembered = Remembered { line: state.line(), left, at, heirs };
         let kept = (key_of(PREFIX, state.cell()), Some(codec::encode(&remembered)));
         self.cells.insert(state.cell(), remembered);

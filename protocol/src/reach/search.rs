@@ -47,11 +47,11 @@ impl Reach {
     /// Asks the next, if there is anybody left to ask.
     fn search(&mut self, now: Now, target: NodeId) {
         for node in self.finds.next(target, now.instant) {
-            if self.admits(node) {
-                self.ask(node, target);
-            } else if !self.peers.get(&node).is_some_and(|peer| peer.seems_dead()) {
+            if !self.peers.get(&node).is_some_and(|peer| peer.seems_dead()) {
+                // Also who is linked is wanted: the link may be about to be let go, and the answer would go down with it.
                 self.want(now, Wanter::Find(target), node, &self.gate_addresses(node), true);
                 self.arm(node);
+                self.ask(node, target);
             }
         }
         if !self.finds.is_under_way(target) {
@@ -94,6 +94,7 @@ impl Reach {
         }
     }
 
+    /// Who is not linked yet is asked when he is.
     fn ask(&mut self, peer: NodeId, target: NodeId) {
         if self.peers.get(&peer).is_some_and(|peer| peer.finds) {
             self.say(peer, Message::Find(target));

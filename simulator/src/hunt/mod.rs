@@ -22,7 +22,7 @@ use serde::Serialize;
 use toml::Spanned;
 
 use crate::{
-    Bug, Options, Property, Report,
+    Bug, Options, Property, Report, Violation,
     capsule::Capsule,
     cores::{each, held},
     results::Program,
@@ -101,33 +101,55 @@ pub struct Failed {
     pub capsule_file: Option<String>,
 }
 
+/// A run of a hunt is over.
+#[derive(Clone, Copy, Debug)]
+pub struct Ran<'a> {
+    /// So many are now.
+    pub done: u64,
+    /// Of so many.
+    pub all: u64,
+    /// With which seed.
+    pub seed: u64,
+    /// It ran with 20 operations a second.
+    pub busy: bool,
+    /// What it violated first.
+    pub violation: Option<&'a Violation>,
+}
+
 impl Hunt {
     fn experiment(&self, seed: u64, load: Load) -> Scenario {
         self.within.as_ref().map_or_else(|| draw::scenario(seed, load), |experiment| draw::within(experiment, seed))
     }
 }
 
-/// Hunts; `told` is called after each seed with how many are done of how many.
+/// Hunts; `told` is called after each run, for a hunt may take hours and be stopped before anything is shrunk.
 #[must_use]
-pub fn hunt(hunt: &Hunt, told: &(dyn Fn(u64, u64) + Sync)) -> Hunted {
+pub fn hunt(hunt: &Hunt, told: &(dyn Fn(Ran) + Sync)) -> Hunted {
     let count = hunt.seeds.end - hunt.seeds.start;
     let also_busy = if hunt.within.is_some() { 0 } else { count.div_ceil(BUSY_ONE_OF) };
     let busy = hunt.seeds.start..hunt.seeds.start + also_busy;
     let all = count + (busy.end - busy.start);
-    let light = swarm(hunt, hunt.seeds.clone(), Load::Light, &|done| told(done, all));
-    let busy = swarm(hunt, busy, Load::Busy, &|done| told(count + done, all));
+    let done = AtomicU64::new(0);
+    let [light, busy] = [(hunt.seeds.clone(), Load::Light), (busy, Load::Busy)].map(|(seeds, load)| {
+        swarm(hunt, seeds, load, &|seed, report| {
+            let done = done.fetch_add(1, Ordering::Relaxed) + 1;
+            told(Ran { done, all, seed, busy: load == Load::Busy, violation: report.violations.first() });
+        })
+    });
     let mut sights: BTreeMap<String, u64> = BTreeMap::new();
     for sight in Sight::all() {
         let seen = [&light, &busy].map(|swarm| swarm.counts.get(sight.count).copied().unwrap_or(0));
         sights.insert(sight.name.to_owned(), seen.iter().sum());
     }
-    let mut failed: Vec<Failed> = Vec::new();
-    for (swarm, load) in [(&light, Load::Light), (&busy, Load::Busy)] {
-        for (seed, report) in &swarm.failed {
-            let shrinks = failed.len() < SHRUNK_MAX;
-            failed.push(look_closer(hunt, *seed, load, report, shrinks));
-        }
-    }
+    let failures = [(&light, Load::Light), (&busy, Load::Busy)].into_iter();
+    let failures = failures.flat_map(|(swarm, load)| swarm.failed.iter().map(move |failed| (load, failed)));
+    let failed = Mutex::new(BTreeMap::new());
+    let Ok(()) = each(failures.enumerate(), hunt.threads, |(number, (load, (seed, report)))| {
+        let one = look_closer(hunt, *seed, load, report, number < SHRUNK_MAX);
+        held(&failed).insert(number, one);
+        Ok::<(), Infallible>(())
+    });
+    let failed = failed.into_inner().unwrap_or_else(PoisonError::into_inner).into_values().collect();
     let never_seen: Vec<_> = sights.iter().filter(|(_, seen)| **seen == 0).map(|(sight, _)| sight.clone()).collect();
     Hunted {
         seeds: light.seeds,
@@ -151,9 +173,8 @@ struct Swarm {
     failed: BTreeMap<u64, Report>,
 }
 
-fn swarm(hunt: &Hunt, seeds: Range<u64>, load: Load, told: &(dyn Fn(u64) + Sync)) -> Swarm {
+fn swarm(hunt: &Hunt, seeds: Range<u64>, load: Load, told: &(dyn Fn(u64, &Report) + Sync)) -> Swarm {
     let began = Instant::now();
-    let done = AtomicU64::new(0);
     let swarm = Mutex::new(Swarm { seeds: seeds.end - seeds.start, ..Swarm::default() });
     let Ok(()) = each(seeds, hunt.threads, |seed| {
         let report = run(&hunt.experiment(seed, load), seed, hunt.bug);
@@ -161,10 +182,10 @@ fn swarm(hunt: &Hunt, seeds: Range<u64>, load: Load, told: &(dyn Fn(u64) + Sync)
         for (name, count) in &report.counts {
             *swarm.counts.entry(name).or_default() += count;
         }
+        told(seed, &report);
         if !report.violations.is_empty() {
             swarm.failed.insert(seed, report);
         }
-        told(done.fetch_add(1, Ordering::Relaxed) + 1);
         Ok::<(), Infallible>(())
     });
     let mut swarm = swarm.into_inner().unwrap_or_else(PoisonError::into_inner);

@@ -82,6 +82,8 @@ impl<D: Daemon> World<D> {
         {
             tape.outputs(outputs.iter());
         }
+        self.note_step(node, None);
+        self.note_outputs(node, &outputs);
         let deadline = daemon.poll_timeout();
         let host = self.host(node);
         host.daemon = Some(Box::new(daemon));
@@ -201,6 +203,7 @@ impl<D: Daemon> World<D> {
             return;
         }
         self.takes(node, &Taken::of(&step, mark));
+        self.note_step(node, Some(&step));
         let host = &mut self.hosts[node as usize];
         let now = host.clock.now(self.at);
         if let Some((taped, Some(tape))) = &mut self.taped
@@ -247,6 +250,7 @@ impl<D: Daemon> World<D> {
         {
             tape.outputs(stepped.outputs.iter());
         }
+        self.note_outputs(node, &stepped.outputs);
         self.hear_now_and_then(node);
         let was_acting = std::mem::replace(&mut self.is_acting, true);
         self.act(node, stepped.outputs, marks);

@@ -100,7 +100,7 @@ impl Recorder {
         if self.deliveries.len() == DELIVERIES_MAX {
             self.deliveries.pop_front();
         }
-        self.deliveries.push_back((sent, at, from, to, head(frame)));
+        self.deliveries.push_back((sent, at, from, to, head(frame, HEAD_CHARS)));
     }
 
     /// The last frames by which `node` could know anything, and those by which their senders could, oldest first.
@@ -124,20 +124,25 @@ impl Recorder {
     }
 }
 
-/// How a frame begins, as it is shown; the rest of it is not even made into words.
-fn head(frame: &Frame) -> String {
-    struct Head(String);
+/// The first so many letters of something, as it is shown; the rest of it is not even made into words.
+pub(super) fn head(of: &dyn fmt::Debug, letters: usize) -> String {
+    struct Head {
+        text: String,
+        left: usize,
+    }
     impl fmt::Write for Head {
         fn write_str(&mut self, text: &str) -> fmt::Result {
-            let left = HEAD_CHARS.saturating_sub(self.0.chars().count());
-            self.0.extend(text.chars().take(left));
-            if left == 0 { Err(fmt::Error) } else { Ok(()) }
+            for letter in text.chars() {
+                self.left = self.left.checked_sub(1).ok_or(fmt::Error)?;
+                self.text.push(letter);
+            }
+            Ok(())
         }
     }
-    let mut head = Head(String::new());
+    let mut head = Head { text: String::new(), left: letters };
     // It ends early, on purpose.
-    let _ = write!(head, "{frame:?}");
-    head.0
+    let _ = write!(head, "{of:?}");
+    head.text
 }
 
 impl<D: Daemon> World<D> {

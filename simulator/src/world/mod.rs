@@ -34,6 +34,7 @@ mod probe;
 mod seen;
 mod testimony;
 mod causes;
+mod diary;
 mod inspect;
 
 use std::{
@@ -85,6 +86,8 @@ use crate::{
 pub use causes::Cause;
 use causes::Causes;
 use clients::{Client, ClientStep};
+use diary::Diary;
+pub use diary::Entry;
 use early::Steps;
 use faults::Fault;
 use found::App;
@@ -271,6 +274,8 @@ pub struct Options {
     pub probed: bool,
     /// What arrives is remembered, to be looked at afterwards.
     pub recorded: bool,
+    /// The steps of this node are written down from so many nanoseconds after the first node's start.
+    pub diary: Option<(u32, u64)>,
     /// The run is stopped here, in nanoseconds from the first node's start.
     pub until_ns: Option<u64>,
     /// Within which 99 of 100 honest offers came where nobody lies. Left out: it is measured first, if there are liars.
@@ -365,6 +370,7 @@ pub(crate) struct World<D> {
     probe: Option<Box<Probe>>,
     recorder: Option<Recorder>,
     causes: Option<Causes>,
+    diary: Option<Diary>,
     until: u64,
     bug: Option<Bug>,
     /// So many frames until one is delivered 1 ns later.
@@ -444,6 +450,7 @@ impl<D: Daemon> World<D> {
                 .map(|asked| Box::new(Probe::new(asked, stream("probe")))),
             recorder: options.recorded.then(Recorder::default),
             causes: options.recorded.then(Causes::default),
+            diary: options.diary.map(Diary::of),
             until: options.until_ns.unwrap_or(u64::MAX),
             bug: options.bug,
             nudge: options.nudge,

@@ -1,7 +1,7 @@
 //! Faults do what the scenario says, however they overlap, and results say what they did.
 #![expect(clippy::float_cmp, reason = "rows count nodes in floats, which are exact for that")]
 use bocage_protocol::node::Node;
-use bocage_simulator::{Options, Property, Scenario, measure, replay_run, results::Row, run};
+use bocage_simulator::{Options, Property, Scenario, Sight, measure, replay_run, results::Row, run};
 
 use crate::common::{count, fault, five, parsed, violates};
 
@@ -51,7 +51,8 @@ fn a_newcomer_has_power_when_its_place_has() {
 fn a_short_stall_does_not_end_a_long_one() {
     let scenario = five(60, &format!("{}{}", fault(5, 50, "stall", LAST), fault(10, 2, "stall", LAST)));
     let heard_until = |until_s: f64| {
-        let replayed = replay_run(&scenario, 1, Some(until_s), Some(4)).expect("they are whole nodes");
+        let replayed = replay_run(&scenario, 1, Sight { until_s: Some(until_s), node: Some(4), since_s: None })
+            .expect("they are whole nodes");
         replayed.frames.iter().filter(|frame| frame.to == 4).map(|frame| frame.at_s).fold(0.0, f64::max)
     };
     let stood = run(&scenario, 1).stood_s.expect("the mesh stands");
@@ -129,8 +130,10 @@ fn a_drain_that_ends_while_its_node_is_down_is_over_when_it_starts() {
 fn a_drain_whose_end_a_disk_did_not_keep_is_ended_again() {
     let scenario = five(30, &(fault(5, 10, "drain", LAST) + &fault(14, 6, "fail-sync", LAST)));
     for seed in 1..5 {
-        let drains = |until| {
-            let node = replay_run(&scenario, seed, until, Some(4)).expect("they are whole nodes").node;
+        let drains = |until_s| {
+            let node = replay_run(&scenario, seed, Sight { until_s, node: Some(4), since_s: None })
+                .expect("they are whole nodes")
+                .node;
             node.expect("it is there").status.contains("draining: Some")
         };
         assert_eq!([drains(Some(20.0)), drains(None)], [true, false], "seed {seed}");

@@ -2,7 +2,7 @@
 use std::num::NonZero;
 
 use bocage_simulator::{
-    Bug, Capsule, Property,
+    Bug, Capsule, Property, Sight,
     hunt::{Hunt, Hunted, Load, ailing, breakdowns, drawn, hunt, sedentary},
     replay, replay_run, run,
 };
@@ -13,7 +13,7 @@ const TWO: NonZero<usize> = NonZero::new(2).expect("two is not zero");
 
 #[test]
 fn a_planted_bug_is_found_shrunk_and_played_back() {
-    let hunted = hunt(&Hunt { within: None, seeds: 1..5, threads: TWO, bug: Some(Bug::CorruptDigest) }, &|_, _| {});
+    let hunted = hunt(&Hunt { within: None, seeds: 1..5, threads: TWO, bug: Some(Bug::CorruptDigest) }, &|_| {});
     assert!(hunted.violations > 0 && hunted.seeds == 4, "{}", hunted.to_text());
     let failed = hunted.failed.iter().find(|failed| failed.property == Property::Agreement).expect("digests differ");
     let capsule = failed.capsule.as_deref().unwrap();
@@ -22,7 +22,7 @@ fn a_planted_bug_is_found_shrunk_and_played_back() {
     let file = folder.path().join("capsule.toml");
     std::fs::write(&file, capsule.to_toml()).unwrap();
     let read = Capsule::load(&file).unwrap();
-    let replayed = replay(&read, None, None);
+    let replayed = replay(&read, Sight::default());
     assert_eq!((replayed.same, &replayed.trace_hash), (Some(true), &capsule.trace_hash));
     assert!(!replayed.frames.is_empty() && replayed.node.as_ref().is_some_and(|node| node.state == "up"));
     let node = replayed.node.unwrap().node;
@@ -32,8 +32,8 @@ fn a_planted_bug_is_found_shrunk_and_played_back() {
     assert!(last.node == capsule.node && (last.at_s - capsule.at_s).abs() < 1e-3, "{last:?}");
     assert!(replayed.causes.len() > 2 && replayed.causes.is_sorted_by(|cause, effect| cause.at_s <= effect.at_s));
     let of_another_build = Capsule { trace_hash: "0".into(), ..read.clone() };
-    assert_eq!(replay(&of_another_build, None, None).same, Some(false));
-    let before = replay(&read, Some(capsule.at_s - 1.0), Some(0));
+    assert_eq!(replay(&of_another_build, Sight::default()).same, Some(false));
+    let before = replay(&read, Sight { until_s: Some(capsule.at_s - 1.0), node: Some(0), since_s: None });
     assert_eq!((before.same, before.violations.len()), (None, 0));
     assert!((before.stopped_at_s - (capsule.at_s - 1.0)).abs() < 1e-6);
 }
@@ -50,7 +50,8 @@ fn a_run_with_liars_is_played_back_as_it_ran_and_says_what_befell_it() {
         fault = [{ at_s = 3, for_s = 2, what = "crash", who = { node = 1 } }]
         expect = [{ measure = "honest_offers_in_time", at_least = 0.1 }]"#,
     );
-    let (report, replayed) = (run(&scenario, 1), replay_run(&scenario, 1, None, None).expect("they are whole nodes"));
+    let (report, replayed) =
+        (run(&scenario, 1), replay_run(&scenario, 1, Sight::default()).expect("they are whole nodes"));
     assert_eq!((&replayed.violations[..], &replayed.trace_hash), (&[][..], &report.trace_hash));
     let began = report.stood_s.expect("the mesh stands") + 3.0;
     let told = format!("fault from {began:.3} s to {:.3} s: crash of node = 1", began + 2.0);
@@ -58,15 +59,36 @@ fn a_run_with_liars_is_played_back_as_it_ran_and_says_what_befell_it() {
 }
 
 #[test]
+fn the_steps_of_a_node_are_shown_over_its_restart_and_change_nothing() {
+    let scenario = parsed(
+        r#"name = "steps"
+        duration_s = 10
+        population = [{ jurisdiction = "FR", operators = 4 }]
+        fault = [{ at_s = 3, for_s = 2, what = "crash", who = { node = 1 } }]"#,
+    );
+    let report = run(&scenario, 1);
+    let since_s = report.stood_s.expect("the mesh stands");
+    let sight = Sight { until_s: None, node: Some(1), since_s: Some(since_s) };
+    let replayed = replay_run(&scenario, 1, sight).expect("they are whole nodes");
+    assert_eq!(replayed.trace_hash, report.trace_hash);
+    assert!(replayed.steps[0].at_s >= since_s && replayed.steps.is_sorted_by(|one, next| one.at_s <= next.at_s));
+    let opens = replayed.steps.iter().position(|step| step.input == "it opens").expect("it starts again");
+    assert!((replayed.steps[opens].at_s - since_s - 5.0).abs() < 0.5, "{:?}", replayed.steps[opens]);
+    let mut asked_for = replayed.steps[opens..].iter().flat_map(|step| &step.outputs);
+    assert!(asked_for.any(|output| output.starts_with("Dial { peer: #0,")), "{}", replayed.to_text());
+    assert!(replayed.steps.iter().any(|step| step.input.starts_with("a deadline: ")));
+}
+
+#[test]
 fn in_an_experiment_of_ones_own_nothing_is_violated_and_a_planted_bug_is() {
     let experiment = parsed(&small(""));
     let at = |bug| Hunt { within: Some(experiment.clone()), seeds: 1..9, threads: TWO, bug };
-    let well = hunt(&at(None), &|_, _| {});
+    let well = hunt(&at(None), &|_| {});
     assert_eq!((well.violations, well.seeds, well.busy_seeds), (0, 8, 0), "{}", well.to_text());
     assert!(well.passed() && well.never_seen.contains(&"app-recovered".to_owned()), "{}", well.to_text());
     let blind = Hunted { exhaustive: true, ..well };
     assert!(!blind.passed() && blind.to_text().contains("FAILED"), "with seeds enough, what was never seen fails it");
-    let hunted = hunt(&at(Some(Bug::CorruptDigest)), &|_, _| {});
+    let hunted = hunt(&at(Some(Bug::CorruptDigest)), &|_| {});
     let capsule = hunted.failed.iter().find_map(|failed| failed.capsule.as_deref()).expect("digests differ");
     assert_eq!((capsule.scenario.name.as_str(), capsule.scenario.fault.len()), ("small", 0));
     assert!(capsule.faults_before > experiment.fault.len());

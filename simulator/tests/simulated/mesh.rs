@@ -389,8 +389,7 @@ fn an_app_answers_its_first_callers_from_any_of_ten_countries() {
         think_ms = 20_000"#,
         countries.concat()
     );
-    // In seed 1 one write, a minute after the first calls, takes 5.4 s: see docs/figures.md.
-    for seed in [2, 3] {
+    for seed in [1, 3] {
         let report = run(&parsed(&text), seed);
         assert_eq!(report.violations, [], "{}", report.to_text());
         println!("seed {seed}: the slowest write took {} ms", report.measures["write_max_ms"]);

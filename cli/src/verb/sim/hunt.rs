@@ -7,8 +7,8 @@ use std::{
 };
 
 use bocage_simulator::{
-    Scenario,
-    hunt::{self, Hunted},
+    Scenario, Violation,
+    hunt::{self, Hunted, Ran},
 };
 use clap::Args;
 
@@ -57,9 +57,13 @@ impl Hunt {
             |error: std::io::Error| Failure::io(format_args!("cannot write into {}", capsules.display()), &error);
         fs::create_dir_all(&capsules).map_err(made)?;
         let bar = progress(at.say.quiet, "runs");
-        let told = |done, all| {
+        let told = |Ran { done, all, seed, busy, violation }: Ran| {
             bar.set_length(all);
             bar.set_position(done);
+            if let Some(Violation { property, what, .. }) = violation {
+                let busy = if busy { ", busy," } else { "" };
+                bar.suspend(|| at.say.step(format_args!("seed {seed}{busy} violates {property:?}: {what}")));
+            }
         };
         let threads = threads.unwrap_or_else(cores);
         let mut hunted: Hunted = hunt::hunt(&hunt::Hunt { within, seeds, threads, bug }, &told);

@@ -1,7 +1,7 @@
 //! `bocage sim replay`: a capsule or any run, played back and looked into.
 use std::{path::PathBuf, process::ExitCode};
 
-use bocage_simulator::{Capsule, Replayed, Scenario, ScenarioError};
+use bocage_simulator::{Capsule, Replayed, Scenario, ScenarioError, Sight};
 use clap::Args;
 
 use super::wrong;
@@ -18,6 +18,7 @@ use crate::{
 #[command(after_help = "Examples:
   bocage sim replay capsule-17.toml --until 42.5 --node 3
   bocage sim replay simulator/scenarios/home-hosters.toml --seed 1 --until 131 --node 14
+  bocage sim replay capsule-17.toml --since 40 --until 42.5 --node 3
 
 Exit codes: 0 nothing was violated until then, 1 something was, 2 the file cannot be played.")]
 pub(crate) struct Replay {
@@ -30,6 +31,9 @@ pub(crate) struct Replay {
     /// Stop so many seconds after the first node's start
     #[arg(long, value_name = "T", value_parser = seconds)]
     until: Option<f64>,
+    /// Show each step of the node that --node gives from then on: what it was told, and what it asked for
+    #[arg(long, value_name = "T", value_parser = seconds)]
+    since: Option<f64>,
 }
 
 fn seconds(text: &str) -> Result<f64, String> {
@@ -43,6 +47,18 @@ fn seconds(text: &str) -> Result<f64, String> {
 
 impl Replay {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
+        if let Some(since) = self.since {
+            if at.simulated.is_none() {
+                return Err(Failure::new(
+                    Exit::Usage,
+                    "node",
+                    "--since shows the steps of one node: say which, as in --node 3",
+                ));
+            }
+            if let Some(until) = self.until.filter(|until| *until < since) {
+                return Err(Failure::new(Exit::Usage, "since", format!("--since {since} is after --until {until}")));
+            }
+        }
         let (replayed, nodes) = self.play(at)?;
         if let (Some(node), None) = (at.simulated, &replayed.node) {
             let what = format!("there is no node {node}: the mesh starts with {nodes}, from 0 up");
@@ -54,14 +70,15 @@ impl Replay {
 
     /// What came of it, and with how many nodes the mesh starts.
     fn play(&self, at: &Invocation) -> Result<(Replayed, u64), Failure> {
+        let sight = Sight { until_s: self.until, node: at.simulated, since_s: self.since };
         let Some(seed) = self.seed else {
             let capsule = Capsule::load(&self.file).map_err(|error| self.no_capsule(&error))?;
             at.say.step(format!("{} with seed {}", capsule.scenario.name, capsule.seed));
-            return Ok((bocage_simulator::replay(&capsule, self.until, at.simulated), capsule.scenario.nodes()));
+            return Ok((bocage_simulator::replay(&capsule, sight), capsule.scenario.nodes()));
         };
         let scenario = Scenario::load(&self.file).map_err(|error| wrong(&self.file, &error))?;
         at.say.step(format!("{} with seed {seed}", scenario.name));
-        let replayed = bocage_simulator::replay_run(&scenario, seed, self.until, at.simulated).ok_or_else(|| {
+        let replayed = bocage_simulator::replay_run(&scenario, seed, sight).ok_or_else(|| {
             let what = "this is a crowd, which has no whole nodes to show: `bocage sim run` runs it";
             Failure::new(Exit::Usage, "crowd", what)
         })?;

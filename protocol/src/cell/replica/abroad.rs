@@ -32,9 +32,7 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
             None if state.copies().any(|copy| copy.jurisdiction == law) => None,
             None => Some(Step::Seek(Need::copy(law, None))),
             Some(copy) if is_lost(seen, copy) => Some(Step::Seek(Need::copy(law, Some(copy.replica)))),
-            Some(copy) if seen.is_wiped(copy) => {
-                Some(Step::Seek(Need { node: Some(copy.node), ..Need::copy(law, Some(copy.replica)) }))
-            }
+            Some(copy) if seen.is_wiped(copy) => Some(Step::Seek(Need::rejoin_away(law, copy.replica, copy.node))),
             Some(copy) if wants_instance(state, seen, copy) => Some(Step::Seek(Need::beside(law, copy.node))),
             Some(copy) => left_behind(state, seen, copy).map(|lease| end_lease(lease, Evidence::Policy)),
         });

@@ -150,8 +150,8 @@ impl Replica {
     pub(super) fn answer_for_predecessor(&mut self, from: NodeId, message: &RaftMessage) {
         let is_for_it = asks_who_leads(message) && message.to < self.id.0 && message.to != message.from;
         let Some(state) = self.state.as_ref().filter(|_| is_for_it) else { return };
-        let heirs = state.members().filter(|member| member.votes).map(|member| (member.replica, member.node)).collect();
-        self.send(from, CellMessage::Left { line: state.line(), replica: ReplicaId(message.to), heirs: Some(heirs) });
+        let heirs = Some(state.heirs());
+        self.send(from, CellMessage::Left { line: state.line(), replica: ReplicaId(message.to), heirs });
     }
 
     /// Sends what is committed after `index`, if that is an entry of this log; else the whole state says it.

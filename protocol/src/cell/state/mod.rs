@@ -552,6 +552,12 @@ impl State {
         self.members.left()
     }
 
+    /// The voters and where they are, as a replica that has left names them to who still asks it.
+    #[must_use]
+    pub fn heirs(&self) -> Vec<(ReplicaId, NodeId)> {
+        self.members().filter(|member| member.votes).map(|member| (member.replica, member.node)).collect()
+    }
+
     /// Voters and learners, by replica id.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
         self.members.iter()

@@ -109,6 +109,37 @@ fn who_was_let_go_is_dialled_at_once_when_he_is_needed() {
     assert_eq!(dials(&step(&mut ours, at(61_002), Input::Send { to: other, frame })), [PathKind::Direct]);
 }
 
+/// Asks `other`, whom it has not needed for nearly a minute, where somebody is.
+fn asks_late(ours: &mut Reach, other: NodeId) -> Output {
+    let lost = identity(4, mesh()).node();
+    step(ours, at(3), Input::Addresses { peer: other, addresses: vec![PUBLIC.into()].into(), source: Source::Signed });
+    step(ours, at(4), told(other, false));
+    let find = Output::Send { to: other, wire: WIRE_HELLO, frame: Frame::Reach(Message::Find(lost)) };
+    assert!(step(ours, at(59_990), rely(lost, true)).contains(&find));
+    find
+}
+
+/// An edge hung up on all three whom it had asked for an app's host 40 ms before, and waited five seconds for their answers.
+#[test]
+fn a_link_over_which_an_answer_is_awaited_stays_and_is_let_go_afterwards() {
+    let (mut ours, _, [_, other]) = pair();
+    asks_late(&mut ours, other);
+    assert_eq!(done_by(&mut ours, 60_030), []);
+    done_by(&mut ours, 65_000);
+    assert!(done_by(&mut ours, 120_000).contains(&Output::Hangup { peer: other }));
+}
+
+#[test]
+fn who_hangs_up_before_he_has_answered_is_dialled_and_asked_again() {
+    let (mut ours, _, [_, other]) = pair();
+    let find = asks_late(&mut ours, other);
+    step(&mut ours, at(60_000), link(other, LinkChange::Down));
+    assert_eq!(dials(&done_by(&mut ours, 60_250)), [PathKind::Direct]);
+    step(&mut ours, at(60_300), link(other, LinkChange::Up { address: None, over: Over::Quic }));
+    let hello = hello_of(&identity(2, mesh()), mesh(), at(60_340).wall);
+    assert!(step(&mut ours, at(60_340), Input::Hello { from: other, hello }).contains(&find));
+}
+
 fn vigil(peer: NodeId, kept: bool) -> Output {
     Output::Vigil { peer, wire: kept.then_some(WIRE_HELLO) }
 }
