@@ -273,7 +273,7 @@ impl Cells {
             && let Some(own) = state.left().filter(|(_, node)| *node == me).last()
         {
             // This node stopped between leaving the cell and forgetting it.
-            keep(&mut self.outbox, self.former.leave(&state, own, now.wall));
+            keep(&mut self.outbox, self.former.leave(&state, own, None, now.wall));
             return self.close(cell);
         }
         let notice = Notice::CellQuarantined { cell, reason: fault.to_string() };
@@ -392,7 +392,7 @@ impl Cells {
             left |= matches!(output, CellOutput::Left | CellOutput::Ended(_));
             if let (CellOutput::Left, Some(state)) = (&output, replica.state()) {
                 let own = (replica.replica(), self.identity.node());
-                keep(&mut self.outbox, self.former.leave(state, own, now.wall));
+                keep(&mut self.outbox, self.former.leave(state, own, replica.last_agreed(), now.wall));
             }
             if let CellOutput::Ended(Some(state)) = &output
                 && let Some(kept) = Kept::read(state)
@@ -594,6 +594,9 @@ impl Cells {
                 self.outbox.push(Output::Of { cell, output: CellOutput::Send { to: from, message } });
             }
             return;
+        }
+        if let Some(message) = self.former.decline(cell, line, raft).filter(|_| !resting) {
+            return self.outbox.push(Output::Of { cell, output: CellOutput::Send { to: from, message } });
         }
         let expected = self.expected.get(&cell).is_some_and(|until| now.instant < *until);
         if !expected || raft.to == 0 || resting {

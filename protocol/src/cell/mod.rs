@@ -27,7 +27,7 @@ pub use recovery::{
     Base, Carried, Holding, KeptLine, RECOVERERS_MAX, RECOVERY_VALID_MAX, Recovered, Recovery, RecoveryPapers, Report,
 };
 pub use replica::{Dormant, Kept, PIECE_BYTES_MAX, Replica, Slumber, Standing};
-pub(crate) use replica::{MEMBER_ASKED, asks_who_leads};
+pub(crate) use replica::{MEMBER_ASKED, asks_who_leads, declined};
 pub use secrets::{Care, Custody, DataKey, Rewrap, Secrets, Wrapping};
 pub use state::fixture;
 pub use state::{Effects, Membership, REMOVAL_GRACE, State};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use minicbor::{Decode, Encode};
 
 use crate::{
-    cell::{Message, State},
+    cell::{self, Message, RaftMessage, State},
     codec::{self, Blob},
     id::{CellId, NodeId, ReplicaId},
     kept::{self, key_of},
@@ -36,6 +36,9 @@ struct Remembered {
     /// The voters that it left behind.
     #[n(3)]
     heirs: Option<Vec<(ReplicaId, NodeId)>>,
+    /// Index and term of the last entry that it knew to be agreed.
+    #[n(4)]
+    agreed: Option<(u64, u64)>,
 }
 
 impl Former {
@@ -49,13 +52,14 @@ impl Former {
         &mut self,
         state: &State,
         own: (ReplicaId, NodeId),
+        agreed: Option<(u64, u64)>,
         at: Timestamp,
     ) -> Vec<(Blob, Option<Blob>)> {
         let members = state.members().filter(|_| state.removed().is_some()).map(|member| (member.replica, member.node));
         let mut left: Vec<_> = state.left().chain(members).filter(|it| *it != own).collect();
         left.push(own);
         let heirs = state.removed().is_none().then(|| state.heirs());
-        let remembered = Remembered { line: state.line(), left, at, heirs };
+        let remembered = Remembered { line: state.line(), left, at, heirs, agreed };
         let kept = (key_of(PREFIX, state.cell()), Some(codec::encode(&remembered)));
         self.cells.insert(state.cell(), remembered);
         let surplus = self.cells.len() > CELLS_MAX;
@@ -83,6 +87,13 @@ impl Former {
         // With the asker's own id it would say that he has left.
         let (own, _) = remembered.left.last().filter(|(own, _)| *own != asker.0)?;
         Some(Message::Left { line, replica: *own, heirs: Some(remembered.heirs.clone()?) })
+    }
+
+    /// For a replica of that line that asks the one that was here for its vote: what was agreed. Without it he may wait for that vote for ever.
+    pub(super) fn decline(&self, cell: CellId, line: u64, asked: &RaftMessage) -> Option<Message> {
+        let was_here = |it: &&Remembered| it.line == line && it.left.last().is_some_and(|(own, _)| own.0 == asked.to);
+        let agreed = self.cells.get(&cell).filter(was_here)?.agreed?;
+        Some(Message::Raft { line, message: cell::declined(asked, agreed)? })
     }
 }
 
@@ -146,7 +157,7 @@ mod tests {
         let hosts = fixture::hosts(3);
         let state = State::found(&fixture::genesis(&hosts)).unwrap();
         let [own, other] = [(ReplicaId(1), hosts[0].node()), (ReplicaId(2), hosts[1].node())];
-        let kept = Former::default().leave(&state, own, Timestamp(1));
+        let kept = Former::default().leave(&state, own, None, Timestamp(1));
         let disk = kept.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
         let former = Former::open(&disk);
         let (line, answer) = (state.line(), |line, asker| former.answer(state.cell(), line, asker));
@@ -159,6 +170,25 @@ mod tests {
         assert_eq!(former.greet(state.cell(), line, other.1), None);
     }
 
+    #[test]
+    fn a_candidate_is_told_what_is_agreed_of_the_entries_that_he_holds() {
+        let hosts = fixture::hosts(3);
+        let state = State::found(&fixture::genesis(&hosts)).unwrap();
+        let kept = Former::default().leave(&state, (ReplicaId(3), hosts[2].node()), Some((30, 2)), Timestamp(1));
+        let former = Former::open(&kept.into_iter().filter_map(|(key, value)| Some((key, value?))).collect());
+        let told = |to, (index, log_term), commit| {
+            let asked = RaftMessage { kind: 17, to, from: 4, term: 4, index, log_term, commit, ..Default::default() };
+            let Message::Raft { message, .. } = former.decline(state.cell(), state.line(), &asked)? else { panic!() };
+            assert_eq!((message.to, message.from, message.term, message.reject), (4, 3, 3, true));
+            Some((message.commit, message.commit_term))
+        };
+        assert_eq!([told(3, (30, 2), 29), told(3, (31, 3), 29)], [Some((30, 2)); 2]);
+        assert_eq!(told(3, (29, 2), 28), Some((29, 2)));
+        assert_eq!(told(3, (30, 2), 30), None, "he knows");
+        assert_eq!(told(3, (30, 1), 29), None, "his are other entries");
+        assert_eq!(told(5, (30, 2), 29), None, "a later replica on this node is meant");
+    }
+
     /// Who was away from before the end until after the grace would keep his copy for ever.
     #[test]
     fn of_an_ended_app_every_member_has_left() {
@@ -168,7 +198,7 @@ mod tests {
         let remove = founding.tenant.command(&state, fixture::op("t", 1), crate::cell::TenantAction::Remove);
         state.apply(state.applied() + 1, &fixture::entry(&state, remove));
         let mut former = Former::default();
-        former.leave(&state, (ReplicaId(1), hosts[0].node()), Timestamp(1));
+        former.leave(&state, (ReplicaId(1), hosts[0].node()), None, Timestamp(1));
         let (line, replica) = (state.line(), ReplicaId(3));
         let answer = former.answer(state.cell(), line, (replica, hosts[2].node()));
         assert_eq!(answer, Some(Message::Left { line, replica, heirs: None }));
@@ -179,10 +209,10 @@ mod tests {
         let hosts = fixture::hosts(3);
         let state = State::found(&fixture::genesis(&hosts)).unwrap();
         let own = (ReplicaId(1), hosts[0].node());
-        let remembered = |at| Remembered { line: 1, left: vec![own], at: Timestamp(at), heirs: None };
+        let remembered = |at| Remembered { line: 1, left: vec![own], at: Timestamp(at), heirs: None, agreed: None };
         let cells = (0..CELLS_MAX as u64).map(|n| (CellId::of(&n.to_be_bytes()), remembered(n + 5)));
         let mut former = Former { cells: cells.collect() };
-        let kept = former.leave(&state, own, Timestamp(9_999));
+        let kept = former.leave(&state, own, None, Timestamp(9_999));
         assert_eq!(kept[1], (key_of(PREFIX, CellId::of(&0_u64.to_be_bytes())), None));
         assert_eq!((kept.len(), former.cells.len()), (2, CELLS_MAX));
     }

@@ -131,7 +131,12 @@ impl Finds {
             return false;
         }
         self.resting.retain(|_, rest| now < rest.until + REST_MAX);
-        self.resting.get(&target).is_none_or(|rest| rest.until <= now)
+        !self.rests(target, now)
+    }
+
+    /// Whether somebody was looked for in vain a moment ago.
+    pub(super) fn rests(&self, target: NodeId, now: Instant) -> bool {
+        self.resting.get(&target).is_some_and(|rest| now < rest.until)
     }
 
     /// Begins to look for somebody, who stands under this law if that is known, from those who might know, each with its own.

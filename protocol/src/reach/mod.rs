@@ -288,8 +288,10 @@ impl Reach {
             State::Greeting => {
                 Some(Deadline { at: peer.turned_away_at().min(peer.greeted + HELLO_AGAIN), reason: "greeting" })
             }
-            State::Dialling { relayed: Way::At(at), .. } => Some(Deadline { at, reason: "dial through a relay" }),
-            State::Dialling { .. } => None,
+            State::Dialling { relayed: Way::At(at), .. } => {
+                Self::doubted_at(peer).into_iter().chain([Deadline { at, reason: "dial through a relay" }]).min()
+            }
+            State::Dialling { .. } => Self::doubted_at(peer),
             State::Linked => {
                 let void = peer.void_at.map(|at| Deadline { at, reason: "a certificate by a dead key" });
                 let direct = peer.direct_at.map(|at| Deadline { at, reason: "dial directly" });
@@ -320,6 +322,8 @@ impl Reach {
                     (false, false) => (Way::Trying, Way::At(now.instant + DIRECT_ALONE)),
                 };
                 peer.state = State::Dialling { direct: ways.0, relayed: ways.1 };
+                peer.dialled_at = now.instant;
+                peer.by_hearsay = !self.book.has_signed(id) && !self.finds.rests(id, now.instant);
                 if ways.0 == Way::Trying {
                     self.outbox.push(Output::Dial { peer: id, via: Path::Direct(direct) });
                 }
@@ -737,6 +741,7 @@ impl Machine for Reach {
             }
             self.end_void(now, id);
             self.let_go(now, id);
+            self.doubt_hearsay(now, id);
             self.dial_if_due(now, id);
             self.arm(id);
         }

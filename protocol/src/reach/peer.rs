@@ -58,6 +58,10 @@ pub(super) struct Peer {
     /// When its link came up, and when this node last introduced itself over it.
     pub(super) up_at: Instant,
     pub(super) greeted: Instant,
+    /// When it was last dialled without a link.
+    pub(super) dialled_at: Instant,
+    /// That dial goes by addresses that it has not signed, and nobody was asked for better ones lately.
+    pub(super) by_hearsay: bool,
     /// Failed dials since the last link.
     pub(super) failures: u32,
     /// How many links in a row were cut short.
@@ -122,6 +126,8 @@ impl Peer {
             wanted_by: FlatSet::default(),
             up_at: now,
             greeted: now,
+            dialled_at: now,
+            by_hearsay: false,
             failures: 0,
             cut_short: 0,
             waiting: VecDeque::new(),

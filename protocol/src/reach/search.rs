@@ -1,14 +1,32 @@
 //! How reach looks for somebody: whom it asks, what it answers, and what it does with answers.
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use super::{
     Output, Reach, Timer, Wanter, address,
     find::{self, Message, Place},
     peer::{Peer, State},
 };
-use crate::{frame::Frame, id::NodeId, membership::Address, resources::Jurisdiction, time::Now};
+use crate::{frame::Frame, id::NodeId, machine::Deadline, membership::Address, resources::Jurisdiction, time::Now};
+
+/// A dial that takes so long may go to where somebody is no more. A handshake across 470 ms is over by then.
+const DOUBTED_AFTER: Duration = Duration::from_secs(1);
 
 impl Reach {
+    /// When others are asked where somebody is, though he is being dialled. What he has signed, gossip keeps fresh; what was heard of
+    /// him abroad may be days old, and two dials into nothing take longer than a client waits.
+    pub(super) fn doubted_at(peer: &Peer) -> Option<Deadline> {
+        let doubts = peer.by_hearsay && matches!(peer.state, State::Dialling { .. }) && peer.is_worth_finding();
+        doubts.then(|| Deadline { at: peer.dialled_at + DOUBTED_AFTER, reason: "doubt an address" })
+    }
+
+    pub(super) fn doubt_hearsay(&mut self, now: Now, id: NodeId) {
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        if Self::doubted_at(peer).is_some_and(|due| due.at <= now.instant) {
+            peer.by_hearsay = false;
+            self.look_for(now, id);
+        }
+    }
+
     /// Asks others where somebody is, who is wanted and not reached: first those to whom there is a link, and gates of jurisdictions
     /// where there is none, then those whom they name, if they are closer.
     pub(super) fn look_for(&mut self, now: Now, target: NodeId) {
@@ -143,6 +161,9 @@ impl Reach {
                 for place in places.iter().filter(|place| place.node != self.identity.node()) {
                     self.book.learn(place.node, &place.addresses);
                 }
+                if named.contains(&target) {
+                    self.give_up_dial(now, target);
+                }
                 self.search(now, target);
                 self.try_again(now, target);
             }
@@ -150,6 +171,14 @@ impl Reach {
             Message::Probe => self.say(from, Message::Alive),
             // Whatever comes shows that its sender lives, and the driver hears it.
             Message::Alive => {}
+        }
+    }
+
+    /// A dial that takes long makes room for one at what is known by now. However often a liar answers, dials keep their distance.
+    fn give_up_dial(&mut self, now: Now, target: NodeId) {
+        let peer = self.peer(target, now.instant);
+        if matches!(peer.state, State::Dialling { .. }) && now.instant >= peer.dialled_at + DOUBTED_AFTER {
+            peer.state = State::Idle { dial_at: now.instant };
         }
     }
 

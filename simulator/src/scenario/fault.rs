@@ -105,9 +105,9 @@ pub enum What {
     Crowd,
     /// The node's operator drains it. When the fault heals it must hold nothing, and takes votes and leases again.
     Drain,
-    /// Each sync fails. When the fault heals a process that it has let down is started anew.
+    /// Each sync fails. The process ends by the first, as the daemon does, and is started again every two seconds.
     FailSync,
-    /// The disk is full: it takes no new segment, which is felt when the store needs one (`disk.segment_kib`). Heals as `fail-sync`.
+    /// The disk is full: it takes no new segment, which is felt when the store needs one (`disk.segment_kib`). Then as `fail-sync`.
     DiskFull,
     /// The process dies, and some of what is on its disk rots meanwhile. It starts again when the fault heals.
     Rot,

@@ -140,6 +140,7 @@ impl<D: Daemon> World<D> {
             Event::LinkLost { peer, .. } => Gist::Link { what: "loses its link to", peer },
             Event::Client { client, step, .. } => Gist::Client { client, step },
             Event::Start => Gist::Other("its process starts"),
+            Event::Exit { .. } => Gist::Other("its process ends"),
             Event::Block { .. } => Gist::Other("its disk is done"),
             Event::Wake { .. } => Gist::Other("a deadline"),
             Event::StoreWake { .. } => Gist::Other("a deadline of its store"),

@@ -503,8 +503,6 @@ impl<D: Daemon> World<D> {
                 self.checks.cut_contract[app as usize].read(&contract, link, at, value, age)
             }
             Ok(_) => Ok(()),
-            // Its copy has ended with its disk.
-            Err(_) if self.hosts[node as usize].let_down => Ok(()),
             Err(refusal) => {
                 self.tally.count("reads_refused_away");
                 self.checks.cut_contract[app as usize].refused(&contract, link, cut_for, &refusal.detail)
@@ -518,10 +516,7 @@ impl<D: Daemon> World<D> {
     /// reaches nobody of the app's home.
     pub(super) fn link_home(&self, app: u32, node: u32) -> Link {
         let app = &self.apps[app as usize];
-        let is_well = |node: u32| {
-            let host = &self.hosts[node as usize];
-            self.is_well(node, WELL_AFTER) && !host.disk.fails() && !host.let_down
-        };
+        let is_well = |node: u32| self.is_well(node, WELL_AFTER) && !self.hosts[node as usize].disk.fails();
         let voters = app.newest().into_iter().flat_map(|(_, newest)| &newest.members).filter(|member| member.votes);
         let (well, ill): (Vec<_>, Vec<_>) = voters.partition(|voter| {
             self.numbers.get(&voter.node).is_some_and(|it| is_well(*it))

@@ -9,7 +9,7 @@ use bocage_protocol::{
     store::{self, BlockOp, Boot, DiskFault, Store, StoreConfig},
 };
 
-use super::{Beat, Bug, Event, WORLD, World};
+use super::{Beat, Bug, Event, SECOND, WORLD, World};
 use crate::{
     blocks::Cost,
     host::{self, Daemon, State, Stepped, UNARMED, Written},
@@ -22,6 +22,9 @@ use crate::{
 
 /// A node that wants waking at once more often in a row keeps a core busy for nothing.
 const SPINS_MAX: u32 = 10_000;
+
+/// A process that its disk has ended is started again after so long: `RestartSec` of `packaging/bocage.service`.
+const RESTARTED_AFTER: u64 = 2 * SECOND;
 
 impl<D: Daemon> World<D> {
     /// The process of a host starts: its store reads what the disk holds.
@@ -140,6 +143,15 @@ impl<D: Daemon> World<D> {
         self.trace.note(at, node, Way::Fault, u128::from(silently));
     }
 
+    /// Its disk has failed, and whoever waited was told: the process ends as the daemon's does (ADR 0025), and its supervisor starts it again.
+    pub(super) fn exit(&mut self, node: u32, life: u32) {
+        if self.hosts[node as usize].life == life {
+            self.tally.count("processes_ended_by_their_disks");
+            self.die(node, false);
+            self.queue.push(self.at + RESTARTED_AFTER, node, Event::Start);
+        }
+    }
+
     /// Gives an input to a node and drives its host until it is quiet. What comes of an output waits until all of that step are carried out:
     /// the writes of the next step would overtake them.
     pub(super) fn give(&mut self, node: u32, input: Input) {
@@ -148,13 +160,6 @@ impl<D: Daemon> World<D> {
         }
         self.step_node(node, Step::Input(input), None);
         self.drain_inbox();
-    }
-
-    /// As `give`, if the process still lives the same life.
-    pub(super) fn give_if(&mut self, node: u32, life: u32, input: Input) {
-        if self.hosts[node as usize].life == life {
-            self.give(node, input);
-        }
     }
 
     /// As `give`, a frame whose mark is known.
@@ -433,8 +438,7 @@ impl<D: Daemon> World<D> {
             }
             match output {
                 store::Output::Booted(boot) => self.boot(node, *boot),
-                // As declared: the process ends, and is started again when the disk is well.
-                store::Output::Unopened(_) if self.hosts[node as usize].disk.fails() => self.die(node, false),
+                store::Output::Unopened(_) if self.hosts[node as usize].let_down => self.exit(node, life),
                 store::Output::Unopened(fault) => {
                     let what = format!("its store could not be opened: {fault}");
                     self.violated(Property::Crash, Some(node), what);
@@ -447,6 +451,7 @@ impl<D: Daemon> World<D> {
                         self.violated(Property::Crash, Some(node), what);
                     }
                     self.inbox.push_back((node, life, Input::PersistFailed(write, fault)));
+                    self.queue.push(self.at, node, Event::Exit { life });
                 }
                 store::Output::Loaded { read, result } => {
                     self.tally.count("replicas_loaded");

@@ -392,13 +392,12 @@ impl<D: Daemon> World<D> {
             }
             What::Delay => self.end_delay(number),
             What::Throttle => self.mend_network(number),
-            What::Slow => holds.iter().for_each(|node| self.bear(what, *node)),
+            What::Slow | What::FailSync | What::DiskFull => holds.iter().for_each(|node| self.bear(what, *node)),
             What::ClockJump => holds.iter().for_each(|node| self.set_clock(*node, -by_ms)),
             What::Crash | What::Power | What::Wipe | What::Rot | What::Blackout | What::Fire => {
                 self.let_go_by_sites(number, &holds);
             }
             What::Crowd => self.crowd_changes(),
-            What::FailSync | What::DiskFull => holds.iter().for_each(|node| self.mend_disk(what, *node)),
             What::Drain => self.end_drain(holds),
             What::BadRelease if self.lasting(what).next().is_none() => self.release_all(),
             What::BadRelease
@@ -409,16 +408,6 @@ impl<D: Daemon> World<D> {
             | What::Recover
             | What::RecoverApps
             | What::Move => {}
-        }
-    }
-
-    /// A store that its disk has let down acknowledges nothing any more: once the disk is well, its hoster starts the process anew.
-    fn mend_disk(&mut self, what: What, node: u32) {
-        self.bear(what, node);
-        let host = self.host(node);
-        if !host.disk.fails() && std::mem::take(&mut host.let_down) {
-            self.end_process(node, false);
-            self.queue.push(self.at + SECOND, node, Event::Start);
         }
     }
 

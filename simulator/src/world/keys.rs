@@ -138,7 +138,7 @@ impl<D: Daemon> World<D> {
     fn tell(&mut self, word: KeyWord) {
         let can_take_it = |node: &u32| {
             let host = &self.hosts[*node as usize];
-            host.stalled_until <= self.at && !host.disk.fails() && !host.let_down
+            host.stalled_until <= self.at && !host.disk.fails()
         };
         let (able, others): (Vec<u32>, Vec<u32>) = self.members().into_iter().partition(can_take_it);
         let members = if able.is_empty() { others } else { able };

@@ -147,6 +147,8 @@ enum Event {
     BatteryEmpty { fault: u32, node: u32 },
     /// A fault keeps a node down no longer.
     LetGo { fault: u32 },
+    /// A process ends because its disk has failed.
+    Exit { life: u32 },
     /// A driver looks whether its peers live.
     Look { life: u32 },
     /// The world's own clockwork.
@@ -515,8 +517,9 @@ impl<D: Daemon> World<D> {
             Event::LinkLost { peer, epoch } => self.link_lost(node, peer, epoch),
             Event::Later { life, slot } => {
                 let input = self.later.take(slot);
-                if !self.is_superseded(node, &input) {
-                    self.give_if(node, life, input);
+                // The failure of an earlier life's dial is not that of this one's.
+                if self.hosts[node as usize].life == life && !self.is_superseded(node, &input) {
+                    self.give(node, input);
                 }
             }
             Event::Transferred { life, slot } => self.transferred(node, life, slot),
@@ -528,6 +531,7 @@ impl<D: Daemon> World<D> {
             Event::Flap { fault, pauses } => self.flap(fault, pauses),
             Event::BatteryEmpty { fault, node } => self.battery_empty(fault, node),
             Event::LetGo { fault } => self.let_go(fault, node),
+            Event::Exit { life } => self.exit(node, life),
             Event::Look { life } => self.look_at_peers(node, life),
             Event::Beat(beat) => self.beat(beat),
         }

@@ -125,6 +125,36 @@ fn a_drain_that_ends_while_its_node_is_down_is_over_when_it_starts() {
     assert_eq!(report.violations, [], "{}", report.to_text());
 }
 
+/// Both failures came when the stall was over, and the first was taken for the second: the node dialled for ever.
+#[test]
+fn a_dial_fails_though_one_of_an_earlier_process_fails_with_it() {
+    let scenario = parsed(
+        r#"name = "five"
+        duration_s = 30
+        settle_s = 120
+        population = [{ jurisdiction = "FR", operators = 5 }]
+        fault = [
+            { at_s = 2, what = "leave", who = { node = 0 } },
+            { at_s = 2, for_s = 20, what = "cut", who = { node = 4 } },
+            { at_s = 3, for_s = 1, what = "crash", who = { node = 4 } },
+            { at_s = 5, for_s = 1, what = "crash", who = { node = 4 } },
+            { at_s = 7, for_s = 4, what = "stall", who = { node = 4 } },
+        ]"#,
+    );
+    let report = run(&scenario, 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+}
+
+/// It ran on as the half node that the daemon never is, and its apps refused their clients until their leases were over.
+#[test]
+fn a_process_ends_with_its_disk_and_its_apps_go_on_elsewhere() {
+    let apps = "[[app]]\nname = \"shop\"\ncount = 10\n";
+    let report = run(&five(40, &(fault(5, 20, "fail-sync", LAST) + apps)), 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+    assert!(count(&report, "processes_ended_by_their_disks") > 1, "{}", report.to_text());
+    assert!(report.measures["write_max_ms"] < 5_000.0, "{}", report.to_text());
+}
+
 /// It had said that the drain was over, and did not know after its restart.
 #[test]
 fn a_drain_whose_end_a_disk_did_not_keep_is_ended_again() {

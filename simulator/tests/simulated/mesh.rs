@@ -329,6 +329,29 @@ fn a_voter_that_comes_back_when_all_whom_it_knew_have_left_follows_their_heirs()
     }
 }
 
+/// Those who stayed had not written down that the swap was over, and asked the drained node for its vote for ever: seeds 2, 7 and 14.
+#[test]
+fn a_quiet_app_outlives_a_loss_of_power_and_of_a_voter_just_after_a_drain() {
+    let scenario = parsed(
+        r#"name = "swap"
+        duration_s = 30
+        population = [{ jurisdiction = "FR", operators = 5 }]
+        app = [{ name = "guestbook", home = ["FR"] }]
+        workload = { clients = 0 }
+        check = { faults = false }
+        fault = [
+            { at_s = 1, what = "drain", who = { node = 4 } },
+            { at_s = 4, for_s = 5, what = "power" },
+            { at_s = 5, what = "leave", who = { node = 4 } },
+            { at_s = 5, what = "leave", who = { node = 1 } },
+        ]"#,
+    );
+    for seed in 1..=15 {
+        let report = run(&scenario, seed);
+        assert_eq!(report.violations, [], "{}", report.to_text());
+    }
+}
+
 /// Seed 56 of a hunt.
 #[test]
 fn a_process_whose_disk_fails_while_it_opens_is_started_again_when_the_disk_is_well() {
@@ -355,6 +378,30 @@ fn as_many_instances_serve_as_their_tenant_asked_for() {
     for seed in 1..4 {
         let report = run(&replaced, seed);
         assert_eq!(report.violations, [], "{}", report.to_text());
+    }
+}
+
+/// Edges abroad heard where hosts behind NATs are before these had relays, and dialled there twice before they asked anybody.
+#[test]
+fn an_edge_abroad_reaches_a_host_that_is_not_where_it_heard() {
+    let scenario = parsed(
+        r#"name = "hearsay"
+        duration_s = 60
+        settle_s = 60
+        population = [
+            { jurisdiction = "FR", operators = 6 },
+            { jurisdiction = "DE", operators = 8 },
+            { jurisdiction = "FR", operators = 6, at_home = true },
+        ]
+        app = [{ name = "shop", count = 8, home = ["FR"] }]
+        network = { delay_ms = 15 }
+        workload = { clients = 1, think_ms = 1_000 }"#,
+    );
+    for seed in 1..=20 {
+        let report = run(&scenario, seed);
+        assert_eq!(report.violations, [], "{}", report.to_text());
+        println!("seed {seed}: the slowest write took {} ms", report.measures["write_max_ms"]);
+        assert!(report.measures["write_max_ms"] < 3_000.0, "{}", report.to_text());
     }
 }
 

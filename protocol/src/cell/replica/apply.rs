@@ -86,6 +86,10 @@ impl Replica {
         let before = self.matched();
         self.raw.apply_conf_change(&change).expect("a change computed from raft's own membership is lawful");
         self.elections.redraw(&mut self.raw.raft);
+        if change.leave_joint() {
+            // Or a loss of power would bring back a membership that needs the vote of who has left, and may be switched off.
+            self.keep_head();
+        }
         self.dismiss(&before);
         // Whoever named them may have left by this.
         self.contacts.clear();

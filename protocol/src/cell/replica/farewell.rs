@@ -6,6 +6,8 @@
 //! Who was away while his cell chose others may know none who leads, and listens to no stranger. Whoever hears no leader for long
 //! asks those that he knows, and is told in the same way: by a member, or by the node of one that has left since (`cells/former`).
 //! That one may know only whom it left behind: he asks those too then, and listens to them.
+//!
+//! Who stayed may not know that the last step of a swap was agreed, and go on asking who left for his vote. That one's node says so.
 use std::time::Duration;
 
 use raft::{
@@ -37,6 +39,25 @@ const NEWCOMER_SILENCE_MAX: Duration = Duration::from_secs(45);
 /// Whether a message asks who leads, and whether the sender still belongs.
 pub(crate) fn asks_who_leads(message: &RaftMessage) -> bool {
     message.kind == letter::REQUEST_PRE_VOTE && message.context.0 == AM_I_A_MEMBER
+}
+
+/// For a replica that has left, knowing that the entry with this index and term was agreed: its no to a candidate who holds some of that and
+/// does not know it. raft takes a commit from any voter's answer, and of nobody else; so this has no more say than the vote had.
+pub(crate) fn declined(asked: &RaftMessage, (index, term): (u64, u64)) -> Option<RaftMessage> {
+    // Of one term a shorter log is the beginning of the longer one.
+    let commit = index.min(asked.index);
+    let is_news = asked.kind == letter::REQUEST_PRE_VOTE && asked.log_term >= term && asked.commit < commit;
+    is_news.then(|| RaftMessage {
+        kind: letter::PRE_VOTE_ANSWER,
+        to: asked.from,
+        from: asked.to,
+        // He asks for the term after his own.
+        term: asked.term.saturating_sub(1),
+        commit,
+        commit_term: term,
+        reject: true,
+        ..RaftMessage::default()
+    })
 }
 
 /// Whether entries or a state come from a member that does not lead.
@@ -246,6 +267,12 @@ impl Replica {
             return;
         }
         self.end();
+    }
+
+    /// Index and term of the last entry that it knows to be agreed.
+    pub(crate) fn last_agreed(&self) -> Option<(u64, u64)> {
+        let log = &self.raw.raft.raft_log;
+        Some((log.committed, log.term(log.committed).ok()?))
     }
 
     /// Nobody needs this replica any more.

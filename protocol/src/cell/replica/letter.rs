@@ -35,6 +35,8 @@ pub(super) const SNAPSHOT: u8 = 7;
 
 /// raft's number of `MsgRequestPreVote`.
 pub(super) const REQUEST_PRE_VOTE: u8 = 17;
+/// raft's number of `MsgRequestPreVoteResponse`.
+pub(super) const PRE_VOTE_ANSWER: u8 = 18;
 
 /// What the receiver knows when a message comes.
 #[derive(Clone, Copy, Debug)]

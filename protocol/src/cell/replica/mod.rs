@@ -86,7 +86,7 @@ use crate::{
     time::{Instant, Now},
 };
 pub use dormant::Dormant;
-pub(crate) use farewell::asks_who_leads;
+pub(crate) use farewell::{asks_who_leads, declined};
 pub use fresh::{Slumber, Standing};
 pub(crate) use wiped::MEMBER_ASKED;
 
@@ -574,7 +574,7 @@ impl Replica {
         let Some(description) = self.described().map(Arc::new) else { return };
         let before = self.description.replace(Arc::clone(&description));
         let hosts = |description: &Description| description.leases.iter().any(|lease| lease.node == self.me);
-        // Nor must it start again what was ended.
+        // What runs here must start again, and what was ended must not.
         if hosts(&description) || before.is_some_and(|before| hosts(&before)) {
             self.keep_head();
         }

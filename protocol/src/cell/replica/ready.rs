@@ -108,7 +108,7 @@ impl Replica {
         write
     }
 
-    /// What runs here must start again from this disk alone, with nobody to ask what is agreed: so here a commit is worth a write.
+    /// For what must be known after a start from this disk alone, with nobody to ask what is agreed: that commit is worth a write.
     pub(super) fn keep_head(&mut self) {
         if self.writes.committed < self.head_at {
             let ops = vec![self.hard_state_op()];

@@ -140,6 +140,36 @@ fn who_hangs_up_before_he_has_answered_is_dialled_and_asked_again() {
     assert!(step(&mut ours, at(60_340), Input::Hello { from: other, hello }).contains(&find));
 }
 
+/// Its routes want somebody of whom it has one address, from this source. What it does in the first second and a bit.
+fn dials_in_vain(ours: &mut Reach, lost: NodeId, source: Source) -> Vec<Output> {
+    step(ours, at(3), Input::Addresses { peer: lost, addresses: vec![PUBLIC.into()].into(), source });
+    let outputs = step(ours, at(10), Input::Want { by: Wanter::Routes, peer: lost, addresses: vec![], wanted: true });
+    assert!(matches!(&outputs[..], [Output::Dial { .. }]), "nobody is asked at first: {outputs:?}");
+    done_by(ours, 1_010)
+}
+
+/// An edge abroad had heard of a host before that had a relay, and refused its app's callers for ten seconds.
+#[test]
+fn who_does_not_answer_where_others_said_is_looked_for_meanwhile_and_dialled_where_he_is() {
+    let (mut ours, _, [_, other]) = pair();
+    let lost = identity(4, mesh()).node();
+    let find = Output::Send { to: other, wire: WIRE_HELLO, frame: Frame::Reach(Message::Find(lost)) };
+    assert!(dials_in_vain(&mut ours, lost, Source::Hint).contains(&find));
+    let mut dialled_at = |ms, address: &str| {
+        let message =
+            Message::Found { target: lost, places: vec![Place { node: lost, addresses: vec![address.into()] }] };
+        let outputs = step(&mut ours, at(ms), Input::Received { from: other, message });
+        outputs.iter().any(|it| matches!(it, Output::Dial { via, .. } if via.addresses().contains(&address.into())))
+    };
+    assert!(dialled_at(1_060, "/ip4/198.51.100.7/tcp/1"));
+    assert!(!dialled_at(1_070, "/ip4/198.51.100.8/tcp/1"), "not so soon again");
+}
+
+#[test]
+fn nobody_is_asked_while_somebody_is_dialled_where_he_said_himself() {
+    assert_eq!(dials_in_vain(&mut pair().0, identity(4, mesh()).node(), Source::Signed), []);
+}
+
 fn vigil(peer: NodeId, kept: bool) -> Output {
     Output::Vigil { peer, wire: kept.then_some(WIRE_HELLO) }
 }
