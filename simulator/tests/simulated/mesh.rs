@@ -352,6 +352,29 @@ fn a_quiet_app_outlives_a_loss_of_power_and_of_a_voter_just_after_a_drain() {
     }
 }
 
+/// On slow disks power can fail before that is written. In one or two seeds of a hundred only the drained node still knows.
+#[test]
+fn who_stayed_hears_from_who_left_that_the_swap_is_over() {
+    let scenario = parsed(
+        r#"name = "swap"
+        duration_s = 30
+        population = [{ jurisdiction = "FR", operators = 4 }]
+        app = [{ name = "guestbook", home = ["FR"] }]
+        workload = { clients = 0 }
+        check = { faults = false }
+        disk = { sync_us = [1_000, 400_000] }
+        fault = [
+            { at_s = 1, what = "drain", who = { node = 3 } },
+            { at_s = 6, for_s = 5, what = "power", who = { nodes = [0, 2] } },
+            { at_s = 6, what = "leave", who = { node = 1 } },
+        ]"#,
+    );
+    for seed in 1..=200 {
+        let report = run(&scenario, seed);
+        assert_eq!(report.violations, [], "{}", report.to_text());
+    }
+}
+
 /// Seed 56 of a hunt.
 #[test]
 fn a_process_whose_disk_fails_while_it_opens_is_started_again_when_the_disk_is_well() {
