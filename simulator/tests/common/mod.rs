@@ -53,7 +53,7 @@ pub(crate) fn ground(bug: Planted, more: &str) -> Scenario {
         | Planted::EndlessErrand
         | Planted::LostSession => five(""),
         Planted::HastyAnswer => five("[disk]\nsync_us = [2_000, 60_000]\n"),
-        // Votes of one term overlap. Frames are lost to the end, and a lost round of repair is made up for only a minute later.
+        // Votes of one term overlap. Frames are lost to the end, and repair may draw the only compatriot only minutes later.
         Planted::DoubleVote => Scenario {
             settle_s: 180,
             ..five("[network]\ndelay_ms = 100\ninside_ms = 60\njitter_percent = 200\nloss_per_mille = 50\n")
