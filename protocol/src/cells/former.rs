@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn a_candidate_is_told_what_is_agreed_of_the_entries_that_he_holds() {
         let hosts = fixture::hosts(3);
-        let state = State::found(&fixture::genesis(&hosts)).unwrap();
+        let state = State::found(&fixture::genesis(&hosts)).expect("three hosts found it");
         let kept = Former::default().leave(&state, (ReplicaId(3), hosts[2].node()), Some((30, 2)), Timestamp(1));
         let former = Former::open(&kept.into_iter().filter_map(|(key, value)| Some((key, value?))).collect());
         let told = |to, (index, log_term), commit| {
