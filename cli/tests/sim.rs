@@ -107,6 +107,7 @@ fn a_hunt_answers_in_numbers_and_its_capsule_plays_back() {
         person.types(&["sim", "hunt", "--seeds", "2", "--bug", "corrupt-digest", "--capsules", "found", "-o", "json"]);
     assert_eq!(said.code, 1, "{}{}", said.out, said.err);
     assert!(said.err.contains(" violates Agreement: "), "who stops a hunt knows which seeds failed: {}", said.err);
+    assert!(said.err.contains("(found/capsule-"), "and where they lie: {}", said.err);
     let hunted: serde_json::Value = serde_json::from_str(&said.out).unwrap();
     assert!(hunted["seeds_per_s"].as_f64().unwrap() > 0.0 && hunted["busy_seeds_per_s"].as_f64().unwrap() > 0.0);
     assert!(hunted["violations"].as_u64().unwrap() > 0);

@@ -33,7 +33,7 @@ use crate::{
     random::Seed,
     record::{Keyring, RecordBody},
     refusal::{Code, Refusal},
-    store::{CellBoot, DiskFault},
+    store::{CellBoot, CellSnapshot, DiskFault},
     time::{Instant, Now},
 };
 
@@ -245,35 +245,36 @@ impl Cells {
         };
         for (cell, boot) in found {
             // A newcomer that never got its first snapshot: nothing of the cell is here, and its leader brings it in again.
-            if boot.snapshot.is_none() {
+            let Some(found) = boot.snapshot.clone() else {
                 this.expect(now, cell);
                 this.outbox.push(Output::Closed(cell));
                 continue;
-            }
-            let found = boot.snapshot.as_ref().map(|snapshot| snapshot.state.clone());
+            };
             let seed = this.seed.split_for("cell", &cell.0);
             match Replica::open(this.config.clone(), seed, this.identity.clone(), cell, boot, now) {
                 Ok(replica) => this.adopt(now, cell, replica),
-                Err(fault) => this.found_no_replica(now, cell, &found.unwrap_or_default(), &fault),
+                Err(fault) => this.found_no_replica(now, cell, &found, &fault),
             }
         }
         this
     }
 
     /// What the disk holds of a cell cannot be opened as its replica.
-    fn found_no_replica(&mut self, now: Now, cell: CellId, found: &[u8], fault: &Refusal) {
+    fn found_no_replica(&mut self, now: Now, cell: CellId, found: &CellSnapshot, fault: &Refusal) {
         // What is kept of a line lies under another name than its cell's.
-        if let Some(kept) = Kept::read(found).filter(|kept| kept.line().cell == cell) {
+        if let Some(kept) = Kept::read(&found.state).filter(|kept| kept.line().cell == cell) {
             self.kept.insert(cell, kept);
             return;
         }
         let me = self.identity.node();
-        let state = State::decode(found).ok().filter(|state| state.cell() == cell && state.replica_of(me).is_none());
+        let state =
+            State::decode(&found.state).ok().filter(|state| state.cell() == cell && state.replica_of(me).is_none());
         if let Some(state) = state
             && let Some(own) = state.left().filter(|(_, node)| *node == me).last()
         {
             // This node stopped between leaving the cell and forgetting it.
-            keep(&mut self.outbox, self.former.leave(&state, own, None, now.wall));
+            let agreed = Some((found.meta.index, found.meta.term));
+            keep(&mut self.outbox, self.former.leave(&state, own, agreed, now.wall));
             return self.close(cell);
         }
         let notice = Notice::CellQuarantined { cell, reason: fault.to_string() };

@@ -460,7 +460,8 @@ impl Node {
                 self.hand(HandOver::Cells(cells::Input::Verdict { node: about, down, evidence }));
             }
             membership::Output::Keep { key, value } => self.keep(key, value),
-            membership::Output::Weighed { request, result } => self.reply(request, result.map(|()| Reply::Done)),
+            membership::Output::Weighed { request, result: Ok(()) } => self.reply_once_kept(request),
+            membership::Output::Weighed { request, result: Err(refusal) } => self.reply(request, Err(refusal)),
             membership::Output::Certified(identity) => {
                 self.identity = (*identity).clone();
                 self.hand(HandOver::Reach(reach::Input::Certificate(*identity)));

@@ -45,6 +45,10 @@ pub enum Planted {
     ForgottenCall,
     /// A link that was wanted for a transfer is wanted for ever.
     EndlessErrand,
+    /// A voter that was away pays no heed to the heirs of those whom it knew.
+    UnheededHeirs,
+    /// A replica does not write the first of several entries, and so asks its store to keep a log with a gap.
+    SkippedEntry,
 }
 
 #[cfg(any(test, feature = "planted"))]

@@ -15,6 +15,8 @@ pub enum Writer {
     Stores(CellId),
     /// This order of the operator's, to drain or to end that.
     Order(RequestId),
+    /// This request, which is done once all that was written before is durable.
+    Request(RequestId),
 }
 
 /// Writes on their way to the disk, oldest first. As many as the parts have under way: each part bounds its own.

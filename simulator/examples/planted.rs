@@ -37,7 +37,7 @@ struct Caught {
 }
 
 /// The bugs, and the properties that each breaks.
-const BUGS: [(Planted, &[Property]); 17] = {
+const BUGS: [(Planted, &[Property]); 19] = {
     use Property::{
         Agreement, Always, Attribution, Converge, Convergence, Crash, Eventually, Eviction, ExactlyOnce, Fencing,
         Strangers,
@@ -60,6 +60,8 @@ const BUGS: [(Planted, &[Property]); 17] = {
         (Planted::OpenDoor, &[Strangers]),
         (Planted::ForgottenCall, &[Always]),
         (Planted::EndlessErrand, &[Eventually]),
+        (Planted::UnheededHeirs, &[Eventually]),
+        (Planted::SkippedEntry, &[Crash]),
     ]
 };
 

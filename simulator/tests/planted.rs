@@ -3,8 +3,8 @@
 mod common;
 
 use bocage_protocol::{node::Node, planted::Planted};
-use bocage_simulator::{Bug, Options, Property, Report, Scenario, run_with};
-use common::{fault, ground, violates};
+use bocage_simulator::{Bug, Options, Property, Report, Scenario, Violation, run_with};
+use common::{fault, ground};
 
 /// Seeds looked at for each bug. In all of them the protocol without it is well.
 const SEEDS: std::ops::Range<u64> = 1..13;
@@ -20,13 +20,18 @@ fn ran(scenario: &Scenario, seed: u64, bug: Option<Planted>) -> Report {
 
 /// In how many seeds one of these properties is violated with the bug, when `more` befalls its ground; without it nothing is.
 fn caught(bug: Planted, more: &str, by: &[Property]) {
+    caught_by(bug, more, |violation| by.contains(&violation.property));
+}
+
+/// The same, for one of the checks that share a property.
+fn caught_by(bug: Planted, more: &str, check: impl Fn(&Violation) -> bool) {
     let scenario = &ground(bug, more);
     let mut found = 0;
     for seed in SEEDS {
         let well = ran(scenario, seed, None);
         assert_eq!(well.violations, [], "without a bug, seed {seed}: {}", well.to_text());
         let report = ran(scenario, seed, Some(bug));
-        found += usize::from(by.iter().any(|property| violates(&report, *property)));
+        found += usize::from(report.violations.iter().any(&check));
     }
     println!("{bug:?}: found in {found} of {} seeds", SEEDS.end - SEEDS.start);
     assert!(found > 0, "{bug:?} was not found");
@@ -117,6 +122,16 @@ fn a_call_without_a_deadline() {
 #[test]
 fn a_link_that_is_wanted_for_ever() {
     caught(Planted::EndlessErrand, "", &[Property::Eventually]);
+}
+
+#[test]
+fn a_voter_that_follows_no_heir() {
+    caught_by(Planted::UnheededHeirs, "", |violation| violation.what.contains("a member that is linked catches up"));
+}
+
+#[test]
+fn a_log_with_a_gap() {
+    caught_by(Planted::SkippedEntry, "", |violation| violation.what.contains("though its disk is well"));
 }
 
 #[test]

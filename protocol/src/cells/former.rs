@@ -147,7 +147,9 @@ mod tests {
         };
         let (replicas, said) = starts(&[1, 2, 4]);
         assert_eq!(replicas, 0);
-        assert!(matches!(said[..], [Output::Keep { .. }, Output::Closed(_)]), "{said:?}");
+        let [Output::Keep { value: Some(kept), .. }, Output::Closed(_)] = &said[..] else { panic!("{said:?}") };
+        let remembered: Remembered = codec::decode("what is remembered", kept).expect("it was just encoded");
+        assert!(remembered.agreed.is_some(), "those who stayed may ask it for its vote");
         let (replicas, said) = starts(&[1, 2, 3]);
         assert_eq!(replicas, 1, "the others may need its vote to go on without it: {said:?}");
     }

@@ -50,6 +50,9 @@ pub const FILL_MAX: Duration = Duration::from_secs(5);
 /// Who has left deletes what nobody took no sooner than so long after that, or after its start, by its steady clock: the other may jump.
 const OFFERED_MIN: Duration = Duration::from_hours(24);
 
+/// Who holds nothing, and never said that he held anything, may not have heard yet that he was a member: so long after that ended he still may.
+const UNAWARE_MAX: Duration = Duration::from_mins(1);
+
 /// Something that waits for its turn.
 #[derive(Debug)]
 pub(super) enum Work {
@@ -97,6 +100,8 @@ struct Peer {
     heard: bool,
     /// It says that it holds nothing of this app any more.
     gone: bool,
+    /// It has said what it has, at any time.
+    held: bool,
     /// It says that it has left the app: what it has is not safe there.
     left: bool,
     ask_at: Instant,
@@ -260,7 +265,7 @@ impl Sharing {
         // What it has stays true for who asks whether a deletion may be forgotten.
         if let (Some(peer), Some(before)) = (self.peers.get_mut(&node), before) {
             peer.has = before.has;
-            (peer.filled, peer.left) = (before.filled, before.left);
+            (peer.filled, peer.held, peer.left) = (before.filled, before.held, before.left);
             peer.sent = peer.has.clone().unwrap_or_default();
         }
     }
@@ -317,7 +322,7 @@ impl Sharing {
                     self.push_work(Work::Head);
                 }
                 let peer = self.peers.entry(from).or_insert_with(|| Peer::new(now));
-                peer.gone = false;
+                (peer.gone, peer.held) = (false, true);
                 (peer.filled, peer.left) = (filled, left == Some(true));
                 // Who has more than this node must know what it lacks.
                 let lacks = !self.stores.head.seen.covers(&seen);
@@ -561,8 +566,9 @@ impl Sharing {
     fn forget(&mut self, now: Now) -> BTreeSet<Name> {
         let peers = &self.peers;
         self.company.former.retain(|node, since| {
-            let gone = peers.get(node).is_some_and(|peer| peer.gone);
-            !gone && now.wall.since(*since) < FORMER_KEPT
+            let ago = now.wall.since(*since);
+            let gone = peers.get(node).is_some_and(|peer| peer.gone && (peer.held || ago >= UNAWARE_MAX));
+            !gone && ago < FORMER_KEPT
         });
         if !self.stores.head.filled || !self.stores.has_tombstones() {
             return BTreeSet::new();
@@ -674,6 +680,7 @@ impl Peer {
             asks: false,
             heard: false,
             gone: false,
+            held: false,
             left: false,
             ask_at: now.instant + ASK_AFTER,
             patience: ASK_AFTER,

@@ -216,7 +216,7 @@ pub enum Output {
         /// Replaces the one before.
         value: Option<Blob>,
     },
-    /// What became of a `Word` or `Certificate`.
+    /// What became of a `Word` or `Certificate`. It holds once every `Keep` before it is durable.
     Weighed {
         /// Whose.
         request: RequestId,

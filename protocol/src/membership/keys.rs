@@ -79,7 +79,7 @@ impl Membership {
         if result.is_ok() {
             self.publish_word(now, word);
         }
-        self.outbox.push(Output::Weighed { request, result });
+        self.weighed(now, request, result);
     }
 
     /// A person brings this node's own later certificate.
@@ -100,8 +100,15 @@ impl Membership {
             self.identity = identity.clone();
             self.outbox.push(Output::Certified(Box::new(identity)));
             self.watch_certificate(now);
+            self.own.all_due(now.instant);
             self.publish_presence(now);
         });
+        self.weighed(now, request, result);
+    }
+
+    /// The answer comes behind what is to be kept of it.
+    fn weighed(&mut self, now: Now, request: RequestId, result: Result<(), Refusal>) {
+        self.on_news(now);
         self.outbox.push(Output::Weighed { request, result });
     }
 

@@ -173,6 +173,8 @@ pub struct Membership {
     double: keys::Double,
     /// The rest of the node was told what the disk kept of keys.
     keys_told: bool,
+    /// The last round of repair was with a node of another jurisdiction.
+    compared_abroad: bool,
     /// Among so many nodes of its jurisdiction this one stands, in an experiment that begins: see `herald`.
     heralded: Option<u32>,
 }
@@ -232,6 +234,7 @@ impl Membership {
             field: draw::Field::default(),
             double: keys::Double::new(now.instant),
             keys_told: false,
+            compared_abroad: false,
             heralded: None,
         };
         this.recall(overlay::cached(keyed.get(&Blob::from(overlay::CACHE))), now);

@@ -94,7 +94,7 @@ impl Own {
         self.sayable().map(|(_, standing)| standing.due).min()
     }
 
-    fn all_due(&mut self, now: Instant) {
+    pub(super) fn all_due(&mut self, now: Instant) {
         for standing in self.drafts.values_mut() {
             (standing.due, standing.along) = (now, now);
         }

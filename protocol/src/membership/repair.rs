@@ -33,13 +33,18 @@ impl Membership {
     }
 
     /// Compares with one random neighbour, or with one of those who watch this node or are watched by it: whoever surrounds
-    /// it in the overlay has not chosen these.
+    /// it in the overlay has not chosen these. After one abroad it is a compatriot's turn: nobody else holds what belongs to the jurisdiction.
     pub(super) fn repair(&mut self, now: Now) {
         let drawn = self.watch.drawn.iter().filter(|node| self.links.contains_key(node));
         let neighbours: BTreeSet<NodeId> = self.overlay.active.keys().chain(drawn).copied().collect();
-        let neighbours: Vec<NodeId> = neighbours.into_iter().collect();
-        if let Some(chosen) = self.rng.index(neighbours.len()) {
-            self.compare(neighbours[chosen], Settled::at(now.wall));
+        let mut neighbours: Vec<NodeId> = neighbours.into_iter().collect();
+        let is_compatriot = |node: &NodeId| self.shares(Tier::Home, *node);
+        if self.compared_abroad && neighbours.iter().any(is_compatriot) {
+            neighbours.retain(is_compatriot);
+        }
+        if let Some(chosen) = self.rng.index(neighbours.len()).map(|chosen| neighbours[chosen]) {
+            self.compared_abroad = !self.shares(Tier::Home, chosen);
+            self.compare(chosen, Settled::at(now.wall));
         }
         let wait = self.at_leisure(now, self.config.repair);
         self.wake(Timer::Repair, now.instant + wait, "compare with a neighbour");

@@ -41,6 +41,7 @@ impl Reach {
         let strange =
             self.gates.iter().filter(|(law, _)| !met.contains(law) && stands_in.is_none_or(|his| his == *law));
         known.extend(strange.flat_map(|(law, gates)| gates.iter().map(|(gate, _)| (*gate, *law))));
+        known.retain(|(node, _)| *node != self.identity.node());
         // He may be a gate himself, and the only one.
         let was_known = self.book.knows(target);
         self.book.learn(target, &self.gate_addresses(target));

@@ -624,6 +624,15 @@ fn somebody_abroad_is_looked_for_at_the_gates_of_his_country_where_nobody_is_lin
 }
 
 #[test]
+fn a_gate_without_any_link_does_not_ask_itself() {
+    let (mut reach, lost) = (reach(&[]), identity(4, mesh()).node());
+    let me = reach.identity.node();
+    step(&mut reach, at(10), Input::Gates(vec![(law("FR"), vec![(me, vec![PUBLIC.to_owned()])].into())]));
+    let want = Input::Want { by: Wanter::Routes, peer: lost, addresses: vec![], wanted: true };
+    assert_eq!(step(&mut reach, at(10), want), []);
+}
+
+#[test]
 fn no_stranger_is_dialled_for_somebody_whose_country_is_known() {
     let (mut reach, friend, lost) = (reach(&[]), identity(2, mesh()), identity(4, mesh()).node());
     introduce(&mut reach, &friend, WALL);

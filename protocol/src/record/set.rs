@@ -300,11 +300,15 @@ impl RecordSet {
         let void: BTreeSet<NodeId> = all.filter(|(_, by)| !counts(by)).map(|(node, _)| *node).collect();
         let is_void = |record: &Known| {
             let outranked = |word: &KeyWord| matches!(keyring.weigh(word), Learned::Not(_));
-            void.contains(&NodeId(record.signer().0)) || record.word.as_deref().is_some_and(outranked)
+            // Though its signer has a later one by now: nobody would take the record from this node.
+            let shows_a_dead_one = record.certificate().is_ok_and(|shown| shown.is_some_and(|by| !counts(by)));
+            void.contains(&NodeId(record.signer().0))
+                || shows_a_dead_one
+                || record.word.as_deref().is_some_and(outranked)
         };
         let keys: Vec<Key> =
             self.entries.iter().filter(|(_, entry)| is_void(&entry.record)).map(|(key, _)| *key).collect();
-        let gone = self.take_out(keys);
+        let gone = self.forget(keys);
         for node in void {
             self.pinned.remove(&node);
             self.certificates.remove(&node);

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 use bocage_protocol::{
     codec,
     id::{NodeId, RequestId},
-    identity::{FOR_EVER, Genesis, Lineage, NodeIdentity, Party, Ruled, Ruling, Signed},
+    identity::{FOR_EVER, Genesis, Lineage, NodeCertificate, NodeIdentity, Party, Ruled, Ruling, Signed},
     membership::{Input, Message, Parcel, Presence, Verdict},
     record::{KeyWord, Kind, Known, Order, Record, RecordBody, Scope, Shared, Subject},
     time::Timestamp,
@@ -172,7 +172,7 @@ fn an_operator_changes_its_key_and_its_nodes_stay_once_they_are_certified_anew()
     for number in certified {
         let old = certificate(*number, 1, law("FR")).open().unwrap();
         let successions = Some(later.successions.clone());
-        let renewed = bocage_protocol::identity::NodeCertificate { successions, serial: old.serial + 1, ..old };
+        let renewed = NodeCertificate { successions, serial: old.serial + 1, ..old };
         let certificate = Box::new(Signed::seal(&new, &renewed));
         world.input(node_keys(*number).node(), Input::Certificate { request: RequestId(2), certificate });
     }
@@ -188,6 +188,30 @@ fn an_operator_changes_its_key_and_its_nodes_stay_once_they_are_certified_anew()
     }
 }
 
+/// It took its record for published, and everybody refused that for the certificate that it shows.
+#[test]
+fn a_revocation_that_only_one_node_knows_spreads_after_that_one_has_a_new_certificate() {
+    let mut world = settled(49, 4, &["FR"], 4);
+    let teller = node_keys(1).node();
+    world.cut = Box::new(move |one, other| [one, other].contains(&&teller));
+    world.apply_cut();
+    let word = revocation(&world, 3, node_keys(99).node());
+    tell(&mut world, teller, &word);
+    let new = node_keys(777);
+    let later = lineage(1).succeed(&operator_keys(1), &new, world.clock().wall).expect("its key is the current one");
+    let old = certificate(1, 1, law("FR")).open().expect("it is well made");
+    let renewed = NodeCertificate { successions: Some(later.successions), serial: old.serial + 1, ..old };
+    let certificate = Box::new(Signed::seal(&new, &renewed));
+    world.input(teller, Input::Certificate { request: RequestId(2), certificate });
+    world.run(secs(10));
+    world.cut = Box::new(|_, _| false);
+    world.redial();
+    world.run(secs(30));
+    for node in world.alive() {
+        assert!(knows(&world, node, &word), "{node:?}");
+    }
+}
+
 #[test]
 fn a_certificate_says_at_two_thirds_of_its_life_that_it_ends_and_a_new_one_is_shown_to_all() {
     let mut world = World::new(46);
@@ -195,8 +219,7 @@ fn a_certificate_says_at_two_thirds_of_its_life_that_it_ends_and_a_new_one_is_sh
     let begins = world.clock().wall;
     let of = |number: usize, begins: Timestamp, serial: u64| {
         let year = certificate(number, number, law("FR")).open().unwrap();
-        let short =
-            bocage_protocol::identity::NodeCertificate { not_before: begins, expires: begins + life, serial, ..year };
+        let short = NodeCertificate { not_before: begins, expires: begins + life, serial, ..year };
         Signed::seal(&operator_keys(number), &short)
     };
     let short = NodeIdentity::new(node_keys(0), of(0, begins, 1), mesh(), begins).unwrap();

@@ -51,6 +51,23 @@ fn what_is_said_in_a_small_mesh_is_known_in_one_hop() {
     }
 }
 
+/// Three of its four neighbours are abroad, and hold nothing of it.
+#[test]
+fn what_the_only_compatriot_has_missed_is_repaired_within_two_rounds() {
+    for seed in 1..=40 {
+        let (mut world, nodes) = demo(seed);
+        world.run(secs(20));
+        world.cut = Box::new(|_, _| true);
+        let offer = world.offer(nodes[0], "an offer");
+        world.run(ms(500));
+        world.cut = Box::new(|_, _| false);
+        assert!(!world.hosts[&nodes[1]].learned.contains_key(&offer), "seed {seed}: it was lost");
+        // It is compared once it is three seconds old.
+        world.run(secs(3) + world.config.repair * 9 / 4);
+        assert!(world.hosts[&nodes[1]].learned.contains_key(&offer), "seed {seed}");
+    }
+}
+
 #[test]
 fn a_newcomer_is_told_what_was_said_before_it_came() {
     let mut world = settled(2, 20, &["FR", "DE"], 10);

@@ -12,7 +12,7 @@ use std::{
     ops::Range,
     sync::{
         Mutex, PoisonError,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     time::Instant,
 };
@@ -114,6 +114,8 @@ pub struct Ran<'a> {
     pub busy: bool,
     /// What it violated first.
     pub violation: Option<&'a Violation>,
+    /// The run with all its faults, if it is among the first that fail: shrinking comes last, and a hunt may be stopped before.
+    pub capsule: Option<&'a Capsule>,
 }
 
 impl Hunt {
@@ -129,11 +131,15 @@ pub fn hunt(hunt: &Hunt, told: &(dyn Fn(Ran) + Sync)) -> Hunted {
     let also_busy = if hunt.within.is_some() { 0 } else { count.div_ceil(BUSY_ONE_OF) };
     let busy = hunt.seeds.start..hunt.seeds.start + also_busy;
     let all = count + (busy.end - busy.start);
-    let done = AtomicU64::new(0);
+    let (done, failing) = (AtomicU64::new(0), AtomicUsize::new(0));
     let [light, busy] = [(hunt.seeds.clone(), Load::Light), (busy, Load::Busy)].map(|(seeds, load)| {
         swarm(hunt, seeds, load, &|seed, report| {
             let done = done.fetch_add(1, Ordering::Relaxed) + 1;
-            told(Ran { done, all, seed, busy: load == Load::Busy, violation: report.violations.first() });
+            let violation = report.violations.first();
+            let is_kept = |_: &&Violation| failing.fetch_add(1, Ordering::Relaxed) < SHRUNK_MAX;
+            let whole = |violation| capsule(hunt.experiment(seed, load), seed, hunt.bug, report, violation);
+            let capsule = violation.filter(is_kept).map(whole);
+            told(Ran { done, all, seed, busy: load == Load::Busy, violation, capsule: capsule.as_ref() });
         })
     });
     let mut sights: BTreeMap<String, u64> = BTreeMap::new();
@@ -234,15 +240,19 @@ fn shrunk(scenario: &Scenario, seed: u64, bug: Option<Bug>, property: Property) 
     let scenario = with(&left);
     let report = run(&scenario, seed, bug);
     let violation = report.violations.iter().find(|violation| violation.property == property);
-    let violation = violation.expect("it was violated with these very faults").clone();
+    let violation = violation.expect("it was violated with these very faults");
+    Capsule { faults_before, ..capsule(scenario, seed, bug, &report, violation) }
+}
+
+fn capsule(scenario: Scenario, seed: u64, bug: Option<Bug>, report: &Report, violation: &Violation) -> Capsule {
     Capsule {
         seed,
-        property,
+        property: violation.property,
         at_s: violation.at_s,
         node: violation.node,
-        what: violation.what,
-        trace_hash: report.trace_hash,
-        faults_before,
+        what: violation.what.clone(),
+        trace_hash: report.trace_hash.clone(),
+        faults_before: scenario.fault.len(),
         bug,
         program: Program::this(),
         scenario,

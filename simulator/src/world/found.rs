@@ -150,8 +150,8 @@ impl<D: Daemon> World<D> {
             public.map(|(number, _)| number).take(3).filter(|number| *number != node).collect()
         } else {
             let mut there = self.members();
-            // The power is gone everywhere, and it starts first: the others will.
-            if there.is_empty() {
+            // None runs that can be dialled: they will.
+            if there.iter().all(|number| self.network.place(*number).at_home) {
                 there = (0..node).filter(|number| self.hosts[*number as usize].state != State::Gone).collect();
             }
             self.streams.runtime.shuffle(&mut there);

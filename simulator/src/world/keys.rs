@@ -12,11 +12,13 @@ use bocage_protocol::{
     time::Timestamp,
 };
 
-use super::{SECOND, Waiting, World, watch::ASK_MAX};
+use super::{Beat, Event, SECOND, WORLD, Waiting, World, watch::ASK_MAX};
 use crate::{host::Daemon, measure::Samples, report::Property};
 
 /// By then a stolen key has lost its power at every node that can be reached.
 const POWERLESS_WITHIN: u64 = 60 * SECOND;
+/// An operator who was not answered, or refused, turns to another node after so long.
+const TELL_AGAIN: u64 = 5 * SECOND;
 
 /// Keys that are dead, and who knows.
 #[derive(Debug, Default)]
@@ -31,6 +33,8 @@ pub(super) struct Deaths {
 struct Death {
     about: About,
     at: u64,
+    /// What its owner has to say, until a node has taken it.
+    untold: Option<KeyWord>,
     /// When each node first knew.
     known: BTreeMap<u32, u64>,
     /// Of those, who does no longer.
@@ -38,10 +42,6 @@ struct Death {
 }
 
 impl Death {
-    const fn new(about: About, at: u64) -> Self {
-        Self { about, at, known: BTreeMap::new(), forgotten: BTreeSet::new() }
-    }
-
     fn is_known_to(&self, node: u32) -> bool {
         self.known.contains_key(&node) && !self.forgotten.contains(&node)
     }
@@ -54,6 +54,11 @@ enum About {
 }
 
 impl Deaths {
+    /// A node has the word of this death on its disk.
+    pub(super) fn taken(&mut self, death: u32) {
+        self.told[death as usize].untold = None;
+    }
+
     /// A node has lost its disk, and must learn them again.
     pub(super) fn forgotten_by(&mut self, node: u32) {
         self.told.iter_mut().for_each(|death| death.forgotten.extend(death.known.contains_key(&node).then_some(node)));
@@ -96,8 +101,8 @@ impl<D: Daemon> World<D> {
             let ruling = Ruling { operator, node: id, below: FOR_EVER, resolved: 0, made };
             let signed = Signed::seal(&keys, &ruling);
             self.key_dies(*node);
-            self.deaths.told.push(Death::new(About::Node(*node), self.at));
-            self.tell(KeyWord::Ruling(Ruled { lineage, signed }));
+            let death = self.dies(About::Node(*node), KeyWord::Ruling(Ruled { lineage, signed }));
+            self.tell(death);
         }
     }
 
@@ -112,8 +117,7 @@ impl<D: Daemon> World<D> {
         }
         for operator in operators {
             let lineage = self.population.recover(operator, self.wall());
-            let about = About::Party(lineage.genesis.party_id());
-            self.deaths.told.push(Death::new(about, self.at));
+            let death = self.dies(About::Party(lineage.genesis.party_id()), KeyWord::Lineage(lineage));
             let theirs: Vec<u32> = (0..u32::try_from(self.hosts.len()).unwrap_or(u32::MAX))
                 .filter(|node| self.network.place(*node).operator == operator && !nodes.contains(node))
                 .collect();
@@ -126,7 +130,7 @@ impl<D: Daemon> World<D> {
                     self.ask(node, Waiting::Told, None, Command::Certificate(certificate), ASK_MAX);
                 }
             }
-            self.tell(KeyWord::Lineage(lineage));
+            self.tell(death);
         }
     }
 
@@ -134,16 +138,20 @@ impl<D: Daemon> World<D> {
         Timestamp(crate::clock::EPOCH_MS + self.at / super::MILLI)
     }
 
-    /// Tells some node, as its operator does who sits at another one; of those that can take it, if any can: he would try the next.
-    fn tell(&mut self, word: KeyWord) {
-        let can_take_it = |node: &u32| {
-            let host = &self.hosts[*node as usize];
-            host.stalled_until <= self.at && !host.disk.fails()
-        };
-        let (able, others): (Vec<u32>, Vec<u32>) = self.members().into_iter().partition(can_take_it);
-        let members = if able.is_empty() { others } else { able };
+    /// One more death; its number.
+    fn dies(&mut self, about: About, word: KeyWord) -> u32 {
+        let (known, forgotten) = Default::default();
+        self.deaths.told.push(Death { about, at: self.at, untold: Some(word), known, forgotten });
+        u32::try_from(self.deaths.told.len() - 1).unwrap_or(u32::MAX)
+    }
+
+    /// Tells some node, as its operator does who sits at another one; and the next, until one says that it has taken it.
+    pub(super) fn tell(&mut self, death: u32) {
+        let Some(word) = self.deaths.told[death as usize].untold.clone() else { return };
+        self.queue.push(self.at + TELL_AGAIN, WORLD, Event::Beat(Beat::Tell { death }));
+        let members = self.members();
         let Some(told) = self.streams.faults.index(members.len()).map(|index| members[index]) else { return };
-        self.ask(told, Waiting::Told, None, Command::Word(Box::new(word)), ASK_MAX);
+        self.ask(told, Waiting::Word { death }, None, Command::Word(Box::new(word)), ASK_MAX);
     }
 
     /// A node says what it has learnt of keys.
@@ -164,18 +172,19 @@ impl<D: Daemon> World<D> {
         }
     }
 
-    /// A node says whom it deals with: nobody whose key has been dead for long enough.
+    /// A node says whom it deals with: nobody whose key has been dead for long enough. Faults that were drawn may have kept the word from it
+    /// for as long as they lasted.
     pub(super) fn deals(&mut self, node: u32, status: &NodeStatus) {
         if self.deaths.of_nodes.contains_key(&node) {
             return;
         }
-        for peer in &status.peers {
-            let Some(number) = self.numbers.get(&peer.node) else { continue };
-            let dead = self.deaths.of_nodes.get(number).is_some_and(|since| self.at > since + POWERLESS_WITHIN);
-            if dead {
-                let what = format!("it deals with node {number}, whose key has been dead for a minute");
-                self.violated(Property::Keys, Some(node), what);
-            }
+        let in_reach_since = self.healed.filter(|_| !self.scenario.check.faults).unwrap_or(0);
+        let is_long_ago = |since: &u64| self.at > in_reach_since.max(*since) + POWERLESS_WITHIN;
+        let peers = status.peers.iter().filter_map(|peer| self.numbers.get(&peer.node).copied());
+        let dead: Vec<u32> = peers.filter(|peer| self.deaths.of_nodes.get(peer).is_some_and(is_long_ago)).collect();
+        for number in dead {
+            let what = format!("it deals with node {number}, whose key has been dead for a minute");
+            self.violated(Property::Keys, Some(node), what);
         }
     }
 

@@ -87,6 +87,8 @@ pub(super) enum Beat {
     Secret { app: u32 },
     /// A node has started that may not know that its drain is over.
     Undrain { node: u32 },
+    /// An operator says that a key is dead, unless a node has taken his word.
+    Tell { death: u32 },
     /// A tenant deploys again.
     Release { app: u32, tries: u32 },
     /// He has waited long enough for an answer.
@@ -124,6 +126,7 @@ pub(super) enum Waiting {
     Same { app: u32 },
     Reckoned { asked_at: u64 },
     Told,
+    Word { death: u32 },
     Left { app: u32, fork: bool, tries: u32 },
     Recovered { app: u32, fork: bool, tries: u32, newest_ms: u64 },
 }
@@ -332,6 +335,7 @@ impl<D: Daemon> World<D> {
             Beat::Share { app } => self.share(app),
             Beat::Secret { app } => self.secret(app),
             Beat::Undrain { node } => self.undrain(node),
+            Beat::Tell { death } => self.tell(death),
             Beat::Release { app, tries } => self.release(app, tries),
             Beat::Unanswered { app, tries, node, request } => self.release_unless_answered(app, tries, node, request),
             Beat::Search { app } => self.search(app),
@@ -382,7 +386,8 @@ impl<D: Daemon> World<D> {
             Waiting::Offered => {}
             Waiting::Drained => self.drained(node, result),
             Waiting::Undrained => self.host(node).owed_an_undrain &= result.is_err(),
-            Waiting::Told => {
+            Waiting::Word { death } if result.is_ok() => self.deaths.taken(death),
+            Waiting::Told | Waiting::Word { .. } => {
                 if let Err(refusal) = result {
                     self.tally.remark("an operator's word refused", &refusal.detail);
                 }

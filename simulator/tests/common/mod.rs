@@ -2,7 +2,7 @@
 #![allow(dead_code, reason = "each test binary uses a part of it")]
 
 use bocage_protocol::planted::Planted;
-use bocage_simulator::{Property, Report, Scenario};
+use bocage_simulator::{Property, Report, Scenario, run};
 
 /// What a test wrote; if it is no scenario, the message says where.
 pub(crate) fn parsed(text: &str) -> Scenario {
@@ -51,13 +51,13 @@ pub(crate) fn ground(bug: Planted, more: &str) -> Scenario {
         | Planted::ClockAtApply
         | Planted::ForgottenCall
         | Planted::EndlessErrand
+        | Planted::SkippedEntry
         | Planted::LostSession => five(""),
         Planted::HastyAnswer => five("[disk]\nsync_us = [2_000, 60_000]\n"),
-        // Votes of one term overlap. Frames are lost to the end, and repair may draw the only compatriot only minutes later.
-        Planted::DoubleVote => Scenario {
-            settle_s: 180,
-            ..five("[network]\ndelay_ms = 100\ninside_ms = 60\njitter_percent = 200\nloss_per_mille = 50\n")
-        },
+        // Votes of one term overlap.
+        Planted::DoubleVote => {
+            five("[network]\ndelay_ms = 100\ninside_ms = 60\njitter_percent = 200\nloss_per_mille = 50\n")
+        }
         Planted::OneVoice => five("[[liar]]\nwho = { operator = \"FR-2\" }\nwhat = \"false-verdicts\"\n"),
         Planted::SummedCounter => five("[[app]]\nname = \"visits\"\nmin = 4\nconverging = true\n"),
         Planted::ServileLeader | Planted::OpenDoor => five("[[liar]]\nwho = { any = 4 }\nwhat = \"accomplice\"\n"),
@@ -68,6 +68,7 @@ pub(crate) fn ground(bug: Planted, more: &str) -> Scenario {
         Planted::UnseenLease => wide(more),
         Planted::UnsignedCommand => forgers(more),
         Planted::UnfencedLine => shipped_with("recover", more),
+        Planted::UnheededHeirs => shipped_with("heirs", more),
     }
 }
 
@@ -170,6 +171,15 @@ who = {{ jurisdiction = "DE" }}
 /// Something that befalls `who`, a line of its own, for so many seconds.
 pub(crate) fn fault(at_s: u64, for_s: u64, what: &str, who: &str) -> String {
     format!("[[fault]]\nat_s = {at_s}\nfor_s = {for_s}\nwhat = {what:?}\n{who}\n")
+}
+
+/// Nothing is violated in any of these seeds.
+#[track_caller]
+pub(crate) fn is_clean(scenario: &Scenario, seeds: impl IntoIterator<Item = u64>) {
+    for seed in seeds {
+        let report = run(scenario, seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+    }
 }
 
 /// How often something was counted; 0 if it never was.

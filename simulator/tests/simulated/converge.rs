@@ -1,7 +1,7 @@
 //! Converging stores on both sides of a cut, with deaths and wrong clocks: all members come to the same, and nothing is lost.
 use bocage_simulator::run;
 
-use crate::common::{count, parsed, shipped};
+use crate::common::{count, is_clean, parsed, shipped};
 
 #[test]
 fn both_sides_of_a_cut_write_and_come_to_the_same() {
@@ -30,10 +30,7 @@ fn members_come_to_the_same_though_a_writer_is_lost_amid_lost_frames() {
             { at_s = 14, what = "leave", who = { any = 1 } },
         ]"#,
     );
-    for seed in 1..=4 {
-        let report = run(&scenario, seed);
-        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
-    }
+    is_clean(&scenario, 1..=4);
 }
 
 /// Every seed that was looked at: `cargo test --release -p bocage-simulator --test simulated -- converge:: --ignored`.

@@ -2,7 +2,7 @@
 use bocage_protocol::node::Node;
 use bocage_simulator::{Bug, Options, Property, Report, Scenario, measure, run, run_with};
 
-use crate::common::{count, parsed, shipped, violates};
+use crate::common::{count, is_clean, parsed, shipped, violates};
 
 /// Three jurisdictions of four operators each, apps at home in FR or in DE and BE; FR is cut off once copies stand, and stays
 /// so until the end of the faults.
@@ -143,10 +143,7 @@ fn no_instance_stays_behind_when_a_copy_away_moves() {
             { at_s = 200, for_s = 30, what = "cut", who = { jurisdiction = "DE" } },
         ]"#,
     );
-    for seed in 1..4 {
-        let report = run(&scenario, seed);
-        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
-    }
+    is_clean(&scenario, 1..4);
 }
 
 /// It knew only replicas that had left, on nodes that held later ones, and listened to no leader when the cut was over.

@@ -1,5 +1,5 @@
 //! The hunt finds a planted bug, shrinks the run that shows it, and a capsule plays it back.
-use std::num::NonZero;
+use std::{num::NonZero, sync::Mutex};
 
 use bocage_simulator::{
     Bug, Capsule, Property, Sight,
@@ -36,6 +36,21 @@ fn a_planted_bug_is_found_shrunk_and_played_back() {
     let before = replay(&read, Sight { until_s: Some(capsule.at_s - 1.0), node: Some(0), since_s: None });
     assert_eq!((before.same, before.violations.len()), (None, 0));
     assert!((before.stopped_at_s - (capsule.at_s - 1.0)).abs() < 1e-6);
+}
+
+#[test]
+fn a_seed_that_fails_is_in_a_capsule_before_anything_is_shrunk() {
+    let told = Mutex::new(Vec::new());
+    let bug = Some(Bug::CorruptDigest);
+    let hunted = hunt(&Hunt { within: None, seeds: 1..3, threads: TWO, bug }, &|ran| {
+        told.lock().expect("nobody panics with it").extend(ran.capsule.cloned());
+    });
+    let told = told.into_inner().expect("nobody panics with it");
+    assert!(!told.is_empty() && told.len() == hunted.failed.len(), "{}", hunted.to_text());
+    for capsule in told {
+        assert_eq!(capsule.scenario.fault.len(), capsule.faults_before);
+        assert_eq!(replay(&capsule, Sight::default()).same, Some(true));
+    }
 }
 
 /// It was not held against the run without liars, and was told that it had not measured what it expects.

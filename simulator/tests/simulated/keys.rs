@@ -16,7 +16,7 @@ use bocage_protocol::{
 };
 use bocage_simulator::{Bug, Daemon, Options, Property, Report, Scenario, Violation, run, run_with};
 
-use crate::common::{count, parsed, shipped};
+use crate::common::{count, is_clean, parsed, shipped};
 
 #[test]
 fn a_stolen_key_has_lost_its_power_everywhere_within_a_minute_and_across_a_cut_when_it_heals() {
@@ -150,10 +150,19 @@ fn whoever_published_a_revocation_learns_it_again_after_the_loss_of_its_disk() {
             { at_s = 100, for_s = 1, what = "wipe", who = { node = 2 } },
         ]"#,
     );
-    for seed in 1..4 {
-        let report = run(&scenario, seed);
-        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
-    }
+    is_clean(&scenario, 1..4);
+}
+
+/// The node said that it had taken the word, and had not written it down yet; nor did its operator try again.
+#[test]
+fn a_revocation_outlives_a_loss_of_power_in_the_same_moment() {
+    let scenario = parsed(
+        r#"name = "same-moment"
+        duration_s = 80
+        population = [{ jurisdiction = "FR", operators = 4 }]
+        fault = [{ at_s = 5, what = "revoke", who = { node = 3 } }, { at_s = 5, for_s = 1, what = "power" }]"#,
+    );
+    is_clean(&scenario, 1..=6);
 }
 
 /// One of an operator's two nodes was certified by a thief; a minute later an edge starts again.
@@ -177,10 +186,7 @@ fn new_key() -> Scenario {
 /// for up to twelve hours that there are none (hunts, seed 12863).
 #[test]
 fn apps_are_found_after_their_leaders_operator_has_a_new_key() {
-    for seed in 1..=8 {
-        let report = run(&new_key(), seed);
-        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
-    }
+    is_clean(&new_key(), 1..=8);
 }
 
 #[test]

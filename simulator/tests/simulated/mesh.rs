@@ -3,7 +3,7 @@
 use bocage_protocol::node::Node;
 use bocage_simulator::{Bug, Options, Property, Report, Scenario, run, run_with};
 
-use crate::common::{self, fault, parsed, shipped, violates};
+use crate::common::{self, fault, is_clean, parsed, shipped, violates};
 
 /// Five nodes in two jurisdictions, two apps, short; `more` befalls them.
 fn five(more: &str) -> Scenario {
@@ -159,11 +159,7 @@ fn every_bootstrap_node_leaves_for_ever_and_nothing_that_ran_stops_and_who_resta
         for_s = 2
         what = "power"
         who = { node = 5 }"#;
-    let scenario = seven_for(60, "clients = 2\nthink_ms = 200", more);
-    for seed in 0..5 {
-        let report = run(&scenario, seed);
-        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
-    }
+    is_clean(&seven_for(60, "clients = 2\nthink_ms = 200", more), 0..5);
 }
 
 /// Three voters that can only dial out, around two others that relay; the app's home is with the three.
@@ -203,10 +199,7 @@ fn nodes_that_can_only_dial_out_form_a_cell_through_relays() {
 #[test]
 fn a_relay_dies_for_ever_and_another_carries_on() {
     let dies = "[[fault]]\nat_s = 10\nwhat = \"leave\"\nwho = { node = 0 }\n";
-    for seed in 0..3 {
-        let report = run(&homes(dies), seed);
-        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
-    }
+    is_clean(&homes(dies), 0..3);
 }
 
 #[test]
@@ -322,11 +315,7 @@ fn who_comes_back_when_all_whom_it_knew_have_left_lets_go_and_its_edge_finds_the
 /// It listened to none of their successors, who counted on it: the next crash stopped the app for as long as it lasted.
 #[test]
 fn a_voter_that_comes_back_when_all_whom_it_knew_have_left_follows_their_heirs() {
-    let scenario = shipped("heirs");
-    for seed in 1..=4 {
-        let report = run(&scenario, seed);
-        assert_eq!(report.violations, [], "{}", report.to_text());
-    }
+    is_clean(&shipped("heirs"), 1..=4);
 }
 
 /// Those who stayed had not written down that the swap was over, and asked the drained node for its vote for ever: seeds 2, 7 and 14.
@@ -346,10 +335,7 @@ fn a_quiet_app_outlives_a_loss_of_power_and_of_a_voter_just_after_a_drain() {
             { at_s = 5, what = "leave", who = { node = 1 } },
         ]"#,
     );
-    for seed in 1..=15 {
-        let report = run(&scenario, seed);
-        assert_eq!(report.violations, [], "{}", report.to_text());
-    }
+    is_clean(&scenario, 1..=15);
 }
 
 /// On slow disks power can fail before that is written. In one or two seeds of a hundred only the drained node still knows.
@@ -369,10 +355,42 @@ fn who_stayed_hears_from_who_left_that_the_swap_is_over() {
             { at_s = 6, what = "leave", who = { node = 1 } },
         ]"#,
     );
-    for seed in 1..=200 {
-        let report = run(&scenario, seed);
-        assert_eq!(report.violations, [], "{}", report.to_text());
-    }
+    is_clean(&scenario, 1..=200);
+}
+
+/// Whoever could have called him down had started anew, and the move stood still for five minutes: in one seed of six.
+#[test]
+fn a_move_goes_on_though_a_newcomer_is_lost_while_power_fails_everywhere() {
+    let scenario = parsed(
+        r#"name = "lost-newcomer"
+        duration_s = 20
+        settle_s = 100
+        population = [{ jurisdiction = "FR", operators = 3 }, { jurisdiction = "DE", operators = 4 }]
+        app = [{ name = "guestbook", count = 3, home = ["FR"] }]
+        workload = { clients = 1, think_ms = 5_000 }
+        disk = { sync_us = [50_000, 200_000] }
+        fault = [
+            { at_s = 2, what = "move", to = { home = ["DE"] } },
+            { at_s = 3, for_s = 3, what = "power" },
+            { at_s = 4, what = "leave", who = { node = 3 } },
+        ]"#,
+    );
+    is_clean(&scenario, 1..=30);
+}
+
+/// The world gave it only nodes behind NATs to dial.
+#[test]
+fn who_comes_while_all_public_nodes_are_down_joins_when_they_are_back() {
+    let scenario = parsed(
+        r#"name = "nobody-there"
+        duration_s = 20
+        population = [{ jurisdiction = "FR", operators = 1 }, { jurisdiction = "FR", operators = 4, at_home = true }]
+        fault = [
+            { at_s = 2, for_s = 10, what = "crash", who = { node = 0 } },
+            { at_s = 4, what = "replace", who = { node = 4 } },
+        ]"#,
+    );
+    is_clean(&scenario, 1..=3);
 }
 
 /// Seed 56 of a hunt.
@@ -387,21 +405,14 @@ fn a_process_whose_disk_fails_while_it_opens_is_started_again_when_the_disk_is_w
 
 #[test]
 fn a_hoster_who_comes_late_takes_the_vote_of_one_who_left_long_ago() {
-    let scenario = shipped("late-newcomer");
-    for seed in 1..=8 {
-        let report = run(&scenario, seed);
-        assert!(report.violations.is_empty(), "{}", report.to_text());
-    }
+    is_clean(&shipped("late-newcomer"), 1..=8);
 }
 
 /// Nodes without a replica of an app run its instances, too, and others take their place when they are gone.
 #[test]
 fn as_many_instances_serve_as_their_tenant_asked_for() {
     let replaced = common::wide("[churn]\nreplaced_per_mille = 500\n");
-    for seed in 1..4 {
-        let report = run(&replaced, seed);
-        assert_eq!(report.violations, [], "{}", report.to_text());
-    }
+    is_clean(&replaced, 1..4);
 }
 
 /// Edges abroad heard where hosts behind NATs are before these had relays, and dialled there twice before they asked anybody.

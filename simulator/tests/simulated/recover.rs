@@ -1,7 +1,7 @@
 //! Apps that have lost their majority go on from what one survivor holds; whoever comes back stops.
 use bocage_simulator::{Scenario, run};
 
-use crate::common::{count, parsed};
+use crate::common::{count, is_clean, parsed};
 
 const SHIPPED: &str = include_str!("../../scenarios/recover.toml");
 
@@ -28,11 +28,7 @@ fn who_comes_back_hears_of_a_recovery_before_it_elects_though_the_survivor_is_fa
         delay_ms = 300
         who = { jurisdiction = "BE" }
     "#;
-    let scenario = parsed(&format!("{SHIPPED}{far}"));
-    for seed in 1..=6 {
-        let report = run(&scenario, seed);
-        assert!(report.violations.is_empty(), "{}", report.to_text());
-    }
+    is_clean(&parsed(&format!("{SHIPPED}{far}")), 1..=6);
 }
 
 /// The same as the first, and whoever lost his power never comes back.

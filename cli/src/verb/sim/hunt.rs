@@ -7,7 +7,7 @@ use std::{
 };
 
 use bocage_simulator::{
-    Scenario, Violation,
+    Capsule, Scenario, Violation,
     hunt::{self, Hunted, Ran},
 };
 use clap::Args;
@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Cells of five to nine nodes, ten minutes each, a random mix of faults, every checker. Of a seed that fails as few faults
-/// as still fail it are put into a capsule, which `sim replay` plays back.
+/// as still fail it are put into a capsule, which `sim replay` plays back. Until the hunt is over the capsule holds all of them.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   bocage sim hunt --seeds 1000
@@ -57,12 +57,21 @@ impl Hunt {
             |error: std::io::Error| Failure::io(format_args!("cannot write into {}", capsules.display()), &error);
         fs::create_dir_all(&capsules).map_err(made)?;
         let bar = progress(at.say.quiet, "runs");
-        let told = |Ran { done, all, seed, busy, violation }: Ran| {
+        let keep = |capsule: &Capsule, busy: bool| {
+            let file = capsules.join(format!("capsule-{}{}.toml", capsule.seed, if busy { "-busy" } else { "" }));
+            fs::write(&file, capsule.to_toml()).map(|()| file.display().to_string())
+        };
+        let told = |Ran { done, all, seed, busy, violation, capsule }: Ran| {
             bar.set_length(all);
             bar.set_position(done);
             if let Some(Violation { property, what, .. }) = violation {
+                let kept = match capsule.map(|capsule| keep(capsule, busy)) {
+                    Some(Ok(file)) => format!(" ({file})"),
+                    Some(Err(error)) => format!(" (cannot write its capsule: {error})"),
+                    None => String::new(),
+                };
                 let busy = if busy { ", busy," } else { "" };
-                bar.suspend(|| at.say.step(format_args!("seed {seed}{busy} violates {property:?}: {what}")));
+                bar.suspend(|| at.say.step(format_args!("seed {seed}{busy} violates {property:?}: {what}{kept}")));
             }
         };
         let threads = threads.unwrap_or_else(cores);
@@ -70,10 +79,7 @@ impl Hunt {
         bar.finish_and_clear();
         for failed in &mut hunted.failed {
             let Some(capsule) = &failed.capsule else { continue };
-            let load = if failed.busy { "-busy" } else { "" };
-            let file = capsules.join(format!("capsule-{}{load}.toml", failed.seed));
-            fs::write(&file, capsule.to_toml()).map_err(made)?;
-            failed.capsule_file = Some(file.display().to_string());
+            failed.capsule_file = Some(keep(capsule, failed.busy).map_err(made)?);
         }
         say::to_stdout(&if at.say.is_json() { hunted.to_json() + "\n" } else { hunted.to_text() });
         Ok(ExitCode::from(u8::from(!hunted.passed())))

@@ -20,6 +20,7 @@ use crate::{
     cell::{Message as CellMessage, Output, RaftMessage, State},
     codec::Blob,
     id::{NodeId, ReplicaId},
+    planted::{self, Planted},
     refusal::Code,
 };
 
@@ -124,7 +125,7 @@ impl Replica {
     pub(super) fn told_of_heirs(&mut self, from: NodeId, line: u64, replica: ReplicaId, heirs: &[(ReplicaId, NodeId)]) {
         let Some(state) = self.state.as_ref().filter(|state| state.line() == line) else { return };
         let was_asked = self.who_may_know().iter().any(|(known, node)| *node == from && *known <= replica.0);
-        if !self.has_asked() || !was_asked {
+        if !self.has_asked() || !was_asked || planted::has(Planted::UnheededHeirs) {
             return;
         }
         // Ids are given in rising order: whom it does not know came after it, and the latest know most.

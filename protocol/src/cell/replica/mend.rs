@@ -510,6 +510,20 @@ mod tests {
     }
 
     #[test]
+    fn who_joins_and_is_away_makes_room_for_another_as_long_as_his_voter_must_go() {
+        let (hosts, mut state) = cell_on(RULES_MAX);
+        let (voter, none) = (verdicts(&hosts, 1), BTreeMap::new());
+        let evidence = Evidence::Down(voter[&hosts[1].node()].verdicts.clone());
+        let (candidate, grant) = (hosts[3].candidate(), hosts[3].grant_to(&state, Role::Learn));
+        repair(&mut state, Repair::AddLearner { replaces: Some(ReplicaId(2)), evidence, candidate, grant });
+        let both = voter.clone().into_iter().chain(verdicts(&hosts, 3)).collect();
+        let look = |down| mend(&state, &Seen { down: Some(down), away: [ReplicaId(4)].into(), ..seen(&state) });
+        assert_eq!(look(&voter), [Step::EndCopy { replica: ReplicaId(4), evidence: Evidence::Policy }]);
+        assert_eq!(look(&both), [seek(Seeking::Replica, Some(4))], "there is evidence against him");
+        assert_eq!(look(&none), [], "nothing would speak against the voter any more");
+    }
+
+    #[test]
     fn an_instance_whose_host_is_lost_gets_a_stand_in_at_once_and_loses_its_lease_when_it_ran_out() {
         let (hosts, state) = cell();
         let unlinked = BTreeSet::from([hosts[0].node()]);

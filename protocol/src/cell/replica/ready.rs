@@ -146,7 +146,8 @@ impl Replica {
             ops.extend(self.install(meta));
         }
         if !entries.is_empty() {
-            let entries = entries.iter().map(log::to_stored).collect();
+            let skipped = usize::from(planted::has(Planted::SkippedEntry) && entries.len() > 1);
+            let entries = entries[skipped..].iter().map(log::to_stored).collect();
             ops.push(StoreOp::Append { cell: self.cell, entries });
         }
         // The commit goes with every entry: whoever holds the second half of a membership change must still know after a

@@ -3,7 +3,7 @@
 //! A voter that has lost its disk rejoins by itself. A lost one is replaced by a learner first. The learner is promoted once it has
 //! caught up *and* all who stay know it, for a voter does not listen to a stranger; who is lost as well need not know it, and is told
 //! when he is back (`farewell`). A learner that does not catch up in time is replaced, and one whose voter is back before it is ready is
-//! sent away; so is one that has lost its disk where the app has no place for it any more.
+//! sent away; so is one that has lost its disk where the app has no place for it any more, and one that is away though nobody calls it down.
 use super::mend::{CAUGHT_UP_WITHIN, Known, Seen, Step};
 use crate::{
     cell::{Evidence, Member, Need, State, state::RULES_OF_DISMISSAL},
@@ -53,17 +53,24 @@ impl Votes<'_> {
         if is_there && caught_up && self.is_introduced(replaces) && self.understands(replica) {
             return Some(Step::Promote { learner: replica, leaves: replaces });
         }
-        let back =
-            replaces.and_then(|it| self.member(it)).filter(|voter| voter.node != learner.node && self.stays(voter));
         // Who joins for no vote cannot be sent away.
-        let cannot_rejoin = replaces.is_some() && self.seen.is_wiped(learner) && !self.has_a_place(learner);
-        if (back.is_some() || cannot_rejoin) && self.state.rules() >= RULES_OF_DISMISSAL {
+        let voter = replaces.and_then(|it| self.member(it)).filter(|_| self.state.rules() >= RULES_OF_DISMISSAL);
+        if voter.is_some_and(|voter| self.is_of_no_use(learner, voter)) {
             return Some(Step::EndCopy { replica, evidence: Evidence::Policy });
         }
         if goes || (!caught_up && self.state.is_joining_for_long()) {
             return Some(search(Some(replica)));
         }
         self.rejoins(learner)
+    }
+
+    /// Whether the cell is better off without the learner that came for this voter.
+    fn is_of_no_use(&self, learner: &Member, voter: &Member) -> bool {
+        let is_back = voter.node != learner.node && self.stays(voter);
+        let cannot_rejoin = self.seen.is_wiped(learner) && !self.has_a_place(learner);
+        // To replace it takes evidence, or minutes. Sending it away takes none, but what spoke against the voter must still do so.
+        let is_away = self.seen.away.contains(&learner.replica) && !self.is_lost(learner) && self.must_go(voter);
+        is_back || cannot_rejoin || is_away
     }
 
     /// Whether all who stay, and are there, know who joins.
@@ -80,9 +87,12 @@ impl Votes<'_> {
 
     /// Whether nothing speaks against a voter any more: it is there, and up to date.
     fn stays(&self, voter: &Member) -> bool {
-        let wanted = !self.drains(voter) && !self.state.should_bring_home(voter);
-        let is_there = !self.is_lost(voter) && !self.seen.is_wiped(voter) && self.known(voter).answers;
-        wanted && is_there && self.has_caught_up(voter)
+        !self.must_go(voter) && !self.seen.is_wiped(voter) && self.known(voter).answers && self.has_caught_up(voter)
+    }
+
+    /// Whether a successor is sought for it, unless somebody joins.
+    fn must_go(&self, voter: &Member) -> bool {
+        self.is_lost(voter) || self.drains(voter) || self.state.should_bring_home(voter)
     }
 
     fn member(&self, replica: ReplicaId) -> Option<&Member> {

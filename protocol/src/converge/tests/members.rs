@@ -502,6 +502,28 @@ fn who_leaves_hands_over_what_only_it_has_and_forgets_the_rest() {
     assert!(!world.holds(0));
 }
 
+/// It had said that it holds nothing, and the others took that for its farewell.
+#[test]
+fn who_hears_of_his_lease_when_it_is_over_and_writes_under_it_hands_that_over() {
+    let mut world = World::new();
+    world.add(0);
+    let late = world.newcomer();
+    let without = Arc::clone(&world.description);
+    let mut with = (*without).clone();
+    with.leases.push(crate::cell::LeaseInfo { node: world.nodes[late], ..without.leases[0].clone() });
+    world.description = Arc::new(with);
+    for description in [Arc::clone(&world.description), Arc::clone(&without)] {
+        (0..late).for_each(|at| world.give(at, Input::Described(Arc::clone(&description))));
+    }
+    world.give(late, Input::Described(Arc::clone(&world.description)));
+    world.pass(Duration::from_secs(6));
+    world.add(late);
+    world.give(late, Input::Over(without));
+    world.pass(Duration::from_secs(10));
+    assert_eq!(world.counts()[..late], vec![Some("2".to_owned()); late]);
+    assert!(!world.holds(late));
+}
+
 /// It knew nobody who held the app any more, and nobody there knew it (`change-of-law.toml`, seed 1).
 #[test]
 fn who_was_away_while_all_members_changed_twice_hands_over_to_those_of_today() {
