@@ -358,7 +358,7 @@ fn who_stayed_hears_from_who_left_that_the_swap_is_over() {
     is_clean(&scenario, 1..=200);
 }
 
-/// Whoever could have called him down had started anew, and the move stood still for five minutes: in one seed of six.
+/// Whoever could have called him down had started anew, and the move stood still for five minutes: in 30 seeds of 100.
 #[test]
 fn a_move_goes_on_though_a_newcomer_is_lost_while_power_fails_everywhere() {
     let scenario = parsed(
