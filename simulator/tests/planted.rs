@@ -131,7 +131,9 @@ fn a_voter_that_follows_no_heir() {
 
 #[test]
 fn a_log_with_a_gap() {
-    caught_by(Planted::SkippedEntry, "", |violation| violation.what.contains("though its disk is well"));
+    // Who was away gets several entries at once.
+    let cuts = storm("cut", 2, "who = { any = 1 }");
+    caught_by(Planted::SkippedEntry, &cuts, |violation| violation.what.contains("though its disk is well"));
 }
 
 #[test]
