@@ -18,6 +18,7 @@ use super::{
     company::{Company, FORMER_KEPT},
     io::Output,
     keep::{self, Found, Ops},
+    peer::{Peer, Says},
     slots::Slots,
     stores::{Name, Piece, Stores, no},
     vector::Vector,
@@ -39,10 +40,6 @@ const WORK_MAX: usize = 1_024;
 const STEP_BYTES_MAX: u64 = 16 << 20;
 /// After a change all members are told what is here, once, after so long.
 const TELL_AFTER: Duration = Duration::from_secs(1);
-/// A member that is not known to have the same is asked again after this, then twice as late, up to [`ASK_MAX`].
-const ASK_AFTER: Duration = Duration::from_secs(2);
-/// See [`ASK_AFTER`].
-const ASK_MAX: Duration = Duration::from_mins(1);
 /// What a member says that it lacks is not sent again before. Writes that are pushed meanwhile do not put that off: they may never pause.
 const RESEND_AFTER: Duration = Duration::from_secs(1);
 /// A node that came to an app waits so long for another's state before it serves what it has.
@@ -80,32 +77,6 @@ pub(super) enum Work {
     },
     /// The head alone.
     Head,
-}
-
-/// What is known of another member.
-#[derive(Debug)]
-struct Peer {
-    linked: bool,
-    /// What it said last that is durable there.
-    has: Option<Vector>,
-    filled: bool,
-    /// What was sent to it, if all arrived.
-    sent: Vector,
-    resend_at: Instant,
-    /// What it was told of this node.
-    told: Option<Vector>,
-    /// It wants to be told, whatever it was told.
-    asks: bool,
-    /// It has just said what it has.
-    heard: bool,
-    /// It says that it holds nothing of this app any more.
-    gone: bool,
-    /// It has said what it has, at any time.
-    held: bool,
-    /// It says that it has left the app: what it has is not safe there.
-    left: bool,
-    ask_at: Instant,
-    patience: Duration,
 }
 
 /// See the module.
@@ -150,7 +121,7 @@ impl Sharing {
             let _ = stores.begin_anew(fresh, &Vector::default());
             stores.head.before = own;
         }
-        let peers = company.members.iter().map(|node| (*node, Peer::new(now))).collect();
+        let peers = company.members.iter().map(|node| (*node, Peer::new(now, false))).collect();
         let mut this = Self {
             me,
             cell,
@@ -186,10 +157,10 @@ impl Sharing {
             return false;
         }
         for node in &members {
-            let peer = self.peers.entry(*node).or_insert_with(|| Peer::new(now));
+            let peer = self.peers.entry(*node).or_insert_with(|| Peer::new(now, false));
             // That it held nothing was so before it came back.
-            if peer.gone && !self.company.members.contains(node) {
-                *peer = Peer::new(now);
+            if peer.is_gone() && !self.company.members.contains(node) {
+                *peer = Peer::new(now, false);
             }
             peer.linked = linked.contains(node);
         }
@@ -219,7 +190,7 @@ impl Sharing {
         self.offered = now.instant;
         // All are asked anew: who had everything may have left since, and who held nothing was not asked then who does.
         for peer in self.peers.values_mut() {
-            *peer = Peer { linked: peer.linked, ..Peer::new(now) };
+            *peer = Peer::new(now, peer.linked);
         }
         self.push_work(Work::Head);
     }
@@ -232,13 +203,13 @@ impl Sharing {
     /// Who take over, as far as this node knows; first those that have answered and stay.
     pub(super) fn heirs(&self) -> BTreeSet<NodeId> {
         let mut members: Vec<NodeId> = self.company.members.iter().copied().collect();
-        members.sort_by_key(|node| self.peers.get(node).map(|peer| (peer.gone || peer.left, peer.has.is_none())));
+        members.sort_by_key(|node| self.peers.get(node).map(|peer| (!peer.stays(), peer.has().is_none())));
         members.into_iter().take(HEIRS_MAX).collect()
     }
 
     fn settle_leaving(&mut self, now: Now) {
         let Some(until) = self.offered_until(now) else { return };
-        let has = |node: &NodeId| self.peers.get(node).filter(|peer| !peer.left)?.has.as_ref();
+        let has = |node: &NodeId| self.peers.get(node).filter(|peer| peer.stays())?.has();
         let head = &self.stores.head;
         let kept =
             self.company.members.iter().filter_map(has).any(|has| has.covers(&head.seen) && has.covers(&head.before));
@@ -257,16 +228,8 @@ impl Sharing {
     }
 
     pub(super) fn link(&mut self, now: Now, node: NodeId, up: bool) {
-        if !self.admits(node) {
-            return;
-        }
-        let fresh = Peer { linked: up, ..Peer::new(now) };
-        let before = self.peers.insert(node, fresh);
-        // What it has stays true for who asks whether a deletion may be forgotten.
-        if let (Some(peer), Some(before)) = (self.peers.get_mut(&node), before) {
-            peer.has = before.has;
-            (peer.filled, peer.held, peer.left) = (before.filled, before.held, before.left);
-            peer.sent = peer.has.clone().unwrap_or_default();
+        if self.admits(node) {
+            self.peers.entry(node).or_insert_with(|| Peer::new(now, up)).relink(now, up);
         }
     }
 
@@ -306,29 +269,26 @@ impl Sharing {
         if self.failed.is_some() || !message.is_lawful() || !self.admits(from) {
             return false;
         }
-        let peer = self.peers.entry(from).or_insert_with(|| Peer::new(now));
+        let peer = self.peers.entry(from).or_insert_with(|| Peer::new(now, true));
         peer.linked = true;
-        peer.patience = ASK_AFTER;
-        peer.ask_at = now.instant + ASK_AFTER;
+        peer.ask_soon(now);
         match message {
             Message::Have { seen, filled, ask, former, left } => {
                 // It has what it was sent: the rest may follow at once.
                 if seen.covers(&peer.sent) {
                     peer.resend_at = now.instant;
                 }
-                if seen.of(self.stores.head.slot) > self.stores.head.seen.of(self.stores.head.slot) {
-                    // Somebody has more of this node's writes than itself: its disk is an older copy of what it was.
+                let head = &self.stores.head;
+                // Who has more than this node must know what it lacks.
+                peer.asks |= ask || (!head.seen.covers(&seen) && peer.told.as_ref() != Some(&head.seen));
+                let is_set_back = seen.of(head.slot) > head.seen.of(head.slot);
+                (peer.held, peer.heard) = (true, true);
+                peer.says = Says::Has { seen, filled, left: left == Some(true) };
+                // Somebody has more of this node's writes than itself: its disk is an older copy of what it was.
+                if is_set_back {
                     self.stores.head.slot = slots.fresh();
                     self.push_work(Work::Head);
                 }
-                let peer = self.peers.entry(from).or_insert_with(|| Peer::new(now));
-                (peer.gone, peer.held) = (false, true);
-                (peer.filled, peer.left) = (filled, left == Some(true));
-                // Who has more than this node must know what it lacks.
-                let lacks = !self.stores.head.seen.covers(&seen);
-                peer.asks |= ask || (lacks && peer.told.as_ref() != Some(&self.stores.head.seen));
-                peer.heard = true;
-                peer.has = Some(seen);
                 self.hear_of(now, from, former.unwrap_or_default(), linked);
             }
             Message::Delta { basis, entries, upto, more } => {
@@ -338,7 +298,7 @@ impl Sharing {
                 self.push_work(Work::Anew { seen });
             }
             Message::Gone { heirs } => {
-                (peer.gone, peer.has) = (true, None);
+                peer.says = Says::Gone;
                 return self.follow(now, from, heirs.unwrap_or_default(), linked);
             }
         }
@@ -359,7 +319,7 @@ impl Sharing {
     fn hear_of(&mut self, now: Now, from: NodeId, former: BTreeMap<NodeId, Timestamp>, linked: &BTreeSet<NodeId>) {
         let before = self.company.former.len();
         for (node, since) in former {
-            let holds_nothing = node == self.me || self.peers.get(&node).is_some_and(|peer| peer.gone);
+            let holds_nothing = node == self.me || self.peers.get(&node).is_some_and(Peer::is_gone);
             if !holds_nothing && self.company.hear_of(from, node, since, now.wall) {
                 self.link(now, node, linked.contains(&node));
             }
@@ -423,8 +383,8 @@ impl Sharing {
         let slot = self.stores.head.slot;
         let own = self.stores.head.seen.of(slot);
         for (node, peer) in &mut self.peers {
-            let in_step = peer.has.is_some() && peer.sent.of(slot) < own;
-            if !in_step || !peer.linked || peer.gone {
+            let in_step = peer.has().is_some() && peer.sent.of(slot) < own;
+            if !in_step || !peer.linked {
                 continue;
             }
             let Piece { basis, entries, upto, more } = self.stores.lacking(&peer.sent, Some(slot));
@@ -499,8 +459,8 @@ impl Sharing {
                         if let Some(peer) = peer {
                             // Either it goes on from here, or it must hear from where.
                             peer.asks |= more || !follows || !head.filled || self.company.former.contains_key(&from);
-                            if let Some(has) = &mut peer.has {
-                                has.join(&upto);
+                            if let Says::Has { seen, .. } = &mut peer.says {
+                                seen.join(&upto);
                             }
                         }
                     }
@@ -522,9 +482,7 @@ impl Sharing {
         }
         if head.seen != self.stores.head.seen {
             self.tell_at = self.tell_at.or(Some(now.instant + TELL_AFTER));
-            for peer in self.peers.values_mut() {
-                (peer.patience, peer.ask_at) = (ASK_AFTER, now.instant + ASK_AFTER);
-            }
+            self.peers.values_mut().for_each(|peer| peer.ask_soon(now));
         }
         self.last_write = WriteId(self.last_write.0 + 1);
         let mut batch = keep::ops(self.cell, &self.stores, &self.company, &changed);
@@ -552,10 +510,10 @@ impl Sharing {
             return;
         }
         let peers: Vec<Option<&Peer>> = self.company.members.iter().map(|node| self.peers.get(node)).collect();
-        let covered = |peer: &Peer| peer.has.as_ref().is_some_and(|has| self.stores.head.seen.covers(has));
-        let from_one = peers.iter().flatten().any(|peer| peer.filled && covered(peer));
+        let covered = |peer: &Peer| peer.has().is_some_and(|has| self.stores.head.seen.covers(has));
+        let from_one = peers.iter().flatten().any(|peer| peer.is_filled() && covered(peer));
         // An app that begins: nobody has anything that this node has not.
-        let none_has = peers.iter().all(|peer| peer.is_some_and(|peer| !peer.filled && covered(peer)));
+        let none_has = peers.iter().all(|peer| peer.is_some_and(|peer| !peer.is_filled() && covered(peer)));
         if from_one || none_has || now.instant >= self.opened + FILL_MAX {
             self.stores.fill();
             self.push_work(Work::Head);
@@ -567,7 +525,7 @@ impl Sharing {
         let peers = &self.peers;
         self.company.former.retain(|node, since| {
             let ago = now.wall.since(*since);
-            let gone = peers.get(node).is_some_and(|peer| peer.gone && (peer.held || ago >= UNAWARE_MAX));
+            let gone = peers.get(node).is_some_and(|peer| peer.is_gone() && (peer.held || ago >= UNAWARE_MAX));
             !gone && ago < FORMER_KEPT
         });
         if !self.stores.head.filled || !self.stores.has_tombstones() {
@@ -575,7 +533,7 @@ impl Sharing {
         }
         let mut all = self.company.members.iter().chain(self.company.former.keys());
         let seen_by_all = all.try_fold(self.stores.head.seen.clone(), |seen, node| {
-            let has = peers.get(node)?.has.as_ref()?;
+            let has = peers.get(node)?.has()?;
             Some(seen.meet(has))
         });
         // While somebody is away nothing new is seen by all, and tombstones may be many.
@@ -591,9 +549,9 @@ impl Sharing {
         if tell {
             self.tell_at = None;
         }
-        for (node, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.linked && !peer.gone) {
+        for (node, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.listens()) {
             let mut send = |message| outbox.push(Output::Send { to: *node, cell, message });
-            let asks_again = !peer.is_in_step(seen) && peer.ask_at <= now.instant;
+            let asks_again = peer.differs(seen) && peer.ask_at <= now.instant;
             let news = peer.told.as_ref() != Some(seen) && (tell || peer.told.is_none());
             if news || asks_again || peer.asks {
                 let ask = asks_again || peer.told.is_none();
@@ -604,16 +562,15 @@ impl Sharing {
                 peer.asks = false;
             }
             if asks_again {
-                peer.patience = (peer.patience * 2).min(ASK_MAX);
-                peer.ask_at = now.instant + peer.patience;
+                peer.ask_later(now);
             }
             let heard = std::mem::take(&mut peer.heard);
-            let Some(has) = peer.has.as_ref().filter(|has| heard && !has.covers(seen)) else { continue };
-            if now.instant < peer.resend_at {
+            let Says::Has { seen: has, filled: is_filled, .. } = &peer.says else { continue };
+            if !heard || has.covers(seen) || now.instant < peer.resend_at {
                 continue;
             }
             peer.resend_at = now.instant + RESEND_AFTER;
-            if peer.filled && !has.covers(&self.stores.head.forgotten) {
+            if *is_filled && !has.covers(&self.stores.head.forgotten) {
                 send(Message::Anew { seen: seen.clone() });
                 continue;
             }
@@ -630,7 +587,7 @@ impl Sharing {
             return None;
         }
         let seen = &self.stores.head.seen;
-        let unsettled = self.peers.iter().filter(|(_, peer)| peer.linked && !peer.gone && !peer.is_in_step(seen));
+        let unsettled = self.peers.iter().filter(|(_, peer)| peer.differs(seen));
         let at = |at, reason| Deadline { at, reason };
         let asks = unsettled.map(|(_, peer)| at(peer.ask_at, "a member of a converging store that has not the same"));
         let tell = self.tell_at.map(|tell_at| at(tell_at, "members are told what is in a converging store"));
@@ -657,38 +614,13 @@ impl Properties for Sharing {
         let (cell, seen) = (self.cell, &self.stores.head.seen);
         let stands = (!self.work.is_empty()).then_some((cell, self.last_write));
         witness.eventually("work for a converging store is done", stands);
-        let behind = self.peers.iter().filter(|(_, peer)| peer.linked && !peer.gone && !peer.is_in_step(seen));
+        let behind = self.peers.iter().filter(|(_, peer)| peer.differs(seen));
         let behind = behind.filter(|(node, _)| self.failed.is_none() && self.company.members.contains(node));
-        witness.eventually("a member that is linked has the same", behind.map(|(node, peer)| (cell, node, &peer.has)));
+        witness.eventually("a member that is linked has the same", behind.map(|(node, peer)| (cell, node, peer.has())));
         let has_left = self.company.left.is_some();
         let is_linked = |node: &NodeId| self.peers.get(node).is_some_and(|peer| peer.linked);
         let could = has_left && self.failed.is_none() && self.company.members.iter().all(is_linked);
         witness.eventually("who has left an app hands its converging stores over", could.then_some(cell));
         witness.sometimes(Rare::StoresHandedOver, has_left);
-    }
-}
-
-impl Peer {
-    fn new(now: Now) -> Self {
-        Self {
-            linked: false,
-            has: None,
-            filled: false,
-            sent: Vector::default(),
-            resend_at: now.instant,
-            told: None,
-            asks: false,
-            heard: false,
-            gone: false,
-            held: false,
-            left: false,
-            ask_at: now.instant + ASK_AFTER,
-            patience: ASK_AFTER,
-        }
-    }
-
-    /// It is known to have the same.
-    fn is_in_step(&self, seen: &Vector) -> bool {
-        self.has.as_ref().is_some_and(|has| has.covers(seen) && seen.covers(has))
     }
 }
