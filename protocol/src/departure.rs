@@ -13,8 +13,6 @@ use crate::{
     command::{DrainShown, DrainStage, HeldShown, Terms},
     id::{CellId, NodeId, RequestId},
     machine::{Deadline, Machine, Outbox},
-    refusal::{Code, Refusal},
-    store::DiskFault,
     time::{Now, Timestamp},
 };
 
@@ -48,19 +46,12 @@ struct Drain {
 /// Input of the departure.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Input {
-    /// The operator wants the node emptied, or with `None` no more. It holds at once, and is answered by `Done` when it is kept.
+    /// The operator wants the node emptied, or with `None` no more. It holds at once, and is answered by `Done`.
     Order {
         /// Whose.
         request: RequestId,
         /// What.
         order: Option<Order>,
-    },
-    /// The answer to `Keep`.
-    Kept {
-        /// Whose order.
-        request: RequestId,
-        /// Why it is not durable.
-        result: Result<(), DiskFault>,
     },
     /// The operator changes what the node offers.
     Terms(Option<Terms>),
@@ -69,10 +60,8 @@ pub enum Input {
 /// Output of the departure.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Output {
-    /// Keep under this key, or forget. Answered by `Kept`.
+    /// Keep under this key, or forget.
     Keep {
-        /// For whose order.
-        request: RequestId,
         /// Its key.
         key: Blob,
         /// Replaces the one before.
@@ -82,13 +71,8 @@ pub enum Output {
     Drains(Option<Timestamp>),
     /// What the node offers from now on: nothing while it drains.
     Offers(Option<Terms>),
-    /// What became of an order.
-    Done {
-        /// Whose.
-        request: RequestId,
-        /// Why it may not outlast this process.
-        result: Result<(), Refusal>,
-    },
+    /// This order is done once what was to be kept before is durable.
+    Done(RequestId),
 }
 
 /// See the module.
@@ -124,8 +108,9 @@ impl Departure {
             deadline: now.wall + within.min(DRAIN_MAX),
             as_crash,
         });
-        self.outbox.push(Output::Keep { request, key: KEPT.into(), value: self.drain.as_ref().map(codec::encode) });
+        self.outbox.push(Output::Keep { key: KEPT.into(), value: self.drain.as_ref().map(codec::encode) });
         self.tell();
+        self.outbox.push(Output::Done(request));
     }
 
     /// What the operator offers, whether or not it is offered now.
@@ -204,11 +189,6 @@ impl Machine for Departure {
         self.outbox.begin_step();
         match input {
             Input::Order { request, order } => self.order(now, request, order),
-            Input::Kept { request, result } => {
-                let lost = |fault| format!("this holds only until the node stops, for its disk failed: {fault}");
-                let result = result.map_err(|fault| Refusal::indefinite(Code::DiskFailed, lost(fault)));
-                self.outbox.push(Output::Done { request, result });
-            }
             Input::Terms(terms) => {
                 self.terms = terms;
                 self.outbox.push(Output::Offers(terms.filter(|_| self.drain.is_none())));
@@ -282,7 +262,7 @@ mod tests {
         let order = Some(Order { within: Duration::from_mins(1), as_crash: false });
         departure.handle_input(now, Input::Order { request: RequestId(1), order });
         let said: Vec<Output> = std::iter::from_fn(|| departure.poll_output()).collect();
-        let Output::Keep { key, value: Some(value), .. } = said[0].clone() else { panic!("{said:?}") };
+        let Output::Keep { key, value: Some(value) } = said[0].clone() else { panic!("{said:?}") };
         assert_eq!(said[1..3], [Output::Drains(Some(NOW)), Output::Offers(None)]);
 
         let mut again = Departure::open(&BTreeMap::from([(key, value)]), Some(terms));
@@ -290,21 +270,6 @@ mod tests {
         assert_eq!(said, [Output::Drains(Some(NOW)), Output::Offers(None)]);
         again.handle_input(now, Input::Order { request: RequestId(2), order: None });
         let said: Vec<Output> = std::iter::from_fn(|| again.poll_output()).collect();
-        assert_eq!(said[1..], [Output::Drains(None), Output::Offers(Some(terms))]);
-    }
-
-    #[test]
-    fn an_order_is_answered_when_it_is_durable_or_never_will_be() {
-        let mut departure = Departure::open(&BTreeMap::new(), None);
-        let mut answers = |input| {
-            departure.handle_input(Now::default(), input);
-            let said = std::iter::from_fn(|| departure.poll_output());
-            let answers = said.filter_map(|it| if let Output::Done { result, .. } = it { Some(result) } else { None });
-            answers.map(|result| result.map_err(|refusal| refusal.code)).collect::<Vec<_>>()
-        };
-        let request = RequestId(1);
-        assert_eq!(answers(Input::Order { request, order: None }), []);
-        assert_eq!(answers(Input::Kept { request, result: Ok(()) }), [Ok(())]);
-        assert_eq!(answers(Input::Kept { request, result: Err(DiskFault::Full) }), [Err(Code::DiskFailed)]);
+        assert_eq!(said[1..], [Output::Drains(None), Output::Offers(Some(terms)), Output::Done(RequestId(2))]);
     }
 }

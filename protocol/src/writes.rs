@@ -13,8 +13,6 @@ pub enum Writer {
     Replica(CellId),
     /// The converging stores of this cell's app.
     Stores(CellId),
-    /// This order of the operator's, to drain or to end that.
-    Order(RequestId),
     /// This request, which is done once all that was written before is durable.
     Request(RequestId),
 }

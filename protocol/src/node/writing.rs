@@ -4,7 +4,7 @@ use crate::{
     cell, cells,
     codec::Blob,
     command::Reply,
-    converge, departure,
+    converge,
     id::{RequestId, WriteId},
     io::Output,
     notice::Notice,
@@ -17,11 +17,6 @@ impl Node {
     /// Keeps a value under a key, or forgets it. Nobody waits for that.
     pub(super) fn keep(&mut self, key: Blob, value: Option<Blob>) {
         let write = self.writes.number();
-        self.keep_as(write, key, value);
-    }
-
-    /// The same, by a write that has its number.
-    pub(super) fn keep_as(&mut self, write: WriteId, key: Blob, value: Option<Blob>) {
         let op = match value {
             Some(value) => StoreOp::Put { key, value },
             None => StoreOp::Delete { key },
@@ -40,7 +35,6 @@ impl Node {
             let to = match writer {
                 Writer::Replica(cell) => HandOver::Cells(cells::Input::Persisted { cell, write }),
                 Writer::Stores(cell) => HandOver::Converge(converge::Input::Persisted { cell, write }),
-                Writer::Order(request) => HandOver::Departure(departure::Input::Kept { request, result: Ok(()) }),
                 Writer::Request(request) => {
                     self.reply(request, Ok(Reply::Done));
                     continue;
@@ -59,9 +53,9 @@ impl Node {
                     HandOver::Cells(cells::Input::To { cell, input })
                 }
                 Writer::Stores(cell) => HandOver::Converge(converge::Input::PersistFailed { cell, fault }),
-                Writer::Order(request) => HandOver::Departure(departure::Input::Kept { request, result: Err(fault) }),
                 Writer::Request(request) => {
-                    self.reply(request, Err(Refusal::indefinite(Code::DiskFailed, fault.to_string())));
+                    let lost = format!("this holds only until the node stops, for its disk failed: {fault}");
+                    self.reply(request, Err(Refusal::indefinite(Code::DiskFailed, lost)));
                     continue;
                 }
             };
@@ -70,6 +64,93 @@ impl Node {
         if self.disk_failed.is_none() {
             self.disk_failed = Some(fault.clone());
             self.outbox.push(Output::Notice(Notice::DiskFailed(fault)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::{
+        cell::{CellConfig, fixture},
+        command::Command,
+        config::Config,
+        context::Context,
+        departure::Order,
+        identity::{FOR_EVER, Lineage, Ruled, Ruling, Signed},
+        io::Input,
+        machine::Machine as _,
+        membership,
+        policies::Policies,
+        random::Seed,
+        record::KeyWord,
+        store::Boot,
+        time::{Instant, Now},
+        wire::WireRange,
+    };
+
+    const NOW: Now = Now { instant: Instant::START, wall: fixture::FOUNDED };
+
+    fn alone(host: &fixture::Host) -> Node {
+        let config = Config {
+            mesh: fixture::mesh(),
+            identity: host.identity(),
+            founding: None,
+            request: None,
+            zone: "test".into(),
+            bootstrap: Vec::new(),
+            announce: Vec::new(),
+            relays: false,
+            offer: None,
+            cell: CellConfig::default(),
+            wire: WireRange::default(),
+            membership: membership::Config::default(),
+            policies: Policies::default(),
+        };
+        let mut node = Node::open(config, Seed([1; 32]), Boot::default(), NOW);
+        while node.poll_output().is_some() {}
+        node
+    }
+
+    /// The writes that an input asks for, and its replies.
+    fn step(node: &mut Node, input: Input) -> (Vec<WriteId>, Vec<Result<Reply, Code>>) {
+        node.handle_input(NOW, input);
+        let (mut writes, mut replies) = (Vec::new(), Vec::new());
+        while let Some(output) = node.poll_output() {
+            match output {
+                Output::Persist { write, .. } => writes.push(write),
+                Output::Reply { result, .. } => replies.push(result.map_err(|refusal| refusal.code)),
+                _ => {}
+            }
+        }
+        (writes, replies)
+    }
+
+    fn revocation(of: &fixture::Host) -> Command {
+        let operator = of.operator.operator_id();
+        let ruling = Ruling { operator, node: of.node(), below: FOR_EVER, resolved: 0, made: fixture::FOUNDED };
+        let lineage = Lineage::first(of.operator.genesis.clone());
+        Command::Word(Box::new(KeyWord::Ruling(Ruled { lineage, signed: Signed::seal(&of.operator.keys, &ruling) })))
+    }
+
+    #[test]
+    fn a_drain_and_a_word_about_keys_are_answered_when_they_are_durable_or_never_will_be() {
+        let hosts = fixture::hosts(2);
+        let drain = Command::Drain(Some(Order { within: Duration::from_mins(1), as_crash: false }));
+        for command in [drain, revocation(&hosts[1])] {
+            let asked = || {
+                let mut node = alone(&hosts[0]);
+                let context = Context::until(RequestId(1), NOW.instant + Duration::from_secs(5));
+                let (writes, replies) = step(&mut node, Input::Command { context, command: Box::new(command.clone()) });
+                assert_eq!(replies, [], "{command:?}");
+                (node, writes)
+            };
+            let (mut node, writes) = asked();
+            assert_eq!(step(&mut node, Input::Persisted(writes[writes.len() - 1])).1, [Ok(Reply::Done)]);
+            let (mut node, writes) = asked();
+            assert_eq!(step(&mut node, Input::PersistFailed(writes[0], DiskFault::Full)).1, [Err(Code::DiskFailed)]);
         }
     }
 }
