@@ -73,20 +73,13 @@ impl<D: Daemon> World<D> {
         of[4..].copy_from_slice(&host.life.to_be_bytes());
         let seed = self.seed.split_for("node", &of);
         let now = host.clock.now(at);
-        if let Some((taped, tape)) = &mut self.taped
-            && *taped == node
-        {
+        if let Some(tape) = self.tape_of(node) {
             *tape = Some(Tape::new(config.clone(), seed, boot.clone(), now));
         }
         let mut daemon = D::open(config, seed, boot, now);
         let outputs: Vec<_> = std::iter::from_fn(|| daemon.poll_output()).collect();
-        if let Some((taped, Some(tape))) = &mut self.taped
-            && *taped == node
-        {
-            tape.outputs(outputs.iter());
-        }
         self.note_step(node, None);
-        self.note_outputs(node, &outputs);
+        self.record_outputs(node, &outputs);
         let deadline = daemon.poll_timeout();
         let host = self.host(node);
         host.daemon = Some(Box::new(daemon));
@@ -209,15 +202,12 @@ impl<D: Daemon> World<D> {
         }
         self.takes(node, &Taken::of(&step, mark));
         self.note_step(node, Some(&step));
-        let host = &mut self.hosts[node as usize];
-        let now = host.clock.now(self.at);
-        if let Some((taped, Some(tape))) = &mut self.taped
-            && *taped == node
-        {
+        let now = self.hosts[node as usize].clock.now(self.at);
+        if let Some(Some(tape)) = self.tape_of(node) {
             tape.step(now, step.clone());
         }
         let planted = self.bug == Some(Bug::Panic) && node == 0 && self.healed.is_some();
-        let stepped = match &mut host.daemon {
+        let stepped = match &mut self.hosts[node as usize].daemon {
             Some(daemon) if !planted => host::step(&mut **daemon, now, step, self.scratch.pop().unwrap_or_default()),
             _ => Err(Box::new("planted") as _),
         };
@@ -250,17 +240,25 @@ impl<D: Daemon> World<D> {
                 return;
             }
         };
-        if let Some((taped, Some(tape))) = &mut self.taped
-            && *taped == node
-        {
-            tape.outputs(stepped.outputs.iter());
-        }
-        self.note_outputs(node, &stepped.outputs);
+        self.record_outputs(node, &stepped.outputs);
         self.hear_now_and_then(node);
         let was_acting = std::mem::replace(&mut self.is_acting, true);
         self.act(node, stepped.outputs, marks);
         self.is_acting = was_acting;
         self.arm(node, stepped.deadline);
+    }
+
+    /// Where a node's tape is kept, if it is the one that is taped: nothing is there before it has opened.
+    fn tape_of(&mut self, node: u32) -> Option<&mut Option<Tape>> {
+        self.taped.as_mut().filter(|(taped, _)| *taped == node).map(|(_, tape)| tape)
+    }
+
+    /// What a node asked for, for who looks into it: on its tape, and in its diary.
+    fn record_outputs(&mut self, node: u32, outputs: &[Output]) {
+        if let Some(Some(tape)) = self.tape_of(node) {
+            tape.outputs(outputs.iter());
+        }
+        self.note_outputs(node, outputs);
     }
 
     /// Has the node woken when it wants, unless an earlier wake-up is on its way: that one looks again.
