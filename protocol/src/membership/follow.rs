@@ -13,6 +13,7 @@ use std::{collections::BTreeMap, time::Duration};
 use super::{
     Membership, Timer,
     observe::ASKED_EVERY,
+    tally::RESERVES,
     wants::Reason,
     wire::{Contact, Message, SUBJECTS_MAX},
 };
@@ -35,6 +36,9 @@ const TOGETHER: Duration = Duration::from_millis(20);
 pub(super) struct Roster {
     pub(super) inner: Vec<NodeId>,
     pub(super) outer: Vec<NodeId>,
+    /// Who were last among `inner`, and are no more. They count as [`RESERVES`] do at home: a node that is about to be cut off hears fewer and
+    /// fewer, and the last that it names may be too few for a quorum.
+    pub(super) reserves: Vec<NodeId>,
     /// Of these, who is worth a link. Nobody at home is asked about others, and of a node at home the tree brings all that is said.
     abroad: Vec<Contact>,
 }
@@ -86,7 +90,9 @@ impl Membership {
             return;
         }
         let nodes = |contacts: &[Contact]| contacts.iter().map(|it| it.node).collect();
-        let mut roster = Roster { inner: nodes(&inner), outer: nodes(&outer), abroad: Vec::new() };
+        let before = self.followed.rosters.get(&from).into_iter().flat_map(|it| it.inner.iter().chain(&it.reserves));
+        let reserves = before.copied().filter(|node| inner.iter().all(|it| it.node != *node)).take(RESERVES).collect();
+        let mut roster = Roster { inner: nodes(&inner), outer: nodes(&outer), reserves, abroad: Vec::new() };
         if self.links.get(&from).is_some_and(|link| link.jurisdiction != self.home) {
             roster.abroad = inner.into_iter().chain(outer).filter(|it| it.jurisdiction != self.home).collect();
         }

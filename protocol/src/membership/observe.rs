@@ -13,7 +13,7 @@ use super::{
     tally::{REFUTED_AFTER, RESERVES},
     verdict::{Liveness, Verdict},
     wants::Reason,
-    wire::Message,
+    wire::{Message, Parcel},
 };
 use crate::{
     codec,
@@ -283,7 +283,12 @@ impl Membership {
                 self.learned(now, presence, false, Some(from), super::broadcast::How::Found);
             }
             Inserted::Contradiction { proof, .. } => self.accuse(&proof),
-            Inserted::Duplicate | Inserted::Stale => {}
+            Inserted::Duplicate => {}
+            // It has lost its disk, and may have no compatriot who remembers its last life.
+            Inserted::Stale => {
+                let later = self.set.find_any(Kind::PRESENCE, Subject(from.0)).cloned();
+                self.send_found(from, later.into_iter().map(Parcel).collect());
+            }
             Inserted::Refused(reason) => return self.refused(from, reason.to_string()),
         }
         self.watch_node(now, from, jurisdiction, Post::Asked(now.instant + ASKED_FOR));

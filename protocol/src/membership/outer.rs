@@ -37,7 +37,7 @@ const OUTER_LINK_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Outer {
     /// Since when each is without a link.
     observers: BTreeMap<NodeId, Instant>,
-    /// Who had no link, and is not drawn until then.
+    /// Who had no link, and is not drawn until then, or until it has one.
     shunned: BTreeMap<NodeId, Instant>,
     /// How many were wanted at the last draw; `None`: something has changed abroad since. Most changes are at home.
     drawn: Option<usize>,
@@ -156,6 +156,7 @@ impl Membership {
 
     /// A link came up: to somebody who shall watch this node, perhaps.
     pub(super) fn greet_observer(&mut self, now: Now, node: NodeId) {
+        self.outer.shunned.remove(&node);
         if self.outer.observers.contains_key(&node) {
             self.tell_observer(node);
         }

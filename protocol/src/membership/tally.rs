@@ -296,9 +296,8 @@ impl Membership {
             return Some(Panel { inner, inner_count, outer });
         }
         let roster = self.followed.rosters.get(&about)?;
-        let (inner, outer): (BTreeSet<_>, BTreeSet<_>) =
-            (roster.inner.iter().copied().collect(), roster.outer.iter().copied().collect());
-        Some(Panel { inner_count: inner.len(), inner, outer: Some(outer) })
+        let inner = roster.inner.iter().chain(&roster.reserves).copied().collect();
+        Some(Panel { inner, inner_count: roster.inner.len(), outer: Some(roster.outer.iter().copied().collect()) })
     }
 }
 

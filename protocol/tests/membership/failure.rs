@@ -1,5 +1,5 @@
 //! Who is down, who says so, and what it takes.
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::{
     codec,
@@ -8,7 +8,7 @@ use bocage_protocol::{
     record::{Kind, Scope, Subject, Tier},
 };
 
-use crate::world::{Host, World, demo, law, ms, node_keys, secs, settled, settled_with};
+use crate::world::{Host, World, demo, identity, law, ms, node_keys, secs, settled, settled_with};
 
 fn last_verdict(world: &World, at: NodeId, about: NodeId) -> Option<Liveness> {
     world.hosts[&at].verdicts.iter().rev().find(|(_, node, ..)| *node == about).map(|(_, _, state, _)| *state)
@@ -380,6 +380,67 @@ fn who_asks_about_a_node_that_has_just_started_learns_of_its_death_too() {
         let state = last_verdict(&world, member, nodes[victim]);
         assert!(matches!(state, Some(Liveness::UnreachableFrom(_))), "victim {victim}: {state:?}");
     }
+}
+
+/// The demo's mesh, once gates watch everybody; with the node that is alone in Germany, and a subscriber of it in France.
+fn alone_and_followed(seed: u64) -> (World, NodeId, NodeId) {
+    let (mut world, nodes) = demo(seed);
+    world.run(secs(2));
+    world.give_gates(4);
+    world.input(nodes[0], Input::Subscribe { subject: Subject(nodes[2].0), wanted: true });
+    world.run(secs(5));
+    (world, nodes[2], nodes[0])
+}
+
+/// It shunned every gate for 100 s, and named no observers to its subscribers meanwhile (`two-moves.toml`, seed 1075).
+#[test]
+fn a_node_that_was_cut_off_is_watched_from_outside_again_at_once() {
+    let (mut world, about, subscriber) = alone_and_followed(41);
+    world.cut = Box::new(move |a, b| *a == about || *b == about);
+    world.apply_cut();
+    world.run(secs(20));
+    world.cut = Box::new(|_, _| false);
+    world.redial();
+    world.run(secs(5));
+    assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Alive));
+    world.kill(about, secs(1));
+    world.run(secs(8));
+    let state = last_verdict(&world, subscriber, about);
+    assert!(matches!(state, Some(Liveness::UnreachableFrom(_))), "{state:?}");
+}
+
+/// It had named one observer, which is no quorum, and its cell waited five minutes (`two-moves.toml`, seed 1075).
+#[test]
+fn a_subscriber_elsewhere_counts_the_observers_that_a_node_had_given_up_just_before_its_death() {
+    let mut world = settled(43, 4, &["FR", "FR", "FR", "DE"], 3);
+    // The subscriber is of its own operator, and so no observer.
+    let [about, late, _, subscriber] = [0, 1, 2, 3].map(|number| node_keys(number).node());
+    world.input(subscriber, Input::Subscribe { subject: Subject(about.0), wanted: true });
+    world.run(secs(2));
+    world.cut = Box::new(move |a, b| *a == late || *b == late);
+    world.run(secs(8));
+    assert_eq!(last_verdict(&world, about, late), Some(Liveness::Down));
+    world.kill(about, secs(1));
+    world.cut = Box::new(|_, _| false);
+    world.redial();
+    world.run(secs(15));
+    assert!(last_verdict(&world, subscriber, about).is_some_and(|state| state != Liveness::Alive));
+}
+
+/// Nobody at home remembered its last life, and those abroad kept quiet about it (`two-moves.toml`, seed 1291).
+#[test]
+fn a_node_without_compatriots_that_lost_its_disk_rises_above_its_own_old_word() {
+    let (mut world, about, subscriber) = alone_and_followed(42);
+    for keeps_its_disk in [true, false] {
+        let old = world.kill(about, ms(500));
+        world.run(secs(1));
+        let keyed = if keeps_its_disk { old.keyed } else { BTreeMap::new() };
+        world.start_with(identity(2, 2, law("DE")), keyed, 2);
+        world.give_gates(4);
+        world.run(secs(5));
+    }
+    assert_eq!(world.hosts[&about].member.incarnation(), 3);
+    assert_eq!(world.presence(subscriber, about).incarnation, 3);
 }
 
 /// Two linked nodes of different jurisdictions, of whom the second has subscribed to the first.
