@@ -91,7 +91,7 @@ fn three_nodes_that_can_only_dial_out_form_a_cell_through_a_relay_and_then_direc
 #[test]
 fn behind_nats_that_cannot_be_punched_the_cell_stands_through_the_relay_and_doctor_says_why() {
     let (person, mut internet) = (Person::new(), Internet::new());
-    let hosters = three_homes(&person, &mut internet, Nat::Shifting);
+    let mut hosters = three_homes(&person, &mut internet, Nat::Shifting);
     let began = Instant::now();
     until(&hosters, "all reach each other", PATIENT, || all_reach(&person, &hosters, &["relay"]));
     eprintln!("figure: from start until all three reach each other through the relay: {:?}", began.elapsed());
@@ -111,6 +111,14 @@ fn behind_nats_that_cannot_be_punched_the_cell_stands_through_the_relay_and_doct
     });
     let relaying = hosters[0].health(&person).and_then(|health| health.relaying).expect("it relays");
     assert!(relaying.circuits >= 3 && relaying.bytes > 10_000, "the relay's bytes are counted: {relaying:?}");
+
+    // The relay is away for long enough to be dialled in vain.
+    hosters[0].dies();
+    std::thread::sleep(Duration::from_secs(8));
+    hosters[0].starts();
+    let serve = || hosters[1..].iter().all(|hoster| hoster.http(&host, "/entries").0 == 200);
+    let took = until(&hosters, "all serve again", PATIENT, || all_reach(&person, &hosters, &["relay"]) && serve());
+    eprintln!("figure: from the relay's start until all serve again: {took:?}");
 }
 
 #[test]

@@ -71,6 +71,13 @@ impl Contacts {
         }
     }
 
+    /// A node says where it is.
+    pub(super) fn moved(&mut self, node: &NodeId, to: &Common<Vec<Address>>) {
+        if let Some(known) = self.0.get_mut(node) {
+            known.addresses = to.clone();
+        }
+    }
+
     /// A node is known on this peer's word, or on nobody's any more. False if it is not known at all.
     pub(super) fn credit(&mut self, node: &NodeId, peer: Option<NodeId>) -> bool {
         self.0.get_mut(node).map(|known| known.told_by = peer.and_then(teller)).is_some()

@@ -585,6 +585,10 @@ impl Membership {
         for contact in contacts {
             let node = contact.node;
             if self.overlay.contacts.get(&node).is_some() {
+                // Its link has kept fresh what it said when they met, perhaps before it had a relay.
+                if node == from && !contact.addresses.is_empty() {
+                    self.overlay.contacts.moved(&node, &contact.addresses);
+                }
                 self.remember(now, contact);
                 continue;
             }
@@ -646,8 +650,13 @@ impl Membership {
         let others_least = of(false).take(CONTACTS_TOLD / 4).count();
         let chosen = of(true).take(CONTACTS_TOLD - others_least).chain(of(false)).take(CONTACTS_TOLD);
         let mut contacts = Vec::with_capacity(CONTACTS_TOLD);
-        contacts.extend(chosen.map(|(_, node, it)| it.contact(**node)));
+        contacts.extend(chosen.map(|(_, node, it)| self.where_now(&it.contact(**node))));
         contacts
+    }
+
+    /// Where a node is now, by its own word: a contact says where it was when it was met.
+    fn where_now(&self, contact: &Contact) -> Contact {
+        Contact { addresses: self.addresses_of(contact.node), ..*contact }
     }
 
     /// Linked nodes are seen now.
@@ -724,9 +733,7 @@ impl Membership {
             (!chosen, !neighbour, !linked, std::cmp::Reverse(it.seen), it.node)
         });
         best.truncate(CACHED_MAX);
-        // Where they are now, by their own word: a contact says where they were when they were met.
-        let where_now = |it: Contact| Contact { addresses: self.addresses_of(it.node), ..it };
-        best.into_iter().map(where_now).collect()
+        best.iter().map(|it| self.where_now(it)).collect()
     }
 
     /// Starts from the contacts of an earlier run, whatever their age.

@@ -542,6 +542,7 @@ impl Reach {
         // First of all: who learns here that his clock is off says nothing to this peer.
         self.judge_clock(now);
         if !known {
+            self.relays.is_back(from);
             self.tell_of_twins(now, from);
             self.outbox.push(Output::Notice(Notice::PeerUp(from)));
         }

@@ -15,7 +15,7 @@ use crate::{
 
 /// Willing nodes that are remembered; of more, no notice is taken.
 const WILLING_MAX: usize = 256;
-/// A relay that said no, or was lost, is not asked again before.
+/// A relay that said no, or was lost, is not asked again before, unless over a new link.
 const REST: Duration = Duration::from_secs(30);
 /// Lost by itself, not refused: asked again after.
 const REST_SHORT: Duration = Duration::from_secs(1);
@@ -76,6 +76,11 @@ impl Relays {
     /// It cannot be reached.
     pub(super) fn is_away(&mut self, node: NodeId, now: Instant) {
         self.resting.insert(node, now + REST);
+    }
+
+    /// It has a new link: it may have started anew.
+    pub(super) fn is_back(&mut self, node: NodeId) {
+        self.resting.remove(&node);
     }
 
     /// Whether one relays for this node, or was asked to.
@@ -182,6 +187,16 @@ mod tests {
         assert_eq!(relays.mind(1, &candidates, now), []);
         let later = relays.next_due().unwrap().at;
         assert_eq!(relays.mind(1, &candidates, later), [Step::Reserve(node(1))]);
+    }
+
+    /// Nodes behind NATs were out of reach for half a minute after their only relay had started anew.
+    #[test]
+    fn a_relay_that_was_away_is_asked_as_soon_as_it_is_back() {
+        let mut relays = willing(&[1]);
+        relays.is_away(node(1), Instant::START);
+        assert_eq!(relays.worth_a_link(1), []);
+        relays.is_back(node(1));
+        assert_eq!(relays.mind(1, &[candidate(1, 1, 5)], Instant::START), [Step::Reserve(node(1))]);
     }
 
     #[test]

@@ -44,7 +44,7 @@ impl<D: Daemon> World<D> {
         self.link_by(node, number, path, None);
     }
 
-    /// Through the first of these relays that can.
+    /// Through the nearest of these relays that can: a transport tries all at once.
     fn dial_through(&mut self, node: u32, peer: NodeId, addresses: &[Address]) {
         let path = PathKind::Relayed;
         let number = self.numbers.get(&peer).copied().filter(|number| *number != node);
@@ -56,7 +56,9 @@ impl<D: Daemon> World<D> {
                 && self.network.linked(*relay, number)
         };
         let relays = addresses.iter().filter_map(|address| number_of(relay_of(address)?.1));
-        let found = number.and_then(|number| relays.into_iter().find(|relay| carries(relay, number)).zip(Some(number)));
+        let way = |relay: u32, number| self.network.round_trip(node, relay) + self.network.round_trip(relay, number);
+        let nearest = |number| relays.filter(|relay| carries(relay, number)).min_by_key(|relay| way(*relay, number));
+        let found = number.and_then(nearest).zip(number);
         let Some((relay, number)) = found else {
             let after = self.network.dial_max();
             return self.unreachable(node, peer, path, after, "no relay leads there");

@@ -10,6 +10,7 @@ mod engine;
 mod experiments;
 mod faults;
 mod ground;
+mod homes;
 mod hunts;
 mod keys;
 mod liars;

@@ -162,46 +162,6 @@ fn every_bootstrap_node_leaves_for_ever_and_nothing_that_ran_stops_and_who_resta
     is_clean(&seven_for(60, "clients = 2\nthink_ms = 200", more), 0..5);
 }
 
-/// Three voters that can only dial out, around two others that relay; the app's home is with the three.
-fn homes(more: &str) -> Scenario {
-    let text = format!(
-        r#"
-        name = "homes"
-        duration_s = 60
-        settle_s = 60
-        [[population]]
-        jurisdiction = "BE"
-        operators = 2
-        [[population]]
-        jurisdiction = "FR"
-        operators = 3
-        at_home = true
-        [[app]]
-        name = "guestbook"
-        home = ["FR"]
-        [workload]
-        clients = 2
-        think_ms = 200
-        {more}"#
-    );
-    parsed(&text)
-}
-
-#[test]
-fn nodes_that_can_only_dial_out_form_a_cell_through_relays() {
-    for seed in 0..3 {
-        let report = run(&homes(""), seed);
-        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
-        assert!(report.counts["writes_acknowledged"] > 100, "seed {seed}: {}", report.to_text());
-    }
-}
-
-#[test]
-fn a_relay_dies_for_ever_and_another_carries_on() {
-    let dies = "[[fault]]\nat_s = 10\nwhat = \"leave\"\nwho = { node = 0 }\n";
-    is_clean(&homes(dies), 0..3);
-}
-
 #[test]
 fn one_seed_gives_one_trace_and_a_delivery_moved_by_a_nanosecond_another() {
     let scenario = shipped("three");
@@ -378,21 +338,6 @@ fn a_move_goes_on_though_a_newcomer_is_lost_while_power_fails_everywhere() {
     is_clean(&scenario, 1..=30);
 }
 
-/// The world gave it only nodes behind NATs to dial.
-#[test]
-fn who_comes_while_all_public_nodes_are_down_joins_when_they_are_back() {
-    let scenario = parsed(
-        r#"name = "nobody-there"
-        duration_s = 20
-        population = [{ jurisdiction = "FR", operators = 1 }, { jurisdiction = "FR", operators = 4, at_home = true }]
-        fault = [
-            { at_s = 2, for_s = 10, what = "crash", who = { node = 0 } },
-            { at_s = 4, what = "replace", who = { node = 4 } },
-        ]"#,
-    );
-    is_clean(&scenario, 1..=3);
-}
-
 /// Seed 56 of a hunt.
 #[test]
 fn a_process_whose_disk_fails_while_it_opens_is_started_again_when_the_disk_is_well() {
@@ -413,30 +358,6 @@ fn a_hoster_who_comes_late_takes_the_vote_of_one_who_left_long_ago() {
 fn as_many_instances_serve_as_their_tenant_asked_for() {
     let replaced = common::wide("[churn]\nreplaced_per_mille = 500\n");
     is_clean(&replaced, 1..4);
-}
-
-/// Edges abroad heard where hosts behind NATs are before these had relays, and dialled there twice before they asked anybody.
-#[test]
-fn an_edge_abroad_reaches_a_host_that_is_not_where_it_heard() {
-    let scenario = parsed(
-        r#"name = "hearsay"
-        duration_s = 60
-        settle_s = 60
-        population = [
-            { jurisdiction = "FR", operators = 6 },
-            { jurisdiction = "DE", operators = 8 },
-            { jurisdiction = "FR", operators = 6, at_home = true },
-        ]
-        app = [{ name = "shop", count = 8, home = ["FR"] }]
-        network = { delay_ms = 15 }
-        workload = { clients = 1, think_ms = 1_000 }"#,
-    );
-    for seed in 1..=20 {
-        let report = run(&scenario, seed);
-        assert_eq!(report.violations, [], "{}", report.to_text());
-        println!("seed {seed}: the slowest write took {} ms", report.measures["write_max_ms"]);
-        assert!(report.measures["write_max_ms"] < 3_000.0, "{}", report.to_text());
-    }
 }
 
 /// Whoever routes a call to an app has a link to few of ten countries, and none to the nodes that serve it. It finds them before its
