@@ -26,7 +26,7 @@ pub(crate) const BACK: Duration = Duration::from_secs(2);
 pub const WRITES_BEFORE: Duration = Duration::from_secs(2);
 /// And up to so much longer, drawn: what happens comes at any phase of what goes on.
 pub const PHASE: Duration = Duration::from_secs(1);
-/// The client's writes are watched for so long after the leader died, and until one is acknowledged.
+/// The client's writes are watched for so long after the leader died, and then until one is acknowledged.
 pub const WATCH: Duration = Duration::from_secs(3);
 
 /// The interval of the ratio must lie within these.
@@ -57,9 +57,10 @@ pub fn policy_of_all(law: Jurisdiction, nodes: u32) -> Policy {
 }
 
 /// The longest time without an acknowledged write from when the leader died on: until an acknowledgement, from the one
-/// before it or from the death. `None`: there was none after it. Times in nanoseconds, in order.
+/// before it or from the death. `None`: none has come after [`WATCH`] yet, so a pause may still last. Times in nanoseconds, in order.
 #[must_use]
 pub fn pause(died: u64, acknowledged: &[u64]) -> Option<u64> {
+    acknowledged.last().filter(|last| Duration::from_nanos(last.saturating_sub(died)) >= WATCH)?;
     let mut since = died;
     let gaps = acknowledged.iter().filter(|at| **at > died).map(|at| at - std::mem::replace(&mut since, *at));
     gaps.max()
@@ -248,9 +249,21 @@ mod tests {
 
     #[test]
     fn the_pause_is_the_longest_after_the_death_and_the_last_word_before_it_does_not_count() {
-        assert_eq!(pause(100, &[50, 90, 105, 900, 910]), Some(795));
-        assert_eq!(pause(100, &[90, 700, 710]), Some(600));
-        assert_eq!(pause(100, &[50, 90]), None);
+        assert_eq!(pause_ms(100, &[50, 90, 105, 2_900, 3_110]), Some(2_795));
+        assert_eq!(pause_ms(100, &[90, 2_700, 3_110]), Some(2_600));
+        assert_eq!(pause_ms(100, &[50, 90]), None);
+    }
+
+    /// A write that was under way at the death was taken for the first after it: 64 ms, where voters were 700 ms apart.
+    #[test]
+    fn a_pause_that_outlasts_the_watch_is_waited_out() {
+        assert_eq!(pause_ms(100, &[90, 164]), None);
+        assert_eq!(pause_ms(100, &[90, 164, 8_164]), Some(8_000));
+    }
+
+    fn pause_ms(died: u64, acknowledged: &[u64]) -> Option<u64> {
+        let acknowledged: Vec<u64> = acknowledged.iter().map(|at| at * 1_000_000).collect();
+        pause(died * 1_000_000, &acknowledged).map(|pause| pause / 1_000_000)
     }
 
     #[test]
