@@ -8,6 +8,7 @@ mod placing_crowd;
 mod cut;
 mod engine;
 mod experiments;
+mod far;
 mod faults;
 mod ground;
 mod homes;

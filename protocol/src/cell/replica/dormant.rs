@@ -39,6 +39,8 @@ pub struct Dormant {
     stamp: Timestamp,
     /// Ticks since a leader last spoke, for a follower.
     silent: usize,
+    /// Ticks that its election took, for a leader.
+    canvassed: u16,
     /// Of a copy away.
     standing: Option<Standing>,
     can_hand_over: bool,
@@ -155,6 +157,7 @@ impl Replica {
             digest: state.digest(),
             stamp: state.time(),
             silent: raft.election_elapsed,
+            canvassed: self.elections.canvassed,
             standing: self.standing(),
             can_hand_over: self.can_hand_over(),
             left: state.left().map(|(_, node)| node).collect(),
@@ -233,6 +236,7 @@ impl Replica {
                 progress.recent_active = true;
                 progress.become_replicate();
             }
+            self.elections.canvassed = dormant.canvassed;
             self.leading.since = Some((term, self.now.instant));
         } else {
             raft.become_follower(term, dormant.leader);

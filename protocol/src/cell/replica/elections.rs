@@ -5,9 +5,12 @@
 //! two voters never campaign at once, so an election is decided in its first round. Slots lie far enough apart for the
 //! earlier one to win before the next begins (two round trips: pre-vote and vote), and the first lies behind the moment
 //! at which all followers of a silent leader have stopped refusing votes (one round trip of skew).
+//!
+//! The round trip that a cell has agreed on is a guess from its birth. Voters may stand farther apart, or have slow disks. So each election
+//! that comes to nothing doubles the wait for the next, and who wins gives his majority time by how long that took (ADR 0051).
 use std::time::Duration;
 
-use raft::Raft;
+use raft::{Raft, StateRole};
 
 use super::log::Log;
 use crate::{cell::CellConfig, id::CellId, random};
@@ -17,6 +20,12 @@ const VOTERS_MAX: usize = 16;
 
 /// A round trip longer than this is taken as this: no cell waits longer than ten times as much for its leader.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(3);
+
+/// Timeouts grow to so many times what they are where all goes well: 4.8 s at least, for a round trip and two syncs.
+pub(super) const STRETCH_MAX: usize = 8;
+
+/// A leader steps down when no majority has answered for so many times as long as its election took, or for an election timeout if that is more.
+const ELECTIONS_OF_PATIENCE: usize = 3;
 
 /// In ticks, scaled to the round trip that the cell has agreed on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +64,7 @@ impl Timing {
         self.election.saturating_sub(self.heartbeat + self.lead)
     }
 
-    /// No timeout reaches this.
+    /// No timeout reaches this, unless it is stretched.
     pub(super) const fn bound(&self) -> usize {
         self.timeout(VOTERS_MAX) + 1
     }
@@ -76,21 +85,59 @@ pub(super) struct Elections {
     slot: usize,
     /// Attempts left that do not wait for a silent leader: its link is down, or the cell was just founded.
     hurry: u32,
+    /// Silent ticks before it campaigns, as raft was told last.
+    timeout: usize,
+    /// Ticks for which it has waited for votes in this term.
+    pub(super) canvassed: u16,
+    /// Ticks of a leader that raft has not counted since it last looked for its majority.
+    spared: usize,
 }
 
 impl Elections {
     pub(super) fn new(cell: CellId, timing: Timing) -> Self {
-        Self { cell, timing, drawn_for: (0, Vec::new()), slot: VOTERS_MAX, hurry: 0 }
+        Self {
+            cell,
+            timing,
+            drawn_for: (0, Vec::new()),
+            slot: VOTERS_MAX,
+            hurry: 0,
+            timeout: 0,
+            canvassed: 0,
+            spared: 0,
+        }
     }
 
     /// Replaces raft's draw. Call after every step, tick and change of members.
     pub(super) fn settle(&mut self, raft: &mut Raft<Log>) {
+        if self.drawn_for.0 != raft.term {
+            (self.canvassed, self.spared) = (0, 0);
+        }
         if self.drawn_for.0 != raft.term || self.drawn_for.1.is_empty() {
             self.draw(raft);
         }
-        raft.set_randomized_election_timeout(self.timing.timeout(self.slot));
+        self.timeout = self.timing.timeout(self.slot) * stretch(raft);
+        raft.set_randomized_election_timeout(self.timeout);
         if raft.leader_id != raft::INVALID_ID && raft.election_elapsed == 0 {
             self.hurry = 0;
+        }
+    }
+
+    /// Ticks that a leader waits for its majority; for others, an election timeout.
+    pub(super) fn patience(&self) -> usize {
+        let election = self.timing.election;
+        (usize::from(self.canvassed) * ELECTIONS_OF_PATIENCE).clamp(election, election * STRETCH_MAX)
+    }
+
+    /// Call after raft has ticked. Its leader looks for a majority after a fixed number of ticks: so the first ones are taken back.
+    pub(super) fn ticked(&mut self, raft: &mut Raft<Log>) {
+        match (raft.state, raft.election_elapsed) {
+            (StateRole::Candidate, _) => self.canvassed = self.canvassed.saturating_add(1),
+            (StateRole::Leader, 0) => self.spared = 0,
+            (StateRole::Leader, 1) if self.timing.election + self.spared < self.patience() => {
+                self.spared += 1;
+                raft.election_elapsed = 0;
+            }
+            _ => {}
         }
     }
 
@@ -112,32 +159,40 @@ impl Elections {
     /// # Panics
     /// If raft would use a draw of its own.
     pub(super) fn assert_settled(&self, raft: &Raft<Log>) {
-        assert_eq!(
-            raft.randomized_election_timeout(),
-            self.timing.timeout(self.slot),
-            "raft's own election draw is never used"
-        );
+        assert_eq!(raft.randomized_election_timeout(), self.timeout, "raft's own election draw is never used");
     }
 
     /// Nobody leads, as far as can be seen here: do not wait out the silence. Pre-vote keeps this from disturbing a
     /// leader that others still hear.
     pub(super) fn hurry(&mut self, raft: &mut Raft<Log>, attempts: u32) {
-        if raft.state != raft::StateRole::Follower {
+        if raft.state != StateRole::Follower {
             return;
         }
         self.hurry = attempts;
-        let wait = self.timing.timeout(self.slot).saturating_sub(self.timing.hurried(self.slot));
+        let wait = self.timeout.saturating_sub(self.timing.hurried(self.slot));
         raft.election_elapsed = raft.election_elapsed.max(wait);
     }
 
     /// After a tick: an attempt that found no majority is repeated soon.
     pub(super) fn keep_hurrying(&mut self, raft: &mut Raft<Log>) {
-        if self.hurry == 0 || raft.state != raft::StateRole::PreCandidate || raft.election_elapsed != 0 {
+        if self.hurry == 0 || raft.state != StateRole::PreCandidate || raft.election_elapsed != 0 {
             return;
         }
         self.hurry -= 1;
-        raft.election_elapsed = self.timing.timeout(self.slot).saturating_sub(self.timing.hurried(self.slot) + 1);
+        raft.election_elapsed = self.timeout.saturating_sub(self.timing.hurried(self.slot) + 1);
     }
+}
+
+/// How many times as long as ever a voter waits for the outcome of an election. Every leader writes an entry first, so the terms after that of
+/// the last entry are elections that came to nothing, but for the one under way; and all voters count alike. Asking whether others would vote
+/// ends no election, and is repeated as ever.
+fn stretch(raft: &Raft<Log>) -> usize {
+    if raft.leader_id != raft::INVALID_ID || raft.state == StateRole::PreCandidate {
+        return 1;
+    }
+    let led = raft.raft_log.term(raft.raft_log.last_index()).unwrap_or(raft.term);
+    let in_vain = raft.term.saturating_sub(led).saturating_sub(1);
+    1 << in_vain.min(u64::from(STRETCH_MAX.ilog2()))
 }
 
 /// The place of `id` in the order that cell and term give the voters; behind all of them when it has no vote.

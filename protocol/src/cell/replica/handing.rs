@@ -40,9 +40,9 @@ impl Replica {
         }
     }
 
-    /// So long a follower waits for a silent leader, at least.
+    /// So long a follower waits for a silent leader, at least, and a leader for its majority.
     pub(super) fn election_timeout(&self) -> std::time::Duration {
-        self.config.tick.saturating_mul(u32::try_from(self.elections.timing.election).unwrap_or(u32::MAX))
+        self.config.tick.saturating_mul(u32::try_from(self.elections.patience()).unwrap_or(u32::MAX))
     }
 
     /// Whether proposals wait for another leader.

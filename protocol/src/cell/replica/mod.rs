@@ -368,7 +368,7 @@ impl Replica {
             Ok(message) => {
                 self.wake_for(message.get_msg_type());
                 self.returning.end();
-                self.note_contact(sender, message.get_msg_type());
+                self.note_contact(&message);
                 if self.state.is_none() {
                     self.heard(sender, from, line);
                 }
@@ -479,6 +479,7 @@ impl Replica {
         let installing = raft.state != StateRole::Leader && raft.raft_log.applied < raft.store().floor();
         if !(installing || alone && self.writes.is_busy() || self.holds_its_breath() || self.is_returning()) {
             self.raw.tick();
+            self.elections.ticked(&mut self.raw.raft);
         }
         self.elections.settle(&mut self.raw.raft);
         self.elections.keep_hurrying(&mut self.raw.raft);

@@ -93,7 +93,8 @@ impl Contact {
 /// What is heard of others.
 impl Replica {
     /// A message of raft was let in.
-    pub(super) fn note_contact(&mut self, sender: u64, kind: MessageType) {
+    pub(super) fn note_contact(&mut self, message: &raft::eraftpb::Message) {
+        let (sender, kind) = (message.from, message.get_msg_type());
         match kind {
             MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot => {
                 self.contact.led = Some(self.now.instant);
@@ -104,7 +105,9 @@ impl Replica {
                 let prs = self.raw.raft.prs();
                 self.contact.answered.retain(|id, _| prs.get(*id).is_some());
                 self.contact.answered.insert(sender, self.now.instant);
-                self.wiped.answered(ReplicaId(sender));
+                if kind == MessageType::MsgAppendResponse && !message.reject {
+                    self.wiped.took_entries(ReplicaId(sender));
+                }
             }
             _ => {}
         }

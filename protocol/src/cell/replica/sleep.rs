@@ -3,10 +3,11 @@
 //! A leader that sees everything agreed, and known to all, says so to every node that holds a replica or a lease of the cell,
 //! a round trip after a heartbeat, so that none of its answers is under way: when it wakes it has heard from everybody since
 //! it last counted. Who sees the same falls asleep and answers; once all have, the leader sleeps too. If one does not, the
-//! next heartbeat wakes the others and it is tried again later.
+//! next heartbeat wakes the others and it is tried again later. The answer of a voter far away comes after that heartbeat, and counts for
+//! the next try: should he refuse that one, he soon asks for votes, which wakes all.
 //!
 //! From then on it is for pairs of nodes to know whether both live ([`vigil`](crate::vigil)): whoever loses its leader's node wakes and
-//! campaigns, a leader wakes when it loses any node of the cell. Any message of raft wakes, and so does the first write or
+//! campaigns, a leader wakes when it loses any node of the cell. Any message of raft wakes, but a late answer to a heartbeat, and so does the first write or
 //! read. Cell time stands still meanwhile, so no lease is renewed and none runs out. One that sleeps on leaves memory (`dormant`).
 use std::{collections::BTreeSet, time::Duration};
 
@@ -28,6 +29,8 @@ pub(super) struct Sleep {
     /// The last heartbeat was answered, and nothing was agreed for long enough.
     due: bool,
     bedtime: Option<Bedtime>,
+    /// Nodes of the cell whose answers came after the last bedtime was over, with nothing agreed since.
+    late: BTreeSet<NodeId>,
 }
 
 /// The leader has told all to sleep.
@@ -65,6 +68,7 @@ impl Replica {
     pub(super) fn stir(&mut self) {
         self.sleep.stirred = self.now.instant;
         self.sleep.bedtime = None;
+        self.sleep.late.clear();
     }
 
     /// After a tick of a leader: is it time to sleep?
@@ -115,10 +119,11 @@ impl Replica {
             return;
         }
         let (line, term, index) = (self.line(), self.raw.raft.term, self.raw.raft.raft_log.last_index());
-        let awaited = self.relied_on();
-        for node in &awaited {
+        let told = self.relied_on();
+        for node in &told {
             self.send(*node, Message::Sleep { line, term, index });
         }
+        let awaited = &told - &std::mem::take(&mut self.sleep.late);
         let state = self.state.as_ref().expect("a quiet leader has state");
         let voters = state.members().filter(|member| member.votes && member.node != self.me);
         let voters = voters.map(|member| member.node).collect();
@@ -144,6 +149,8 @@ impl Replica {
         if let Some(bedtime) = self.sleep.bedtime.as_mut().filter(|bedtime| bedtime.index == index) {
             bedtime.awaited.remove(&from);
             self.sleep_if_all_do();
+        } else if !self.sleep.asleep && self.is_settled_at(index) && self.relied_on().contains(&from) {
+            self.sleep.late.insert(from);
         }
     }
 
@@ -186,7 +193,7 @@ impl Replica {
     /// A message of raft woke this replica. One that wants its vote says that the leader may be gone: a leader that lives is
     /// woken by the same and has one heartbeat's time to say so.
     pub(super) fn wake_for(&mut self, kind: MessageType) {
-        if !self.sleep.asleep {
+        if !self.sleep.asleep || kind == MessageType::MsgHeartbeatResponse {
             return;
         }
         self.wake();

@@ -60,8 +60,8 @@ impl Wiped {
         &self.found
     }
 
-    /// It has answered as a replica does.
-    pub(super) fn answered(&mut self, replica: ReplicaId) {
+    /// It holds something after all. Other answers show nothing: a node that expects a newcomer gives them under whatever id it is called by.
+    pub(super) fn took_entries(&mut self, replica: ReplicaId) {
         self.found.remove(&replica);
     }
 }

@@ -91,14 +91,15 @@ fn rafts_own_election_draw_is_never_used() {
     let mut replica =
         Replica::found(CellConfig::default(), Seed([1; 32]), host.identity(), &genesis, world.clock()).unwrap();
     while replica.poll_output().is_some() {}
-    for term in 2..40 {
+    // Each term without an entry is an election that came to nothing.
+    for (term, times) in (2..40).zip([1, 2, 4].into_iter().chain(std::iter::repeat(8))) {
         replica.raw.raft.become_follower(term, 0);
         let drawn = replica.raw.raft.randomized_election_timeout();
         replica.elections.settle(&mut replica.raw.raft);
         let settled = replica.raw.raft.randomized_election_timeout();
         replica.elections.assert_settled(&replica.raw.raft);
         // A single voter has the first slot, whatever raft drew from the thread's own generator.
-        assert_eq!(settled, replica.elections.timing.timeout(0), "raft drew {drawn}");
+        assert_eq!(settled, replica.elections.timing.timeout(0) * times, "raft drew {drawn}");
     }
     let unsettled = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
         for term in 40..60 {

@@ -1,0 +1,63 @@
+//! Cells whose voters answer each other late: they stand far apart, or have slow disks.
+use bocage_simulator::{Report, Scenario, run};
+
+use crate::common::{count, fault, is_clean, parsed};
+
+/// Three voters under three laws; `more` says how far apart, and what befalls them.
+fn three(duration_s: u32, think_ms: u32, more: &str) -> Scenario {
+    parsed(&format!(
+        r#"name = "far"
+        duration_s = {duration_s}
+        population = [{{ jurisdiction = "FR" }}, {{ jurisdiction = "CN" }}, {{ jurisdiction = "BR" }}]
+        app = [{{ name = "guestbook", count = 2 }}]
+        workload = {{ clients = 1, think_ms = {think_ms} }}
+        {more}"#
+    ))
+}
+
+fn apart(round_trip_ms: u32) -> String {
+    format!("network = {{ delay_ms = {} }}\n", round_trip_ms / 2)
+}
+
+fn clean(scenario: &Scenario, seed: u64) -> Report {
+    let report = run(scenario, seed);
+    assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+    report
+}
+
+/// From 600 ms on no leader lasted for as long as one write takes.
+#[test]
+fn voters_that_answer_later_than_an_election_timeout_elect_a_leader_and_keep_it() {
+    let slow_disks = "disk = { sync_us = [500_000, 1_000_000] }\n".to_owned();
+    for late in [apart(600), apart(1_200), slow_disks] {
+        for seed in 1..=4 {
+            let calm = clean(&three(60, 500, &late), seed);
+            assert_eq!(count(&calm, "leaders_changed"), 0, "seed {seed}, {late}");
+            let crash = fault(20, 10, "crash", "who = { any = 1 }");
+            let report = clean(&three(60, 500, &format!("{late}{crash}")), seed);
+            let (write_ms, silent_ms) = (calm.measures["write_p50_ms"], report.measures["silent_app_max_ms"]);
+            println!("seed {seed}: a write takes {write_ms} ms, a crash {silent_ms} ms; {late}");
+        }
+    }
+}
+
+/// From 200 ms on the next heartbeat came before the answer to `Sleep`, and woke all.
+#[test]
+fn a_quiet_cell_sleeps_though_its_voters_are_far_apart() {
+    let frames =
+        |round_trip_ms| clean(&three(120, 30_000, &apart(round_trip_ms)), 1).measures["sent_frames_per_node_s"];
+    let near = frames(40);
+    for round_trip_ms in [240, 300, 470, 600] {
+        let far = frames(round_trip_ms);
+        println!("{round_trip_ms} ms apart: {far} frames a second from each node; 40 ms apart: {near}");
+        assert!(far < 2.0 * near, "{round_trip_ms} ms apart: {far} frames a second, against {near}");
+    }
+}
+
+/// A new leader spoke to its old id too, the node answered under that one, and answers that were on their way said again and again that it
+/// had lost nothing: it never rejoined.
+#[test]
+fn a_voter_far_away_that_lost_its_disk_rejoins_though_its_leader_changes_meanwhile() {
+    let (wipe, power) = (fault(5, 2, "wipe", "who = { node = 2 }"), fault(14, 1, "power", "who = { nodes = [0, 1] }"));
+    is_clean(&three(70, 2_000, &format!("{}{wipe}{power}", apart(470))), 1..=24);
+}
