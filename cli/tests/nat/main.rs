@@ -114,7 +114,7 @@ fn behind_nats_that_cannot_be_punched_the_cell_stands_through_the_relay_and_doct
 
     // The relay is away for long enough to be dialled in vain.
     hosters[0].dies();
-    std::thread::sleep(Duration::from_secs(8));
+    std::thread::sleep(Duration::from_secs(25));
     hosters[0].starts();
     let serve = || hosters[1..].iter().all(|hoster| hoster.http(&host, "/entries").0 == 200);
     let took = until(&hosters, "all serve again", PATIENT, || all_reach(&person, &hosters, &["relay"]) && serve());
