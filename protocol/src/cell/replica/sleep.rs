@@ -7,8 +7,8 @@
 //! the next try: should he refuse that one, he soon asks for votes, which wakes all.
 //!
 //! From then on it is for pairs of nodes to know whether both live ([`vigil`](crate::vigil)): whoever loses its leader's node wakes and
-//! campaigns, a leader wakes when it loses any node of the cell. Any message of raft wakes, but a late answer to a heartbeat, and so does the first write or
-//! read. Cell time stands still meanwhile, so no lease is renewed and none runs out. One that sleeps on leaves memory (`dormant`).
+//! campaigns, a leader wakes when it loses any node of the cell. Any message of raft wakes, and so does the first write or read; only
+//! a late answer to a heartbeat does not. Cell time stands still meanwhile, so no lease is renewed and none runs out. One that sleeps on leaves memory (`dormant`).
 use std::{collections::BTreeSet, time::Duration};
 
 use raft::{StateRole, eraftpb::MessageType};
