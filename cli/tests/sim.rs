@@ -92,6 +92,8 @@ fn a_run_that_violates_nothing_is_looked_into_by_its_scenario_and_seed() {
     assert!(said.code == 0 && is_shown && !said.out.contains("capsule"), "{}{}", said.out, said.err);
     let steps = ["sim", "replay", &three, "--seed", "7", "--since", "0", "--until", "2", "--node", "2"];
     assert!(person.types(&steps).out.contains("→ Dial { peer: #0,"));
+    let dials = person.types(&[&steps[..], &["--about", "Dial { peer: #0"]].concat()).out;
+    assert!(dials.contains("→ Dial { peer: #0,") && !dials.contains("→ Send"), "{dials}");
     person.types(&steps[..9]).failed(2, &["--since", "--node 3"]);
     person
         .types(&["sim", "replay", &three, "--since", "3", "--until", "2", "--node", "2"])

@@ -8,7 +8,7 @@ use std::{num::NonZero, process::ExitCode, thread};
 
 use bocage_protocol::planted::Planted;
 use bocage_simulator::{
-    Bug, Capsule, Property, Sight,
+    Bug, Capsule, Property, View,
     hunt::{Failed, Hunt, hunt},
     replay,
 };
@@ -94,7 +94,7 @@ fn plays_back(failed: &Failed) -> bool {
     let Some(capsule) = &failed.capsule else { return false };
     let file = tempfile::NamedTempFile::new().expect("there is a place for files");
     std::fs::write(&file, capsule.to_toml()).expect("a capsule is small");
-    Capsule::load(file.path()).is_ok_and(|read| replay(&read, Sight::default()).same == Some(true))
+    Capsule::load(file.path()).is_ok_and(|read| replay(&read, View::default()).same == Some(true))
 }
 
 /// Hunts with ever more seeds until one breaks what the bug breaks, is well without it, and needs few of its faults for that; or the one

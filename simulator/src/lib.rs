@@ -52,13 +52,13 @@ use bocage_protocol::node::Node;
 pub use capsule::Capsule;
 pub use host::Daemon;
 pub use page::write_report;
-pub use replay::{Replayed, Sight, replay, replay_run};
+pub use replay::{Replayed, View, replay, replay_run};
 pub use report::{Ended, Property, Report, Violation};
 pub use scenario::{Experiment, Layout, Mistake, Question, Scenario, ScenarioError, Variant, Way};
 pub use spectator::{Spectator, Until};
 pub use tape::Tape;
 pub use traffic::Sent;
-pub use world::{Befell, Bug, Cause, Cores, Delivery, Entry, NodeShown, Options};
+pub use world::{Befell, Bug, Cause, Cores, Delivery, Entry, Excerpt, NodeShown, Options};
 
 use results::Measured;
 use spectator::{Blind, Nobody};
@@ -107,7 +107,7 @@ pub fn measure_before<D: Daemon>(
     options: &Options,
     spectator: &mut dyn Spectator,
 ) -> Option<Measured> {
-    let options = Options { measured: true, ..*options };
+    let options = Options { measured: true, ..options.clone() };
     if scenario.is_a_crowd() {
         return crowd::run(scenario, seed, &options, spectator);
     }
@@ -124,7 +124,7 @@ fn ended<D: Daemon>(
     options: &Options,
     spectator: &mut dyn Spectator,
 ) -> Option<World<D>> {
-    let mut options = *options;
+    let mut options = options.clone();
     #[cfg(feature = "planted")]
     let _planted = Bug::plant(options.bug);
     if options.quiet_p99_ns.is_none() && !scenario.liar.is_empty() && scenario.workload.offer_changes_per_minute > 0 {

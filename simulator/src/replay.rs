@@ -8,7 +8,7 @@ use crate::{
     Bug, Options, Scenario, Violation,
     capsule::Capsule,
     spectator::Nobody,
-    world::{Befell, Cause, Delivery, Entry, MILLI, NodeShown},
+    world::{Befell, Cause, Delivery, Entry, Excerpt, MILLI, NodeShown},
 };
 
 /// No more frames are shown, nor faults or causes.
@@ -19,13 +19,15 @@ const SLACK_NS: u64 = MILLI;
 
 /// What is looked at. By default: the whole run, and the node that it is about.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Sight {
+pub struct View<'a> {
     /// The run is stopped so many seconds after the first node's start.
     pub until_s: Option<f64>,
     /// The node that is shown, by number.
     pub node: Option<u32>,
     /// Its steps are shown from then on, if it is named here or by the capsule.
     pub since_s: Option<f64>,
+    /// Of these steps only what mentions this is shown, and that whole.
+    pub about: Option<&'a str>,
 }
 
 /// What came of it.
@@ -58,25 +60,26 @@ pub struct Replayed {
 
 /// Plays a capsule back until a moment, or until what it is about was violated.
 #[must_use]
-pub fn replay(capsule: &Capsule, sight: Sight) -> Replayed {
+pub fn replay(capsule: &Capsule, view: View) -> Replayed {
     let replayed =
-        play(&capsule.scenario, capsule.seed, capsule.bug, Sight { node: sight.node.or(capsule.node), ..sight });
+        play(&capsule.scenario, capsule.seed, capsule.bug, View { node: view.node.or(capsule.node), ..view });
     let again = replayed.violations.iter().find(|violation| violation.property == capsule.property);
     let same = again.is_some_and(|violation| (violation.at_s - capsule.at_s).abs() < 1e-6);
     let same = same && replayed.trace_hash == capsule.trace_hash;
-    let reached = again.is_some() || sight.until_s.is_none_or(|until| nanos(until) >= nanos(capsule.at_s) + SLACK_NS);
+    let reached = again.is_some() || view.until_s.is_none_or(|until| nanos(until) >= nanos(capsule.at_s) + SLACK_NS);
     Replayed { same: reached.then_some(same), of_a_capsule: true, ..replayed }
 }
 
 /// Plays the run of a scenario and a seed until a moment, or to its end: for what is odd, and violates nothing. `None` for a crowd, which
 /// has no whole nodes to show.
 #[must_use]
-pub fn replay_run(scenario: &Scenario, seed: u64, sight: Sight) -> Option<Replayed> {
-    (!scenario.is_a_crowd()).then(|| play(scenario, seed, None, sight))
+pub fn replay_run(scenario: &Scenario, seed: u64, view: View) -> Option<Replayed> {
+    (!scenario.is_a_crowd()).then(|| play(scenario, seed, None, view))
 }
 
-fn play(scenario: &Scenario, seed: u64, bug: Option<Bug>, Sight { until_s, node, since_s }: Sight) -> Replayed {
-    let diary = node.zip(since_s.map(nanos));
+fn play(scenario: &Scenario, seed: u64, bug: Option<Bug>, View { until_s, node, since_s, about }: View) -> Replayed {
+    let excerpt = |(node, since_s)| Excerpt { node, since_ns: nanos(since_s), about: about.map(str::to_owned) };
+    let diary = node.zip(since_s).map(excerpt);
     let options = Options { bug, recorded: true, diary, until_ns: until_s.map(nanos), ..Options::default() };
     let mut world = crate::ended::<Node>(scenario, seed, &options, &mut Nobody).expect("nobody does not leave");
     let node = node.or_else(|| world.some_voter());
@@ -176,7 +179,7 @@ impl Replayed {
             }
         }
         if self.steps_left_out > 0 {
-            line(format_args!("and {} more: a later --since shows them", self.steps_left_out));
+            line(format_args!("and {} more: a later --since shows them, or --about", self.steps_left_out));
         }
         text
     }

@@ -12,7 +12,7 @@ use crate::{
     frame::{FRAME_BYTES_MAX, Urgency},
     id::NodeId,
     identity::{Envelope, Envelopes},
-    record::{BUCKETS, Header, Known, Record, Settled, Shared, Subject, Tier},
+    record::{BUCKETS, Header, Known, Order, Record, Settled, Shared, Subject, Tier},
     resources::Jurisdiction,
     time::Timestamp,
     wire::Versioned,
@@ -41,8 +41,17 @@ pub(super) const ADDRESS_BYTES_MAX: usize = 256;
 
 /// A record inside a message: read and hashed once where its bytes arrive, outside the machine, and shared from then on,
 /// so that sending it to five peers copies a pointer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Parcel(pub Shared);
+
+/// In a few words: a message has many.
+impl std::fmt::Debug for Parcel {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (body, signer) = (&self.0.body, NodeId(self.0.signer().0));
+        let Order { line, generation, version } = body.order;
+        write!(f, "{:?} of {:?} ({line}, {generation}, {version}) by {signer:?}", body.kind, body.subject)
+    }
+}
 
 /// A node that somebody knows of. Unsigned: a hint whom to dial, no more.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

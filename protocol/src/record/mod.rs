@@ -40,7 +40,7 @@ use crate::{
 };
 
 /// What a record is about. New kinds get new numbers; a reader keeps and spreads kinds it does not know.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Kind(#[n(0)] pub u16);
 
@@ -71,6 +71,24 @@ impl Kind {
     #[must_use]
     pub const fn carries_statements(self) -> bool {
         matches!(self, Self::OPERATOR | Self::CHARTER)
+    }
+}
+
+impl std::fmt::Debug for Kind {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match *self {
+            Self::PRESENCE => "Presence",
+            Self::VERDICT => "Verdict",
+            Self::OFFER => "Offer",
+            Self::SUMMARY => "Summary",
+            Self::BINDING => "Binding",
+            Self::OPERATOR => "Operator",
+            Self::CHARTER => "Charter",
+            Self::LINEAGE => "Lineage",
+            Self::RULING => "Ruling",
+            Self::CONTRADICTION => "Contradiction",
+            Self(unknown) => return write!(f, "Kind({unknown})"),
+        })
     }
 }
 

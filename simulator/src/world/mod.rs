@@ -87,7 +87,7 @@ pub use causes::Cause;
 use causes::Causes;
 use clients::{Client, ClientStep};
 use diary::Diary;
-pub use diary::Entry;
+pub use diary::{Entry, Excerpt};
 use early::Steps;
 use faults::Fault;
 use found::App;
@@ -262,7 +262,7 @@ impl Bug {
 }
 
 /// How a run departs from the plain one.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     /// A planted bug, which a checker must find.
     pub bug: Option<Bug>,
@@ -276,8 +276,8 @@ pub struct Options {
     pub probed: bool,
     /// What arrives is remembered, to be looked at afterwards.
     pub recorded: bool,
-    /// The steps of this node are written down from so many nanoseconds after the first node's start.
-    pub diary: Option<(u32, u64)>,
+    /// These steps are written down.
+    pub diary: Option<Excerpt>,
     /// The run is stopped here, in nanoseconds from the first node's start.
     pub until_ns: Option<u64>,
     /// Within which 99 of 100 honest offers came where nobody lies. Left out: it is measured first, if there are liars.
@@ -452,7 +452,7 @@ impl<D: Daemon> World<D> {
                 .map(|asked| Box::new(Probe::new(asked, stream("probe")))),
             recorder: options.recorded.then(Recorder::default),
             causes: options.recorded.then(Causes::default),
-            diary: options.diary.map(Diary::of),
+            diary: options.diary.clone().map(Diary::of),
             until: options.until_ns.unwrap_or(u64::MAX),
             bug: options.bug,
             nudge: options.nudge,

@@ -1,7 +1,7 @@
 //! Faults do what the scenario says, however they overlap, and results say what they did.
 #![expect(clippy::float_cmp, reason = "rows count nodes in floats, which are exact for that")]
 use bocage_protocol::node::Node;
-use bocage_simulator::{Options, Property, Scenario, Sight, measure, replay_run, results::Row, run};
+use bocage_simulator::{Options, Property, Scenario, View, measure, replay_run, results::Row, run};
 
 use crate::common::{count, fault, five, parsed, violates};
 
@@ -51,7 +51,7 @@ fn a_newcomer_has_power_when_its_place_has() {
 fn a_short_stall_does_not_end_a_long_one() {
     let scenario = five(60, &format!("{}{}", fault(5, 50, "stall", LAST), fault(10, 2, "stall", LAST)));
     let heard_until = |until_s: f64| {
-        let replayed = replay_run(&scenario, 1, Sight { until_s: Some(until_s), node: Some(4), since_s: None })
+        let replayed = replay_run(&scenario, 1, View { until_s: Some(until_s), node: Some(4), ..View::default() })
             .expect("they are whole nodes");
         replayed.frames.iter().filter(|frame| frame.to == 4).map(|frame| frame.at_s).fold(0.0, f64::max)
     };
@@ -161,7 +161,7 @@ fn a_drain_whose_end_a_disk_did_not_keep_is_ended_again() {
     let scenario = five(30, &(fault(5, 10, "drain", LAST) + &fault(14, 6, "fail-sync", LAST)));
     for seed in 1..5 {
         let drains = |until_s| {
-            let node = replay_run(&scenario, seed, Sight { until_s, node: Some(4), since_s: None })
+            let node = replay_run(&scenario, seed, View { until_s, node: Some(4), ..View::default() })
                 .expect("they are whole nodes")
                 .node;
             node.expect("it is there").status.contains("draining: Some")

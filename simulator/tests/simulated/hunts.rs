@@ -2,7 +2,7 @@
 use std::{num::NonZero, sync::Mutex};
 
 use bocage_simulator::{
-    Bug, Capsule, Property, Sight,
+    Bug, Capsule, Property, View,
     hunt::{Hunt, Hunted, Load, ailing, breakdowns, drawn, hunt, sedentary},
     replay, replay_run, run,
 };
@@ -22,7 +22,7 @@ fn a_planted_bug_is_found_shrunk_and_played_back() {
     let file = folder.path().join("capsule.toml");
     std::fs::write(&file, capsule.to_toml()).unwrap();
     let read = Capsule::load(&file).unwrap();
-    let replayed = replay(&read, Sight::default());
+    let replayed = replay(&read, View::default());
     assert_eq!((replayed.same, &replayed.trace_hash), (Some(true), &capsule.trace_hash));
     assert!(!replayed.frames.is_empty() && replayed.node.as_ref().is_some_and(|node| node.state == "up"));
     let node = replayed.node.unwrap().node;
@@ -32,8 +32,8 @@ fn a_planted_bug_is_found_shrunk_and_played_back() {
     assert!(last.node == capsule.node && (last.at_s - capsule.at_s).abs() < 1e-3, "{last:?}");
     assert!(replayed.causes.len() > 2 && replayed.causes.is_sorted_by(|cause, effect| cause.at_s <= effect.at_s));
     let of_another_build = Capsule { trace_hash: "0".into(), ..read.clone() };
-    assert_eq!(replay(&of_another_build, Sight::default()).same, Some(false));
-    let before = replay(&read, Sight { until_s: Some(capsule.at_s - 1.0), node: Some(0), since_s: None });
+    assert_eq!(replay(&of_another_build, View::default()).same, Some(false));
+    let before = replay(&read, View { until_s: Some(capsule.at_s - 1.0), node: Some(0), ..View::default() });
     assert_eq!((before.same, before.violations.len()), (None, 0));
     assert!((before.stopped_at_s - (capsule.at_s - 1.0)).abs() < 1e-6);
 }
@@ -49,7 +49,7 @@ fn a_seed_that_fails_is_in_a_capsule_before_anything_is_shrunk() {
     assert!(!told.is_empty() && told.len() == hunted.failed.len(), "{}", hunted.to_text());
     for capsule in told {
         assert_eq!(capsule.scenario.fault.len(), capsule.faults_before);
-        assert_eq!(replay(&capsule, Sight::default()).same, Some(true));
+        assert_eq!(replay(&capsule, View::default()).same, Some(true));
     }
 }
 
@@ -66,7 +66,7 @@ fn a_run_with_liars_is_played_back_as_it_ran_and_says_what_befell_it() {
         expect = [{ measure = "honest_offers_in_time", at_least = 0.1 }]"#,
     );
     let (report, replayed) =
-        (run(&scenario, 1), replay_run(&scenario, 1, Sight::default()).expect("they are whole nodes"));
+        (run(&scenario, 1), replay_run(&scenario, 1, View::default()).expect("they are whole nodes"));
     assert_eq!((&replayed.violations[..], &replayed.trace_hash), (&[][..], &report.trace_hash));
     let began = report.stood_s.expect("the mesh stands") + 3.0;
     let told = format!("fault from {began:.3} s to {:.3} s: crash of node = 1", began + 2.0);
@@ -83,8 +83,8 @@ fn the_steps_of_a_node_are_shown_over_its_restart_and_change_nothing() {
     );
     let report = run(&scenario, 1);
     let since_s = report.stood_s.expect("the mesh stands");
-    let sight = Sight { until_s: None, node: Some(1), since_s: Some(since_s) };
-    let replayed = replay_run(&scenario, 1, sight).expect("they are whole nodes");
+    let view = View { until_s: None, node: Some(1), since_s: Some(since_s), about: None };
+    let replayed = replay_run(&scenario, 1, view).expect("they are whole nodes");
     assert_eq!(replayed.trace_hash, report.trace_hash);
     assert!(replayed.steps[0].at_s >= since_s && replayed.steps.is_sorted_by(|one, next| one.at_s <= next.at_s));
     let opens = replayed.steps.iter().position(|step| step.input == "it opens").expect("it starts again");

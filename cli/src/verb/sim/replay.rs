@@ -1,7 +1,7 @@
 //! `bocage sim replay`: a capsule or any run, played back and looked into.
 use std::{path::PathBuf, process::ExitCode};
 
-use bocage_simulator::{Capsule, Replayed, Scenario, ScenarioError, Sight};
+use bocage_simulator::{Capsule, Replayed, Scenario, ScenarioError, View};
 use clap::Args;
 
 use super::wrong;
@@ -19,6 +19,7 @@ use crate::{
   bocage sim replay capsule-17.toml --until 42.5 --node 3
   bocage sim replay simulator/scenarios/home-hosters.toml --seed 1 --until 131 --node 14
   bocage sim replay capsule-17.toml --since 40 --until 42.5 --node 3
+  bocage sim replay capsule-17.toml --since 0 --node 3 --about Verdict
 
 Exit codes: 0 nothing was violated until then, 1 something was, 2 the file cannot be played.")]
 pub(crate) struct Replay {
@@ -34,6 +35,9 @@ pub(crate) struct Replay {
     /// Show each step of the node that --node gives from then on: what it was told, and what it asked for
     #[arg(long, value_name = "T", value_parser = seconds)]
     since: Option<f64>,
+    /// Show of these steps only what mentions this, a cell's id or a word such as Binding, and that whole
+    #[arg(long, value_name = "TEXT", requires = "since")]
+    about: Option<String>,
 }
 
 fn seconds(text: &str) -> Result<f64, String> {
@@ -70,15 +74,15 @@ impl Replay {
 
     /// What came of it, and with how many nodes the mesh starts.
     fn play(&self, at: &Invocation) -> Result<(Replayed, u64), Failure> {
-        let sight = Sight { until_s: self.until, node: at.simulated, since_s: self.since };
+        let view = View { until_s: self.until, node: at.simulated, since_s: self.since, about: self.about.as_deref() };
         let Some(seed) = self.seed else {
             let capsule = Capsule::load(&self.file).map_err(|error| self.no_capsule(&error))?;
             at.say.step(format!("{} with seed {}", capsule.scenario.name, capsule.seed));
-            return Ok((bocage_simulator::replay(&capsule, sight), capsule.scenario.nodes()));
+            return Ok((bocage_simulator::replay(&capsule, view), capsule.scenario.nodes()));
         };
         let scenario = Scenario::load(&self.file).map_err(|error| wrong(&self.file, &error))?;
         at.say.step(format!("{} with seed {seed}", scenario.name));
-        let replayed = bocage_simulator::replay_run(&scenario, seed, sight).ok_or_else(|| {
+        let replayed = bocage_simulator::replay_run(&scenario, seed, view).ok_or_else(|| {
             let what = "this is a crowd, which has no whole nodes to show: `bocage sim run` runs it";
             Failure::new(Exit::Usage, "crowd", what)
         })?;

@@ -1,0 +1,45 @@
+//! A binding may put a cell with a replica here on another line. Anybody can say so, and a binding is said once in half a day: so the replica
+//! asks those whom it names for the proof, or shows them its own, and again, ever more rarely, until it ends or the binding does.
+use std::time::Duration;
+
+use super::{Due, Output, Router};
+use crate::{
+    cell::Told,
+    id::{CellId, NodeId},
+    machine::Deadline,
+    time::Now,
+};
+
+/// Whoever a binding names as voters of another line, so many of them are spoken to.
+const DOUBTED_VOTERS: usize = 3;
+/// And again after so long, and then after twice as long each time.
+const DOUBT_AGAIN: Duration = Duration::from_secs(1);
+/// But after no longer than this.
+const DOUBT_AGAIN_MAX: Duration = Duration::from_mins(1);
+
+impl Router {
+    /// A binding of this cell has come.
+    pub(super) fn doubt_line(&mut self, now: Now, cell: CellId) {
+        self.doubts.remove(&cell);
+        self.doubt_line_again(now, cell);
+    }
+
+    pub(super) fn doubt_line_again(&mut self, now: Now, cell: CellId) {
+        let waited = self.doubts.remove(&cell);
+        let Some((line, nodes)) = self.other_line(cell) else { return };
+        self.outbox.push(Output::OtherLine { cell, line, nodes });
+        let wait = waited.map_or(DOUBT_AGAIN, |waited| DOUBT_AGAIN_MAX.min(waited * 2));
+        self.doubts.insert(cell, wait);
+        self.agenda.set(Due::Doubt(cell), Some(Deadline { at: now.instant + wait, reason: "speak of another line" }));
+    }
+
+    /// Which one the bindings name, and who votes there. Of two lines of one number, the other is that with none of the same voters.
+    fn other_line(&self, cell: CellId) -> Option<(u64, Vec<NodeId>)> {
+        let here = self.apps.get(&cell)?.local.as_ref().map(Told::read)?;
+        let (line, binding) = self.bindings.latest_of(cell)?;
+        let voters = || binding.voters.iter().map(|(node, _)| *node);
+        let is_strange = || here.voters().all(|own| voters().all(|voter| voter != own));
+        let is_other = here.line != line || (line > 1 && is_strange());
+        is_other.then(|| (line, voters().take(DOUBTED_VOTERS).collect()))
+    }
+}
