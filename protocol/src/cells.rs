@@ -490,7 +490,7 @@ impl Cells {
             | CellInput::Depart
             | CellInput::ClockOff(_)
             | CellInput::Keys(_)
-            | CellInput::Later { .. }
+            | CellInput::OtherLine { .. }
             | CellInput::Found { .. } => return,
             CellInput::Recover { ticket, .. } => {
                 let detail = "there is no replica of this cell here: look again";

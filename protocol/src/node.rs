@@ -636,8 +636,8 @@ impl Node {
                 self.hand(HandOver::Caller(caller::Input::Located { cell, voters, leader }));
             }
             route::Output::News(cell) => self.hand(HandOver::Leases(lease::Input::News(cell))),
-            route::Output::Later { cell, line, nodes } => {
-                let input = Box::new(cell::Input::Later { line, nodes });
+            route::Output::OtherLine { cell, line, nodes } => {
+                let input = Box::new(cell::Input::OtherLine { line, nodes });
                 self.hand(HandOver::Cells(cells::Input::To { cell, input }));
             }
             route::Output::Keep { key, value } => self.keep(key, value),

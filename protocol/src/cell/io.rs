@@ -106,11 +106,11 @@ pub enum Input {
         /// What was signed.
         papers: Box<RecoveryPapers>,
     },
-    /// A binding says that the cell is on this line by now, with other voters.
-    Later {
+    /// A binding says that the cell is on this line, with other voters.
+    OtherLine {
         /// Which.
         line: u64,
-        /// Who may say more.
+        /// Who votes there.
         nodes: Vec<NodeId>,
     },
 }

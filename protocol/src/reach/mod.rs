@@ -554,7 +554,9 @@ impl Reach {
             }
         }
         for (_, frame) in waiting {
-            self.outbox.push(Output::Send { to: from, wire, frame });
+            if self.understands(from, &frame) {
+                self.outbox.push(Output::Send { to: from, wire, frame });
+            }
         }
         self.mind_relays(now);
         self.ask_now(now, from);

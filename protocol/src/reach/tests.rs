@@ -257,6 +257,21 @@ fn what_waits_for_an_unreachable_peer_is_bounded() {
     assert_eq!(reach.peers.get(&other).unwrap().waiting.len(), WAITING_MAX);
 }
 
+/// It was dropped, so a binding of a later line told only those who had a link to its voters by chance.
+#[test]
+fn a_question_about_a_recovery_waits_for_a_link_and_goes_to_who_knows_of_such() {
+    for recovers in [Some(true), None] {
+        let (mut reach, other) = (reach(&[]), identity(2, mesh()));
+        let (peer, frame) =
+            (other.node(), Frame::Cell { cell: CellId::of(b"a"), message: crate::cell::Message::Outdated { line: 1 } });
+        step(&mut reach, at(0), Input::Link { peer, change: LinkChange::Up { address: None, over: Over::Quic } });
+        step(&mut reach, at(1), Input::Send { to: peer, frame: frame.clone() });
+        let hello = Box::new(Hello { recovers, ..*hello_of(&other, mesh(), WALL) });
+        let outputs = step(&mut reach, at(2), Input::Hello { from: peer, hello });
+        assert_eq!(outputs.contains(&Output::Send { to: peer, wire: 1, frame }), recovers.is_some());
+    }
+}
+
 fn revocation(of: u8) -> Arc<Keyring> {
     use crate::{
         identity::{FOR_EVER, Lineage, Ruled, Ruling},

@@ -40,14 +40,14 @@ impl Reach {
     }
 
     /// Whether a peer reads this frame: one that does not let cells sleep, or knows no recoveries or no converging stores, is
-    /// told nothing of them.
+    /// told nothing of them. What is about a recovery may wait for a link, and is judged when that has come.
     pub(super) fn understands(&self, to: NodeId, frame: &Frame) -> bool {
         match frame {
             Frame::Cell { message, .. } if message.is_about_sleep() => {
                 self.admits(to) && self.peers.get(&to).is_some_and(|peer| peer.sleeps)
             }
             Frame::Cell { message, .. } if message.is_about_recovery() => {
-                self.admits(to) && self.peers.get(&to).is_some_and(|peer| peer.recovers)
+                !self.admits(to) || self.peers.get(&to).is_some_and(|peer| peer.recovers)
             }
             Frame::Converge { .. } => self.admits(to) && self.peers.get(&to).is_some_and(|peer| peer.converges),
             _ => true,

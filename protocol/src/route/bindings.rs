@@ -151,6 +151,13 @@ impl Bindings {
         self.hosts_of(cell).filter_map(move |host| read(self.by_host.get(&(host, cell))?))
     }
 
+    /// The one of them that was said last, and on which line.
+    pub(super) fn latest_of(&self, cell: CellId) -> Option<(u64, Arc<Binding>)> {
+        let records = self.hosts_of(cell).filter_map(|host| self.by_host.get(&(host, cell)));
+        let latest = records.max_by_key(|record| record.body.order)?;
+        Some((latest.body.order.line, read(latest)?))
+    }
+
     fn hosts_of(&self, cell: CellId) -> impl Iterator<Item = ContentHash> {
         let hosts = (cell, ContentHash([0; 32]))..=(cell, ContentHash([u8::MAX; 32]));
         self.by_cell.range(hosts).map(|((_, host), ())| *host)

@@ -4,6 +4,7 @@
 //! An edge that is asked for an unknown host looks for its binding and subscribes to a voter, which sends an `Update` now
 //! and on each change. A subscription lasts [`SUBSCRIPTION`] and is renewed at half of it.
 mod claims;
+mod lines;
 mod properties;
 mod serving;
 
@@ -50,8 +51,6 @@ const WAITING_MAX: usize = 4_096;
 const BINDING_LIFETIME: Duration = lifetime_max(Kind::BINDING);
 /// A host without a binding is looked for so long: a fresh one may still be on its way.
 const RESOLVE_MAX: Duration = Duration::from_secs(3);
-/// Whoever a binding names as voters of a later line, so many of them are asked about it.
-const LATER_ASKED: usize = 3;
 /// A voter that did not answer a subscription is followed by the next one.
 const SUBSCRIBE_AGAIN: Duration = Duration::from_secs(1);
 /// A cell that never answered is asked for so long after the last request for its app.
@@ -147,13 +146,13 @@ pub enum Output {
     },
     /// A voter elsewhere has news: for leases of that cell.
     News(CellId),
-    /// A binding says that a cell with a replica here is on a later line, or on another one of the same number.
-    Later {
+    /// A binding says that a cell with a replica here is on another line: a later one, an earlier one, or one of the same number.
+    OtherLine {
         /// Which cell.
         cell: CellId,
         /// Which line.
         line: u64,
-        /// Who votes there, as it says: they may say why.
+        /// Who votes there, as it says.
         nodes: Vec<NodeId>,
     },
     /// Make this known, once: what is to stand longer is said again.
@@ -234,6 +233,7 @@ impl Known {
 enum Due {
     Subscribe(CellId),
     Publish(CellId),
+    Doubt(CellId),
     Waiting(u64),
 }
 
@@ -259,6 +259,8 @@ pub struct Router {
     last_waiting: u64,
     /// The bindings that a cell which this node leads was last made known by: their hash.
     published: BTreeMap<CellId, blake3::Hash>,
+    /// Cells with a replica here that a binding puts on another line: how long after it was told so last it is told again.
+    doubts: BTreeMap<CellId, Duration>,
     /// Nodes of instances to which a link is wanted.
     ties: Ties,
     serving: BTreeSet<InstanceId>,
@@ -283,6 +285,7 @@ impl Router {
             waiting: BTreeMap::new(),
             last_waiting: 0,
             published: BTreeMap::new(),
+            doubts: BTreeMap::new(),
             ties: Ties::default(),
             serving: BTreeSet::new(),
             peers: FlatMap::default(),
@@ -584,7 +587,7 @@ impl Router {
     }
 
     fn on_learned(&mut self, now: Now, record: Shared) {
-        let (line, signer) = (record.body.order.line, NodeId(record.signer().0));
+        let signer = NodeId(record.signer().0);
         let Some(news) = self.bindings.learn(record, &self.names) else { return };
         if signer != self.me {
             // Should this node lead again it says it anew: nobody stands by the word of an earlier leader.
@@ -592,17 +595,10 @@ impl Router {
         }
         self.settle(&news);
         let binding = news.binding;
-        let here = self.apps.get(&binding.cell).and_then(|known| known.local.as_ref()).map(Told::read);
-        if let Some(here) = &here {
+        if let Some(here) = self.apps.get(&binding.cell).and_then(|known| known.local.as_ref()).map(Told::read) {
             let named = here.domains.contains(&binding.host) && !binding.has_ended();
             self.claimed.note(&mut self.outbox, binding.cell, &binding.host, binding.since.filter(|_| named));
-        }
-        let is_strange =
-            |of: &Description| of.voters().all(|voter| binding.voters.iter().all(|(node, _)| *node != voter));
-        let later = |of: &Description| of.line < line || (of.line == line && line > 1 && is_strange(of));
-        if here.is_some_and(|here| later(&here)) {
-            let nodes = binding.voters.iter().take(LATER_ASKED).map(|(node, _)| *node).collect();
-            self.outbox.push(Output::Later { cell: binding.cell, line, nodes });
+            self.doubt_line(now, binding.cell);
         }
         if binding.has_ended() {
             return;
@@ -754,6 +750,7 @@ impl Machine for Router {
             match due {
                 Due::Subscribe(cell) => self.subscribe(now, cell),
                 Due::Publish(cell) => self.publish_anew(now, cell),
+                Due::Doubt(cell) => self.doubt_line_again(now, cell),
                 Due::Waiting(id) => {
                     let Some(waiting) = self.waiting.get(&id) else { continue };
                     debug_assert!(waiting.until <= now.instant, "only what is due is popped");

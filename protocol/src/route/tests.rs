@@ -52,11 +52,15 @@ fn claim(cell: CellId, voter: &Keypair, tenant: TenantId, host: &str, since: Opt
 }
 
 fn record(voter: &Keypair, version: u64, binding: &Binding) -> Shared {
+    record_on_line(1, voter, version, binding)
+}
+
+fn record_on_line(line: u64, voter: &Keypair, version: u64, binding: &Binding) -> Shared {
     let body = RecordBody {
         kind: Kind::BINDING,
         scope: Scope::Mesh,
         subject: binding.subject(),
-        order: Order { line: 1, generation: 1, version },
+        order: Order { line, generation: 1, version },
         expires: Timestamp(u64::MAX),
         content: codec::encode(binding),
     };
@@ -127,6 +131,28 @@ fn a_cell_that_was_asked_for_long_ago_is_forgotten() {
     let mut router = router();
     step(&mut router, at(0), Input::Locate(cell));
     assert!(step(&mut router, at(600_000), Input::Learned(binding(cell, &voter))).is_empty());
+}
+
+#[test]
+fn a_replica_is_told_of_a_later_line_ever_more_rarely_until_it_has_ended() {
+    let hosts = fixture::hosts(3);
+    let state = State::found(&fixture::Founding::of(&hosts).genesis()).expect("the fixture founds a cell");
+    let (cell, voter) = (state.cell(), Keypair::from_secret(&[9; 32]));
+    let mut router = router_of(hosts[0].node());
+    step(&mut router, at(0), Input::Described(Arc::new(state.description())));
+    let said = |line| {
+        Input::Learned(record_on_line(line, &voter, 1, &claim(cell, &voter, state.tenant_id(), "a.example", None)))
+    };
+    let later = Output::OtherLine { cell, line: 2, nodes: vec![voter.node()] };
+    assert_eq!((step(&mut router, at(0), said(1)), router.poll_timeout()), (vec![], None));
+    assert!(step(&mut router, at(0), said(2)).contains(&later));
+    let told_at = |router: &mut Router, s: u64| {
+        router.handle_timeout(at(s * 1_000));
+        std::iter::from_fn(|| router.poll_output()).collect::<Vec<_>>().contains(&later)
+    };
+    assert_eq!((1..200).filter(|s| told_at(&mut router, *s)).collect::<Vec<_>>(), [1, 3, 7, 15, 31, 63, 123, 183]);
+    step(&mut router, at(200_000), Input::Closed(cell));
+    assert!(!(201..400).any(|s| told_at(&mut router, s)));
 }
 
 #[test]

@@ -31,6 +31,34 @@ fn who_comes_back_hears_of_a_recovery_before_it_elects_though_the_survivor_is_fa
     is_clean(&parsed(&format!("{SHIPPED}{far}")), 1..=6);
 }
 
+/// The question was dropped for want of a link, and both lines took writes until the next binding was said, up to half a day later.
+#[test]
+fn who_comes_back_when_the_survivor_is_gone_hears_of_the_recovery_from_strangers() {
+    let scenario = parsed(
+        r#"
+        name = "strangers"
+        duration_s = 140
+        population = [
+            { jurisdiction = "FR", operators = 2 },
+            { jurisdiction = "DE", operators = 1 },
+            { jurisdiction = "BE", operators = 20 },
+        ]
+        app = [{ name = "a", home = ["FR", "DE"] }]
+        workload = { clients = 2, think_ms = 400 }
+        fault = [
+            { at_s = 10, for_s = 100, what = "power", who = { jurisdiction = "FR" } },
+            { at_s = 25, what = "recover-apps", fork = true },
+            { at_s = 45, what = "move", to = { home = ["BE"] } },
+            { at_s = 100, what = "leave", who = { jurisdiction = "DE" } },
+        ]
+        "#,
+    );
+    for seed in 1..=4 {
+        let report = run(&scenario, seed);
+        assert!(report.violations.is_empty() && count(&report, "notice_fenced") == 2, "{}", report.to_text());
+    }
+}
+
 /// The same as the first, and whoever lost his power never comes back.
 #[test]
 fn an_app_goes_on_though_most_of_its_disks_are_gone_for_ever() {

@@ -383,7 +383,7 @@ impl Replica {
             | Input::Depart
             | Input::ClockOff(_)
             | Input::Keys(_)
-            | Input::Later { .. }
+            | Input::OtherLine { .. }
             | Input::Found { .. } => {}
         }
     }

@@ -296,7 +296,7 @@ impl Replica {
             }
             Input::Found { need, found } => self.found_candidate(&need, found),
             Input::Recover { ticket, papers } => self.carry_out(ticket, *papers),
-            Input::Later { line, nodes } => self.told_of_line(line, &nodes),
+            Input::OtherLine { line, nodes } => self.told_of_line(line, &nodes),
         }
     }
 

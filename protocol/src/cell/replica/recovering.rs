@@ -335,12 +335,17 @@ impl Replica {
         self.state.as_ref().is_some_and(|state| state.members().any(|member| member.node == node))
     }
 
-    /// Others are said to be on a later line, or on another one of the same number: they are asked why.
+    /// Others are said to be on another line. They are asked why; or shown that theirs has ended, which no binding tells them while this one
+    /// has no leader.
     pub(super) fn told_of_line(&mut self, line: u64, nodes: &[NodeId]) {
-        let Some(own) = self.state.as_ref().map(State::line).filter(|own| *own <= line) else { return };
+        let Some(own) = self.state.as_ref().map(State::line) else { return };
         let me = self.me;
         for node in nodes.iter().filter(|node| **node != me) {
-            self.ask_for_line(*node, own);
+            if own > line {
+                self.show_line(*node);
+            } else {
+                self.ask_for_line(*node, own);
+            }
         }
     }
 

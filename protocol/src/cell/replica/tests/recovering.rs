@@ -228,6 +228,23 @@ fn after_a_fork_one_line_goes_on_and_the_later_writes_of_the_other_are_kept() {
     world.assert_sound();
 }
 
+/// The old line's voters know the survivor alone; without him the new one may have no leader who says a binding.
+#[test]
+fn a_newcomer_that_hears_of_the_ended_line_by_a_binding_ends_it() {
+    let mut world = world(7, Recoverers::default());
+    fork(&mut world);
+    let newcomer = (3..6).find(|site| world.sites[*site].replica.is_some()).expect("the new line has three members");
+    for old in [1, 2] {
+        world.cut(old, newcomer, false);
+    }
+    world.run(Duration::from_secs(5));
+    assert!([1, 2].iter().all(|old| world.sites[*old].left.is_none()), "they have nothing to say to a stranger");
+    let nodes = [1, 2].map(|old| world.sites[old].host.node()).to_vec();
+    world.input(newcomer, Input::OtherLine { line: 1, nodes });
+    world.run(Duration::from_secs(1));
+    assert!([1, 2].iter().all(|old| world.sites[*old].left.is_some()));
+}
+
 fn value(state: &State) -> i64 {
     counter(&state.answer(&Query::Get { store: STORE.into(), key: super::world::COUNTER.into() }))
 }
@@ -377,7 +394,7 @@ fn of_two_recoveries_of_one_line_the_later_one_stands() {
     // Each hears by a binding of the other.
     for (site, other) in [(SURVIVOR, 1), (1, SURVIVOR)] {
         let nodes = vec![world.sites[other].host.node()];
-        world.input(site, Input::Later { line: 2, nodes });
+        world.input(site, Input::OtherLine { line: 2, nodes });
         world.run(Duration::from_secs(3));
     }
     assert!(world.replica(SURVIVOR).is_leader(), "the later one stands");
