@@ -347,6 +347,13 @@ impl Membership {
         }
     }
 
+    /// Somebody says where a node is. One that is wanted and not reached is dialled there too: it may have found a relay since.
+    fn want_also_at(&mut self, peer: NodeId, addresses: &[Address]) {
+        if let Some(observed) = self.wants.observes(peer).filter(|_| !self.links.contains_key(&peer)) {
+            self.outbox.push(Output::Want { peer, addresses: addresses.to_vec(), wanted: true, observed });
+        }
+    }
+
     fn unwant(&mut self, peer: NodeId, reason: Reason) {
         if self.wants.remove(peer, reason) {
             let observed = reason.observes();
@@ -387,9 +394,9 @@ impl Membership {
     }
 
     fn on_peer_down(&mut self, now: Now, peer: NodeId) {
-        if self.links.remove(&peer).is_some() {
+        if let Some(link) = self.links.remove(&peer) {
             self.set.unpin(peer);
-            self.miss_link(now, peer);
+            self.miss_link(now, peer, link.round_trip);
             self.unlinked(now, peer);
             self.follow_link(now, peer);
         }

@@ -83,6 +83,8 @@ struct Watched {
     missing: Option<Missing>,
     /// When it last answered a ping, or else since when it is watched.
     answered: Instant,
+    /// Of the last link that it has lost, if any.
+    round_trip: Duration,
     /// What this node last said.
     said: Liveness,
     /// When that expires.
@@ -217,7 +219,8 @@ impl Membership {
             self.look_by(now.instant + self.config.probe * MISSED_MIN);
         }
         let said = Liveness::Alive;
-        let watched = Watched { post, jurisdiction, missing, answered: now.instant, said, said_until: now.instant };
+        let (answered, said_until) = (now.instant, now.instant);
+        let watched = Watched { post, jurisdiction, missing, answered, round_trip: Duration::ZERO, said, said_until };
         self.watch.watched.insert(node, watched);
         self.want(node, Reason::Observe);
     }
@@ -317,8 +320,11 @@ impl Membership {
         }
     }
 
-    /// The link to a node is gone.
-    pub(super) fn miss_link(&mut self, now: Now, node: NodeId) {
+    /// The link to a node is gone, over which answers took so long.
+    pub(super) fn miss_link(&mut self, now: Now, node: NodeId, round_trip: Duration) {
+        if let Some(watched) = self.watch.watched.get_mut(&node) {
+            watched.round_trip = round_trip;
+        }
         self.miss(now, node, Missing::since(now.instant));
         self.miss_observer(now, node);
     }
@@ -521,7 +527,7 @@ impl Membership {
             .watch
             .watched
             .iter()
-            .filter(|(_, it)| it.lost() >= self.config.probes_lost)
+            .filter(|(node, it)| self.has_lost_its_probes(**node, it))
             .filter(|(_, it)| if it.said == Liveness::Alive { !cut_off } else { it.said_until <= soon })
             .map(|(node, it)| (*node, it.jurisdiction))
             .collect();
@@ -529,6 +535,20 @@ impl Membership {
             let state = if jurisdiction == self.home { Liveness::Down } else { Liveness::UnreachableFrom(self.home) };
             self.say(now, node, state);
         }
+    }
+
+    /// Those that may still be on their way are not lost: as many as go out in a round trip and a half. Who has no link answers by
+    /// way of another, which takes two of those that are usual here, and no less than his own did.
+    fn has_lost_its_probes(&self, node: NodeId, watched: &Watched) -> bool {
+        let Some(beyond) = watched.lost().checked_sub(self.config.probes_lost) else { return false };
+        let usual = || {
+            let mut all: Vec<Duration> = self.links.values().map(|link| link.round_trip).collect();
+            all.sort_unstable();
+            all.get(all.len() / 2).copied().unwrap_or_default()
+        };
+        let by_others = || watched.round_trip.max(usual() * 2);
+        let round_trip = self.links.get(&node).map_or_else(by_others, |link| link.round_trip);
+        (self.config.probe / OPEN_IN_PROBE).saturating_mul(beyond.saturating_add(1)) > round_trip * 3 / 2
     }
 
     /// Whether it is rather this node that nobody reaches: nobody says anything, or most of several that it watches do not answer.

@@ -584,6 +584,7 @@ impl Membership {
         let mut told: Vec<NodeId> = self.overlay.contacts.told_by(from).collect();
         for contact in contacts {
             let node = contact.node;
+            self.want_also_at(node, &contact.addresses);
             if self.overlay.contacts.get(&node).is_some() {
                 // Its link has kept fresh what it said when they met, perhaps before it had a relay.
                 if node == from && !contact.addresses.is_empty() {

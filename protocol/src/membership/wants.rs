@@ -60,6 +60,11 @@ impl Wants {
         last
     }
 
+    /// Whether a node is wanted to see whether it lives; `None`: it is not wanted at all.
+    pub(super) fn observes(&self, node: NodeId) -> Option<bool> {
+        self.reasons.get(&node).map(|reasons| reasons & Reason::Observe.bit() != 0)
+    }
+
     /// All nodes that are wanted for a reason, in order of their ids.
     pub(super) fn of(&self, reason: Reason) -> Vec<NodeId> {
         self.reasons.iter().filter(|(_, reasons)| *reasons & reason.bit() != 0).map(|(node, _)| *node).collect()

@@ -113,7 +113,7 @@ impl Settled {
         Self { newest: (wall - YOUNG).0, dying: wall + DYING }
     }
 
-    /// Leaves out only what is dying: for two nodes that have just met, whom no broadcast reached before.
+    /// Leaves out only what is dying: for two nodes that have just met, whom no broadcast reached before, or whose versions say nothing of age.
     #[must_use]
     pub fn with_young(wall: Timestamp) -> Self {
         Self { newest: u64::MAX, dying: wall + DYING }

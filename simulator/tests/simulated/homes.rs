@@ -92,6 +92,31 @@ fn nodes_behind_nats_whose_only_common_peer_stands_abroad_find_each_other_at_onc
     }
 }
 
+/// Who was being dialled where he had been before he had a relay was dialled nowhere else, whatever was heard since: 39 s in one seed of twenty.
+#[test]
+fn nodes_behind_nats_among_many_abroad_find_each_other_at_once() {
+    let scenario = homes(8, 1, "");
+    for seed in 1..=40 {
+        let report = run(&scenario, seed);
+        assert!(report.stood_s.is_some_and(|stood_s| stood_s < 20.0), "seed {seed}: {}", report.to_text());
+    }
+}
+
+/// A probe counted as lost after a quarter of a second, and its answer takes one: in half of these seeds somebody was called down.
+#[test]
+fn compatriots_whose_relays_stand_beyond_an_ocean_do_not_call_each_other_down() {
+    let scenario = parsed(
+        r#"
+        name = "far-relays"
+        duration_s = 60
+        population = [{ jurisdiction = "BE", operators = 2 }, { jurisdiction = "FR", operators = 4, at_home = true }]
+        network = { delay_ms = 235, jitter_percent = 100, handshake_round_trips = 3 }
+        fault = [{ at_s = 30, for_s = 5, what = "crash", who = { node = 0 } }]
+        "#,
+    );
+    is_clean(&scenario, 1..=20);
+}
+
 /// They left it alone for 30 s, for it had not answered.
 #[test]
 fn an_app_behind_nats_is_back_soon_after_its_only_relay() {
