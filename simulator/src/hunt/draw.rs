@@ -6,7 +6,7 @@ use std::num::NonZero;
 use bocage_protocol::{random::Rng, resources::Jurisdiction};
 use toml::Spanned;
 
-use super::{calamity, moves};
+use super::{calamity, moves, terrain};
 use crate::{
     chance::seed_of,
     scenario::{App, Checks, Expect, Fault, Liar, Lie, Population, Scenario, Select, Stop, What},
@@ -82,12 +82,20 @@ pub enum Load {
 /// The experiment of a seed.
 #[must_use]
 pub fn scenario(seed: u64, load: Load) -> Scenario {
+    let mut scenario = lowland(seed, load);
+    terrain::add(&mut scenario, &mut seed_of(seed).split("terrain").rng());
+    scenario
+}
+
+/// The same on easy ground.
+#[must_use]
+pub fn lowland(seed: u64, load: Load) -> Scenario {
     let mut scenario = sedentary(seed, load);
     moves::add(&mut scenario, &mut seed_of(seed).split("moves").rng());
     scenario
 }
 
-/// The same with an app that never moves.
+/// And that with an app that never moves.
 #[must_use]
 pub fn sedentary(seed: u64, load: Load) -> Scenario {
     let mut scenario = ailing(seed, load);

@@ -4,6 +4,7 @@ mod calamity;
 mod draw;
 mod moves;
 mod shrink;
+mod terrain;
 
 use std::{
     collections::BTreeMap,
@@ -29,7 +30,7 @@ use crate::{
     run_with,
     scenario::{Fault, Scenario, Sight},
 };
-pub use draw::{Load, ailing, breakdowns, scenario as drawn, sedentary};
+pub use draw::{Load, ailing, breakdowns, lowland, scenario as drawn, sedentary};
 use shrink::{SHRINK_MAX, shrink};
 
 /// So many failing seeds are shrunk; of others only the first violation is told.

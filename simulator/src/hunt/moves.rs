@@ -19,8 +19,7 @@ pub(super) fn add(scenario: &mut Scenario, rng: &mut Rng) {
     // A home keeps nodes enough for all votes, whoever leaves.
     let enough = voters + (voters - 1) / 2;
     // What a calamity has brought stays where it is, and keeps its numbers.
-    let is_plain = |group: &&Population| group.admitted && !group.at_home && group.nodes == 1;
-    let groups = scenario.population.iter().take_while(is_plain).count();
+    let groups = scenario.population.iter().take_while(|group| group.is_plain()).count();
     let nodes: u32 = scenario.population[..groups].iter().map(|group| group.operators).sum();
     if !rng.chance(MOVING_PER_MILLE) || nodes <= enough {
         return;

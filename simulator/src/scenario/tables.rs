@@ -64,6 +64,11 @@ impl Population {
             admitted: yes(),
         }
     }
+
+    /// Whether it is such a one.
+    pub(crate) const fn is_plain(&self) -> bool {
+        self.admitted && !self.at_home && self.nodes == 1
+    }
 }
 
 const fn yes() -> bool {

@@ -20,7 +20,8 @@ impl<D: Daemon> World<D> {
             return;
         }
         let mut unrests = self.faults.iter().filter_map(|fault| fault.unrest(self.at));
-        let is_calm = self.stood.is_some() && unrests.all(|(_, over)| over + CALM_AFTER <= began);
+        let has_served = self.apps[app as usize].serves_since.is_some_and(|since| since <= began);
+        let is_calm = has_served && unrests.all(|(_, over)| over + CALM_AFTER <= began);
         if is_calm && self.link_home(app, edge) == Link::Whole {
             let what = format!(
                 "app {}: all is well, and an attempt at this edge failed: {}",

@@ -472,6 +472,7 @@ impl<D: Daemon> World<D> {
         let began_healed = self.began_healed(began);
         let app = &mut self.apps[app as usize];
         app.was_silent(began, at);
+        app.serves_since.get_or_insert(at);
         app.acknowledged_at = at;
         if began_healed {
             self.checks.convergence.wrote(self.at, &app.name);

@@ -67,6 +67,8 @@ pub(super) struct App {
     pub(super) line: u64,
     /// What each node with a replica said last, and when.
     pub(super) described: BTreeMap<u32, (u64, Arc<Description>)>,
+    /// When it first acknowledged a write: before, it may have had no leader yet, and nobody knows of it.
+    pub(super) serves_since: Option<u64>,
     /// When it last acknowledged a write, and the longest time it did not.
     pub(super) acknowledged_at: u64,
     pub(super) silent_max: u64,
@@ -130,6 +132,7 @@ impl<D: Daemon> World<D> {
             began: 0,
             line: 0,
             described: BTreeMap::new(),
+            serves_since: None,
             acknowledged_at: 0,
             silent_max: 0,
             counter: None,

@@ -9,7 +9,7 @@ use bocage_protocol::{
 };
 
 use super::{
-    Bug, SECOND, World,
+    Bug, MILLI, SECOND, World,
     watch::{ASK_MAX, Waiting},
 };
 use crate::{
@@ -25,6 +25,9 @@ const APART: u64 = 2 * SECOND;
 
 /// After a node came back, from wherever, verdicts against it may stand for so long.
 pub(crate) const WELL_AFTER: u64 = 15 * SECOND;
+
+/// And for so many times the delay between jurisdictions.
+const WELL_CROSSINGS: u64 = 30;
 
 /// Those of another detector for so long: serf tries its dead twice a minute.
 const WELL_FOR_OTHERS_AFTER: u64 = 120 * SECOND;
@@ -102,10 +105,11 @@ impl<D: Daemon> World<D> {
                 && self.liars.are_there()
                 && let Some(signer) = self.numbers.get(&NodeId(seen.signer.0))
             {
-                // Nodes abroad do not compare what they were given: there both halves must come to one.
+                // Nodes abroad do not compare what they were given: there both halves must come to one, in one life.
                 let spreads =
                     [Scope::Mesh, Scope::Jurisdiction(self.network.place(node).jurisdiction)].contains(&seen.scope);
-                let slot = if spreads { seen.slot } else { seen.slot ^ (u128::from(node) + 1) };
+                let reader = u128::from(self.hosts[node as usize].life) << 32 | u128::from(node);
+                let slot = if spreads { seen.slot } else { seen.slot ^ (reader + 1) };
                 self.checks.attribution.arrived(self.at, (slot, seen.order), *record, *signer);
             }
         }
@@ -179,7 +183,9 @@ impl<D: Daemon> World<D> {
         let is_ours = self.scenario.knobs.detector.get_ref() == policy::SHIPPED;
         // What was before the mesh stood excuses nothing.
         let since_it_stood = self.at - self.stood.unwrap_or(self.at);
-        self.is_well(node, if is_ours { WELL_AFTER } else { since_it_stood.clamp(WELL_AFTER, WELL_FOR_OTHERS_AFTER) })
+        // Through a relay abroad a link takes many crossings to make.
+        let ours = WELL_AFTER + WELL_CROSSINGS * self.scenario.network.delay_ms * MILLI;
+        self.is_well(node, if is_ours { ours } else { since_it_stood.clamp(WELL_AFTER, WELL_FOR_OTHERS_AFTER) })
     }
 
     /// An honest node noticed something about another.

@@ -3,7 +3,7 @@ use std::{num::NonZero, sync::Mutex};
 
 use bocage_simulator::{
     Bug, Capsule, Property, View,
-    hunt::{Hunt, Hunted, Load, ailing, breakdowns, drawn, hunt, sedentary},
+    hunt::{Hunt, Hunted, Load, ailing, breakdowns, hunt, lowland, sedentary},
     replay, replay_run, run,
 };
 
@@ -171,7 +171,7 @@ fn what_hunts_found_among_calamities_is_mended() {
 fn what_hunts_found_among_moves_is_mended() {
     let light = [16, 91, 384, 24_474, 25_941].map(|seed| (seed, Load::Light));
     for (seed, load) in light.into_iter().chain([(1_377, Load::Busy)]) {
-        let report = run(&drawn(seed, load), seed);
+        let report = run(&lowland(seed, load), seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
         assert!(report.faults.iter().any(|fault| fault.what.name() == "move"), "seed {seed} draws others now");
     }
@@ -185,7 +185,7 @@ fn what_hunts_found_among_moves_is_mended() {
 #[test]
 fn what_hunts_found_among_clocks_and_keys_is_mended() {
     for seed in [5_700, 9_330, 10_653, 12_863, 15_339, 16_202, 18_963] {
-        let report = run(&drawn(seed, Load::Light), seed);
+        let report = run(&lowland(seed, Load::Light), seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }
 }
@@ -193,7 +193,7 @@ fn what_hunts_found_among_clocks_and_keys_is_mended() {
 /// Replicas on disk were roused by the loss of their leader's link, found it linked again when they were back, and slept on without one.
 #[test]
 fn a_leader_that_is_back_at_once_without_its_disk_is_replaced() {
-    let report = run(&drawn(20_042, Load::Light), 20_042);
+    let report = run(&lowland(20_042, Load::Light), 20_042);
     assert_eq!(report.violations, [], "{}", report.to_text());
 }
 
@@ -202,7 +202,7 @@ fn a_leader_that_is_back_at_once_without_its_disk_is_replaced() {
 #[test]
 fn what_hunts_found_among_verdicts_is_mended() {
     for seed in [7_354, 10_047, 10_989, 15_081, 31_223, 32_898] {
-        let report = run(&drawn(seed, Load::Light), seed);
+        let report = run(&lowland(seed, Load::Light), seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }
 }
@@ -210,6 +210,6 @@ fn what_hunts_found_among_verdicts_is_mended() {
 /// A tenant who was answered asked again amid the outputs of that step: the later write overtook the earlier, and the store gave up.
 #[test]
 fn no_step_overtakes_the_outputs_of_the_one_before() {
-    let report = run(&drawn(118, Load::Light), 118);
+    let report = run(&lowland(118, Load::Light), 118);
     assert_eq!(report.violations, [], "{}", report.to_text());
 }
