@@ -168,9 +168,10 @@ impl Membership {
         }
     }
 
-    /// Counts again, and says so if it came out otherwise. Where another detector says who is down there is nothing to count.
+    /// Counts again, and says so if it came out otherwise. Where another detector says who is down there is nothing to count;
+    /// nor about this node, which knows better.
     pub(super) fn count(&mut self, now: Now, about: NodeId) {
-        if self.detector.is_some() {
+        if self.detector.is_some() || about == self.me {
             return;
         }
         let (state, evidence) = self.outcome(about);

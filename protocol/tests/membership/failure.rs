@@ -326,6 +326,23 @@ fn where_an_operator_is_alone_in_its_jurisdiction_those_outside_decide() {
     }
 }
 
+/// It did where it counted again for any reason before it had refuted them, and never counted once more.
+#[test]
+fn a_node_never_counts_itself_as_down() {
+    let mut world = settled(45, 5, &["FR"], 5);
+    let nodes = world.alive();
+    // Each time one more is refuted, who is not again so soon: the last time nobody is.
+    for _ in &nodes {
+        let incarnation = world.hosts[&nodes[0]].member.incarnation();
+        for observer in &nodes[1..] {
+            accuse(&mut world, *observer, nodes[0], incarnation, Liveness::Down);
+        }
+        world.run(secs(1));
+    }
+    world.input(nodes[0], Input::Subscribe { subject: Subject(nodes[0].0), wanted: false });
+    assert_eq!(last_verdict(&world, nodes[0], nodes[0]), None);
+}
+
 /// A hundred and fifty nodes in France, five in Germany, and one alone in Belgium, which starts last.
 fn large_and_small() -> (World, NodeId) {
     let laws: Vec<&str> = [["DE"; 5].as_slice(), &["FR"; 150]].concat();

@@ -276,6 +276,24 @@ fn a_node_whose_disk_was_set_back_rises_above_its_own_old_word() {
     assert_eq!(world.presence(there, nodes[1]).incarnation, here);
 }
 
+/// Its version was ahead of all clocks, so repair left it to a broadcast that was long over (hunts, seed 183).
+#[test]
+fn what_is_lost_after_all_clocks_were_set_back_is_repaired() {
+    let mut world = settled(46, 2, &["FR"], 2);
+    let [one, other] = [0, 1].map(|number| node_keys(number).node());
+    world.ahead = secs(55);
+    world.offer(one, "while they are ahead");
+    world.run(secs(1));
+    world.ahead = secs(0);
+    world.cut = Box::new(|_, _| true);
+    world.offer(one, "lost");
+    world.run(ms(400));
+    world.cut = Box::new(|_, _| false);
+    assert!(!world.knows(other, Kind::OFFER, Subject(one.0), "lost"));
+    world.run(secs(25));
+    assert!(world.knows(other, Kind::OFFER, Subject(one.0), "lost"));
+}
+
 #[test]
 fn a_node_whose_clock_is_off_signs_nothing_until_it_is_right() {
     let (mut world, nodes) = demo(8);
