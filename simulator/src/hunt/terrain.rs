@@ -52,3 +52,27 @@ fn hide_behind_nats(scenario: &mut Scenario, rng: &mut Rng) {
     let split: Vec<_> = split.filter(|group| group.operators > 0).collect();
     scenario.population.splice(..groups, split);
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hunt::{Load, drawn, lowland};
+
+    #[test]
+    fn each_hardship_is_drawn_for_the_same_nodes_and_faults() {
+        let hidden = |of: &Scenario| of.population.iter().filter(|group| group.at_home).count();
+        let mut seen = [0; HARDSHIPS.len()];
+        for seed in 0..400 {
+            let (hard, easy) = (drawn(seed, Load::Light), lowland(seed, Load::Light));
+            assert_eq!((hard.nodes(), &hard.fault), (easy.nodes(), &easy.fault), "seed {seed}");
+            let differs = [
+                hard.network.delay_ms != easy.network.delay_ms,
+                hard.disk.sync_us != easy.disk.sync_us,
+                hidden(&hard) > hidden(&easy),
+                hard.knobs.previous_wire_per_mille > 0,
+            ];
+            seen.iter_mut().zip(differs).for_each(|(seen, differs)| *seen += u32::from(differs));
+        }
+        assert!(seen.iter().all(|seen| (25..=75).contains(seen)), "{seen:?} of 400");
+    }
+}

@@ -347,6 +347,9 @@ impl<D: Daemon> World<D> {
         self.observe_notice(node, notice);
         self.noticed_of(node, notice);
         self.learnt(node, notice);
+        if let Notice::Recovered { cell, line, .. } = notice {
+            self.line_began(*cell, *line);
+        }
         if let Notice::Applied { cell, line, index, digest } = notice {
             let mut digest = *digest;
             let corrupt = self.hosts[node as usize].corrupt && self.stood.is_some();

@@ -13,6 +13,7 @@ use bocage_protocol::{
     id::{CellId, ContentHash, NodeId, OpId, SessionId},
     identity::{Keypair, Signed},
     refusal::Refusal,
+    time::Timestamp,
 };
 use bytes::Bytes;
 
@@ -65,6 +66,8 @@ pub(super) struct App {
     began: u64,
     /// As descriptions say.
     pub(super) line: u64,
+    /// What was acknowledged until then outlives the recovery that its tenant has asked for, as his surveys said.
+    pub(super) promised: Option<Timestamp>,
     /// What each node with a replica said last, and when.
     pub(super) described: BTreeMap<u32, (u64, Arc<Description>)>,
     /// When it first acknowledged a write: before, it may have had no leader yet, and nobody knows of it.
@@ -132,6 +135,7 @@ impl<D: Daemon> World<D> {
             began: 0,
             line: 0,
             described: BTreeMap::new(),
+            promised: None,
             serves_since: None,
             acknowledged_at: 0,
             silent_max: 0,

@@ -94,6 +94,12 @@ impl<D: Daemon> World<D> {
         !self.network.place(node).at_home || self.reserved.iter().any(relays)
     }
 
+    /// By how much faults hold up its frames: its own, or those of a relay of its.
+    pub(super) fn lateness(&self, node: u32) -> u64 {
+        let relays = self.reserved.iter().filter(|(_, nodes)| nodes.contains(&node)).map(|(relay, _)| *relay);
+        relays.map(|relay| self.network.lateness(relay)).fold(self.network.lateness(node), u64::max)
+    }
+
     /// A link over a path that may lead there.
     fn link_by(&mut self, node: u32, number: u32, path: PathKind, relay: Option<u32>) {
         let peer = self.hosts[number as usize].id;

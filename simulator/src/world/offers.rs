@@ -171,7 +171,7 @@ impl<D: Daemon> World<D> {
             && host.runs()
             && !host.clock.has_jumped()
             && host.slow <= WELL_SLOW_MAX
-            && self.network.lateness(node) <= WELL_LATE_MAX
+            && self.lateness(node) <= WELL_LATE_MAX
             && self.network.is_whole()
             && host.disturbed_at + undisturbed <= self.at
             && self.last_cut_at + undisturbed <= self.at

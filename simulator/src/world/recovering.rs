@@ -6,6 +6,7 @@ use std::time::Duration;
 use bocage_protocol::{
     cell::{Recovery, RecoveryPapers},
     command::{Command, Reply},
+    id::CellId,
     identity::{Endorsed, Lineage},
     refusal::Refusal,
     survey::Findings,
@@ -57,8 +58,15 @@ impl<D: Daemon> World<D> {
             self.tally.count("surveys_without_a_survivor");
             return self.survey_later(app, fork, tries);
         };
-        let waiting = Waiting::Recovered { app, fork, tries, newest_ms: found.loss.newest.0 };
-        self.ask(node, waiting, None, Command::Recover(Box::new(papers)), ANSWERED_WITHIN);
+        let promised = &mut self.apps[app as usize].promised;
+        *promised = Some(promised.map_or(found.loss.newest, |before| before.min(found.loss.newest)));
+        self.ask(
+            node,
+            Waiting::Recovered { app, fork, tries },
+            None,
+            Command::Recover(Box::new(papers)),
+            ANSWERED_WITHIN,
+        );
     }
 
     fn papers(&self, app: u32, found: &Findings, fork: bool) -> Option<RecoveryPapers> {
@@ -71,26 +79,24 @@ impl<D: Daemon> World<D> {
         Some(RecoveryPapers { statement: Endorsed::draft(&recovery).with(&keys), tenant, operators: Vec::new() })
     }
 
-    /// A recovery was carried out, or not.
-    pub(super) fn recovered(
-        &mut self,
-        (app, fork, tries): (u32, bool, u32),
-        newest_ms: u64,
-        result: Result<Reply, Refusal>,
-    ) {
+    /// A line has begun, whether its tenant still waits for the answer or not.
+    pub(super) fn line_began(&mut self, cell: CellId, line: u64) {
+        let Some((app, this)) = (0..).zip(&mut self.apps).find(|(_, app)| app.cell == Some(cell)) else { return };
+        this.line = this.line.max(line);
+        let Some(newest) = this.promised.take() else { return };
+        self.tally.count("apps_recovered");
+        let kept_until = newest.0.saturating_sub(EPOCH_MS).saturating_mul(MILLI).saturating_sub(STAMPS_DIFFER_MAX);
+        let (floor, excused) = self.checks.exactly_once[app as usize].recovered(kept_until);
+        for _ in 0..excused {
+            self.tally.count("acknowledged_writes_that_may_be_lost");
+        }
+        self.lower_floors(app, floor);
+    }
+
+    /// A tenant hears that his recovery was carried out, or not.
+    pub(super) fn recovered(&mut self, (app, fork, tries): (u32, bool, u32), result: Result<Reply, Refusal>) {
         match result {
-            Ok(Reply::Recovered { line }) => {
-                let this = &mut self.apps[app as usize];
-                this.line = this.line.max(line);
-                self.tally.count("apps_recovered");
-                let kept_until = newest_ms.saturating_sub(EPOCH_MS).saturating_mul(MILLI);
-                let kept_until = kept_until.saturating_sub(STAMPS_DIFFER_MAX);
-                let (floor, excused) = self.checks.exactly_once[app as usize].recovered(kept_until);
-                for _ in 0..excused {
-                    self.tally.count("acknowledged_writes_that_may_be_lost");
-                }
-                self.lower_floors(app, floor);
-            }
+            Ok(Reply::Recovered { .. }) => {}
             Ok(other) => self.violated(Property::ExactlyOnce, None, format!("a recovery was answered by {other:?}")),
             Err(refusal) => {
                 self.tally.count("recoveries_refused");

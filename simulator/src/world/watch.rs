@@ -128,7 +128,7 @@ pub(super) enum Waiting {
     Told,
     Word { death: u32 },
     Left { app: u32, fork: bool, tries: u32 },
-    Recovered { app: u32, fork: bool, tries: u32, newest_ms: u64 },
+    Recovered { app: u32, fork: bool, tries: u32 },
 }
 
 /// What is counted and measured on the way.
@@ -414,9 +414,7 @@ impl<D: Daemon> World<D> {
             Waiting::Same { app } => self.compared(app, node, result),
             Waiting::Reckoned { asked_at } => self.reckoned(node, asked_at, result),
             Waiting::Left { app, fork, tries } => self.surveyed(node, (app, fork, tries), result),
-            Waiting::Recovered { app, fork, tries, newest_ms } => {
-                self.recovered((app, fork, tries), newest_ms, result);
-            }
+            Waiting::Recovered { app, fork, tries } => self.recovered((app, fork, tries), result),
         }
     }
 
