@@ -25,9 +25,6 @@ use crate::{
 /// crashes within one such time would bring it past the 60 s that readers tolerate.
 const FLOOR_AHEAD_MS: u64 = 2_000;
 
-/// Versions are further ahead of the clock only where that was set back, or after many restarts.
-const SELDOM_AHEAD: Duration = Duration::from_secs(10);
-
 /// Versions that are ahead of the clock by more were signed while it was wrong: nobody whose clock is right took them, even had it been as
 /// far ahead as others tolerate.
 const WRONG_AHEAD: Duration = Duration::from_mins(2);
@@ -88,11 +85,6 @@ impl Own {
         let stored: Counters = stored.and_then(|bytes| codec::decode("own counters", bytes).ok()).unwrap_or_default();
         let incarnation = stored.incarnation.saturating_add(1);
         Self { stored, incarnation, version: stored.floor, ..Self::default() }
-    }
-
-    /// Whether what it signs looks much younger than it is.
-    pub(super) fn signs_ahead(&self, now: Now) -> bool {
-        self.version > (now.wall + SELDOM_AHEAD).0
     }
 
     fn next_due(&self) -> Option<Instant> {

@@ -44,15 +44,10 @@ impl Membership {
         }
         if let Some(chosen) = self.rng.index(neighbours.len()).map(|chosen| neighbours[chosen]) {
             self.compared_abroad = !self.shares(Tier::Home, chosen);
-            self.compare(chosen, self.settled(now));
+            self.compare(chosen, Settled::at(now.wall));
         }
         let wait = self.at_leisure(now, self.config.repair);
         self.wake(Timer::Repair, now.instant + wait, "compare with a neighbour");
-    }
-
-    /// After clocks were set back versions stay ahead of them, and would look young for as long: then nothing is left to the broadcast.
-    fn settled(&self, now: Now) -> Settled {
-        if self.own.signs_ahead(now) { Settled::with_young(now.wall) } else { Settled::at(now.wall) }
     }
 
     /// Whom this node counts as down and hears all the same: he does not know that he is accused, or what he answered was lost.
@@ -61,7 +56,7 @@ impl Membership {
         let accused: Vec<NodeId> = self.tally.counted_down().filter(|node| self.hears(*node)).collect();
         let Some(node) = self.rng.index(accused.len()).map(|chosen| accused[chosen]) else { return };
         if self.shares(Tier::Home, node) {
-            return self.compare(node, self.settled(now));
+            return self.compare(node, Settled::at(now.wall));
         }
         let verdicts = self.tally.votes_about(node).map(|it| Parcel(self.with_certificate(it))).collect();
         self.send_found(node, verdicts);

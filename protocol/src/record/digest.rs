@@ -10,7 +10,10 @@ use super::{
     Kind, Known, Order, RecordSet, Shared, Subject,
     set::{Key, Tier},
 };
-use crate::{prefetch::prefetch, time::Timestamp};
+use crate::{
+    prefetch::prefetch,
+    time::{Timestamp, millis},
+};
 
 /// Buckets of a tier, by the first bits of the subject. More: longer digests of equal sets; fewer: longer lists of
 /// unequal ones.
@@ -18,6 +21,10 @@ pub const BUCKETS: u8 = 64;
 
 /// Younger records (by the version, which is at least their signer's wall clock) are left to the broadcast.
 const YOUNG: Duration = Duration::from_secs(3);
+
+/// Versions are further ahead of the clock only where that was set back, or after many restarts. They say nothing of a record's age then,
+/// and it is not left to a broadcast that may be long over.
+const SELDOM_AHEAD: Duration = Duration::from_secs(10);
 
 /// Records that expire sooner are left to die.
 const DYING: Duration = Duration::from_secs(10);
@@ -81,7 +88,7 @@ pub struct Header {
 /// What both sides of a comparison look at, by the asking side's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Settled {
-    /// Later versions are left to the broadcast.
+    /// Later versions are left to the broadcast, unless they are far ahead.
     #[n(0)]
     newest: u64,
     /// What expires by then is left to die.
@@ -113,14 +120,18 @@ impl Settled {
         Self { newest: (wall - YOUNG).0, dying: wall + DYING }
     }
 
-    /// Leaves out only what is dying: for two nodes that have just met, whom no broadcast reached before, or whose versions say nothing of age.
+    /// Leaves out only what is dying: for two nodes that have just met, whom no broadcast reached before.
     #[must_use]
     pub fn with_young(wall: Timestamp) -> Self {
         Self { newest: u64::MAX, dying: wall + DYING }
     }
 
+    fn is_young(self, version: u64) -> bool {
+        version > self.newest && version - self.newest <= millis(YOUNG + SELDOM_AHEAD)
+    }
+
     fn includes(self, known: &Known) -> bool {
-        known.body.order.version <= self.newest && self.dying < known.body.expires
+        !self.is_young(known.body.order.version) && self.dying < known.body.expires
     }
 }
 
@@ -219,11 +230,15 @@ impl RecordSet {
         let Some((mut sums, dying)) = kept.zip(self.expiry.until(settled.dying)) else {
             return self.summed(tier, settled);
         };
-        for young in self.totals.later_than(settled.newest).filter(|change| change.tier == tier) {
+        for young in self
+            .totals
+            .later_than(settled.newest)
+            .filter(|change| change.tier == tier && settled.is_young(change.version))
+        {
             count(&mut sums, young.bucket, young.term.wrapping_neg());
         }
         let dying = dying.filter(|key| key.tier == tier).flat_map(|key| self.range(key..=key));
-        for (key, known) in dying.filter(|(_, known)| known.body.order.version <= settled.newest) {
+        for (key, known) in dying.filter(|(_, known)| !settled.is_young(known.body.order.version)) {
             count(&mut sums, bucket(&key.subject), term(known).wrapping_neg());
         }
         sums

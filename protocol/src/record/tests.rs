@@ -345,6 +345,9 @@ fn digests_leave_out_what_is_under_way_and_what_is_dying() {
     assert_ne!(set.digest(Tier::Home, Settled::at(WALL + Duration::from_secs(3))), empty);
     assert_eq!(set.digest(Tier::Home, Settled::at(WALL + Duration::from_secs(111))), empty);
     assert_ne!(set.digest(Tier::Home, Settled::with_young(WALL)), empty);
+    // Whoever's clock was set back since.
+    assert_eq!(set.digest(Tier::Home, Settled::at(WALL - Duration::from_secs(10))), empty);
+    assert_ne!(set.digest(Tier::Home, Settled::at(WALL - Duration::from_secs(11))), empty);
 }
 
 #[test]
