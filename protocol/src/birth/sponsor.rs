@@ -267,7 +267,7 @@ impl Sponsor {
                 continue;
             }
             let gates = self.gates.get(&jurisdiction).map_or(&[][..], |gates| gates.as_slice());
-            for (to, addresses) in gates.iter().take(2) {
+            for (to, addresses) in gates.iter().filter(|(gate, _)| project.may_wait_for(*gate)).take(2) {
                 let context = Context { request: RequestId(id), ..project.context }.to_wire(now);
                 let message = Message::Candidates { context, ask: ask.clone() };
                 asks.push(Output::Send { to: *to, addresses: addresses.clone(), message });

@@ -251,6 +251,8 @@ pub struct Brief {
     pub came_for: Option<ReplicaId>,
     /// Nodes that were tried lately: asked only if nobody else fits.
     pub tried: BTreeSet<NodeId>,
+    /// Nodes of the cell whose links it has lost. They may be gates too, and an urgent search does not wait for them.
+    pub unlinked: BTreeSet<NodeId>,
 }
 
 /// [`Role`] with an order.

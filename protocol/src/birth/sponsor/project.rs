@@ -242,6 +242,11 @@ impl Project {
         matches!(self.goal, Goal::Seek { .. }) && self.law().is_none()
     }
 
+    /// Whether a gate is worth asking: the one of a small jurisdiction may be the very node that is to be replaced.
+    pub(super) fn may_wait_for(&self, gate: NodeId) -> bool {
+        !(self.is_urgent() && matches!(&self.goal, Goal::Seek { brief, .. } if brief.unlinked.contains(&gate)))
+    }
+
     /// The least that a candidate must have free.
     pub(super) fn need(&self) -> Resources {
         match &self.goal {

@@ -302,6 +302,15 @@ fn who_was_tried_in_vain_is_asked_again_only_if_nobody_else_fits() {
     assert_eq!(search.asks(3, Brief { tried: [cheap, dear].into(), ..Brief::default() }), [dear]);
 }
 
+/// An app whose instance had stood on the only node of a country was without one for `GATHER_MAX` longer.
+#[test]
+fn a_repair_does_not_wait_for_a_gate_that_its_cell_has_lost() {
+    let mut search = Search::new();
+    let gate = search.cell.members[2].node;
+    search.give(Input::Gates(vec![(law("DE"), vec![(gate, Vec::new())].into())]));
+    assert_eq!(search.asks(3, Brief { unlinked: [gate].into(), ..Brief::default() }), [search.dear.id()]);
+}
+
 #[test]
 fn the_voter_that_a_lost_learner_came_for_stands_in_nobodys_way() {
     let mut search = Search::new();

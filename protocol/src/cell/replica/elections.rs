@@ -6,11 +6,14 @@
 //! earlier one to win before the next begins (two round trips: pre-vote and vote), and the first lies behind the moment
 //! at which all followers of a silent leader have stopped refusing votes (one round trip of skew).
 //!
-//! The round trip that a cell has agreed on is a guess from its birth. Voters may stand farther apart, or have slow disks. So each election
-//! that comes to nothing doubles the wait for the next, and who wins gives his majority time by how long that took (ADR 0051).
+//! The round trip that a cell has agreed on is a guess from its birth. Voters may stand farther apart, or have slow disks. So of two
+//! that campaign at once the later slot defers to the earlier; each election that comes to nothing doubles the wait for the next, and who wins gives his majority time by how long that took (ADR 0051).
 use std::time::Duration;
 
-use raft::{Raft, StateRole};
+use raft::{
+    Raft, StateRole,
+    eraftpb::{Message, MessageType},
+};
 
 use super::log::Log;
 use crate::{cell::CellConfig, id::CellId, random};
@@ -85,6 +88,8 @@ pub(super) struct Elections {
     slot: usize,
     /// Attempts left that do not wait for a silent leader: its link is down, or the cell was just founded.
     hurry: u32,
+    /// It has given up a campaign for another's in this term, and has heard no leader since.
+    deferred: bool,
     /// Silent ticks before it campaigns, as raft was told last.
     timeout: usize,
     /// Ticks for which it has waited for votes in this term.
@@ -101,6 +106,7 @@ impl Elections {
             drawn_for: (0, Vec::new()),
             slot: VOTERS_MAX,
             hurry: 0,
+            deferred: false,
             timeout: 0,
             canvassed: 0,
             spared: 0,
@@ -110,7 +116,7 @@ impl Elections {
     /// Replaces raft's draw. Call after every step, tick and change of members.
     pub(super) fn settle(&mut self, raft: &mut Raft<Log>) {
         if self.drawn_for.0 != raft.term {
-            (self.canvassed, self.spared) = (0, 0);
+            (self.canvassed, self.spared, self.deferred) = (0, 0, false);
         }
         if self.drawn_for.0 != raft.term || self.drawn_for.1.is_empty() {
             self.draw(raft);
@@ -118,7 +124,20 @@ impl Elections {
         self.timeout = self.timing.timeout(self.slot) * stretch(raft);
         raft.set_randomized_election_timeout(self.timeout);
         if raft.leader_id != raft::INVALID_ID && raft.election_elapsed == 0 {
-            self.hurry = 0;
+            (self.hurry, self.deferred) = (0, false);
+        }
+    }
+
+    /// Call before raft takes a message. Two voters that ask each other at once whether they would be elected both hear yes, and split the
+    /// vote: so the later slot gives up. Once only, for the other may hear no answers.
+    pub(super) fn defer(&mut self, raft: &mut Raft<Log>, message: &Message) {
+        let is_rival = raft.state == StateRole::PreCandidate
+            && message.get_msg_type() == MessageType::MsgRequestPreVote
+            && message.term > raft.term
+            && raft.raft_log.is_up_to_date(message.index, message.log_term);
+        if is_rival && !self.deferred && slot(self.cell, raft.term, &self.drawn_for.1, message.from) < self.slot {
+            (self.hurry, self.deferred) = (0, true);
+            raft.become_follower(raft.term, raft::INVALID_ID);
         }
     }
 

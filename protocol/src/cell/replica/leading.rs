@@ -308,6 +308,7 @@ impl Replica {
             instance_prices: state.instance_prices().filter(|(number, _)| Some(*number) != relieved).collect(),
             came_for: state.joining().filter(|(learner, _)| Some(*learner) == need.replaces).and_then(|(_, vote)| vote),
             tried: lately.map(|((_, node), _)| *node).chain(replaced).collect(),
+            unlinked: self.leading.unlinked.clone(),
         }
     }
 

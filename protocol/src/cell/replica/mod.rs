@@ -422,6 +422,7 @@ impl Replica {
         if planted::has(Planted::DoubleVote) && message.get_msg_type() == raft::eraftpb::MessageType::MsgRequestVote {
             (self.raw.raft.vote, self.raw.raft.leader_id) = (raft::INVALID_ID, raft::INVALID_ID);
         }
+        self.elections.defer(&mut self.raw.raft, &message);
         let raft = &self.raw.raft;
         let led = farewell::is_told(&message).then_some((raft.term, raft.leader_id));
         // An answer from a peer that left meanwhile is refused by raft: nothing is lost.

@@ -65,6 +65,26 @@ fn voters_that_lose_the_link_to_their_leader_do_not_wait_for_its_silence() {
     assert!(took < Duration::from_millis(450), "{took:?}");
 }
 
+/// Their slots are closer than they are: each said yes to the other, and then voted for itself.
+#[test]
+fn two_voters_an_ocean_apart_that_lose_their_leader_do_not_split_the_vote() {
+    for seed in 0..20 {
+        let mut world = World::new(seed, 3, 0, Knobs { delay_us: (230_000, 260_000), ..Knobs::default() });
+        world.run(Duration::from_millis(10_000 + 37 * seed));
+        let leader = world.leading();
+        let (node, term) = (world.sites[leader].host.node(), world.replica(leader).raw.raft.term);
+        world.kill(leader);
+        // Either notices first, by more or less.
+        for next in if seed % 2 == 0 { [1, 2] } else { [2, 1] } {
+            world.input((leader + next) % 3, Input::Link { node, up: false });
+            world.run(Duration::from_millis(20 * seed));
+        }
+        world.run_until(Duration::from_secs(10), |world| world.leader().is_some()).unwrap();
+        assert_eq!(world.replica(world.leading()).raw.raft.term, term + 1, "seed {seed}");
+        world.assert_sound();
+    }
+}
+
 #[test]
 fn one_voter_that_loses_the_link_does_not_disturb_a_live_leader() {
     let mut world = led(3);
