@@ -14,9 +14,17 @@ pub(crate) fn key_of(prefix: &[u8], cell: CellId) -> Blob {
 
 /// All that a disk holds under a prefix; what cannot be read is left out.
 pub(crate) fn by_cell<T: for<'b> Decode<'b, ()>>(keyed: &BTreeMap<Blob, Blob>, prefix: &[u8]) -> BTreeMap<CellId, T> {
+    by_id(keyed, prefix, CellId)
+}
+
+/// The same for what is kept under other ids.
+pub(crate) fn by_id<Id: Ord, T: for<'b> Decode<'b, ()>>(
+    keyed: &BTreeMap<Blob, Blob>,
+    prefix: &[u8],
+    id: fn([u8; 32]) -> Id,
+) -> BTreeMap<Id, T> {
     let kept = keyed.range(Blob::from(prefix)..).map_while(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
-    let read = |(cell, value): (&[u8], &Blob)| {
-        Some((CellId(cell.try_into().ok()?), codec::decode("what was kept of a cell", value).ok()?))
-    };
+    let read =
+        |(of, value): (&[u8], &Blob)| Some((id(of.try_into().ok()?), codec::decode("what was kept", value).ok()?));
     kept.filter_map(read).collect()
 }

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   heard    this node ──→ the node itself
-//!   missed   this node ──→ its observers abroad, and a few linked nodes of each other jurisdiction
+//!   missed   this node ──→ its observers (`rosters`), and a few linked nodes of each other jurisdiction
 //! ```
 //!
 //! Observers take longer for a verdict than this node for noticing the same silence, so it mostly asks in time to hear the first. The
@@ -12,12 +12,13 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     Membership, Timer,
+    io::Address,
     observe::ASKED_EVERY,
-    tally::RESERVES,
     wants::Reason,
-    wire::{Contact, Message, SUBJECTS_MAX},
+    wire::{Message, SUBJECTS_MAX},
 };
 use crate::{
+    codec::Common,
     flat::FlatSet,
     id::NodeId,
     machine::Deadline,
@@ -31,23 +32,10 @@ const ASKED_ABROAD: usize = 3;
 /// Changes within this are said together: the members of one cell, say.
 const TOGETHER: Duration = Duration::from_millis(20);
 
-/// Who watches a node, as it says itself.
-#[derive(Debug)]
-pub(super) struct Roster {
-    pub(super) inner: Vec<NodeId>,
-    pub(super) outer: Vec<NodeId>,
-    /// Who were last among `inner`, and are no more. They count as [`RESERVES`] do at home: a node that is about to be cut off hears fewer and
-    /// fewer, and the last that it names may be too few for a quorum.
-    pub(super) reserves: Vec<NodeId>,
-    /// Of these, who is worth a link. Nobody at home is asked about others, and of a node at home the tree brings all that is said.
-    abroad: Vec<Contact>,
-}
-
 /// See the module. Each map is bounded by [`SUBJECTS_MAX`] or by the links.
 #[derive(Debug, Default)]
 pub(super) struct Followed {
     subjects: FlatSet<Subject>,
-    pub(super) rosters: BTreeMap<NodeId, Roster>,
     /// Who was missed when peers were last asked.
     missed: FlatSet<NodeId>,
     /// What each linked peer was last asked for, if for anything.
@@ -66,13 +54,13 @@ impl Membership {
             }
             return;
         }
-        self.followed.rosters.remove(&NodeId(subject.0));
+        let node = NodeId(subject.0);
+        self.forget_roster(now, node);
         // At once: what comes from now on is dropped, and only who knows that says it again when he is asked again.
         if self.followed.subjects.remove(&subject) {
             self.say_subscriptions(now);
         }
         // No word of it comes any more, so none may stand: not now, and not when it is asked about again.
-        let node = NodeId(subject.0);
         let of_others = self.tally.votes_about(node).filter(|vote| vote.signer().0 != self.me.0);
         for record in self.set.take_asked(Kind::VERDICT, of_others.map(|vote| vote.body.subject)) {
             self.ended(now, record);
@@ -85,28 +73,20 @@ impl Membership {
         self.followed.subjects.contains(&Self::subjects_of(record))
     }
 
-    pub(super) fn on_observers(&mut self, now: Now, from: NodeId, inner: Vec<Contact>, outer: Vec<Contact>) {
-        if !self.followed.subjects.contains(&Subject(from.0)) {
-            return;
-        }
-        let nodes = |contacts: &[Contact]| contacts.iter().map(|it| it.node).collect();
-        let before = self.followed.rosters.get(&from).into_iter().flat_map(|it| it.inner.iter().chain(&it.reserves));
-        let reserves = before.copied().filter(|node| inner.iter().all(|it| it.node != *node)).take(RESERVES).collect();
-        let mut roster = Roster { inner: nodes(&inner), outer: nodes(&outer), reserves, abroad: Vec::new() };
-        if self.links.get(&from).is_some_and(|link| link.jurisdiction != self.home) {
-            roster.abroad = inner.into_iter().chain(outer).filter(|it| it.jurisdiction != self.home).collect();
-        }
-        self.followed.rosters.insert(from, roster);
-        if self.followed.missed.contains(&from) {
+    pub(super) fn follows(&self, node: NodeId) -> bool {
+        self.followed.subjects.contains(&Subject(node.0))
+    }
+
+    /// Others may know about a node than before.
+    pub(super) fn ask_anew_about(&mut self, now: Now, node: NodeId) {
+        if self.followed.missed.contains(&node) {
             self.ask_soon(now);
         }
-        self.count(now, from);
     }
 
     /// A node fell silent or is heard again, or is counted otherwise than before.
     pub(super) fn mind_followed(&mut self, now: Now, node: NodeId) {
-        let is_followed = self.followed.subjects.contains(&Subject(node.0));
-        if is_followed && self.is_missed(node) != self.followed.missed.contains(&node) {
+        if self.follows(node) && self.is_missed(node) != self.followed.missed.contains(&node) {
             self.ask_soon(now);
         }
     }
@@ -115,8 +95,8 @@ impl Membership {
     pub(super) fn follow_link(&mut self, now: Now, peer: NodeId) {
         let was_asked = self.followed.asked.remove(&peer).is_some();
         let is_abroad = self.links.get(&peer).is_some_and(|link| link.jurisdiction != self.home);
-        let may_know = is_abroad && !self.followed.missed.is_empty();
-        if was_asked || may_know || self.followed.subjects.contains(&Subject(peer.0)) {
+        let may_know = !self.followed.missed.is_empty() && (is_abroad || self.wants.has(peer, Reason::Subscribed));
+        if was_asked || may_know || self.follows(peer) {
             self.ask_soon(now);
         }
     }
@@ -161,7 +141,7 @@ impl Membership {
             let node = NodeId(subject.0);
             let mut peers = vec![node];
             if self.followed.missed.contains(&node) {
-                peers.extend(self.observers_abroad(node).map(|it| it.node).chain(envoys.iter().copied()));
+                peers.extend(self.witnesses(node).map(|(witness, _)| *witness).chain(envoys.iter().copied()));
             }
             for peer in peers.into_iter().filter(|peer| self.links.contains_key(peer)) {
                 let subjects = asked.entry(peer).or_default();
@@ -183,14 +163,14 @@ impl Membership {
         nearest.map(|(_, _, node)| *node).collect()
     }
 
-    fn observers_abroad(&self, of: NodeId) -> impl Iterator<Item = &Contact> {
-        self.followed.rosters.get(&of).into_iter().flat_map(|roster| &roster.abroad).filter(|it| it.node != self.me)
+    fn witnesses(&self, of: NodeId) -> impl Iterator<Item = &(NodeId, Common<Vec<Address>>)> {
+        self.rosters.of(of).into_iter().flat_map(|roster| &roster.witnesses)
     }
 
     /// Wants links to those who watch whom this node misses, and to no others.
     fn want_observers(&mut self) {
-        let observers = self.followed.missed.iter().flat_map(|node| self.observers_abroad(*node));
-        let wanted: BTreeMap<_, _> = observers.map(|it| (it.node, it.addresses.clone())).collect();
+        let wanted: BTreeMap<_, _> =
+            self.followed.missed.iter().flat_map(|node| self.witnesses(*node)).cloned().collect();
         for node in self.wants.of(Reason::Subscribed) {
             if !wanted.contains_key(&node) {
                 self.unwant(node, Reason::Subscribed);

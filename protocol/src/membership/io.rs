@@ -209,7 +209,7 @@ pub enum Output {
         /// Their signed records.
         evidence: Vec<Signed<RecordBody>>,
     },
-    /// Keep under this key, or forget with `None`: own order counters, the peer cache, words about keys. Never waited for.
+    /// Keep under this key, or forget with `None`: own order counters, the peer cache, rosters, words about keys. Never waited for.
     Keep {
         /// Prefixed `membership/`, or `keys/`.
         key: Blob,

@@ -26,6 +26,7 @@ mod tally;
 mod gates;
 mod keys;
 mod follow;
+mod rosters;
 mod subscribe;
 mod wants;
 mod outsiders;
@@ -51,6 +52,7 @@ use self::{
     outer::Outer,
     overlay::Overlay,
     own::Own,
+    rosters::Rosters,
     subscribe::Subscriptions,
     tally::Tally,
     tree::{Beat, Tree, Way},
@@ -103,6 +105,7 @@ enum Timer {
     Watch,
     Redraw,
     Subscribe,
+    Rosters,
     Cache,
     Keys,
     Certificate,
@@ -161,6 +164,7 @@ pub struct Membership {
     detector: Option<Box<dyn Detector>>,
     gates: Gates,
     followed: Followed,
+    rosters: Rosters,
     subscriptions: Subscriptions,
     /// When the record expires for which a wake-up is set.
     expiring: Option<Timestamp>,
@@ -227,6 +231,7 @@ impl Membership {
             detector: None,
             gates: Gates::default(),
             followed: Followed::default(),
+            rosters: Rosters::default(),
             subscriptions: Subscriptions::default(),
             expiring: None,
             last_wall: now.wall,
@@ -238,6 +243,7 @@ impl Membership {
             heralded: None,
         };
         this.recall(overlay::cached(keyed.get(&Blob::from(overlay::CACHE))), now);
+        this.recall_rosters(now, keyed);
         this.wake(Timer::Renew, now.instant, "publish the presence");
         this.wake(Timer::Fill, now.instant, "look for neighbours");
         this.watch_certificate(now);
@@ -538,6 +544,7 @@ impl Membership {
             Timer::Watch => self.renew_watches(now),
             Timer::Redraw => self.redraw(now),
             Timer::Subscribe => self.say_subscriptions(now),
+            Timer::Rosters => self.keep_rosters(now),
             Timer::Cache => self.cache(now),
             Timer::Keys => self.uphold_words(now),
             Timer::Certificate => self.watch_certificate(now),

@@ -527,8 +527,8 @@ impl Membership {
             .watch
             .watched
             .iter()
-            .filter(|(node, it)| self.has_lost_its_probes(**node, it))
             .filter(|(_, it)| if it.said == Liveness::Alive { !cut_off } else { it.said_until <= soon })
+            .filter(|(node, it)| self.has_lost_its_probes(**node, it))
             .map(|(node, it)| (*node, it.jurisdiction))
             .collect();
         for (node, jurisdiction) in silent {

@@ -172,8 +172,11 @@ impl Membership {
         Contact { node, addresses: self.addresses_of(node), jurisdiction, seen: now.wall }
     }
 
-    /// Tells a subscriber of this node who watches it.
+    /// Tells a subscriber of this node who watches it. A compatriot draws them himself.
     fn name_observers(&mut self, now: Now, to: NodeId) {
+        if self.shares(Tier::Home, to) {
+            return;
+        }
         let inner = self.watch.lot.observers.iter().map(|node| self.contact_of(now, *node, self.home)).collect();
         let outer = self.met_outside().map(|(node, law)| self.contact_of(now, node, law)).collect();
         self.send(to, Message::Observers { inner, outer });

@@ -296,7 +296,7 @@ impl Membership {
             let outer = (self.wanted_outside(about, inner_count) == 0).then(BTreeSet::new);
             return Some(Panel { inner, inner_count, outer });
         }
-        let roster = self.followed.rosters.get(&about)?;
+        let roster = self.rosters.of(about)?;
         let inner = roster.inner.iter().chain(&roster.reserves).copied().collect();
         Some(Panel { inner, inner_count: roster.inner.len(), outer: Some(roster.outer.iter().copied().collect()) })
     }

@@ -60,6 +60,10 @@ impl Wants {
         last
     }
 
+    pub(super) fn has(&self, node: NodeId, reason: Reason) -> bool {
+        self.reasons.get(&node).is_some_and(|reasons| reasons & reason.bit() != 0)
+    }
+
     /// Whether a node is wanted to see whether it lives; `None`: it is not wanted at all.
     pub(super) fn observes(&self, node: NodeId) -> Option<bool> {
         self.reasons.get(&node).map(|reasons| reasons & Reason::Observe.bit() != 0)

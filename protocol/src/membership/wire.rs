@@ -184,7 +184,7 @@ pub enum Message {
     /// verdicts. Holds for five minutes.
     #[n(17)]
     Subscribe(#[n(0)] Vec<Subject>),
-    /// To a subscriber of the sender itself: who watches it.
+    /// To a subscriber abroad of the sender itself: who watches it.
     #[n(18)]
     Observers {
         /// In its jurisdiction.

@@ -65,6 +65,25 @@ fn a_dead_node_is_down_within_three_and_a_half_seconds_by_the_word_of_several_op
     assert!(world.hosts.values().all(|host| host.verdicts.iter().all(|(_, about, ..)| *about == victim)));
 }
 
+/// Observers give an answer time to cross it, and no more.
+#[test]
+fn an_ocean_between_all_nodes_delays_the_word_of_a_death_by_a_few_crossings() {
+    let took = |delay| {
+        let mut world = World::new(48);
+        (world.delay, world.bootstrap) = (delay, vec![node_keys(0).node()]);
+        let nodes: Vec<NodeId> = (0..6).map(|number| world.start(number, number, law("FR"))).collect();
+        world.run(secs(30));
+        let died = world.now;
+        world.kill(nodes[5], secs(1));
+        world.run(secs(20));
+        let known = |host: &Host| host.verdicts.iter().find(|it| it.1 == nodes[5]).expect("all hear of it").0;
+        world.hosts.values().map(known).max().unwrap().since(died)
+    };
+    let (near, far) = (took(ms(15)), took(ms(235)));
+    println!("all know of a death after {near:?} at 30 ms, after {far:?} at 470 ms");
+    assert!(far <= near + secs(2), "{far:?} against {near:?}");
+}
+
 /// Its neighbours dropped it and kept their links: it went on counting on them, and heard of news by repair only.
 #[test]
 fn who_was_called_down_in_error_has_neighbours_again_that_know_it() {
@@ -424,6 +443,57 @@ fn a_node_that_was_cut_off_is_watched_from_outside_again_at_once() {
     world.run(secs(8));
     let state = last_verdict(&world, subscriber, about);
     assert!(matches!(state, Some(Liveness::UnreachableFrom(_))), "{state:?}");
+}
+
+/// All who watched it were compatriots of the subscriber, and none of these was asked: its votes moved after five minutes.
+#[test]
+fn the_death_of_the_only_node_abroad_is_known_to_its_subscribers() {
+    let mut world = settled(47, 12, &["FR"], 12);
+    let about = world.start(12, 12, law("DE"));
+    world.run(secs(2));
+    world.give_gates(4);
+    let subscriber = *world.of(law("FR")).last().unwrap();
+    world.link(about, subscriber);
+    world.input(subscriber, Input::Subscribe { subject: Subject(about.0), wanted: true });
+    world.run(secs(10));
+    world.kill(about, secs(1));
+    world.run(secs(5));
+    assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::UnreachableFrom(law("FR"))));
+}
+
+fn rosters_on_disk(world: &World, of: NodeId) -> usize {
+    world.hosts[&of].keyed.keys().filter(|key| key.starts_with(b"membership/roster/")).count()
+}
+
+/// As [`subscribed`], after both have died and the subscriber has started again from its disk.
+fn outlived() -> (World, NodeId, NodeId) {
+    let (mut world, about, subscriber) = subscribed();
+    world.run(secs(25));
+    let disk = world.kill(subscriber, secs(1)).keyed;
+    world.kill(about, secs(1));
+    world.run(secs(10));
+    world.start_with(identity(9, 1, law("DE")), disk, 9);
+    assert_eq!(rosters_on_disk(&world, subscriber), 1);
+    (world, about, subscriber)
+}
+
+/// It knew of no observer, and counted nobody's verdict.
+#[test]
+fn a_subscriber_that_starts_after_a_death_abroad_learns_of_it() {
+    let (mut world, about, subscriber) = outlived();
+    world.input(subscriber, Input::Subscribe { subject: Subject(about.0), wanted: true });
+    world.run(secs(7));
+    assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Down));
+    world.input(subscriber, Input::Subscribe { subject: Subject(about.0), wanted: false });
+    world.run(secs(7));
+    assert_eq!(rosters_on_disk(&world, subscriber), 0);
+}
+
+#[test]
+fn who_watches_a_node_that_is_not_followed_after_a_start_is_forgotten() {
+    let (mut world, _, subscriber) = outlived();
+    world.run(secs(7));
+    assert_eq!(rosters_on_disk(&world, subscriber), 0);
 }
 
 /// It had named one observer, which is no quorum, and its cell waited five minutes (`two-moves.toml`, seed 1075).
