@@ -490,7 +490,11 @@ impl<D: Daemon> World<D> {
         if current.writes || !self.scenario.check.cut_contract || !is_away {
             return;
         }
-        let (contract, link, at) = (self.apps[app as usize].contract(), self.link_home(app, node), self.at);
+        let (contract, at) = (self.apps[app as usize].contract(), self.at);
+        let link = match self.link_home(app, node) {
+            Link::Whole if !self.is_led_well(app) => Link::Changing,
+            link => link,
+        };
         let cut_for = Duration::from_nanos(self.cut_began.map_or(0, |began| at - began));
         let found = match result {
             Ok(Reply::GuestRead { answered, age: Some(age), stale }) => {
@@ -511,6 +515,13 @@ impl<D: Daemon> World<D> {
         };
         let name = self.apps[app as usize].name.clone();
         self.note(Property::CutContract, Some(node), found.map_err(|what| format!("app {name}: {what}")));
+    }
+
+    /// Whether an app has had one leader for a while, who is well. Only he tells a copy how old it is.
+    fn is_led_well(&self, app: u32) -> bool {
+        let Some(led) = self.apps[app as usize].cell.and_then(|cell| self.turns.of(cell)) else { return false };
+        led.since + WELL_AFTER <= self.at
+            && self.numbers.get(&led.leader).is_some_and(|it| self.is_well(*it, WELL_AFTER))
     }
 
     /// Whether a node and a majority of an app's voters, with their disks, have been well for a while, which nobody is beside any cut or loss; or whether it

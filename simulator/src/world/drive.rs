@@ -347,9 +347,7 @@ impl<D: Daemon> World<D> {
         self.observe_notice(node, notice);
         self.noticed_of(node, notice);
         self.learnt(node, notice);
-        if let Notice::Recovered { cell, line, .. } = notice {
-            self.line_began(*cell, *line);
-        }
+        self.noticed_of_lines(node, notice);
         if let Notice::Applied { cell, line, index, digest } = notice {
             let mut digest = *digest;
             let corrupt = self.hosts[node as usize].corrupt && self.stood.is_some();

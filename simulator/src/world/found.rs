@@ -68,6 +68,8 @@ pub(super) struct App {
     pub(super) line: u64,
     /// What was acknowledged until then outlives the recovery that its tenant has asked for, as his surveys said.
     pub(super) promised: Option<Timestamp>,
+    /// Which nodes have given up their replicas of which lines.
+    pub(super) fenced: BTreeSet<(u32, u64)>,
     /// What each node with a replica said last, and when.
     pub(super) described: BTreeMap<u32, (u64, Arc<Description>)>,
     /// When it first acknowledged a write: before, it may have had no leader yet, and nobody knows of it.
@@ -136,6 +138,7 @@ impl<D: Daemon> World<D> {
             line: 0,
             described: BTreeMap::new(),
             promised: None,
+            fenced: BTreeSet::new(),
             serves_since: None,
             acknowledged_at: 0,
             silent_max: 0,

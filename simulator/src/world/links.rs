@@ -96,6 +96,9 @@ impl<D: Daemon> World<D> {
 
     /// By how much faults hold up its frames: its own, or those of a relay of its.
     pub(super) fn lateness(&self, node: u32) -> u64 {
+        if !self.network.place(node).at_home {
+            return self.network.lateness(node);
+        }
         let relays = self.reserved.iter().filter(|(_, nodes)| nodes.contains(&node)).map(|(relay, _)| *relay);
         relays.map(|relay| self.network.lateness(relay)).fold(self.network.lateness(node), u64::max)
     }

@@ -24,9 +24,18 @@ use crate::{
 /// Leaders and replicas that were seen so far.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
-    /// The term of the newest leader of each cell, and who that is.
-    led: BTreeMap<CellId, (u64, NodeId)>,
+    /// The newest leader of each cell.
+    led: BTreeMap<CellId, Led>,
     replicas: BTreeSet<(CellId, ReplicaId)>,
+}
+
+/// Who leads a cell.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Led {
+    term: u64,
+    pub(super) leader: NodeId,
+    /// When somebody first noticed.
+    pub(super) since: u64,
 }
 
 impl Turns {
@@ -37,7 +46,11 @@ impl Turns {
 
     /// Of each cell that ever had one.
     pub(super) fn leaders(&self) -> impl Iterator<Item = NodeId> {
-        self.led.values().map(|(_, leader)| *leader)
+        self.led.values().map(|led| led.leader)
+    }
+
+    pub(super) fn of(&self, cell: CellId) -> Option<Led> {
+        self.led.get(&cell).copied()
     }
 }
 
@@ -128,10 +141,11 @@ impl<D: Daemon> World<D> {
         let at = self.at;
         match notice {
             Notice::Leader { cell, leader: Some(leader), term } => {
-                let newest = self.turns.led.entry(*cell).or_insert((*term, *leader));
-                let changed = newest.0 < *term;
+                let led = Led { term: *term, leader: *leader, since: at };
+                let newest = self.turns.led.entry(*cell).or_insert(led);
+                let changed = newest.term < *term;
                 if changed {
-                    *newest = (*term, *leader);
+                    *newest = led;
                 }
                 if changed && self.stood.is_some() {
                     self.tally.count("leaders_changed");

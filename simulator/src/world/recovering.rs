@@ -8,6 +8,7 @@ use bocage_protocol::{
     command::{Command, Reply},
     id::CellId,
     identity::{Endorsed, Lineage},
+    notice::Notice,
     refusal::Refusal,
     survey::Findings,
 };
@@ -79,8 +80,21 @@ impl<D: Daemon> World<D> {
         Some(RecoveryPapers { statement: Endorsed::draft(&recovery).with(&keys), tenant, operators: Vec::new() })
     }
 
+    /// A line may have begun or ended on a node.
+    pub(super) fn noticed_of_lines(&mut self, node: u32, notice: &Notice) {
+        match notice {
+            Notice::Recovered { cell, line, .. } => self.line_began(*cell, *line),
+            Notice::Fenced { cell, line, .. } => {
+                if let Some(app) = self.by_cell.get(cell) {
+                    self.apps[*app as usize].fenced.insert((node, *line));
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// A line has begun, whether its tenant still waits for the answer or not.
-    pub(super) fn line_began(&mut self, cell: CellId, line: u64) {
+    fn line_began(&mut self, cell: CellId, line: u64) {
         let Some((app, this)) = (0..).zip(&mut self.apps).find(|(_, app)| app.cell == Some(cell)) else { return };
         this.line = this.line.max(line);
         let Some(newest) = this.promised.take() else { return };
@@ -113,7 +127,8 @@ impl<D: Daemon> World<D> {
         }
     }
 
-    /// Once all has healed, nobody goes on with a line that has ended.
+    /// Once all has healed, nobody goes on with a line that has ended. Where the next is lost too there may be nobody to ask: then it is
+    /// enough that a node has given up its replica, or follows nobody.
     pub(super) fn check_lines(&mut self) {
         let Some(healed) = self.healed else { return };
         let late = healed + KNOWN_WITHIN;
@@ -122,6 +137,10 @@ impl<D: Daemon> World<D> {
             let said =
                 app.described.iter().filter(|(_, (at, _))| *at >= late.max(self.at.saturating_sub(2 * DESCRIBE_EVERY)));
             for (node, (_, description)) in said.filter(|(_, (_, description))| description.line < app.line) {
+                let has_stopped = description.leader.is_none() || app.fenced.contains(&(*node, description.line));
+                if has_stopped && self.checks.convergence.is_excused(&app.name) {
+                    continue;
+                }
                 behind
                     .push((*node, format!("{} is on line {}, and it is on {}", app.name, app.line, description.line)));
             }

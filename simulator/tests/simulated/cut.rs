@@ -181,3 +181,21 @@ fn a_copy_that_lost_its_disk_rejoins_and_is_read_again() {
     assert_eq!(with.violations, [], "{}", with.to_text());
     assert!(2 * count(&with, "reads_from_copies") > count(&without, "reads_from_copies"), "{}", with.to_text());
 }
+
+/// For the copy that is a cut. The checker held its age against it, for most voters were well (hunts, seed 2041).
+#[test]
+fn a_copy_that_its_leader_does_not_answer_is_read_with_its_age() {
+    let scenario = parsed(
+        r#"
+        name = "mute"
+        duration_s = 120
+        population = [{ jurisdiction = "FR", operators = 3 }, { jurisdiction = "DE" }]
+        app = [{ name = "guestbook", count = 3, home = ["FR"], away = ["DE"] }]
+        workload = { clients = 1, think_ms = 2_000, reads_per_mille = 800 }
+        liar = [{ what = "silence", who = { node = 0 }, from_s = 20, until_s = 115 }]
+        "#,
+    );
+    let report = run(&scenario, 4);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+    assert!(count(&report, "reads_stale_in_a_cut") > 0, "{}", report.to_text());
+}

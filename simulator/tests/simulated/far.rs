@@ -61,3 +61,47 @@ fn a_voter_far_away_that_lost_its_disk_rejoins_though_its_leader_changes_meanwhi
     let (wipe, power) = (fault(5, 2, "wipe", "who = { node = 2 }"), fault(14, 1, "power", "who = { nodes = [0, 1] }"));
     is_clean(&three(70, 2_000, &format!("{}{wipe}{power}", apart(470))), 1..=24);
 }
+
+/// Up to 13.6 s: the two who were left split the vote again and again, and the winner then waited for the dead one to name candidates.
+#[test]
+fn an_app_on_three_continents_is_soon_back_after_a_crash() {
+    let scenario = three(60, 500, &format!("{}{}", apart(470), fault(20, 30, "crash", "who = { any = 1 }")));
+    let silent_ms = (1..=40).map(|seed| clean(&scenario, seed).measures["silent_app_max_ms"]).fold(0.0, f64::max);
+    println!("an app took no write for {silent_ms} ms at most");
+    assert!(silent_ms < 8_000.0, "{silent_ms} ms");
+}
+
+/// Its observers were all compatriots of the other voters, who asked none of them: its votes stayed for five minutes.
+#[test]
+fn the_votes_of_the_only_node_abroad_move_when_it_dies() {
+    let scenario = parsed(
+        r#"
+        name = "alone-abroad"
+        duration_s = 90
+        population = [{ jurisdiction = "FR", operators = 12 }, { jurisdiction = "DE" }]
+        app = [{ name = "guestbook", count = 4, home = ["FR", "DE"] }]
+        workload = { clients = 1, think_ms = 2_000 }
+        fault = [{ at_s = 20, for_s = 600, what = "crash", who = { jurisdiction = "DE" } }]
+        "#,
+    );
+    assert_eq!(count(&clean(&scenario, 1), "replicas_repaired"), 4);
+}
+
+/// They had forgotten who watched it, and counted no verdict: its votes stayed for five minutes.
+#[test]
+fn voters_that_start_after_a_death_abroad_replace_the_dead() {
+    let scenario = parsed(
+        r#"
+        name = "dead-abroad"
+        duration_s = 90
+        population = [{ jurisdiction = "DE", operators = 4 }, { jurisdiction = "FR", operators = 3 }, { jurisdiction = "BE", operators = 3 }]
+        app = [{ name = "guestbook", count = 8 }]
+        workload = { clients = 1, think_ms = 2_000 }
+        fault = [
+            { at_s = 20, for_s = 600, what = "crash", who = { node = 0 } },
+            { at_s = 20, for_s = 10, what = "power", who = { nodes = [4, 9] } },
+        ]
+        "#,
+    );
+    assert_eq!(count(&clean(&scenario, 1), "replicas_repaired"), 2);
+}

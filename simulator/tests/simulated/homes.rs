@@ -82,23 +82,17 @@ fn an_edge_abroad_reaches_a_host_that_is_not_where_it_heard() {
     }
 }
 
-/// The relay passed on where they were before it relayed for them, and took no later word: in one seed of twenty they met after 40 s or minutes.
+/// With one relay, that passed on where they were before it relayed for them, and took no later word. With many, who was being dialled where
+/// he had been was dialled nowhere else. Either way they met after 40 s in one seed of twenty.
 #[test]
-fn nodes_behind_nats_whose_only_common_peer_stands_abroad_find_each_other_at_once() {
-    let scenario = homes(1, 1, "");
-    for seed in 1..=60 {
-        let report = run(&scenario, seed);
-        assert!(report.stood_s.is_some_and(|stood_s| stood_s < 15.0), "seed {seed}: {}", report.to_text());
-    }
-}
-
-/// Who was being dialled where he had been before he had a relay was dialled nowhere else, whatever was heard since: 39 s in one seed of twenty.
-#[test]
-fn nodes_behind_nats_among_many_abroad_find_each_other_at_once() {
-    let scenario = homes(8, 1, "");
-    for seed in 1..=40 {
-        let report = run(&scenario, seed);
-        assert!(report.stood_s.is_some_and(|stood_s| stood_s < 20.0), "seed {seed}: {}", report.to_text());
+fn nodes_behind_nats_whose_relays_stand_abroad_find_each_other_at_once() {
+    for (relays, seeds, within_s) in [(1, 60, 15.0), (8, 40, 20.0)] {
+        let scenario = homes(relays, 1, "");
+        for seed in 1..=seeds {
+            let report = run(&scenario, seed);
+            let in_time = report.stood_s.is_some_and(|stood_s| stood_s < within_s);
+            assert!(in_time, "{relays} relays, seed {seed}: {}", report.to_text());
+        }
     }
 }
 

@@ -87,6 +87,22 @@ fn an_honest_node_that_a_quorum_calls_down_is_found() {
     assert!(violates(&planted(Bug::FalseProof), Property::Blame));
 }
 
+/// Checkers allow for distance and relays, but not for everything.
+#[test]
+fn wrongs_are_found_behind_nats_and_beyond_an_ocean_too() {
+    let scenario = parsed(
+        r#"name = "far-relays"
+        duration_s = 60
+        population = [{ jurisdiction = "FR", operators = 3, at_home = true }, { jurisdiction = "BE", operators = 3 }]
+        app = [{ name = "guestbook", home = ["BE"] }]
+        network = { delay_ms = 235 }"#,
+    );
+    let planted = |bug| run_with::<Node>(&scenario, 1, &Options { bug, ..Options::default() }).0;
+    assert_eq!(planted(None).violations, []);
+    assert!(violates(&planted(Some(Bug::FalseQuorum)), Property::Eviction));
+    assert!(violates(&planted(Some(Bug::LostRoutes)), Property::Availability));
+}
+
 #[test]
 fn a_contradiction_that_nobody_names_is_found() {
     let options = Options { bug: Some(Bug::BlindEye), ..Options::default() };

@@ -142,3 +142,30 @@ fn an_app_is_counted_as_lost_whichever_of_its_voters_survives() {
         assert_eq!(report.remarks.get(obituary), Some(&1), "{:?}", report.remarks);
     }
 }
+
+/// The checker took the hosts of instances for members of the old line (`recover.toml`, seeds 501 and 525).
+#[test]
+fn where_the_new_line_is_lost_too_the_old_one_ends_all_the_same() {
+    let scenario = parsed(
+        r#"
+        name = "lost-twice"
+        duration_s = 80
+        settle_s = 60
+        population = [{ jurisdiction = "FR", operators = 5 }]
+        app = [{ name = "guestbook", count = 6, min = 3 }]
+        workload = { clients = 1, think_ms = 1_000 }
+        fault = [
+            { at_s = 10, for_s = 60, what = "power", who = { nodes = [0, 1] } },
+            { at_s = 25, what = "recover-apps" },
+            { at_s = 60, what = "leave", who = { nodes = [2, 3] } },
+            { at_s = 62, for_s = 8, what = "power", who = { node = 4 } },
+        ]
+        "#,
+    );
+    for seed in 2..=3 {
+        let report = run(&scenario, seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+        assert_eq!(count(&report, "notice_fenced"), 2 * count(&report, "apps_recovered"));
+        assert!(count(&report, "apps_recovered") > 0);
+    }
+}
