@@ -195,7 +195,8 @@ fn a_copy_that_its_leader_does_not_answer_is_read_with_its_age() {
         liar = [{ what = "silence", who = { node = 0 }, from_s = 20, until_s = 115 }]
         "#,
     );
-    let report = run(&scenario, 4);
+    // In this one the liar leads, and the copy is among those to whom he says nothing.
+    let report = run(&scenario, 5);
     assert_eq!(report.violations, [], "{}", report.to_text());
     assert!(count(&report, "reads_stale_in_a_cut") > 0, "{}", report.to_text());
 }

@@ -95,7 +95,8 @@ fn wrongs_are_found_behind_nats_and_beyond_an_ocean_too() {
         duration_s = 60
         population = [{ jurisdiction = "FR", operators = 3, at_home = true }, { jurisdiction = "BE", operators = 3 }]
         app = [{ name = "guestbook", home = ["BE"] }]
-        network = { delay_ms = 235 }"#,
+        network = { delay_ms = 235 }
+        check = { availability = true }"#,
     );
     let planted = |bug| run_with::<Node>(&scenario, 1, &Options { bug, ..Options::default() }).0;
     assert_eq!(planted(None).violations, []);
