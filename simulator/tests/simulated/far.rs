@@ -63,7 +63,7 @@ fn a_voter_far_away_that_lost_its_disk_rejoins_though_its_leader_changes_meanwhi
     is_clean(&three(70, 2_000, &format!("{}{wipe}{power}", apart(470))), 1..=24);
 }
 
-/// Up to 13.6 s: the two who were left split the vote again and again, and the winner then waited for the dead one to name candidates.
+/// Up to 14 s: the two who were left split the vote again and again, and the winner then waited for the dead one to name candidates.
 #[test]
 fn an_app_on_three_continents_is_soon_back_after_a_crash() {
     let scenario = three(60, 500, &format!("{}{}", apart(470), fault(20, 30, "crash", "who = { any = 1 }")));
