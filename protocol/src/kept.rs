@@ -1,4 +1,4 @@
-//! What a part keeps of each cell in the store's keyed state: one value, under the part's prefix and the cell's id.
+//! What a part keeps of each cell or node in the store's keyed state: one value, under the part's prefix and that id.
 use std::collections::BTreeMap;
 
 use minicbor::Decode;

@@ -77,7 +77,7 @@ fn an_ocean_between_all_nodes_delays_the_word_of_a_death_by_a_few_crossings() {
         world.kill(nodes[5], secs(1));
         world.run(secs(20));
         let known = |host: &Host| host.verdicts.iter().find(|it| it.1 == nodes[5]).expect("all hear of it").0;
-        world.hosts.values().map(known).max().unwrap().since(died)
+        world.hosts.values().map(known).max().expect("five are left").since(died)
     };
     let (near, far) = (took(ms(15)), took(ms(235)));
     println!("all know of a death after {near:?} at 30 ms, after {far:?} at 470 ms");
@@ -452,7 +452,7 @@ fn the_death_of_the_only_node_abroad_is_known_to_its_subscribers() {
     let about = world.start(12, 12, law("DE"));
     world.run(secs(2));
     world.give_gates(4);
-    let subscriber = *world.of(law("FR")).last().unwrap();
+    let subscriber = *world.of(law("FR")).last().expect("twelve stand there, and only the first four are gates");
     world.link(about, subscriber);
     world.input(subscriber, Input::Subscribe { subject: Subject(about.0), wanted: true });
     world.run(secs(10));

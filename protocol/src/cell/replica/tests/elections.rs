@@ -79,7 +79,7 @@ fn two_voters_an_ocean_apart_that_lose_their_leader_do_not_split_the_vote() {
             world.input((leader + next) % 3, Input::Link { node, up: false });
             world.run(Duration::from_millis(20 * seed));
         }
-        world.run_until(Duration::from_secs(10), |world| world.leader().is_some()).unwrap();
+        world.run_until(Duration::from_secs(10), |world| world.leader().is_some()).expect("two of three elect");
         assert_eq!(world.replica(world.leading()).raw.raft.term, term + 1, "seed {seed}");
         world.assert_sound();
     }
