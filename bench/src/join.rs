@@ -1,6 +1,5 @@
 //! From an empty machine to a member that hosts: two commands, with an invite.
 use std::{
-    net::{TcpListener, UdpSocket},
     path::Path,
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
@@ -92,7 +91,7 @@ fn with<'a>(name: &'a str, law: &'a str, words: &[&'a str]) -> Vec<&'a str> {
 }
 
 fn asks(bocage: &Bocage, folder: &Path, words: &[&str]) -> anyhow::Result<Value> {
-    let port = free_port()?;
+    let port = bocage_node::ports::claim()?.to_string();
     let announce = format!("/ip4/127.0.0.1/udp/{port}/quic-v1");
     let mut command = Command::new(bocage.path());
     for (at, word) in words.iter().enumerate() {
@@ -125,13 +124,4 @@ fn until(what: &str, mut is_so: impl FnMut() -> bool) -> anyhow::Result<()> {
         std::thread::sleep(Duration::from_millis(50));
     }
     Ok(())
-}
-
-fn free_port() -> anyhow::Result<String> {
-    loop {
-        let port = UdpSocket::bind("127.0.0.1:0")?.local_addr()?.port();
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return Ok(port.to_string());
-        }
-    }
 }

@@ -3,6 +3,7 @@
 //! Read in this order: the loop that owns the machine (`driver`, `clock`, `inbox`; `tape` records it) and what everybody else holds of it
 //! (`handle`); what it acts through (`sources`, `transport`, `transfer`, `disk`, `content`, `runtime`); where requests come in, and how
 //! they end (`sockets`, `leaving`, `edge`, `control`); a node's folder (`settings`, `keyfile`, `sealing`); and the whole of it (`daemon`).
+//! `ports` is for those who run many nodes on one machine.
 
 pub mod clock;
 pub mod handle;
@@ -26,3 +27,4 @@ pub mod keyfile;
 pub mod sealing;
 pub mod settings;
 pub mod daemon;
+pub mod ports;

@@ -29,12 +29,6 @@ const PLACES: [(&str, &str, &str); 5] = [
     ("elder", "CN", "wuhan"),
 ];
 
-fn free_port() -> u16 {
-    let tcp = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = tcp.local_addr().unwrap().port();
-    std::net::UdpSocket::bind(("127.0.0.1", port)).map_or_else(|_| free_port(), |_| port)
-}
-
 async fn start_all(folder: &Path) -> Vec<Daemon> {
     let now = wall();
     let operators: Vec<KeyFile> =
@@ -47,7 +41,7 @@ async fn start_all(folder: &Path) -> Vec<Daemon> {
     let mut bootstrap: Vec<String> = Vec::new();
     let mut daemons = Vec::new();
     for ((name, jurisdiction, site), operator) in PLACES.iter().zip(&operators) {
-        let port = free_port();
+        let port = bocage_node::ports::claim().expect("a free port");
         let settings = Settings {
             mesh: MeshSettings {
                 id: Some(founding.mesh()),

@@ -53,8 +53,8 @@ impl Demo {
         format!("http://{}:{port}{path}", self.said["app"]["host"].as_str().unwrap())
     }
 
-    /// A node that was killed, or that ended, runs again from its folder. It is started until it does, as by a supervisor: meanwhile the
-    /// system may have given its port to somebody else's connection.
+    /// A node that was killed, or that ended, runs again from its folder. While its last process still holds that, or a port, it is
+    /// started again, as by a supervisor.
     pub(crate) fn start_again(&self, node: &Value) -> Running {
         let before = length(node);
         let start = || {
@@ -63,7 +63,8 @@ impl Demo {
         };
         let mut running = start();
         within(RUNS_MAX, "it runs again", || {
-            if running.has_ended() {
+            if running.has_ended() && !said(node, before, "the node runs") {
+                assert!(said(node, before, "in use"), "it does not start");
                 running = start();
             }
             said(node, before, "the node runs")

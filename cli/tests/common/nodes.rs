@@ -1,51 +1,60 @@
 //! Nodes as people run them: one process each, in the folder `n` of its person's home.
 use std::{
-    net::{TcpListener, UdpSocket},
+    fs::File,
+    os::fd::AsRawFd as _,
     process::{Child, Stdio},
     time::{Duration, Instant},
 };
 
 use super::Person;
 
-/// A running node; killed when the test is over.
-pub(crate) struct Running(Child);
+/// So many lines of a node's log are shown when a test fails.
+const LINES_SHOWN: usize = 20;
+
+/// A running node; killed when the test is over. If that has failed, it says how it fared.
+pub(crate) struct Running {
+    process: Child,
+    log: File,
+}
 
 impl Running {
     /// Ends it as a power cut does.
     pub(crate) fn kill(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
+        self.process.kill().unwrap();
+        self.process.wait().unwrap();
     }
 
     /// Whether it has ended by itself.
     pub(crate) fn has_ended(&mut self) -> bool {
-        self.0.try_wait().expect("it was started here").is_some()
+        self.process.try_wait().expect("it was started here").is_some()
     }
 
     /// Ends it as a service manager does.
     pub(crate) fn stop(&mut self) {
-        let stopped = std::process::Command::new("kill").arg(self.0.id().to_string()).status();
+        let stopped = std::process::Command::new("kill").arg(self.process.id().to_string()).status();
         assert!(stopped.unwrap().success());
-        let status = self.0.wait().expect("it was started here, and nobody waited for it yet");
+        let status = self.process.wait().expect("it was started here, and nobody waited for it yet");
         assert!(status.success(), "the node ended with {status}");
     }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        if std::thread::panicking() {
+            // By its descriptor: the folder may be gone already.
+            let log = std::fs::read_to_string(format!("/proc/self/fd/{}", self.log.as_raw_fd())).unwrap_or_default();
+            let lines: Vec<_> = log.lines().collect();
+            let ended = self.process.try_wait().ok().flatten();
+            let fate = ended.map_or("still runs".to_owned(), |status| format!("has ended ({status})"));
+            eprintln!("--- a node that {fate}\n{}", lines[lines.len().saturating_sub(LINES_SHOWN)..].join("\n"));
+        }
+        let _ = self.process.kill();
+        let _ = self.process.wait();
     }
 }
 
 pub(crate) fn free_port() -> String {
-    loop {
-        let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
-        let port = udp.local_addr().unwrap().port();
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port.to_string();
-        }
-    }
+    bocage_node::ports::claim().expect("a free port").to_string()
 }
 
 /// Flags of a small node of this operator in FR.
@@ -70,18 +79,19 @@ pub(crate) fn with<'a>(words: &[&'a str], flags: &'a [String]) -> Vec<&'a str> {
 }
 
 pub(crate) fn run(person: &Person) -> Running {
-    run_in(person, "n", std::fs::File::create(person.path("log")).unwrap())
+    run_in(person, "n", File::create(person.path("log")).unwrap())
 }
 
 /// A node runs in this folder, and writes its log there.
-pub(crate) fn run_in(person: &Person, dir: &str, log: std::fs::File) -> Running {
+pub(crate) fn run_in(person: &Person, dir: &str, log: File) -> Running {
     run_with(person, &["--dir", dir], log)
 }
 
 /// A node runs with these flags.
-pub(crate) fn run_with(person: &Person, flags: &[&str], log: std::fs::File) -> Running {
+pub(crate) fn run_with(person: &Person, flags: &[&str], log: File) -> Running {
     let mut command = person.command(&[&["node", "run"], flags].concat());
-    Running(command.stdout(Stdio::null()).stderr(log).spawn().unwrap())
+    command.stdout(Stdio::null()).stderr(log.try_clone().expect("a file descriptor"));
+    Running { process: command.spawn().expect("the binary runs"), log }
 }
 
 pub(crate) fn eventually(what: &str, is_so: impl FnMut() -> bool) {

@@ -1,12 +1,13 @@
 //! The folders of a demo: one a node, made as `node init` makes them, by operators who found the mesh together.
 use std::{
     fs,
-    net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket},
+    net::Ipv4Addr,
     path::{Path, PathBuf},
 };
 
-use bocage_node::settings::{
-    Folder, ListenSettings, MeshSettings, NodeSettings, OfferSettings, Settings, SettingsError, wall,
+use bocage_node::{
+    ports,
+    settings::{Folder, ListenSettings, MeshSettings, NodeSettings, OfferSettings, Settings, SettingsError, wall},
 };
 use bocage_protocol::{id::NodeId, identity::Founding, resources::Site, wire::WIRE_NEWEST};
 
@@ -25,25 +26,11 @@ use crate::{
 
 /// Each node dials so many others first.
 const BOOTSTRAP: usize = 2;
-/// A pair of ports, UDP and TCP of one number, is looked for so often.
-const PORT_TRIES: usize = 100;
-
-/// Ports of one node, still held so that no other takes them.
-struct Ports {
-    mesh: (UdpSocket, TcpListener),
-    edge: TcpListener,
-    control: TcpListener,
-}
 
 /// Makes the folders of `count` operators' nodes; nothing runs yet. `mixed_wire`: every second one speaks the previous wire
 /// version.
 pub(super) fn lay_out(dir: &Path, count: usize, mixed_wire: bool) -> Result<Vec<NodeRecord>, Failure> {
     let plants = &PLANTS[..count];
-    let ports: Vec<_> = plants
-        .iter()
-        .map(|_| Ports::take())
-        .collect::<Result<_, _>>()
-        .map_err(|error| Failure::io("no free ports on 127.0.0.1", &error))?;
     let folder = |plant: &Plant| dir.join(plant.operator);
     let keys: Vec<_> = plants
         .iter()
@@ -55,9 +42,10 @@ pub(super) fn lay_out(dir: &Path, count: usize, mixed_wire: bool) -> Result<Vec<
     let geneses = keys.iter().map(|key| key.genesis().expect("an operator's key file has a genesis"));
     let founding = Founding { name: "demo".to_owned(), operators: geneses.collect(), founded: wall() };
     let mut nodes = Vec::new();
-    for ((plant, key), ports) in plants.iter().zip(&keys).zip(&ports) {
+    for (plant, key) in plants.iter().zip(&keys) {
         let folder = folder(plant);
-        let mut settings = settings(plant, &founding, ports).map_err(|error| Failure::io("a port", &error))?;
+        let mut settings =
+            settings(plant, &founding).map_err(|error| Failure::io("no free ports on 127.0.0.1", &error))?;
         settings.mesh.wire_newest = (mixed_wire && nodes.len() % 2 == 1).then_some(WIRE_NEWEST - 1);
         let node = Folder::create(&folder, &settings, key, wall()).map_err(|error| no_folder(&error))?;
         init::keep(&folder.join("keys/founding"), &founding)?;
@@ -89,8 +77,8 @@ pub(super) fn clear(nodes: &[NodeRecord]) -> Result<(), Failure> {
     Ok(())
 }
 
-fn settings(plant: &Plant, founding: &Founding, ports: &Ports) -> std::io::Result<Settings> {
-    let port = ports.mesh.0.local_addr()?.port();
+fn settings(plant: &Plant, founding: &Founding) -> std::io::Result<Settings> {
+    let port = ports::claim()?;
     Ok(Settings {
         mesh: MeshSettings {
             id: Some(founding.mesh()),
@@ -106,8 +94,8 @@ fn settings(plant: &Plant, founding: &Founding, ports: &Ports) -> std::io::Resul
         listen: ListenSettings {
             mesh: vec![format!("/ip4/127.0.0.1/udp/{port}/quic-v1"), format!("/ip4/127.0.0.1/tcp/{port}")],
             announce: Vec::new(),
-            edge: ports.edge.local_addr()?,
-            control: ports.control.local_addr()?,
+            edge: (Ipv4Addr::LOCALHOST, ports::claim()?).into(),
+            control: (Ipv4Addr::LOCALHOST, ports::claim()?).into(),
             mdns: false,
         },
         offer: Some(OfferSettings { cpu_millis: 2_000, ..modest() }),
@@ -117,26 +105,6 @@ fn settings(plant: &Plant, founding: &Founding, ports: &Ports) -> std::io::Resul
 
 fn no_folder(error: &SettingsError) -> Failure {
     Failure::new(Exit::Failed, "node-folder", error.to_string())
-}
-
-impl Ports {
-    fn take() -> std::io::Result<Self> {
-        let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        Ok(Self { mesh: pair()?, edge: TcpListener::bind(any)?, control: TcpListener::bind(any)? })
-    }
-}
-
-/// A UDP and a TCP port of one number.
-fn pair() -> std::io::Result<(UdpSocket, TcpListener)> {
-    let mut last = None;
-    for _ in 0..PORT_TRIES {
-        let udp = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
-        match TcpListener::bind(udp.local_addr()?) {
-            Ok(tcp) => return Ok((udp, tcp)),
-            Err(error) => last = Some(error),
-        }
-    }
-    Err(last.expect("it was tried more than once"))
 }
 
 #[cfg(test)]
