@@ -16,7 +16,7 @@ use minicbor::{Decode, Encode};
 
 use crate::{id::NodeId, machine::Deadline, membership::Address, resources::Jurisdiction, time::Instant};
 
-/// Nodes that are looked for at once; one more waits for its next failed dial.
+/// Nodes that are looked for at once; one more waits for its next failed dial or, if no address of his is known, for his turn.
 const FINDS_MAX: usize = 8;
 /// Nodes that are asked at once for one.
 pub(super) const ASKING_MAX: usize = 3;
@@ -132,6 +132,15 @@ impl Finds {
         }
         self.resting.retain(|_, rest| now < rest.until + REST_MAX);
         !self.rests(target, now)
+    }
+
+    /// When somebody may be looked for, as far as can be said now; `None`: he is already.
+    pub(super) fn turn_of(&self, target: NodeId) -> Option<Instant> {
+        let rested = self.resting.get(&target).map_or(Instant::START, |rest| rest.until);
+        // Just after another search may have ended.
+        let room = self.next_due().filter(|_| self.under_way.len() >= FINDS_MAX);
+        let room = room.map_or(Instant::START, |due| due.at + Duration::from_millis(1));
+        (!self.is_under_way(target)).then_some(rested.max(room))
     }
 
     /// Whether somebody was looked for in vain a moment ago.

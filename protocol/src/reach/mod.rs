@@ -281,10 +281,9 @@ impl Reach {
     /// Puts the next moment at which something is due for this peer on the agenda.
     fn arm(&mut self, id: NodeId) {
         let due = self.peers.get(&id).and_then(|peer| match peer.state {
-            State::Idle { dial_at } => {
-                let dial = Deadline { at: dial_at, reason: "dial" };
-                if peer.is_needed() { self.book.knows(id).then_some(dial) } else { Some(Self::forgotten_at(dial_at)) }
-            }
+            State::Idle { dial_at } if !peer.is_needed() => Some(Self::forgotten_at(dial_at)),
+            State::Idle { dial_at } if self.book.knows(id) => Some(Deadline { at: dial_at, reason: "dial" }),
+            State::Idle { .. } => self.sought_at(id, peer),
             State::Greeting => {
                 Some(Deadline { at: peer.turned_away_at().min(peer.greeted + HELLO_AGAIN), reason: "greeting" })
             }
@@ -676,10 +675,7 @@ impl Machine for Reach {
                 self.peer(peer, now.instant).stands_in = Some(law);
                 peer
             }
-            Input::Gates(gates) => {
-                self.gates = gates;
-                return;
-            }
+            Input::Gates(gates) => return self.on_gates(now, gates),
             Input::Relays { peer, willing } => {
                 if peer != self.identity.node() {
                     self.on_willing(now, peer, willing);
@@ -745,6 +741,7 @@ impl Machine for Reach {
             self.end_void(now, id);
             self.let_go(now, id);
             self.doubt_hearsay(now, id);
+            self.look_if_missing(now, id);
             self.dial_if_due(now, id);
             self.arm(id);
         }

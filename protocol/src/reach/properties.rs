@@ -30,6 +30,8 @@ impl Reach {
             State::Idle { .. } if peer.is_needed() => {
                 let is_left = self.book.knows(id) && !is_armed();
                 witness.eventually("who is needed and has an address is dialled", is_left.then_some(id));
+                let is_given_up = self.is_missing(id, peer) && !self.finds.is_under_way(id) && !is_armed();
+                witness.eventually("who is needed and has no address is looked for", is_given_up.then_some(id));
             }
             State::Idle { .. } => {
                 witness.eventually("who is not needed is to be forgotten", (!is_armed()).then_some(id));

@@ -6,7 +6,14 @@ use super::{
     find::{self, Message, Place},
     peer::{Peer, State},
 };
-use crate::{frame::Frame, id::NodeId, machine::Deadline, membership::Address, resources::Jurisdiction, time::Now};
+use crate::{
+    frame::Frame,
+    id::NodeId,
+    machine::Deadline,
+    membership::{Address, GatesOf},
+    resources::Jurisdiction,
+    time::Now,
+};
 
 /// A dial that takes so long may go to where somebody is no more. A handshake across 470 ms is over by then.
 const DOUBTED_AFTER: Duration = Duration::from_secs(1);
@@ -24,6 +31,32 @@ impl Reach {
         if Self::doubted_at(peer).is_some_and(|due| due.at <= now.instant) {
             peer.by_hearsay = false;
             self.look_for(now, id);
+        }
+    }
+
+    /// Nobody else would do, and there is nothing to dial.
+    pub(super) fn is_missing(&self, id: NodeId, peer: &Peer) -> bool {
+        !peer.has_link() && peer.is_worth_finding() && !self.book.knows(id)
+    }
+
+    /// When somebody who is missing is looked for next: no dial of his fails, which would else see to that.
+    pub(super) fn sought_at(&self, id: NodeId, peer: &Peer) -> Option<Deadline> {
+        let at = self.finds.turn_of(id).filter(|_| self.is_missing(id, peer))?;
+        Some(Deadline { at, reason: "look again" })
+    }
+
+    pub(super) fn look_if_missing(&mut self, now: Now, id: NodeId) {
+        if self.peers.get(&id).is_some_and(|peer| self.is_missing(id, peer)) {
+            self.look_for(now, id);
+        }
+    }
+
+    /// A node that has just started may have looked for somebody before it knew of his jurisdiction.
+    pub(super) fn on_gates(&mut self, now: Now, gates: Vec<(Jurisdiction, GatesOf)>) {
+        let are_more = gates.len() > self.gates.len();
+        self.gates = gates;
+        if are_more {
+            self.look_anew(now);
         }
     }
 
@@ -104,9 +137,7 @@ impl Reach {
 
     /// With each of its first links a node looks anew for those of whom it has no address: just started, it had nobody to ask.
     fn look_anew(&mut self, now: Now) {
-        let is_sought =
-            |(node, peer): &(&NodeId, &Peer)| !peer.has_link() && peer.is_worth_finding() && !self.book.knows(**node);
-        let sought = self.peers.iter().map(|(node, peer)| (node, &**peer)).filter(is_sought);
+        let sought = self.peers.iter().filter(|(node, peer)| self.is_missing(**node, peer));
         for target in sought.map(|(node, _)| *node).collect::<Vec<_>>() {
             self.finds.forget(target);
             self.look_for(now, target);

@@ -126,6 +126,8 @@ fn a_link_over_which_an_answer_is_awaited_stays_and_is_let_go_afterwards() {
     asks_late(&mut ours, other);
     assert_eq!(done_by(&mut ours, 60_030), []);
     done_by(&mut ours, 65_000);
+    // Else he is asked again.
+    step(&mut ours, at(65_001), rely(identity(4, mesh()).node(), false));
     assert!(done_by(&mut ours, 120_000).contains(&Output::Hangup { peer: other }));
 }
 

@@ -88,6 +88,50 @@ fn somebody_abroad_is_looked_for_at_the_gates_of_his_country_where_nobody_is_lin
     assert_eq!(dialled, Some(gate), "{outputs:?}");
 }
 
+/// When whom is asked for in ten minutes, in which nobody answers. All are wanted from the start, and no address is known of any.
+fn asked_for(lost: &[NodeId]) -> Vec<(u64, NodeId)> {
+    let mut reach = reach(&[]);
+    introduce(&mut reach, &identity(2, mesh()), WALL);
+    let mut outputs = Vec::new();
+    for peer in lost {
+        let want = Input::Want { by: Wanter::Routes, peer: *peer, addresses: vec![], wanted: true };
+        outputs.extend(step(&mut reach, at(1_000), want).into_iter().map(|output| (1, output)));
+    }
+    for second in 2..600 {
+        reach.handle_timeout(at(second * 1_000));
+        outputs.extend(drain(&mut reach).into_iter().map(|output| (second, output)));
+    }
+    let find = |(second, output)| match output {
+        Output::Send { frame: Frame::Reach(Message::Find(target)), .. } => Some((second, target)),
+        _ => None,
+    };
+    outputs.into_iter().filter_map(find).collect()
+}
+
+/// Only a dial in vain began the next search, and there was nothing to dial: an edge never reached the host of an app.
+#[test]
+fn who_is_wanted_and_was_not_found_is_looked_for_again_ever_more_rarely() {
+    let asked = asked_for(&[NodeId([40; 32])]);
+    assert_eq!(asked.iter().map(|(second, _)| *second).collect::<Vec<_>>(), [1, 36, 101, 226, 471]);
+}
+
+#[test]
+fn of_more_than_can_be_looked_for_at_once_all_have_their_turn() {
+    let lost: Vec<NodeId> = (40..60).map(|number| NodeId([number; 32])).collect();
+    let soon = asked_for(&lost).into_iter().filter(|(second, _)| *second < 20);
+    assert_eq!(soon.map(|(_, target)| target).collect::<Vec<_>>(), lost);
+}
+
+#[test]
+fn who_was_not_found_is_looked_for_anew_once_the_gates_of_another_country_are_known() {
+    let (mut reach, gate) = (reach(&[]), identity(3, mesh()).node());
+    let want = Input::Want { by: Wanter::Routes, peer: gate, addresses: vec![], wanted: true };
+    assert_eq!(step(&mut reach, at(10), want), []);
+    let gates = Input::Gates(vec![(law("CN"), vec![(gate, vec![PUBLIC.to_owned()])].into())]);
+    let outputs = step(&mut reach, at(500), gates);
+    assert!(matches!(&outputs[..], [Output::Dial { peer, .. }] if *peer == gate), "{outputs:?}");
+}
+
 #[test]
 fn a_gate_without_any_link_does_not_ask_itself() {
     let (mut reach, lost) = (reach(&[]), identity(4, mesh()).node());
