@@ -95,6 +95,13 @@ pub enum Input {
         /// Who leads.
         leader: Option<NodeId>,
     },
+    /// A line that has ended is kept there. No binding says so: it is remembered, though nobody calls it yet.
+    Kept {
+        /// As what it is read.
+        cell: CellId,
+        /// Where.
+        node: NodeId,
+    },
     /// A cell here rests. Whoever calls it next asks where it is.
     Rests(CellId),
     /// A replica answered a `Propose`.
@@ -372,19 +379,21 @@ impl Caller {
         }
     }
 
+    fn remember(&mut self, cell: CellId) -> &mut Located {
+        if self.cells.len() >= CELLS_MAX && !self.cells.contains_key(&cell) {
+            self.cells.pop_first();
+        }
+        self.cells.entry(cell).or_default()
+    }
+
     /// Asks again whatever was asked of somebody other than the leader, or of nobody.
     fn on_located(&mut self, now: Now, cell: CellId, voters: Vec<NodeId>, leader: Option<NodeId>) {
         let waiting = self.by_cell.get(&cell).cloned().unwrap_or_default();
-        if !self.cells.contains_key(&cell) {
-            // Whoever calls a cell asks where it is.
-            if waiting.is_empty() {
-                return;
-            }
-            if self.cells.len() >= CELLS_MAX {
-                self.cells.pop_first();
-            }
+        // Whoever calls a cell asks where it is.
+        if !self.cells.contains_key(&cell) && waiting.is_empty() {
+            return;
         }
-        let located = self.cells.entry(cell).or_default();
+        let located = self.remember(cell);
         let leader = leader.or_else(|| located.leader.filter(|leader| voters.contains(leader)));
         let news = located.leader != leader || located.voters.is_empty();
         let led = located.led.filter(|led| leader.is_none() && voters.contains(led));
@@ -457,6 +466,10 @@ impl Machine for Caller {
         match input {
             Input::Call { owner, context, cell, what } => self.call(now, owner, context, cell, what),
             Input::Located { cell, voters, leader } => self.on_located(now, cell, voters, leader),
+            Input::Kept { cell, node } => {
+                self.remember(cell);
+                self.on_located(now, cell, vec![node], Some(node));
+            }
             Input::Rests(cell) => {
                 if !self.by_cell.contains_key(&cell) {
                     self.cells.remove(&cell);

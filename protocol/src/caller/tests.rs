@@ -246,3 +246,11 @@ fn a_cell_whose_voters_answer_no_more_is_located_anew() {
     step(&mut caller, at(200), Input::Located { cell: cell(), voters: vec![node(4)], leader: None });
     assert_eq!(sent_to(&step(&mut caller, at(300), submit(5_000))), Some(node(4)));
 }
+
+/// It was dropped like the place of any cell that nobody calls, and `bocage export --line` waited in vain.
+#[test]
+fn where_a_line_is_kept_is_remembered_until_it_is_called() {
+    let mut caller = Caller::new(node(0), 0);
+    assert_eq!(step(&mut caller, at(0), Input::Kept { cell: cell(), node: node(2) }), []);
+    assert_eq!(sent_to(&step(&mut caller, at(10), submit(5_000))), Some(node(2)));
+}

@@ -38,10 +38,7 @@ impl Node {
                 let input = Box::new(cell::Input::Recover { ticket, papers });
                 self.hand(HandOver::Cells(cells::Input::To { cell, input }));
             }
-            survey::Output::Kept { cell, node } => {
-                let (voters, leader) = (vec![node], Some(node));
-                self.hand(HandOver::Caller(caller::Input::Located { cell, voters, leader }));
-            }
+            survey::Output::Kept { cell, node } => self.hand(HandOver::Caller(caller::Input::Kept { cell, node })),
             survey::Output::Reply { request, result } => self.reply(request, result),
             survey::Output::Notice(notice) => self.outbox.push(Output::Notice(notice)),
         }
