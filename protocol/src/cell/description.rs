@@ -17,6 +17,9 @@ use crate::{
     time::Timestamp,
 };
 
+/// A recovery that was made a millisecond later outranks so many entries more; one made a second later, a billion.
+const ENTRIES_PER_MS: u64 = 1 << 20;
+
 /// The head of a cell's state at one applied index.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Description {
@@ -83,6 +86,9 @@ pub struct Description {
     /// Cell time since when each of `domains` is named, as far as the retained releases say.
     #[cbor(n(20), skip_if = "Vec::is_empty")]
     pub named: Vec<Timestamp>,
+    /// When the recovery was made with which this line began; `None` on the first line.
+    #[n(21)]
+    pub recovered: Option<Timestamp>,
 }
 
 /// A member of a cell.
@@ -187,6 +193,14 @@ impl Member {
 }
 
 impl Description {
+    /// Of two descriptions with one line number the higher is the newer; on the first line it is the applied index. A line that is
+    /// recovered twice has two successors of one number, and the later one stands, though the other may have applied more (ADR 0017).
+    #[must_use]
+    pub fn rank(&self) -> u64 {
+        let made_ms = self.recovered.map_or(0, |made| made.0);
+        made_ms.saturating_mul(ENTRIES_PER_MS).saturating_add(self.applied)
+    }
+
     /// The nodes that vote.
     pub fn voters(&self) -> impl Iterator<Item = NodeId> {
         self.members.iter().filter(|member| member.votes).map(|member| member.node)
@@ -196,5 +210,34 @@ impl Description {
     #[must_use]
     pub fn release(&self) -> Option<&ReleaseInfo> {
         self.releases.iter().find(|release| release.number == self.current)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cell::{State, fixture};
+
+    fn of_second_line(made_ms: u64, applied: u64) -> Description {
+        let first = State::found(&fixture::genesis(&fixture::hosts(3))).expect("three hosts found it").description();
+        assert_eq!(first.rank(), first.applied);
+        Description { line: 2, recovered: Some(Timestamp(made_ms)), applied, ..first }
+    }
+
+    #[test]
+    fn of_two_lines_of_one_number_the_later_one_outranks_though_it_has_applied_less() {
+        let made_ms = 1_800_000_000_000;
+        let (earlier, later) = (of_second_line(made_ms, 1_000_000_000), of_second_line(made_ms + 1_000, 5));
+        assert!(earlier.rank() < later.rank());
+        assert!(later.rank() < of_second_line(made_ms + 1_000, 6).rank());
+        assert_eq!(of_second_line(u64::MAX, u64::MAX).rank(), u64::MAX, "a peer may say so");
+    }
+
+    #[test]
+    fn when_its_line_began_is_read_back_behind_a_field_that_is_left_out_when_empty() {
+        let description = Description { named: Vec::new(), ..of_second_line(7, 9) };
+        let read: Description =
+            codec::decode("description", &codec::encode(&description)).expect("it was encoded here");
+        assert_eq!(read, description);
     }
 }

@@ -299,7 +299,7 @@ impl Router {
         Update {
             cell: description.cell,
             line: description.line,
-            applied: description.applied,
+            rank: description.rank(),
             instances: description
                 .leases
                 .iter()
@@ -322,7 +322,7 @@ impl Router {
         let cell = description.cell;
         let update = self.update_of(description);
         let before = self.apps.get(&cell).and_then(|known| self.update(known));
-        let changed = before.is_none_or(|before| Update { applied: update.applied, ..before } != update);
+        let changed = before.is_none_or(|before| Update { rank: update.rank, ..before } != update);
         let known = self.known(cell, description.tenant, &description.app);
         (known.local, known.heard, known.given_up_at) = (Some(Told::Whole(Arc::clone(description))), None, None);
         self.agenda.set(Due::Subscribe(cell), None);
@@ -542,12 +542,12 @@ impl Router {
         }
         // Counts are not proven: one that nobody stands by any more must not outrank all others for ever.
         let standing = known.heard.as_deref().filter(|_| now.instant.since(known.heard_at) < SUBSCRIPTION);
-        let older = standing.filter(|before| (update.line, update.applied) < (before.line, before.applied));
+        let older = standing.filter(|before| (update.line, update.rank) < (before.line, before.rank));
         // A voter counts what it applied when it last had news: without any, the same news may come with an older count. Who leads
         // is no news of the cell's, but what that voter believes.
         let same = |before: &Update| {
-            let Update { applied, leader, .. } = *before;
-            Update { applied, leader, ..update.clone() } == *before
+            let Update { rank, leader, .. } = *before;
+            Update { rank, leader, ..update.clone() } == *before
         };
         let no_news = older.is_some_and(same);
         if older.is_some() && !no_news {

@@ -48,7 +48,17 @@ fn said(cell: CellId, voter: &Keypair, version: u64, ended: Option<bool>) -> Sha
 
 fn claim(cell: CellId, voter: &Keypair, tenant: TenantId, host: &str, since: Option<Timestamp>) -> Binding {
     let voters = vec![(voter.node(), fixture::law("FR"))];
-    Binding { host: host.into(), cell, tenant, app: "app".into(), voters, addresses: Vec::new(), ended: None, since }
+    Binding {
+        host: host.into(),
+        cell,
+        tenant,
+        app: "app".into(),
+        voters,
+        addresses: Vec::new(),
+        ended: None,
+        since,
+        recovered: None,
+    }
 }
 
 fn record(voter: &Keypair, version: u64, binding: &Binding) -> Shared {
@@ -155,6 +165,26 @@ fn a_replica_is_told_of_a_later_line_ever_more_rarely_until_it_has_ended() {
     assert!(!(201..400).any(|s| told_at(&mut router, s)));
 }
 
+/// It went by the voters, and the line that stands may have taken in all of the other's but for a copy away.
+#[test]
+fn a_replica_is_told_of_another_line_of_its_own_number_though_that_has_the_same_voters() {
+    let hosts = fixture::hosts(3);
+    let state = State::found(&fixture::genesis(&hosts)).expect("the fixture founds a cell");
+    let mut router = router_of(hosts[0].node());
+    let here = Description { line: 2, recovered: Some(Timestamp(5)), ..state.description() };
+    step(&mut router, at(0), Input::Described(Arc::new(here)));
+    let signer = &hosts[2].keys;
+    let mut is_told = |made_ms| {
+        let voters = hosts.iter().map(|host| (host.node(), fixture::law("FR"))).collect();
+        let claim = claim(state.cell(), signer, state.tenant_id(), "a.example", None);
+        let binding = Binding { voters, recovered: Some(Timestamp(made_ms)), ..claim };
+        let outputs = step(&mut router, at(0), Input::Learned(record_on_line(2, signer, made_ms, &binding)));
+        outputs.iter().any(|output| matches!(output, Output::OtherLine { line: 2, .. }))
+    };
+    assert!(!is_told(5));
+    assert!(is_told(6));
+}
+
 #[test]
 fn who_leads_again_after_its_renewal_was_due_says_the_binding_anew() {
     let hosts = fixture::hosts(3);
@@ -234,9 +264,9 @@ fn a_voter_without_news_is_believed_though_it_applied_less() {
     let mut router = router();
     step(&mut router, at(0), Input::Locate(cell));
     step(&mut router, at(0), Input::Learned(binding(cell, &voter)));
-    let update = |applied, host: &str, leader| {
+    let update = |rank, host: &str, leader| {
         let (instances, voters, hosts) = (Vec::new(), vec![voter.node(), other], vec![host.to_owned()]);
-        let update = Update { cell, line: 1, applied, instances, voters, leader, hosts, removed: false };
+        let update = Update { cell, line: 1, rank, instances, voters, leader, hosts, removed: false };
         Input::Received { from: voter.node(), message: Message::Update(update) }
     };
     let asked_again = |router: &mut Router, ms| {
@@ -271,7 +301,7 @@ fn a_count_that_nobody_stands_by_any_more_outranks_no_other() {
     step(&mut router, at(0), Input::Learned(binding(cell, &voter)));
     let mut lie = says_hosts(cell, &voter, &["lie"]);
     if let Input::Received { message: Message::Update(update), .. } = &mut lie {
-        update.applied = u64::MAX;
+        update.rank = u64::MAX;
     }
     assert!(routed(&step(&mut router, at(0), lie)).is_some());
     step(&mut router, at(150_000), says_hosts(cell, &voter, &["lie"]));
@@ -294,12 +324,12 @@ fn an_edge_wants_links_to_some_of_the_instances_that_it_routes_to_and_gives_them
     step(&mut router, at(0), Input::Locate(cell));
     step(&mut router, at(0), Input::Learned(binding(cell, &voter)));
     let host = |number: u8| NodeId([number; 32]);
-    let update = |applied, hosts: &[u8]| {
+    let update = |rank, hosts: &[u8]| {
         let instance = |number: &u8| (InstanceId { cell, number: u64::from(*number) }, 1, host(*number));
         let update = Update {
             cell,
             line: 1,
-            applied,
+            rank,
             instances: hosts.iter().map(instance).collect(),
             voters: vec![voter.node()],
             leader: Some(voter.node()),
@@ -330,7 +360,7 @@ fn says_hosts(cell: CellId, voter: &Keypair, hosts: &[&str]) -> Input {
     let update = Update {
         cell,
         line: 1,
-        applied: 1,
+        rank: 1,
         instances: Vec::new(),
         voters: vec![voter.node()],
         leader: None,

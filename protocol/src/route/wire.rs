@@ -36,6 +36,9 @@ pub struct Binding {
     /// Since when the app claims the host: of several tenants, the first has it. Earlier versions do not say.
     #[n(7)]
     pub since: Option<Timestamp>,
+    /// When the recovery was made with which the cell's line began: two lines may have one number. Earlier versions do not say.
+    #[n(8)]
+    pub recovered: Option<Timestamp>,
 }
 
 impl Binding {
@@ -84,9 +87,9 @@ pub struct Update {
     /// Its line.
     #[n(1)]
     pub line: u64,
-    /// As of this index: an older update changes nothing.
+    /// See [`crate::cell::Description::rank`]: an older update changes nothing.
     #[n(2)]
-    pub applied: u64,
+    pub rank: u64,
     /// Instances that may serve.
     #[n(3)]
     pub instances: Vec<(InstanceId, u64, NodeId)>,

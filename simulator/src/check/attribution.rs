@@ -4,11 +4,20 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use bocage_protocol::record::Order;
 
+/// Who may compare two statements.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Readers {
+    /// All among whom they spread.
+    All,
+    /// One node abroad, which passes on nothing and keeps nothing on its disk.
+    One { node: u32, life: u32 },
+}
+
 /// The checker's memory.
 #[derive(Debug, Default)]
 pub(crate) struct Attribution {
-    /// Of each signer, kind and subject: the highest order that came to any honest node, and the first record of it.
-    newest: HashMap<u128, (Order, u32)>,
+    /// Of each signer, kind and subject, and by its readers: the highest order that came to any honest node, and the first record of it.
+    newest: HashMap<(u128, Readers), (Order, u32)>,
     /// Who contradicted itself, and when the second half came.
     told: BTreeMap<u32, u64>,
     /// By whom each was named.
@@ -17,8 +26,15 @@ pub(crate) struct Attribution {
 
 impl Attribution {
     /// A record came to an honest node for the first time.
-    pub(crate) fn arrived(&mut self, at: u64, (slot, order): (u128, Order), record: u32, signer: u32) {
-        let newest = self.newest.entry(slot).or_insert((order, record));
+    pub(crate) fn arrived(
+        &mut self,
+        at: u64,
+        readers: Readers,
+        (slot, order): (u128, Order),
+        record: u32,
+        signer: u32,
+    ) {
+        let newest = self.newest.entry((slot, readers)).or_insert((order, record));
         if order > newest.0 {
             *newest = (order, record);
         } else if order == newest.0 && record != newest.1 {
@@ -54,17 +70,31 @@ impl Attribution {
 mod tests {
     use super::*;
 
+    const fn version(version: u64) -> (u128, Order) {
+        (100, Order { line: 0, generation: 0, version })
+    }
+
+    #[test]
+    fn abroad_both_halves_must_come_to_one_node_in_one_life() {
+        let mut checker = Attribution::default();
+        checker.arrived(5, Readers::One { node: 1, life: 1 }, version(1), 1, 7);
+        checker.arrived(6, Readers::One { node: 2, life: 1 }, version(1), 2, 7);
+        checker.arrived(7, Readers::One { node: 1, life: 2 }, version(1), 2, 7);
+        assert_eq!(checker.contradicted(), 0);
+        checker.arrived(8, Readers::One { node: 1, life: 2 }, version(1), 1, 7);
+        assert_eq!(checker.contradicted(), 1);
+    }
+
     #[test]
     fn a_contradiction_that_nobody_names_is_found() {
-        let version = |version| (100, Order { line: 0, generation: 0, version });
         let mut checker = Attribution::default();
-        checker.arrived(5, version(1), 1, 7);
-        checker.arrived(6, version(1), 1, 7);
-        checker.arrived(7, version(2), 2, 7);
+        checker.arrived(5, Readers::All, version(1), 1, 7);
+        checker.arrived(6, Readers::All, version(1), 1, 7);
+        checker.arrived(7, Readers::All, version(2), 2, 7);
         assert!(checker.ended(90).is_empty(), "one statement of each version is no contradiction");
-        checker.arrived(7, version(1), 4, 7);
+        checker.arrived(7, Readers::All, version(1), 4, 7);
         assert!(checker.ended(90).is_empty(), "nobody keeps what is outdated");
-        checker.arrived(8, version(2), 3, 7);
+        checker.arrived(8, Readers::All, version(2), 3, 7);
         assert_eq!(checker.ended(90)[0].0, 7);
         assert!(checker.ended(7).is_empty(), "it came a moment ago");
         checker.named(1, 7);

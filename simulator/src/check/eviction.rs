@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bocage_protocol::{
     cell::{Description, Member},
     id::{CellId, NodeId, ReplicaId},
+    time::Timestamp,
 };
 
 /// The checker's memory.
@@ -14,11 +15,14 @@ pub(crate) struct Eviction {
     /// About whom, by whom. Nearly all are about the dead, and need not be looked at.
     in_force: BTreeMap<u32, BTreeSet<u32>>,
     /// Of each cell, as of which line and index, who votes.
-    voters: BTreeMap<CellId, (u64, u64, BTreeMap<NodeId, Vote>)>,
+    voters: BTreeMap<CellId, (Line, u64, BTreeMap<NodeId, Vote>)>,
     /// Votes that were lost with a disk: their cell is right to take them, however late it can.
     forfeit: BTreeSet<(CellId, ReplicaId)>,
     verdicts: u64,
 }
+
+/// Its number, and when the recovery was made that began it: two may have one number.
+type Line = (u64, Option<Timestamp>);
 
 #[derive(Clone, Copy, Debug)]
 struct Vote {
@@ -77,11 +81,12 @@ impl Eviction {
         let vote = |it: &Member| (it.node, Vote { replica: it.replica, keeps_quorum: Some(it.jurisdiction) == side });
         let now = of.members.iter().filter(|member| member.votes).map(vote).collect();
         let (line, applied, before) = self.voters.entry(of.cell).or_default();
-        if (of.line, of.applied) <= (*line, *applied) {
+        let its_line = (of.line, of.recovered);
+        if (its_line, of.applied) <= (*line, *applied) {
             return Ok(());
         }
-        let is_recovered = of.line > *line;
-        (*line, *applied) = (of.line, of.applied);
+        let is_recovered = its_line > *line;
+        (*line, *applied) = (its_line, of.applied);
         let before = std::mem::replace(before, now);
         // A line begins with one voter, whoever else has survived.
         if is_recovered {

@@ -457,8 +457,9 @@ impl<D: Daemon> World<D> {
         if !self.began_healed(began) {
             self.tally.writes.add(at - began);
         }
+        // It counts what was acknowledged, too.
+        let found = self.checks.exactly_once[app as usize].answered(op, value, at);
         if self.scenario.check.exactly_once {
-            let found = self.checks.exactly_once[app as usize].answered(op, value, at);
             let name = self.apps[app as usize].name.clone();
             self.note(Property::ExactlyOnce, None, found.map_err(|what| format!("app {name}: {what}")));
         }

@@ -273,7 +273,7 @@ impl<D: Daemon> World<D> {
 impl App {
     /// What was heard of its cell last, and when.
     pub(super) fn newest(&self) -> Option<&(u64, Arc<Description>)> {
-        self.described.values().max_by_key(|(_, description)| (description.line, description.applied))
+        self.described.values().max_by_key(|(_, description)| (description.line, description.rank()))
     }
 
     /// A client has waited from then until now.

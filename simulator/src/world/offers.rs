@@ -13,6 +13,7 @@ use super::{
     watch::{ASK_MAX, Waiting},
 };
 use crate::{
+    check::attribution::Readers,
     host::Daemon,
     measure::{Measures, ms, ratio},
     policy,
@@ -105,12 +106,11 @@ impl<D: Daemon> World<D> {
                 && self.liars.are_there()
                 && let Some(signer) = self.numbers.get(&NodeId(seen.signer.0))
             {
-                // Nodes abroad do not compare what they were given: there both halves must come to one, in one life.
                 let spreads =
                     [Scope::Mesh, Scope::Jurisdiction(self.network.place(node).jurisdiction)].contains(&seen.scope);
-                let reader = u128::from(self.hosts[node as usize].life) << 32 | u128::from(node);
-                let slot = if spreads { seen.slot } else { seen.slot ^ (reader + 1) };
-                self.checks.attribution.arrived(self.at, (slot, seen.order), *record, *signer);
+                let readers =
+                    if spreads { Readers::All } else { Readers::One { node, life: self.hosts[node as usize].life } };
+                self.checks.attribution.arrived(self.at, readers, (seen.slot, seen.order), *record, *signer);
             }
         }
     }

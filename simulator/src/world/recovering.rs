@@ -127,22 +127,29 @@ impl<D: Daemon> World<D> {
         }
     }
 
-    /// Once all has healed, nobody goes on with a line that has ended. Where the next is lost too there may be nobody to ask: then it is
+    /// Once all has healed, nobody goes on with a line that has ended, or with the earlier of two of one number. Where the next is lost too there may be nobody to ask: then it is
     /// enough that a node has given up its replica, or follows nobody.
     pub(super) fn check_lines(&mut self) {
         let Some(healed) = self.healed else { return };
         let late = healed + KNOWN_WITHIN;
         let mut behind = Vec::new();
         for app in &self.apps {
+            let stands =
+                (app.line, app.newest().filter(|(_, it)| it.line == app.line).and_then(|(_, it)| it.recovered));
             let said =
                 app.described.iter().filter(|(_, (at, _))| *at >= late.max(self.at.saturating_sub(2 * DESCRIBE_EVERY)));
-            for (node, (_, description)) in said.filter(|(_, (_, description))| description.line < app.line) {
+            for (node, (_, description)) in
+                said.filter(|(_, (_, description))| (description.line, description.recovered) < stands)
+            {
                 let has_stopped = description.leader.is_none() || app.fenced.contains(&(*node, description.line));
                 if has_stopped && self.checks.convergence.is_excused(&app.name) {
+                    self.tally.count("old_lines_described_of_lost_apps");
                     continue;
                 }
-                behind
-                    .push((*node, format!("{} is on line {}, and it is on {}", app.name, app.line, description.line)));
+                let which = if description.line == app.line { "an earlier " } else { "" };
+                let what =
+                    format!("{} is on line {}, and it is on {which}line {}", app.name, app.line, description.line);
+                behind.push((*node, what));
             }
         }
         for (node, what) in behind {

@@ -1,7 +1,7 @@
 //! Apps that have lost their majority go on from what one survivor holds; whoever comes back stops.
 use bocage_simulator::{Scenario, run};
 
-use crate::common::{count, is_clean, parsed};
+use crate::common::{count, is_clean, parsed, shipped};
 
 const SHIPPED: &str = include_str!("../../scenarios/recover.toml");
 
@@ -167,6 +167,40 @@ fn where_the_new_line_is_lost_too_the_old_one_ends_all_the_same() {
         let report = run(&scenario, seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
         assert_eq!(count(&report, "notice_fenced"), 2 * count(&report, "apps_recovered"));
-        assert!(count(&report, "apps_recovered") > 0);
+        assert!(count(&report, "old_lines_described_of_lost_apps") > 0, "seed {seed} shows the case no more");
+    }
+}
+
+/// The checker heard of a line only by the answer to its tenant, and took what a recovery may lose for lost.
+#[test]
+fn a_line_counts_that_begins_after_its_tenant_has_stopped_waiting() {
+    let scenario = parsed(
+        r#"
+        name = "late-line"
+        duration_s = 70
+        population = [{ jurisdiction = "FR", operators = 3 }]
+        app = [{ name = "guestbook" }]
+        workload = { clients = 1, think_ms = 1_000 }
+        disk = { sync_us = [400_000, 400_000] }
+        fault = [
+            { at_s = 10, for_s = 55, what = "power", who = { nodes = [0, 1] } },
+            { at_s = 25, what = "recover-apps" },
+            { at_s = 31, for_s = 20, what = "stall", who = { node = 2 } },
+        ]
+        "#,
+    );
+    let report = run(&scenario, 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+    assert_eq!((count(&report, "recoveries_refused"), count(&report, "apps_recovered")), (1, 1));
+}
+
+/// The earlier one had applied more, so its word outranked that of the line that stands: edges and hosts looked for the app where it was no more.
+#[test]
+fn a_line_that_is_recovered_on_both_sides_of_a_cut_goes_on_as_the_later_one_at_every_edge() {
+    let scenario = shipped("recovered-twice");
+    for seed in 1..=3 {
+        let report = run(&scenario, seed);
+        assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+        assert_eq!(count(&report, "apps_recovered"), 2, "seed {seed}");
     }
 }

@@ -87,6 +87,7 @@ pub(super) fn records() -> Named<Record> {
         addresses: vec![(host.node(), presence.addresses.to_vec())],
         ended: None,
         since: Some(FOUNDED),
+        recovered: None,
     };
     let itself = Subject(host.node().0);
     let at = FOUNDED.0;
@@ -642,7 +643,7 @@ pub(super) fn all_frames() -> Named<Frame> {
     let update = route::Update {
         cell: cell.id,
         line: 1,
-        applied: 9,
+        rank: 9,
         instances: vec![(hosts()[0].lease(&state).instance, 1, hosts()[0].node())],
         voters: hosts()[..3].iter().map(Host::node).collect(),
         leader: Some(hosts()[0].node()),

@@ -336,12 +336,12 @@ impl Replica {
     }
 
     /// Others are said to be on another line. They are asked why; or shown that theirs has ended, which no binding tells them while this one
-    /// has no leader.
+    /// has no leader. On one of the same number they are shown this one, and answer with theirs if that stands.
     pub(super) fn told_of_line(&mut self, line: u64, nodes: &[NodeId]) {
         let Some(own) = self.state.as_ref().map(State::line) else { return };
         let me = self.me;
         for node in nodes.iter().filter(|node| **node != me) {
-            if own > line {
+            if own >= line {
                 self.show_line(*node);
             } else {
                 self.ask_for_line(*node, own);

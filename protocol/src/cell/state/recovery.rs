@@ -10,7 +10,7 @@ use crate::{
     cell::{Carried, RECOVERERS_MAX, RECOVERY_VALID_MAX, Recovered, Recovery, RecoveryPapers},
     codec,
     id::{OperatorId, PartyId},
-    identity::{Lineage, Party, PublicKey, Signed, Standing},
+    identity::{Endorsed, Lineage, Party, PublicKey, Signed, Standing},
     refusal::Code,
     time::Timestamp,
 };
@@ -84,12 +84,16 @@ impl State {
         Ok(recovery)
     }
 
-    /// Of two recoveries of one line, which only a tenant brings about who accepts a fork twice, the one that was made later stands;
-    /// of one moment, the one with the higher hash.
+    /// Of two recoveries of one line the one that was made later stands; of one moment, the one with the higher hash. A tenant makes a second
+    /// on the other side of a cut, or when the first survivor is gone before anybody has heard of its line.
     fn yields_to(&self, papers: &RecoveryPapers, recovery: &Recovery) -> bool {
-        let own = self.recovered.as_ref().map(|it| &it.papers.statement);
-        let Some((own, made)) = own.and_then(|own| Some((own, own.open().ok()?.made))) else { return false };
-        (recovery.made, papers.statement.hash()) > (made, own.hash())
+        self.began_by().is_some_and(|(made, own)| (recovery.made, papers.statement.hash()) > (made, own.hash()))
+    }
+
+    /// The statement with which this line began, and when it was made.
+    pub(super) fn began_by(&self) -> Option<(Timestamp, &Endorsed<Recovery>)> {
+        let statement = &self.recovered.as_ref()?.papers.statement;
+        Some((statement.open().ok()?.made, statement))
     }
 
     /// What ended the line before this one; `None`: this is the first.

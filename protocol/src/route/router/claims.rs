@@ -52,6 +52,7 @@ impl Router {
             voters: voters.clone(),
             addresses: Vec::new(),
             ended: ended.then_some(true),
+            recovered: description.recovered,
         };
         let mut hosts = self.hosts(description);
         hosts.retain(|host| self.names.may_claim(&description.app, description.tenant, host));
@@ -70,7 +71,7 @@ impl Router {
                 scope: Scope::Mesh,
                 subject: binding.subject(),
                 line: description.line,
-                generation: description.applied,
+                generation: description.rank(),
                 lifetime: BINDING_LIFETIME,
                 content: codec::encode(&binding),
             };

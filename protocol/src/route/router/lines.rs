@@ -33,13 +33,11 @@ impl Router {
         self.agenda.set(Due::Doubt(cell), Some(Deadline { at: now.instant + wait, reason: "speak of another line" }));
     }
 
-    /// Which one the bindings name, and who votes there. Of two lines of one number, the other is that with none of the same voters.
+    /// Which one the bindings name, and who votes there.
     fn other_line(&self, cell: CellId) -> Option<(u64, Vec<NodeId>)> {
         let here = self.apps.get(&cell)?.local.as_ref().map(Told::read)?;
         let (line, binding) = self.bindings.latest_of(cell)?;
-        let voters = || binding.voters.iter().map(|(node, _)| *node);
-        let is_strange = || here.voters().all(|own| voters().all(|voter| voter != own));
-        let is_other = here.line != line || (line > 1 && is_strange());
-        is_other.then(|| (line, voters().take(DOUBTED_VOTERS).collect()))
+        let is_other = (line, binding.recovered) != (here.line, here.recovered);
+        is_other.then(|| (line, binding.voters.iter().map(|(node, _)| *node).take(DOUBTED_VOTERS).collect()))
     }
 }

@@ -369,7 +369,7 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
             Frame::Route(route::Message::Update(route::Update {
                 cell,
                 line: 1,
-                applied: 7,
+                rank: 7,
                 instances: vec![(instance, 1, host.node())],
                 voters: hosts.iter().map(fixture::Host::node).collect(),
                 leader: Some(host.node()),
