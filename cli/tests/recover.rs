@@ -5,7 +5,7 @@ mod common;
 use std::{fs, path::Path, time::Duration};
 
 use common::{
-    hedge::{Demo, control, kill, said},
+    hedge::{Demo, control, kill, said, through},
     nodes, root,
 };
 use serde_json::Value;
@@ -90,6 +90,45 @@ fn an_app_goes_on_from_one_of_three_voters_and_who_comes_back_to_its_old_line_st
     let value = person.types(&["kv", "get", "guestbook", "after", at[0], at[1]]);
     assert_eq!(value.out.trim_end(), "word", "{}", value.err);
     recover(&["--yes"]).failed(4, &["error[majority]"]);
+}
+
+#[test]
+fn of_two_recoveries_the_later_one_serves_at_every_edge_and_what_the_earlier_one_wrote_is_kept() {
+    let demo = Demo::start("twice");
+    let voters = demo.voters("guestbook");
+    let (first, second) = (voters[0], voters[1]);
+    let at = |node: &Value, words: &[&str]| demo.person.types(&[words, &["--node", control(node)]].concat());
+    let recover_at = |node: &Value| {
+        eventually("it is recovered", || {
+            at(node, &["recover", "guestbook", "--yes", "--accept-fork"]);
+            at(node, &["kv", "set", "guestbook", "survivor", control(node)]).code == 0
+        });
+    };
+    demo.nodes().iter().filter(|node| *node != first).for_each(kill);
+    recover_at(first);
+    kill(first);
+
+    let others: Vec<_> = demo.nodes().iter().filter(|node| !voters.contains(node)).chain([second]).collect();
+    let _running: Vec<_> = others.iter().map(|node| demo.start_again(node)).collect();
+    recover_at(second);
+
+    let _back = demo.start_again(first);
+    eventually("the earlier line ends", || said(first, 0, "Fenced"));
+    let host = demo.said["app"]["host"].as_str().expect("the demo names its app's host");
+    for node in others.into_iter().chain([first]) {
+        eventually("the edge serves it", || through(node, host, "GET", "/entries").is_some());
+        eventually("it is the later one", || {
+            at(node, &["kv", "get", "guestbook", "survivor"]).out.trim_end() == control(second)
+        });
+    }
+    for (node, file) in [(first, "earlier.tar"), (second, "by-another-node.tar")] {
+        eventually("what is kept is exported", || at(node, &["export", "guestbook", "--line", "2", file]).code == 0);
+    }
+    eventually("it is an app of its own", || {
+        // Refused until three nodes at home are known to have room.
+        at(second, &["import", "earlier.tar", "--name", "earlier"]);
+        at(second, &["kv", "get", "earlier", "survivor"]).out.trim_end() == control(first)
+    });
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use common::hedge::Demo;
+use common::{Person, hedge::Demo};
 use serde_json::Value;
 
 /// The figure: a stolen key has lost its power everywhere by then.
@@ -102,4 +102,22 @@ fn a_revoked_node_is_dealt_with_by_nobody(demo: &Demo) {
     println!("a revoked node has no link left after {took:?}");
     let own = demo.status(3);
     assert!(own["keys"]["void"].as_str().unwrap().contains("revoked"), "it says so itself: {own}");
+}
+
+#[test]
+fn a_tenant_whose_key_was_taken_takes_it_back_with_his_recovery_keys() {
+    let person = Person::new();
+    person.asks(&["login", "--recovery", "2"]);
+    let demo = Demo::of(person, "hedge", &[]);
+    let (person, key) = (&demo.person, "config/bocage/tenant.key");
+    fs::rename(person.path(key), person.path("taken.key")).expect("login has put it there");
+    let thief = || person.types(&["kv", "set", "guestbook", "whose", "thief", "--key", "taken.key"]);
+    assert_eq!(thief().code, 0);
+
+    let [one, two] = [1, 2].map(|number| format!("{key}.recovery-{number}"));
+    assert_ne!(person.types(&["keys", "recover", "--recovery", &one]).code, 0, "one of two is too few");
+    person.asks(&["keys", "recover", "--recovery", &one, "--recovery", &two]);
+    until("the thief is refused", || thief().code == 5);
+    person.asks(&["kv", "set", "guestbook", "whose", "mine"]);
+    assert_eq!(person.types(&["kv", "get", "guestbook", "whose"]).out.trim_end(), "mine");
 }
