@@ -118,6 +118,6 @@ fn a_tenant_whose_key_was_taken_takes_it_back_with_his_recovery_keys() {
     assert_ne!(person.types(&["keys", "recover", "--recovery", &one]).code, 0, "one of two is too few");
     person.asks(&["keys", "recover", "--recovery", &one, "--recovery", &two]);
     until("the thief is refused", || thief().code == 5);
-    person.asks(&["kv", "set", "guestbook", "whose", "mine"]);
+    until("the app's cell knows the new key", || person.types(&["kv", "set", "guestbook", "whose", "mine"]).code == 0);
     assert_eq!(person.types(&["kv", "get", "guestbook", "whose"]).out.trim_end(), "mine");
 }
