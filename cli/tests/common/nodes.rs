@@ -20,8 +20,8 @@ pub(crate) struct Running {
 impl Running {
     /// Ends it as a power cut does.
     pub(crate) fn kill(&mut self) {
-        self.process.kill().unwrap();
-        self.process.wait().unwrap();
+        self.process.kill().expect("it was started here, so it may be signalled");
+        self.process.wait().expect("it was started here");
     }
 
     /// Whether it has ended by itself.
@@ -79,7 +79,7 @@ pub(crate) fn with<'a>(words: &[&'a str], flags: &'a [String]) -> Vec<&'a str> {
 }
 
 pub(crate) fn run(person: &Person) -> Running {
-    run_in(person, "n", File::create(person.path("log")).unwrap())
+    run_in(person, "n", File::create(person.path("log")).expect("its home takes a file"))
 }
 
 /// A node runs in this folder, and writes its log there.
