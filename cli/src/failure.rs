@@ -67,7 +67,7 @@ impl Failure {
             "not-found" => Some("list your apps: bocage apps".to_owned()),
             "unauthorised" => Some("see who you are: bocage whoami".to_owned()),
             "unplaceable" => {
-                Some("ask for less, or for other places: home, voters, max_price or allow_degraded in the manifest's [policy]".to_owned())
+                Some("ask for less, or for other places: home, voters, max_price or allow_degraded in the manifest's [place]".to_owned())
             }
             _ if exit == Exit::Indefinite => {
                 Some(

@@ -182,6 +182,7 @@ fn void_invite(motion: &MotionShown) -> Option<&str> {
 /// How a motion stands, in a few words.
 pub(crate) fn stands(motion: &MotionShown, now_ms: u64) -> String {
     match motion.effective_ms {
+        None if motion.overtaken => "overtaken".to_owned(),
         Some(at) if at <= now_ms => "carried".to_owned(),
         Some(at) => format!("carried, from {}", crate::say::time(at)),
         None => {

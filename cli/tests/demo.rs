@@ -164,6 +164,9 @@ fn every_verb_does_what_it_says(demo: &Demo) {
     let bytes = person.types(&["kv", "get", "guestbook", "motto", "--store", "notes", "--node", control]);
     assert_eq!(bytes.out, "hedges", "the value and no byte more");
     assert_eq!(on(&["kv", "list", "guestbook", "--store", "notes"])["keys"], serde_json::json!(["motto"]));
+    on(&["kv", "set", "guestbook", "name", "bocage", "--store", "notes"]);
+    let page = |more: &[&str]| on(&[&["kv", "list", "guestbook", "--store", "notes", "--limit", "1"], more].concat());
+    assert_eq!([&page(&[])["keys"][0], &page(&["--after", "motto"])["keys"][0]], ["motto", "name"]);
     on(&["kv", "delete", "guestbook", "motto", "--store", "notes"]);
     person.types(&["kv", "get", "guestbook", "motto", "--store", "notes", "--node", control]).failed(3, &["motto"]);
 
@@ -171,10 +174,13 @@ fn every_verb_does_what_it_says(demo: &Demo) {
     assert_eq!(demo.status(control)["scale_max"], 7);
 
     let secret = person.has("token", "s3cret\n");
-    let mut set = person.command(&["secrets", "set", "guestbook", "TOKEN", "--node", control]);
-    let set = common::said(set.stdin(std::fs::File::open(secret).unwrap()).output().unwrap());
-    assert_eq!(set.code, 0, "{}", set.err);
-    assert_eq!(on(&["secrets", "list", "guestbook"]), serde_json::json!(["TOKEN"]));
+    for (args, listed) in [(&["OLD"][..], "OLD"), (&["TOKEN", "--anew"], "TOKEN")] {
+        let mut set = person.command(&[&["secrets", "set", "guestbook", "--node", control], args].concat());
+        set.stdin(std::fs::File::open(&secret).expect("it was just written"));
+        let set = common::said(set.output().expect("the binary runs"));
+        assert_eq!(set.code, 0, "{}", set.err);
+        assert_eq!(on(&["secrets", "list", "guestbook"]), serde_json::json!([listed]));
+    }
 
     let guestbook = common::root().join("examples/guestbook");
     let plan = on(&["plan", guestbook.to_str().unwrap()]);
@@ -205,6 +211,9 @@ fn every_verb_does_what_it_says(demo: &Demo) {
     common::said(refused).failed(5, &["another operator's"]);
     person.asks(&["offer", "set", "--dir", folder, "--memory", "2GiB"]);
     assert_eq!(person.asks(&["offer", "show", "--dir", folder])["memory_bytes"], 2u64 << 30);
+    person.asks(&["offer", "set", "--dir", folder, "--nothing"]);
+    assert_eq!(person.asks(&["node", "status", "--dir", folder])["offer"], Value::Null);
+    person.asks(&["offer", "set", "--dir", folder, "--cpu", "1", "--memory", "2GiB", "--disk", "1GiB"]);
     assert_eq!(person.types(&["node", "run", "--dir", folder, "--check-config"]).code, 0);
     assert_eq!(person.types(&["logs", "guestbook", "--node", control]).code, 0);
 }

@@ -133,6 +133,10 @@ fn two_of_three_electors_admit_amend_and_exclude_while_the_third_is_dead() {
     for hoster in [&birch, &dogrose] {
         eventually("the others hear of it", || hoster.reads(&["charter", "show"]).contains(&id));
     }
+    let shown = birch.reads(&["charter", "show"]);
+    assert!(shown.contains(&format!("moved by {id}")) && shown.contains("3 in 24 hours"), "he reads it first: {shown}");
+    let rival = alder.asks(&["charter", "amend", "--quorum", "700"]);
+    let rival = rival["motion"].as_str().expect("it says which motion it made");
     dogrose.fails(5, &["charter", "vote", &id], &["dogrose is no elector", "alder, birch, cornel"]);
     let no = birch.reads(&["charter", "vote", &id, "--no"]);
     assert!(no.contains("1 of 2"), "a no is no yes: {no}");
@@ -140,6 +144,9 @@ fn two_of_three_electors_admit_amend_and_exclude_while_the_third_is_dead() {
     assert!(yes.contains("amend: carried"), "and may become one: {yes}");
     let shown = birch.reads(&["charter", "show"]);
     assert!(shown.contains("version 0") && shown.contains("version 1") && shown.contains("3 in 24 hours"), "{shown}");
+    eventually("the rival motion is in vain", || birch.reads(&["charter", "show"]).contains("overtaken"));
+    birch.fails(4, &["charter", "vote", rival], &["version 1 has been carried already"]);
+    birch.fails(4, &["charter", "amend", "--dominance", "500"], &["never take effect", "once it is in force"]);
     birch.fails(3, &["charter", "vote", "zzzz"], &["no motion zzzz", "bocage charter show"]);
 
     let one = alder.reads(&["operator", "exclude", "dogrose", "--reason", "floods us"]);

@@ -47,6 +47,7 @@ fn a_stolen_key_loses_its_power_everywhere_within_a_minute() {
     let demo = Demo::start("hedge");
     an_operator_changes_its_key_and_stays_a_member(&demo);
     a_tenant_changes_its_key_and_the_old_one_opens_nothing(&demo);
+    a_node_goes_on_when_only_its_older_certificates_are_void(&demo);
     a_revoked_node_is_dealt_with_by_nobody(&demo);
 }
 
@@ -93,10 +94,27 @@ fn a_tenant_changes_its_key_and_the_old_one_opens_nothing(demo: &Demo) {
     assert_eq!(demo.person.asks(&["whoami"])["serial"], 1);
 }
 
+fn a_node_goes_on_when_only_its_older_certificates_are_void(demo: &Demo) {
+    let (node, dir, key) = (demo.text(2, "node_id"), demo.text(2, "dir"), demo.operator_key(2));
+    let renewed = || demo.person.asks(&["node", "renew", "--dir", dir])["certificate_serial"].as_u64();
+    let revoke = |below: u64| {
+        demo.person.asks(&["keys", "revoke", &node[..8], "--operator-key", &key, "--below", &below.to_string()]);
+    };
+    let serial = renewed().expect("it says the new serial");
+    revoke(serial);
+    assert_eq!(demo.status(2)["keys"]["void"], Value::Null);
+    revoke(serial + 1);
+    until("it knows that its own is void", || demo.status(2)["keys"]["void"].is_string());
+    assert!(renewed() > Some(serial));
+    until("it counts again", || demo.status(2)["keys"]["void"].is_null() && demo.deals_with(3, node));
+}
+
 fn a_revoked_node_is_dealt_with_by_nobody(demo: &Demo) {
     let (node, key) = (demo.text(3, "node_id"), demo.operator_key(3));
     let others: Vec<usize> = (0..5).filter(|it| *it != 3).collect();
     assert!(others.iter().any(|it| demo.deals_with(*it, node)));
+    let anothers = ["keys", "revoke", node, "--operator-key", &demo.operator_key(0), "--node", demo.text(3, "dir")];
+    demo.person.types(&anothers).failed(5, &["that is a node of", "nothing was done"]);
     demo.person.asks(&["keys", "revoke", node, "--operator-key", &key]);
     let took = until("nobody deals with the revoked node", || others.iter().all(|it| !demo.deals_with(*it, node)));
     println!("a revoked node has no link left after {took:?}");

@@ -390,12 +390,12 @@ impl Cells {
             if matches!(output, CellOutput::Sleeps(_)) {
                 self.marks.note(now.instant, cell, replica.slumber());
             }
-            left |= matches!(output, CellOutput::Left | CellOutput::Ended(_));
+            left |= matches!(output, CellOutput::Left | CellOutput::Ended { .. });
             if let (CellOutput::Left, Some(state)) = (&output, replica.state()) {
                 let own = (replica.replica(), self.identity.node());
                 keep(&mut self.outbox, self.former.leave(state, own, replica.last_agreed(), now.wall));
             }
-            if let CellOutput::Ended(Some(state)) = &output
+            if let CellOutput::Ended { kept: Some(state), .. } = &output
                 && let Some(kept) = Kept::read(state)
             {
                 self.kept.insert(kept.line().cell, kept);

@@ -580,7 +580,10 @@ impl Node {
                 self.start(context, Goal::Seek { description, need, brief });
             }
             // The cells say that it is closed.
-            cell::Output::Left | cell::Output::Ended(_) => {}
+            cell::Output::Left => {}
+            cell::Output::Ended { line, survivor, .. } => {
+                self.hand(HandOver::Converge(converge::Input::Ended { cell, line, survivor }));
+            }
             cell::Output::Carried { ticket, result } => {
                 self.hand(HandOver::Surveyor(survey::Input::Carried { ticket, result }));
             }

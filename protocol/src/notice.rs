@@ -2,6 +2,7 @@
 use std::time::Duration;
 
 use crate::{
+    cell::Line,
     id::{CellId, InstanceId, NodeId, OperatorId, PartyId, ReplicaId},
     io::Over,
     membership::{Address, Liveness},
@@ -121,7 +122,7 @@ pub enum Notice {
         /// Which cell.
         cell: CellId,
         /// On which line.
-        line: u64,
+        line: Line,
         /// Where.
         index: u64,
         /// Hash of the entry and of the digest before it.

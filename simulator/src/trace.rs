@@ -272,7 +272,7 @@ pub(crate) fn of_output(output: &Output, mark: Option<FrameMark>) -> u128 {
             mixer.blob(bytes);
         }
         Output::Notice(Notice::Applied { cell, line, index, digest }) => {
-            mixer.words([4, *line, *index]);
+            mixer.words([4, line.number, *index]);
             mixer.bytes(&cell.0);
             mixer.bytes(digest);
         }

@@ -1,7 +1,7 @@
 //! The charter, members and motions of the mesh, as this node knows them; and the way in for what operators sign.
 use axum::{Json, body::Bytes, extract::State, http::StatusCode};
 use bocage_protocol::{
-    charter::{CaseShown, Counted, Matter, Papers, RollShown, Version},
+    charter::{self, CaseShown, Counted, Matter, Papers, RollShown, Version},
     codec,
     command::{Command, Reply},
     id::{ContentHash, OperatorId},
@@ -127,6 +127,12 @@ pub struct Motion {
     pub needed: usize,
     /// It was carried, and takes effect then.
     pub effective_ms: Option<u64>,
+    /// Of `amend`: the version that it would make. Its `from_ms` is 0.
+    #[serde(default)]
+    pub charter: Option<Charter>,
+    /// Of `amend`: another motion has made that version, so this one never takes effect, whoever says yes.
+    #[serde(default)]
+    pub overtaken: bool,
     /// What became of the newcomer's invite: `use N`, `used` or `expired`.
     pub invite: Option<String>,
     /// CBOR of `Papers`, in base64: the motion and what was said to it, to carry elsewhere.
@@ -155,12 +161,15 @@ impl Alias {
 
 impl Charter {
     fn of(version: &Version) -> Self {
-        let Version { charter, electors, from, .. } = version;
+        Self { from_ms: version.from.0, ..Self::moved(&version.charter) }
+    }
+
+    fn moved(charter: &charter::Charter) -> Self {
         Self {
             version: charter.version,
-            from_ms: from.0,
+            from_ms: 0,
             electorate: charter.electorate.iter().map(Party::of).collect(),
-            needed: electors.needed,
+            needed: charter.electors().needed,
             quorum_permille: charter.values.quorum_permille,
             admissions_per_day: charter.values.admissions_per_day,
             dominance_permille: charter.values.dominance_permille,
@@ -189,6 +198,10 @@ impl Motion {
             Counted::Used => "used".to_owned(),
             Counted::Expired => "expired".to_owned(),
         });
+        let moved = if let Matter::Amend(charter) = &case.motion.matter { Some(&**charter) } else { None };
+        let overtaken = moved.is_some_and(|moved| {
+            shown.versions.iter().any(|made| made.charter.version == moved.version && made.charter != *moved)
+        });
         Self {
             id: ContentHash(case.id).to_string(),
             matter: matter.to_owned(),
@@ -200,7 +213,9 @@ impl Motion {
             no: case.no.iter().map(party).collect(),
             silent: case.silent.iter().map(party).collect(),
             needed: case.needed,
-            effective_ms: case.effective.map(|at| at.0),
+            effective_ms: case.effective.filter(|_| !overtaken).map(|at| at.0),
+            charter: moved.map(Charter::moved),
+            overtaken,
             invite,
             papers: BASE64.encode(&codec::encode(&case.papers)),
         }

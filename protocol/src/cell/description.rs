@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    Line,
     command::{InstanceState, Served, Workload},
     secrets::Secrets,
 };
@@ -193,8 +194,20 @@ impl Member {
 }
 
 impl Description {
-    /// Of two descriptions with one line number the higher is the newer; on the first line it is the applied index. A line that is
-    /// recovered twice has two successors of one number, and the later one stands, though the other may have applied more (ADR 0017).
+    /// On which line it was made.
+    #[must_use]
+    pub const fn which_line(&self) -> Line {
+        Line { number: self.line, recovered: self.recovered }
+    }
+
+    /// Of two descriptions of a cell the greater is the newer: the line that stands outranks another, which may have applied more.
+    #[must_use]
+    pub const fn position(&self) -> (Line, u64) {
+        (self.which_line(), self.applied)
+    }
+
+    /// [`Self::position`] among lines of one number, for frames and records, which have one integer for it. On the first line it is the
+    /// applied index.
     #[must_use]
     pub fn rank(&self) -> u64 {
         let made_ms = self.recovered.map_or(0, |made| made.0);
@@ -228,7 +241,7 @@ mod tests {
     fn of_two_lines_of_one_number_the_later_one_outranks_though_it_has_applied_less() {
         let made_ms = 1_800_000_000_000;
         let (earlier, later) = (of_second_line(made_ms, 1_000_000_000), of_second_line(made_ms + 1_000, 5));
-        assert!(earlier.rank() < later.rank());
+        assert!(earlier.position() < later.position() && earlier.rank() < later.rank());
         assert!(later.rank() < of_second_line(made_ms + 1_000, 6).rank());
         assert_eq!(of_second_line(u64::MAX, u64::MAX).rank(), u64::MAX, "a peer may say so");
     }

@@ -8,6 +8,7 @@ use std::{
 use minicbor::{Decode, Encode};
 
 use super::{
+    Line,
     command::{Barrier, Command, Query},
     description::Description,
     genesis::{Candidate, Grant, Role},
@@ -173,9 +174,15 @@ pub enum Output {
     Seek(Need, Box<Brief>),
     /// The cell has agreed that this replica left, or never brought it a state: it does nothing any more, and what is on disk of it is of no use.
     Left,
-    /// Its line has ended: it does nothing any more, and what is on disk of it is gone. What it held beyond the next line's base
-    /// is kept there under another name: the encoded state.
-    Ended(Option<Blob>),
+    /// Its line has ended: it does nothing any more, and what is on disk of it is gone.
+    Ended {
+        /// Which.
+        line: Line,
+        /// With whom the next one began.
+        survivor: NodeId,
+        /// What it held beyond that one's base is kept on disk under another name: the encoded state.
+        kept: Option<Blob>,
+    },
     /// The answer to a `Recover`.
     Carried {
         /// Its ticket.

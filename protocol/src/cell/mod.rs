@@ -24,7 +24,8 @@ pub use description::{Description, LeaseInfo, Member, ReleaseInfo};
 pub use genesis::{Candidate, CellGenesis, Founder, Grant, Receipt, Role};
 pub use io::{Brief, CellConfig, Input, Need, Output, Seeking};
 pub use recovery::{
-    Base, Carried, Holding, KeptLine, RECOVERERS_MAX, RECOVERY_VALID_MAX, Recovered, Recovery, RecoveryPapers, Report,
+    Base, Carried, Holding, KeptLine, Line, RECOVERERS_MAX, RECOVERY_VALID_MAX, Recovered, Recovery, RecoveryPapers,
+    Report,
 };
 pub use replica::{Dormant, Kept, PIECE_BYTES_MAX, Replica, Slumber, Standing};
 pub(crate) use replica::{MEMBER_ASKED, asks_who_leads, declined};

@@ -25,6 +25,20 @@ pub const RECOVERY_VALID_MAX: Duration = Duration::from_hours(24);
 /// Operators' lineages in one recovery; more are not read. A policy names no more.
 pub const RECOVERERS_MAX: usize = 16;
 
+/// Which line of a cell. Of two the greater stands: one that is recovered twice has two successors of one number (ADR 0017).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Line {
+    /// From 1 up: what entries and frames carry, and people say.
+    pub number: u64,
+    /// When the recovery was made with which it began. Two of one millisecond are told apart only by the replicas that hold them.
+    pub recovered: Option<Timestamp>,
+}
+
+impl Line {
+    /// The one that a cell is founded on.
+    pub const FIRST: Self = Self { number: 1, recovered: None };
+}
+
 /// Where a log ends, and whose it is. Two logs of one line that end alike are alike: raft's log matching.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Base {

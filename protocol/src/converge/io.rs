@@ -3,7 +3,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::wire::Message;
 use crate::{
-    cell::{Answered, Applied, Description},
+    cell::{Answered, Applied, Description, Line},
     command::Command,
     context::Context,
     id::{CellId, NodeId, RequestId, WriteId},
@@ -26,6 +26,15 @@ pub enum Input {
     Described(Arc<Description>),
     /// This node has neither any more; what was known of the cell last.
     Over(Arc<Description>),
+    /// The line of the replica here has ended. Said before [`Self::Over`].
+    Ended {
+        /// Of which app.
+        cell: CellId,
+        /// Which.
+        line: Line,
+        /// With whom the next one began.
+        survivor: NodeId,
+    },
     /// Another member says something.
     Received {
         /// The node that the transport authenticated.

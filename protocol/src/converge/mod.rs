@@ -125,6 +125,7 @@ impl Converge {
                 _ => None,
             },
             Input::Over(_)
+            | Input::Ended { .. }
             | Input::Described(_)
             | Input::Received { .. }
             | Input::PeerUp(_)
@@ -301,6 +302,12 @@ impl Machine for Converge {
             Input::Asked { context, command } => self.asked(now, context, command),
             Input::Described(description) => self.described(now, &description),
             Input::Over(description) => self.over(now, &description),
+            Input::Ended { cell, line, survivor } => {
+                if let Some(sharing) = self.shared.get_mut(&cell) {
+                    sharing.line_ended(now, line, survivor, &self.linked);
+                    self.step(now, cell);
+                }
+            }
             Input::Received { from, cell, message } => {
                 if let Some(sharing) = self.shared.get_mut(&cell) {
                     if let Some(message) = sharing.release(from, &message) {

@@ -25,7 +25,7 @@ use super::{
     wire::{Entry, HEIRS_MAX, Message},
 };
 use crate::{
-    cell::{Answer, Answered, Applied, Description, Outcome, Query, Write},
+    cell::{Answer, Answered, Applied, Description, Line, Outcome, Query, Write},
     id::{CellId, NodeId, OpId, RequestId, WriteId},
     machine::{Deadline, Outbox},
     property::{Properties, Rare, Witness},
@@ -86,6 +86,8 @@ pub(super) struct Sharing {
     cell: CellId,
     pub(super) stores: Stores,
     company: Company,
+    /// This line has ended: whom its descriptions name is no member.
+    ended: Option<Line>,
     ops: Ops,
     peers: BTreeMap<NodeId, Peer>,
     work: VecDeque<Work>,
@@ -127,6 +129,7 @@ impl Sharing {
             cell,
             stores,
             company,
+            ended: None,
             ops,
             peers,
             work: VecDeque::new(),
@@ -149,13 +152,29 @@ impl Sharing {
     ///
     /// Returns whether this node had left it, and is back.
     pub(super) fn described(&mut self, now: Now, description: &Description, linked: &BTreeSet<NodeId>) -> bool {
+        if self.ended >= Some(description.which_line()) {
+            return false;
+        }
         let members = description.members.iter().map(|member| member.node);
         let hosts = description.leases.iter().map(|lease| lease.node);
         let members: BTreeSet<NodeId> = members.chain(hosts).filter(|node| *node != self.me).collect();
         let is_back = self.company.left.take().is_some();
-        if members == self.company.members && !is_back {
-            return false;
+        if members != self.company.members || is_back {
+            self.become_of(now, members, linked);
         }
+        is_back
+    }
+
+    /// All who shared it on this line leave it too, so none of them can take it over: the survivor does, or whom he names. He
+    /// hears of them as of former members, though they joined when he was away.
+    pub(super) fn line_ended(&mut self, now: Now, line: Line, survivor: NodeId, linked: &BTreeSet<NodeId>) {
+        self.ended = self.ended.max(Some(line));
+        if survivor != self.me {
+            self.become_of(now, [survivor].into(), linked);
+        }
+    }
+
+    fn become_of(&mut self, now: Now, members: BTreeSet<NodeId>, linked: &BTreeSet<NodeId>) {
         for node in &members {
             let peer = self.peers.entry(*node).or_insert_with(|| Peer::new(now, false));
             // That it held nothing was so before it came back.
@@ -168,7 +187,6 @@ impl Sharing {
         self.peers.retain(|node, _| self.company.admits(*node));
         self.tell_company();
         self.tell_at = Some(now.instant);
-        is_back
     }
 
     /// It has changed: the disk is to know, and the members, if there is anybody whom they may not have met.

@@ -327,7 +327,7 @@ impl Leases {
         let seen = self.cells.get(&cell);
         let local = local || seen.is_some_and(|seen| seen.local);
         let before = self.description(cell);
-        if before.as_ref().is_some_and(|it| (description.line, description.rank()) < (it.line, it.rank())) {
+        if before.as_ref().is_some_and(|it| description.position() < it.position()) {
             return;
         }
         let mine: BTreeSet<InstanceId> =

@@ -322,8 +322,10 @@ impl Router {
         let cell = description.cell;
         let update = self.update_of(description);
         let before = self.apps.get(&cell).and_then(|known| self.update(known));
+        let was_on = before.as_ref().map(|before| before.line);
         let changed = before.is_none_or(|before| Update { rank: update.rank, ..before } != update);
         let known = self.known(cell, description.tenant, &description.app);
+        let is_new_here = known.local.is_none() || was_on != Some(update.line);
         (known.local, known.heard, known.given_up_at) = (Some(Told::Whole(Arc::clone(description))), None, None);
         self.agenda.set(Due::Subscribe(cell), None);
         if changed {
@@ -333,6 +335,9 @@ impl Router {
         }
         if description.leader == Some(self.me) {
             self.publish(now, description, false);
+        }
+        if is_new_here {
+            self.doubt_line(now, cell);
         }
     }
 

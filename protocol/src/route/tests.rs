@@ -185,6 +185,21 @@ fn a_replica_is_told_of_another_line_of_its_own_number_though_that_has_the_same_
     assert!(is_told(6));
 }
 
+/// It was told only when a binding came, and stayed on the ended line for half a day; so did hosts and edges that asked it.
+#[test]
+fn a_replica_that_joins_an_ended_line_is_told_of_a_binding_that_came_before_it() {
+    let hosts = fixture::hosts(3);
+    let state = State::found(&fixture::genesis(&hosts)).expect("the fixture founds a cell");
+    let signer = &hosts[2].keys;
+    let binding = claim(state.cell(), signer, state.tenant_id(), "a.example", None);
+    for (line, is_told) in [(1, false), (2, true)] {
+        let mut router = router_of(hosts[0].node());
+        step(&mut router, at(0), Input::Learned(record_on_line(line, signer, 1, &binding)));
+        let outputs = step(&mut router, at(1), Input::Described(Arc::new(state.description())));
+        assert_eq!(outputs.iter().any(|output| matches!(output, Output::OtherLine { .. })), is_told, "line {line}");
+    }
+}
+
 #[test]
 fn who_leads_again_after_its_renewal_was_due_says_the_binding_anew() {
     let hosts = fixture::hosts(3);

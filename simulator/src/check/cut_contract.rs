@@ -49,6 +49,11 @@ impl CutContract {
         }
     }
 
+    /// The app goes on without what was told later than this, perhaps.
+    pub(crate) fn recovered(&mut self, kept_until: u64) {
+        self.told.retain(|(at, _)| *at <= kept_until);
+    }
+
     /// The highest value told until then.
     fn floor(&self, at: u64) -> i64 {
         let after = self.told.partition_point(|(told, _)| *told <= at);

@@ -4,9 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::{
-    cell::{Description, Member},
+    cell::{Description, Line, Member},
     id::{CellId, NodeId, ReplicaId},
-    time::Timestamp,
 };
 
 /// The checker's memory.
@@ -20,9 +19,6 @@ pub(crate) struct Eviction {
     forfeit: BTreeSet<(CellId, ReplicaId)>,
     verdicts: u64,
 }
-
-/// Its number, and when the recovery was made that began it: two may have one number.
-type Line = (u64, Option<Timestamp>);
 
 #[derive(Clone, Copy, Debug)]
 struct Vote {
@@ -80,13 +76,12 @@ impl Eviction {
         let side = of.policy.cut.home_cut;
         let vote = |it: &Member| (it.node, Vote { replica: it.replica, keeps_quorum: Some(it.jurisdiction) == side });
         let now = of.members.iter().filter(|member| member.votes).map(vote).collect();
-        let (line, applied, before) = self.voters.entry(of.cell).or_default();
-        let its_line = (of.line, of.recovered);
-        if (its_line, of.applied) <= (*line, *applied) {
+        let (line, applied, before) = self.voters.entry(of.cell).or_insert((Line::FIRST, 0, BTreeMap::new()));
+        if of.position() <= (*line, *applied) {
             return Ok(());
         }
-        let is_recovered = its_line > *line;
-        (*line, *applied) = (its_line, of.applied);
+        let is_recovered = of.which_line() > *line;
+        (*line, *applied) = of.position();
         let before = std::mem::replace(before, now);
         // A line begins with one voter, whoever else has survived.
         if is_recovered {

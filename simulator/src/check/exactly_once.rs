@@ -14,7 +14,7 @@ pub(crate) struct ExactlyOnce {
     begun: BTreeMap<Op, i64>,
     /// Counter values answered, to whom, and when.
     answered: BTreeMap<i64, (Op, u64)>,
-    /// Answered, and then lost, perhaps, with the majority of the app's voters: their entries may be there or not.
+    /// Answered, and then lost, perhaps, with the majority of the app's voters or with a line that ended: their entries may be there or not.
     excused: BTreeSet<Op>,
     /// The highest value that a read saw: its write has happened, whether it was answered or not.
     seen: i64,
@@ -58,6 +58,11 @@ impl ExactlyOnce {
             }
             _ => Ok(()),
         }
+    }
+
+    /// A client was told that its operation was done, by a line that may not be the one that stands.
+    pub(crate) fn answered_aside(&mut self, op: Op) {
+        self.excused.insert(op);
     }
 
     /// The app goes on from what one survivor holds, which holds all that was answered until then. What was answered later may be

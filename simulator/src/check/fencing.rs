@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use bocage_protocol::{
-    cell::Description,
+    cell::{Description, Line},
     id::{CellId, InstanceId},
 };
 
@@ -13,7 +13,7 @@ type Lease = (u64, u64);
 /// The checker's memory.
 #[derive(Debug, Default)]
 pub(crate) struct Fencing {
-    cells: HashMap<(CellId, u64), BTreeMap<Lease, Span>>,
+    cells: HashMap<(CellId, Line), BTreeMap<Lease, Span>>,
     accepted: u64,
 }
 
@@ -28,7 +28,7 @@ struct Span {
 impl Fencing {
     /// A replica described its cell.
     pub(crate) fn described(&mut self, of: &Description) -> Result<(), String> {
-        let spans = self.cells.entry((of.cell, of.line)).or_default();
+        let spans = self.cells.entry((of.cell, of.which_line())).or_default();
         let in_force: BTreeSet<Lease> =
             of.leases.iter().map(|lease| (lease.instance.number, lease.generation)).collect();
         for lease in &in_force {
@@ -50,7 +50,7 @@ impl Fencing {
     pub(crate) fn accepted(
         &mut self,
         cell: CellId,
-        line: u64,
+        line: Line,
         instance: InstanceId,
         generation: u64,
         index: u64,
@@ -62,7 +62,7 @@ impl Fencing {
     }
 
     /// A lease of a cell that had ended before an index: what a planted bug takes for its lie.
-    pub(crate) fn ended_before(&self, cell: CellId, line: u64, index: u64) -> Option<(u64, u64)> {
+    pub(crate) fn ended_before(&self, cell: CellId, line: Line, index: u64) -> Option<(u64, u64)> {
         let spans = self.cells.get(&(cell, line))?;
         spans.iter().find(|(_, span)| span.ended.is_some_and(|ended| ended < index)).map(|(lease, _)| *lease)
     }
@@ -103,19 +103,19 @@ mod tests {
 
     /// What `described` takes from a description, by hand.
     fn ended(fencing: &mut Fencing, lease: Lease, at: u64) {
-        let spans = fencing.cells.get_mut(&(CellId::of(b"cell"), 1)).unwrap();
+        let spans = fencing.cells.get_mut(&(CellId::of(b"cell"), Line::FIRST)).unwrap();
         spans.get_mut(&lease).unwrap().ended = Some(at);
     }
 
     #[test]
     fn a_write_behind_the_end_of_its_lease_is_found_and_one_before_it_is_not() {
         let (cell, mut fencing) = (CellId::of(b"cell"), Fencing::default());
-        fencing.accepted(cell, 1, instance(1), 1, 10).unwrap();
+        fencing.accepted(cell, Line::FIRST, instance(1), 1, 10).unwrap();
         ended(&mut fencing, (1, 1), 20);
-        fencing.accepted(cell, 1, instance(1), 1, 15).unwrap();
-        fencing.accepted(cell, 1, instance(1), 2, 25).unwrap();
-        fencing.accepted(cell, 2, instance(1), 1, 25).unwrap();
-        assert!(fencing.accepted(cell, 1, instance(1), 1, 21).unwrap_err().contains("ended by index 20"));
+        fencing.accepted(cell, Line::FIRST, instance(1), 1, 15).unwrap();
+        fencing.accepted(cell, Line::FIRST, instance(1), 2, 25).unwrap();
+        fencing.accepted(cell, Line { number: 2, ..Line::FIRST }, instance(1), 1, 25).unwrap();
+        assert!(fencing.accepted(cell, Line::FIRST, instance(1), 1, 21).unwrap_err().contains("ended by index 20"));
         assert_eq!(fencing.looked_at(), 5);
     }
 }

@@ -3,6 +3,7 @@
 pub(crate) mod agreement;
 pub(crate) mod exactly_once;
 pub(crate) mod fencing;
+pub(crate) mod lines;
 pub(crate) mod convergence;
 pub(crate) mod no_panic;
 pub(crate) mod eviction;

@@ -1,5 +1,5 @@
 //! What needs more than a line in the list of faults: a hoster with two sites to burn or to lose a key, a majority that is away for long
-//! enough to be given up, a ring of liars, a NAT. Some seeds have one of these.
+//! enough to be given up, a mesh in three parts that each go on, a ring of liars, a NAT. Some seeds have one of these.
 use bocage_protocol::random::Rng;
 use toml::Spanned;
 
@@ -20,6 +20,9 @@ const GIVEN_UP_AFTER_S: u64 = 15;
 /// All other faults are over so long before, and all liars: what a recovery promises, it promises of a mesh in which the rest is well.
 const CALM_S: u64 = 60;
 
+/// What may befall a node while an app is recovered.
+const MISHAPS: [What; 3] = [What::Crash, What::Power, What::Stall];
+
 pub(super) fn add(scenario: &mut Scenario, rng: &mut Rng) {
     if !rng.chance(CALAMITIES_PER_MILLE) {
         return;
@@ -35,6 +38,7 @@ pub(super) fn add(scenario: &mut Scenario, rng: &mut Rng) {
             strike(scenario, What::Revoke, node, rng);
         }
         5 => give_up_a_majority(scenario),
+        6 => fork(scenario, rng),
         _ => {}
     }
     scenario.fault.sort_by_key(|fault| fault.get_ref().at_s);
@@ -80,12 +84,46 @@ fn add_ring(scenario: &mut Scenario, rng: &mut Rng) {
 
 /// Most machines lose their power. If the app's majority is among them its tenant has it recovered, and then they come back.
 fn give_up_a_majority(scenario: &mut Scenario) {
-    let is_over = |fault: &Fault| fault.at_s + fault.for_s.unwrap_or(0) + fault.back_s + CALM_S <= DARK_AT_S;
-    // A survey goes by stamps: what it promises is only as good as the clocks.
-    scenario.fault.retain(|fault| is_over(fault.get_ref()) && fault.get_ref().what != What::ClockJump);
-    scenario.liar.clear();
+    calm_down(scenario);
     let who = numbered(0, scenario.nodes() / 2);
     let dark = Fault { who, for_s: Some(DARK_FOR_S), ..Fault::new(DARK_AT_S, What::Power) };
     let recovery = Fault::new(DARK_AT_S + GIVEN_UP_AFTER_S, What::RecoverApps);
     scenario.fault.extend([dark, recovery].map(|fault| Spanned::new(0..0, fault)));
+}
+
+/// The mesh falls into three parts, and the tenant has his app recovered in some of them, whatever goes on in the others. Meanwhile nodes
+/// fail. Two parts may meet before the third is back.
+fn fork(scenario: &mut Scenario, rng: &mut Rng) {
+    calm_down(scenario);
+    let nodes = scenario.nodes();
+    let second = 1 + rng.below(nodes - 2);
+    let third = second + 1 + rng.below(nodes - second - 1);
+    let parts = [numbered(0, second - 1), numbered(second, third - 1), numbered(third, nodes - 1)];
+    let mut faults = Vec::new();
+    for (part, next) in parts.iter().zip(parts.iter().cycle().skip(1)) {
+        let for_s = Some(DARK_FOR_S / 2 + rng.below(DARK_FOR_S / 2));
+        faults.push(Fault { who: part.clone(), from: Some(next.clone()), for_s, ..Fault::new(DARK_AT_S, What::Cut) });
+        let at_s = DARK_AT_S + GIVEN_UP_AFTER_S + rng.below(DARK_FOR_S / 2);
+        if rng.chance(750) {
+            faults.push(Fault { who: part.clone(), fork: true, ..Fault::new(at_s, What::RecoverApps) });
+        }
+        if rng.chance(500) {
+            let (node, what) = (rng.below(nodes), MISHAPS[rng.index(MISHAPS.len()).unwrap_or(0)]);
+            let for_s = Some(1 + rng.below(DARK_FOR_S / 5));
+            faults.push(Fault {
+                who: numbered(node, node),
+                for_s,
+                ..Fault::new(at_s + rng.below(GIVEN_UP_AFTER_S), what)
+            });
+        }
+    }
+    scenario.fault.extend(faults.into_iter().map(|fault| Spanned::new(0..0, fault)));
+}
+
+/// Leaves only the faults that are long over when it gets dark.
+fn calm_down(scenario: &mut Scenario) {
+    let is_over = |fault: &Fault| fault.at_s + fault.for_s.unwrap_or(0) + fault.back_s + CALM_S <= DARK_AT_S;
+    // A survey goes by stamps: what it promises is only as good as the clocks.
+    scenario.fault.retain(|fault| is_over(fault.get_ref()) && fault.get_ref().what != What::ClockJump);
+    scenario.liar.clear();
 }

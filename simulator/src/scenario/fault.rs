@@ -120,8 +120,8 @@ pub enum What {
     /// The operator's key was stolen, and the node is the thief's: the operator takes its key back by recovery keys and
     /// certifies its other nodes anew. The machine runs on.
     Recover,
-    /// The tenants look what is left of their apps, and have those recovered that have lost their majority. It befalls apps: who
-    /// does not fit.
+    /// The tenants look what is left of their apps, and have those recovered that have lost their majority. They ask one of these
+    /// nodes: in a cut, those of one side.
     RecoverApps,
     /// All tenants deploy a release that does not start on these nodes. When the fault heals they deploy one that does.
     BadRelease,
@@ -322,9 +322,14 @@ impl Fault {
         }
         self.who.validate()?;
         self.from.as_ref().map_or(Ok(()), Select::validate)?;
-        let of_apps = matches!(self.what, What::RecoverApps | What::Move);
-        if of_apps && (self.who != Select::default() || self.for_s.is_some()) {
-            return Err(format!("{} befalls all apps, at once: who and for_s do not fit", self.what.name()));
+        if self.what == What::Move && (self.who != Select::default() || self.for_s.is_some()) {
+            return Err("move befalls all apps, at once: who and for_s do not fit".into());
+        }
+        if self.what == What::RecoverApps && (self.who.any.is_some() || self.for_s.is_some()) {
+            return Err(
+                "recover-apps befalls all apps, at once, by way of the nodes that who names: any and for_s do not fit"
+                    .into(),
+            );
         }
         if self.fork && self.what != What::RecoverApps {
             return Err("fork belongs to recover-apps".into());

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use bocage_protocol::{
-    cell::{Answer, Outcome, Query, Write},
+    cell::{Answer, Answered, Line, Outcome, Query, Write},
     command::{Command, Reply},
     id::{CellId, InstanceId, OpId, SessionId},
     refusal::{Code, Refusal},
@@ -236,7 +236,7 @@ impl<D: Daemon> World<D> {
             && current.attempts == 1
         {
             let value = current.floor + 1;
-            return self.wrote(client, value, None);
+            return self.wrote(client, value, 0, None);
         }
         self.tally.count("attempts_repeated");
         if let Some((edge, tried_at)) = self.tried_at(client) {
@@ -419,9 +419,9 @@ impl<D: Daemon> World<D> {
         match reply {
             Reply::Applied(applied) => match &applied.outcome {
                 Outcome::Written { version, counters } => {
-                    let accepted = sent_to.map(|(_, _, instance, generation)| (instance, generation, *version));
+                    let accepted = sent_to.map(|(_, _, instance, generation)| (instance, generation));
                     let value = counters.first().copied().unwrap_or_default();
-                    self.wrote(client, value, accepted);
+                    self.wrote(client, value, *version, accepted);
                 }
                 Outcome::Refused(refusal) => self.refused(client, refusal),
                 Outcome::Conflict { .. } | Outcome::Released(_) | Outcome::Done => {
@@ -431,7 +431,7 @@ impl<D: Daemon> World<D> {
                     self.finish(client);
                 }
             },
-            Reply::GuestRead { answered, age: None, .. } => self.has_read(client, answered.answers.first()),
+            Reply::GuestRead { answered, age: None, .. } => self.has_read(client, answered),
             Reply::GuestRead { age: Some(age), stale, .. } => self.has_read_a_copy(client, stale.then_some(*age)),
             other => {
                 self.violated(Property::ExactlyOnce, None, format!("a guest's command was answered by {other:?}"));
@@ -445,7 +445,7 @@ impl<D: Daemon> World<D> {
         self.healed.is_some_and(|healed| began >= healed)
     }
 
-    fn wrote(&mut self, client: u32, value: i64, accepted: Option<(InstanceId, u64, u64)>) {
+    fn wrote(&mut self, client: u32, value: i64, index: u64, accepted: Option<(InstanceId, u64)>) {
         let at = self.at;
         let this = &self.clients[client as usize];
         let (app, op) = (this.app, (this.number, this.count));
@@ -457,19 +457,21 @@ impl<D: Daemon> World<D> {
         if !self.began_healed(began) {
             self.tally.writes.add(at - began);
         }
-        // It counts what was acknowledged, too.
-        let found = self.checks.exactly_once[app as usize].answered(op, value, at);
-        if self.scenario.check.exactly_once {
-            let name = self.apps[app as usize].name.clone();
-            self.note(Property::ExactlyOnce, None, found.map_err(|what| format!("app {name}: {what}")));
+        let line = self.line_of_write(app, index, began);
+        if line == Some(self.apps[app as usize].recoveries.lines.standing()) {
+            // It counts what was acknowledged, too.
+            let found = self.checks.exactly_once[app as usize].answered(op, value, at);
+            self.note_of_history(app, found);
+            self.checks.cut_contract[app as usize].told(at, value);
+        } else {
+            self.checks.exactly_once[app as usize].answered_aside(op);
         }
-        if let Some((instance, generation, index)) = accepted
+        if let Some(((instance, generation), line)) = accepted.zip(line)
             && reached == 1
             && self.scenario.check.fencing
         {
-            self.check_fence(app, instance, generation, index);
+            self.check_fence(line, instance, generation, index);
         }
-        self.checks.cut_contract[app as usize].told(at, value);
         let began_healed = self.began_healed(began);
         let app = &mut self.apps[app as usize];
         app.was_silent(began, at);
@@ -481,6 +483,13 @@ impl<D: Daemon> World<D> {
         self.finish(client);
     }
 
+    fn note_of_history(&mut self, app: u32, found: Result<(), String>) {
+        if self.scenario.check.exactly_once {
+            let found = found.map_err(|what| format!("app {}: {what}", self.apps[app as usize].name));
+            self.note(Property::ExactlyOnce, None, found);
+        }
+    }
+
     /// A guest's node has answered: where its app is away, as the app's contract says?
     fn check_contract(&mut self, client: u32, node: u32, result: &Result<Reply, Refusal>) {
         let this = &self.clients[client as usize];
@@ -488,7 +497,7 @@ impl<D: Daemon> World<D> {
         let law = self.network.place(node).jurisdiction;
         // Where a move has brought the app, or taken it from, there may be no copy to owe anything.
         let is_away = self.apps[app as usize].residences.iter().all(|residence| residence.is_away(law));
-        if current.writes || !self.scenario.check.cut_contract || !is_away {
+        if current.writes || !self.scenario.check.cut_contract || !is_away || self.may_follow_an_ended_line(app) {
             return;
         }
         let (contract, at) = (self.apps[app as usize].contract(), self.at);
@@ -546,8 +555,7 @@ impl<D: Daemon> World<D> {
         if is_cut { Link::Cut } else { Link::Changing }
     }
 
-    fn check_fence(&mut self, app: u32, instance: InstanceId, generation: u64, index: u64) {
-        let line = self.apps[app as usize].line;
+    fn check_fence(&mut self, line: Line, instance: InstanceId, generation: u64, index: u64) {
         let cell: CellId = instance.cell;
         let fencing = &mut self.checks.fencing;
         let mut found = fencing.accepted(cell, line, instance, generation, index);
@@ -559,31 +567,29 @@ impl<D: Daemon> World<D> {
         self.note(Property::Fencing, None, found);
     }
 
-    fn has_read(&mut self, client: u32, answer: Option<&Answer>) {
+    fn has_read(&mut self, client: u32, answered: &Answered) {
         let this = &self.clients[client as usize];
         let Some(current) = &this.current else { return };
-        let app = this.app as usize;
-        let (floor, began) = (current.floor, current.began);
+        let (app, floor, began) = (this.app, current.floor, current.began);
         let (edge, tried_at) = (current.edge, current.attempt_began);
         self.observe_answer("read", edge, began, tried_at);
         if !self.began_healed(began) {
             self.tally.reads.add(self.at - began);
         }
         self.tally.reads_answered += 1;
-        let found = match answer {
+        let stands = self.apps[app as usize].recoveries.lines.is_read_of_the_standing(answered.index, tried_at);
+        let found = match answered.answers.first() {
             Some(Answer::Value(value)) => {
                 let value = value.as_ref().map_or(Some(0), |value| number(&value.value));
                 match value {
-                    Some(value) => self.checks.exactly_once[app].read(floor, value),
+                    Some(value) if stands => self.checks.exactly_once[app as usize].read(floor, value),
+                    Some(_) => Ok(()),
                     None => Err("the counter is not a number".into()),
                 }
             }
             other => Err(format!("a read was answered by {other:?}")),
         };
-        if self.scenario.check.exactly_once {
-            let name = self.apps[app].name.clone();
-            self.note(Property::ExactlyOnce, None, found.map_err(|what| format!("app {name}: {what}")));
-        }
+        self.note_of_history(app, found);
         self.finish(client);
     }
 

@@ -136,7 +136,7 @@ impl<D: Daemon> World<D> {
     fn befall(&mut self, number: u32, due: &Due) -> u64 {
         let Due { ref spec, stream, .. } = *due;
         let chosen = match spec.what {
-            What::RecoverApps => return self.recover_apps(spec.fork),
+            What::RecoverApps => return self.recover_apps(number),
             What::Move => return spec.to.as_ref().map_or(0, |to| self.move_all(to)),
             What::Cut => return self.cut(number, spec, stream),
             What::Crowd => return self.crowd(stream),
@@ -198,6 +198,7 @@ impl<D: Daemon> World<D> {
                 host.content.clear();
                 let id = host.id;
                 self.checks.eviction.wiped(id);
+                self.apps.iter_mut().for_each(|app| app.recoveries.lines.wiped(node));
                 self.deaths.forgotten_by(node);
             }
             What::Rot => {

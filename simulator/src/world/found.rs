@@ -13,11 +13,10 @@ use bocage_protocol::{
     id::{CellId, ContentHash, NodeId, OpId, SessionId},
     identity::{Keypair, Signed},
     refusal::Refusal,
-    time::Timestamp,
 };
 use bytes::Bytes;
 
-use super::{Beat, Event, MILLI, SECOND, WORLD, Waiting, World, clients::Client};
+use super::{Beat, Event, MILLI, SECOND, WORLD, Waiting, World, clients::Client, recovering::Recoveries};
 use crate::{
     check::{
         converge::Converge,
@@ -64,12 +63,7 @@ pub(super) struct App {
     pub(super) host: String,
     asked: u32,
     began: u64,
-    /// As descriptions say.
-    pub(super) line: u64,
-    /// What was acknowledged until then outlives the recovery that its tenant has asked for, as his surveys said.
-    pub(super) promised: Option<Timestamp>,
-    /// Which nodes have given up their replicas of which lines.
-    pub(super) fenced: BTreeSet<(u32, u64)>,
+    pub(super) recoveries: Recoveries,
     /// What each node with a replica said last, and when.
     pub(super) described: BTreeMap<u32, (u64, Arc<Description>)>,
     /// When it first acknowledged a write: before, it may have had no leader yet, and nobody knows of it.
@@ -135,10 +129,8 @@ impl<D: Daemon> World<D> {
             host: String::new(),
             asked: 0,
             began: 0,
-            line: 0,
             described: BTreeMap::new(),
-            promised: None,
-            fenced: BTreeSet::new(),
+            recoveries: Recoveries::default(),
             serves_since: None,
             acknowledged_at: 0,
             silent_max: 0,
@@ -273,7 +265,7 @@ impl<D: Daemon> World<D> {
 impl App {
     /// What was heard of its cell last, and when.
     pub(super) fn newest(&self) -> Option<&(u64, Arc<Description>)> {
-        self.described.values().max_by_key(|(_, description)| (description.line, description.rank()))
+        self.described.values().max_by_key(|(_, description)| description.position())
     }
 
     /// A client has waited from then until now.

@@ -243,6 +243,8 @@ pub enum Bug {
     LostRoutes,
     /// A release that is to move an app says what its first one said.
     ForgottenMove,
+    /// A member of a line that has ended keeps nothing of it.
+    ForgottenLine,
     /// Frames are encoded as the newest version has them, whatever their link agreed on.
     ForgottenVersion,
     /// In the protocol itself, of all nodes.

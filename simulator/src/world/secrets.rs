@@ -93,8 +93,9 @@ impl<D: Daemon> World<D> {
     pub(super) fn end_secrets(&mut self) {
         let mut wrong = Vec::new();
         for app in self.apps.iter().filter(|app| app.has_secrets()) {
-            let newest = app.described.values().max_by_key(|(_, it)| (it.line, it.applied));
-            let Some((_, newest)) = newest.filter(|_| !self.checks.convergence.is_excused(&app.name)) else { continue };
+            let Some((_, newest)) = app.newest().filter(|_| !self.checks.convergence.is_excused(&app.name)) else {
+                continue;
+            };
             if newest.secrets.values.is_empty() {
                 continue;
             }

@@ -14,6 +14,7 @@ use super::{
     clients::{COUNTER, ENTRIES, STORE, code_name, number},
     found::App,
     offers::OfferChange,
+    recovering::Rescue,
 };
 use crate::{
     check::{convergence::View, exactly_once::ExactlyOnce, residence, strangers},
@@ -74,7 +75,9 @@ pub(super) enum Beat {
     /// All nodes say what they know.
     Views,
     /// A tenant looks again what is left of its app.
-    Survey { app: u32, fork: bool, tries: u32 },
+    Survey(Rescue),
+    /// He has waited long enough for an answer, to that or to his recovery.
+    Unrescued { rescue: Rescue, node: u32, request: RequestId },
     /// Clients begin nothing new, and what is there is read.
     Stop,
     /// Clients let go of what is still under way.
@@ -127,8 +130,8 @@ pub(super) enum Waiting {
     Reckoned { asked_at: u64 },
     Told,
     Word { death: u32 },
-    Left { app: u32, fork: bool, tries: u32 },
-    Recovered { app: u32, fork: bool, tries: u32 },
+    Left(Rescue),
+    Recovered(Rescue),
 }
 
 /// What is counted and measured on the way.
@@ -328,7 +331,8 @@ impl<D: Daemon> World<D> {
                 let after = if agreed { AGREED_EVERY } else { self.views_every() };
                 again(self, after);
             }
-            Beat::Survey { app, fork, tries } => self.survey(app, fork, tries),
+            Beat::Survey(rescue) => self.survey(rescue),
+            Beat::Unrescued { rescue, node, request } => self.survey_unless_answered(rescue, node, request),
             Beat::Stop => self.stop(),
             Beat::Abandon => self.clients_go(),
             Beat::Read { app } => self.read_whole(app),
@@ -413,8 +417,8 @@ impl<D: Daemon> World<D> {
             Waiting::Searched { app } => self.searched(node, app, &result),
             Waiting::Same { app } => self.compared(app, node, result),
             Waiting::Reckoned { asked_at } => self.reckoned(node, asked_at, result),
-            Waiting::Left { app, fork, tries } => self.surveyed(node, (app, fork, tries), result),
-            Waiting::Recovered { app, fork, tries } => self.recovered((app, fork, tries), result),
+            Waiting::Left(rescue) => self.surveyed(node, rescue, result),
+            Waiting::Recovered(rescue) => self.recovered(rescue, result),
         }
     }
 
@@ -452,7 +456,6 @@ impl<D: Daemon> World<D> {
                     self.note(Property::Residence, Some(node), found);
                 }
                 let app = &mut self.apps[number as usize];
-                app.line = app.line.max(description.line);
                 app.described.insert(node, (self.at, description));
                 of.push(number);
             }

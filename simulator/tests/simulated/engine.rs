@@ -2,6 +2,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use bocage_protocol::{
+    cell::Line,
     codec::Blob,
     config::Config,
     frame::Frame,
@@ -93,7 +94,7 @@ impl Machine for Toy {
                 for (_, index) in std::mem::replace(&mut self.unsaid, later) {
                     let digest = self.seed.split_for("digest", &index.to_be_bytes()).0;
                     let cell = CellId(self.me.0);
-                    self.outbox.push(Output::Notice(Notice::Applied { cell, line: 0, index, digest }));
+                    self.outbox.push(Output::Notice(Notice::Applied { cell, line: Line::FIRST, index, digest }));
                 }
             }
             _ => {}

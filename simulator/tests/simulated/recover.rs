@@ -1,5 +1,6 @@
 //! Apps that have lost their majority go on from what one survivor holds; whoever comes back stops.
-use bocage_simulator::{Scenario, run};
+use bocage_protocol::node::Node;
+use bocage_simulator::{Bug, Options, Property, Scenario, run, run_with};
 
 use crate::common::{count, is_clean, parsed, shipped};
 
@@ -56,6 +57,7 @@ fn who_comes_back_when_the_survivor_is_gone_hears_of_the_recovery_from_strangers
     for seed in 1..=4 {
         let report = run(&scenario, seed);
         assert!(report.violations.is_empty() && count(&report, "notice_fenced") == 2, "{}", report.to_text());
+        assert_eq!(count(&report, "writes_of_ended_lines"), 0, "seed {seed}");
     }
 }
 
@@ -119,6 +121,7 @@ fn while_a_home_jurisdiction_is_unreachable_as_a_whole_only_a_fork_is_carried_ou
     assert!(forks.violations.is_empty(), "{}", forks.to_text());
     assert!(count(&forks, "apps_recovered") > 0);
     assert!(count(&forks, "notice_fenced") > 0, "those who come back stop");
+    assert_eq!(count(&forks, "writes_of_ended_lines"), 0, "at once");
 }
 
 /// `thousand.toml`, seed 1: what was heard last of an app was the word of a voter who is gone, and the checker waited for a later one.
@@ -202,5 +205,45 @@ fn a_line_that_is_recovered_on_both_sides_of_a_cut_goes_on_as_the_later_one_at_e
         let report = run(&scenario, seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
         assert_eq!(count(&report, "apps_recovered"), 2, "seed {seed}");
+        let [ended, either, all] =
+            ["writes_of_ended_lines", "writes_of_either_line", "writes_acknowledged"].map(|name| count(&report, name));
+        assert!(
+            ended > 0 && either * 20 < all,
+            "seed {seed}: of {all} writes {ended} of the earlier line, {either} of either"
+        );
     }
+}
+
+#[test]
+fn checkers_find_what_is_wrong_though_two_lines_took_writes() {
+    for (bug, property) in [
+        (Bug::ForgottenLine, Property::Fencing),
+        (Bug::NewOpOnRetry, Property::ExactlyOnce),
+        (Bug::CorruptDigest, Property::Agreement),
+    ] {
+        let (report, _) =
+            run_with::<Node>(&shipped("recovered-twice"), 1, &Options { bug: Some(bug), ..Options::default() });
+        assert!(report.violations.iter().any(|it| it.property == property), "{bug:?}: {}", report.to_text());
+    }
+}
+
+#[test]
+fn a_tenant_whose_node_dies_while_it_looks_asks_again() {
+    let scenario = parsed(
+        r#"
+        name = "asks-again"
+        duration_s = 90
+        population = [{ jurisdiction = "FR", operators = 3 }]
+        app = [{ name = "guestbook" }]
+        workload = { clients = 1, think_ms = 1_000 }
+        fault = [
+            { at_s = 10, for_s = 75, what = "power", who = { nodes = [0, 1] } },
+            { at_s = 25, what = "recover-apps" },
+            { at_s = 26, for_s = 2, what = "crash", who = { node = 2 } },
+        ]
+        "#,
+    );
+    let report = run(&scenario, 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+    assert_eq!((count(&report, "recoveries_unanswered"), count(&report, "apps_recovered")), (1, 1));
 }

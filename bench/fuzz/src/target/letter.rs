@@ -62,7 +62,7 @@ fn drain(replica: &mut Replica, now: Now) {
                 | Output::Described(_)
                 | Output::Seek(..)
                 | Output::Left
-                | Output::Ended(_)
+                | Output::Ended { .. }
                 | Output::Carried { .. }
                 | Output::Sleeps(_)
                 | Output::Notice(_) => {}

@@ -347,7 +347,7 @@ fn settle(
                 | Output::Described(_)
                 | Output::Seek(..)
                 | Output::Left
-                | Output::Ended(_)
+                | Output::Ended { .. }
                 | Output::Carried { .. }
                 | Output::Sleeps(_)
                 | Output::Notice(_) => {}

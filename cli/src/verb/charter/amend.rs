@@ -11,6 +11,7 @@ use bocage_protocol::{
 use clap::Args;
 use serde_json::json;
 
+use super::overtaken;
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -44,6 +45,10 @@ impl Amend {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let known = self.elector.known(at).await?;
         let key = self.elector.elector_key(&known)?;
+        if let Some(coming) = &known.roll.coming {
+            return Err(overtaken(coming.version)
+                .next(format!("amend it once it is in force, from {}", say::time(coming.from_ms))));
+        }
         let leave = self.without.iter().map(|name| Ok(known.find_operator(name)?.operator_id.clone()));
         let leave: BTreeSet<String> = leave.collect::<Result<_, Failure>>()?;
         let stay =

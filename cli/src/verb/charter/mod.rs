@@ -5,7 +5,10 @@ mod vote;
 
 use clap::Subcommand;
 
-use crate::{failure::Failure, invocation::Invocation};
+use crate::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Charter {
@@ -25,4 +28,10 @@ impl Charter {
             Self::Vote(vote) => vote.run(at).await,
         }
     }
+}
+
+/// Of two motions for one version the one that is carried first counts.
+fn overtaken(version: u64) -> Failure {
+    let what = format!("version {version} has been carried already: another motion for it would never take effect");
+    Failure::new(Exit::Conflict, "overtaken", what)
 }

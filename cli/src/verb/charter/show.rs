@@ -34,7 +34,12 @@ fn shown(roll: &Roll) -> String {
     };
     let mut text = format!("Mesh {name}\n");
     for charter in roll.charter.iter().chain(&roll.coming) {
-        text += &version(charter);
+        text += &version(charter, &format!("in force from {}", say::time(charter.from_ms)));
+    }
+    // An elector reads what he is asked to say yes to.
+    for motion in roll.motions.iter().filter(|motion| motion.effective_ms.is_none() && !motion.overtaken) {
+        let moved = format!("moved by {}", say::short(&motion.id));
+        text.extend(motion.charter.as_ref().map(|charter| version(charter, &moved)));
     }
     let motions: Vec<&Motion> = roll.motions.iter().filter(|motion| !is_void(motion)).collect();
     if !motions.is_empty() {
@@ -51,16 +56,17 @@ fn shown(roll: &Roll) -> String {
     text
 }
 
-fn version(charter: &Charter) -> String {
+fn version(charter: &Charter, stands: &str) -> String {
     let rows = [
         [
             "electorate".to_owned(),
             format!("{} ({} of them carry a motion)", names(&charter.electorate), charter.needed),
         ],
+        ["quorum".to_owned(), format!("{} of 1000", charter.quorum_permille)],
         ["admissions".to_owned(), format!("{} in 24 hours", charter.admissions_per_day)],
         ["dominance".to_owned(), format!("at most {} of 1000, from four operators on", charter.dominance_permille)],
         ["notice".to_owned(), say::duration(Duration::from_millis(charter.notice_ms))],
     ];
     let head = format!("version {}", charter.version);
-    say::table([head.as_str(), &format!("in force from {}", say::time(charter.from_ms))], rows)
+    say::table([head.as_str(), stands], rows)
 }

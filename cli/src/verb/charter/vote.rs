@@ -2,6 +2,7 @@
 use bocage_node::settings::wall;
 use clap::Args;
 
+use super::overtaken;
 use crate::{
     failure::Failure,
     invocation::Invocation,
@@ -22,8 +23,11 @@ pub(crate) struct Vote {
 impl Vote {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let known = self.elector.known(at).await?;
-        let id = known.find_motion(&self.motion)?.id.clone();
-        let motion = self.elector.cast(at, &known, &id, !self.no).await?;
+        let motion = known.find_motion(&self.motion)?;
+        if let Some(moved) = motion.charter.as_ref().filter(|_| motion.overtaken) {
+            return Err(overtaken(moved.version).next("see what was carried: bocage charter show"));
+        }
+        let motion = self.elector.cast(at, &known, &motion.id, !self.no).await?;
         let silent = names(&motion.silent);
         let silent = if silent.is_empty() { "nobody" } else { &silent };
         let stands = stands(&motion, wall().0);

@@ -9,6 +9,7 @@ mod restore;
 mod revoke;
 mod rotate;
 mod show;
+mod subject;
 
 use std::{
     ffi::OsString,

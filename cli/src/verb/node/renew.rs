@@ -1,7 +1,10 @@
 //! `bocage node renew`: a new certificate for the node of a folder, by its operator's key. A node that runs takes it at once.
 use std::path::PathBuf;
 
-use bocage_node::keyfile::{KeyFile, Kind};
+use bocage_node::{
+    keyfile::{KeyFile, Kind},
+    settings,
+};
 use clap::Args;
 use serde_json::json;
 
@@ -34,9 +37,15 @@ impl Renew {
                 .next("name the operator's key with --operator-key FILE; it may be on another machine")
         })?;
         let running = keys::certify(at, std::slice::from_ref(&path), &operator).await?;
-        let said = json!({ "dir": path, "serial": operator.successions.len(), "at_once": running == 1 });
+        let unread = |why: String| Failure::new(Exit::Failed, "node-folder", why);
+        let signed = settings::Folder::certificate(&path).map_err(|error| unread(error.to_string()))?;
+        let serial = signed.open().map_err(|error| unread(error.to_string()))?.serial;
+        let said = json!({
+            "dir": path, "serial": operator.successions.len(), "certificate_serial": serial, "at_once": running == 1,
+        });
         let when = if running == 1 { "it shows it to its peers now" } else { "it shows it when it next starts" };
-        at.say.done(&said, format!("The node of {} has a new certificate; {when}.", path.display()));
+        at.say
+            .done(&said, format!("The node of {} has a new certificate, of serial {serial}; {when}.", path.display()));
         Ok(())
     }
 }

@@ -31,6 +31,9 @@ pub(crate) struct Tape {
 
 impl Tape {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
+        if let Some((from, until)) = self.from.zip(self.until).filter(|(from, until)| from > until) {
+            return Err(Failure::new(Exit::Usage, "usage", format!("--from {from} is behind --until {until}")));
+        }
         let played = play(&self.folder, self.until, self.from).map_err(|error| self.unplayed(&error))?;
         if !played.same_program {
             let this = bocage_simulator::tape::program();
@@ -40,8 +43,8 @@ impl Tape {
                 played.program.version, played.program.commit, this.version, this.commit
             ));
         }
-        if let Some(until) = self.until.filter(|until| played.is_same() && played.steps < *until) {
-            at.say.step(format!("there is no step {until}: the tape has {}", played.steps));
+        if let Some(step) = self.until.or(self.from).filter(|step| played.is_same() && played.steps < *step) {
+            at.say.step(format!("there is no step {step}: the tape has {}", played.steps));
         }
         if played.shown.len() == STEPS_SHOWN_MAX {
             at.say.step(format!("only {STEPS_SHOWN_MAX} steps are shown: name others with --from and --until"));

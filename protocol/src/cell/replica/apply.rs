@@ -42,7 +42,7 @@ impl Replica {
             }
         };
         let state = self.agreed();
-        let (line, digest) = (state.line(), state.digest());
+        let (line, digest) = (state.which_line(), state.digest());
         assert!(state.is_understood(), "this version does not know the rules that the cell has agreed on: upgrade it");
         let applied = Notice::Applied { cell: self.cell, line, index: entry.index, digest };
         self.outbox.push(cell::Output::Notice(applied));

@@ -288,10 +288,10 @@ impl Replica {
     pub(super) fn line_is_durable(&mut self, write: WriteId) {
         if let Some((_, ticket)) = self.contact.begins.take_if(|(first, _)| *first <= write) {
             let (cell, state) = (self.cell, self.state.as_ref().expect("a line begins with a state"));
-            let (line, index, digest) = (state.line(), state.applied(), state.digest());
-            self.outbox.push(Output::Notice(Notice::Recovered { cell, line, index }));
+            let (line, index, digest) = (state.which_line(), state.applied(), state.digest());
+            self.outbox.push(Output::Notice(Notice::Recovered { cell, line: line.number, index }));
             self.outbox.push(Output::Notice(Notice::Applied { cell, line, index, digest }));
-            self.outbox.push(Output::Carried { ticket, result: Ok(line) });
+            self.outbox.push(Output::Carried { ticket, result: Ok(line.number) });
         }
     }
 }
@@ -371,7 +371,7 @@ impl Replica {
                 return self.outbox.push(Output::Notice(Notice::RecoveryRefused { cell: self.cell, reason }));
             }
         };
-        let (cell, line) = (self.cell, state.line());
+        let (cell, line, ended) = (self.cell, state.line(), state.which_line());
         let whole = self.whole(state);
         let kept = (self.holds_beyond(&recovery) && whole.is_understood()).then_some(whole);
         let (mut ops, mut bytes) = (Vec::new(), None);
@@ -386,7 +386,7 @@ impl Replica {
         self.outbox.push(Output::Notice(Notice::Fenced { cell, line, beyond }));
         self.stop(Code::Fenced, format!("line {line} has ended: the cell was recovered without this replica"));
         self.write(ops, None, Vec::new());
-        self.outbox.push(Output::Ended(bytes));
+        self.outbox.push(Output::Ended { line: ended, survivor: recovery.base.node, kept: bytes });
     }
 
     /// Whether it may hold what was agreed and is not in the new line. What a leader agreed on with a majority is in the log of

@@ -421,7 +421,7 @@ impl State {
             leader: None,
             progress: Vec::new(),
             named: current.release.domains.iter().map(|domain| self.releases.named_since(domain)).collect(),
-            recovered: self.began_by().map(|(made, _)| made),
+            recovered: self.which_line().recovered,
         }
     }
 

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use super::{RULES_OF_RECOVERY, Refusal, State, no};
 use crate::{
-    cell::{Carried, RECOVERERS_MAX, RECOVERY_VALID_MAX, Recovered, Recovery, RecoveryPapers},
+    cell::{Carried, Line, RECOVERERS_MAX, RECOVERY_VALID_MAX, Recovered, Recovery, RecoveryPapers},
     codec,
     id::{OperatorId, PartyId},
     identity::{Endorsed, Lineage, Party, PublicKey, Signed, Standing},
@@ -90,8 +90,14 @@ impl State {
         self.began_by().is_some_and(|(made, own)| (recovery.made, papers.statement.hash()) > (made, own.hash()))
     }
 
+    /// Which line it is on; [`Self::line`] is its number.
+    #[must_use]
+    pub fn which_line(&self) -> Line {
+        Line { number: self.line, recovered: self.began_by().map(|(made, _)| made) }
+    }
+
     /// The statement with which this line began, and when it was made.
-    pub(super) fn began_by(&self) -> Option<(Timestamp, &Endorsed<Recovery>)> {
+    fn began_by(&self) -> Option<(Timestamp, &Endorsed<Recovery>)> {
         let statement = &self.recovered.as_ref()?.papers.statement;
         Some((statement.open().ok()?.made, statement))
     }

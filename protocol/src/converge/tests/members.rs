@@ -681,6 +681,33 @@ fn whoever_is_no_member_is_not_heard_and_an_instance_without_a_lease_writes_noth
     assert!(world.said.contains(&(RequestId(900), Err(Code::Fenced))));
 }
 
+/// They handed over to each other, and the last of them was a stranger to the line that stands.
+#[test]
+fn what_was_written_on_a_line_that_ends_goes_to_the_survivor() {
+    let mut world = World::new();
+    let late = world.newcomer();
+    [0, 1, late].into_iter().for_each(|other| world.cut(2.min(other), 2.max(other)));
+    let mut old = (*world.description).clone();
+    old.members.clear();
+    old.leases[2].node = world.nodes[late];
+    let old = Arc::new(old);
+    let new = Description { line: 2, members: Vec::new(), ..(*world.description).clone() };
+    world.give(2, Input::Described(Arc::new(Description { leases: new.leases[2..].to_vec(), ..new })));
+    [0, 1, late].into_iter().for_each(|at| world.give(at, Input::Described(Arc::clone(&old))));
+    world.add(0);
+    world.pass(Duration::from_secs(10));
+
+    for at in [0, 1, late] {
+        world.give(at, Input::Ended { cell: old.cell, line: old.which_line(), survivor: world.nodes[2] });
+        world.give(at, Input::Described(Arc::clone(&old)));
+        world.give(at, Input::Over(Arc::clone(&old)));
+    }
+    world.heal();
+    world.pass(Duration::from_mins(1));
+    assert_eq!(world.counts()[2].as_deref(), Some("1"));
+    assert_eq!([0, 1, late].map(|at| world.holds(at)), [false; 3]);
+}
+
 #[test]
 fn one_batch_is_not_made_in_strong_and_converging_stores() {
     let mut world = World::new();

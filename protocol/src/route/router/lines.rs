@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Due, Output, Router};
 use crate::{
-    cell::Told,
+    cell::{Line, Told},
     id::{CellId, NodeId},
     machine::Deadline,
     time::Now,
@@ -18,7 +18,7 @@ const DOUBT_AGAIN: Duration = Duration::from_secs(1);
 const DOUBT_AGAIN_MAX: Duration = Duration::from_mins(1);
 
 impl Router {
-    /// A binding of this cell has come.
+    /// A binding of this cell has come; or a replica, which may have joined a line that is known here to have ended.
     pub(super) fn doubt_line(&mut self, now: Now, cell: CellId) {
         self.doubts.remove(&cell);
         self.doubt_line_again(now, cell);
@@ -36,8 +36,8 @@ impl Router {
     /// Which one the bindings name, and who votes there.
     fn other_line(&self, cell: CellId) -> Option<(u64, Vec<NodeId>)> {
         let here = self.apps.get(&cell)?.local.as_ref().map(Told::read)?;
-        let (line, binding) = self.bindings.latest_of(cell)?;
-        let is_other = (line, binding.recovered) != (here.line, here.recovered);
-        is_other.then(|| (line, binding.voters.iter().map(|(node, _)| *node).take(DOUBTED_VOTERS).collect()))
+        let (number, binding) = self.bindings.latest_of(cell)?;
+        let is_other = Line { number, recovered: binding.recovered } != here.which_line();
+        is_other.then(|| (number, binding.voters.iter().map(|(node, _)| *node).take(DOUBTED_VOTERS).collect()))
     }
 }

@@ -471,9 +471,9 @@ impl World {
                 }
             }
             Output::Notice(Notice::Applied { line, index, digest, .. }) => {
-                let first = *self.agreed.entry((line, index)).or_insert(digest);
+                let first = *self.agreed.entry((line.number, index)).or_insert(digest);
                 if first != digest {
-                    self.broken.push(format!("site {site} disagrees at {index} of line {line}"));
+                    self.broken.push(format!("site {site} disagrees at {index} of {line:?}"));
                 }
             }
             Output::Notice(Notice::CellQuarantined { reason, .. }) => self.quarantined.push(reason),
@@ -482,7 +482,7 @@ impl World {
                 self.sites[site].left = Some(replica.replica());
                 self.sites[site].disk = None;
             }
-            Output::Ended(kept) => {
+            Output::Ended { kept, .. } => {
                 let replica = self.sites[site].replica.take().expect("only a replica's line ends");
                 self.sites[site].left = Some(replica.replica());
                 self.sites[site].kept = kept.map(|state| State::decode(&state).expect("what is kept can be read"));
