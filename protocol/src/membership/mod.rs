@@ -179,6 +179,8 @@ pub struct Membership {
     keys_told: bool,
     /// The last round of repair was with a node of another jurisdiction.
     compared_abroad: bool,
+    /// And with this one, of a jurisdiction where this node has no neighbour.
+    compared_stranger: Option<NodeId>,
     /// Among so many nodes of its jurisdiction this one stands, in an experiment that begins: see `herald`.
     heralded: Option<u32>,
 }
@@ -240,6 +242,7 @@ impl Membership {
             double: keys::Double::new(now.instant),
             keys_told: false,
             compared_abroad: false,
+            compared_stranger: None,
             heralded: None,
         };
         this.recall(overlay::cached(keyed.get(&Blob::from(overlay::CACHE))), now);
@@ -430,7 +433,7 @@ impl Membership {
             Message::Prune(tier) => self.on_prune(from, tier),
             Message::Digest { settled, sums } => self.on_digest(from, settled, &sums),
             Message::Have { settled, tier, buckets, headers } => {
-                self.on_have(from, settled, tier, &buckets, &headers);
+                self.on_have(now, from, settled, tier, &buckets, &headers);
             }
             Message::Fetch(headers) => self.give(from, &headers),
             Message::Neighbour { urgent, me, contacts } => self.on_neighbour(now, from, urgent, me, contacts),

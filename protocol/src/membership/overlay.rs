@@ -401,7 +401,8 @@ impl Membership {
         let jurisdiction = link.jurisdiction;
         let (has, target) =
             if jurisdiction == self.home { (room.homes, room.home_target) } else { (room.abroads, room.abroad_target) };
-        let stranger = jurisdiction == self.home && self.is_stranger(node);
+        let stranger =
+            if jurisdiction == self.home { self.is_stranger(node) } else { self.compared_stranger == Some(node) };
         let urgent = has * 2 < target || stranger;
         let contacts = self.sample(now, jurisdiction, node);
         let me = self.me(now);
@@ -698,6 +699,15 @@ impl Membership {
             .collect();
         if let Some(stranger) = self.rng.index(strangers.len()).and_then(|chosen| strangers.into_iter().nth(chosen)) {
             self.court(now, stranger, true);
+        }
+    }
+
+    /// A node abroad holds otherwise what all should hold alike: the mesh may have fallen into parts.
+    pub(super) fn court_across(&mut self, now: Now, node: NodeId) {
+        let room = self.room();
+        let is_free = !self.is_outside() && self.may_court(node) && !self.overlay.pending.contains_key(&node);
+        if is_free && room.abroads < room.abroad_max {
+            self.court(now, node, false);
         }
     }
 

@@ -1,5 +1,8 @@
 //! Repair: now and then two neighbours compare sums of what they hold, then headers where those differ, and each gets
 //! what it lacks. It finds what broadcasts lost, brings newcomers up to date, and mends both sides of a healed cut.
+//!
+//! After a cut between groups of jurisdictions every node has its neighbours abroad on its own side, and misses none. But links come back
+//! that observers, cells and bootstrap need. So now and then a node compares over one of those, and who holds otherwise there becomes a neighbour.
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -38,16 +41,26 @@ impl Membership {
         let drawn = self.watch.drawn.iter().filter(|node| self.links.contains_key(node));
         let neighbours: BTreeSet<NodeId> = self.overlay.active.keys().chain(drawn).copied().collect();
         let mut neighbours: Vec<NodeId> = neighbours.into_iter().collect();
+        let stranger = self.stranger_abroad();
+        neighbours.extend(stranger);
         let is_compatriot = |node: &NodeId| self.shares(Tier::Home, *node);
         if self.compared_abroad && neighbours.iter().any(is_compatriot) {
             neighbours.retain(is_compatriot);
         }
         if let Some(chosen) = self.rng.index(neighbours.len()).map(|chosen| neighbours[chosen]) {
             self.compared_abroad = !self.shares(Tier::Home, chosen);
+            self.compared_stranger = stranger.filter(|stranger| *stranger == chosen);
             self.compare(chosen, Settled::at(now.wall));
         }
         let wait = self.at_leisure(now, self.config.repair);
         self.wake(Timer::Repair, now.instant + wait, "compare with a neighbour");
+    }
+
+    /// Any linked node of a jurisdiction where this one has no neighbour.
+    fn stranger_abroad(&mut self) -> Option<NodeId> {
+        let is_near = |law| law == self.home || self.overlay.active.values().any(|it| *it == law);
+        let far = || self.links.iter().filter(|(_, link)| !is_near(link.jurisdiction)).map(|(node, _)| *node);
+        far().nth(self.rng.index(far().count())?)
     }
 
     /// Whom this node counts as down and hears all the same: he does not know that he is accused, or what he answered was lost.
@@ -126,9 +139,20 @@ impl Membership {
     }
 
     /// Gives what the peer lacks, fetches what this node lacks.
-    pub(super) fn on_have(&mut self, from: NodeId, settled: Settled, tier: Tier, buckets: &[u8], headers: &[Header]) {
+    pub(super) fn on_have(
+        &mut self,
+        now: Now,
+        from: NodeId,
+        settled: Settled,
+        tier: Tier,
+        buckets: &[u8],
+        headers: &[Header],
+    ) {
         if !self.shares(tier, from) {
             return;
+        }
+        if tier == Tier::Mesh && self.compared_stranger == Some(from) {
+            self.court_across(now, from);
         }
         let theirs: BTreeMap<_, &Header> =
             headers.iter().filter(|header| header.tier == tier).map(|header| (header.slot(), header)).collect();

@@ -230,6 +230,32 @@ fn both_sides_of_a_healed_cut_know_what_the_other_said() {
     }
 }
 
+/// Everybody had found neighbours abroad on his own side, and the mesh stayed in two parts with all links whole.
+#[test]
+fn two_groups_of_jurisdictions_that_were_cut_apart_become_one_mesh_again() {
+    for seed in 1..=5 {
+        let mut world = settled(seed, 16, &["FR", "DE", "CN", "HK"], 16);
+        world.give_gates(2);
+        let west: std::collections::BTreeSet<NodeId> =
+            [world.of(law("FR")), world.of(law("DE"))].concat().into_iter().collect();
+        world.cut = Box::new(move |a, b| west.contains(a) != west.contains(b));
+        world.apply_cut();
+        world.run(secs(120));
+        let (french, chinese) = (world.of(law("FR"))[0], world.of(law("CN"))[0]);
+        binding(&mut world, french, "during.example");
+        world.cut = Box::new(|_, _| false);
+        world.redial();
+        world.link(french, chinese);
+        world.run(secs(180));
+        let after = binding(&mut world, chinese, "after.example");
+        world.run(secs(1));
+        assert!(
+            world.alive().iter().all(|node| world.knows(*node, Kind::BINDING, after, "after.example")),
+            "seed {seed}"
+        );
+    }
+}
+
 #[test]
 fn with_every_bootstrap_node_dead_a_restarted_node_finds_the_mesh_by_its_cache() {
     let mut world = settled(5, 20, &["FR", "DE"], 10);

@@ -111,6 +111,12 @@ fn reads_of_copies_count_as_answered_and_stale_ones_are_told_with_their_age() {
     assert!(rows("stale_read_ms").any(|row| row.value > 100_000.0), "as old as the cut, in its end");
 }
 
+/// Each side had become a mesh of its own, and stayed so: what was revoked in one was never heard in the other.
+#[test]
+fn two_blocs_of_jurisdictions_are_one_mesh_again_after_a_cut() {
+    is_clean(&shipped("blocs"), 1..=4);
+}
+
 #[test]
 fn a_read_away_that_tells_no_age_is_found() {
     let planted = Options { bug: Some(Bug::AgelessRead), ..Options::default() };

@@ -214,6 +214,12 @@ fn a_line_that_is_recovered_on_both_sides_of_a_cut_goes_on_as_the_later_one_at_e
     }
 }
 
+/// A node that had heard of the last line, and was then taken into another, stayed on that.
+#[test]
+fn lines_that_meet_one_after_the_other_become_one() {
+    is_clean(&shipped("forked"), [8, 14, 18, 19]);
+}
+
 #[test]
 fn checkers_find_what_is_wrong_though_two_lines_took_writes() {
     for (bug, property) in [

@@ -372,6 +372,8 @@ impl Replica {
             }
         };
         let (cell, line, ended) = (self.cell, state.line(), state.which_line());
+        let fellows: Vec<NodeId> =
+            state.members().map(|it| it.node).filter(|it| ![self.me, from].contains(it)).collect();
         let whole = self.whole(state);
         let kept = (self.holds_beyond(&recovery) && whole.is_understood()).then_some(whole);
         let (mut ops, mut bytes) = (Vec::new(), None);
@@ -383,6 +385,10 @@ impl Replica {
         }
         ops.push(StoreOp::DropCell { cell });
         let beyond = kept.as_ref().map_or(0, |kept| kept.applied().saturating_sub(recovery.base.index).max(1));
+        // They may reach nobody of the next line, and would go on, and take this node in again.
+        for fellow in fellows {
+            self.send(fellow, Message::Recovered(Box::new(recovered.clone())));
+        }
         self.outbox.push(Output::Notice(Notice::Fenced { cell, line, beyond }));
         self.stop(Code::Fenced, format!("line {line} has ended: the cell was recovered without this replica"));
         self.write(ops, None, Vec::new());

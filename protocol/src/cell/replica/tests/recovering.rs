@@ -228,6 +228,16 @@ fn after_a_fork_one_line_goes_on_and_the_later_writes_of_the_other_are_kept() {
     world.assert_sound();
 }
 
+#[test]
+fn who_hears_that_its_line_has_ended_tells_those_who_reach_nobody_of_the_next() {
+    let mut world = world(7, Recoverers::default());
+    fork(&mut world);
+    let leader = [1, 2].into_iter().find(|site| world.replica(*site).is_leader()).expect("two of three go on");
+    world.cut(SURVIVOR, leader, false);
+    world.run(Duration::from_secs(10));
+    assert!([1, 2].iter().all(|old| world.sites[*old].kept.is_some()));
+}
+
 /// The old line's voters know the survivor alone; without him the new one may have no leader who says a binding.
 #[test]
 fn a_newcomer_that_hears_of_the_ended_line_by_a_binding_ends_it() {
