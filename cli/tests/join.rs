@@ -74,6 +74,22 @@ fn two_commands_make_an_empty_machine_a_member_that_hosts() {
     assert_eq!((&amended["version"], &amended["yes"]), (&1.into(), &1.into()), "{amended}");
 }
 
+/// Up to eight nodes are all neighbours of all, and a newcomer heard of his admission only from who wanted him for one.
+#[test]
+fn the_ninth_and_the_tenth_hoster_join_as_the_second_does() {
+    let (alder, _running) = founder();
+    let made = alder.asks(&["mesh", "invite", "--dir", "n", "--uses", "9"]);
+    let invite = made["invite"].as_str().expect("an invite is text");
+    let mut hosters = Vec::new();
+    for number in 2..=10 {
+        let hoster = Person::new();
+        assert_eq!(hoster.asks(&with(&["node", "join", invite], &node(&format!("hoster-{number}"))))["member"], true);
+        hosters.push((run(&hoster), hoster));
+        let known = || alder.asks(&["node", "status", "--dir", "n"])["known_nodes"] == number;
+        eventually("alder's node knows the newcomer", known);
+    }
+}
+
 #[test]
 fn a_node_that_init_made_joins_with_its_own_settings_or_stays_as_it_was() {
     let (alder, running) = founder();

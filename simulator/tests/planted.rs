@@ -115,6 +115,14 @@ fn a_line_that_has_ended_and_goes_on() {
 }
 
 #[test]
+fn the_earlier_of_two_lines_of_one_number_that_goes_on() {
+    let report = ran(&common::shipped("recovered-twice"), 1, Some(Planted::UnfencedLine));
+    for said in ["on an earlier line 2", "a line 2 that has ended took a write"] {
+        assert!(report.violations.iter().any(|it| it.what.contains(said)), "{said}: {}", report.to_text());
+    }
+}
+
+#[test]
 fn a_call_without_a_deadline() {
     caught(Planted::ForgottenCall, &storm("crash", 1, "who = { any = 1 }"), &[Property::Always]);
 }

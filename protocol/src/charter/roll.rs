@@ -120,6 +120,8 @@ enum Timer {
 #[derive(Debug, Default)]
 struct Carried {
     content: Blob,
+    /// When it was signed, by its signer's clock.
+    version: Timestamp,
     expires: Timestamp,
     /// When this node last brought it.
     brought: Option<Instant>,
@@ -277,7 +279,8 @@ impl Roll {
         }
         let content = &known.body.content;
         let taken = Papers::read(content).and_then(|papers| self.register.take(papers));
-        let carried = Carried { content: content.clone(), expires: known.body.expires, brought: None };
+        let (version, expires) = (Timestamp(known.body.order.version), known.body.expires);
+        let carried = Carried { content: content.clone(), version, expires, brought: None };
         match taken {
             Ok(Taken::Founded) => {
                 self.founding = carried;
@@ -496,7 +499,7 @@ impl Roll {
         };
         let content = codec::encode(&case.papers());
         self.say(kind, Subject(id), &content);
-        let carried = Carried { content, expires: now.wall + LIFETIME, brought: Some(now.instant) };
+        let carried = Carried { content, version: now.wall, expires: now.wall + LIFETIME, brought: Some(now.instant) };
         self.carried.insert(id, carried);
         self.attend(now, id, SOON);
     }
@@ -505,7 +508,8 @@ impl Roll {
         let Some(founding) = self.register.founding() else { return };
         let content = codec::encode(&Papers { statements: Vec::new(), founding: Some(founding.clone()) });
         self.say(Kind::CHARTER, Subject(self.mesh.0), &content);
-        self.founding = Carried { content, expires: now.wall + LIFETIME, brought: Some(now.instant) };
+        self.founding =
+            Carried { content, version: now.wall, expires: now.wall + LIFETIME, brought: Some(now.instant) };
         self.attend_founding(now, SOON);
     }
 
@@ -545,13 +549,17 @@ fn key_of(id: &MotionId) -> Blob {
     [PREFIX.as_bytes(), b"case/", id].concat().into()
 }
 
-/// When to bring what gossip carries so: soon if it carries less than is known here, else before the record expires.
+/// When to bring what gossip carries so: soon if it carries less than is known here, else before the record expires. But not before
+/// this node's clock has passed that of whoever signed it: a record of a lower version goes nowhere, and would be taken for said.
 fn due(carried: &Carried, content: &Blob, now: Now, within: Duration, rng: &mut Rng) -> Instant {
     let at = if carried.content == *content {
         let left = carried.expires.since(now.wall);
         now.instant + left.saturating_sub(MARGIN) + rng.duration_below(SPREAD)
     } else {
-        now.instant + within / 4 + rng.duration_below((within * 3 / 4).max(Duration::from_nanos(1)))
+        now.instant
+            + carried.version.since(now.wall)
+            + within / 4
+            + rng.duration_below((within * 3 / 4).max(Duration::from_nanos(1)))
     };
     carried.brought.map_or(at, |brought| at.max(brought + PACE))
 }

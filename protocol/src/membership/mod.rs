@@ -128,6 +128,8 @@ struct Link {
     round_trip: Duration,
     /// Nothing comes over it: the driver says so of those whom this node observes.
     silent: bool,
+    /// Its operator was not admitted when the link came up, and it has not asked for a neighbour since: it may not know better.
+    was_outside: bool,
     /// Of the answers to its questions about records.
     answers: pace::Pace,
 }
@@ -388,12 +390,13 @@ impl Membership {
             }
         };
         let jurisdiction = by.certificate.jurisdiction;
-        let link = Link { jurisdiction, round_trip: ROUND_TRIP_UNKNOWN, silent: false, answers: pace::Pace::default() };
+        let (was_outside, answers) = (self.set.is_outsider(&peer), pace::Pace::default());
+        let link = Link { jurisdiction, round_trip: ROUND_TRIP_UNKNOWN, silent: false, was_outside, answers };
         self.links.insert(peer, link);
         self.forget_subscriber(peer);
         self.heard(now, peer);
-        self.greet_outsider(peer);
-        if self.set.is_outsider(&peer) {
+        self.greet_outsider(now, peer);
+        if was_outside {
             return;
         }
         self.linked(now, peer);

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     id::NodeId,
     identity::Admitted,
-    record::{Kind, Shared, Tier},
+    record::{Kind, Settled, Shared, Tier},
     time::Now,
 };
 
@@ -43,11 +43,22 @@ impl Membership {
     }
 
     fn is_between(&self, node: NodeId) -> bool {
-        self.is_outside() || self.set.is_outsider(&node)
+        self.is_outside() || self.set.is_outsider(&node) || self.links.get(&node).is_some_and(|link| link.was_outside)
     }
 
-    /// A link between a member and an outsider: each tells the other what it knows of the charter.
-    pub(super) fn greet_outsider(&mut self, node: NodeId) {
+    /// A node asks for a neighbour: so it knows that it is a member.
+    pub(super) fn has_come_in(&mut self, node: NodeId) {
+        if let Some(link) = self.links.get_mut(&node) {
+            link.was_outside = false;
+        }
+    }
+
+    /// A link between a member and an outsider: each tells the other what it knows of the charter. A member who counts this node
+    /// already sees no need to; but he answers a comparison.
+    pub(super) fn greet_outsider(&mut self, now: Now, node: NodeId) {
+        if self.is_outside() {
+            self.compare(node, Settled::with_young(now.wall));
+        }
         // What it says with a wrong clock would be believed by some and not by others.
         if self.is_between(node) && !self.own.clock_off {
             let told = self.set.of_kind(Tier::Mesh, Kind::OPERATOR).chain(self.set.of_kind(Tier::Mesh, Kind::CHARTER));

@@ -435,6 +435,7 @@ impl Membership {
     }
 
     pub(super) fn on_neighbour(&mut self, now: Now, from: NodeId, urgent: bool, me: Contact, contacts: Vec<Contact>) {
+        self.has_come_in(from);
         let Some(link) = self.links.get(&from) else { return };
         let jurisdiction = link.jurisdiction;
         // Whom callers know, all know: those who were there first, and have no place left.

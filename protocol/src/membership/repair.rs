@@ -41,7 +41,7 @@ impl Membership {
         let drawn = self.watch.drawn.iter().filter(|node| self.links.contains_key(node));
         let neighbours: BTreeSet<NodeId> = self.overlay.active.keys().chain(drawn).copied().collect();
         let mut neighbours: Vec<NodeId> = neighbours.into_iter().collect();
-        let stranger = self.stranger_abroad();
+        let stranger = self.any_stranger();
         neighbours.extend(stranger);
         let is_compatriot = |node: &NodeId| self.shares(Tier::Home, *node);
         if self.compared_abroad && neighbours.iter().any(is_compatriot) {
@@ -56,9 +56,10 @@ impl Membership {
         self.wake(Timer::Repair, now.instant + wait, "compare with a neighbour");
     }
 
-    /// Any linked node of a jurisdiction where this one has no neighbour.
-    fn stranger_abroad(&mut self) -> Option<NodeId> {
-        let is_near = |law| law == self.home || self.overlay.active.values().any(|it| *it == law);
+    /// Any linked node of a jurisdiction where this one has no neighbour. An outsider has none at home either, and may have missed its admission.
+    fn any_stranger(&mut self) -> Option<NodeId> {
+        let is_near =
+            |law| (law == self.home && !self.own.outside) || self.overlay.active.values().any(|it| *it == law);
         let far = || self.links.iter().filter(|(_, link)| !is_near(link.jurisdiction)).map(|(node, _)| *node);
         far().nth(self.rng.index(far().count())?)
     }

@@ -33,6 +33,50 @@ fn a_newcomer_with_an_invite_is_a_member_everywhere_within_seconds() {
     assert_eq!(refused, None, "on the way there it said nothing that it must not");
 }
 
+/// Of one founder and so many whom he has invited, one after the other. Each knows it at once, and has neighbours.
+fn grown(newcomers: u32) -> World {
+    let mut world = World::of(&["alder"]);
+    let invite = world.invite(&["alder"], "alder", newcomers);
+    for number in 1..=newcomers {
+        let name = format!("hoster {number}");
+        let request = world.invited(&name, &invite);
+        world.start(&name, Some("alder"), Some(request));
+        world.run(secs(2));
+        assert!(world.roll(&name).counts && world.status(&name).neighbours > 0, "{name}");
+    }
+    world
+}
+
+/// He heard it only from a member who wanted him for a neighbour, and from eight nodes on nobody lacks one.
+#[test]
+fn a_newcomer_hears_that_he_is_admitted_however_large_the_mesh_is() {
+    let mut world = grown(20);
+    assert_eq!(world.status("hoster 20").known_nodes, 21);
+    assert!(world.counts("hoster 20", "hoster 1") && world.counts("hoster 1", "hoster 20"));
+}
+
+#[test]
+fn who_is_admitted_to_a_large_mesh_by_ballot_hears_of_it_though_he_was_away() {
+    let mut world = grown(12);
+    world.run(secs(30));
+    for (name, is_away) in [("dogrose", false), ("elder", true)] {
+        let request = world.request(name);
+        let motion = bocage_protocol::charter::Case::read(&request, world.mesh()).expect("it was made here").id;
+        world.start(name, Some("hoster 3"), Some(request.clone()));
+        world.run(secs(2));
+        let away = is_away.then(|| world.kill(name));
+        world.run(secs(2));
+        let vote = vec![request[0].clone(), world.ballot("alder", motion)];
+        world.bring("alder", vote).expect("alder is an elector");
+        world.run(secs(5));
+        if let Some(killed) = away {
+            world.restart(killed);
+        }
+        world.run(secs(2));
+        assert!(world.roll(name).counts && world.status(name).neighbours > 0, "{name}");
+    }
+}
+
 #[test]
 fn an_invite_for_one_admits_one_however_many_hold_it_and_whatever_crashes() {
     let mut world = World::of(&["alder", "birch"]);
@@ -115,6 +159,18 @@ fn a_newcomer_whose_clock_is_off_learns_it_and_is_nowhere_half_admitted() {
         world.run(secs(5));
         assert!(world.counts("birch", "dogrose"), "{off}: with its clock set, the same invite does");
     }
+}
+
+/// The witness's record had a lower version than the request, and went nowhere; he took it for said.
+#[test]
+fn a_newcomer_whose_clock_is_a_little_ahead_is_admitted_everywhere() {
+    let mut world = World::of(&["alder", "birch"]);
+    let invite = world.invite(&["alder", "birch"], "alder", 1);
+    let request = world.invited("dogrose", &invite);
+    world.set_ahead("dogrose", 2);
+    world.start("dogrose", Some("alder"), Some(request));
+    world.run(secs(5));
+    assert!(world.counts("birch", "dogrose") && world.roll("dogrose").counts);
 }
 
 #[test]

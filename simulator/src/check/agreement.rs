@@ -51,7 +51,9 @@ mod tests {
         let (cell, mut agreement) = (CellId::of(b"cell"), Agreement::default());
         for _replica in 0..3 {
             (1..50).for_each(|index| {
-                agreement.applied(cell, Line::FIRST, index, &[u8::try_from(index).unwrap(); 32]).unwrap()
+                agreement
+                    .applied(cell, Line::FIRST, index, &[u8::try_from(index).expect("below 50"); 32])
+                    .expect("all apply the same");
             });
         }
         assert_eq!(agreement.compared(), 98);
@@ -59,7 +61,7 @@ mod tests {
             let line = Line { number: 2, recovered: Some(Timestamp(made.into())) };
             assert_eq!(agreement.applied(cell, line, 7, &[made; 32]), Ok(()), "lines of one number may differ");
         }
-        agreement.applied(CellId::of(b"other"), Line::FIRST, 7, &[70; 32]).unwrap();
-        assert!(agreement.applied(cell, Line::FIRST, 7, &[70; 32]).unwrap_err().contains("index 7"));
+        agreement.applied(CellId::of(b"other"), Line::FIRST, 7, &[70; 32]).expect("nothing is wrong with it");
+        assert!(agreement.applied(cell, Line::FIRST, 7, &[70; 32]).expect_err("it is found").contains("index 7"));
     }
 }

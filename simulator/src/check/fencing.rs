@@ -103,19 +103,26 @@ mod tests {
 
     /// What `described` takes from a description, by hand.
     fn ended(fencing: &mut Fencing, lease: Lease, at: u64) {
-        let spans = fencing.cells.get_mut(&(CellId::of(b"cell"), Line::FIRST)).unwrap();
+        let spans = fencing.cells.get_mut(&(CellId::of(b"cell"), Line::FIRST)).expect("a write was accepted");
         spans.get_mut(&lease).unwrap().ended = Some(at);
     }
 
     #[test]
     fn a_write_behind_the_end_of_its_lease_is_found_and_one_before_it_is_not() {
         let (cell, mut fencing) = (CellId::of(b"cell"), Fencing::default());
-        fencing.accepted(cell, Line::FIRST, instance(1), 1, 10).unwrap();
+        fencing.accepted(cell, Line::FIRST, instance(1), 1, 10).expect("nothing is wrong with it");
         ended(&mut fencing, (1, 1), 20);
-        fencing.accepted(cell, Line::FIRST, instance(1), 1, 15).unwrap();
-        fencing.accepted(cell, Line::FIRST, instance(1), 2, 25).unwrap();
-        fencing.accepted(cell, Line { number: 2, ..Line::FIRST }, instance(1), 1, 25).unwrap();
-        assert!(fencing.accepted(cell, Line::FIRST, instance(1), 1, 21).unwrap_err().contains("ended by index 20"));
+        fencing.accepted(cell, Line::FIRST, instance(1), 1, 15).expect("nothing is wrong with it");
+        fencing.accepted(cell, Line::FIRST, instance(1), 2, 25).expect("nothing is wrong with it");
+        fencing
+            .accepted(cell, Line { number: 2, ..Line::FIRST }, instance(1), 1, 25)
+            .expect("nothing is wrong with it");
+        assert!(
+            fencing
+                .accepted(cell, Line::FIRST, instance(1), 1, 21)
+                .expect_err("it is found")
+                .contains("ended by index 20")
+        );
         assert_eq!(fencing.looked_at(), 5);
     }
 }

@@ -103,21 +103,24 @@ impl<D: Daemon> World<D> {
             return self.tally.count("surveys_with_a_majority");
         }
         let fork = self.faults[rescue.fault as usize].due.spec.fork;
-        let Some(papers) = self.papers(rescue.app, &found, fork) else {
+        // A person signs one after the other.
+        let signed = self.apps[rescue.app as usize].recoveries.promised.keys().filter_map(|line| line.recovered).max();
+        let made = signed.map_or(found.at, |last| found.at.max(last + Duration::from_millis(1)));
+        let Some(papers) = self.papers(rescue.app, &found, made, fork) else {
             self.tally.count("surveys_without_a_survivor");
             return self.survey_later(rescue);
         };
         let recoveries = &mut self.apps[rescue.app as usize].recoveries;
-        recoveries.promised.insert(Line { number: found.line + 1, recovered: Some(found.at) }, found.loss.newest);
+        recoveries.promised.insert(Line { number: found.line + 1, recovered: Some(made) }, found.loss.newest);
         if fork {
             recoveries.lines.accept_fork();
         }
         self.ask_for_rescue(node, rescue, Waiting::Recovered(rescue), Command::Recover(Box::new(papers)));
     }
 
-    fn papers(&self, app: u32, found: &Findings, fork: bool) -> Option<RecoveryPapers> {
+    fn papers(&self, app: u32, found: &Findings, made: Timestamp, fork: bool) -> Option<RecoveryPapers> {
         let this = &self.apps[app as usize];
-        let (base, made) = (found.best()?.base, found.at);
+        let base = found.best()?.base;
         let until = made + Duration::from_hours(1);
         let recovery = Recovery { mesh: found.mesh, cell: found.cell, line: found.line, base, fork, made, until };
         let (keys, tenant) = self.population.tenant(&this.name);

@@ -686,14 +686,18 @@ fn whoever_is_no_member_is_not_heard_and_an_instance_without_a_lease_writes_noth
 fn what_was_written_on_a_line_that_ends_goes_to_the_survivor() {
     let mut world = World::new();
     let late = world.newcomer();
-    [0, 1, late].into_iter().for_each(|other| world.cut(2.min(other), 2.max(other)));
+    for (one, other) in [(0, 2), (1, 2), (2, late)] {
+        world.cut(one, other);
+    }
     let mut old = (*world.description).clone();
     old.members.clear();
     old.leases[2].node = world.nodes[late];
     let old = Arc::new(old);
     let new = Description { line: 2, members: Vec::new(), ..(*world.description).clone() };
     world.give(2, Input::Described(Arc::new(Description { leases: new.leases[2..].to_vec(), ..new })));
-    [0, 1, late].into_iter().for_each(|at| world.give(at, Input::Described(Arc::clone(&old))));
+    for at in [0, 1, late] {
+        world.give(at, Input::Described(Arc::clone(&old)));
+    }
     world.add(0);
     world.pass(Duration::from_secs(10));
 
