@@ -2,7 +2,7 @@
 use bocage_protocol::node::Node;
 use bocage_simulator::{Bug, Options, Property, Scenario, run, run_with};
 
-use crate::common::{count, is_clean, parsed, shipped};
+use crate::common::{count, is_clean, parsed, shipped, shipped_with};
 
 const SHIPPED: &str = include_str!("../../scenarios/recover.toml");
 
@@ -222,13 +222,30 @@ fn lines_that_meet_one_after_the_other_become_one() {
 
 #[test]
 fn checkers_find_what_is_wrong_though_two_lines_took_writes() {
+    // In a crowd some write is always done and not answered yet.
+    let busy = r#"
+        [[fault]]
+        at_s = 160
+        for_s = 30
+        what = "crowd"
+        times = 100
+        [[fault]]
+        at_s = 165
+        for_s = 2
+        what = "power"
+        [[fault]]
+        at_s = 185
+        for_s = 2
+        what = "power"
+    "#;
+    let scenario = shipped_with("recovered-twice", busy);
+    is_clean(&scenario, [1]);
     for (bug, property) in [
         (Bug::ForgottenLine, Property::Fencing),
         (Bug::NewOpOnRetry, Property::ExactlyOnce),
         (Bug::CorruptDigest, Property::Agreement),
     ] {
-        let (report, _) =
-            run_with::<Node>(&shipped("recovered-twice"), 1, &Options { bug: Some(bug), ..Options::default() });
+        let (report, _) = run_with::<Node>(&scenario, 1, &Options { bug: Some(bug), ..Options::default() });
         assert!(report.violations.iter().any(|it| it.property == property), "{bug:?}: {}", report.to_text());
     }
 }
