@@ -116,7 +116,10 @@ fn a_line_that_has_ended_and_goes_on() {
 
 #[test]
 fn the_earlier_of_two_lines_of_one_number_that_goes_on() {
-    let report = ran(&common::shipped("recovered-twice"), 1, Some(Planted::UnfencedLine));
+    // A report holds a hundred violations, and one of these is found in the very end.
+    let mut scenario = common::shipped("recovered-twice");
+    (scenario.check.availability, scenario.workload.think_ms) = (false, 8_000);
+    let report = ran(&scenario, 1, Some(Planted::UnfencedLine));
     for said in ["on an earlier line 2", "a line 2 that has ended took a write"] {
         assert!(report.violations.iter().any(|it| it.what.contains(said)), "{said}: {}", report.to_text());
     }
