@@ -422,6 +422,7 @@ impl Node {
             reach::Output::ClockOff(off) => {
                 self.hand(HandOver::Membership(membership::Input::ClockOff(off)));
                 self.hand(HandOver::Cells(cells::Input::ClockOff(off)));
+                self.hand(HandOver::Roll(charter::Input::ClockOff(off)));
             }
             reach::Output::Doubled(addresses) => {
                 self.hand(HandOver::Membership(membership::Input::Doubled(addresses)));
@@ -442,6 +443,7 @@ impl Node {
             membership::Output::WentBack => self.say_anew(),
             membership::Output::Lives(peer) => self.hand(HandOver::Reach(reach::Input::Lives(peer))),
             membership::Output::Learned(record) => self.on_learned(record),
+            membership::Output::Untaken(record) => self.hand(HandOver::Roll(charter::Input::Untaken(record))),
             membership::Output::Expired(record) => {
                 self.hand(HandOver::Market(capacity::Input::Expired(record.clone())));
                 if record.body.kind.carries_statements() {

@@ -11,7 +11,7 @@ use std::{
 use minicbor::{Decode, Encode};
 
 use super::{
-    Alias, Case, Counted, Credentials, InviteId, Matter, MotionId, Papers, Register, Stamp, Taken, Void,
+    Alias, Case, Counted, Credentials, Invite, InviteId, Matter, MotionId, Papers, Register, Stamp, Taken, Void,
     shown::{CaseShown, RollShown},
 };
 use crate::{
@@ -62,6 +62,10 @@ pub enum Input {
     Show(Context),
     /// A peer shows by what its operator was admitted. Signatures were checked.
     Shown(Vec<Envelope>),
+    /// A record is not in force here, for who has signed it or when. The signatures in it were checked.
+    Untaken(Shared),
+    /// This node's clock was found to be off, or right again.
+    ClockOff(bool),
     /// A person brings papers. Signatures were checked.
     Submit {
         /// Who asks.
@@ -87,14 +91,16 @@ pub enum Output {
     Named(BTreeMap<String, TenantId>),
     /// By what this node's operator was admitted: to show to peers.
     Credentials(Vec<Envelope>),
-    /// Keep under this key, or forget with `None`. Never waited for.
+    /// Keep under this key, or forget with `None`.
     Keep {
         /// Begins with `charter/`.
         key: Blob,
         /// Replaces the one before.
         value: Option<Blob>,
     },
-    /// The answer to a person.
+    /// A person's papers count: he is to be told so when all that was to be kept is.
+    Taken(RequestId),
+    /// Any other answer to a person.
     Reply {
         /// To what.
         request: RequestId,
@@ -148,6 +154,7 @@ pub struct Roll {
     founding: Carried,
     uses: BTreeMap<InviteId, Uses>,
     credentials: Option<MotionId>,
+    clock_off: bool,
     agenda: Agenda<Timer>,
     rng: Rng,
     outbox: Outbox<Output>,
@@ -199,6 +206,7 @@ impl Roll {
             founding: Carried::default(),
             uses: BTreeMap::new(),
             credentials: None,
+            clock_off: false,
             agenda: Agenda::default(),
             rng: seed.split("roll").rng(),
             outbox: Outbox::default(),
@@ -331,14 +339,29 @@ impl Roll {
         Ok(())
     }
 
-    /// Anybody may say Hello, and what is taken is written down and told to all: so only an admission that was carried is.
+    /// Anybody may say Hello, and what is taken is written down and told to all: so only a motion that was carried is.
     fn shown_by_peer(&mut self, now: Now, statements: Vec<Envelope>) {
         let is_carried = |case: &Case| {
             self.register.version(&case.motion.charter).is_some_and(|version| case.decided(&version.electors).is_some())
         };
-        if Case::read(&statements, self.mesh).is_ok_and(|case| case.newcomer().is_some() && is_carried(&case)) {
+        if Case::read(&statements, self.mesh).is_ok_and(|case| is_carried(&case)) {
             // A peer shows the same to everybody: what is known is no news.
             let _ = self.take(now, Papers { statements, founding: None }, LATER);
+        }
+    }
+
+    /// A stamp says when an admission takes effect, and whether its invite has expired: so it waits for a clock that is right.
+    fn on_clock(&mut self, now: Now, off: bool) {
+        self.clock_off = off;
+        if off {
+            return;
+        }
+        self.count(now, false);
+        let me = self.identity.node();
+        let unstamped =
+            self.register.cases().filter(|case| case.stamp().is_none() && case.invites().any(|it| it.witness == me));
+        for id in unstamped.map(|case| case.id).collect::<Vec<_>>() {
+            self.grown(now, id, SOON);
         }
     }
 
@@ -375,20 +398,20 @@ impl Roll {
         let over = version.until.is_some_and(|until| until <= now.wall);
         let Some(invite) = case.invites().find(|invite| invite.witness == me).cloned() else { return };
         let Some(newcomer) = case.newcomer().map(crate::identity::Genesis::operator) else { return };
-        if !case.is_claimed() || case.stamp().is_some() {
+        if self.clock_off || !case.is_claimed() || case.stamp().is_some() {
             return;
         }
         // A use admits once: by a second motion an operator would come back after its exclusion.
-        let is_again = self.register.cases().any(|other| {
-            let by_the_same = other.newcomer().is_some_and(|it| it.operator() == newcomer);
-            other.invite() == Some(invite.id) && by_the_same && matches!(other.stamp(), Some(Counted::Use(_)))
-        });
+        let stamped = self.stamped_users(&invite);
+        let is_again = stamped.contains(&newcomer);
         if is_again && !self.register.admitted().excluded(&newcomer) {
             // Another node of that operator joins: the first motion holds for it.
             return;
         }
         let uses = self.uses.entry(invite.id).or_default();
         uses.until = uses.until.max(invite.expires);
+        let forgotten: Vec<OperatorId> = stamped.into_iter().filter(|user| !uses.operators.contains(user)).collect();
+        uses.operators.extend(forgotten);
         let number = uses.operators.iter().position(|user| *user == newcomer);
         let counted = match number {
             _ if is_again => Counted::Used,
@@ -405,6 +428,14 @@ impl Roll {
         let stamp = Stamp { motion: id, invite: invite.id, counted, at: now.wall };
         let signed = self.identity.seal(&stamp);
         self.register.add(&id, &signed);
+    }
+
+    /// For whom cases show an invite to have been counted. A witness that has lost its disk learns it so.
+    fn stamped_users(&self, invite: &Invite) -> BTreeSet<OperatorId> {
+        // Not by its id, which anybody can give to an invite of his own.
+        let is_ours = |case: &&Case| case.invites().any(|it| it == invite);
+        let used = self.register.cases().filter(is_ours).filter(|case| matches!(case.stamp(), Some(Counted::Use(_))));
+        used.filter_map(|case| Some(case.newcomer()?.operator())).collect()
     }
 
     fn count(&mut self, now: Now, first: bool) {
@@ -498,22 +529,21 @@ impl Roll {
             Matter::Admit { .. } | Matter::Exclude { .. } => Kind::OPERATOR,
         };
         let content = codec::encode(&case.papers());
-        self.say(kind, Subject(id), &content);
-        let carried = Carried { content, version: now.wall, expires: now.wall + LIFETIME, brought: Some(now.instant) };
-        self.carried.insert(id, carried);
+        self.say(kind, Subject(id), content);
+        self.carried.entry(id).or_default().brought = Some(now.instant);
         self.attend(now, id, SOON);
     }
 
     fn bring_founding(&mut self, now: Now) {
         let Some(founding) = self.register.founding() else { return };
         let content = codec::encode(&Papers { statements: Vec::new(), founding: Some(founding.clone()) });
-        self.say(Kind::CHARTER, Subject(self.mesh.0), &content);
-        self.founding =
-            Carried { content, version: now.wall, expires: now.wall + LIFETIME, brought: Some(now.instant) };
+        self.say(Kind::CHARTER, Subject(self.mesh.0), content);
+        self.founding.brought = Some(now.instant);
         self.attend_founding(now, SOON);
     }
 
-    fn say(&mut self, kind: Kind, subject: Subject, content: &Blob) {
+    /// It counts as said when it is [learned](Input::Learned) like any other record: membership may be unable to sign it, or not take it.
+    fn say(&mut self, kind: Kind, subject: Subject, content: Blob) {
         self.outbox.push(Output::Say(Draft {
             kind,
             scope: Scope::Mesh,
@@ -521,7 +551,7 @@ impl Roll {
             line: 0,
             generation: 0,
             lifetime: LIFETIME,
-            content: content.clone(),
+            content,
         }));
     }
 
@@ -545,19 +575,29 @@ impl Roll {
     }
 }
 
+fn refusal(void: Void) -> Refusal {
+    match void {
+        Void::Full | Void::NamesFull | Void::TooManyNames => Refusal::definite(Code::Full, void.to_string()),
+        Void::Taken => Refusal::definite(Code::Conflict, void.to_string()),
+        Void::Signer => Refusal::definite(Code::Unauthorised, void.to_string()),
+        _ => Refusal::definite(Code::Invalid, format!("these papers do not count: {void}")),
+    }
+}
+
 fn key_of(id: &MotionId) -> Blob {
     [PREFIX.as_bytes(), b"case/", id].concat().into()
 }
 
-/// When to bring what gossip carries so: soon if it carries less than is known here, else before the record expires. But not before
-/// this node's clock has passed that of whoever signed it: a record of a lower version goes nowhere, and would be taken for said.
+/// When to bring what gossip carries so: soon if it carries less than is known here, else before the record expires. A record of a lower
+/// version goes nowhere, so this node waits for a signer's clock that is a little ahead. To sign above his version at once would let any
+/// member push this node's versions to where those whose clocks are behind refuse them.
 fn due(carried: &Carried, content: &Blob, now: Now, within: Duration, rng: &mut Rng) -> Instant {
     let at = if carried.content == *content {
         let left = carried.expires.since(now.wall);
         now.instant + left.saturating_sub(MARGIN) + rng.duration_below(SPREAD)
     } else {
         now.instant
-            + carried.version.since(now.wall)
+            + carried.version.since(now.wall).min(PACE)
             + within / 4
             + rng.duration_below((within * 3 / 4).max(Duration::from_nanos(1)))
     };
@@ -578,18 +618,18 @@ impl Machine for Roll {
                 self.outbox.push(Output::Reply { request: context.request, result: reply });
             }
             Input::Shown(statements) => self.shown_by_peer(now, statements),
+            Input::Untaken(known) => {
+                if let Ok(papers) = Papers::read(&known.body.content) {
+                    self.shown_by_peer(now, papers.statements);
+                }
+            }
+            Input::ClockOff(off) => self.on_clock(now, off),
             Input::Submit { context, papers } => {
-                let taken = self.take(now, papers, Duration::ZERO);
-                let result = match taken {
-                    Ok(()) => Ok(Reply::Done),
-                    Err(void @ (Void::Full | Void::NamesFull | Void::TooManyNames)) => {
-                        Err(Refusal::definite(Code::Full, void.to_string()))
-                    }
-                    Err(Void::Taken) => Err(Refusal::definite(Code::Conflict, Void::Taken.to_string())),
-                    Err(Void::Signer) => Err(Refusal::definite(Code::Unauthorised, Void::Signer.to_string())),
-                    Err(void) => Err(Refusal::definite(Code::Invalid, format!("these papers do not count: {void}"))),
+                let output = match self.take(now, papers, Duration::ZERO) {
+                    Ok(()) => Output::Taken(context.request),
+                    Err(void) => Output::Reply { request: context.request, result: Err(refusal(void)) },
                 };
-                self.outbox.push(Output::Reply { request: context.request, result });
+                self.outbox.push(output);
             }
         }
     }

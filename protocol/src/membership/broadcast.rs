@@ -183,7 +183,11 @@ impl Membership {
     }
 
     fn take_one(&mut self, now: Now, from: NodeId, tier: Tier, record: &Shared, how: How) {
-        match self.set.insert(record, now.wall) {
+        let inserted = self.set.insert(record, now.wall);
+        if record.body.kind.carries_statements() && matches!(inserted, Inserted::Stale | Inserted::Refused(_)) {
+            self.outbox.push(Output::Untaken(record.clone()));
+        }
+        match inserted {
             inserted @ (Inserted::Fresh | Inserted::Newer(_)) => {
                 self.learned(now, record, self.renews(&inserted, record) || self.confirms(record), Some(from), how);
             }
@@ -214,7 +218,10 @@ impl Membership {
                     self.spread(now, tier, record, false, Some(from), how);
                 }
             }
-            Inserted::Refused(reason) => self.refused(from, reason.to_string()),
+            Inserted::Refused(reason) => {
+                self.show_papers_in_force(now, from, record);
+                self.refused(from, reason.to_string());
+            }
         }
     }
 

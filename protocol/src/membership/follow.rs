@@ -155,7 +155,7 @@ impl Membership {
 
     /// Of each other jurisdiction the linked nodes that are nearest by id: its tree brings them all that is said there.
     fn envoys(&self) -> Vec<NodeId> {
-        let abroad = self.links.iter().filter(|(_, link)| link.jurisdiction != self.home);
+        let abroad = self.member_links().filter(|(_, link)| link.jurisdiction != self.home);
         let mut abroad: Vec<_> =
             abroad.map(|(node, link)| (link.jurisdiction, node.distance(self.me), *node)).collect();
         abroad.sort_unstable();

@@ -200,6 +200,9 @@ pub enum Output {
     Learned(Shared),
     /// A record is void.
     Expired(Shared),
+    /// A peer's record was refused or is outranked, and [carries statements](crate::record::Kind::carries_statements): these prove
+    /// themselves, whoever has signed the record and when.
+    Untaken(Shared),
     /// The quorum of observers agreed.
     Verdict {
         /// Whom.

@@ -421,8 +421,9 @@ impl Membership {
         if !message.is_within_bounds() {
             return self.refused(from, "a list in its message is longer than allowed".to_owned());
         }
-        self.watch.spoken_to = now.instant;
-        if self.set.is_outsider(&from) && !Self::hears_from_outsider(&message) {
+        if !self.set.is_outsider(&from) {
+            self.watch.spoken_to = now.instant;
+        } else if !Self::hears_from_outsider(&message) {
             return;
         }
         if !self.has_time_for(now, from, &message) {

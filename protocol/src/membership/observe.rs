@@ -504,7 +504,7 @@ impl Membership {
     /// Two peers that are heard, of whichever jurisdiction. They answer for themselves at least: so it is not this node that nobody reaches.
     fn ask_others_to_probe(&mut self, about: NodeId) {
         let mut others: Vec<NodeId> =
-            self.links.keys().copied().filter(|node| *node != about && self.hears(*node)).collect();
+            self.member_links().map(|(node, _)| *node).filter(|node| *node != about && self.hears(*node)).collect();
         self.rng.shuffle(&mut others);
         for node in others.into_iter().take(2) {
             self.send(node, Message::Probe(about));
@@ -542,7 +542,7 @@ impl Membership {
     fn has_lost_its_probes(&self, node: NodeId, watched: &Watched) -> bool {
         let Some(beyond) = watched.lost().checked_sub(self.config.probes_lost) else { return false };
         let usual = || {
-            let mut all: Vec<Duration> = self.links.values().map(|link| link.round_trip).collect();
+            let mut all: Vec<Duration> = self.member_links().map(|(_, link)| link.round_trip).collect();
             all.sort_unstable();
             all.get(all.len() / 2).copied().unwrap_or_default()
         };

@@ -75,7 +75,7 @@ impl Membership {
         let gates = self.gates.nodes(|jurisdiction| jurisdiction != self.home);
         let stands_in =
             |(_, link): &(&NodeId, &Link)| link.jurisdiction != self.home && !self.gates.knows(link.jurisdiction);
-        let linked = self.links.iter().filter(stands_in).map(|(node, _)| *node);
+        let linked = self.member_links().filter(stands_in).map(|(node, _)| *node);
         let operator_if_fit = |node: NodeId| {
             // A summary may name anybody as a gate; where he stands, his link says.
             let is_abroad = self.links.get(&node).is_none_or(|link| self.is_gate_abroad(node, link));

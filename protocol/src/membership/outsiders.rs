@@ -1,8 +1,10 @@
 //! What passes between members of the mesh and those whose operator is not admitted: only what makes an outsider a member,
 //! and in bounds. An outsider is no neighbour, watches nobody, is watched by nobody, and nothing that it says is kept but
 //! its own request to be admitted. So a thousand keys made on the spot weigh nothing.
+use std::time::Duration;
+
 use super::{
-    Membership, Timer,
+    Link, Membership, Timer,
     broadcast::GIVEN_MAX,
     wire::{Message, Parcel},
 };
@@ -42,6 +44,11 @@ impl Membership {
         !self.set.admitted().counts(&self.operator)
     }
 
+    /// Links to members. Whoever picks among links picks among these: anybody can make many of the others, under any law.
+    pub(super) fn member_links(&self) -> impl Iterator<Item = (&NodeId, &Link)> {
+        self.links.iter().filter(|(node, link)| !link.was_outside || !self.set.is_outsider(node))
+    }
+
     fn is_between(&self, node: NodeId) -> bool {
         self.is_outside() || self.set.is_outsider(&node) || self.links.get(&node).is_some_and(|link| link.was_outside)
     }
@@ -61,9 +68,31 @@ impl Membership {
         }
         // What it says with a wrong clock would be believed by some and not by others.
         if self.is_between(node) && !self.own.clock_off {
-            let told = self.set.of_kind(Tier::Mesh, Kind::OPERATOR).chain(self.set.of_kind(Tier::Mesh, Kind::CHARTER));
+            // Admissions are judged by the charter.
+            let told = self.set.of_kind(Tier::Mesh, Kind::CHARTER).chain(self.set.of_kind(Tier::Mesh, Kind::OPERATOR));
             let parcels = told.take(GIVEN_MAX).map(|known| Parcel(known.clone())).collect();
             self.send_found(node, parcels);
+        }
+    }
+
+    /// An outsider says its request again: it may have been lost, refused for a clock, or held back.
+    pub(super) fn ask_again(&mut self, to: NodeId) {
+        if self.is_outside() && !self.own.clock_off {
+            let own = self.set.of_kind(Tier::Mesh, Kind::OPERATOR).filter(|known| known.signer().0 == self.me.0);
+            self.send_found(to, own.map(|known| Parcel(known.clone())).collect());
+        }
+    }
+
+    /// A member has given papers in a record that is refused here. There it outranks the one that is in force here, so repair would never
+    /// bring him that: and whoever is voted out could hide it, by saying the motion anew without its ballots.
+    pub(super) fn show_papers_in_force(&mut self, now: Now, to: NodeId, refused: &Shared) {
+        if !refused.body.kind.carries_statements() || self.set.is_outsider(&to) {
+            return;
+        }
+        let Some(ours) = self.set.find(Tier::Mesh, refused.body.kind, refused.body.subject).cloned() else { return };
+        let has_time = self.links.get_mut(&to).is_some_and(|link| link.answers.admits(now.instant, Duration::ZERO));
+        if has_time && ours.body.content != refused.body.content {
+            self.send_found(to, vec![Parcel(ours)]);
         }
     }
 

@@ -258,7 +258,7 @@ impl Membership {
         let is_class = move |jurisdiction: Jurisdiction| (jurisdiction == self.home) == home;
         let contacts =
             self.overlay.contacts.iter().filter(move |(_, it)| is_class(it.jurisdiction)).map(|(node, _)| *node);
-        let links = self.links.iter().filter(move |(_, link)| is_class(link.jurisdiction)).map(|(node, _)| *node);
+        let links = self.member_links().filter(move |(_, link)| is_class(link.jurisdiction)).map(|(node, _)| *node);
         contacts.chain(links).chain(self.gates.nodes(is_class))
     }
 
@@ -419,7 +419,7 @@ impl Membership {
         }
         // Something changed out there, so others may want this node now: abroad, if there was no way there before.
         let home = self.links.get(&node).is_some_and(|link| link.jurisdiction == self.home);
-        if home || self.links.values().filter(|link| link.jurisdiction != self.home).nth(1).is_none() {
+        if home || self.member_links().filter(|(_, link)| link.jurisdiction != self.home).nth(1).is_none() {
             self.overlay.patience[usize::from(home)] = Patience::default();
         }
         let room = self.room();

@@ -185,8 +185,11 @@ impl Membership {
         }
         let taken = self.set.take_back(self.me, now.wall.0);
         (self.own.version, self.own.stored.floor) = (now.wall.0, 0);
-        for record in &taken {
-            self.verdict_expired(now, record);
+        for record in taken {
+            match record.body.kind {
+                Kind::OPERATOR | Kind::CHARTER => self.ended(now, record),
+                _ => self.verdict_expired(now, &record),
+            }
         }
         self.own.all_due(now.instant);
         self.outbox.push(Output::WentBack);

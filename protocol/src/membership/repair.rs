@@ -51,6 +51,7 @@ impl Membership {
             self.compared_abroad = !self.shares(Tier::Home, chosen);
             self.compared_stranger = stranger.filter(|stranger| *stranger == chosen);
             self.compare(chosen, Settled::at(now.wall));
+            self.ask_again(chosen);
         }
         let wait = self.at_leisure(now, self.config.repair);
         self.wake(Timer::Repair, now.instant + wait, "compare with a neighbour");
@@ -60,8 +61,9 @@ impl Membership {
     fn any_stranger(&mut self) -> Option<NodeId> {
         let is_near =
             |law| (law == self.home && !self.own.outside) || self.overlay.active.values().any(|it| *it == law);
-        let far = || self.links.iter().filter(|(_, link)| !is_near(link.jurisdiction)).map(|(node, _)| *node);
-        far().nth(self.rng.index(far().count())?)
+        let far: Vec<NodeId> =
+            self.member_links().filter(|(_, link)| !is_near(link.jurisdiction)).map(|(node, _)| *node).collect();
+        self.rng.index(far.len()).map(|chosen| far[chosen])
     }
 
     /// Whom this node counts as down and hears all the same: he does not know that he is accused, or what he answered was lost.

@@ -151,10 +151,11 @@ impl Membership {
     }
 
     /// Verdicts that were signed while clocks were ahead end when these are set back. The accused refuses them then, and so refutes
-    /// nothing; and whatever their observers say next would be taken for older.
+    /// nothing; and whatever their observers say next would be taken for older. So do papers, to which no ballot could be added.
     pub(super) fn mind_clock(&mut self, now: Now) {
         if now.wall < std::mem::replace(&mut self.last_wall, now.wall) {
-            for record in self.set.take_ahead(Kind::VERDICT, now.wall) {
+            let ahead = [Kind::VERDICT, Kind::OPERATOR, Kind::CHARTER].map(|kind| self.set.take_ahead(kind, now.wall));
+            for record in ahead.into_iter().flatten() {
                 self.ended(now, record);
             }
         }

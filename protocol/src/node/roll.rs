@@ -4,7 +4,7 @@ use crate::{
     birth::{HostInput, SponsorInput},
     capacity, charter,
     io::Output,
-    membership, reach, route,
+    membership, reach, route, survey,
 };
 
 impl Node {
@@ -16,6 +16,7 @@ impl Node {
                 self.hand(HandOver::Reach(reach::Input::Counted(admitted.clone())));
                 self.hand(HandOver::Membership(membership::Input::Counted(admitted.clone())));
                 self.hand(HandOver::Sponsor(SponsorInput::Counted(admitted.clone())));
+                self.hand(HandOver::Surveyor(survey::Input::Counted(admitted.clone())));
                 self.hand(HandOver::Host(HostInput::Counted(admitted)));
                 self.hand(HandOver::Market(capacity::Input::DominanceCap(dominance_permille)));
             }
@@ -24,6 +25,7 @@ impl Node {
                 self.hand(HandOver::Reach(reach::Input::Credentials(statements)));
             }
             charter::Output::Keep { key, value } => self.keep(key, value),
+            charter::Output::Taken(request) => self.reply_once_kept(request),
             charter::Output::Reply { request, result } => self.reply(request, result),
             charter::Output::Notice(notice) => self.outbox.push(Output::Notice(notice)),
         }

@@ -75,6 +75,7 @@ mod tests {
     use super::*;
     use crate::{
         cell::{CellConfig, fixture},
+        charter::{Matter, Motion, Papers},
         command::Command,
         config::Config,
         context::Context,
@@ -135,11 +136,18 @@ mod tests {
         Command::Word(Box::new(KeyWord::Ruling(Ruled { lineage, signed: Signed::seal(&of.operator.keys, &ruling) })))
     }
 
+    fn request(of: &fixture::Host) -> Command {
+        let matter = Matter::Admit { operator: of.operator.genesis.clone(), invite: None };
+        let motion = Motion { mesh: fixture::mesh(), charter: [0; 32], matter, made: fixture::FOUNDED };
+        let statements = vec![Signed::seal(&of.operator.keys, &motion).envelope().clone()];
+        Command::Papers(Box::new(Papers { statements, founding: None }))
+    }
+
     #[test]
-    fn a_drain_and_a_word_about_keys_are_answered_when_they_are_durable_or_never_will_be() {
+    fn a_drain_a_word_about_keys_and_papers_are_answered_when_they_are_durable_or_never_will_be() {
         let hosts = fixture::hosts(2);
         let drain = Command::Drain(Some(Order { within: Duration::from_mins(1), as_crash: false }));
-        for command in [drain, revocation(&hosts[1])] {
+        for command in [drain, revocation(&hosts[1]), request(&hosts[1])] {
             let asked = || {
                 let mut node = alone(&hosts[0]);
                 let context = Context::until(RequestId(1), NOW.instant + Duration::from_secs(5));

@@ -14,6 +14,9 @@ pub const CLOCK_OFF_MAX: Duration = Duration::from_secs(30);
 /// A median of fewer peers says nothing.
 const CLOCK_PEERS_MIN: usize = 2;
 
+/// Among fewer operators one wrong clock would be half of the voices.
+const CLOCK_OPERATORS_MIN: usize = 3;
+
 /// A clock that moves by less against the steady one is not set, only corrected.
 const CLOCK_SET_MIN: Duration = Duration::from_secs(1);
 
@@ -21,16 +24,24 @@ const CLOCK_SET_MIN: Duration = Duration::from_secs(1);
 const TOLD_AFTER_S: [u64; 6] = [0, 4, 16, 64, 128, 512];
 
 impl Reach {
-    /// This node's clock less the median of its peers', in milliseconds.
+    /// This node's clock less the median of its peers', in milliseconds. A member goes by members only, for anybody can be many strangers;
+    /// and among three operators or more each has one voice.
     #[must_use]
     pub fn clock_off_ms(&self) -> i64 {
-        let mut offsets: Vec<i64> = self.peers.values().filter_map(|peer| peer.clock_off_ms).collect();
-        let is_member = || self.admitted.counts(&self.identity.certificate().operator_id());
-        if offsets.is_empty() || (offsets.len() < CLOCK_PEERS_MIN && is_member()) {
+        let is_member = self.admitted.counts(&self.identity.certificate().operator_id());
+        let believed = self.introduced().filter(|peer| !is_member || self.admitted.counts(&peer.operator));
+        let mut said: Vec<_> = believed.filter_map(|peer| Some((peer.operator, peer.clock_off_ms?))).collect();
+        if said.is_empty() || (said.len() < CLOCK_PEERS_MIN && is_member) {
             return 0;
         }
-        let middle = offsets.len() / 2;
-        -*offsets.select_nth_unstable(middle).1
+        said.sort_unstable();
+        let by_operator = said.chunk_by(|one, other| one.0 == other.0);
+        let mut voices: Vec<i64> = by_operator.map(|his| his[his.len() / 2].1).collect();
+        if voices.len() < CLOCK_OPERATORS_MIN {
+            voices = said.iter().map(|(_, off_ms)| *off_ms).collect();
+        }
+        let middle = voices.len() / 2;
+        voices.select_nth_unstable(middle).1.saturating_neg()
     }
 
     pub(super) fn judge_clock(&mut self, now: Now) {

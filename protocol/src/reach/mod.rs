@@ -600,6 +600,12 @@ impl Reach {
         self.peers.values().map(Box::as_ref).filter(|peer| matches!(peer.state, State::Linked))
     }
 
+    /// Linked peers of operators that count. Whoever picks among peers picks among these: anybody can be many of the others.
+    fn members(&self) -> impl Iterator<Item = (&NodeId, &Peer)> {
+        let is_member = |peer: &Peer| matches!(peer.state, State::Linked) && self.admitted.counts(&peer.operator);
+        self.peers.iter().map(|(node, peer)| (node, peer.as_ref())).filter(move |(_, peer)| is_member(peer))
+    }
+
     fn outsiders(&self) -> usize {
         self.introduced().filter(|peer| !self.admitted.counts(&peer.operator)).count()
     }

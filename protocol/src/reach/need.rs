@@ -93,9 +93,10 @@ impl Reach {
         }
     }
 
-    /// The last link is gone: whoever was let go is worth one again.
+    /// The last link is gone, but for those of strangers: whoever was let go is worth one again.
     pub(super) fn fall_back(&mut self, now: Now) {
-        if self.peers.values().any(|peer| peer.has_link()) {
+        let is_stranger = |peer: &Peer| matches!(peer.state, State::Linked) && !self.admitted.counts(&peer.operator);
+        if self.peers.values().any(|peer| peer.has_link() && !is_stranger(peer)) {
             return;
         }
         let alone = self.peers.iter().filter(|(_, peer)| peer.left_alone && peer.is_needed());

@@ -66,7 +66,7 @@ impl Reach {
         if !self.finds.may_begin(target, now.instant) {
             return;
         }
-        let linked = self.peers.iter().filter(|(_, peer)| peer.finds && matches!(peer.state, State::Linked));
+        let linked = self.members().filter(|(_, peer)| peer.finds);
         let certified = linked.filter_map(|(node, peer)| Some((*node, &peer.certificate.as_ref()?.certificate)));
         let mut known: Vec<_> = certified.map(|(node, by)| (node, by.jurisdiction)).collect();
         let met: BTreeSet<Jurisdiction> = known.iter().map(|(_, law)| *law).collect();
@@ -130,7 +130,7 @@ impl Reach {
         for target in self.finds.awaits(peer).collect::<Vec<_>>() {
             self.ask(peer, target);
         }
-        if self.introduced().nth(find::ASKING_MAX).is_none() {
+        if self.members().nth(find::ASKING_MAX).is_none() {
             self.look_anew(now);
         }
     }

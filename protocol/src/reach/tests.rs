@@ -244,6 +244,18 @@ fn a_clock_that_differs_from_all_others_is_noticed_by_its_own_node() {
 }
 
 #[test]
+fn one_operator_with_many_nodes_does_not_say_what_time_it_is() {
+    let mut reach = reach(&[]);
+    for number in 2..4 {
+        introduce(&mut reach, &identity(number, mesh()), WALL);
+    }
+    for number in 10..20 {
+        introduce(&mut reach, &identity_of(200, number, mesh()), WALL + Duration::from_mins(10));
+    }
+    assert!(reach.clock_off_ms().abs_diff(0) < 10, "{}", reach.clock_off_ms());
+}
+
+#[test]
 fn what_waits_for_an_unreachable_peer_is_bounded() {
     let mut reach = reach(&[]);
     let other = identity(2, mesh()).node();

@@ -424,9 +424,9 @@ impl RecordSet {
         Ok(())
     }
 
-    /// Keeps what a certificate that counts shows of its operator's keys.
+    /// Keeps what a certificate that counts shows of a member's keys. Those of strangers would fill the keyring, here and everywhere.
     fn learn_lineage(&mut self, by: &Certified) {
-        if by.certificate.successions.is_some() {
+        if by.certificate.successions.is_some() && self.admitted.counts(&by.operator) {
             self.learn(&KeyWord::Lineage(by.certificate.lineage()));
         }
     }

@@ -20,7 +20,7 @@ use crate::{
     command::Reply,
     context::Context,
     id::{CellId, MeshId, NodeId, RequestId},
-    identity::Certified,
+    identity::{Admitted, Certified},
     machine::{Deadline, Machine, Outbox},
     membership::{Address, GatesOf},
     notice::Notice,
@@ -87,6 +87,8 @@ pub enum Input {
     },
     /// It cannot.
     PeerDown(NodeId),
+    /// Who counts from now on.
+    Counted(Admitted),
     /// Who answers for which jurisdiction.
     Gates(Gates),
     /// The replica here has carried a recovery out, or not.
@@ -201,7 +203,8 @@ pub struct Surveyor {
     me: NodeId,
     mesh: MeshId,
     law: Jurisdiction,
-    linked: BTreeMap<NodeId, Jurisdiction>,
+    linked: BTreeMap<NodeId, Arc<Certified>>,
+    admitted: Admitted,
     gates: BTreeMap<Jurisdiction, GatesOf>,
     inquiries: BTreeMap<u64, Inquiry>,
     last: u64,
@@ -219,6 +222,7 @@ impl Surveyor {
             mesh,
             law,
             linked: BTreeMap::new(),
+            admitted: Admitted::everybody(),
             gates: BTreeMap::new(),
             inquiries: BTreeMap::new(),
             last: 0,
@@ -241,6 +245,7 @@ impl Surveyor {
             | Input::Located { .. }
             | Input::PeerUp { .. }
             | Input::PeerDown(_)
+            | Input::Counted(_)
             | Input::Gates(_)
             | Input::Carried { .. } => None,
         }
@@ -374,7 +379,9 @@ impl Surveyor {
 
     fn judge(&mut self, now: Now, id: u64) {
         let Some(mut inquiry) = self.inquiries.remove(&id) else { return };
-        let mut reached: BTreeSet<Jurisdiction> = self.linked.values().copied().collect();
+        // A stranger may say that he stands anywhere.
+        let members = self.linked.values().filter(|by| self.admitted.counts(&by.operator));
+        let mut reached: BTreeSet<Jurisdiction> = members.map(|by| by.certificate.jurisdiction).collect();
         reached.extend(inquiry.answers.values().filter_map(|report| report.law));
         reached.insert(self.law);
         let found = Findings::of((self.mesh, inquiry.cell), &inquiry.answers, &reached, now.wall);
@@ -548,7 +555,7 @@ impl Machine for Surveyor {
                 }
             }
             Input::PeerUp { peer, certificate } => {
-                self.linked.insert(peer, certificate.certificate.jurisdiction);
+                self.linked.insert(peer, certificate);
                 let waits = |inquiry: &mut Inquiry| inquiry.untold.remove(&peer);
                 let ids = self.inquiries.iter_mut().filter_map(|(id, inquiry)| waits(inquiry).then_some(*id));
                 for id in ids.collect::<Vec<_>>() {
@@ -558,6 +565,7 @@ impl Machine for Surveyor {
             Input::PeerDown(peer) => {
                 self.linked.remove(&peer);
             }
+            Input::Counted(admitted) => self.admitted = admitted,
             Input::Gates(gates) => self.gates = gates.into_iter().collect(),
             Input::Carried { ticket, result } => {
                 if let Some(inquiry) = self.finish(ticket) {

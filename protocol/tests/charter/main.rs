@@ -1,5 +1,6 @@
 //! Joining and the charter among whole nodes: how a stranger becomes a member, what it can do before, and that nobody need
 //! be asked once it is decided.
+mod mishaps;
 mod world;
 
 use bocage_protocol::{
@@ -97,6 +98,23 @@ fn an_invite_for_one_admits_one_however_many_hold_it_and_whatever_crashes() {
     world.start("furze", Some("alder"), Some(request));
     world.run(secs(5));
     assert!(!world.counts("birch", "furze"), "a witness that restarts goes on counting");
+}
+
+/// It began to count from nothing, though the mesh had shown it its own stamp.
+#[test]
+fn a_used_invite_stays_used_when_its_witness_has_lost_its_disk() {
+    let mut world = World::of(&["alder", "birch"]);
+    let invite = world.invite(&["alder", "birch"], "birch", 1);
+    let [first, second] = ["dogrose", "elder"].map(|newcomer| world.invited(newcomer, &invite));
+    world.start("dogrose", Some("birch"), Some(first));
+    world.run(secs(3));
+    world.kill("birch");
+    world.run(secs(3));
+    world.start("birch", Some("alder"), None);
+    world.run(secs(20));
+    world.start("elder", Some("birch"), Some(second));
+    world.run(secs(5));
+    assert!(world.counts("alder", "dogrose") && !world.counts("alder", "elder"));
 }
 
 #[test]

@@ -11,7 +11,9 @@ use bocage_protocol::{
     context::Context,
     frame::Frame,
     id::{MeshId, NodeId, OperatorId, RequestId},
-    identity::{Envelope, Founding, Genesis, Keypair, NodeCertificate, NodeIdentity, Party, PublicKey, Signed},
+    identity::{
+        Envelope, Founding, Genesis, Keypair, Lineage, NodeCertificate, NodeIdentity, Party, PublicKey, Signed,
+    },
     io::{Input, LinkChange, Output, Over, Path},
     machine::Machine,
     membership,
@@ -176,6 +178,17 @@ impl World {
     pub(crate) fn start_ignorant(&mut self, name: &str, bootstrap: &str) {
         let config = Config { founding: None, ..self.config(name, Some(bootstrap), None) };
         self.open(config, BTreeMap::new());
+    }
+
+    /// Starts the node of an operator who has had another key before, and asks for nothing.
+    pub(crate) fn start_with_a_new_key(&mut self, name: &str, bootstrap: &str) {
+        let config = self.config(name, Some(bootstrap), None);
+        let new = keys(&format!("new key of {name}"));
+        let lineage = Lineage::first(operator(name)).succeed(&keys(name), &new, FOUNDED).expect("it is his key");
+        let certificate =
+            NodeCertificate { successions: Some(lineage.successions), ..config.identity.certificate().clone() };
+        let identity = NodeIdentity::new(node_keys(name), Signed::seal(&new, &certificate), self.mesh(), self.wall());
+        self.open(Config { identity: identity.expect("it is in time"), ..config }, BTreeMap::new());
     }
 
     fn open(&mut self, config: Config, keyed: BTreeMap<Blob, Blob>) {

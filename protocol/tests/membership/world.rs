@@ -318,6 +318,7 @@ impl World {
                 }
                 Output::Herald(record) => self.heralded.push(record),
                 Output::Expired(_)
+                | Output::Untaken(_)
                 | Output::Keys(_)
                 | Output::Datagram { .. }
                 | Output::Lives(_)
