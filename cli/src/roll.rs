@@ -47,13 +47,16 @@ impl Elector {
         Whose { dir: self.dir.clone(), operator_key: self.operator_key.clone() }.control(at)
     }
 
+    fn key_path(&self) -> Result<PathBuf, Failure> {
+        match &self.operator_key {
+            Some(path) => Ok(path.clone()),
+            None => Ok(self.dir.clone().map_or_else(folders::node, Ok)?.join("keys/operator.key")),
+        }
+    }
+
     /// The operator's key.
     pub(crate) fn key(&self) -> Result<KeyFile, Failure> {
-        let path = match &self.operator_key {
-            Some(path) => path.clone(),
-            None => self.dir.clone().map_or_else(folders::node, Ok)?.join("keys/operator.key"),
-        };
-        KeyFile::load(&path, Kind::Operator).map_err(|error| {
+        KeyFile::load(&self.key_path()?, Kind::Operator).map_err(|error| {
             Failure::new(Exit::Unauthorised, "no-key", error.to_string())
                 .next("name it: --operator-key FILE, or the node's folder: --dir FOLDER")
         })
@@ -75,12 +78,21 @@ impl Elector {
         Ok(Known { control, roll, charter, founding })
     }
 
-    /// The key of an elector under the charter in force.
+    /// The key of an elector under the charter in force. That knows him by his first, which lies beside whichever he has now.
     pub(crate) fn elector_key(&self, known: &Known) -> Result<KeyFile, Failure> {
         let key = self.key()?;
         let genesis = key.genesis().expect("an operator's key file has a genesis");
-        if known.charter.electors().signs(genesis.operator(), key.keys.public()) {
-            return Ok(key);
+        if known.charter.electorate.contains(&genesis) {
+            let path = self.key_path()?;
+            let first = std::iter::once(key).chain(KeyFile::retired(&path)).find(|it| it.keys.public() == genesis.key);
+            return first.ok_or_else(|| {
+                let what = format!("an elector signs with his first key, and that of {} is not beside {}", genesis.name, path.display());
+                Failure::new(Exit::Unauthorised, "no-key", what).next(format!(
+                    "put it there as {}.retired-0; if it is lost, the other electors run: bocage charter amend --without {}",
+                    path.display(),
+                    genesis.name
+                ))
+            });
         }
         let electors: Vec<_> = known.charter.electorate.iter().map(|elector| elector.name.as_str()).collect();
         let what = format!("{} is no elector of this mesh; these are: {}", genesis.name, electors.join(", "));

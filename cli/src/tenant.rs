@@ -16,13 +16,11 @@ use crate::{
     failure::{Exit, Failure},
     folders,
     say::Say,
-    verb::keys::{beside, make::Recovery},
+    verb::keys::make::Recovery,
 };
 
 /// The name of a key that is made along the way.
 const NAME: &str = "tenant";
-/// A party has no more keys in its life, recoveries and mishaps included.
-const RETIRED_MAX: u64 = 64;
 
 /// Somebody who owns apps.
 #[derive(Clone, Debug)]
@@ -85,9 +83,7 @@ impl Tenant {
 
     /// The key, and those before it that are kept beside it: what was sealed to one of them still opens.
     pub(crate) fn keypairs(&self) -> impl Iterator<Item = Keypair> {
-        let retired = (0..RETIRED_MAX).map(|number| beside(&self.path, &format!(".retired-{number}")));
-        let retired = retired.filter_map(|path| KeyFile::load_any(&path).ok());
-        std::iter::once(self.key.keys.clone()).chain(retired.map(|key| key.keys))
+        std::iter::once(self.key.keys.clone()).chain(KeyFile::retired(&self.path).map(|key| key.keys))
     }
 
     /// A command under an op of its own. Sent twice it happens once.

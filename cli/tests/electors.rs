@@ -179,6 +179,20 @@ fn an_invite_that_two_of_three_cosigned_admits_with_nobody_doing_anything_more()
     dogrose.fails(5, &["mesh", "cosign", made["invite"].as_str().unwrap()], &["no elector"]);
 }
 
+/// He was told that he is no elector, and a mesh of one founder could admit nobody any more.
+#[test]
+fn an_elector_who_has_changed_his_key_still_invites() {
+    let [alder, birch, _cornel] = electors();
+    let rotated = alder.reads(&["keys", "rotate", "n/keys/operator.key"]);
+    assert!(rotated.contains("first key still signs his ballots"), "{rotated}");
+    let made = alder.asks(&["mesh", "invite"]);
+    let cosigned = birch.asks(&["mesh", "cosign", made["invite"].as_str().unwrap()]);
+    let dogrose = joins_meanwhile("dogrose", cosigned["invite"].as_str().unwrap(), || {});
+    assert_eq!(dogrose.members().len(), 4);
+    std::fs::remove_file(alder.person.path("n/keys/operator.key.retired-0")).expect("the first key was kept");
+    alder.fails(5, &["mesh", "invite"], &["first key", "operator.key.retired-0", "--without alder"]);
+}
+
 fn answers(edge: &str, host: &str) -> bool {
     let url = format!("http://{edge}/entries");
     let host = format!("Host: {host}");

@@ -17,6 +17,9 @@ use bocage_protocol::{
 };
 use serde::{Deserialize, Serialize};
 
+/// A party has no more keys in its life, recoveries and mishaps included.
+const RETIRED_MAX: u64 = 64;
+
 /// A secret on disk.
 #[derive(Clone, Debug)]
 pub struct KeyFile {
@@ -276,17 +279,18 @@ impl KeyFile {
         self.genesis().map(|genesis| Lineage { genesis, successions: self.successions.clone() })
     }
 
+    /// The keys that [were replaced](Self::replace) by the one at `path` and lie beside it, as far as they read.
+    pub fn retired(path: &Path) -> impl Iterator<Item = Self> {
+        (0..RETIRED_MAX).filter_map(|number| Self::load_any(&retired_as(path, number)).ok())
+    }
+
     /// Puts the party's next key in the place of this one, which is kept beside it under its serial.
     ///
     /// # Errors
     /// When the disk says no: then the old file is still in its place, or the new one already is.
     pub fn replace(path: &Path, next: &Path, serial: u64) -> Result<PathBuf, KeyFileError> {
         let io = |source| KeyFileError::Io { path: path.to_owned(), source };
-        let retired = |number: u64| {
-            let mut name = path.as_os_str().to_owned();
-            name.push(format!(".retired-{number}"));
-            PathBuf::from(name)
-        };
+        let retired = |number: u64| retired_as(path, number);
         let retired = (serial..=u64::MAX).map(retired).find(|path| !path.exists()).unwrap_or_else(|| retired(serial));
         match fs::rename(path, &retired) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(io(error)),
@@ -298,6 +302,12 @@ impl KeyFile {
         }
         Ok(retired)
     }
+}
+
+fn retired_as(path: &Path, number: u64) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(format!(".retired-{number}"));
+    name.into()
 }
 
 #[cfg(test)]

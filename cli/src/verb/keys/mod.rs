@@ -150,6 +150,17 @@ fn folder_around(key: &Path) -> Option<PathBuf> {
     folder.join("bocage.toml").exists().then(|| folder.to_owned())
 }
 
+/// Of the one power that an operator's first key keeps when he has another.
+fn warn_an_elector(at: &Invocation, key: &KeyFile) {
+    if key.kind == Kind::Operator {
+        at.say.step(format!(
+            "If {0} is an elector, or becomes one, his first key still signs his ballots: keep it. If somebody else has it, \
+             so can he, until the electors run: bocage charter amend --without {0}",
+            key.name
+        ));
+    }
+}
+
 /// Certifies the nodes of these folders by `operator` and tells those that run. How many run.
 pub(crate) async fn certify(at: &Invocation, folders: &[PathBuf], operator: &KeyFile) -> Result<usize, Failure> {
     let mut running = 0;

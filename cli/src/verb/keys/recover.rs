@@ -10,7 +10,7 @@ use bocage_protocol::{identity::Keypair, record::KeyWord};
 use clap::Args;
 use serde_json::json;
 
-use super::{beside, certify, control, folder_around, known, lineage_of, load_kind, no_key, stronger};
+use super::{beside, certify, control, folder_around, known, lineage_of, load_kind, no_key, stronger, warn_an_elector};
 use crate::{
     failure::{Exit, Failure},
     folders,
@@ -86,6 +86,7 @@ impl Recover {
         lineage_of(&next, &path)?;
         let said =
             json!({ "party": party, "serial": serial, "key": path, "retired": retired, "told_running": running });
+        warn_an_elector(at, &next);
         at.say.done(
             &said,
             format!(

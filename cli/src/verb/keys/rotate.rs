@@ -10,7 +10,7 @@ use bocage_protocol::record::KeyWord;
 use clap::Args;
 use serde_json::json;
 
-use super::{beside, certify, control, folder_around, known, lineage_of, load, no_key, stronger};
+use super::{beside, certify, control, folder_around, known, lineage_of, load, no_key, stronger, warn_an_elector};
 use crate::{
     failure::{Exit, Failure},
     folders,
@@ -68,6 +68,7 @@ impl Rotate {
             0 => String::new(),
             count => format!("\n  {} certified anew, {running} of them at once", say::counted(count, "node")),
         };
+        warn_an_elector(at, &next);
         at.say.done(
             &said,
             format!(
