@@ -32,6 +32,8 @@ pub(crate) const NAMES: &[&str] = &[
     "stall_forgiven_max_ms",
     "key_dead_p50_ms",
     "key_dead_max_ms",
+    "admitted_p50_ms",
+    "admitted_max_ms",
     "payload_redundancy",
     "sent_bytes_per_node_s",
     "sent_frames_per_node_s",

@@ -3,7 +3,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bocage_protocol::{
     cell::CellConfig,
-    charter::{Ballot, Charter, ELECTORS_MAX, Matter, Motion},
+    charter::{Ballot, Charter, ELECTORS_MAX, Invite, InviteId, Matter, Motion, Papers, Token},
     command::Terms,
     config::Config,
     id::{MeshId, NodeId, OperatorId},
@@ -30,8 +30,6 @@ use crate::{
 pub(crate) struct Population {
     pub(crate) mesh: MeshId,
     founding: Option<Founding>,
-    /// Keys of founders that are gone.
-    founders: Vec<Keypair>,
     /// Whom the mesh counts; nobody is told apart in one without a charter.
     admitted: Option<BTreeSet<OperatorId>>,
     seed: Seed,
@@ -49,7 +47,11 @@ struct Operator {
     lineage: Lineage,
     /// By the electorate.
     admitted: bool,
+    /// By what he asks to be, or was; a founder has none.
+    request: Option<Vec<Envelope>>,
 }
+
+const HOUR_MS: u64 = 3_600_000;
 
 const YEAR: Duration = Duration::from_hours(365 * 24);
 
@@ -78,7 +80,6 @@ impl Population {
         let mut this = Self {
             mesh: MeshId::of(&seed.split("mesh").0),
             founding: None,
-            founders: Vec::new(),
             admitted: None,
             seed,
             operators: Vec::new(),
@@ -93,22 +94,24 @@ impl Population {
 
     /// Founds the mesh. One of very many operators is left without a charter: its founding would fill no record.
     fn found(&mut self, absent: u32) {
-        let names: Vec<String> = (1..=absent).map(|number| format!("founder-{number}")).collect();
-        let founders = names.iter().map(|name| self.keys("operator", name.as_bytes())).collect();
-        self.founders = founders;
-        let absent = names.iter().zip(&self.founders);
-        let mut operators: Vec<Genesis> =
-            absent.map(|(name, keys)| Genesis::new(Party::Operator, name, keys.public(), MADE)).collect();
+        // Absent founders have admitted one operator an hour, which is as many as the charter allows.
+        let founded = Timestamp(MADE.0 - if absent > 0 { self.operators.len() as u64 * HOUR_MS } else { 0 });
+        let founder = |name: String| Genesis::new(Party::Operator, &name, self.first_keys(&name).public(), founded);
+        let mut operators: Vec<Genesis> = (1..=absent).map(|number| founder(format!("founder-{number}"))).collect();
         if operators.is_empty() {
             let admitted = self.operators.iter().filter(|operator| operator.admitted);
             operators = admitted.map(|operator| operator.lineage.genesis.clone()).collect();
         }
         if operators.len() <= ELECTORS_MAX {
-            let founding = Founding { name: "simulated".into(), operators, founded: MADE };
+            let founding = Founding { name: "simulated".into(), operators, founded };
             self.mesh = founding.mesh();
             self.founding = Some(founding);
             let admitted = self.operators.iter().filter(|operator| operator.admitted);
             self.admitted = Some(admitted.map(|operator| operator.lineage.genesis.operator()).collect());
+        }
+        for number in (0..self.operators.len()).filter(|_| absent > 0) {
+            let at = Timestamp(founded.0 + number as u64 * HOUR_MS);
+            self.operators[number].request = self.certificate(&self.operators[number], at);
         }
     }
 
@@ -117,28 +120,75 @@ impl Population {
         self.admitted.as_ref()
     }
 
-    /// By what an operator is a member: its motion with the ballots of all absent founders.
-    fn certificate(&self, operator: &Operator) -> Option<Vec<Envelope>> {
-        let founding = self.founding.as_ref().filter(|_| !self.founders.is_empty() && operator.admitted)?;
-        let charter = Charter::first(founding).hash();
+    /// By what an operator is a member since then: its motion with the ballots of a majority.
+    fn certificate(&self, operator: &Operator, at: Timestamp) -> Option<Vec<Envelope>> {
+        let charter = Charter::first(self.founding.as_ref().filter(|_| operator.admitted)?);
         let matter = Matter::Admit { operator: operator.lineage.genesis.clone(), invite: None };
-        let motion = Motion { mesh: self.mesh, charter, matter, made: MADE };
-        let motion = Signed::seal(&operator.keys, &motion);
-        let mut statements = vec![motion.envelope().clone()];
-        for (founder, keys) in founding.operators.iter().zip(&self.founders) {
-            let ballot = Ballot { motion: motion.hash(), elector: founder.operator(), yes: true, at: MADE };
-            statements.push(Signed::seal(keys, &ballot).envelope().clone());
-        }
-        Some(statements)
+        let motion =
+            Signed::seal(&operator.keys, &Motion { mesh: self.mesh, charter: charter.hash(), matter, made: at });
+        let ballots = self.majority(&charter).map(|(elector, keys)| ballot(&motion, elector, &keys, at));
+        Some(std::iter::once(motion.envelope().clone()).chain(ballots).collect())
+    }
+
+    /// As many electors as carry a motion and no more, with the keys that the charter knows them by.
+    fn majority(&self, charter: &Charter) -> impl Iterator<Item = (OperatorId, Keypair)> {
+        charter.electorate.iter().take(charter.needed()).map(|it| (it.operator(), self.first_keys(&it.name)))
+    }
+
+    /// One more operator, beside this place, to whom a majority has given an invite that `witness` counts. Where he stands.
+    pub(crate) fn invite(&mut self, beside: &Place, witness: NodeId, made: Timestamp) -> Place {
+        let founding = self.founding.clone().expect("a scenario in which somebody joins has a charter");
+        let place = self.seating.seat_beside(beside);
+        let name = self.seating.operator_name(&place);
+        let (charter, bearer) = (Charter::first(&founding), self.seed.split_for("bearer", name.as_bytes()).0);
+        let invite = Invite {
+            mesh: self.mesh,
+            charter: charter.hash(),
+            id: InviteId(u128::from(place.operator).to_be_bytes()),
+            bearer: Keypair::from_secret(&bearer).public(),
+            witness,
+            uses: 1,
+            expires: made + YEAR,
+            made,
+        };
+        let invites =
+            self.majority(&charter).map(|(_, keys)| Signed::seal(&keys, &invite).envelope().clone()).collect();
+        let token = Token { founding, invites, bearer, addresses: Vec::new() };
+        let mut operator = self.operator(name, true);
+        operator.request =
+            Some(token.request(&operator.keys, &operator.lineage.genesis, made).expect("it was made here"));
+        self.admitted.get_or_insert_default().insert(operator.lineage.genesis.operator());
+        self.operators.push(operator);
+        place
+    }
+
+    /// A motion to exclude an operator, once for each ballot that it needs.
+    pub(crate) fn exclusion(&self, operator: u32, made: Timestamp) -> Vec<Papers> {
+        let charter =
+            Charter::first(self.founding.as_ref().expect("a scenario in which somebody is excluded has a charter"));
+        let matter = Matter::Exclude { operator: self.operator_id(operator), reason: "the scenario says so".into() };
+        let mover = self.first_keys(&charter.electorate[0].name);
+        let motion = Signed::seal(&mover, &Motion { mesh: self.mesh, charter: charter.hash(), matter, made });
+        let ballots = self.majority(&charter).map(|(elector, keys)| ballot(&motion, elector, &keys, made));
+        ballots.map(|ballot| Papers { statements: vec![motion.envelope().clone(), ballot], founding: None }).collect()
+    }
+
+    pub(crate) fn operator_id(&self, operator: u32) -> OperatorId {
+        self.operators[operator as usize].lineage.genesis.operator()
+    }
+
+    /// Those of an operator's genesis.
+    fn first_keys(&self, operator: &str) -> Keypair {
+        self.keys("operator", operator.as_bytes())
     }
 
     fn operator(&self, name: &str, admitted: bool) -> Operator {
-        let keys = self.keys("operator", name.as_bytes());
+        let keys = self.first_keys(name);
         let recovery = self.keys("recovery", name.as_bytes());
         let mut genesis = Genesis::new(Party::Operator, name, keys.public(), MADE);
         genesis.recovery = vec![recovery.public()];
         genesis.threshold = 1;
-        Operator { keys, recovery, lineage: Lineage::first(genesis), admitted }
+        Operator { keys, recovery, lineage: Lineage::first(genesis), admitted, request: None }
     }
 
     /// The key of a party or node.
@@ -196,7 +246,6 @@ impl Population {
         identity: &NodeIdentity,
         bootstrap: &[(u32, NodeId)],
     ) -> Config {
-        let operator = self.operators.iter().find(|it| it.lineage.genesis == identity.certificate().operator);
         let knobs = &self.knobs;
         let mut cell = CellConfig::default();
         knobs.tick_ms.inspect(|tick| cell.tick = Duration::from_millis(*tick));
@@ -205,7 +254,7 @@ impl Population {
             mesh: self.mesh,
             identity: identity.clone(),
             founding: self.founding.clone(),
-            request: operator.and_then(|operator| self.certificate(operator)),
+            request: self.operators[place.operator as usize].request.clone(),
             zone: "bocage.test".into(),
             bootstrap: bootstrap.iter().map(|(number, node)| (*node, vec![address(*number)])).collect(),
             announce: if place.at_home { Vec::new() } else { vec![address(number)] },
@@ -261,6 +310,11 @@ impl Population {
         let signed = Signed::seal(&keys, &genesis);
         (keys, signed)
     }
+}
+
+/// An elector's yes.
+fn ballot(motion: &Signed<Motion>, elector: OperatorId, keys: &Keypair, at: Timestamp) -> Envelope {
+    Signed::seal(keys, &Ballot { motion: motion.hash(), elector, yes: true, at }).envelope().clone()
 }
 
 /// Where a node is reached: in this world a node's address is its number.

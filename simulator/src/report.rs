@@ -103,6 +103,8 @@ pub enum Property {
     Eviction,
     /// Somebody takes part in a cell whose operator the mesh has not admitted.
     Strangers,
+    /// In the end members differ on who belongs, a newcomer is not counted, or somebody who was voted out is.
+    Roll,
     /// An honest node was shown to have contradicted itself, and has not.
     Blame,
     /// Somebody contradicted itself, and nobody says so.

@@ -66,6 +66,21 @@ impl Seating {
         }
     }
 
+    /// The place of one more operator with one site, like this one in all else.
+    pub(crate) fn seat_beside(&mut self, place: &Place) -> Place {
+        let law = format!("{}-", place.jurisdiction);
+        let compatriots = self
+            .operators
+            .iter()
+            .filter(|(name, _)| name.strip_prefix(&law).is_some_and(|rest| rest.parse::<u32>().is_ok()));
+        let name = format!("{law}{}", compatriots.count() + 1);
+        let [operator, site] = [self.operators.len(), self.sites.len()]
+            .map(|count| u32::try_from(count).expect("they are fewer than numbers"));
+        self.sites.push(format!("{name}/1"));
+        self.operators.push((name, true));
+        Place { operator, site, ..*place }
+    }
+
     /// All places, by their names.
     pub(crate) fn seats(&self) -> Vec<Seat> {
         let seat = |place: &Place| Seat {

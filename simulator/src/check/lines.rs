@@ -85,9 +85,10 @@ impl Lines {
         self.courses.iter().filter(|(other, _)| is_rival(other)).filter_map(|(_, it)| it.applied_at(it.first)).min()
     }
 
-    /// A write that `began` then was acknowledged at an index. By which line, if only one can have.
+    /// A write that `began` then was acknowledged at an index. By which line, if only one can have. If none can, it is held against
+    /// the one that stands.
     pub(crate) fn acknowledged(&mut self, index: u64, began: u64) -> Option<Line> {
-        if !self.is_forked() {
+        if !self.is_forked() || !self.courses.values().any(|it| it.has_applied_since(index, began)) {
             return Some(self.standing());
         }
         let mut able = self.courses.iter_mut().filter(|(_, it)| it.has_applied_since(index, began));
@@ -167,6 +168,7 @@ mod tests {
         assert_eq!(lines.acknowledged(8, 175), Some(line(2, 1)));
         assert_eq!(lines.acknowledged(17, 165), None, "both have applied it since");
         assert_eq!(lines.acknowledged(5, 145), Some(line(2, 1)), "it began with that");
+        assert_eq!(lines.acknowledged(21, 195), Some(line(2, 1)), "no line has applied it");
         assert!(lines.is_read_of_the_standing(8, 175));
         assert!(!lines.is_read_of_the_standing(17, 175) && !lines.is_read_of_the_standing(20, 999));
     }

@@ -8,6 +8,7 @@ pub(crate) mod convergence;
 pub(crate) mod no_panic;
 pub(crate) mod eviction;
 pub(crate) mod strangers;
+pub(crate) mod roll;
 pub(crate) mod blame;
 pub(crate) mod attribution;
 pub(crate) mod offers;

@@ -10,7 +10,7 @@ use crate::scenario::{Fault, Liar, Lie, Population, Scenario, Select, What};
 const CALAMITIES_PER_MILLE: u64 = 250;
 
 /// No seed has more nodes.
-const NODES_MAX: u64 = 9;
+pub(super) const NODES_MAX: u64 = 9;
 
 /// The majority goes dark then, for so long; its tenant gives it up after so long.
 const DARK_AT_S: u64 = 450;
@@ -49,7 +49,7 @@ fn newcomers(scenario: &Scenario, operators: u32) -> Population {
     Population::of(scenario.population[0].jurisdiction, operators)
 }
 
-fn numbered(first: u64, last: u64) -> Select {
+pub(super) fn numbered(first: u64, last: u64) -> Select {
     Select { nodes: Some([first, last].map(|node| u32::try_from(node).unwrap_or(u32::MAX))), ..Select::default() }
 }
 
@@ -62,7 +62,7 @@ fn strike_a_hoster(scenario: &mut Scenario, what: What, rng: &mut Rng) {
 }
 
 /// It takes a node for ever, in the place of a fault that took a disk, if there is one: a majority survives as before.
-fn strike(scenario: &mut Scenario, what: What, node: u64, rng: &mut Rng) {
+pub(super) fn strike(scenario: &mut Scenario, what: What, node: u64, rng: &mut Rng) {
     if let Some(other) = scenario.fault.iter().position(|fault| takes_a_disk(fault.get_ref().what)) {
         scenario.fault.remove(other);
     }

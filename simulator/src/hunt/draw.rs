@@ -6,7 +6,7 @@ use std::num::NonZero;
 use bocage_protocol::{random::Rng, resources::Jurisdiction};
 use toml::Spanned;
 
-use super::{calamity, moves, terrain};
+use super::{calamity, members, moves, terrain};
 use crate::{
     chance::seed_of,
     scenario::{App, Checks, Expect, Fault, Liar, Lie, Population, Scenario, Select, Stop, What},
@@ -82,12 +82,20 @@ pub enum Load {
 /// The experiment of a seed.
 #[must_use]
 pub fn scenario(seed: u64, load: Load) -> Scenario {
+    let mut scenario = settled(seed, load);
+    members::add(&mut scenario, &mut seed_of(seed).split("members").rng());
+    scenario
+}
+
+/// The same among hosters of whom none comes or is voted out, under three laws at most.
+#[must_use]
+pub fn settled(seed: u64, load: Load) -> Scenario {
     let mut scenario = lowland(seed, load);
     terrain::add(&mut scenario, &mut seed_of(seed).split("terrain").rng());
     scenario
 }
 
-/// The same on easy ground.
+/// And that on easy ground.
 #[must_use]
 pub fn lowland(seed: u64, load: Load) -> Scenario {
     let mut scenario = sedentary(seed, load);
@@ -296,7 +304,17 @@ fn add_liar(scenario: &mut Scenario, rng: &mut Rng) {
 
 /// Or the key that goes with it.
 pub(super) const fn takes_a_disk(what: What) -> bool {
-    matches!(what, What::Wipe | What::Replace | What::Leave | What::Rot | What::Fire | What::Revoke | What::Recover)
+    matches!(
+        what,
+        What::Wipe
+            | What::Replace
+            | What::Leave
+            | What::Rot
+            | What::Fire
+            | What::Revoke
+            | What::Recover
+            | What::Exclude
+    )
 }
 
 fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
@@ -352,6 +370,7 @@ fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
         | What::Rot
         | What::Drain => {}
         What::Revoke | What::Recover | What::RecoverApps | What::Fire => unreachable!("they are calamities"),
+        What::Join | What::Exclude => unreachable!("they are drawn with the members"),
         What::Move => unreachable!("it needs a place to go to"),
     }
     fault

@@ -2,6 +2,7 @@
 //! capsule.
 mod calamity;
 mod draw;
+mod members;
 mod moves;
 mod shrink;
 mod terrain;
@@ -30,7 +31,7 @@ use crate::{
     run_with,
     scenario::{Fault, Scenario, Sight},
 };
-pub use draw::{Load, ailing, breakdowns, lowland, scenario as drawn, sedentary};
+pub use draw::{Load, ailing, breakdowns, lowland, scenario as drawn, sedentary, settled};
 use shrink::{SHRINK_MAX, shrink};
 
 /// So many failing seeds are shrunk; of others only the first violation is told.

@@ -33,7 +33,7 @@ pub(super) fn add(scenario: &mut Scenario, rng: &mut Rng) {
     let any = |rng: &mut Rng| possible[rng.index(possible.len()).unwrap_or(0)].clone();
     scenario.app[0] = scenario.app[0].moved(&any(rng));
     // A release that a recovery has lost is nobody's fault.
-    let recovers = scenario.fault.iter().any(|fault| fault.get_ref().what == What::RecoverApps);
+    let recovers = scenario.faults_of(&[What::RecoverApps]).next().is_some();
     let until_s = if recovers { DURATION_S / 2 } else { DURATION_S - 1 };
     let mut at_s = rng.below(until_s);
     for _ in 0..rng.below(MOVES_MAX + 1) {

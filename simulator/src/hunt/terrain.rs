@@ -36,7 +36,7 @@ pub(super) fn add(scenario: &mut Scenario, rng: &mut Rng) {
 /// The last of the hosters with one node, who keep their numbers. One who can relay is left, whoever leaves.
 fn hide_behind_nats(scenario: &mut Scenario, rng: &mut Rng) {
     // A recovery promises little to survivors whose relays went dark with the majority.
-    if scenario.fault.iter().any(|fault| fault.get_ref().what == What::RecoverApps) {
+    if scenario.faults_of(&[What::RecoverApps]).next().is_some() {
         return;
     }
     let groups = scenario.population.iter().take_while(|group| group.is_plain()).count();
@@ -56,14 +56,14 @@ fn hide_behind_nats(scenario: &mut Scenario, rng: &mut Rng) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hunt::{Load, drawn, lowland};
+    use crate::hunt::{Load, lowland, settled};
 
     #[test]
     fn each_hardship_is_drawn_for_the_same_nodes_and_faults() {
         let hidden = |of: &Scenario| of.population.iter().filter(|group| group.at_home).count();
         let mut seen = [0; HARDSHIPS.len()];
         for seed in 0..400 {
-            let (hard, easy) = (drawn(seed, Load::Light), lowland(seed, Load::Light));
+            let (hard, easy) = (settled(seed, Load::Light), lowland(seed, Load::Light));
             assert_eq!((hard.nodes(), &hard.fault), (easy.nodes(), &easy.fault), "seed {seed}");
             let differs = [
                 hard.network.delay_ms != easy.network.delay_ms,

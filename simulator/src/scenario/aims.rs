@@ -14,6 +14,15 @@ impl Scenario {
         per_mille_per_minute * self.nodes() * self.duration_s / 60
     }
 
+    /// Where in its list the faults of these kinds stand.
+    pub(crate) fn faults_of(&self, kinds: &[What]) -> impl Iterator<Item = usize> {
+        self.fault
+            .iter()
+            .enumerate()
+            .filter(|(_, fault)| kinds.contains(&fault.get_ref().what))
+            .map(|(number, _)| number)
+    }
+
     /// See the module. The population and all numbers are within their bounds.
     pub(super) fn validate_aims(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
         self.validate_churn(places)?;
@@ -63,9 +72,8 @@ impl Scenario {
     fn aims_at_somebody(&self, select: &Select, seating: &Seating) -> Result<usize, (String, &'static str)> {
         let last = select.node.max(select.nodes.map(|[_, last]| last));
         if let Some(last) = last.filter(|last| u64::from(*last) >= self.nodes()) {
-            // Who takes another's place has the next number.
-            let replaces = |fault: &toml::Spanned<super::Fault>| fault.get_ref().what == What::Replace;
-            if self.churn.replaced_per_mille > 0 || self.fault.iter().any(replaces) {
+            // Who joins, or takes another's place, has the next number.
+            if self.churn.replaced_per_mille > 0 || self.faults_of(&[What::Replace, What::Join]).next().is_some() {
                 return Ok(0);
             }
             let what = format!("there is no node {last} among {}", self.nodes());

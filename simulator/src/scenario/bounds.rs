@@ -1,9 +1,12 @@
 //! What a scenario may say. Whatever is well formed and impossible is shown where it stands, with what to do.
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
-use bocage_protocol::{charter::ELECTORS_MAX, id::ContentHash};
+use bocage_protocol::{
+    charter::{ELECTORS_MAX, Values},
+    id::ContentHash,
+};
 
-use super::{App, Burst, Lie, Population, Scenario, ScenarioError, Start, nearest, source::Places};
+use super::{App, Burst, Lie, Population, Scenario, ScenarioError, Start, What, nearest, source::Places};
 use crate::{policy, traffic};
 
 /// No scenario has more nodes: their complete state must fit in memory.
@@ -81,6 +84,10 @@ impl Scenario {
             ("what liars say is told by nobody else", !self.liar.is_empty()),
             ("who is no member yet is not heard", self.population.iter().any(|group| !group.admitted)),
             ("members show by what they were admitted when they first meet", self.absent_founders > 0),
+            (
+                "who comes, or is voted out, does so by gossip",
+                self.faults_of(&[What::Join, What::Exclude]).next().is_some(),
+            ),
         ];
         reasons.into_iter().find(|(_, applies)| *applies).map(|(reason, _)| reason)
     }
@@ -111,11 +118,23 @@ impl Scenario {
 
     /// A mesh with more founders than a charter has electors is left without one, and then everybody counts as admitted.
     fn validate_admission(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
+        let per_day = Values::default().admissions_per_day;
+        if let Some(number) = self.faults_of(&[What::Join]).nth(per_day as usize) {
+            let what = format!("the charter admits {per_day} operators a day, and this is one more");
+            return Err(places.wrong(
+                &format!("fault.{number}.what"),
+                what,
+                Some("put the others into the population"),
+            ));
+        }
         let founders: u64 = self.population.iter().filter(|it| it.admitted).map(|it| u64::from(it.operators)).sum();
         let strangers = self.population.iter().position(|group| !group.admitted);
         let accomplice = self.liar.iter().position(|liar| liar.get_ref().what == Lie::Accomplice);
         let key = (strangers.map(|number| format!("population.{number}.admitted")))
-            .or_else(|| accomplice.map(|number| format!("liar.{number}.what")));
+            .or_else(|| accomplice.map(|number| format!("liar.{number}.what")))
+            .or_else(|| {
+                self.faults_of(&[What::Join, What::Exclude]).next().map(|number| format!("fault.{number}.what"))
+            });
         let has_no_charter = self.absent_founders == 0 && founders > ELECTORS_MAX as u64 && !self.is_a_crowd();
         let Some(key) = key.filter(|_| has_no_charter) else { return Ok(()) };
         let what = format!(

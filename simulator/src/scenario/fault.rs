@@ -120,6 +120,11 @@ pub enum What {
     /// The operator's key was stolen, and the node is the thief's: the operator takes its key back by recovery keys and
     /// certifies its other nodes anew. The machine runs on.
     Recover,
+    /// A new hoster sets up a node beside one of these, under its law, in its city and on such a line. He comes with an invite that a
+    /// majority of the electors has signed, and dials the node that counts it. His node has the next number.
+    Join,
+    /// A majority of the electors votes the node's operator out, each of them at some node. Its machines run on.
+    Exclude,
     /// The tenants look what is left of their apps, and have those recovered that have lost their majority. They ask one of these
     /// nodes: in a cut, those of one side.
     RecoverApps,
@@ -177,7 +182,17 @@ impl What {
     /// Whether it is ever over. Others are done at once, and for ever.
     #[must_use]
     pub const fn heals(self) -> bool {
-        !matches!(self, Self::Replace | Self::Leave | Self::Revoke | Self::Recover | Self::RecoverApps | Self::Move)
+        !matches!(
+            self,
+            Self::Replace
+                | Self::Leave
+                | Self::Revoke
+                | Self::Recover
+                | Self::Join
+                | Self::Exclude
+                | Self::RecoverApps
+                | Self::Move
+        )
     }
 
     /// As a scenario says it.
@@ -205,6 +220,8 @@ impl What {
             Self::Leave => "leave",
             Self::Revoke => "revoke",
             Self::Recover => "recover",
+            Self::Join => "join",
+            Self::Exclude => "exclude",
             Self::RecoverApps => "recover-apps",
             Self::BadRelease => "bad-release",
             Self::Move => "move",
@@ -330,6 +347,9 @@ impl Fault {
                 "recover-apps befalls all apps, at once, by way of the nodes that who names: any and for_s do not fit"
                     .into(),
             );
+        }
+        if self.what == What::Join && (self.who.any.is_some() || self.for_s.is_some()) {
+            return Err("by a join one hoster comes, beside one of the nodes that who names, and stays: any and for_s do not fit".into());
         }
         if self.fork && self.what != What::RecoverApps {
             return Err("fork belongs to recover-apps".into());

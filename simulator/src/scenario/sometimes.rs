@@ -49,6 +49,7 @@ impl Sight {
             ("disk-failed", "notice_disk_failed"),
             ("node-revoked", "notice_ruled"),
             ("key-succeeded", "notice_succeeded"),
+            ("newcomer-admitted", "newcomers_admitted"),
             ("app-recovered", "apps_recovered"),
             ("line-ended", "notice_fenced"),
             ("shared-write-in-a-cut", "shared_writes_in_a_cut"),

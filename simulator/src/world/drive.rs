@@ -348,6 +348,7 @@ impl<D: Daemon> World<D> {
         self.noticed_of(node, notice);
         self.learnt(node, notice);
         self.noticed_of_lines(node, notice);
+        self.noticed_of_members(node, notice);
         if let Notice::Applied { cell, line, index, digest } = notice {
             let mut digest = *digest;
             let corrupt = self.hosts[node as usize].corrupt && self.stood.is_some();

@@ -57,7 +57,7 @@ impl Fault {
     /// Whether it befalls a node now, as far as that is known: by its name in the scenario, or because it is held down.
     pub(super) fn befalls(&self, seating: &Seating, number: u32, place: &Place) -> bool {
         match self.due.spec.what {
-            What::Crowd | What::RecoverApps | What::BadRelease | What::Move => false,
+            What::Crowd | What::Join | What::RecoverApps | What::BadRelease | What::Move => false,
             _ => self.is_active() && (seating.names(&self.due.spec.who, number, place) || self.holds(number)),
         }
     }
@@ -138,6 +138,8 @@ impl<D: Daemon> World<D> {
         let chosen = match spec.what {
             What::RecoverApps => return self.recover_apps(number),
             What::Move => return spec.to.as_ref().map_or(0, |to| self.move_all(to)),
+            What::Join => return self.join(&self.selected(&spec.who, stream), stream),
+            What::Exclude => return self.exclude(&self.selected(&spec.who, stream)),
             What::Cut => return self.cut(number, spec, stream),
             What::Crowd => return self.crowd(stream),
             What::Delay => {
@@ -192,7 +194,7 @@ impl<D: Daemon> World<D> {
             What::Power => self.keep_down(number, node, true),
             What::Wipe => {
                 self.keep_down(number, node, false);
-                self.lose_unshared(node);
+                self.lose_disk(node);
                 let host = self.host(node);
                 host.disk.wipe();
                 host.content.clear();
@@ -203,7 +205,7 @@ impl<D: Daemon> World<D> {
             }
             What::Rot => {
                 self.keep_down(number, node, false);
-                self.lose_unshared(node);
+                self.lose_disk(node);
                 let mut rng = stream.split_for("rot", &node.to_be_bytes()).rng();
                 let host = self.host(node);
                 host.disk.rot(&mut rng);
@@ -233,6 +235,9 @@ impl<D: Daemon> World<D> {
         self.leave(node);
         let place = *self.network.place(node);
         let new = self.settle(place);
+        if self.is_excluded(&place) {
+            self.key_dies(new);
+        }
         self.host(node).heir = Some(new);
         self.host(new).kept_down = std::mem::take(&mut self.host(node).kept_down);
         for fault in self.faults.iter_mut().take_while(|fault| fault.due.declared) {
@@ -289,11 +294,18 @@ impl<D: Daemon> World<D> {
 
     pub(super) fn leave(&mut self, node: u32) {
         self.end_process(node, true);
-        self.lose_unshared(node);
+        self.lose_disk(node);
         let host = self.host(node);
         host.state = State::Gone;
         host.disk.wipe();
         host.content.clear();
+        self.witness_is_lost(node);
+    }
+
+    /// What a node alone holds is lost to the mesh.
+    pub(super) fn lose_disk(&mut self, node: u32) {
+        self.lose_unshared(node);
+        self.lose_papers(node);
     }
 
     /// It goes on by itself, with everything else at the latest.
@@ -407,6 +419,8 @@ impl<D: Daemon> World<D> {
             | What::Leave
             | What::Revoke
             | What::Recover
+            | What::Join
+            | What::Exclude
             | What::RecoverApps
             | What::Move => {}
         }
@@ -420,7 +434,7 @@ impl<D: Daemon> World<D> {
         for what in timeline::idle(&self.faults_shown(), &self.scenario) {
             self.violated(Property::Fault, None, what);
         }
-        for node in 0..u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers") {
+        for node in self.all_nodes() {
             if self.hosts[node as usize].state == State::Down {
                 self.queue.push(self.at, node, Event::Start);
             }

@@ -35,6 +35,9 @@ const START_APART: u64 = 10 * MILLI;
 /// The first deploy comes so long after the last node's start.
 const SETTLE: u64 = 8 * SECOND;
 
+/// And so much later where absent founders have admitted all: each member knows only his own admission, until gossip carries them.
+const ADMISSIONS_KNOWN_AFTER: u64 = 50 * SECOND;
+
 /// Deploys come one after the other, so far apart; closer where there are so many that it would take longer than [`DEPLOYS_MAX`].
 const DEPLOY_APART: u64 = 40 * MILLI;
 
@@ -92,7 +95,7 @@ impl<D: Daemon> World<D> {
         for spec in specs {
             self.add_apps(&spec);
         }
-        let begin = last + SETTLE;
+        let begin = last + SETTLE + if self.scenario.absent_founders > 0 { ADMISSIONS_KNOWN_AFTER } else { 0 };
         let apart = DEPLOY_APART.min(DEPLOYS_MAX / (self.apps.len() as u64).max(1));
         for app in 0..u32::try_from(self.apps.len()).expect("apps are fewer than numbers") {
             let at = begin + u64::from(app) * apart;
@@ -147,6 +150,8 @@ impl<D: Daemon> World<D> {
     pub(super) fn bootstrap(&mut self, node: u32) -> Vec<(u32, NodeId)> {
         let chosen: Vec<u32> = if self.herald.is_some() && self.stood.is_none() {
             acquaintances(&mut self.streams.runtime, node)
+        } else if let Some(witness) = self.witness_of(node) {
+            vec![witness]
         } else if (node as usize) < self.population.seating.places.len() {
             let public = (0..).zip(&self.population.seating.places).filter(|(_, place)| !place.at_home);
             public.map(|(number, _)| number).take(3).filter(|number| *number != node).collect()

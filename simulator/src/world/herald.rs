@@ -14,10 +14,7 @@ use bocage_protocol::{
     wire::WIRE_NEWEST,
 };
 
-use super::{
-    Beat, Event, MILLI, SECOND, WORLD, World,
-    watch::{ASK_MAX, Waiting},
-};
+use super::{Beat, Event, MILLI, SECOND, WORLD, Waiting, World, watch::ASK_MAX};
 use crate::{
     host::{Daemon, Stepped},
     memo::Carried,

@@ -1,11 +1,12 @@
-//! Keys that are stolen, and what their owners do: revoke a node, or take an operator's key back by recovery. From then on
+//! Keys that are stolen, and what their owners do: revoke a node, or take an operator's key back by recovery; or the
+//! [electors](super::electorate) vote him out. From then on
 //! the nodes concerned are dead to the mesh, though their machines run on as if nothing had happened; the world measures
 //! when each other node knows, and looks that none of them deals with the dead.
 use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::{
     command::{Command, NodeStatus},
-    id::PartyId,
+    id::{OperatorId, PartyId},
     identity::{FOR_EVER, Ruled, Ruling, Signed},
     notice::Notice,
     record::KeyWord,
@@ -13,7 +14,11 @@ use bocage_protocol::{
 };
 
 use super::{Beat, Event, SECOND, WORLD, Waiting, World, watch::ASK_MAX};
-use crate::{host::Daemon, measure::Samples, report::Property};
+use crate::{
+    host::{Daemon, State},
+    measure::Samples,
+    report::Property,
+};
 
 /// By then a stolen key has lost its power at every node that can be reached.
 const POWERLESS_WITHIN: u64 = 60 * SECOND;
@@ -24,7 +29,7 @@ const TELL_AGAIN: u64 = 5 * SECOND;
 #[derive(Debug, Default)]
 pub(super) struct Deaths {
     told: Vec<Death>,
-    /// By node: certified by a dead key, or revoked.
+    /// By node: certified by a dead key, revoked, or of an operator who was voted out.
     pub(super) of_nodes: BTreeMap<u32, u64>,
 }
 
@@ -33,6 +38,8 @@ pub(super) struct Deaths {
 struct Death {
     about: About,
     at: u64,
+    /// So many nodes there were then.
+    among: u32,
     /// What its owner has to say, until a node has taken it.
     untold: Option<KeyWord>,
     /// When each node first knew.
@@ -51,6 +58,7 @@ impl Death {
 enum About {
     Node(u32),
     Party(PartyId),
+    Excluded(OperatorId),
 }
 
 impl Deaths {
@@ -64,30 +72,44 @@ impl Deaths {
         self.told.iter_mut().for_each(|death| death.forgotten.extend(death.known.contains_key(&node).then_some(node)));
     }
 
-    /// How long it took until each node knew.
+    /// How long it took until each node knew that was there at the time.
     pub(super) fn samples(&self) -> Samples {
         let mut samples = Samples::default();
         for death in &self.told {
-            death.known.values().for_each(|at| samples.add(at - death.at));
+            death.known.range(..death.among).for_each(|(_, at)| samples.add(at - death.at));
         }
         samples
     }
 }
 
 impl<D: Daemon> World<D> {
-    /// Nodes that run and whose keys count.
+    /// Nodes that run, whose keys count, and whose operators are admitted and know it.
     pub(super) fn members(&self) -> Vec<u32> {
         self.up.iter().copied().filter(|node| self.is_member(*node)).collect()
     }
 
     pub(super) fn is_member(&self, node: u32) -> bool {
-        self.runs(node) && !self.deaths.of_nodes.contains_key(&node)
+        self.runs(node) && !self.deaths.of_nodes.contains_key(&node) && !self.is_outside(node)
+    }
+
+    /// Whether it is gone for ever, or its key is dead.
+    pub(super) fn is_out(&self, node: u32) -> bool {
+        self.hosts[node as usize].state == State::Gone || self.deaths.of_nodes.contains_key(&node)
     }
 
     /// Nobody will take anything from this node any more: what it alone holds is lost, as with its disk.
-    fn key_dies(&mut self, node: u32) {
-        self.lose_unshared(node);
-        self.deaths.of_nodes.insert(node, self.at);
+    pub(super) fn key_dies(&mut self, node: u32) {
+        self.lose_disk(node);
+        self.deaths.of_nodes.entry(node).or_insert(self.at);
+        self.witness_is_lost(node);
+    }
+
+    /// Ballots are on their way by which an operator with these nodes is a member no more.
+    pub(super) fn vote_out(&mut self, operator: OperatorId, nodes: &[u32]) {
+        for node in nodes {
+            self.key_dies(*node);
+        }
+        self.dies(About::Excluded(operator), None);
     }
 
     /// The operators of these nodes revoke them: the key of each was stolen.
@@ -101,7 +123,7 @@ impl<D: Daemon> World<D> {
             let ruling = Ruling { operator, node: id, below: FOR_EVER, resolved: 0, made };
             let signed = Signed::seal(&keys, &ruling);
             self.key_dies(*node);
-            let death = self.dies(About::Node(*node), KeyWord::Ruling(Ruled { lineage, signed }));
+            let death = self.dies(About::Node(*node), Some(KeyWord::Ruling(Ruled { lineage, signed })));
             self.tell(death);
         }
     }
@@ -117,8 +139,9 @@ impl<D: Daemon> World<D> {
         }
         for operator in operators {
             let lineage = self.population.recover(operator, self.wall());
-            let death = self.dies(About::Party(lineage.genesis.party_id()), KeyWord::Lineage(lineage));
-            let theirs: Vec<u32> = (0..u32::try_from(self.hosts.len()).unwrap_or(u32::MAX))
+            let death = self.dies(About::Party(lineage.genesis.party_id()), Some(KeyWord::Lineage(lineage)));
+            let theirs: Vec<u32> = self
+                .all_nodes()
                 .filter(|node| self.network.place(*node).operator == operator && !nodes.contains(node))
                 .collect();
             for node in theirs {
@@ -139,9 +162,9 @@ impl<D: Daemon> World<D> {
     }
 
     /// One more death; its number.
-    fn dies(&mut self, about: About, word: KeyWord) -> u32 {
+    fn dies(&mut self, about: About, untold: Option<KeyWord>) -> u32 {
         let (known, forgotten) = Default::default();
-        self.deaths.told.push(Death { about, at: self.at, untold: Some(word), known, forgotten });
+        self.deaths.told.push(Death { about, at: self.at, among: self.all_nodes().end, untold, known, forgotten });
         u32::try_from(self.deaths.told.len() - 1).unwrap_or(u32::MAX)
     }
 
@@ -163,6 +186,7 @@ impl<D: Daemon> World<D> {
         let about = match notice {
             Notice::Ruled { node, .. } => self.numbers.get(node).map(|number| About::Node(*number)),
             Notice::Succeeded { party, .. } => Some(About::Party(*party)),
+            Notice::Operator { operator, member: false, .. } => Some(About::Excluded(*operator)),
             _ => None,
         };
         let at = self.at;
@@ -175,7 +199,7 @@ impl<D: Daemon> World<D> {
     /// A node says whom it deals with: nobody whose key has been dead for long enough. Faults that were drawn may have kept the word from it
     /// for as long as they lasted.
     pub(super) fn deals(&mut self, node: u32, status: &NodeStatus) {
-        if self.deaths.of_nodes.contains_key(&node) {
+        if !self.is_member(node) {
             return;
         }
         let in_reach_since = self.healed.filter(|_| !self.scenario.check.faults).unwrap_or(0);
@@ -195,6 +219,8 @@ impl<D: Daemon> World<D> {
             .deaths
             .told
             .iter()
+            // Who is a member, the roll says: of one whom it has never counted a node says nothing.
+            .filter(|death| !matches!(death.about, About::Excluded(_)))
             .flat_map(|death| members.iter().filter(|node| !death.is_known_to(**node)).map(|node| (*node, death.about)))
             .collect();
         for (node, about) in missing {

@@ -85,7 +85,7 @@ impl<D: Daemon> World<D> {
                 self.make_dishonest(node);
             }
         }
-        for node in 0..u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers") {
+        for node in self.all_nodes() {
             if !self.population.is_admitted(self.network.place(node)) {
                 self.make_dishonest(node);
             }

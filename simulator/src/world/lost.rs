@@ -4,7 +4,7 @@
 use bocage_protocol::id::NodeId;
 
 use super::{SECOND, World, found::App, watch::DESCRIBE_EVERY};
-use crate::host::{Daemon, State};
+use crate::host::Daemon;
 
 impl<D: Daemon> World<D> {
     pub(super) fn excuse_lost_apps(&mut self) {
@@ -32,8 +32,7 @@ impl<D: Daemon> World<D> {
     fn is_lost(&self, app: &App) -> bool {
         let Some(((_, newest), healed)) = app.newest().zip(self.healed) else { return false };
         let number = |node| self.numbers.get(&node).copied();
-        let is_out = |it: u32| self.hosts[it as usize].state == State::Gone || self.deaths.of_nodes.contains_key(&it);
-        let is_gone = |node: &NodeId| number(*node).is_some_and(is_out);
+        let is_gone = |node: &NodeId| number(*node).is_some_and(|node| self.is_out(node));
         let (gone, survivors): (Vec<_>, Vec<_>) = newest.voters().partition(is_gone);
         // The newest word itself may be of one who is gone.
         let said_at = |node: &NodeId| Some(app.described.get(&number(*node)?)?.0);

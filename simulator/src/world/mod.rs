@@ -20,6 +20,8 @@ mod faults;
 mod power;
 mod nature;
 mod keys;
+mod electorate;
+mod asking;
 mod watch;
 mod lost;
 mod recovering;
@@ -39,15 +41,14 @@ mod inspect;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
+    ops::Range,
     time::Duration,
 };
 
 use bocage_protocol::{
     codec::Blob,
-    command::Command,
-    context::Context,
     frame::Frame,
-    id::{CellId, ContentHash, InstanceId, NodeId, OpId, RequestId, TraceId, TransferId},
+    id::{CellId, ContentHash, InstanceId, NodeId, RequestId, TransferId},
     io::{Input, Output, PathKind, TransferFault},
     random::{Rng, Seed},
     record::Shared,
@@ -75,7 +76,7 @@ use crate::{
     population::Population,
     queue::Queue,
     report::{FaultShown, Property, Violation},
-    scenario::{Scenario, Start},
+    scenario::{Scenario, Start, What},
     seating::Place,
     slab::Slab,
     spectator::Spectator,
@@ -83,12 +84,14 @@ use crate::{
     trace::{FrameMark, Trace},
 };
 
+use asking::Waiting;
 pub use causes::Cause;
 use causes::Causes;
 use clients::{Client, ClientStep};
 use diary::Diary;
 pub use diary::{Entry, Excerpt};
 use early::Steps;
+use electorate::Electorate;
 use faults::Fault;
 use found::App;
 use inspect::Recorder;
@@ -98,7 +101,7 @@ use liars::Liars;
 use observed::Turns;
 use probe::Probe;
 use testimony::Hearings;
-use watch::{Beat, Tally, Waiting};
+use watch::{Beat, Tally};
 
 /// Events that are no node's come after those of nodes at the same time.
 const WORLD: u32 = u32::MAX;
@@ -245,6 +248,8 @@ pub enum Bug {
     ForgottenMove,
     /// A member of a line that has ended keeps nothing of it.
     ForgottenLine,
+    /// Of the ballots that an exclusion needs, one is never cast.
+    LostBallot,
     /// Frames are encoded as the newest version has them, whatever their link agreed on.
     ForgottenVersion,
     /// In the protocol itself, of all nodes.
@@ -346,6 +351,9 @@ pub(crate) struct World<D> {
     lines: Vec<FaultShown>,
     liars: Liars,
     deaths: Deaths,
+    electorate: Electorate,
+    /// Some tenant will have his app recovered.
+    recovers: bool,
     detection: Detection,
     /// When faults began and when they end, once the mesh stands.
     stood: Option<u64>,
@@ -431,6 +439,8 @@ impl<D: Daemon> World<D> {
             liars: Liars::new(stream("liars")),
             lines: Vec::new(),
             deaths: Deaths::default(),
+            electorate: Electorate::default(),
+            recovers: scenario.faults_of(&[What::RecoverApps]).next().is_some(),
             detection: Detection::default(),
             stood: None,
             healed: None,
@@ -568,16 +578,9 @@ impl<D: Daemon> World<D> {
         self.up.clone()
     }
 
-    /// Gives a command to a node, whose reply is waited for.
-    fn ask(&mut self, node: u32, waiting: Waiting, op: Option<OpId>, command: Command, at_most: Duration) {
-        self.requests += 1;
-        let request = RequestId(self.requests);
-        let deadline = self.hosts[node as usize].clock.now(self.at).instant + at_most;
-        let mut trace = [0; 16];
-        trace[8..].copy_from_slice(&self.requests.to_be_bytes());
-        let context = Context { op, request, tenant: None, trace: TraceId(trace), deadline };
-        self.waiting.insert((node, request), waiting);
-        self.give(node, Input::Command { context, command: Box::new(command) });
+    /// All that there are or were, by number.
+    fn all_nodes(&self) -> Range<u32> {
+        0..u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers")
     }
 
     /// What was violated so far.

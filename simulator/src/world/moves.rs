@@ -54,10 +54,7 @@ impl<D: Daemon> World<D> {
         let honest = self.honest();
         let operators = |picks: &dyn Fn(Jurisdiction) -> bool| {
             let nodes = honest.iter().map(|node| self.network.place(*node));
-            let able = nodes.filter(|place| {
-                let (_, is_admitted) = self.population.seating.operators[place.operator as usize];
-                is_admitted && picks(place.jurisdiction)
-            });
+            let able = nodes.filter(|place| picks(place.jurisdiction));
             able.map(|place| place.operator).collect::<BTreeSet<_>>().len()
         };
         let owes = |app: &&App| {

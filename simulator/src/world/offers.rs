@@ -8,10 +8,7 @@ use bocage_protocol::{
     record::{Kind, Scope},
 };
 
-use super::{
-    Bug, MILLI, SECOND, World,
-    watch::{ASK_MAX, Waiting},
-};
+use super::{Bug, MILLI, SECOND, Waiting, World, watch::ASK_MAX};
 use crate::{
     check::attribution::Readers,
     host::Daemon,
@@ -167,8 +164,7 @@ impl<D: Daemon> World<D> {
     pub(super) fn is_well(&self, node: u32, undisturbed: u64) -> bool {
         let host = &self.hosts[node as usize];
         self.liars.is_honest(node)
-            && !self.deaths.of_nodes.contains_key(&node)
-            && host.runs()
+            && self.is_member(node)
             && !host.clock.has_jumped()
             && host.slow <= WELL_SLOW_MAX
             && self.lateness(node) <= WELL_LATE_MAX

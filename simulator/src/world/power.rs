@@ -31,8 +31,7 @@ impl<D: Daemon> World<D> {
     /// These burn; gives back the others of their operators in their cities, which lose their power.
     pub(super) fn burn(&mut self, fault: u32, nodes: &[u32]) -> Vec<u32> {
         let burning: Vec<_> = nodes.iter().map(|node| *self.network.place(*node)).collect();
-        let all = 0..u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers");
-        let campus = all.filter(|number| {
+        let campus = self.all_nodes().filter(|number| {
             let place = self.network.place(*number);
             let stands = self.hosts[*number as usize].state != State::Gone && !nodes.contains(number);
             stands && burning.iter().any(|burnt| burnt.shares_a_campus(place))

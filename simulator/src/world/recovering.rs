@@ -9,7 +9,6 @@ use std::{
 use bocage_protocol::{
     cell::{Line, Recovery, RecoveryPapers},
     command::{Command, Reply},
-    id::RequestId,
     identity::{Endorsed, Lineage},
     notice::Notice,
     refusal::Refusal,
@@ -18,7 +17,7 @@ use bocage_protocol::{
 };
 
 use super::{Beat, Bug, Event, MILLI, SECOND, WORLD, Waiting, World, watch::DESCRIBE_EVERY};
-use crate::{check::lines::Lines, clock::EPOCH_MS, host::Daemon, report::Property, scenario::What};
+use crate::{check::lines::Lines, clock::EPOCH_MS, host::Daemon, report::Property};
 
 /// A survey, or a recovery, is answered within this.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
@@ -68,31 +67,13 @@ impl<D: Daemon> World<D> {
         let (Some(cell), Some(node)) = (this.cell, member.or(askable.first().copied())) else {
             return self.survey_later(rescue);
         };
-        self.ask_for_rescue(node, rescue, Waiting::Left(rescue), Command::Survey { cell });
-    }
-
-    fn ask_for_rescue(&mut self, node: u32, rescue: Rescue, waiting: Waiting, command: Command) {
-        self.ask(node, waiting, None, command, ANSWERED_WITHIN);
-        let unanswered = Beat::Unrescued { rescue, node, request: RequestId(self.requests) };
-        self.queue.push(self.at + ANSWERED_WITHIN.as_secs() * SECOND + AGAIN, WORLD, Event::Beat(unanswered));
-    }
-
-    /// The node that was asked may have died.
-    pub(super) fn survey_unless_answered(&mut self, rescue: Rescue, node: u32, request: RequestId) {
-        if self.waiting.remove(&(node, request)).is_some() {
-            self.tally.count("recoveries_unanswered");
-            self.survey_after(0, rescue);
-        }
+        self.ask_in_time(node, Waiting::Left(rescue), None, Command::Survey { cell }, ANSWERED_WITHIN);
     }
 
     fn survey_later(&mut self, rescue: Rescue) {
-        self.survey_after(AGAIN, rescue);
-    }
-
-    fn survey_after(&mut self, after: u64, rescue: Rescue) {
         if rescue.tries + 1 < TRIES_MAX && self.healed.is_none() {
             let beat = Beat::Survey(Rescue { tries: rescue.tries + 1, ..rescue });
-            self.queue.push(self.at + after, WORLD, Event::Beat(beat));
+            self.queue.push(self.at + AGAIN, WORLD, Event::Beat(beat));
         }
     }
 
@@ -115,7 +96,7 @@ impl<D: Daemon> World<D> {
         if fork {
             recoveries.lines.accept_fork();
         }
-        self.ask_for_rescue(node, rescue, Waiting::Recovered(rescue), Command::Recover(Box::new(papers)));
+        self.ask_in_time(node, Waiting::Recovered(rescue), None, Command::Recover(Box::new(papers)), ANSWERED_WITHIN);
     }
 
     fn papers(&self, app: u32, found: &Findings, made: Timestamp, fork: bool) -> Option<RecoveryPapers> {
@@ -144,7 +125,7 @@ impl<D: Daemon> World<D> {
     /// A line may have begun, gone on or ended on a node. Where nobody recovers there is one, and nothing to remember.
     pub(super) fn noticed_of_lines(&mut self, node: u32, notice: &Notice) {
         let (Notice::Applied { cell, .. } | Notice::Fenced { cell, .. }) = notice else { return };
-        if !self.scenario.fault.iter().any(|fault| fault.get_ref().what == What::RecoverApps) {
+        if !self.recovers {
             return;
         }
         let Some(app) = self.by_cell.get(cell).copied() else { return };

@@ -2,7 +2,7 @@
 use bocage_protocol::{
     cell::{self, Outcome, TenantAction, TenantCommand},
     command::{Command, Reply},
-    id::{OpId, RequestId, SessionId},
+    id::{OpId, SessionId},
     identity::Signed,
     io::Start,
     refusal::Refusal,
@@ -47,16 +47,13 @@ impl<D: Daemon> World<D> {
         let (hash, bytes) = (this.component.0, this.component.1.clone());
         self.host(node).content.insert(hash, bytes);
         let command = Box::new(cell::Command::Tenant { signed, receipts: Vec::new() });
-        self.ask(node, Waiting::Released { app, tries, moves }, Some(op), Command::Submit { cell, command }, ASK_MAX);
-        let unanswered = Beat::Unanswered { app, tries, node, request: RequestId(self.requests) };
-        self.queue.push(self.at + ASK_MAX.as_secs() * SECOND + AGAIN, WORLD, Event::Beat(unanswered));
-    }
-
-    /// The node that was asked may have died.
-    pub(super) fn release_unless_answered(&mut self, app: u32, tries: u32, node: u32, request: RequestId) {
-        if self.waiting.contains_key(&(node, request)) {
-            self.release(app, tries + 1);
-        }
+        self.ask_in_time(
+            node,
+            Waiting::Released { app, tries, moves },
+            Some(op),
+            Command::Submit { cell, command },
+            ASK_MAX,
+        );
     }
 
     fn release_later(&mut self, app: u32, tries: u32) {

@@ -10,7 +10,7 @@ use bocage_protocol::{
 };
 
 use super::{
-    Bug, Counts, Event, MILLI, SECOND, WORLD, World,
+    Bug, Counts, Event, MILLI, SECOND, WORLD, Waiting, World,
     clients::{COUNTER, ENTRIES, STORE, code_name, number},
     found::App,
     offers::OfferChange,
@@ -76,8 +76,6 @@ pub(super) enum Beat {
     Views,
     /// A tenant looks again what is left of its app.
     Survey(Rescue),
-    /// He has waited long enough for an answer, to that or to his recovery.
-    Unrescued { rescue: Rescue, node: u32, request: RequestId },
     /// Clients begin nothing new, and what is there is read.
     Stop,
     /// Clients let go of what is still under way.
@@ -94,8 +92,10 @@ pub(super) enum Beat {
     Tell { death: u32 },
     /// A tenant deploys again.
     Release { app: u32, tries: u32 },
-    /// He has waited long enough for an answer.
-    Unanswered { app: u32, tries: u32, node: u32, request: RequestId },
+    /// An elector casts his ballot again.
+    Cast { ballot: usize },
+    /// A person has waited long enough for an answer.
+    Unanswered { node: u32, request: RequestId },
     /// Nodes under laws that an app has left say whether they still hold anything of it.
     Search { app: u32 },
     /// All members of an app say what they hold of its converging store.
@@ -106,32 +106,6 @@ pub(super) enum Beat {
     Probe(super::probe::Step),
     /// The end.
     Over,
-}
-
-/// Who waits for a reply.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Waiting {
-    Deploy { app: u32 },
-    Resolve { client: u32, ticket: u32 },
-    Guest { client: u32, ticket: u32 },
-    Offered,
-    Drained,
-    Undrained,
-    Described,
-    View,
-    Counter { app: u32 },
-    Keys { app: u32 },
-    Shared { app: u32, write: i64 },
-    Holders { app: u32 },
-    SecretSet { app: u32 },
-    Released { app: u32, tries: u32, moves: usize },
-    Searched { app: u32 },
-    Same { app: u32 },
-    Reckoned { asked_at: u64 },
-    Told,
-    Word { death: u32 },
-    Left(Rescue),
-    Recovered(Rescue),
 }
 
 /// What is counted and measured on the way.
@@ -332,7 +306,6 @@ impl<D: Daemon> World<D> {
                 again(self, after);
             }
             Beat::Survey(rescue) => self.survey(rescue),
-            Beat::Unrescued { rescue, node, request } => self.survey_unless_answered(rescue, node, request),
             Beat::Stop => self.stop(),
             Beat::Abandon => self.clients_go(),
             Beat::Read { app } => self.read_whole(app),
@@ -341,7 +314,8 @@ impl<D: Daemon> World<D> {
             Beat::Undrain { node } => self.undrain(node),
             Beat::Tell { death } => self.tell(death),
             Beat::Release { app, tries } => self.release(app, tries),
-            Beat::Unanswered { app, tries, node, request } => self.release_unless_answered(app, tries, node, request),
+            Beat::Cast { ballot } => self.cast(ballot),
+            Beat::Unanswered { node, request } => self.wait_no_longer(node, request),
             Beat::Search { app } => self.search(app),
             Beat::Compare { app } => self.compare(app),
             Beat::CompareAt { app, node } => self.compare_at(app, node),
@@ -381,49 +355,19 @@ impl<D: Daemon> World<D> {
         }
     }
 
-    /// A reply came to whoever waits for it.
-    pub(super) fn answered(&mut self, node: u32, waiting: Waiting, result: Result<Reply, Refusal>) {
-        match waiting {
-            Waiting::Deploy { app } => self.deployed(app, result),
-            Waiting::Resolve { client, ticket } => self.resolved(client, ticket, result),
-            Waiting::Guest { client, ticket } => self.guest_answered(client, ticket, result),
-            Waiting::Offered => {}
-            Waiting::Drained => self.drained(node, result),
-            Waiting::Undrained => self.host(node).owed_an_undrain &= result.is_err(),
-            Waiting::Word { death } if result.is_ok() => self.deaths.taken(death),
-            Waiting::Told | Waiting::Word { .. } => {
-                if let Err(refusal) = result {
-                    self.tally.remark("an operator's word refused", &refusal.detail);
-                }
-            }
-            Waiting::Described => self.described(node, result),
-            Waiting::View => {
-                if let Ok(Reply::Status(status)) = result {
-                    self.deals(node, &status);
-                    if self.deaths.of_nodes.contains_key(&node) || !self.liars.is_honest(node) {
-                        return;
-                    }
-                    let (jurisdiction, known_nodes) = (status.jurisdiction, status.known_nodes);
-                    let peers = status.peers.iter().filter_map(|peer| self.numbers.get(&peer.node).copied()).collect();
-                    self.tally.views.push(View { node, jurisdiction, known_nodes, peers });
-                }
-            }
-            Waiting::Counter { app } => self.counter_read(app, result),
-            Waiting::Keys { app } => self.keys_read(app, result),
-            Waiting::Shared { app, write } => self.shared(app, write, result),
-            Waiting::Holders { app } => self.holders(node, app, result),
-            Waiting::SecretSet { app } => self.secret_set(app, &result),
-            Waiting::Released { app, tries, moves } => self.released(app, tries, moves, &result),
-            Waiting::Searched { app } => self.searched(node, app, &result),
-            Waiting::Same { app } => self.compared(app, node, result),
-            Waiting::Reckoned { asked_at } => self.reckoned(node, asked_at, result),
-            Waiting::Left(rescue) => self.surveyed(node, rescue, result),
-            Waiting::Recovered(rescue) => self.recovered(rescue, result),
+    /// A node says what it knows.
+    pub(super) fn viewed(&mut self, node: u32, result: Result<Reply, Refusal>) {
+        let Ok(Reply::Status(status)) = result else { return };
+        self.deals(node, &status);
+        if self.is_member(node) && self.liars.is_honest(node) {
+            let (jurisdiction, known_nodes) = (status.jurisdiction, status.known_nodes);
+            let peers = status.peers.iter().filter_map(|peer| self.numbers.get(&peer.node).copied()).collect();
+            self.tally.views.push(View { node, jurisdiction, known_nodes, peers });
         }
     }
 
     /// What a drained node still holds, it had time enough to hand over; unless faults were drawn, of which another may be why.
-    fn drained(&mut self, node: u32, result: Result<Reply, Refusal>) {
+    pub(super) fn drained(&mut self, node: u32, result: Result<Reply, Refusal>) {
         let Ok(Reply::Drained(shown)) = result else { return };
         if shown.stage == DrainStage::Empty || !self.scenario.check.faults {
             return;
@@ -434,7 +378,7 @@ impl<D: Daemon> World<D> {
         }
     }
 
-    fn described(&mut self, node: u32, result: Result<Reply, Refusal>) {
+    pub(super) fn described(&mut self, node: u32, result: Result<Reply, Refusal>) {
         let Ok(Reply::Cells(descriptions)) = result else { return };
         let mut of = std::mem::take(&mut self.host(node).described);
         for description in descriptions {
@@ -584,7 +528,7 @@ impl<D: Daemon> World<D> {
         self.queue.push(self.at + after, WORLD, Event::Beat(Beat::Read { app }));
     }
 
-    fn counter_read(&mut self, app: u32, result: Result<Reply, Refusal>) {
+    pub(super) fn counter_read(&mut self, app: u32, result: Result<Reply, Refusal>) {
         let Ok(Reply::Answered(Answered { answers, .. })) = result else { return self.read_later(app, READ_AGAIN) };
         if let Some(Answer::Value(value)) = answers.first() {
             let value = value.as_ref().map_or(Some(0), |value| number(&value.value));
@@ -593,7 +537,7 @@ impl<D: Daemon> World<D> {
         self.read_later(app, 0);
     }
 
-    fn keys_read(&mut self, app: u32, result: Result<Reply, Refusal>) {
+    pub(super) fn keys_read(&mut self, app: u32, result: Result<Reply, Refusal>) {
         let Ok(Reply::Answered(Answered { answers, .. })) = result else { return self.read_later(app, READ_AGAIN) };
         let Some(Answer::Keys { keys, more }) = answers.into_iter().next() else {
             return self.read_later(app, READ_AGAIN);
@@ -634,6 +578,7 @@ impl<D: Daemon> World<D> {
         self.end_residence();
         self.check_lines();
         self.check_deaths();
+        self.check_rolls();
         self.end_attribution();
         self.end_hearings();
         self.idle_liars();
@@ -702,6 +647,8 @@ impl<D: Daemon> World<D> {
         let deaths = self.deaths.samples();
         measures.note("key_dead_p50_ms", deaths.percentile_ms(500));
         measures.note("key_dead_max_ms", deaths.percentile_ms(1_000));
+        measures.note("admitted_p50_ms", self.electorate.admissions.percentile_ms(500));
+        measures.note("admitted_max_ms", self.electorate.admissions.percentile_ms(1_000));
         let lasting =
             tally.offers.iter().filter(|it| it.known_99 || (it.concerns_others && self.runs(it.node))).count() as u64;
         measures.note("offer_changes_known_within_1s", ratio(tally.offer_times.within(SECOND) as u64, lasting));

@@ -17,6 +17,7 @@ mod keys;
 mod liars;
 mod looked_at;
 mod measures;
+mod members;
 mod mesh;
 mod mixed;
 mod policies;

@@ -76,7 +76,7 @@ fn an_app_goes_on_though_most_of_its_disks_are_gone_for_ever() {
 }
 
 /// All machines under one law lose their power, and with them the majority of apps that are at home there.
-fn france_goes(fork: bool) -> Scenario {
+fn france_goes(fork: bool, more: &str) -> Scenario {
     let text = format!(
         r#"
         name = "france-goes"
@@ -105,19 +105,39 @@ fn france_goes(fork: bool) -> Scenario {
         at_s = 60
         what = "recover-apps"
         fork = {fork}
-        "#
+        {more}"#
     );
     parsed(&text)
 }
 
 #[test]
+fn strangers_who_say_that_they_stand_in_a_jurisdiction_do_not_make_it_reachable() {
+    let strangers = r#"
+        [[population]]
+        jurisdiction = "FR"
+        operators = 4
+        admitted = false
+        [[liar]]
+        who = { nodes = [7, 10] }
+        what = "eclipse"
+        target = { node = 3 }
+        "#;
+    let mut scenario = france_goes(false, strangers);
+    scenario.fault[0].get_mut().who.nodes = Some([0, 2]);
+    scenario.fault[1].get_mut().who.node = Some(3);
+    let report = run(&scenario, 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+    assert!(count(&report, "recoveries_refused") > 0 && count(&report, "apps_recovered") == 0, "{}", report.to_text());
+}
+
+#[test]
 fn while_a_home_jurisdiction_is_unreachable_as_a_whole_only_a_fork_is_carried_out() {
-    let waits = run(&france_goes(false), 1);
+    let waits = run(&france_goes(false, ""), 1);
     assert!(waits.violations.is_empty(), "{}", waits.to_text());
     assert!(count(&waits, "recoveries_refused") > 0);
     assert_eq!(count(&waits, "apps_recovered"), 0);
 
-    let forks = run(&france_goes(true), 1);
+    let forks = run(&france_goes(true, ""), 1);
     assert!(forks.violations.is_empty(), "{}", forks.to_text());
     assert!(count(&forks, "apps_recovered") > 0);
     assert!(count(&forks, "notice_fenced") > 0, "those who come back stop");
@@ -268,5 +288,5 @@ fn a_tenant_whose_node_dies_while_it_looks_asks_again() {
     );
     let report = run(&scenario, 1);
     assert_eq!(report.violations, [], "{}", report.to_text());
-    assert_eq!((count(&report, "recoveries_unanswered"), count(&report, "apps_recovered")), (1, 1));
+    assert_eq!((count(&report, "requests_unanswered"), count(&report, "apps_recovered")), (1, 1));
 }

@@ -1,0 +1,84 @@
+//! Who belongs: hosters who come by invite, one who is voted out, and strangers who only link.
+use bocage_protocol::node::Node;
+use bocage_simulator::{Bug, Options, Property, Scenario, run, run_with};
+
+use crate::common::{count, is_clean, parsed, shipped, violates};
+
+#[test]
+fn hosters_come_and_one_is_voted_out_while_the_mesh_is_cut_and_all_count_the_same() {
+    is_clean(&shipped("newcomers"), 1..=4);
+}
+
+const FOUR: &str = "name = \"four\"\nduration_s = 40\npopulation = [{ jurisdiction = \"FR\", operators = 4 }]\n";
+
+fn four(faults: &str) -> Scenario {
+    parsed(&format!("{FOUR}fault = [{faults}]"))
+}
+
+#[test]
+fn an_exclusion_that_lacks_a_ballot_is_found() {
+    let scenario = four(r#"{ at_s = 5, what = "exclude", who = { node = 3 } }"#);
+    is_clean(&scenario, [1]);
+    let (report, _) = run_with::<Node>(&scenario, 1, &Options { bug: Some(Bug::LostBallot), ..Options::default() });
+    assert!(violates(&report, Property::Roll) && violates(&report, Property::Keys), "{}", report.to_text());
+}
+
+#[test]
+fn ballots_outlive_a_loss_of_power_in_the_same_moment() {
+    let faults = r#"{ at_s = 5, what = "exclude", who = { node = 3 } }, { at_s = 5, for_s = 1, what = "power" }"#;
+    is_clean(&four(faults), 1..=4);
+}
+
+#[test]
+fn a_newcomer_has_the_next_number_and_name_and_may_be_befallen_like_anybody() {
+    let faults =
+        r#"{ at_s = 1, what = "join" }, { at_s = 9, for_s = 1, what = "wipe", who = { node = 4, operator = "FR-5" } }"#;
+    let report = run(&four(faults), 1);
+    assert_eq!(report.violations, [], "{}", report.to_text());
+    assert_eq!((count(&report, "newcomers_admitted"), count(&report, "nodes_running")), (1, 5));
+    assert!(report.measures["admitted_max_ms"] < 2_000.0, "{}", report.to_text());
+}
+
+#[test]
+fn joins_that_cannot_be_are_refused_where_they_stand() {
+    let join = r#"{ at_s = 1, what = "join" },"#;
+    for (text, expected) in [
+        (format!("{FOUR}fault = [{}]", join.repeat(25)), "admits 24 operators a day"),
+        (format!("{}fault = [{join}]", FOUR.replace("= 4 ", "= 49 ")), "absent_founders"),
+        (format!("{FOUR}start = \"warm\"\nfault = [{join}]"), "leave start out"),
+        (format!("{FOUR}fault = [{{ at_s = 1, what = \"join\", who = {{ any = 2 }} }}]"), "one hoster comes"),
+    ] {
+        let said = Scenario::parse(&text).expect_err(&text).to_string();
+        assert!(said.contains("line 4") && said.contains(expected), "{said}");
+    }
+}
+
+/// They were all admitted at once, and the charter had the forty-ninth wait until the day after the run.
+#[test]
+fn absent_founders_have_admitted_more_than_a_charter_has_electors() {
+    let text = r#"name = "many"
+        duration_s = 1
+        settle_s = 30
+        absent_founders = 3
+        population = [{ jurisdiction = "FR", operators = 52 }]"#;
+    is_clean(&parsed(text), [1]);
+}
+
+/// They were drawn to watch from abroad, and watched nothing: no death was ever known in a small jurisdiction.
+#[test]
+fn strangers_under_a_law_of_their_own_are_nobodys_observers() {
+    let text = r#"name = "abroad"
+        duration_s = 60
+        settle_s = 45
+        population = [
+            { jurisdiction = "FR" },
+            { jurisdiction = "DE", operators = 3 },
+            { jurisdiction = "BE" },
+            { jurisdiction = "BR", operators = 20, admitted = false },
+        ]
+        app = [{ name = "guestbook", count = 3 }]
+        liar = [{ what = "sybil", who = { jurisdiction = "BR" } }]
+        fault = [{ at_s = 30, what = "leave", who = { node = 0 } }]
+        sometimes = [{ what = "node-called-down" }, { what = "replica-repaired" }]"#;
+    is_clean(&parsed(text), 1..=2);
+}
