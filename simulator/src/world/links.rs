@@ -24,6 +24,9 @@ use crate::{
 /// A frame that would wait for longer until its node computes for it is dropped, as by the full send queue of who is not heard.
 const BACKLOG_MAX: u64 = 5 * SECOND;
 
+/// When a dial fails that waits for a link which is coming, by whichever path and from whichever end: if that does.
+const WITH_THE_LINK: u64 = u64::MAX;
+
 impl<D: Daemon> World<D> {
     /// A node wants a link. It hears `Up` or `Unreachable`, unless it has the link.
     pub(super) fn dial(&mut self, node: u32, peer: NodeId, via: &Path) {
@@ -108,7 +111,11 @@ impl<D: Daemon> World<D> {
         let peer = self.hosts[number as usize].id;
         let mine = end(node, number);
         let link = *self.network.link(node, number);
-        if link.up[mine] || link.coming[mine] {
+        if link.up[mine] {
+            return;
+        }
+        self.dials.insert((node, peer, path), WITH_THE_LINK);
+        if link.coming[mine] {
             return;
         }
         if !self.network.linked(node, number) {
@@ -204,14 +211,16 @@ impl<D: Daemon> World<D> {
         }
         let was_coming = std::mem::take(&mut link.coming[mine]);
         let was_up = std::mem::take(&mut link.up[mine]);
-        let path = if link.relay.is_some() { PathKind::Relayed } else { PathKind::Direct };
         self.carried_no_more(node, peer);
         let peer_id = self.hosts[peer as usize].id;
         if was_up {
             self.give(node, Input::Link { peer: peer_id, change: LinkChange::Down });
         } else if was_coming {
-            let change = LinkChange::Unreachable { path, why: "it went away".into() };
-            self.give(node, Input::Link { peer: peer_id, change });
+            let mut waited = vec![PathKind::Direct, PathKind::Relayed];
+            waited.retain(|path| self.dials.get(&(node, peer_id, *path)) == Some(&WITH_THE_LINK));
+            for path in waited {
+                self.unreachable(node, peer_id, path, 0, "it went away");
+            }
         }
     }
 

@@ -391,3 +391,29 @@ fn a_newcomer_that_has_power_again_before_all_others_joins_them() {
     let replaced = "[[fault]]\nat_s = 31\nwhat = \"replace\"\nwho = { node = 4 }\n";
     clean(&run(&twelve(&format!("{replaced}{power}")), 2));
 }
+
+/// A node behind a NAT dialled one whose link through a relay was just coming, and went away. It heard only that the relayed way had failed,
+/// and waited for its own dial for ever.
+#[test]
+fn a_dial_that_meets_a_link_which_is_coming_fails_with_it() {
+    let scenario = parsed(
+        r#"name = "crossed"
+        duration_s = 121
+        absent_founders = 3
+        population = [
+            { jurisdiction = "FR", operators = 4, nodes = 2 },
+            { jurisdiction = "BR", operators = 2, nodes = 2 },
+            { jurisdiction = "CN", operators = 3, nodes = 2 },
+            { jurisdiction = "US", operators = 2, nodes = 2 },
+            { jurisdiction = "HK", operators = 3, nodes = 2 },
+            { jurisdiction = "IN", operators = 1, nodes = 2 },
+            { jurisdiction = "BR", operators = 3, at_home = true },
+        ]
+        app = [{ name = "a", count = 2, min = 2 }]
+        clock = { offset_ms_max = 200 }
+        workload = { clients = 1, think_ms = 2000 }
+        network = { delay_ms = 100 }
+        fault = [{ at_s = 12, for_s = 15, what = "stall", who = { nodes = [8, 32] } }]"#,
+    );
+    clean(&run(&scenario, 2_178));
+}
