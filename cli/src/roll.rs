@@ -1,5 +1,5 @@
 //! The charter, members and motions as a node tells them, and what an operator signs about them, at home with his own key.
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bocage_node::{
     control::roll::{Motion as MotionShown, Operator, Roll},
@@ -85,14 +85,7 @@ impl Elector {
         if known.charter.electorate.contains(&genesis) {
             let path = self.key_path()?;
             let first = std::iter::once(key).chain(KeyFile::retired(&path)).find(|it| it.keys.public() == genesis.key);
-            return first.ok_or_else(|| {
-                let what = format!("an elector signs with his first key, and that of {} is not beside {}", genesis.name, path.display());
-                Failure::new(Exit::Unauthorised, "no-key", what).next(format!(
-                    "put it there as {}.retired-0; if it is lost, the other electors run: bocage charter amend --without {}",
-                    path.display(),
-                    genesis.name
-                ))
-            });
+            return first.ok_or_else(|| no_first_key(&genesis.name, &path));
         }
         let electors: Vec<_> = known.charter.electorate.iter().map(|elector| elector.name.as_str()).collect();
         let what = format!("{} is no elector of this mesh; these are: {}", genesis.name, electors.join(", "));
@@ -152,6 +145,14 @@ impl Known {
                 .next("list them: bocage operator list")),
         }
     }
+}
+
+fn no_first_key(name: &str, path: &Path) -> Failure {
+    let path = path.display();
+    let what = format!("an elector signs with his first key, and that of {name} is not beside {path}");
+    Failure::new(Exit::Unauthorised, "no-key", what).next(format!(
+        "put it there as {path}.retired-0; if it is lost, the other electors run: bocage charter amend --without {name}"
+    ))
 }
 
 /// A ballot on a motion.
