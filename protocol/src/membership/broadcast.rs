@@ -43,6 +43,7 @@ const MISSING_MAX: usize = 8_192;
 const REMIND_AFTER: Duration = Duration::from_secs(2);
 
 /// Records go to a neighbour at once, but no sooner than this after the last ones: when many are new, several go in one message.
+/// A node's own new offer does not wait: it has one, which seldom changes.
 const PUSH_APART: Duration = Duration::from_millis(50);
 
 /// Nor are headers told sooner than this after the last ones: each record is announced over each link outside the tree, which is most
@@ -280,6 +281,7 @@ impl Membership {
         let header = Header::of(tier, record);
         // Old records that repair found are known nearly everywhere; a young one is a newcomer's, or one that was lost.
         let pushed = how != How::Found || now.wall <= Timestamp(record.body.order.version) + NEWS;
+        let is_own_new_offer = how == How::Own && !renews && record.body.kind == Kind::OFFER;
         let mut beside_the_tree = Vec::new();
         for (node, jurisdiction) in self.overlay.active.iter() {
             if Some(*node) == from || (tier == Tier::Home && *jurisdiction != self.home) {
@@ -289,6 +291,9 @@ impl Membership {
             // his own place in it may just be lost.
             if how == How::Own || (pushed && self.trees.eager.contains(&(tier, *node))) {
                 self.trees.pushes.get_or_insert_with(*node, Vec::new).push(Parcel(record.clone()));
+                if is_own_new_offer {
+                    self.trees.pushed.remove(node);
+                }
             } else {
                 beside_the_tree.push(*node);
             }

@@ -160,3 +160,12 @@ fn twenty_unadmitted_names_for_each_honest_node_change_nothing() {
     assert!(report.measures["honest_offers_in_time"] > 0.99, "{}", report.to_text());
     assert!(report.liars[0].touched > 0);
 }
+
+/// One that changed within 50 ms after another record waited for company, which took the scenario below what it expects.
+#[test]
+fn a_nodes_own_new_offer_goes_out_at_once() {
+    for seed in [4, 40] {
+        let report = run(&shipped("sybils"), seed);
+        assert!(report.measures["honest_offers_in_time"] >= 1.0, "seed {seed}: {}", report.to_text());
+    }
+}
