@@ -186,8 +186,8 @@ fn an_elector_who_has_changed_his_key_still_invites() {
     let rotated = alder.reads(&["keys", "rotate", "n/keys/operator.key"]);
     assert!(rotated.contains("first key still signs his ballots"), "{rotated}");
     let made = alder.asks(&["mesh", "invite"]);
-    let cosigned = birch.asks(&["mesh", "cosign", made["invite"].as_str().unwrap()]);
-    let dogrose = joins_meanwhile("dogrose", cosigned["invite"].as_str().unwrap(), || {});
+    let cosigned = birch.asks(&["mesh", "cosign", made["invite"].as_str().expect("an invite is text")]);
+    let dogrose = joins_meanwhile("dogrose", cosigned["invite"].as_str().expect("an invite is text"), || {});
     assert_eq!(dogrose.members().len(), 4);
     std::fs::remove_file(alder.person.path("n/keys/operator.key.retired-0")).expect("the first key was kept");
     alder.fails(5, &["mesh", "invite"], &["first key", "operator.key.retired-0", "--without alder"]);
