@@ -7,7 +7,7 @@ use bocage_node::{
     settings::wall,
 };
 use bocage_protocol::{
-    charter::{Ballot, Charter, Matter, Motion, Papers},
+    charter::{Ballot, Charter, Matter, Motion, Papers, Seat},
     codec,
     id::ContentHash,
     identity::{Envelope, Founding, Signed},
@@ -78,16 +78,18 @@ impl Elector {
         Ok(Known { control, roll, charter, founding })
     }
 
-    /// The key of an elector under the charter in force. That knows him by his first, which lies beside whichever he has now.
+    /// The key of an elector under the charter in force. That may know him by an earlier one, which lies beside whichever he has now.
     pub(crate) fn elector_key(&self, known: &Known) -> Result<KeyFile, Failure> {
         let key = self.key()?;
         let genesis = key.genesis().expect("an operator's key file has a genesis");
-        if known.charter.electorate.contains(&genesis) {
+        let seats = &known.charter.electorate;
+        if seats.iter().any(|seat| seat.names(&genesis)) {
             let path = self.key_path()?;
-            let first = std::iter::once(key).chain(KeyFile::retired(&path)).find(|it| it.keys.public() == genesis.key);
-            return first.ok_or_else(|| no_first_key(&genesis.name, &path));
+            let votes = |key: &KeyFile| seats.contains(&Seat::new(&genesis, key.keys.public()));
+            let voting = std::iter::once(key).chain(KeyFile::retired(&path)).find(votes);
+            return voting.ok_or_else(|| no_voting_key(&genesis.name, &path));
         }
-        let electors: Vec<_> = known.charter.electorate.iter().map(|elector| elector.name.as_str()).collect();
+        let electors: Vec<_> = seats.iter().map(Seat::name).collect();
         let what = format!("{} is no elector of this mesh; these are: {}", genesis.name, electors.join(", "));
         Err(Failure::new(Exit::Unauthorised, "no-elector", what)
             .next("ask one of them; the next version of the charter may list you: bocage charter amend"))
@@ -147,17 +149,18 @@ impl Known {
     }
 }
 
-fn no_first_key(name: &str, path: &Path) -> Failure {
+fn no_voting_key(name: &str, path: &Path) -> Failure {
     let path = path.display();
-    let what = format!("an elector signs with his first key, and that of {name} is not beside {path}");
+    let what = format!("the charter knows {name} by a key that is neither {path} nor one of those retired beside it");
     Failure::new(Exit::Unauthorised, "no-key", what).next(format!(
-        "put it there as {path}.retired-0; if it is lost, the other electors run: bocage charter amend --without {name}"
+        "put it there as {path}.retired-0, or the next free number; if it is lost, the other electors give the vote to \
+         your current key: bocage charter amend"
     ))
 }
 
 /// A ballot on a motion.
 pub(crate) fn ballot(key: &KeyFile, motion: [u8; 32], yes: bool) -> Signed<Ballot> {
-    let elector = key.genesis().expect("an operator's key file has a genesis").operator();
+    let elector = Seat::new(&key.genesis().expect("an operator's key file has a genesis"), key.keys.public()).id();
     Signed::seal(&key.keys, &Ballot { motion, elector, yes, at: wall() })
 }
 

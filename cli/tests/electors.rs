@@ -60,15 +60,28 @@ impl Hoster {
     }
 }
 
+fn with_a_clock_to_set() -> Person {
+    Person::who_says("BOCAGE_CLOCK_FAULTS", "clock")
+}
+
+/// Their nodes are off for as long as the notice of the first charter, and an hour.
+fn a_day_passes(hosters: &mut [Hoster]) {
+    hosters.iter_mut().for_each(Hoster::dies);
+    for hoster in hosters {
+        hoster.person.has("n/clock", "ahead_ms = 90_000_000");
+        hoster.comes_back();
+    }
+}
+
 /// The founders alder, in FR, birch and cornel, in DE.
 fn electors() -> [Hoster; 3] {
     let others = ["birch", "cornel"].map(|name| {
-        let person = Person::new();
+        let person = with_a_clock_to_set();
         person.asks(&with(&["node", "init"], &node_in("DE", name)));
         let card = person.asks(&["keys", "show", "n/keys/operator.key"])["card"].as_str().unwrap().to_owned();
         (person, card)
     });
-    let person = Person::new();
+    let person = with_a_clock_to_set();
     person.asks(&with(&["node", "init"], &node("alder")));
     person.asks(&["mesh", "found", "hedge", "--with", &others[0].1, "--with", &others[1].1, "--dir", "n"]);
     let mut alder = Hoster { person, running: None };
@@ -184,13 +197,55 @@ fn an_invite_that_two_of_three_cosigned_admits_with_nobody_doing_anything_more()
 fn an_elector_who_has_changed_his_key_still_invites() {
     let [alder, birch, _cornel] = electors();
     let rotated = alder.reads(&["keys", "rotate", "n/keys/operator.key"]);
-    assert!(rotated.contains("first key still signs his ballots"), "{rotated}");
+    assert!(rotated.contains("still signs his ballots"), "{rotated}");
     let made = alder.asks(&["mesh", "invite"]);
     let cosigned = birch.asks(&["mesh", "cosign", made["invite"].as_str().expect("an invite is text")]);
     let dogrose = joins_meanwhile("dogrose", cosigned["invite"].as_str().expect("an invite is text"), || {});
     assert_eq!(dogrose.members().len(), 4);
     std::fs::remove_file(alder.person.path("n/keys/operator.key.retired-0")).expect("the first key was kept");
-    alder.fails(5, &["mesh", "invite"], &["first key", "operator.key.retired-0", "--without alder"]);
+    alder.fails(5, &["mesh", "invite"], &["knows alder by a key", "operator.key.retired-0", "charter amend"]);
+}
+
+#[test]
+fn an_elector_who_has_lost_the_key_of_his_seat_votes_again_after_an_amendment() {
+    let mut hosters = electors();
+    let [alder, birch, cornel] = &hosters;
+    let changes_his_key = || birch.reads(&["keys", "rotate", "n/keys/operator.key"]);
+    let is_stale = |charter: &Value| charter["by_other_keys"][0]["name"] == "birch";
+    let amends = || {
+        let moved = alder.asks(&["charter", "amend"]);
+        let id = moved["motion"].as_str().expect("it says which motion it made").to_owned();
+        eventually("cornel hears of it", || cornel.asks(&["charter", "show"])["motions"][0]["id"] == id);
+        id
+    };
+    alder.fails(2, &["charter", "amend"], &["would be like this one"]);
+    changes_his_key();
+    eventually("alder hears of the new key", || is_stale(&alder.asks(&["charter", "show"])["charter"]));
+
+    // To the others a key that is no longer birch's is like one that alder has made up.
+    let outdated = amends();
+    changes_his_key();
+    eventually("cornel is warned", || cornel.reads(&["charter", "show"]).contains("Do not say yes"));
+    for hoster in [alder, cornel] {
+        eventually("both know the newest", || is_stale(&hoster.asks(&["charter", "show"])["motions"][0]["charter"]));
+    }
+    cornel.fails(4, &["charter", "vote", &outdated], &["the vote of birch to a key that is not his", "--no"]);
+    cornel.reads(&["charter", "vote", &outdated, "--no"]);
+
+    std::fs::remove_file(birch.person.path("n/keys/operator.key.retired-0")).expect("the first key was kept");
+    birch.fails(5, &["operator", "exclude", "cornel"], &["knows birch by a key"]);
+    assert!(cornel.reads(&["charter", "vote", &amends()]).contains("amend: carried"));
+    a_day_passes(&mut hosters);
+    let [alder, birch, _] = &hosters;
+    for hoster in [alder, birch] {
+        eventually("it is in force", || hoster.asks(&["charter", "show"])["charter"]["version"] == 1);
+    }
+    assert!(!birch.reads(&["operator", "list"]).lines().any(|line| line.ends_with("founder")), "all are electors");
+    let one = birch.reads(&["operator", "exclude", "cornel"]);
+    assert!(one.contains("1 of 2") && waits_for(&one, ["alder", "cornel"]), "{one}");
+    let has_voted = || alder.asks(&["charter", "show"])["motions"][0]["yes"][0]["name"] == "birch";
+    eventually("alder counts birch's ballot", has_voted);
+    assert!(alder.reads(&["operator", "exclude", "cornel"]).contains("carried"));
 }
 
 fn answers(edge: &str, host: &str) -> bool {

@@ -128,6 +128,8 @@ enum HandOver {
     },
     /// Somebody asks how far the drain is.
     Drained(RequestId),
+    /// Somebody asks who belongs, and by which keys.
+    ShowRoll(RequestId),
     Timeout(Part),
 }
 
@@ -345,7 +347,7 @@ impl Node {
                 let reach = Reply::Reach(Box::new(self.reach.shown()));
                 self.reply(context.request, Ok(reach));
             }
-            Command::Roll => self.hand(HandOver::Roll(charter::Input::Show(context))),
+            Command::Roll => self.hand(HandOver::ShowRoll(context.request)),
             Command::Papers(papers) => {
                 self.hand(HandOver::Roll(charter::Input::Submit { context, papers: *papers }));
             }

@@ -3,7 +3,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bocage_protocol::{
     cell::CellConfig,
-    charter::{Ballot, Charter, ELECTORS_MAX, Invite, InviteId, Matter, Motion, Papers, Token},
+    charter::{Charter, ELECTORS_MAX, Invite, InviteId, Matter, Papers, Seat, Token},
     command::Terms,
     config::Config,
     id::{MeshId, NodeId, OperatorId},
@@ -20,6 +20,7 @@ use bocage_protocol::{
 
 use crate::{
     clock::EPOCH_MS,
+    electors::Electors,
     policy::Chosen,
     scenario::{Knobs, Scenario},
     seating::{Place, Seating},
@@ -30,6 +31,7 @@ use crate::{
 pub(crate) struct Population {
     pub(crate) mesh: MeshId,
     founding: Option<Founding>,
+    electors: Option<Electors>,
     /// Whom the mesh counts; nobody is told apart in one without a charter.
     admitted: Option<BTreeSet<OperatorId>>,
     seed: Seed,
@@ -50,6 +52,8 @@ struct Operator {
     /// By what he asks to be, or was; a founder has none.
     request: Option<Vec<Envelope>>,
 }
+
+const HAS_A_CHARTER: &str = "a scenario in which electors decide has a charter";
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -80,6 +84,7 @@ impl Population {
         let mut this = Self {
             mesh: MeshId::of(&seed.split("mesh").0),
             founding: None,
+            electors: None,
             admitted: None,
             seed,
             operators: Vec::new(),
@@ -105,6 +110,7 @@ impl Population {
         if operators.len() <= ELECTORS_MAX {
             let founding = Founding { name: "simulated".into(), operators, founded };
             self.mesh = founding.mesh();
+            self.electors = Some(Electors::new(Charter::first(&founding), |seat| self.first_keys(seat.name())));
             self.founding = Some(founding);
             let admitted = self.operators.iter().filter(|operator| operator.admitted);
             self.admitted = Some(admitted.map(|operator| operator.lineage.genesis.operator()).collect());
@@ -122,28 +128,26 @@ impl Population {
 
     /// By what an operator is a member since then: its motion with the ballots of a majority.
     fn certificate(&self, operator: &Operator, at: Timestamp) -> Option<Vec<Envelope>> {
-        let charter = Charter::first(self.founding.as_ref().filter(|_| operator.admitted)?);
+        let electors = self.electors.as_ref().filter(|_| operator.admitted)?;
         let matter = Matter::Admit { operator: operator.lineage.genesis.clone(), invite: None };
-        let motion =
-            Signed::seal(&operator.keys, &Motion { mesh: self.mesh, charter: charter.hash(), matter, made: at });
-        let ballots = self.majority(&charter).map(|(elector, keys)| ballot(&motion, elector, &keys, at));
-        Some(std::iter::once(motion.envelope().clone()).chain(ballots).collect())
+        let motion = electors.motion(&operator.keys, matter, at);
+        Some(std::iter::once(motion.envelope().clone()).chain(electors.ballots(&motion, at)).collect())
     }
 
-    /// As many electors as carry a motion and no more, with the keys that the charter knows them by.
-    fn majority(&self, charter: &Charter) -> impl Iterator<Item = (OperatorId, Keypair)> {
-        charter.electorate.iter().take(charter.needed()).map(|it| (it.operator(), self.first_keys(&it.name)))
+    /// Who decides, in a scenario in which anything is decided.
+    pub(crate) const fn electors(&self) -> &Electors {
+        self.electors.as_ref().expect(HAS_A_CHARTER)
     }
 
     /// One more operator, beside this place, to whom a majority has given an invite that `witness` counts. Where he stands.
     pub(crate) fn invite(&mut self, beside: &Place, witness: NodeId, made: Timestamp) -> Place {
-        let founding = self.founding.clone().expect("a scenario in which somebody joins has a charter");
+        let founding = self.founding.clone().expect(HAS_A_CHARTER);
         let place = self.seating.seat_beside(beside);
         let name = self.seating.operator_name(&place);
-        let (charter, bearer) = (Charter::first(&founding), self.seed.split_for("bearer", name.as_bytes()).0);
+        let bearer = self.seed.split_for("bearer", name.as_bytes()).0;
         let invite = Invite {
             mesh: self.mesh,
-            charter: charter.hash(),
+            charter: self.electors().charter.hash(),
             id: InviteId(u128::from(place.operator).to_be_bytes()),
             bearer: Keypair::from_secret(&bearer).public(),
             witness,
@@ -151,9 +155,7 @@ impl Population {
             expires: made + YEAR,
             made,
         };
-        let invites =
-            self.majority(&charter).map(|(_, keys)| Signed::seal(&keys, &invite).envelope().clone()).collect();
-        let token = Token { founding, invites, bearer, addresses: Vec::new() };
+        let token = Token { founding, invites: self.electors().sponsor(&invite), bearer, addresses: Vec::new() };
         let mut operator = self.operator(name, true);
         operator.request =
             Some(token.request(&operator.keys, &operator.lineage.genesis, made).expect("it was made here"));
@@ -164,13 +166,17 @@ impl Population {
 
     /// A motion to exclude an operator, once for each ballot that it needs.
     pub(crate) fn exclusion(&self, operator: u32, made: Timestamp) -> Vec<Papers> {
-        let charter =
-            Charter::first(self.founding.as_ref().expect("a scenario in which somebody is excluded has a charter"));
         let matter = Matter::Exclude { operator: self.operator_id(operator), reason: "the scenario says so".into() };
-        let mover = self.first_keys(&charter.electorate[0].name);
-        let motion = Signed::seal(&mover, &Motion { mesh: self.mesh, charter: charter.hash(), matter, made });
-        let ballots = self.majority(&charter).map(|(elector, keys)| ballot(&motion, elector, &keys, made));
-        ballots.map(|ballot| Papers { statements: vec![motion.envelope().clone(), ballot], founding: None }).collect()
+        self.electors().carry(matter, made)
+    }
+
+    /// A motion by which these operators, as many as there is room for, are the electors: once for each ballot that it needs.
+    pub(crate) fn amendment(&mut self, operators: &BTreeSet<u32>, made: Timestamp) -> Vec<Papers> {
+        let seated = operators.iter().take(ELECTORS_MAX).map(|number| {
+            let Operator { keys, lineage, .. } = &self.operators[*number as usize];
+            (Seat::new(&lineage.genesis, keys.public()), keys.clone())
+        });
+        self.electors.as_mut().expect(HAS_A_CHARTER).amend(seated.collect(), made)
     }
 
     pub(crate) fn operator_id(&self, operator: u32) -> OperatorId {
@@ -310,11 +316,6 @@ impl Population {
         let signed = Signed::seal(&keys, &genesis);
         (keys, signed)
     }
-}
-
-/// An elector's yes.
-fn ballot(motion: &Signed<Motion>, elector: OperatorId, keys: &Keypair, at: Timestamp) -> Envelope {
-    Signed::seal(keys, &Ballot { motion: motion.hash(), elector, yes: true, at }).envelope().clone()
 }
 
 /// Where a node is reached: in this world a node's address is its number.

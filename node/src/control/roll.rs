@@ -1,7 +1,9 @@
 //! The charter, members and motions of the mesh, as this node knows them; and the way in for what operators sign.
+use std::collections::BTreeMap;
+
 use axum::{Json, body::Bytes, extract::State, http::StatusCode};
 use bocage_protocol::{
-    charter::{self, CaseShown, Counted, Matter, Papers, RollShown, Version},
+    charter::{self, CaseShown, Counted, Matter, Member, Papers, RollShown, Seat, Version},
     codec,
     command::{Command, Reply},
     id::{ContentHash, OperatorId},
@@ -46,6 +48,9 @@ pub struct Charter {
     pub from_ms: u64,
     /// Whose majority decides.
     pub electorate: Vec<Party>,
+    /// Those of them who vote by another key than their current one. The next version mends that.
+    #[serde(default)]
+    pub by_other_keys: Vec<Party>,
     /// So many ballots carry a motion.
     pub needed: usize,
     /// Thousandths of the electorate that carry a motion.
@@ -86,6 +91,9 @@ pub struct Operator {
     pub elector: bool,
     /// CBOR of its genesis, in base64.
     pub genesis: String,
+    /// CBOR of the seat that a new version of the charter gives it, by its current key, in base64.
+    #[serde(default)]
+    pub seat: String,
 }
 
 /// A tenant's short name, or one that is asked for.
@@ -133,6 +141,9 @@ pub struct Motion {
     /// Of `amend`: another motion has made that version, so this one never takes effect, whoever says yes.
     #[serde(default)]
     pub overtaken: bool,
+    /// Of `amend`, until it is carried: why no elector should say yes.
+    #[serde(default)]
+    pub objection: Option<String>,
     /// What became of the newcomer's invite: `use N`, `used` or `expired`.
     pub invite: Option<String>,
     /// CBOR of `Papers`, in base64: the motion and what was said to it, to carry elsewhere.
@@ -142,6 +153,11 @@ pub struct Motion {
 impl Party {
     fn of(genesis: &Genesis) -> Self {
         Self { operator_id: genesis.operator().to_string(), name: genesis.name.clone() }
+    }
+
+    fn seated(seat: &Seat, shown: &RollShown) -> Self {
+        let nobody = || Self { operator_id: seat.id().to_string(), name: seat.name().to_owned() };
+        shown.holder(seat).map_or_else(nobody, |holder| Self::of(&holder.operator))
     }
 }
 
@@ -160,15 +176,18 @@ impl Alias {
 }
 
 impl Charter {
-    fn of(version: &Version) -> Self {
-        Self { from_ms: version.from.0, ..Self::moved(&version.charter) }
+    fn of(version: &Version, shown: &RollShown) -> Self {
+        Self { from_ms: version.from.0, ..Self::moved(&version.charter, shown) }
     }
 
-    fn moved(charter: &charter::Charter) -> Self {
+    fn moved(charter: &charter::Charter, shown: &RollShown) -> Self {
+        let party = |seat: &Seat| Party::seated(seat, shown);
+        let has_other_key = |seat: &&Seat| shown.holder(seat).is_some_and(|holder| shown.seat_of(holder) != **seat);
         Self {
             version: charter.version,
             from_ms: 0,
-            electorate: charter.electorate.iter().map(Party::of).collect(),
+            electorate: charter.electorate.iter().map(party).collect(),
+            by_other_keys: charter.electorate.iter().filter(has_other_key).map(party).collect(),
             needed: charter.electors().needed,
             quorum_permille: charter.values.quorum_permille,
             admissions_per_day: charter.values.admissions_per_day,
@@ -182,11 +201,13 @@ impl Charter {
 impl Motion {
     fn of(case: &CaseShown, shown: &RollShown) -> Self {
         let party = |operator: &OperatorId| {
-            let electors = shown.versions.iter().flat_map(|version| &version.charter.electorate);
-            let known = shown.members.iter().map(|member| &member.operator).chain(electors);
-            let name = known.into_iter().find(|it| it.operator() == *operator).map(|it| it.name.clone());
-            Party { operator_id: operator.to_string(), name: name.unwrap_or_default() }
+            let member = shown.members.iter().map(|member| &member.operator).find(|it| it.operator() == *operator);
+            Party { operator_id: operator.to_string(), name: member.map(|it| it.name.clone()).unwrap_or_default() }
         };
+        let deciding = shown.versions.iter().filter(|version| version.hash == case.motion.charter);
+        let seats = deciding.flat_map(|version| &version.charter.electorate);
+        let seats: BTreeMap<OperatorId, &Seat> = seats.map(|seat| (seat.id(), seat)).collect();
+        let elector = |id: &OperatorId| seats.get(id).map_or_else(|| party(id), |seat| Party::seated(seat, shown));
         let (matter, about, reason) = match &case.motion.matter {
             Matter::Admit { operator, .. } => ("admit", Some(Party::of(operator)), None),
             Matter::Exclude { operator, reason } => ("exclude", Some(party(operator)), Some(reason.clone())),
@@ -209,13 +230,17 @@ impl Motion {
             reason,
             alias: Alias::asked(&case.motion.matter),
             made_ms: case.motion.made.0,
-            yes: case.yes.iter().map(|(elector, _)| party(elector)).collect(),
-            no: case.no.iter().map(party).collect(),
-            silent: case.silent.iter().map(party).collect(),
+            yes: case.yes.iter().map(|(id, _)| elector(id)).collect(),
+            no: case.no.iter().map(elector).collect(),
+            silent: case.silent.iter().map(elector).collect(),
             needed: case.needed,
             effective_ms: case.effective.filter(|_| !overtaken).map(|at| at.0),
-            charter: moved.map(Charter::moved),
+            charter: moved.map(|moved| Charter::moved(moved, shown)),
             overtaken,
+            objection: moved
+                .filter(|_| case.effective.is_none())
+                .and_then(|it| shown.objection(it))
+                .map(|it| it.to_string()),
             invite,
             papers: BASE64.encode(&codec::encode(&case.papers)),
         }
@@ -228,17 +253,17 @@ impl Roll {
     pub fn of(shown: &RollShown) -> Self {
         let in_force = shown.versions.iter().find(|version| Some(version.charter.version) == shown.in_force);
         let coming = shown.versions.last().filter(|last| Some(last.charter.version) != shown.in_force);
-        let elector = |operator: OperatorId| {
-            in_force.is_some_and(|version| version.electors.all().any(|elector| elector == operator))
-        };
+        let seats = in_force.iter().flat_map(|version| &version.charter.electorate);
+        let electors: Vec<&Member> = seats.filter_map(|seat| shown.holder(seat)).collect();
         let operators = shown.members.iter().map(|member| Operator {
             operator_id: member.operator.operator().to_string(),
             name: member.operator.name.clone(),
             since_ms: member.since.0,
             excluded_ms: member.excluded.map(|at| at.0),
             founder: member.by.is_none(),
-            elector: elector(member.operator.operator()),
+            elector: electors.contains(&member),
             genesis: BASE64.encode(&codec::encode(&member.operator)),
+            seat: BASE64.encode(&codec::encode(&shown.seat_of(member))),
         });
         let aliases = shown.aliases.iter().map(|(name, alias)| Alias::of(name, &alias.tenant, Some(alias.since)));
         let mut motions: Vec<Motion> = shown.cases.iter().map(|case| Motion::of(case, shown)).collect();
@@ -247,8 +272,8 @@ impl Roll {
             mesh_name: shown.founding.as_ref().map(|founding| founding.name.clone()),
             founding: shown.founding.as_ref().map(|founding| BASE64.encode(&codec::encode(founding))),
             counts: shown.counts,
-            charter: in_force.map(Charter::of),
-            coming: coming.map(Charter::of),
+            charter: in_force.map(|version| Charter::of(version, shown)),
+            coming: coming.map(|version| Charter::of(version, shown)),
             operators: operators.collect(),
             aliases: aliases.collect(),
             motions,

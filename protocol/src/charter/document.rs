@@ -7,10 +7,11 @@ use std::{
 
 use minicbor::{Decode, Encode};
 
+use super::Seat;
 use crate::{
     codec,
     id::{MeshId, OperatorId},
-    identity::{Founding, Genesis, PublicKey},
+    identity::{Founding, PublicKey},
     time::Timestamp,
 };
 
@@ -55,7 +56,7 @@ pub struct Charter {
     pub previous: [u8; 32],
     /// Whose majority carries motions: whom the version before voted in.
     #[n(3)]
-    pub electorate: Vec<Genesis>,
+    pub electorate: Vec<Seat>,
     /// What was agreed.
     #[n(4)]
     pub values: Values,
@@ -104,12 +105,12 @@ pub enum Unlawful {
 }
 
 impl Charter {
-    /// Version 0: the founders are the electorate.
+    /// Version 0: the founders are the electorate, by their first keys.
     #[must_use]
     pub fn first(founding: &Founding) -> Self {
         let mut seen = BTreeSet::new();
-        let mut electorate = founding.operators.clone();
-        electorate.retain(|operator| seen.insert(operator.operator()));
+        let seats = founding.operators.iter().cloned().map(Seat::from);
+        let electorate = seats.filter(|seat| seen.insert(seat.id())).collect();
         Self {
             mesh: founding.mesh(),
             version: 0,
@@ -122,7 +123,7 @@ impl Charter {
 
     /// The next version after this one, for others to carry.
     #[must_use]
-    pub fn next(&self, electorate: Vec<Genesis>, values: Values, made: Timestamp) -> Self {
+    pub fn next(&self, electorate: Vec<Seat>, values: Values, made: Timestamp) -> Self {
         Self { mesh: self.mesh, version: self.version + 1, previous: self.hash(), electorate, values, made }
     }
 
@@ -144,7 +145,7 @@ impl Charter {
     #[must_use]
     pub fn electors(&self) -> Electorate {
         let keys: BTreeMap<OperatorId, PublicKey> =
-            self.electorate.iter().map(|elector| (elector.operator(), elector.key)).collect();
+            self.electorate.iter().map(|seat| (seat.id(), seat.key())).collect();
         let operators = keys.iter().map(|(operator, key)| (*key, *operator)).collect();
         Electorate { keys, operators, needed: self.needed() }
     }
@@ -154,7 +155,7 @@ impl Charter {
     /// # Errors
     /// When it does not, with what to write instead.
     pub fn check(&self) -> Result<(), Unlawful> {
-        let electors = self.electorate.iter().map(Genesis::operator).collect::<BTreeSet<_>>();
+        let electors = self.electorate.iter().map(Seat::id).collect::<BTreeSet<_>>();
         if electors.is_empty() || electors.len() != self.electorate.len() || electors.len() > ELECTORS_MAX {
             return Err(Unlawful::Electorate(self.electorate.len()));
         }

@@ -11,12 +11,14 @@
 //! counted by every node alike ([`Register`]); what carries a motion *is* the certificate. There is no service to ask:
 //! whoever meets a peer shows its certificate, and each node has what it counts by on its own disk.
 mod document;
+mod seat;
 mod motion;
 mod alias;
 mod case;
 mod register;
 mod credentials;
 mod shown;
+mod witness;
 mod roll;
 mod token;
 
@@ -31,6 +33,7 @@ pub use register::{
 };
 pub use roll::{Input, Output, Roll};
 pub(crate) use roll::{rule, rule_for_outsiders};
+pub use seat::{Objection, Seat};
 pub use shown::{CaseShown, RollShown};
 pub use token::{BadToken, Token};
 

@@ -89,7 +89,7 @@ pub struct Ballot {
     /// To which motion.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub motion: MotionId,
-    /// Whose. The key that signs is this elector's.
+    /// Whose: [`super::Seat::id`]. The key that signs is that seat's.
     #[n(1)]
     pub elector: OperatorId,
     /// Yes. A yes stands for ever; a no may become a yes.

@@ -326,7 +326,7 @@ impl Register {
             }
         }
         let decided = self.decisions(&versions);
-        let (members, coming) = self.roll(&versions, &decided, wall);
+        let (members, coming) = self.roll(founding, &decided, wall);
         let belongs = |excluded: bool| {
             let such = members.iter().filter(move |(_, member)| member.excluded.is_some() == excluded);
             such.map(|(operator, _)| *operator).collect::<BTreeSet<_>>()
@@ -374,7 +374,10 @@ impl Register {
         for case in self.cases.values() {
             let Some(version) = versions.iter().find(|version| version.hash == case.motion.charter) else { continue };
             let Some(at) = case.decided(&version.electors) else { continue };
-            if case.check_signer(&version.electors).is_err() || version.until.is_some_and(|until| at >= until) {
+            // Without a notice a version ends in the very moment in which its amendment is carried.
+            let amends = matches!(case.motion.matter, Matter::Amend(_));
+            let is_late = version.until.is_some_and(|until| at > until || (at == until && !amends));
+            if is_late || case.check_signer(&version.electors).is_err() {
                 continue;
             }
             let rate = usize::try_from(version.charter.values.admissions_per_day).unwrap_or(usize::MAX).max(1);
@@ -403,14 +406,13 @@ impl Register {
     /// Who is and was a member at `wall`, and what is about to change.
     fn roll(
         &self,
-        versions: &[Version],
+        founding: &Founding,
         decided: &BTreeMap<MotionId, Timestamp>,
         wall: Timestamp,
     ) -> (BTreeMap<OperatorId, Member>, Vec<Timestamp>) {
         let mut members = BTreeMap::new();
-        let first = versions.first().map(|version| (&version.charter, version.from));
-        for (founder, since) in first.iter().flat_map(|(first, from)| first.electorate.iter().map(|it| (it, *from))) {
-            let member = Member { operator: founder.clone(), since, excluded: None, by: None };
+        for founder in &founding.operators {
+            let member = Member { operator: founder.clone(), since: founding.founded, excluded: None, by: None };
             members.insert(founder.operator(), member);
         }
         let mut carried: Vec<(Timestamp, MotionId)> = decided.iter().map(|(id, at)| (*at, *id)).collect();

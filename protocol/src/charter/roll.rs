@@ -4,20 +4,18 @@
 //! Records expire, motions must not: each node that knows a case brings it again shortly before the record of it expires,
 //! at a time of its own, so that usually one does. A case that grew here is brought at once.
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     time::Duration,
 };
 
-use minicbor::{Decode, Encode};
-
 use super::{
-    Alias, Case, Counted, Credentials, Invite, InviteId, Matter, MotionId, Papers, Register, Stamp, Taken, Void,
-    shown::{CaseShown, RollShown},
+    Alias, Case, Credentials, Matter, MotionId, Papers, Register, Taken, Void,
+    shown::RollShown,
+    witness::{Count, Witness},
 };
 use crate::{
     agenda::Agenda,
     codec::{self, Blob},
-    command::Reply,
     context::Context,
     id::{MeshId, NodeId, OperatorId, RequestId, TenantId},
     identity::{Admitted, Envelope, Founding, NodeCertificate, NodeIdentity},
@@ -25,7 +23,7 @@ use crate::{
     membership::Draft,
     notice::Notice,
     random::{Rng, Seed},
-    record::{Kind, Known, Scope, Shared, Subject},
+    record::{Keyring, Kind, Known, Scope, Shared, Subject},
     refusal::{Code, Refusal},
     time::{Instant, Now, Timestamp},
 };
@@ -46,8 +44,11 @@ const LATER: Duration = Duration::from_secs(40);
 /// Looks through the motions for old ones.
 const SWEEP: Duration = Duration::from_mins(10);
 
-/// Keys in the store begin so.
-const PREFIX: &str = "charter/";
+/// Amendments that wait in memory for the version before them. Anybody can show such; the oldest make room, and come again by repair.
+const EARLY_MAX: usize = 64;
+
+/// Keys of cases in the store begin so, and go on with the motion's id.
+const CASES: &[u8] = b"charter/case/";
 /// Key of the founding statement.
 const FOUNDING: &str = "charter/founding";
 
@@ -58,8 +59,6 @@ pub enum Input {
     Learned(Shared),
     /// A record is void here.
     Expired(Shared),
-    /// A person wants to see it.
-    Show(Context),
     /// A peer shows by what its operator was admitted. Signatures were checked.
     Shown(Vec<Envelope>),
     /// A record is not in force here, for who has signed it or when. The signatures in it were checked.
@@ -100,13 +99,8 @@ pub enum Output {
     },
     /// A person's papers count: he is to be told so when all that was to be kept is.
     Taken(RequestId),
-    /// Any other answer to a person.
-    Reply {
-        /// To what.
-        request: RequestId,
-        /// What.
-        result: Result<Reply, Refusal>,
-    },
+    /// They do not count.
+    Refused(RequestId, Refusal),
     /// What happened.
     Notice(Notice),
 }
@@ -133,16 +127,6 @@ struct Carried {
     brought: Option<Instant>,
 }
 
-/// Who used an invite that names this node as its witness.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-struct Uses {
-    #[n(0)]
-    operators: Vec<OperatorId>,
-    /// Uses are remembered so long.
-    #[n(1)]
-    until: Timestamp,
-}
-
 /// See the top of this file.
 #[derive(Debug)]
 pub struct Roll {
@@ -152,7 +136,9 @@ pub struct Roll {
     register: Register,
     carried: BTreeMap<MotionId, Carried>,
     founding: Carried,
-    uses: BTreeMap<InviteId, Uses>,
+    witness: Witness,
+    /// Amendments that peers have shown before the version that they follow, oldest first.
+    early: VecDeque<Case>,
     credentials: Option<MotionId>,
     clock_off: bool,
     agenda: Agenda<Timer>,
@@ -199,12 +185,13 @@ impl Roll {
     ) -> Self {
         let mut this = Self {
             operator: identity.certificate().operator_id(),
+            witness: Witness::recall(identity.node(), keyed),
             identity,
             mesh,
             register: Register::new(mesh),
             carried: BTreeMap::new(),
             founding: Carried::default(),
-            uses: BTreeMap::new(),
+            early: VecDeque::new(),
             credentials: None,
             clock_off: false,
             agenda: Agenda::default(),
@@ -236,36 +223,15 @@ impl Roll {
     }
 
     fn recall(&mut self, keyed: &BTreeMap<Blob, Blob>, wall: Timestamp) {
-        let mut cases = Vec::new();
-        for (key, value) in keyed {
-            let Some(name) = key.strip_prefix(PREFIX.as_bytes()) else { continue };
-            if let Some(id) = name.strip_prefix(b"uses/") {
-                let uses = codec::decode("uses of an invite", value);
-                if let (Ok(id), Ok(uses)) = (<[u8; 16]>::try_from(id), uses) {
-                    self.uses.insert(InviteId(id), uses);
-                }
-            } else if name.starts_with(b"case/")
-                && let Ok(case) = Papers::read(value).and_then(|papers| Case::read(&papers.statements, self.mesh))
-            {
-                cases.push(case);
-            }
-        }
-        self.register.restore(cases, wall);
+        let kept = keyed.iter().filter(|(key, _)| key.starts_with(CASES));
+        let cases = kept.filter_map(|(_, value)| Case::read(&Papers::read(value).ok()?.statements, self.mesh).ok());
+        self.register.restore(cases.collect(), wall);
     }
 
     /// What a person is shown.
     #[must_use]
-    pub fn shown(&self, wall: Timestamp) -> RollShown {
-        let cases = self.register.cases().map(|case| CaseShown::of(case, &self.register)).collect();
-        RollShown {
-            founding: self.register.founding().cloned(),
-            versions: self.register.versions().to_vec(),
-            in_force: self.register.in_force(wall).map(|version| version.charter.version),
-            members: self.register.members().map(|(_, member)| member.clone()).collect(),
-            aliases: self.register.aliases().clone(),
-            cases,
-            counts: self.register.admitted().counts(&self.operator),
-        }
+    pub fn shown(&self, keyring: &Keyring, wall: Timestamp) -> RollShown {
+        RollShown::of(&self.register, keyring, self.operator, wall)
     }
 
     /// Who counts.
@@ -330,38 +296,44 @@ impl Roll {
         self.carried.insert(id, Carried { brought, ..carried });
     }
 
-    fn take(&mut self, now: Now, papers: Papers, within: Duration) -> Result<(), Void> {
+    fn take(&mut self, now: Now, papers: Papers) -> Result<(), Void> {
         match self.register.take(papers)? {
             Taken::Founded => self.founded(now),
-            Taken::New(id) => self.grown(now, id, within),
+            Taken::New(id) => self.grown(now, id, Duration::ZERO),
             Taken::Known(_) => {}
         }
         Ok(())
     }
 
+    fn shown_by_peer(&mut self, now: Now, statements: &[Envelope]) {
+        if let Ok(case) = Case::read(statements, self.mesh) {
+            self.take_if_carried(now, case);
+        }
+    }
+
     /// Anybody may say Hello, and what is taken is written down and told to all: so only a motion that was carried is.
-    fn shown_by_peer(&mut self, now: Now, statements: Vec<Envelope>) {
-        let is_carried = |case: &Case| {
-            self.register.version(&case.motion.charter).is_some_and(|version| case.decided(&version.electors).is_some())
+    fn take_if_carried(&mut self, now: Now, case: Case) {
+        let Some(version) = self.register.version(&case.motion.charter) else {
+            if matches!(case.motion.matter, Matter::Amend(_)) && !self.early.contains(&case) {
+                self.early.push_back(case);
+                self.early.drain(..self.early.len().saturating_sub(EARLY_MAX));
+            }
+            return;
         };
-        if Case::read(&statements, self.mesh).is_ok_and(|case| is_carried(&case)) {
-            // A peer shows the same to everybody: what is known is no news.
-            let _ = self.take(now, Papers { statements, founding: None }, LATER);
+        if case.decided(&version.electors).is_some()
+            && let Ok(Taken::New(id)) = self.register.take_case(case)
+        {
+            // A peer shows the same to everybody: most likely gossip carries it.
+            self.grown(now, id, LATER);
         }
     }
 
     /// A stamp says when an admission takes effect, and whether its invite has expired: so it waits for a clock that is right.
     fn on_clock(&mut self, now: Now, off: bool) {
         self.clock_off = off;
-        if off {
-            return;
-        }
-        self.count(now, false);
-        let me = self.identity.node();
-        let unstamped =
-            self.register.cases().filter(|case| case.stamp().is_none() && case.invites().any(|it| it.witness == me));
-        for id in unstamped.map(|case| case.id).collect::<Vec<_>>() {
-            self.grown(now, id, SOON);
+        if !off {
+            self.count(now, false);
+            self.witness_all(now);
         }
     }
 
@@ -385,57 +357,50 @@ impl Roll {
             let value = Some(codec::encode(&case.papers()));
             self.outbox.push(Output::Keep { key: key_of(&id), value });
         }
+        let known = self.hashes();
         self.count(now, false);
         self.attend(now, id, within);
+        let new = &self.hashes() - &known;
+        if !new.is_empty() {
+            self.amended(now, &new);
+        }
     }
 
-    /// As the witness of an invite: counts its use for a motion that claims it, once.
-    fn witness(&mut self, now: Now, id: MotionId) {
-        let me = self.identity.node();
-        let Some(case) = self.register.case(&id) else { return };
-        // Only then is it known that those who signed the invite are electors.
-        let Some(version) = self.register.version(&case.motion.charter) else { return };
-        let over = version.until.is_some_and(|until| until <= now.wall);
-        let Some(invite) = case.invites().find(|invite| invite.witness == me).cloned() else { return };
-        let Some(newcomer) = case.newcomer().map(crate::identity::Genesis::operator) else { return };
-        if self.clock_off || !case.is_claimed() || case.stamp().is_some() {
-            return;
+    /// Of the versions that are known.
+    fn hashes(&self) -> BTreeSet<[u8; 32]> {
+        self.register.versions().iter().map(|version| version.hash).collect()
+    }
+
+    /// These versions are known from now on: what has waited for them has its turn.
+    fn amended(&mut self, now: Now, new: &BTreeSet<[u8; 32]>) {
+        let placed = self.register.cases().filter(|case| new.contains(&case.motion.charter));
+        for id in placed.map(|case| case.id).collect::<Vec<_>>() {
+            self.attend(now, id, SOON);
         }
-        // A use admits once: by a second motion an operator would come back after its exclusion.
-        let stamped = self.stamped_users(&invite);
-        let is_again = stamped.contains(&newcomer);
-        if is_again && !self.register.admitted().excluded(&newcomer) {
-            // Another node of that operator joins: the first motion holds for it.
-            return;
+        self.witness_all(now);
+        for case in std::mem::take(&mut self.early) {
+            self.take_if_carried(now, case);
         }
-        let uses = self.uses.entry(invite.id).or_default();
-        uses.until = uses.until.max(invite.expires);
-        let forgotten: Vec<OperatorId> = stamped.into_iter().filter(|user| !uses.operators.contains(user)).collect();
-        uses.operators.extend(forgotten);
-        let number = uses.operators.iter().position(|user| *user == newcomer);
-        let counted = match number {
-            _ if is_again => Counted::Used,
-            Some(number) => Counted::Use(u32::try_from(number).unwrap_or(u32::MAX)),
-            None if over || invite.expires <= now.wall => Counted::Expired,
-            None if uses.operators.len() >= usize::try_from(invite.uses).unwrap_or(usize::MAX) => Counted::Used,
-            None => {
-                uses.operators.push(newcomer);
-                Counted::Use(u32::try_from(uses.operators.len() - 1).unwrap_or(u32::MAX))
+    }
+
+    /// Stamps what could not be stamped when it came.
+    fn witness_all(&mut self, now: Now) {
+        let awaited = self.register.cases().filter(|case| self.witness.awaited(case).is_some());
+        for id in awaited.map(|case| case.id).collect::<Vec<_>>() {
+            if self.witness(now, id) {
+                self.grown(now, id, SOON);
             }
-        };
-        let key = [PREFIX.as_bytes(), b"uses/", &invite.id.0].concat().into();
-        self.outbox.push(Output::Keep { key, value: Some(codec::encode(uses)) });
-        let stamp = Stamp { motion: id, invite: invite.id, counted, at: now.wall };
-        let signed = self.identity.seal(&stamp);
-        self.register.add(&id, &signed);
+        }
     }
 
-    /// For whom cases show an invite to have been counted. A witness that has lost its disk learns it so.
-    fn stamped_users(&self, invite: &Invite) -> BTreeSet<OperatorId> {
-        // Not by its id, which anybody can give to an invite of his own.
-        let is_ours = |case: &&Case| case.invites().any(|it| it == invite);
-        let used = self.register.cases().filter(is_ours).filter(|case| matches!(case.stamp(), Some(Counted::Use(_))));
-        used.filter_map(|case| Some(case.newcomer()?.operator())).collect()
+    /// Stamps a case, if that is for this node to do and it can. Whether it has.
+    fn witness(&mut self, now: Now, id: MotionId) -> bool {
+        let case = self.register.case(&id).filter(|_| !self.clock_off);
+        let count = case.and_then(|case| self.witness.count(&self.register, case, now.wall));
+        let Some(Count { stamp, key, value }) = count else { return false };
+        self.outbox.push(Output::Keep { key, value: Some(value) });
+        self.register.add(&id, &self.identity.seal(&stamp));
+        true
     }
 
     fn count(&mut self, now: Now, first: bool) {
@@ -501,9 +466,10 @@ impl Roll {
     /// Decides when a case is to be brought again.
     fn attend(&mut self, now: Now, id: MotionId, within: Duration) {
         let Some(case) = self.register.case(&id) else { return self.agenda.set(Timer::Bring(id), None) };
-        // A stranger may only speak for itself.
+        // A stranger may only speak for itself. Anybody can make up a charter: what is said under one that is not known is not passed on.
         let own = case.newcomer().is_some_and(|newcomer| newcomer.operator() == self.operator);
-        if !own && !self.register.admitted().counts(&self.operator) {
+        let is_placed = self.register.version(&case.motion.charter).is_some();
+        if !(own || (is_placed && self.register.admitted().counts(&self.operator))) {
             return self.agenda.set(Timer::Bring(id), None);
         }
         let content = codec::encode(&case.papers());
@@ -561,15 +527,8 @@ impl Roll {
             self.agenda.set(Timer::Bring(id), None);
             self.outbox.push(Output::Keep { key: key_of(&id), value: None });
         }
-        let over: Vec<InviteId> = self
-            .uses
-            .iter()
-            .filter(|(_, uses)| uses.until + super::MOTION_LIFE <= now.wall)
-            .map(|(id, _)| *id)
-            .collect();
-        for id in over {
-            self.uses.remove(&id);
-            self.outbox.push(Output::Keep { key: [PREFIX.as_bytes(), b"uses/", &id.0].concat().into(), value: None });
+        for key in self.witness.sweep(now.wall) {
+            self.outbox.push(Output::Keep { key, value: None });
         }
         self.agenda.set(Timer::Sweep, Some(Deadline { at: now.instant + SWEEP, reason: "look for old motions" }));
     }
@@ -585,7 +544,7 @@ fn refusal(void: Void) -> Refusal {
 }
 
 fn key_of(id: &MotionId) -> Blob {
-    [PREFIX.as_bytes(), b"case/", id].concat().into()
+    [CASES, id].concat().into()
 }
 
 /// When to bring what gossip carries so: soon if it carries less than is known here, else before the record expires. A record of a lower
@@ -613,21 +572,17 @@ impl Machine for Roll {
         match input {
             Input::Learned(known) => self.learned(now, &known),
             Input::Expired(known) => self.expired(now, &known),
-            Input::Show(context) => {
-                let reply = Ok(Reply::Roll(Box::new(self.shown(now.wall))));
-                self.outbox.push(Output::Reply { request: context.request, result: reply });
-            }
-            Input::Shown(statements) => self.shown_by_peer(now, statements),
+            Input::Shown(statements) => self.shown_by_peer(now, &statements),
             Input::Untaken(known) => {
                 if let Ok(papers) = Papers::read(&known.body.content) {
-                    self.shown_by_peer(now, papers.statements);
+                    self.shown_by_peer(now, &papers.statements);
                 }
             }
             Input::ClockOff(off) => self.on_clock(now, off),
             Input::Submit { context, papers } => {
-                let output = match self.take(now, papers, Duration::ZERO) {
+                let output = match self.take(now, papers) {
                     Ok(()) => Output::Taken(context.request),
-                    Err(void) => Output::Reply { request: context.request, result: Err(refusal(void)) },
+                    Err(void) => Output::Refused(context.request, refusal(void)),
                 };
                 self.outbox.push(output);
             }

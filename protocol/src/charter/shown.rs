@@ -2,7 +2,12 @@
 use std::collections::BTreeMap;
 
 use super::{Alias, Case, Charter, Counted, Member, Motion, MotionId, Papers, Register, Version};
-use crate::{id::OperatorId, identity::Founding, time::Timestamp};
+use crate::{
+    id::OperatorId,
+    identity::{Founding, PublicKey},
+    record::Keyring,
+    time::Timestamp,
+};
 
 /// All that a node knows of its mesh's charter.
 #[derive(Clone, Debug, PartialEq)]
@@ -15,6 +20,8 @@ pub struct RollShown {
     pub in_force: Option<u64>,
     /// Operators that are members, or were.
     pub members: Vec<Member>,
+    /// The current keys of those of them who have changed theirs.
+    pub new_keys: BTreeMap<OperatorId, PublicKey>,
     /// Whose each short name is.
     pub aliases: BTreeMap<String, Alias>,
     /// Motions.
@@ -47,6 +54,21 @@ pub struct CaseShown {
 }
 
 impl RollShown {
+    /// As the node of `operator` shows it at `wall`.
+    pub(super) fn of(register: &Register, keyring: &Keyring, operator: OperatorId, wall: Timestamp) -> Self {
+        let new_key = |member: OperatorId| Some((member, keyring.descent(member.into())?.key()));
+        Self {
+            founding: register.founding().cloned(),
+            versions: register.versions().to_vec(),
+            in_force: register.in_force(wall).map(|version| version.charter.version),
+            members: register.members().map(|(_, member)| member.clone()).collect(),
+            new_keys: register.members().filter_map(|(member, _)| new_key(*member)).collect(),
+            aliases: register.aliases().clone(),
+            cases: register.cases().map(|case| CaseShown::of(case, register)).collect(),
+            counts: register.admitted().counts(&operator),
+        }
+    }
+
     /// The version in force.
     #[must_use]
     pub fn charter(&self) -> Option<&Charter> {

@@ -6,6 +6,7 @@ use crate::{
     codec,
     id::OperatorId,
     identity::{Envelope, Founding, Genesis, Keypair, Lineage, Party, Signed},
+    record::Keyring,
     time::Timestamp,
 };
 
@@ -17,6 +18,10 @@ pub(super) fn keys(name: &str) -> Keypair {
 
 pub(super) fn operator(name: &str) -> Genesis {
     Genesis::new(Party::Operator, name, keys(name).public(), Timestamp(1))
+}
+
+fn seat(name: &str) -> Seat {
+    operator(name).into()
 }
 
 pub(super) fn id(name: &str) -> OperatorId {
@@ -196,7 +201,7 @@ fn an_amended_charter_is_in_force_after_its_notice_and_its_electorate_decides_fr
         story.carried(&request, &["alder"]);
     }
     let old = story.charter();
-    let electorate = ["alder", "birch", "cornel"].map(operator).to_vec();
+    let electorate = ["alder", "birch", "cornel"].map(seat).to_vec();
     let next = old.next(electorate, Values { admissions_per_day: 1, ..Values::default() }, story.now);
     let motion = story.motion("alder", Matter::Amend(Box::new(next.clone())));
     story.carried(&motion, &["alder"]);
@@ -220,15 +225,82 @@ fn an_amended_charter_is_in_force_after_its_notice_and_its_electorate_decides_fr
     assert!(story.counts("dogrose"));
 }
 
+/// Such an amendment counted as too late for the version that it had ended, and was forgotten with all that followed from it.
+#[test]
+fn a_version_that_came_without_notice_is_not_swept_away() {
+    let mut story = Story::of(&["alder"]);
+    for _ in 0..2 {
+        let at_once = Values { notice: Duration::ZERO, ..Values::default() };
+        let next = story.charter().next(vec![seat("alder")], at_once, story.now);
+        story.carried(&story.motion("alder", Matter::Amend(Box::new(next))), &["alder"]);
+        story.later(3_600 * 24);
+    }
+    story.carried(&story.request("birch"), &["alder"]);
+    story.register.sweep(story.now);
+    assert!(story.counts("birch"));
+    assert_eq!(story.charter().version, 2);
+}
+
+/// A key with which birch has taken his name back.
+fn new_keys() -> Keypair {
+    keys("birch anew")
+}
+
+fn new_seat() -> Seat {
+    Seat::new(&operator("birch"), new_keys().public())
+}
+
+#[test]
+fn an_amendment_takes_a_vote_from_a_stolen_key_and_leaves_what_that_has_carried() {
+    let mut story = Story::of(&["alder", "birch", "cornel"]);
+    story.carried(&story.request("dogrose"), &["alder", "birch"]);
+    let next = story.charter().next(vec![seat("alder"), new_seat(), seat("cornel")], Values::default(), story.now);
+    story.carried(&story.motion("alder", Matter::Amend(Box::new(next))), &["alder", "cornel"]);
+    story.later(3_600 * 24);
+    let request = story.request("elder");
+    let ballot = Ballot { motion: request.hash(), elector: new_seat().id(), yes: true, at: story.now };
+    story.carried(&request, &["alder", "birch"]);
+    story.take(&request, vec![Signed::seal(&keys("birch"), &ballot).envelope().clone()]).expect("the motion is sound");
+    assert!(!story.counts("elder"), "the thief has voted, for either seat");
+    story.take(&request, vec![Signed::seal(&new_keys(), &ballot).envelope().clone()]).expect("the motion is sound");
+    assert!(story.counts("elder") && story.counts("dogrose") && story.counts("birch"));
+}
+
+#[test]
+fn a_new_seat_must_be_a_members_only_one_by_his_current_key() {
+    let mut story = Story::of(&["alder", "birch"]);
+    for newcomer in ["cornel", "dogrose"] {
+        story.carried(&story.request(newcomer), &["alder", "birch"]);
+    }
+    let exclusion = story.motion("alder", Matter::Exclude { operator: id("dogrose"), reason: String::new() });
+    story.later(1);
+    story.carried(&exclusion, &["alder", "birch"]);
+    let mut shown = RollShown::of(&story.register, &Keyring::default(), id("alder"), story.now);
+    shown.new_keys.insert(id("birch"), new_keys().public());
+    let of_alder = keys("a second one of alder's").public();
+    let namesake = Genesis::new(Party::Operator, "cornel", of_alder, Timestamp(2));
+    for (seats, expected) in [
+        (vec![new_seat(), seat("cornel")], None),
+        (vec![seat("birch")], None),
+        (vec![seat("birch"), new_seat()], Some(Objection::Twice("birch".into()))),
+        (vec![Seat::new(&operator("birch"), of_alder)], Some(Objection::OtherKey("birch".into()))),
+        (vec![namesake.into()], Some(Objection::NoMember("cornel".into()))),
+        (vec![seat("dogrose")], Some(Objection::NoMember("dogrose".into()))),
+    ] {
+        let moved = story.charter().next([vec![seat("alder")], seats].concat(), Values::default(), story.now);
+        assert_eq!(shown.objection(&moved), expected, "{:?}", moved.electorate);
+    }
+}
+
 #[test]
 fn a_charter_that_skips_a_version_or_breaks_a_bound_is_no_motion() {
     let story = Story::of(&["alder"]);
     let charter = story.charter();
-    let lawful = charter.next(vec![operator("alder")], Values::default(), story.now);
+    let lawful = charter.next(vec![seat("alder")], Values::default(), story.now);
     let broken = [
         Charter { previous: [7; 32], ..lawful.clone() },
         Charter { electorate: Vec::new(), ..lawful.clone() },
-        Charter { electorate: vec![operator("alder"), operator("alder")], ..lawful.clone() },
+        Charter { electorate: vec![seat("alder"), seat("alder")], ..lawful.clone() },
         Charter { values: Values { quorum_permille: 500, ..Values::default() }, ..lawful.clone() },
         Charter { values: Values { dominance_permille: 100, ..Values::default() }, ..lawful },
     ];
@@ -367,7 +439,7 @@ fn a_case_with_every_ballot_of_the_largest_electorate_fits_into_a_record() {
     let names: Vec<String> = (0..ELECTORS_MAX).map(|n| format!("{n:0>63}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let mut story = Story::of(&names);
-    let next = story.charter().next(names.iter().map(|name| operator(name)).collect(), Values::default(), story.now);
+    let next = story.charter().next(names.iter().map(|name| seat(name)).collect(), Values::default(), story.now);
     let motion = story.motion(names[0], Matter::Amend(Box::new(next)));
     story.carried(&motion, &names);
     let papers = story.register.case(&motion.hash()).unwrap().papers();
@@ -386,7 +458,7 @@ fn old_papers_are_read_for_ever() {
     let invite = invite(&story, 1);
     let papers = invited(&story, "cornel", &invite, &["alder"], Counted::Use(0));
     let founded = Papers { statements: Vec::new(), founding: Some(founding(&["alder"])) };
-    let next = story.charter().next(vec![operator("alder")], Values::default(), story.now);
+    let next = story.charter().next(vec![seat("alder")], Values::default(), story.now);
     let amended = story.motion("alder", Matter::Amend(Box::new(next)));
     let ballot = story.ballot(&amended, "birch", true);
     let amended = Papers { statements: vec![amended.envelope().clone(), ballot], founding: None };
@@ -536,7 +608,7 @@ fn of_what_a_peer_shows_only_an_admission_that_was_carried_is_taken() {
     let mut cases_after = |statements| {
         while roll.poll_output().is_some() {}
         roll.handle_input(now, Input::Shown(statements));
-        roll.shown(now.wall).cases.len()
+        roll.shown(&Keyring::default(), now.wall).cases.len()
     };
     let matter = Matter::Exclude { operator: id("alder"), reason: "none".into() };
     let junk = Signed::seal(&keys("mallow"), &Motion { mesh, charter: [9; 32], matter, made: story.now });

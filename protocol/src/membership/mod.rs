@@ -181,7 +181,7 @@ pub struct Membership {
     keys_told: bool,
     /// The last round of repair was with a node of another jurisdiction.
     compared_abroad: bool,
-    /// And with this one, of a jurisdiction where this node has no neighbour.
+    /// And with this one, of a jurisdiction where this node has no neighbour; or no member, where it knows none.
     compared_stranger: Option<NodeId>,
     /// Among so many nodes of its jurisdiction this one stands, in an experiment that begins: see `herald`.
     heralded: Option<u32>,
@@ -423,7 +423,7 @@ impl Membership {
         }
         if !self.set.is_outsider(&from) {
             self.watch.spoken_to = now.instant;
-        } else if !Self::hears_from_outsider(&message) {
+        } else if !self.hears_from_outsider(from, &message) {
             return;
         }
         if !self.has_time_for(now, from, &message) {

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     id::NodeId,
     identity::Admitted,
-    record::{Kind, Settled, Shared, Tier},
+    record::{Header, Kind, Settled, Shared, Standing, Tier},
     time::Now,
 };
 
@@ -108,8 +108,27 @@ impl Membership {
         }
     }
 
+    /// Any linked node, if none is a member as far as this one knows. They may all be, under a charter that it has missed: then they
+    /// count this node, tell it nothing unasked, and answer a comparison.
+    pub(super) fn anybody_if_alone(&mut self) -> Option<NodeId> {
+        if self.member_links().next().is_some() {
+            return None;
+        }
+        self.links.keys().nth(self.rng.index(self.links.len())?).copied()
+    }
+
+    /// Of what such a one holds only papers are of use: they prove themselves.
+    pub(super) fn fetch_papers(&mut self, from: NodeId, headers: &[Header]) {
+        let is_wanted = |it: &&Header| it.kind.carries_statements() && self.set.standing(it) == Standing::Lacking;
+        let wanted: Vec<Header> = headers.iter().filter(is_wanted).copied().collect();
+        if !wanted.is_empty() {
+            self.send(from, Message::Fetch(wanted));
+        }
+    }
+
     /// What an outsider may say here.
-    pub(super) fn hears_from_outsider(message: &Message) -> bool {
-        matches!(message, Message::Records(_) | Message::Found(_) | Message::Ping(_) | Message::Ack(_))
+    pub(super) fn hears_from_outsider(&self, from: NodeId, message: &Message) -> bool {
+        let was_asked = matches!(message, Message::Have { .. }) && self.compared_stranger == Some(from);
+        was_asked || matches!(message, Message::Records(_) | Message::Found(_) | Message::Ping(_) | Message::Ack(_))
     }
 }

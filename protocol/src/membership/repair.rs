@@ -41,7 +41,7 @@ impl Membership {
         let drawn = self.watch.drawn.iter().filter(|node| self.links.contains_key(node));
         let neighbours: BTreeSet<NodeId> = self.overlay.active.keys().chain(drawn).copied().collect();
         let mut neighbours: Vec<NodeId> = neighbours.into_iter().collect();
-        let stranger = self.any_stranger();
+        let stranger = self.any_stranger().or_else(|| self.anybody_if_alone());
         neighbours.extend(stranger);
         let is_compatriot = |node: &NodeId| self.shares(Tier::Home, *node);
         if self.compared_abroad && neighbours.iter().any(is_compatriot) {
@@ -153,6 +153,9 @@ impl Membership {
     ) {
         if !self.shares(tier, from) {
             return;
+        }
+        if self.set.is_outsider(&from) {
+            return self.fetch_papers(from, headers);
         }
         if tier == Tier::Mesh && self.compared_stranger == Some(from) {
             self.court_across(now, from);

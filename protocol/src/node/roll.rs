@@ -26,7 +26,7 @@ impl Node {
             }
             charter::Output::Keep { key, value } => self.keep(key, value),
             charter::Output::Taken(request) => self.reply_once_kept(request),
-            charter::Output::Reply { request, result } => self.reply(request, result),
+            charter::Output::Refused(request, refusal) => self.reply(request, Err(refusal)),
             charter::Output::Notice(notice) => self.outbox.push(Output::Notice(notice)),
         }
     }

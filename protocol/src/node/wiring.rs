@@ -106,6 +106,11 @@ impl Node {
                 self.reply(request, Ok(Reply::Drained(Box::new(shown))));
                 return None;
             }
+            HandOver::ShowRoll(request) => {
+                let shown = self.roll.shown(self.membership.records().keyring(), now.wall);
+                self.reply(request, Ok(Reply::Roll(Box::new(shown))));
+                return None;
+            }
             HandOver::Timeout(part) => {
                 self.time_out(now, part);
                 part

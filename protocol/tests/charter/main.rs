@@ -1,5 +1,6 @@
 //! Joining and the charter among whole nodes: how a stranger becomes a member, what it can do before, and that nobody need
 //! be asked once it is decided.
+mod amended;
 mod mishaps;
 mod world;
 

@@ -75,6 +75,7 @@ enum Event {
 
 pub(crate) struct World {
     pub(crate) founding: Founding,
+    amended: Option<Charter>,
     now: Instant,
     hosts: BTreeMap<NodeId, Host>,
     queue: BTreeMap<(Instant, u64), Event>,
@@ -95,6 +96,7 @@ impl World {
         let founding = Founding { name: "hedge".into(), operators, founded: FOUNDED };
         let mut world = Self {
             founding,
+            amended: None,
             now: Instant::START,
             hosts: BTreeMap::new(),
             queue: BTreeMap::new(),
@@ -383,8 +385,19 @@ impl World {
         self.status(name).peers.iter().map(|peer| peer.node).collect()
     }
 
+    /// The newest that electors have signed.
     pub(crate) fn charter(&self) -> Charter {
-        Charter::first(&self.founding)
+        self.amended.clone().unwrap_or_else(|| Charter::first(&self.founding))
+    }
+
+    /// These electors carry a next version, like this one, under which all is signed from now on. No node has heard of it.
+    pub(crate) fn amend(&mut self, electors: &[&str]) -> Vec<Envelope> {
+        let charter = self.charter();
+        let next = charter.next(charter.electorate.clone(), charter.values, self.wall());
+        let motion = self.motion(electors[0], Matter::Amend(Box::new(next.clone())));
+        self.amended = Some(next);
+        let ballots = electors.iter().map(|elector| self.ballot(elector, motion.hash()));
+        std::iter::once(motion.envelope().clone()).chain(ballots).collect()
     }
 
     /// A newcomer's request without an invite.

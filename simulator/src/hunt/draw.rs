@@ -84,6 +84,7 @@ pub enum Load {
 pub fn scenario(seed: u64, load: Load) -> Scenario {
     let mut scenario = settled(seed, load);
     members::add(&mut scenario, &mut seed_of(seed).split("members").rng());
+    members::amend(&mut scenario, &mut seed_of(seed).split("amendments").rng());
     scenario
 }
 
@@ -370,7 +371,7 @@ fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
         | What::Rot
         | What::Drain => {}
         What::Revoke | What::Recover | What::RecoverApps | What::Fire => unreachable!("they are calamities"),
-        What::Join | What::Exclude => unreachable!("they are drawn with the members"),
+        What::Join | What::Exclude | What::Amend => unreachable!("they are drawn with the members"),
         What::Move => unreachable!("it needs a place to go to"),
     }
     fault

@@ -1,4 +1,4 @@
-//! In some seeds the mesh is not one of the same few hosters all along: others come by invite, one is voted out, and they stand under so
+//! In some seeds the mesh is not one of the same few hosters all along: others come by invite, one is voted out, the charter is amended, and they stand under so
 //! many laws that a cut leaves neighbours abroad on both of its sides.
 use std::num::NonZero;
 
@@ -20,6 +20,9 @@ const NEWCOMERS_PER_MILLE: u64 = 250;
 /// So many have an exclusion.
 const EXCLUSIONS_PER_MILLE: u64 = 100;
 
+/// Of those that have either, so many have amendments of the charter.
+const AMENDMENTS_PER_MILLE: u64 = 500;
+
 /// A mesh of blocs has four of these at least.
 const LAWS: [&str; 6] = ["FR", "DE", "BE", "CN", "HK", "BR"];
 
@@ -39,6 +42,17 @@ pub(super) fn add(scenario: &mut Scenario, rng: &mut Rng) {
         for _ in 0..(1 + rng.below(2)).min(NODES_MAX - scenario.nodes()) {
             scenario.fault.push(Spanned::new(0..0, Fault::new(2 + rng.below(DURATION_S - 2), What::Join)));
         }
+    }
+    scenario.fault.sort_by_key(|fault| fault.get_ref().at_s);
+}
+
+/// Has the charter amended in some meshes whose electors decide on anything.
+pub(super) fn amend(scenario: &mut Scenario, rng: &mut Rng) {
+    if scenario.faults_of(&[What::Join, What::Exclude]).next().is_none() || !rng.chance(AMENDMENTS_PER_MILLE) {
+        return;
+    }
+    for _ in 0..=rng.below(2) {
+        scenario.fault.push(Spanned::new(0..0, Fault::new(2 + rng.below(DURATION_S / 2), What::Amend)));
     }
     scenario.fault.sort_by_key(|fault| fault.get_ref().at_s);
 }

@@ -9,6 +9,9 @@ use bocage_protocol::{
 use super::{App, Burst, Lie, Population, Scenario, ScenarioError, Start, What, nearest, source::Places};
 use crate::{policy, traffic};
 
+/// Faults that electors decide on.
+const OF_THE_CHARTER: [What; 3] = [What::Join, What::Exclude, What::Amend];
+
 /// No scenario has more nodes: their complete state must fit in memory.
 const NODES_MAX: u64 = 20_000;
 
@@ -84,10 +87,7 @@ impl Scenario {
             ("what liars say is told by nobody else", !self.liar.is_empty()),
             ("who is no member yet is not heard", self.population.iter().any(|group| !group.admitted)),
             ("members show by what they were admitted when they first meet", self.absent_founders > 0),
-            (
-                "who comes, or is voted out, does so by gossip",
-                self.faults_of(&[What::Join, What::Exclude]).next().is_some(),
-            ),
+            ("what electors decide is told by gossip", self.faults_of(&OF_THE_CHARTER).next().is_some()),
         ];
         reasons.into_iter().find(|(_, applies)| *applies).map(|(reason, _)| reason)
     }
@@ -132,9 +132,7 @@ impl Scenario {
         let accomplice = self.liar.iter().position(|liar| liar.get_ref().what == Lie::Accomplice);
         let key = (strangers.map(|number| format!("population.{number}.admitted")))
             .or_else(|| accomplice.map(|number| format!("liar.{number}.what")))
-            .or_else(|| {
-                self.faults_of(&[What::Join, What::Exclude]).next().map(|number| format!("fault.{number}.what"))
-            });
+            .or_else(|| self.faults_of(&OF_THE_CHARTER).next().map(|number| format!("fault.{number}.what")));
         let has_no_charter = self.absent_founders == 0 && founders > ELECTORS_MAX as u64 && !self.is_a_crowd();
         let Some(key) = key.filter(|_| has_no_charter) else { return Ok(()) };
         let what = format!(

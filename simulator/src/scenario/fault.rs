@@ -125,6 +125,9 @@ pub enum What {
     Join,
     /// A majority of the electors votes the node's operator out, each of them at some node. Its machines run on.
     Exclude,
+    /// A majority of the electors has carried a new charter, whose notice ends in ten seconds; each hands his ballot to some node only now.
+    /// Its electors are the members among the operators of these nodes, the first 48, by their current keys.
+    Amend,
     /// The tenants look what is left of their apps, and have those recovered that have lost their majority. They ask one of these
     /// nodes: in a cut, those of one side.
     RecoverApps,
@@ -190,6 +193,7 @@ impl What {
                 | Self::Recover
                 | Self::Join
                 | Self::Exclude
+                | Self::Amend
                 | Self::RecoverApps
                 | Self::Move
         )
@@ -222,6 +226,7 @@ impl What {
             Self::Recover => "recover",
             Self::Join => "join",
             Self::Exclude => "exclude",
+            Self::Amend => "amend",
             Self::RecoverApps => "recover-apps",
             Self::BadRelease => "bad-release",
             Self::Move => "move",

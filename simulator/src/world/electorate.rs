@@ -1,5 +1,5 @@
-//! Who belongs changes while the mesh runs: hosters come by invite, and electors vote others out. The world does what these people do, and
-//! in the end asks each member whom it counts.
+//! Who belongs changes while the mesh runs: hosters come by invite, and electors vote others out or hand over to others. The world does what these
+//! people do, and in the end asks each member whom it counts.
 use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::{
@@ -94,7 +94,12 @@ impl<D: Daemon> World<D> {
 
     /// A node is gone, or counts no more. Whoever waits for its word on his invite gives up.
     pub(super) fn witness_is_lost(&mut self, witness: u32) {
-        let waits = |place: &Place| self.waits(place) && self.electorate.newcomers[&place.operator].witness == witness;
+        self.give_up(|newcomer| newcomer.witness == witness);
+    }
+
+    /// Such newcomers go away, if they still wait.
+    fn give_up(&mut self, such: impl Fn(&Newcomer) -> bool) {
+        let waits = |place: &Place| self.waits(place) && such(&self.electorate.newcomers[&place.operator]);
         let theirs = self.all_nodes().filter(|node| waits(self.network.place(*node)) && !self.is_out(*node));
         for node in theirs.collect::<Vec<_>>() {
             self.tally.count("newcomers_given_up");
@@ -104,21 +109,40 @@ impl<D: Daemon> World<D> {
 
     /// A majority of the electors votes those operators of these nodes out who are members, each at a node of his choice. How many.
     pub(super) fn exclude(&mut self, nodes: &[u32]) -> u64 {
-        let is_member =
-            |place: &&Place| self.population.is_admitted(place) && !self.waits(place) && !self.is_excluded(place);
-        let places = nodes.iter().map(|node| self.network.place(*node));
-        let operators: BTreeSet<u32> = places.filter(is_member).map(|place| place.operator).collect();
-        let first = self.electorate.ballots.len();
+        let (operators, mut ballots) = (self.members_among(nodes), Vec::new());
         for operator in operators.iter().copied() {
             self.electorate.excluded.insert(operator);
             let theirs = self.all_nodes().filter(|node| self.network.place(*node).operator == operator);
             self.vote_out(self.population.operator_id(operator), &theirs.collect::<Vec<_>>());
-            let ballots = self.population.exclusion(operator, self.wall());
-            self.electorate.ballots.extend(ballots.into_iter().map(|papers| Ballot { papers, kept_by: None }));
+            ballots.extend(self.population.exclusion(operator, self.wall()));
         }
-        let lost = usize::from(self.bug == Some(Bug::LostBallot));
-        (first + lost..self.electorate.ballots.len()).for_each(|ballot| self.cast(ballot));
+        self.cast_all(ballots);
         operators.len() as u64
+    }
+
+    /// A majority of the electors hands over to those operators of these nodes who are members. How many they are.
+    pub(super) fn amend(&mut self, nodes: &[u32]) -> u64 {
+        let operators = self.members_among(nodes);
+        if !operators.is_empty() {
+            // An invite ends with the charter under which it was made.
+            self.give_up(|_| true);
+            let ballots = self.population.amendment(&operators, self.wall());
+            self.cast_all(ballots);
+        }
+        operators.len() as u64
+    }
+
+    /// The operators of these nodes who are members.
+    fn members_among(&self, nodes: &[u32]) -> BTreeSet<u32> {
+        let is_member =
+            |place: &&Place| self.population.is_admitted(place) && !self.waits(place) && !self.is_excluded(place);
+        nodes.iter().map(|node| self.network.place(*node)).filter(is_member).map(|place| place.operator).collect()
+    }
+
+    fn cast_all(&mut self, ballots: Vec<Papers>) {
+        let first = self.electorate.ballots.len() + usize::from(self.bug == Some(Bug::LostBallot));
+        self.electorate.ballots.extend(ballots.into_iter().map(|papers| Ballot { papers, kept_by: None }));
+        (first..self.electorate.ballots.len()).for_each(|ballot| self.cast(ballot));
     }
 
     /// Whether the operator at this place is a newcomer who has never heard that he is admitted.
@@ -172,12 +196,14 @@ impl<D: Daemon> World<D> {
                 Matter::Admit { operator, .. } => Some(operator),
                 Matter::Exclude { .. } | Matter::Amend(_) | Matter::Alias { .. } => None,
             });
-        self.electorate.rolls.shown(node, members.chain(coming).map(|operator| operator.name.clone()).collect());
+        let counted = members.chain(coming).map(|operator| operator.name.clone()).collect();
+        let version = roll.versions.last().map_or(0, |newest| newest.charter.version);
+        self.electorate.rolls.shown(node, version, counted);
     }
 
-    /// In the end, if anybody came or went: all who should belong count the same operators, each other's among them.
+    /// In the end, if electors have decided anything: all who should belong know the newest charter and count the same operators, each other's among them.
     pub(super) fn check_rolls(&mut self) {
-        if self.electorate.newcomers.is_empty() && self.electorate.excluded.is_empty() {
+        if self.electorate.newcomers.is_empty() && self.electorate.ballots.is_empty() {
             return;
         }
         let belongs = |node: &u32| self.liars.is_honest(*node) && !self.is_out(*node);
@@ -188,7 +214,8 @@ impl<D: Daemon> World<D> {
         let name = |operator: u32| self.population.seating.operators[operator as usize].0.as_str();
         let members = nodes.iter().map(|node| name(self.network.place(*node).operator)).collect();
         let excluded = self.electorate.excluded.iter().map(|operator| name(*operator)).collect();
-        for (node, what) in self.electorate.rolls.ended(&members, &excluded) {
+        let version = self.population.electors().charter.version;
+        for (node, what) in self.electorate.rolls.ended(version, &members, &excluded) {
             self.violated(Property::Roll, Some(node), what);
         }
     }

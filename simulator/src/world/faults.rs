@@ -57,7 +57,7 @@ impl Fault {
     /// Whether it befalls a node now, as far as that is known: by its name in the scenario, or because it is held down.
     pub(super) fn befalls(&self, seating: &Seating, number: u32, place: &Place) -> bool {
         match self.due.spec.what {
-            What::Crowd | What::Join | What::RecoverApps | What::BadRelease | What::Move => false,
+            What::Crowd | What::Join | What::Amend | What::RecoverApps | What::BadRelease | What::Move => false,
             _ => self.is_active() && (seating.names(&self.due.spec.who, number, place) || self.holds(number)),
         }
     }
@@ -140,6 +140,7 @@ impl<D: Daemon> World<D> {
             What::Move => return spec.to.as_ref().map_or(0, |to| self.move_all(to)),
             What::Join => return self.join(&self.selected(&spec.who, stream), stream),
             What::Exclude => return self.exclude(&self.selected(&spec.who, stream)),
+            What::Amend => return self.amend(&self.selected(&spec.who, stream)),
             What::Cut => return self.cut(number, spec, stream),
             What::Crowd => return self.crowd(stream),
             What::Delay => {
@@ -421,6 +422,7 @@ impl<D: Daemon> World<D> {
             | What::Recover
             | What::Join
             | What::Exclude
+            | What::Amend
             | What::RecoverApps
             | What::Move => {}
         }

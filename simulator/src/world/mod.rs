@@ -248,7 +248,7 @@ pub enum Bug {
     ForgottenMove,
     /// A member of a line that has ended keeps nothing of it.
     ForgottenLine,
-    /// Of the ballots that an exclusion needs, one is never cast.
+    /// Of the ballots that an exclusion or an amendment needs, one is never cast.
     LostBallot,
     /// Frames are encoded as the newest version has them, whatever their link agreed on.
     ForgottenVersion,

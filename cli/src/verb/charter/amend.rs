@@ -1,12 +1,11 @@
 //! `bocage charter amend`: moves the next version, with the mover's own ballot. Without flags it only brings the electorate
-//! up to date: every member that is not excluded.
+//! up to date: every member that is not excluded, by his current key.
 use std::{collections::BTreeSet, time::Duration};
 
 use bocage_node::settings::wall;
 use bocage_protocol::{
-    charter::{Matter, Values},
+    charter::{Charter, Matter, Seat, Values},
     id::ContentHash,
-    identity::Genesis,
 };
 use clap::Args;
 use serde_json::json;
@@ -53,7 +52,7 @@ impl Amend {
         let leave: BTreeSet<String> = leave.collect::<Result<_, Failure>>()?;
         let stay =
             known.roll.operators.iter().filter(|it| it.excluded_ms.is_none() && !leave.contains(&it.operator_id));
-        let electorate: Vec<Genesis> = stay.map(|operator| read(&operator.genesis)).collect::<Result<_, Failure>>()?;
+        let electorate: Vec<Seat> = stay.map(|operator| read(&operator.seat)).collect::<Result<_, Failure>>()?;
         let old = known.charter.values;
         let values = Values {
             quorum_permille: self.quorum.unwrap_or(old.quorum_permille),
@@ -63,7 +62,8 @@ impl Amend {
         };
         let next = known.charter.next(electorate, values, wall());
         next.check().map_err(|error| Failure::new(Exit::Usage, "charter", error.to_string()))?;
-        if next.electorate == known.charter.electorate && next.values == known.charter.values {
+        let seats = |charter: &Charter| charter.electorate.iter().map(Seat::id).collect::<BTreeSet<_>>();
+        if seats(&next) == seats(&known.charter) && next.values == known.charter.values {
             return Err(Failure::new(Exit::Usage, "nothing-to-amend", "the next version would be like this one")
                 .next("say what shall change: bocage charter amend --help"));
         }

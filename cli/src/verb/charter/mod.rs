@@ -14,7 +14,7 @@ use crate::{
 pub(crate) enum Charter {
     /// Show the charter in force, and the motions
     Show(show::Show),
-    /// Move the next version: other values, or another electorate
+    /// Move the next version: other values, another electorate, or its electors' new keys
     Amend(amend::Amend),
     /// Say yes or no to a motion
     Vote(vote::Vote),

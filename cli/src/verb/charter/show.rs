@@ -40,6 +40,7 @@ fn shown(roll: &Roll) -> String {
     for motion in roll.motions.iter().filter(|motion| motion.effective_ms.is_none() && !motion.overtaken) {
         let moved = format!("moved by {}", say::short(&motion.id));
         text.extend(motion.charter.as_ref().map(|charter| version(charter, &moved)));
+        text.extend(motion.objection.as_ref().map(|objection| format!("Do not say yes to this: {objection}.\n")));
     }
     let motions: Vec<&Motion> = roll.motions.iter().filter(|motion| !is_void(motion)).collect();
     if !motions.is_empty() {
@@ -57,7 +58,7 @@ fn shown(roll: &Roll) -> String {
 }
 
 fn version(charter: &Charter, stands: &str) -> String {
-    let rows = [
+    let mut rows = vec![
         [
             "electorate".to_owned(),
             format!("{} ({} of them carry a motion)", names(&charter.electorate), charter.needed),
@@ -67,6 +68,9 @@ fn version(charter: &Charter, stands: &str) -> String {
         ["dominance".to_owned(), format!("at most {} of 1000, from four operators on", charter.dominance_permille)],
         ["notice".to_owned(), say::duration(Duration::from_millis(charter.notice_ms))],
     ];
+    if !charter.by_other_keys.is_empty() {
+        rows.insert(1, ["not by current keys".to_owned(), names(&charter.by_other_keys)]);
+    }
     let head = format!("version {}", charter.version);
     say::table([head.as_str(), stands], rows)
 }

@@ -4,7 +4,7 @@ use clap::Args;
 
 use super::overtaken;
 use crate::{
-    failure::Failure,
+    failure::{Exit, Failure},
     invocation::Invocation,
     roll::{Elector, names, stands, tally},
 };
@@ -26,6 +26,13 @@ impl Vote {
         let motion = known.find_motion(&self.motion)?;
         if let Some(moved) = motion.charter.as_ref().filter(|_| motion.overtaken) {
             return Err(overtaken(moved.version).next("see what was carried: bocage charter show"));
+        }
+        if let Some(objection) = motion.objection.as_ref().filter(|_| !self.no) {
+            let what = format!("this amendment gets no yes: {objection}, as far as your node has heard");
+            return Err(Failure::new(Exit::Conflict, "objection", what).next(
+                "if he has joined or changed his key a moment ago, try again; else say --no, and move one yourself: \
+                 bocage charter amend",
+            ));
         }
         let motion = self.elector.cast(at, &known, &motion.id, !self.no).await?;
         let silent = names(&motion.silent);

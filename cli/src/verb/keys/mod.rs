@@ -154,8 +154,8 @@ fn folder_around(key: &Path) -> Option<PathBuf> {
 fn warn_an_elector(at: &Invocation, key: &KeyFile) {
     if key.kind == Kind::Operator {
         at.say.step(format!(
-            "If {0} is an elector, or becomes one, his first key still signs his ballots: keep it. If somebody else has it, \
-             so can he, until the electors run: bocage charter amend --without {0}",
+            "If {} is an elector, the key that the charter knows still signs his ballots, whoever has it. Keep it until a \
+             version with the new one is in force: bocage charter amend",
             key.name
         ));
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bocage_node::settings::wall;
 use bocage_protocol::{
-    charter::{Invite as Statement, InviteId, Token},
+    charter::{Invite as Statement, InviteId, Seat, Token},
     id::NodeId,
     identity::{Keypair, Signed},
 };
@@ -78,13 +78,8 @@ impl Invite {
         let needed = known.charter.needed();
         let more = needed.saturating_sub(1);
         if more > 0 {
-            let others: Vec<_> = known
-                .charter
-                .electorate
-                .iter()
-                .filter(|it| it.key != key.keys.public())
-                .map(|it| it.name.as_str())
-                .collect();
+            let others: Vec<_> =
+                known.charter.electorate.iter().filter(|it| it.key() != key.keys.public()).map(Seat::name).collect();
             at.say.step(format!(
                 "This mesh asks for {needed} ballots; the invite carries yours. {more} more of {} must either sign it too, \
                  before it is used (bocage mesh cosign INVITE), or admit who comes (bocage operator admit NAME).",

@@ -138,7 +138,7 @@ fn what_a_cell_was_shown_of_the_charter_does_not_travel_again() {
     let electors =
         ["operator 1", "operator 2", "operator 3", "operator 4"].map(|name| fixture::Party::operator(name).genesis);
     let charter = hedge.register.versions().last().unwrap().charter.clone();
-    let next: Charter = charter.next(electors.to_vec(), charter.values, fixture::FOUNDED);
+    let next: Charter = charter.next(electors.map(Into::into).to_vec(), charter.values, fixture::FOUNDED);
     hedge.carry(&fixture::Party::operator("operator 1"), Matter::Amend(Box::new(next)), &BOTH);
     for newcomer in [&fifth, &sixth] {
         hedge.admit(newcomer, &["operator 1", "operator 2", "operator 4"]);
