@@ -42,9 +42,11 @@ const MISSING_MAX: usize = 8_192;
 /// neighbours of their own, and are told in case these lie.
 const REMIND_AFTER: Duration = Duration::from_secs(2);
 
-/// Records go to a neighbour at once, but no sooner than this after the last ones: when many are new, several go in one message.
-/// A node's own new offer does not wait: it has one, which seldom changes.
+/// Records go to a neighbour at once, but in the long run no more often than this: when many are new, several go in one message.
 const PUSH_APART: Duration = Duration::from_millis(50);
+
+/// Pushes may run so far ahead of that pace: three records that follow each other by chance are not many.
+const PUSH_BURST: Duration = Duration::from_millis(100);
 
 /// Nor are headers told sooner than this after the last ones: each record is announced over each link outside the tree, which is most
 /// of what goes over links when many are new.
@@ -93,7 +95,7 @@ pub(super) struct Trees {
     pub(super) eager: FlatSet<(Tier, NodeId)>,
     /// About to be sent.
     pushes: FlatMap<NodeId, Vec<Parcel>>,
-    /// When a neighbour was last sent some.
+    /// Until when what a neighbour was sent would have lasted, at one message in [`PUSH_APART`].
     pushed: FlatMap<NodeId, Instant>,
     prunes: BTreeSet<(Tier, NodeId)>,
     /// For neighbours outside the tree.
@@ -281,7 +283,6 @@ impl Membership {
         let header = Header::of(tier, record);
         // Old records that repair found are known nearly everywhere; a young one is a newcomer's, or one that was lost.
         let pushed = how != How::Found || now.wall <= Timestamp(record.body.order.version) + NEWS;
-        let is_own_new_offer = how == How::Own && !renews && record.body.kind == Kind::OFFER;
         let mut beside_the_tree = Vec::new();
         for (node, jurisdiction) in self.overlay.active.iter() {
             if Some(*node) == from || (tier == Tier::Home && *jurisdiction != self.home) {
@@ -291,9 +292,6 @@ impl Membership {
             // his own place in it may just be lost.
             if how == How::Own || (pushed && self.trees.eager.contains(&(tier, *node))) {
                 self.trees.pushes.get_or_insert_with(*node, Vec::new).push(Parcel(record.clone()));
-                if is_own_new_offer {
-                    self.trees.pushed.remove(node);
-                }
             } else {
                 beside_the_tree.push(*node);
             }
@@ -358,13 +356,14 @@ impl Membership {
     fn push(&mut self, now: Now) {
         let mut next: Option<Instant> = None;
         for (node, parcels) in std::mem::take(&mut self.trees.pushes) {
-            let due = self.trees.pushed.get(&node).map_or(now.instant, |at| *at + PUSH_APART);
-            if due > now.instant {
+            let busy_for = self.trees.pushed.get(&node).map_or(Duration::ZERO, |until| until.since(now.instant));
+            if busy_for > PUSH_BURST {
+                let due = now.instant + busy_for.saturating_sub(PUSH_BURST);
                 self.trees.pushes.insert(node, parcels);
                 next = Some(next.map_or(due, |next| next.min(due)));
                 continue;
             }
-            self.trees.pushed.insert(node, now.instant);
+            self.trees.pushed.insert(node, now.instant + busy_for + PUSH_APART);
             self.push_to(node, parcels);
         }
         self.agenda.set(Timer::Push, next.map(|at| Deadline { at, reason: "records wait" }));

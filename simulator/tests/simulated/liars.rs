@@ -163,7 +163,7 @@ fn twenty_unadmitted_names_for_each_honest_node_change_nothing() {
 
 /// One that changed within 50 ms after another record waited for company, which took the scenario below what it expects.
 #[test]
-fn a_nodes_own_new_offer_goes_out_at_once() {
+fn an_offer_that_follows_another_record_by_chance_does_not_wait() {
     for seed in [4, 40] {
         let report = run(&shipped("sybils"), seed);
         assert!(report.measures["honest_offers_in_time"] >= 1.0, "seed {seed}: {}", report.to_text());
