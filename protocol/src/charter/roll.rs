@@ -344,6 +344,11 @@ impl Roll {
             self.outbox.push(Output::Keep { key: FOUNDING.into(), value });
         }
         self.count(now, false);
+        self.attend_all(now);
+    }
+
+    /// This node may speak of more than before.
+    fn attend_all(&mut self, now: Now) {
         self.attend_founding(now, LATER);
         for id in self.register.cases().map(|case| case.id).collect::<Vec<_>>() {
             self.attend(now, id, LATER);
@@ -437,6 +442,9 @@ impl Roll {
             && let Some(version) = current
         {
             self.outbox.push(Output::Notice(Notice::Charter { version }));
+        }
+        if admitted.counts(&self.operator) && !before.counts(&self.operator) {
+            self.attend_all(now);
         }
         self.outbox.push(Output::Counted { admitted, dominance_permille });
         self.show_credentials();

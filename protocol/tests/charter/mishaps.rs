@@ -37,6 +37,22 @@ fn two_members_who_carry_each_others_admission_are_counted_by_a_newcomer() {
     assert_eq!(["dogrose", "elder"].map(|name| world.counts("furze", name)), [true; 2]);
 }
 
+/// By its clock its admission was yet to come, and an outsider speaks only for itself. It did not look at its papers again.
+#[test]
+fn what_a_node_was_given_while_it_took_itself_for_an_outsider_it_brings_later() {
+    let mut world = World::of(&FOUNDERS);
+    comes(&mut world, "dogrose", "alder");
+    world.run(secs(6));
+    world.set_ahead("dogrose", -20);
+    let motion = world.motion("alder", Matter::Exclude { operator: id("cornel"), reason: String::new() });
+    world.bring("dogrose", vec![motion.envelope().clone()]).expect("they are sound papers");
+    assert!(!world.counts("dogrose", "dogrose"));
+    world.run(secs(1));
+    world.set_ahead("dogrose", 0);
+    world.run(secs(90));
+    assert_eq!(world.roll("birch").cases.len(), 2);
+}
+
 fn motion_of(world: &mut World, newcomer: &str) -> [u8; 32] {
     world.case_of("alder", newcomer).expect("he has asked").id
 }
