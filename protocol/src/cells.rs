@@ -27,7 +27,7 @@ use crate::{
     codec::Blob,
     flat::FlatSet,
     id::{CellId, ContentHash, NodeId, ReplicaId, WriteId},
-    identity::{NodeIdentity, Signed},
+    identity::{Admitted, NodeIdentity, Signed},
     machine::{Deadline, Machine, Outbox},
     notice::Notice,
     random::Seed,
@@ -112,6 +112,8 @@ pub enum Input {
     ClockOff(bool),
     /// What is known of keys changed: for all replicas.
     Keys(Arc<Keyring>),
+    /// Who counts has changed.
+    Counted(Admitted),
     /// A replica is needed that is on disk only: see [`Cells::is_resting`].
     Rouse(CellId),
     /// The answer to `Load`.
@@ -198,6 +200,7 @@ pub struct Cells {
     /// Which cells have a member on a node, or had one.
     by_node: BTreeMap<NodeId, FlatSet<CellId>>,
     keyring: Arc<Keyring>,
+    admitted: Admitted,
     /// Presences of nodes that drain.
     draining: BTreeMap<NodeId, Box<Signed<RecordBody>>>,
     said: Said,
@@ -235,6 +238,7 @@ impl Cells {
             linked: BTreeSet::new(),
             by_node: BTreeMap::new(),
             keyring: Arc::default(),
+            admitted: Admitted::everybody(),
             draining: BTreeMap::new(),
             said: Said::default(),
             former: Former::open(keyed),
@@ -367,6 +371,9 @@ impl Cells {
         if !self.keyring.is_empty() {
             self.hand(now, cell, CellInput::Keys(self.keyring.clone()));
         }
+        if self.admitted.has_excluded() {
+            self.hand(now, cell, CellInput::Counted(self.admitted.clone()));
+        }
         if self.said.clock_off {
             self.hand(now, cell, CellInput::ClockOff(true));
         }
@@ -490,6 +497,7 @@ impl Cells {
             | CellInput::Depart
             | CellInput::ClockOff(_)
             | CellInput::Keys(_)
+            | CellInput::Counted(_)
             | CellInput::OtherLine { .. }
             | CellInput::Found { .. } => return,
             CellInput::Recover { ticket, .. } => {
@@ -699,6 +707,13 @@ impl Machine for Cells {
                 let after = self.keyring.clone();
                 self.rouse_those(None, |dormant| dormant.leads() && dormant.is_touched(&before, &after));
                 self.hand_to_all(now, &CellInput::Keys(after));
+            }
+            Input::Counted(after) => {
+                let before = std::mem::replace(&mut self.admitted, after.clone());
+                if before.has_excluded() || after.has_excluded() {
+                    self.rouse_those(None, |dormant| dormant.has_lost_a_member(&before, &after));
+                    self.hand_to_all(now, &CellInput::Counted(after));
+                }
             }
             Input::Rouse(cell) => self.rouse(cell),
             Input::Loaded { cell, result } => self.loaded(now, cell, result),

@@ -19,7 +19,7 @@ use crate::{
     codec::Blob,
     context::Context,
     id::{ContentHash, NodeId, ReplicaId, RequestId, WriteId},
-    identity::Signed,
+    identity::{Admitted, Signed},
     notice::Notice,
     record::{Keyring, RecordBody},
     refusal::Refusal,
@@ -93,6 +93,8 @@ pub enum Input {
     ClockOff(bool),
     /// What is known of keys changed.
     Keys(Arc<Keyring>),
+    /// Who counts in the mesh, and who was excluded.
+    Counted(Admitted),
     /// A candidate asked for with `Seek` said yes, or nobody did.
     Found {
         /// What was sought.

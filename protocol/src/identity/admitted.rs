@@ -40,6 +40,12 @@ impl Admitted {
         self.0.as_ref().is_some_and(|known| known.excluded.contains(operator))
     }
 
+    /// Whether anybody was.
+    #[must_use]
+    pub fn has_excluded(&self) -> bool {
+        self.0.as_ref().is_some_and(|known| !known.excluded.is_empty())
+    }
+
     /// How many are members; `None`: everybody counts.
     #[must_use]
     pub fn members(&self) -> Option<usize> {

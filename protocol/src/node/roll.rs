@@ -2,7 +2,7 @@
 use super::{HandOver, Node};
 use crate::{
     birth::{HostInput, SponsorInput},
-    capacity, charter,
+    capacity, cells, charter,
     io::Output,
     membership, reach, route, survey,
 };
@@ -17,6 +17,7 @@ impl Node {
                 self.hand(HandOver::Membership(membership::Input::Counted(admitted.clone())));
                 self.hand(HandOver::Sponsor(SponsorInput::Counted(admitted.clone())));
                 self.hand(HandOver::Surveyor(survey::Input::Counted(admitted.clone())));
+                self.hand(HandOver::Cells(cells::Input::Counted(admitted.clone())));
                 self.hand(HandOver::Host(HostInput::Counted(admitted)));
                 self.hand(HandOver::Market(capacity::Input::DominanceCap(dominance_permille)));
             }

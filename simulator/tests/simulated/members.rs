@@ -23,6 +23,56 @@ fn an_exclusion_that_lacks_a_ballot_is_found() {
     assert!(violates(&report, Property::Roll) && violates(&report, Property::Keys), "{}", report.to_text());
 }
 
+/// Nobody called them down, so their votes moved after five minutes: by then the third was gone too.
+#[test]
+fn apps_outlive_hosters_who_are_voted_out_one_after_the_other() {
+    let text = r#"name = "outcasts"
+        duration_s = 300
+        population = [{ jurisdiction = "FR", operators = 7 }]
+        app = [{ name = "guestbook", count = 6 }]
+        workload = { clients = 1, think_ms = 200_000 }
+        fault = [
+            { at_s = 100, what = "exclude", who = { node = 0 } },
+            { at_s = 130, what = "exclude", who = { node = 1 } },
+            { at_s = 160, what = "exclude", who = { node = 2 } },
+            { at_s = 190, what = "exclude", who = { node = 3 } },
+        ]
+        expect = [{ measure = "apps_lost_with_their_majority", at_most = 0 }]"#;
+    is_clean(&parsed(text), 1..=3);
+}
+
+/// They were taken to be behind a cut, for ever.
+#[test]
+fn copies_away_leave_hosters_who_are_voted_out() {
+    let text = r#"name = "copies"
+        duration_s = 200
+        population = [{ jurisdiction = "FR", operators = 3 }, { jurisdiction = "DE" }]
+        app = [{ name = "guestbook", count = 3, home = ["FR"], away = ["DE"] }]
+        workload = { clients = 1, think_ms = 200_000 }
+        fault = [
+            { at_s = 40, what = "join", who = { node = 3 } },
+            { at_s = 120, what = "exclude", who = { node = 3 } },
+        ]"#;
+    for seed in 1..=3 {
+        let report = run(&parsed(text), seed);
+        assert_eq!(report.violations, [], "{}", report.to_text());
+        assert_eq!(count(&report, "replicas_repaired"), 6, "each app has had two copies: {}", report.to_text());
+    }
+}
+
+#[test]
+fn hosters_who_came_under_later_charters_take_the_founders_votes_over() {
+    is_clean(&shipped("generations"), 1..=4);
+}
+
+#[test]
+fn an_amendment_that_lacks_a_ballot_is_found() {
+    let scenario = four(r#"{ at_s = 5, what = "amend", who = { any = 2 } }"#);
+    is_clean(&scenario, [1]);
+    let (report, _) = run_with::<Node>(&scenario, 1, &Options { bug: Some(Bug::LostBallot), ..Options::default() });
+    assert!(violates(&report, Property::Roll), "{}", report.to_text());
+}
+
 #[test]
 fn ballots_outlive_a_loss_of_power_in_the_same_moment() {
     let faults = r#"{ at_s = 5, what = "exclude", who = { node = 3 } }, { at_s = 5, for_s = 1, what = "power" }"#;

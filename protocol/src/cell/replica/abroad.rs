@@ -1,8 +1,8 @@
 //! What a leader does for those who read away, once its voters are whole: one copy under each law that the policy calls away, and
 //! an instance beside it and nowhere else there. Decided, like all mending, by a pure function of the agreed state and of what the leader sees.
 //!
-//! A copy that merely cannot be reached is left alone, for a cut is what it is there for; one whose node is called down is
-//! replaced by another under the same law, if one is found: where the whole of it is cut off there is none. One whose node has lost its disk
+//! A copy that merely cannot be reached is left alone, for a cut is what it is there for; one whose node is called down, or whose operator was
+//! excluded, is replaced by another under the same law, if one is found: where the whole of it is cut off there is none. One whose node has lost its disk
 //! rejoins there.
 use std::collections::BTreeSet;
 
@@ -47,10 +47,10 @@ fn laws(state: &State) -> BTreeSet<Jurisdiction> {
     away.into_iter().take(COPIES_MAX).collect()
 }
 
-/// Whether its node is called down, and nothing here says otherwise: a verdict may outlive the cut that gave it.
+/// Whether it is given up; or its node is called down, and nothing here says otherwise: a verdict may outlive the cut that gave it.
 fn is_lost(seen: &Seen<'_>, copy: &Member) -> bool {
     let heard = seen.logs.get(&copy.replica).is_some_and(|known| known.matched > 0);
-    seen.is_down_for_long(copy.node) && (seen.is_unlinked(copy.node) || !heard)
+    seen.missed.contains(&copy.replica) || (seen.is_down_for_long(copy.node) && (seen.is_unlinked(copy.node) || !heard))
 }
 
 /// Why a copy ends, if it does.

@@ -383,6 +383,7 @@ impl Replica {
             | Input::Depart
             | Input::ClockOff(_)
             | Input::Keys(_)
+            | Input::Counted(_)
             | Input::OtherLine { .. }
             | Input::Found { .. } => {}
         }

@@ -12,7 +12,7 @@ use super::{Replica, Standing};
 use crate::{
     cell::{Base, CellConfig, Description, Folder, Holding, Output, State, Told},
     id::{CellId, NodeId, ReplicaId},
-    identity::NodeIdentity,
+    identity::{Admitted, NodeIdentity},
     machine::{Machine as _, Outbox},
     random::Seed,
     record::Keyring,
@@ -104,6 +104,14 @@ impl Dormant {
         let mut hosted = members.chain(description.leases.iter().map(|lease| (lease.operator, lease.node)));
         before.lineage(tenant) != after.lineage(tenant)
             || hosted.any(|(operator, node)| before.ruling(operator, node) != after.ruling(operator, node))
+    }
+
+    /// Whether the operator of one of its members was excluded meanwhile: the voters have to say that they miss it.
+    #[must_use]
+    pub fn has_lost_a_member(&self, before: &Admitted, after: &Admitted) -> bool {
+        let is_lost = |operator| after.excluded(operator) && !before.excluded(operator);
+        let description = self.told.read();
+        description.members.iter().any(|member| is_lost(&member.operator))
     }
 
     /// See [`Replica::holding`]. On node `me`; `stopped`: why it cannot come back.

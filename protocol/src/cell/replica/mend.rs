@@ -52,7 +52,7 @@ pub(super) struct Seen<'a> {
     pub(super) unwilling: BTreeSet<ReplicaId>,
     /// Nodes that this node has lost its link to.
     pub(super) unlinked: Option<&'a BTreeSet<NodeId>>,
-    /// Members that most voters miss, and this one too.
+    /// Members that most voters miss, and this one too; but no copy away that may be behind a cut.
     pub(super) missed: BTreeSet<ReplicaId>,
     /// Members whose nodes are away. Observers call them down for as long as their presence holds, for minutes, and no longer.
     pub(super) away: BTreeSet<ReplicaId>,

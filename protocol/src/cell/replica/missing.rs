@@ -1,5 +1,5 @@
 //! A voter that has had no link to a member's node for long says so in the log, and takes it back once it has one: see
-//! `cell::state`'s misses. A word that is not heard is said again, to itself by who leads, else to the leader.
+//! `cell::state`'s misses. One whose operator was excluded it misses at once. A word that is not heard is said again, to itself by who leads, else to the leader.
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -7,8 +7,12 @@ use std::{
 
 use super::Replica;
 use crate::{
-    cell::{Command, Member, Missed, State, state::RULES_OF_MISSES},
+    cell::{
+        Command, Member, Missed, State,
+        state::{RULES_OF_MISSED_COPIES, RULES_OF_MISSES},
+    },
     id::{NodeId, ReplicaId},
+    identity::Admitted,
     time::{Instant, Timestamp},
 };
 
@@ -29,6 +33,8 @@ pub(super) struct Missing {
     linked: BTreeSet<NodeId>,
     /// When it was noticed first that there is no link.
     since: BTreeMap<NodeId, Instant>,
+    /// Nobody watches the nodes of those who were excluded, so nobody calls them down.
+    admitted: Admitted,
     looked: Instant,
     said: Option<Instant>,
 }
@@ -55,12 +61,15 @@ impl Missing {
         }
     }
 
-    /// What there is to say of a node: that it is missed, or that it is not; nothing as long as that is open.
-    fn misses(&self, node: NodeId, now: Instant) -> Option<bool> {
-        if self.linked.contains(&node) {
+    /// What there is to say of a member: that it is missed, or that it is not; nothing as long as that is open.
+    fn misses(&self, Member { node, operator, .. }: &Member, now: Instant) -> Option<bool> {
+        if self.admitted.excluded(operator) {
+            return Some(true);
+        }
+        if self.linked.contains(node) {
             return Some(false);
         }
-        let since = self.since.get(&node)?;
+        let since = self.since.get(node)?;
         (now.since(*since) >= MISSED_AFTER).then_some(true)
     }
 }
@@ -69,6 +78,14 @@ impl Replica {
     /// Whether it was told that there is a link to a node.
     pub(crate) fn is_linked(&self, node: NodeId) -> bool {
         self.missing.is_linked(node)
+    }
+
+    /// Who counts is another set from now on.
+    pub(super) fn counted(&mut self, admitted: Admitted) {
+        self.missing.admitted = admitted;
+        if self.word_due().is_some() {
+            self.wake();
+        }
     }
 
     /// Says whom this voter misses, or misses no more: one word at a time.
@@ -98,7 +115,7 @@ impl Replica {
         }
         let mut others = state.members().filter(|member| member.node != self.me);
         let due = |member: &Member| {
-            let missed = self.missing.misses(member.node, self.now.instant)?;
+            let missed = self.missing.misses(member, self.now.instant)?;
             (state.is_missed_by(member.replica, self.id) != missed).then_some((member.replica, missed))
         };
         others.find_map(due)
@@ -114,11 +131,16 @@ impl Replica {
         state.members().filter(away).map(|member| member.replica).collect()
     }
 
-    /// The members that most voters miss, and this one too.
+    /// The members that most voters miss, and this one too. Of copies away only those whose operator was excluded: else the end of a long
+    /// cut would have them replaced by whoever is reached first.
     pub(super) fn missed(&self, state: &State) -> BTreeSet<ReplicaId> {
+        let is_waited_for = |member: &Member| {
+            let is_out = state.rules() >= RULES_OF_MISSED_COPIES && self.missing.admitted.excluded(&member.operator);
+            !is_out && state.copies().any(|copy| copy.replica == member.replica)
+        };
         let gone = |member: &&Member| {
             let linked = self.missing.linked.contains(&member.node);
-            member.node != self.me && !linked && state.is_missed(member.replica)
+            member.node != self.me && !linked && state.is_missed(member.replica) && !is_waited_for(member)
         };
         state.members().filter(gone).map(|member| member.replica).collect()
     }

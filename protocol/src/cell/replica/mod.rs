@@ -294,6 +294,7 @@ impl Replica {
                 self.leading.keys(keyring);
                 self.wake_to_mend();
             }
+            Input::Counted(admitted) => self.counted(admitted),
             Input::Found { need, found } => self.found_candidate(&need, found),
             Input::Recover { ticket, papers } => self.carry_out(ticket, *papers),
             Input::OtherLine { line, nodes } => self.told_of_line(line, &nodes),

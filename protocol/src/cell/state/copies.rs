@@ -1,7 +1,8 @@
 //! Copies that stand away: learners under a law that the policy calls away, for reads there and never for a vote. They come and
 //! go beside the one learner that joins to take over a vote, so a copy that does not come through holds no repair up.
 use super::{
-    Effects, RULES_OF_CUT, RULES_OF_DISMISSAL, RULES_OF_REJOINING_COPIES, Refusal, State, leases, members, no, place,
+    Effects, RULES_OF_CUT, RULES_OF_DISMISSAL, RULES_OF_MISSED_COPIES, RULES_OF_REJOINING_COPIES, Refusal, State,
+    leases, members, no, place,
 };
 use crate::{
     cell::{Candidate, Evidence, Grant, Member, Outcome, Role},
@@ -109,6 +110,7 @@ impl State {
             Evidence::Revoked(ruled) => self.revoked(ruled, member.node, member.operator),
             Evidence::Drain(presence) => self.drains(presence, member.node),
             Evidence::Wiped(node) if self.rules >= RULES_OF_REJOINING_COPIES => members::wiped(*node, member, newcomer),
+            Evidence::Missed if self.rules >= RULES_OF_MISSED_COPIES => self.may_give_up(replica),
             Evidence::Policy | Evidence::Silent | Evidence::Wiped(_) | Evidence::Missed => {
                 Err(no(Code::Invalid, "a copy is replaced because its node is down, drains or was revoked"))
             }

@@ -1,6 +1,7 @@
 use super::{super::*, *};
 use crate::{
-    cell::Evidence,
+    cell::{Evidence, Missed},
+    identity::Signed,
     membership::Liveness,
     placement::Policy,
     resources::{Money, Price},
@@ -115,6 +116,22 @@ fn a_copy_that_lost_its_disk_rejoins_by_the_grant_of_its_own_node_alone() {
     let again = add(&story, Some(4), Evidence::Wiped(nina.node()), &nina);
     assert_eq!(story.apply(again), Outcome::Done);
     assert_eq!(story.state.copies().map(|copy| (copy.replica.0, copy.node)).collect::<Vec<_>>(), [(5, nina.node())]);
+}
+
+#[test]
+fn a_copy_that_most_voters_miss_may_be_replaced_and_not_ended() {
+    let mut story = story(|_| {}).by_the_newest_rules();
+    let first = add(&story, None, Evidence::Policy, &abroad("nina", "NL"));
+    story.apply(first);
+    let replace = |story: &Story| add(story, Some(4), Evidence::Missed, &abroad("nils", "NL"));
+    for (host, voter) in [(0, ReplicaId(1)), (1, ReplicaId(2))] {
+        definite(&story.refused(replace(&story)), Code::Conflict);
+        let word =
+            Missed { cell: story.state.cell(), voter, member: ReplicaId(4), missed: true, made: fixture::FOUNDED };
+        story.apply(Command::Miss(Signed::seal(&story.host(host).keys, &word)));
+    }
+    definite(&story.refused(end(4, Evidence::Missed)), Code::Invalid);
+    assert_eq!(story.apply(replace(&story)), Outcome::Done);
 }
 
 #[test]
