@@ -61,14 +61,19 @@ impl Hoster {
 }
 
 fn with_a_clock_to_set() -> Person {
-    Person::who_says("BOCAGE_CLOCK_FAULTS", "clock")
+    Person::who_says("BOCAGE_CLOCK_FAULTS", "../clock")
 }
 
-/// Their nodes are off for as long as the notice of the first charter, and an hour.
+/// By the notice of the first charter, and an hour.
+fn set_ahead(person: &Person) {
+    person.has("clock", "ahead_ms = 90_000_000");
+}
+
+/// Their nodes are off for so long.
 fn a_day_passes(hosters: &mut [Hoster]) {
     hosters.iter_mut().for_each(Hoster::dies);
     for hoster in hosters {
-        hoster.person.has("n/clock", "ahead_ms = 90_000_000");
+        set_ahead(&hoster.person);
         hoster.comes_back();
     }
 }
@@ -109,7 +114,10 @@ fn waits_for(said: &str, electors: [&str; 2]) -> bool {
 
 /// Joins with an invite, while the electors do what they do.
 fn joins_meanwhile(name: &str, invite: &str, meanwhile: impl FnOnce()) -> Hoster {
-    let person = Person::new();
+    joins_as(Person::new(), name, invite, meanwhile)
+}
+
+fn joins_as(person: Person, name: &str, invite: &str, meanwhile: impl FnOnce()) -> Hoster {
     let flags = node(name);
     let mut command = person.command(&with(&["node", "join", invite, "--output", "json"], &flags));
     let joining = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -241,11 +249,16 @@ fn an_elector_who_has_lost_the_key_of_his_seat_votes_again_after_an_amendment() 
         eventually("it is in force", || hoster.asks(&["charter", "show"])["charter"]["version"] == 1);
     }
     assert!(!birch.reads(&["operator", "list"]).lines().any(|line| line.ends_with("founder")), "all are electors");
-    let one = birch.reads(&["operator", "exclude", "cornel"]);
-    assert!(one.contains("1 of 2") && waits_for(&one, ["alder", "cornel"]), "{one}");
+    let made = alder.asks(&["mesh", "invite", "--expires", "7d"]);
+    let cosigned = birch.asks(&["mesh", "cosign", made["invite"].as_str().expect("an invite is text")]);
+    let person = with_a_clock_to_set();
+    set_ahead(&person);
+    let dogrose = joins_as(person, "dogrose", cosigned["invite"].as_str().expect("an invite is text"), || {});
+    assert_eq!(dogrose.members().len(), 4);
+    eventually("birch counts him", || birch.members().len() == 4);
+    assert!(birch.reads(&["operator", "exclude", "dogrose"]).contains("1 of 2"));
     let has_voted = || alder.asks(&["charter", "show"])["motions"][0]["yes"][0]["name"] == "birch";
-    eventually("alder counts birch's ballot", has_voted);
-    assert!(alder.reads(&["operator", "exclude", "cornel"]).contains("carried"));
+    eventually("alder hears of birch's ballot", has_voted);
 }
 
 fn answers(edge: &str, host: &str) -> bool {

@@ -42,6 +42,35 @@ fn until(what: &str, mut holds: impl FnMut() -> bool) -> Duration {
     began.elapsed()
 }
 
+/// Nobody calls its node down, so the cell waited five minutes.
+#[test]
+fn the_vote_of_an_operator_who_is_excluded_moves_within_a_minute() {
+    let demo = Demo::start("outcast");
+    let voters = |at: usize| {
+        let status = demo.person.types(&["status", "guestbook", "--node", demo.text(at, "control"), "-o", "json"]);
+        let status: Value = serde_json::from_str(&status.out).unwrap_or_default();
+        let replicas =
+            status["cells"][0]["replicas"].as_array().into_iter().flatten().filter(|it| it["role"] == "voter");
+        replicas.map(|it| it["node_id"].clone()).collect::<Vec<_>>()
+    };
+    let before = voters(0);
+    let outcast = (0..5).find(|it| before[0] == demo.text(*it, "node_id")).expect("voters are nodes of the demo");
+    let electors: Vec<usize> = (0..5).filter(|it| *it != outcast).take(3).collect();
+    let name = demo.status(outcast)["operator"].as_str().expect("a node says whose it is").to_owned();
+    for (heard, elector) in electors.iter().enumerate() {
+        let dir = demo.text(*elector, "dir");
+        let ballots =
+            || demo.person.asks(&["charter", "show", "--dir", dir])["motions"][0]["yes"].as_array().map_or(0, Vec::len);
+        until("he hears of the others' ballots", || ballots() == heard);
+        demo.person.asks(&["operator", "exclude", &name, "--dir", dir]);
+    }
+    let took = until("another has the vote", || {
+        let now = voters(electors[0]);
+        now.len() == 3 && !now.contains(&before[0])
+    });
+    println!("the vote of an excluded operator has moved after {took:?}");
+}
+
 #[test]
 fn a_stolen_key_loses_its_power_everywhere_within_a_minute() {
     let demo = Demo::start("hedge");

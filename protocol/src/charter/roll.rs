@@ -23,7 +23,7 @@ use crate::{
     membership::Draft,
     notice::Notice,
     random::{Rng, Seed},
-    record::{Keyring, Kind, Known, Scope, Shared, Subject},
+    record::{CONTENT_BYTES_MAX, Keyring, Kind, Known, Scope, Shared, Subject},
     refusal::{Code, Refusal},
     time::{Instant, Now, Timestamp},
 };
@@ -306,7 +306,9 @@ impl Roll {
     }
 
     fn shown_by_peer(&mut self, now: Now, statements: &[Envelope]) {
-        if let Ok(case) = Case::read(statements, self.mesh) {
+        // A Hello has room for far more than any case that a record can carry.
+        let fits = statements.iter().map(|it| it.payload.len() + it.domain.len()).sum::<usize>() <= CONTENT_BYTES_MAX;
+        if fits && let Ok(case) = Case::read(statements, self.mesh) {
             self.take_if_carried(now, case);
         }
     }

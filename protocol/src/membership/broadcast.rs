@@ -43,10 +43,8 @@ const MISSING_MAX: usize = 8_192;
 const REMIND_AFTER: Duration = Duration::from_secs(2);
 
 /// Records go to a neighbour at once, but in the long run no more often than this: when many are new, several go in one message.
+/// News may be one message ahead of that pace: two records that follow each other by chance are not many.
 const PUSH_APART: Duration = Duration::from_millis(50);
-
-/// Pushes may run so far ahead of that pace: three records that follow each other by chance are not many.
-const PUSH_BURST: Duration = Duration::from_millis(100);
 
 /// Nor are headers told sooner than this after the last ones: each record is announced over each link outside the tree, which is most
 /// of what goes over links when many are new.
@@ -97,6 +95,8 @@ pub(super) struct Trees {
     pushes: FlatMap<NodeId, Vec<Parcel>>,
     /// Until when what a neighbour was sent would have lasted, at one message in [`PUSH_APART`].
     pushed: FlatMap<NodeId, Instant>,
+    /// Not all that waits to be pushed are renewals.
+    pushes_news: bool,
     prunes: BTreeSet<(Tier, NodeId)>,
     /// For neighbours outside the tree.
     announce: Waiting,
@@ -299,6 +299,7 @@ impl Membership {
         if renews {
             return self.announce_renewal(now, header, record, how, beside_the_tree);
         }
+        self.trees.pushes_news |= !self.trees.pushes.is_empty();
         self.trees.announce.add(header, beside_the_tree);
         // Nobody waits for a summary, nor for the first by a node whose turn it has become.
         if record.body.kind != Kind::SUMMARY {
@@ -355,10 +356,11 @@ impl Membership {
 
     fn push(&mut self, now: Now) {
         let mut next: Option<Instant> = None;
+        let ahead = if self.trees.pushes_news { PUSH_APART } else { Duration::ZERO };
         for (node, parcels) in std::mem::take(&mut self.trees.pushes) {
             let busy_for = self.trees.pushed.get(&node).map_or(Duration::ZERO, |until| until.since(now.instant));
-            if busy_for > PUSH_BURST {
-                let due = now.instant + busy_for.saturating_sub(PUSH_BURST);
+            if busy_for > ahead {
+                let due = now.instant + busy_for.saturating_sub(ahead);
                 self.trees.pushes.insert(node, parcels);
                 next = Some(next.map_or(due, |next| next.min(due)));
                 continue;
@@ -366,6 +368,7 @@ impl Membership {
             self.trees.pushed.insert(node, now.instant + busy_for + PUSH_APART);
             self.push_to(node, parcels);
         }
+        self.trees.pushes_news &= next.is_some();
         self.agenda.set(Timer::Push, next.map(|at| Deadline { at, reason: "records wait" }));
     }
 
