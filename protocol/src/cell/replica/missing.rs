@@ -23,7 +23,7 @@ pub(super) const MISSED_AFTER: Duration = Duration::from_mins(5);
 const AWAY_AFTER: Duration = Duration::from_mins(1);
 /// It is looked so often.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// A word that the state does not show is said again after so long.
+/// A word that the state does not show is said again after so long; to another leader at once.
 const AGAIN: Duration = Duration::from_secs(15);
 
 /// Which members' nodes this one is linked to, and since when it is not.
@@ -36,7 +36,16 @@ pub(super) struct Missing {
     /// Nobody watches the nodes of those who were excluded, so nobody calls them down.
     admitted: Admitted,
     looked: Instant,
-    said: Option<Instant>,
+    /// The last word, and when.
+    said: Option<(Said, Instant)>,
+}
+
+/// What was said of whom, and to whom.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Said {
+    member: ReplicaId,
+    missed: bool,
+    leader: NodeId,
 }
 
 impl Missing {
@@ -94,11 +103,12 @@ impl Replica {
         let Some(state) = self.state.as_ref().filter(|_| now >= self.missing.looked + LOOK_EVERY) else { return };
         self.missing.look(state, now);
         let Some((member, missed)) = self.word_due() else { return };
-        if self.missing.said.is_some_and(|said| now < said + AGAIN) {
+        let Some(leader) = self.leader() else { return };
+        let said = Said { member, missed, leader };
+        if self.missing.said.is_some_and(|(before, at)| before == said && now < at + AGAIN) {
             return;
         }
-        let Some(leader) = self.leader() else { return };
-        self.missing.said = Some(now);
+        self.missing.said = Some((said, now));
         // A clock that was set back must not keep a word from being taken back.
         let before = self.state.as_ref().and_then(|state| state.last_missed_word(member, self.id));
         let made = self.now.wall.max(before.map_or(Timestamp::default(), |at| at + Duration::from_millis(1)));

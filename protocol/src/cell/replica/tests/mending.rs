@@ -340,6 +340,24 @@ fn who_starts_after_a_member_died_misses_it_too() {
     a_late_newcomer_replaces_a_voter_that_died_long_ago(true);
 }
 
+/// The first word went to the very leader who was excluded, and the next one 15 s later.
+#[test]
+fn an_excluded_leader_is_missed_as_soon_as_another_leads() {
+    // Voters look once a second: in some part of it they do before they have elected.
+    for ms in (0..1_000).step_by(200) {
+        let (mut world, _) = world(2);
+        agree_on_rules(&mut world);
+        let leader = world.leading();
+        let gone = world.replica(leader).replica();
+        world.add_client(leader);
+        world.run(Duration::from_millis(2_000 + ms));
+        world.exclude(leader);
+        let took = world.run_until(Duration::from_secs(8), |world| is_replaced(world, gone));
+        assert!(took.is_some(), "{ms} ms into a second");
+        world.assert_sound();
+    }
+}
+
 #[test]
 fn who_comes_back_after_long_is_missed_no_more() {
     let (mut world, leader) = world(0);

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use super::world::{Knobs, STORE, World};
 use crate::{
-    cell::{Input, InstanceState, Reached, Write},
+    cell::{Input, InstanceState, Reached, Write, replica::missing::MISSED_AFTER},
     membership::Liveness,
     time::Instant,
 };
@@ -143,6 +143,27 @@ fn a_copy_that_was_replaced_behind_a_cut_is_told_so_and_ends() {
     }
     let told = |world: &World| world.sites[3].left == Some(copy);
     assert!(world.run_until(Duration::from_secs(5), told).is_some());
+    world.assert_sound();
+}
+
+#[test]
+fn a_copy_that_all_miss_is_waited_for_unless_its_operator_was_excluded() {
+    // Sites 3 and 8 stand in NL.
+    let mut world = World::new(7, 3, 6, Knobs { places: true, away: vec!["NL"], ..Knobs::default() });
+    assert!(world.run_until(Duration::from_mins(1), |world| standing(world).is_some()).is_some());
+    let (copy, node) = (world.replica(3).replica(), world.sites[3].host.node());
+    // One that has never said which rules it knows would be ended for that.
+    world.run(Duration::from_secs(10));
+    world.kill(3);
+    for site in 0..3 {
+        world.input(site, Input::Link { node, up: false });
+    }
+    let replaced =
+        |world: &World| world.leader().is_some_and(|at| world.state(at).copies().all(|it| it.replica != copy));
+    assert_eq!(world.run_until(MISSED_AFTER + Duration::from_mins(1), replaced), None, "it may be behind a cut");
+    assert!(world.state(world.leading()).is_missed(copy));
+    world.exclude(3);
+    assert!(world.run_until(Duration::from_secs(10), replaced).is_some());
     world.assert_sound();
 }
 

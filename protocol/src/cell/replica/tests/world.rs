@@ -22,7 +22,7 @@ use crate::{
     codec::Blob,
     context::Context,
     id::{CellId, ContentHash, NodeId, ReplicaId, RequestId, WriteId},
-    identity::Signed,
+    identity::{Admitted, Signed},
     machine::Machine,
     notice::Notice,
     placement::Recovery as Recoverers,
@@ -694,6 +694,16 @@ impl World {
     /// Crashes at once.
     pub(super) fn kill(&mut self, site: usize) {
         self.crash(site);
+    }
+
+    /// Its operator is voted out: everybody hears of it, and hangs up.
+    pub(super) fn exclude(&mut self, site: usize) {
+        let (node, operator) = (self.sites[site].host.node(), self.sites[site].host.operator.operator_id());
+        self.crash(site);
+        for other in 0..self.sites.len() {
+            self.input(other, Input::Counted(Admitted::these(BTreeSet::new(), [operator].into())));
+            self.input(other, Input::Link { node, up: false });
+        }
     }
 
     /// Fails when anything was broken, with all of it.

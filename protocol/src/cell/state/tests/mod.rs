@@ -43,14 +43,18 @@ impl Story {
     }
 
     /// All voters say that they support what this version knows.
-    fn by_the_newest_rules(mut self) -> Self {
+    fn by_the_newest_rules(self) -> Self {
+        self.by_rules(RULES_MAX)
+    }
+
+    fn by_rules(mut self, rules: u32) -> Self {
         for n in 0..self.founding.voters.len() {
             let host = self.host(n);
             let replica = self.state.replica_of(host.node()).unwrap();
-            let command = host.support(&self.state, replica, RULES_MAX);
+            let command = host.support(&self.state, replica, rules);
             assert_eq!(self.apply(command), Outcome::Done);
         }
-        assert_eq!(self.state.rules(), RULES_MAX);
+        assert_eq!(self.state.rules(), rules);
         self
     }
 

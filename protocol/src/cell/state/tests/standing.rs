@@ -134,6 +134,16 @@ fn a_copy_that_most_voters_miss_may_be_replaced_and_not_ended() {
     assert_eq!(story.apply(replace(&story)), Outcome::Done);
 }
 
+/// Members of the version before would refuse it, and be in another state from then on.
+#[test]
+fn under_earlier_rules_no_copy_is_replaced_for_being_missed() {
+    let mut story = story(|_| {}).by_rules(RULES_OF_MISSED_COPIES - 1);
+    let first = add(&story, None, Evidence::Policy, &abroad("nina", "NL"));
+    story.apply(first);
+    let replace = add(&story, Some(4), Evidence::Missed, &abroad("nils", "NL"));
+    definite(&story.refused(replace), Code::Invalid);
+}
+
 #[test]
 fn a_copy_ends_when_its_node_drains_or_it_never_comes_to_know_the_rules() {
     let mut story = story(|_| {}).by_the_newest_rules();
