@@ -67,15 +67,18 @@ impl Membership {
     }
 
     /// Whom this node counts as down and hears all the same: he does not know that he is accused, or what he answered was lost.
-    /// He can refute what he is shown, and shows what is newer. Abroad no sums of verdicts are compared, so there he is given them.
+    /// He can refute what he is shown, and shows what is newer. He is given the verdicts that no comparison covers: abroad all, at home those
+    /// that are about to end.
     pub(super) fn compare_with_the_accused(&mut self, now: Now) {
         let accused: Vec<NodeId> = self.tally.counted_down().filter(|node| self.hears(*node)).collect();
         let Some(node) = self.rng.index(accused.len()).map(|chosen| accused[chosen]) else { return };
-        if self.shares(Tier::Home, node) {
-            return self.compare(node, Settled::at(now.wall));
+        let compared = self.shares(Tier::Home, node).then(|| Settled::at(now.wall));
+        let is_left_out = |verdict: &&Shared| compared.is_none_or(|settled| settled.is_dying(verdict.body.expires));
+        let verdicts = self.tally.votes_about(node).filter(is_left_out);
+        self.send_found(node, verdicts.map(|it| Parcel(self.with_certificate(it))).collect());
+        if let Some(settled) = compared {
+            self.compare(node, settled);
         }
-        let verdicts = self.tally.votes_about(node).map(|it| Parcel(self.with_certificate(it))).collect();
-        self.send_found(node, verdicts);
     }
 
     /// The other side of that, abroad: whoever shows this node verdicts that it has refuted has missed its presence, and whoever shows some

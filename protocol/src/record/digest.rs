@@ -120,6 +120,11 @@ impl Settled {
         Self { newest: (wall - YOUNG).0, dying: wall + DYING }
     }
 
+    /// Whether what expires then is left out.
+    pub(crate) fn is_dying(self, expires: Timestamp) -> bool {
+        expires <= self.dying
+    }
+
     /// Leaves out only what is dying: for two nodes that have just met, whom no broadcast reached before.
     #[must_use]
     pub fn with_young(wall: Timestamp) -> Self {
@@ -131,7 +136,7 @@ impl Settled {
     }
 
     fn includes(self, known: &Known) -> bool {
-        !self.is_young(known.body.order.version) && self.dying < known.body.expires
+        !self.is_young(known.body.order.version) && !self.is_dying(known.body.expires)
     }
 }
 

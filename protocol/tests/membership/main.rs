@@ -3,6 +3,7 @@
 mod world;
 mod figures;
 mod failure;
+mod abroad;
 mod garbage;
 mod keys;
 mod liars;
