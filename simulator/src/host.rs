@@ -100,6 +100,8 @@ pub(crate) struct Host<D> {
     pub(crate) records: Bits,
     /// When it last started, or went on after a stall.
     pub(crate) disturbed_at: u64,
+    /// It took its own clock for wrong while others were set wrong: it cannot know better, and signs nothing.
+    pub(crate) is_outvoted: bool,
     /// Started after the mesh stood, and has no peer yet: since then.
     pub(crate) rejoining: Option<u64>,
     /// What it does takes so long, in nanoseconds: nothing, unless a fault makes it slow.
@@ -207,6 +209,7 @@ impl<D: Daemon> Host<D> {
             tail: Tail::default(),
             records: Bits::default(),
             disturbed_at: 0,
+            is_outvoted: false,
             rejoining: None,
             slow: 0,
             kept_down: Vec::new(),

@@ -407,7 +407,7 @@ impl<D: Daemon> World<D> {
             What::Delay => self.end_delay(number),
             What::Throttle => self.mend_network(number),
             What::Slow | What::FailSync | What::DiskFull => holds.iter().for_each(|node| self.bear(what, *node)),
-            What::ClockJump => holds.iter().for_each(|node| self.set_clock(*node, -by_ms)),
+            What::ClockJump => self.set_clocks_back(&holds, by_ms),
             What::Crash | What::Power | What::Wipe | What::Rot | What::Blackout | What::Fire => {
                 self.let_go_by_sites(number, &holds);
             }

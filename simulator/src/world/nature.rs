@@ -40,6 +40,18 @@ impl<D: Daemon> World<D> {
         host.disturbed_at = host.disturbed_at.max(self.at + unheard_ms * MILLI);
     }
 
+    /// A jump of these clocks is undone. With the last, whoever was outvoted may speak again.
+    pub(super) fn set_clocks_back(&mut self, nodes: &[u32], by_ms: i64) {
+        for node in nodes {
+            self.set_clock(*node, -by_ms);
+        }
+        if self.lasting(What::ClockJump).next().is_none() {
+            for host in self.hosts.iter_mut().filter(|host| host.is_outvoted) {
+                (host.is_outvoted, host.disturbed_at) = (false, host.disturbed_at.max(self.at));
+            }
+        }
+    }
+
     /// Clients come back sooner; those that are away do now.
     pub(super) fn crowd(&mut self, stream: Seed) -> u64 {
         self.crowd_changes();

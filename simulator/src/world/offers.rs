@@ -16,6 +16,7 @@ use crate::{
     policy,
     population::terms,
     report::Property,
+    scenario::What,
 };
 
 /// A node's offer changes no sooner again: the first change has reached all whom it will reach soon.
@@ -166,6 +167,7 @@ impl<D: Daemon> World<D> {
         self.liars.is_honest(node)
             && self.is_member(node)
             && !host.clock.has_jumped()
+            && !host.is_outvoted
             && host.slow <= WELL_SLOW_MAX
             && self.lateness(node) <= WELL_LATE_MAX
             && self.network.is_whole()
@@ -207,6 +209,9 @@ impl<D: Daemon> World<D> {
                     let found = self.checks.blame.proven(against, honest);
                     self.note(Property::Blame, Some(by), found);
                 }
+            }
+            Notice::ClockOff { .. } if self.lasting(What::ClockJump).next().is_some() => {
+                self.host(by).is_outvoted = true;
             }
             Notice::PeerUp(_) => {
                 if let Some(began) = self.host(by).rejoining.take() {

@@ -269,6 +269,25 @@ fn a_node_whose_clock_jumps_by_an_hour_says_so_and_is_well_again_once_it_is_righ
     }
 }
 
+/// Who takes his clock for wrong refutes nothing. He cannot know that it is the others', so he is not held to it until they are right.
+#[test]
+fn a_node_that_wrong_clocks_outvote_in_a_cut_is_well_once_they_are_right() {
+    let scenario = parsed(
+        r#"name = "outvoted"
+        duration_s = 70
+        population = [{ jurisdiction = "FR", operators = 12 }]
+        fault = [
+            { at_s = 5, for_s = 25, what = "cut", who = { nodes = [2, 5] } },
+            { at_s = 15, for_s = 50, what = "clock-jump", by_ms = -45_000, who = { nodes = [4, 11] } },
+        ]"#,
+    );
+    for seed in 1..=4 {
+        let report = run(&scenario, seed);
+        clean(&report);
+        assert!(count(&report, "notice_clock_off") > 0, "{}", report.to_text());
+    }
+}
+
 #[test]
 fn an_app_goes_on_when_all_clocks_are_set_ahead_and_right_again() {
     for by_ms in [20_000, 3_600_000] {
