@@ -647,6 +647,9 @@ impl Node {
                 let input = Box::new(cell::Input::OtherLine { line, nodes });
                 self.hand(HandOver::Cells(cells::Input::To { cell, input }));
             }
+            route::Output::Behind { cell, is_behind } => {
+                self.hand(HandOver::Host(HostInput::Behind { cell, is_behind }));
+            }
             route::Output::Keep { key, value } => self.keep(key, value),
             route::Output::Say(draft) => self.hand(HandOver::Membership(membership::Input::Say(draft))),
             route::Output::Resolved { request, result } => self.reply(request, result.map(|()| Reply::Done)),

@@ -69,6 +69,13 @@ pub enum Input {
     Terms(Option<Terms>),
     /// What its leases and replicas use.
     Used(Resources),
+    /// A cell seems to have gone on without its replica here, or does so no more.
+    Behind {
+        /// Which cell.
+        cell: CellId,
+        /// It does.
+        is_behind: bool,
+    },
     /// Bytes asked for with `Fetch` are on disk here, or are not to be had from there.
     Fetched {
         /// Which.
@@ -149,6 +156,8 @@ pub struct Host {
     opening: BTreeMap<CellId, Vec<(NodeId, RequestId)>>,
     keyring: Arc<Keyring>,
     admitted: Admitted,
+    /// Cells whose replica here listens to none of those who would bring this node in; bounded by the replicas.
+    behind: BTreeSet<CellId>,
     /// Leases to look for, by the purpose of their grants.
     agenda: Agenda<ContentHash>,
     outbox: Outbox<Output>,
@@ -168,6 +177,7 @@ impl Host {
             opening: BTreeMap::new(),
             keyring: Arc::default(),
             admitted: Admitted::everybody(),
+            behind: BTreeSet::new(),
             agenda: Agenda::default(),
             outbox: Outbox::default(),
         }
@@ -197,6 +207,10 @@ impl Host {
         if self.granted.len() >= GRANTS_MAX {
             let detail = format!("this host has {GRANTS_MAX} grants out; ask another");
             return Err(Refusal::definite(Code::Full, detail));
+        }
+        if self.behind.contains(&CellId(purpose.0)) {
+            let detail = "this host holds an old replica of that cell, which nobody has dismissed; ask another";
+            return Err(Refusal::definite(Code::Conflict, detail));
         }
         let is_same = |granted: &Granted| (granted.by, granted.purpose, &granted.roles[..]) == (by, purpose, roles);
         let others = self.granted.iter().filter(|granted| !is_same(granted)).flat_map(|granted| &granted.roles);
@@ -407,6 +421,8 @@ impl Machine for Host {
             Input::Keys(keyring) => self.keyring = keyring,
             Input::Counted(admitted) => self.admitted = admitted,
             Input::Terms(terms) => self.terms = terms,
+            Input::Behind { cell, is_behind: true } => drop(self.behind.insert(cell)),
+            Input::Behind { cell, is_behind: false } => drop(self.behind.remove(&cell)),
             Input::Used(used) => self.used = used,
             Input::Fetched { what, here } => self.on_fetched(now, what, here),
             Input::Opened { cell, result } => {

@@ -12,7 +12,7 @@ use crate::{
     birth::host_of,
     id::{CellId, ContentHash, TenantId},
     interned::InternedMap,
-    record::{Content, Kind, Shared, Subject},
+    record::{Content, Kind, Order, Shared, Subject},
     time::Instant,
 };
 
@@ -151,11 +151,11 @@ impl Bindings {
         self.hosts_of(cell).filter_map(move |host| read(self.by_host.get(&(host, cell))?))
     }
 
-    /// The one of them that was said last, and on which line.
-    pub(super) fn latest_of(&self, cell: CellId) -> Option<(u64, Arc<Binding>)> {
+    /// The one of them that was said last, and its place among all that its cell has said.
+    pub(super) fn latest_of(&self, cell: CellId) -> Option<(Order, Arc<Binding>)> {
         let records = self.hosts_of(cell).filter_map(|host| self.by_host.get(&(host, cell)));
         let latest = records.max_by_key(|record| record.body.order)?;
-        Some((latest.body.order.line, read(latest)?))
+        Some((latest.body.order, read(latest)?))
     }
 
     fn hosts_of(&self, cell: CellId) -> impl Iterator<Item = ContentHash> {

@@ -3,7 +3,9 @@
 //!
 //! An edge that is asked for an unknown host looks for its binding and subscribes to a voter, which sends an `Update` now
 //! and on each change. A subscription lasts [`SUBSCRIPTION`] and is renewed at half of it.
+mod behind;
 mod claims;
+mod known;
 mod lines;
 mod properties;
 mod serving;
@@ -14,11 +16,12 @@ use std::{
     time::Duration,
 };
 
+use self::known::Known;
 use super::{
     bindings::{Bindings, News},
     claimed::Claimed,
     names::Names,
-    table::{AppRoute, RouteDelta},
+    table::RouteDelta,
     wire::{Binding, Message, Update},
 };
 use crate::{
@@ -155,6 +158,13 @@ pub enum Output {
         /// Who votes there, as it says.
         nodes: Vec<NodeId>,
     },
+    /// A cell seems to have gone on without its replica here, or does so no more.
+    Behind {
+        /// Which cell.
+        cell: CellId,
+        /// It does.
+        is_behind: bool,
+    },
     /// Make this known, once: what is to stand longer is said again.
     Say(Draft),
     /// Write down what this node remembers; `None`: forget it.
@@ -171,62 +181,6 @@ pub enum Output {
         /// Why not.
         result: Result<(), Refusal>,
     },
-}
-
-/// What is known of one app.
-#[derive(Debug)]
-struct Known {
-    tenant: TenantId,
-    app: String,
-    /// A replica here says all; then no voter is asked.
-    local: Option<Told>,
-    /// What a voter elsewhere said last.
-    heard: Option<Box<Update>>,
-    /// When somebody last said so, with that count.
-    heard_at: Instant,
-    /// Voters by the binding, in the order in which they are asked.
-    voters: Vec<NodeId>,
-    /// Where in that order asking began: at a voter that is linked.
-    first: usize,
-    /// Voters asked since the last answer.
-    asked: usize,
-    subscribed_at: Option<Instant>,
-    /// Only requests wanted it, and it has never answered: it is given up then.
-    given_up_at: Option<Instant>,
-    served: Option<Arc<AppRoute>>,
-}
-
-impl Known {
-    /// Who is asked about the cell: whom a voter named last, or else the binding.
-    fn voters(&self) -> &[NodeId] {
-        let heard = self.heard.as_ref().map(|update| &update.voters);
-        heard.filter(|voters| !voters.is_empty()).unwrap_or(&self.voters)
-    }
-
-    /// All whom a voter named have been asked in vain: the cell may have moved on since. Then the binding says who votes.
-    fn fall_back(&mut self) -> bool {
-        let in_vain = |update: &&mut Box<Update>| !update.voters.is_empty() && self.asked >= update.voters.len();
-        let Some(heard) = self.heard.as_mut().filter(in_vain) else { return false };
-        (heard.voters, heard.leader) = (Vec::new(), None);
-        self.asked = 0;
-        true
-    }
-
-    /// Whether somebody is left to ask: of those whom a voter named, or then of the binding's.
-    fn has_more_to_ask(&self) -> bool {
-        let named = self.heard.as_ref().is_some_and(|update| !update.voters.is_empty());
-        named || self.asked < self.voters().len()
-    }
-
-    /// A voter elsewhere said that its tenant ended the app: there will be no more news.
-    fn has_ended(&self) -> bool {
-        self.heard.as_ref().is_some_and(|update| update.removed)
-    }
-
-    fn is_served_by(&self, node: NodeId) -> bool {
-        let route = self.served.iter().flat_map(|route| &route.targets);
-        route.into_iter().any(|target| target.node == node)
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -315,16 +269,22 @@ impl Router {
 
     /// Who serves an app, as far as known. Many cells with a replica here sleep, so theirs is worked out when it is asked for.
     fn update(&self, known: &Known) -> Option<Update> {
-        known.local.as_ref().map(|told| self.update_of(&told.read())).or_else(|| known.heard.as_deref().cloned())
+        known.believed().map(|told| self.update_of(&told.read())).or_else(|| known.heard.as_deref().cloned())
     }
 
     fn on_described(&mut self, now: Now, description: &Arc<Description>) {
         let cell = description.cell;
+        let went_on = self.went_on_without(description);
+        if let Some(known) = self.apps.get_mut(&cell).filter(|known| known.is_behind && went_on.is_some()) {
+            known.local = Some(Told::Whole(Arc::clone(description)));
+            return self.located(cell);
+        }
         let update = self.update_of(description);
         let before = self.apps.get(&cell).and_then(|known| self.update(known));
         let was_on = before.as_ref().map(|before| before.line);
-        let changed = before.is_none_or(|before| Update { rank: update.rank, ..before } != update);
+        let was_behind = self.end_behind(cell);
         let known = self.known(cell, description.tenant, &description.app);
+        let changed = was_behind || before.is_none_or(|before| Update { rank: update.rank, ..before } != update);
         let is_new_here = known.local.is_none() || was_on != Some(update.line);
         (known.local, known.heard, known.given_up_at) = (Some(Told::Whole(Arc::clone(description))), None, None);
         self.agenda.set(Due::Subscribe(cell), None);
@@ -339,24 +299,13 @@ impl Router {
         if is_new_here {
             self.doubt_line(now, cell);
         }
+        if let Some(binding) = went_on {
+            self.leave_behind(now, description, &binding);
+        }
     }
 
     fn known(&mut self, cell: CellId, tenant: TenantId, app: &str) -> &mut Known {
-        self.apps.entry(cell).or_insert_with(|| {
-            Box::new(Known {
-                tenant,
-                app: app.to_owned(),
-                local: None,
-                heard: None,
-                heard_at: Instant::START,
-                voters: Vec::new(),
-                first: 0,
-                asked: 0,
-                subscribed_at: None,
-                given_up_at: None,
-                served: None,
-            })
-        })
+        self.apps.entry(cell).or_insert_with(|| Box::new(Known::new(tenant, app)))
     }
 
     fn tell_subscribers(&mut self, now: Now, cell: CellId, update: &Update) {
@@ -369,11 +318,9 @@ impl Router {
 
     fn located(&mut self, cell: CellId) {
         let Some(known) = self.apps.get(&cell) else { return };
-        let (voters, leader) = match &known.local {
-            Some(told) => {
-                let description = told.read();
-                (description.voters().collect(), description.leader)
-            }
+        let here = known.local.as_ref().map(Told::read);
+        let (voters, leader) = match here.filter(|here| !known.is_behind || self.has_an_instance(here)) {
+            Some(here) => (here.voters().collect(), here.leader),
             None => (known.voters().to_vec(), known.heard.as_ref().and_then(|update| update.leader)),
         };
         if !voters.is_empty() {
@@ -463,7 +410,7 @@ impl Router {
         // In a cut only those on this side can be asked, and all are asked in turn: they come first.
         let (near, far): (Vec<_>, Vec<_>) = binding.voters.iter().partition(|(_, law)| *law == self.law);
         let known = self.known(binding.cell, binding.tenant, &binding.app);
-        if known.local.is_some() {
+        if !known.is_followed() {
             return;
         }
         // An end that a recovery undid is none: there may be news again.
@@ -488,10 +435,9 @@ impl Router {
 
     /// Nobody here says how the cell is any more: a voter elsewhere is asked, by this router and by all who followed it here.
     fn on_closed(&mut self, now: Now, cell: CellId) {
-        for to in self.subscribers.remove(&cell).unwrap_or_default().into_keys() {
-            self.outbox.push(Output::Send { to, message: Message::Unknown { cell } });
-        }
+        self.dismiss_subscribers(cell);
         let last = self.apps.get(&cell).and_then(|known| self.update(known));
+        let was_behind = self.end_behind(cell);
         if last.as_ref().is_some_and(|last| last.removed) {
             return self.unfollow(cell);
         }
@@ -501,11 +447,20 @@ impl Router {
         (known.asked, known.heard_at) = (0, now.instant);
         known.voters = named.or_else(|| Some(last.as_ref()?.voters.clone())).unwrap_or_default();
         (known.local, known.heard) = (None, last.map(Box::new));
+        if was_behind {
+            self.located(cell);
+        }
         self.subscribe(now, cell);
     }
 
+    fn dismiss_subscribers(&mut self, cell: CellId) {
+        for to in self.subscribers.remove(&cell).unwrap_or_default().into_keys() {
+            self.outbox.push(Output::Send { to, message: Message::Unknown { cell } });
+        }
+    }
+
     fn subscribe(&mut self, now: Now, cell: CellId) {
-        let has_news = |known: &&mut Box<Known>| known.local.is_none() && !known.has_ended();
+        let has_news = |known: &&mut Box<Known>| known.is_followed() && !known.has_ended();
         let Some(known) = self.apps.get_mut(&cell).filter(has_news) else { return };
         if known.given_up_at.is_some_and(|at| at <= now.instant) {
             return self.unfollow(cell);
@@ -541,7 +496,7 @@ impl Router {
 
     fn on_update(&mut self, now: Now, from: NodeId, update: Update) {
         let cell = update.cell;
-        let Some(known) = self.apps.get_mut(&cell).filter(|known| known.local.is_none()) else { return };
+        let Some(known) = self.apps.get_mut(&cell).filter(|known| known.is_followed()) else { return };
         if !(known.voters().contains(&from) || known.voters.contains(&from)) {
             return;
         }
@@ -571,7 +526,7 @@ impl Router {
     }
 
     fn on_subscribe(&mut self, now: Now, from: NodeId, cell: CellId) {
-        let local = self.apps.get(&cell).and_then(|known| known.local.as_ref());
+        let local = self.apps.get(&cell).and_then(|known| known.believed());
         let Some(update) = local.map(|told| self.update_of(&told.read())) else {
             return self.outbox.push(Output::Send { to: from, message: Message::Unknown { cell } });
         };
@@ -604,12 +559,16 @@ impl Router {
             let named = here.domains.contains(&binding.host) && !binding.has_ended();
             self.claimed.note(&mut self.outbox, binding.cell, &binding.host, binding.since.filter(|_| named));
             self.doubt_line(now, binding.cell);
+            let is_believed = self.apps.get(&binding.cell).is_some_and(|known| !known.is_behind);
+            if let Some(latest) = self.went_on_without(&here).filter(|_| is_believed) {
+                return self.leave_behind(now, &here, &latest);
+            }
         }
         if binding.has_ended() {
             return;
         }
         let waited_for = self.waiting.values().any(|waiting| waiting.host == binding.host);
-        let followed = self.apps.get(&binding.cell).is_some_and(|known| known.local.is_none());
+        let followed = self.apps.get(&binding.cell).is_some_and(|known| known.is_followed());
         let sought = self.bindings.found(now.instant, binding.cell);
         if sought || followed {
             self.follow(now, &binding);
@@ -677,7 +636,7 @@ impl Router {
         let lost_voter: Vec<CellId> = self
             .apps
             .iter()
-            .filter(|(_, known)| known.local.is_none())
+            .filter(|(_, known)| known.is_followed())
             .filter(|(_, known)| known.heard.as_ref().is_some_and(|update| update.voters.contains(&peer)))
             .map(|(cell, _)| *cell)
             .collect();

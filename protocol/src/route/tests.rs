@@ -66,11 +66,15 @@ fn record(voter: &Keypair, version: u64, binding: &Binding) -> Shared {
 }
 
 fn record_on_line(line: u64, voter: &Keypair, version: u64, binding: &Binding) -> Shared {
+    record_at(Order { line, generation: 1, version }, voter, binding)
+}
+
+fn record_at(order: Order, voter: &Keypair, binding: &Binding) -> Shared {
     let body = RecordBody {
         kind: Kind::BINDING,
         scope: Scope::Mesh,
         subject: binding.subject(),
-        order: Order { line, generation: 1, version },
+        order,
         expires: Timestamp(u64::MAX),
         content: codec::encode(binding),
     };
@@ -198,6 +202,82 @@ fn a_replica_that_joins_an_ended_line_is_told_of_a_binding_that_came_before_it()
         let outputs = step(&mut router, at(1), Input::Described(Arc::new(state.description())));
         assert_eq!(outputs.iter().any(|output| matches!(output, Output::OtherLine { .. })), is_told, "line {line}");
     }
+}
+
+/// The router of a founder whose replica knows no leader; and a binding by which a stranger alone votes since entry 90.
+fn left_behind(founder: usize) -> (Router, Description, Keypair, Input) {
+    let hosts = fixture::hosts(3);
+    let state = State::found(&fixture::genesis(&hosts)).expect("the fixture founds a cell");
+    let (here, stranger) = (state.description(), Keypair::from_secret(&[9; 32]));
+    let binding = claim(here.cell, &stranger, here.tenant, "a.example", None);
+    let later = Input::Learned(record_at(Order { line: 1, generation: 90, version: 1 }, &stranger, &binding));
+    (router_of(hosts[founder].node()), here, stranger, later)
+}
+
+fn moved(cell: CellId, to: &Keypair) -> Input {
+    let (instances, voters) = (vec![(InstanceId { cell, number: 9 }, 1, to.node())], vec![to.node()]);
+    let update = Update { cell, line: 1, rank: 90, instances, voters, leader: None, hosts: Vec::new(), removed: false };
+    Input::Received { from: to.node(), message: Message::Update(update) }
+}
+
+/// Its edge failed for that app for ever.
+#[test]
+fn an_edge_goes_by_a_later_binding_until_its_replica_has_a_leader() {
+    for binding_comes_first in [false, true] {
+        let (mut router, here, stranger, later) = left_behind(2);
+        let described = |leader| Input::Described(Arc::new(Description { leader, ..here.clone() }));
+        let [first, second] = if binding_comes_first { [later, described(None)] } else { [described(None), later] };
+        step(&mut router, at(0), first);
+        let outputs = step(&mut router, at(1), second);
+        assert!(subscriptions(&outputs) == 1 && located(&outputs, stranger.node()), "{outputs:?}");
+        assert!(outputs.contains(&Output::Behind { cell: here.cell, is_behind: true }));
+        let goes_to = |outputs: Vec<Output>| routed(&outputs).map(|route| route.targets.first().map(|it| it.node));
+        assert_eq!(goes_to(step(&mut router, at(2), moved(here.cell, &stranger))), Some(Some(stranger.node())));
+
+        let (cell, from) = (here.cell, NodeId::of(b"another edge"));
+        let answer = step(&mut router, at(3), Input::Received { from, message: Message::Subscribe { cell } });
+        assert_eq!(answer, [Output::Send { to: from, message: Message::Unknown { cell } }]);
+        let leader = here.members[1].node;
+        assert_eq!(goes_to(step(&mut router, at(4), described(Some(leader)))), None, "it has no link to that one");
+        step(&mut router, at(5), Input::PeerUp(leader));
+        assert_eq!(goes_to(step(&mut router, at(6), described(Some(leader)))), Some(None), "by its word none runs yet");
+        assert_eq!(goes_to(step(&mut router, at(7), moved(here.cell, &stranger))), None);
+        assert_eq!(router.poll_timeout(), None);
+    }
+}
+
+#[test]
+fn a_binding_does_not_outrank_a_replica_that_has_a_leader_or_knows_more() {
+    for (is_led, applied) in [(true, 1), (false, 90)] {
+        let (mut router, here, _, later) = left_behind(2);
+        let leader = here.members[1].node;
+        step(&mut router, at(0), Input::PeerUp(leader));
+        let here = Description { leader: is_led.then_some(leader), applied, ..here };
+        step(&mut router, at(0), Input::Described(Arc::new(here)));
+        assert_eq!(step(&mut router, at(1), later), []);
+    }
+}
+
+#[test]
+fn a_binding_does_not_outrank_a_replica_that_it_names() {
+    let (mut router, here, stranger, _) = left_behind(2);
+    let mut binding = claim(here.cell, &stranger, here.tenant, "a.example", None);
+    binding.voters.push((here.members[2].node, fixture::law("FR")));
+    step(&mut router, at(0), Input::Described(Arc::new(here)));
+    let later = record_at(Order { line: 1, generation: 90, version: 1 }, &stranger, &binding);
+    assert_eq!(step(&mut router, at(1), Input::Learned(later)), []);
+}
+
+#[test]
+fn calls_from_beside_an_instance_go_to_no_stranger_while_its_replica_is_here() {
+    let (mut router, here, stranger, later) = left_behind(0);
+    let cell = here.cell;
+    step(&mut router, at(0), Input::Described(Arc::new(here)));
+    for input in [later, moved(cell, &stranger), Input::Locate(cell)] {
+        assert!(!located(&step(&mut router, at(1), input), stranger.node()));
+    }
+    let outputs = step(&mut router, at(2), Input::Closed(cell));
+    assert!(located(&outputs, stranger.node()) && outputs.contains(&Output::Behind { cell, is_behind: false }));
 }
 
 #[test]

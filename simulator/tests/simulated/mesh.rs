@@ -272,6 +272,12 @@ fn who_comes_back_when_all_whom_it_knew_have_left_lets_go_and_its_edge_finds_the
     }
 }
 
+/// The same, but they are gone for good: nobody whom it believes can tell it. Its edge refused that app's requests for ever.
+#[test]
+fn who_comes_back_when_all_whom_it_knew_are_gone_keeps_its_replica_and_its_edge_finds_the_app() {
+    is_clean(&shipped("orphan"), 1..=4);
+}
+
 /// It listened to none of their successors, who counted on it: the next crash stopped the app for as long as it lasted.
 #[test]
 fn a_voter_that_comes_back_when_all_whom_it_knew_have_left_follows_their_heirs() {

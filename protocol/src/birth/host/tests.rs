@@ -54,6 +54,21 @@ fn a_founder_is_told_where_the_other_founders_are_and_nobody_else_anything() {
     assert_eq!((hinted(&mut founder), hinted(&mut started(&hosts[3]))), (vec![0, 2], vec![]));
 }
 
+/// It was made a learner that listened to nobody, and its cell stood on two votes for five minutes.
+#[test]
+fn nothing_is_granted_to_a_cell_while_its_replica_here_is_behind() {
+    let hosts = fixture::hosts(3);
+    let (mut host, genesis) = (started(&hosts[1]), fixture::genesis(&hosts));
+    let Grant { tenant, resources, .. } = genesis.voters[1].grant.open().expect("a grant");
+    let cell = genesis.cell();
+    for is_behind in [true, false] {
+        host.handle_input(NOW, Input::Behind { cell, is_behind });
+        let (purpose, roles) = (ContentHash(cell.0), vec![(Role::Learn, resources)]);
+        let said = hears(&mut host, NOW, Message::Grant { context: context(), purpose, tenant, roles });
+        assert_eq!(said.contains(&Output::Expect(cell)), !is_behind, "{said:?}");
+    }
+}
+
 /// Shown again to a voter that had lost its disk, a genesis gave it its old vote and an empty log: with one that lagged it made a
 /// majority that had forgotten what was agreed.
 #[test]

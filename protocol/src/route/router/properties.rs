@@ -7,7 +7,7 @@ use crate::{
 
 impl Properties for Router {
     fn properties(&self, witness: &mut dyn Witness) {
-        let followed = self.apps.iter().filter(|(_, known)| known.local.is_none() && !known.has_ended());
+        let followed = self.apps.iter().filter(|(_, known)| known.is_followed() && !known.has_ended());
         let unasked = followed.filter(|(cell, _)| !self.agenda.has(&Due::Subscribe(**cell)));
         witness.eventually("a cell that is followed is asked for news", unasked.map(|(cell, _)| cell));
         let is_armed = |id: &u64| self.agenda.has(&Due::Waiting(*id));
