@@ -267,7 +267,7 @@ fn who_asks_again_about_a_node_that_is_back_never_holds_it_for_down() {
     world.give_gates(4);
     let about = node_keys(8).node();
     // No gate, so nobody is watched by it, which would bring it the same.
-    let member = *world.of(world.laws[&node_keys(9).node()]).last().unwrap();
+    let member = *world.of(world.laws[&node_keys(9).node()]).last().expect("its own jurisdiction has nodes");
     world.link(about, member);
     world.input(member, Input::Subscribe { subject: Subject(about.0), wanted: true });
     world.run(secs(25));
@@ -308,21 +308,21 @@ fn a_subscriber_whose_link_broke_hears_again_what_he_missed() {
     world.give_gates(4);
     let about = node_keys(8).node();
     // No gate, so nobody is watched by him, which would bring him the same.
-    let subscriber = *world.of(world.laws[&node_keys(9).node()]).last().unwrap();
+    let subscriber = *world.of(world.laws[&node_keys(9).node()]).last().expect("its own jurisdiction has nodes");
     world.link(about, subscriber);
     world.input(subscriber, Input::Subscribe { subject: Subject(about.0), wanted: true });
     world.run(secs(1));
     // Nobody else may tell him.
     world.cut = Box::new(move |a, b| *a == subscriber || *b == subscriber);
     world.apply_cut();
-    let liar = *world.of(world.laws[&about]).iter().find(|node| **node != about).unwrap();
+    let liar = *world.of(world.laws[&about]).iter().find(|node| **node != about).expect("it has compatriots");
     lie(&mut world, liar, about, 1);
     world.run(secs(2));
     assert_eq!(world.hosts[&about].member.incarnation(), 2, "it refuted the liar");
     world.cut = Box::new(move |a, b| (*a == subscriber) != (*b == subscriber) && *a != about && *b != about);
     world.link(about, subscriber);
     world.run(secs(1));
-    let presence = world.record(subscriber, Kind::PRESENCE, Subject(about.0)).unwrap();
+    let presence = world.record(subscriber, Kind::PRESENCE, Subject(about.0)).expect("a subscriber holds its presence");
     assert_eq!(presence.body.order.generation, 2);
 }
 
@@ -354,11 +354,11 @@ fn a_subscriber_has_links_to_observers_only_while_he_misses_whom_they_watch() {
     let mut world = settled(33, 60, &["FR", "DE", "BE"], 20);
     world.give_gates(4);
     world.run(secs(25));
-    let about = *world.of(law("FR")).last().unwrap();
+    let about = *world.of(law("FR")).last().expect("France has nodes");
     let observers = watchers_of(&world, about);
     let wanted = |world: &World, by: NodeId| observers.iter().filter(|it| world.hosts[&by].wanted.contains(it)).count();
     let is_stranger = |node: &NodeId| wanted(&world, *node) == 0 && !observers.contains(node);
-    let subscriber = world.of(law("DE")).into_iter().find(is_stranger).unwrap();
+    let subscriber = world.of(law("DE")).into_iter().find(is_stranger).expect("some in Germany do not watch it");
     world.link(about, subscriber);
     world.input(subscriber, Input::Subscribe { subject: Subject(about.0), wanted: true });
     world.run(secs(10));
