@@ -30,7 +30,7 @@ use serde::de::DeserializeOwned;
 use crate::{
     connection::{self, Asked, Broken},
     failure::{Exit, Failure},
-    say::Say,
+    say::{self, Say},
     target::Target,
 };
 
@@ -84,9 +84,24 @@ impl Control {
         self.get(&format!("/v1/apps?tenant={tenant}{one}")).await
     }
 
-    /// The cell of an app.
+    /// A tenant's app of this name; of several cells the one that answers for it.
+    pub(crate) async fn app(&self, tenant: TenantId, app: &str) -> Result<Option<App>, Failure> {
+        let mut named = self.apps(tenant, Some(app)).await?.into_iter().filter(|found| found.app == app);
+        let first = named.next();
+        for other in named {
+            let cell = say::short(&other.cell);
+            self.say.step(format!("{app} has a second cell, {cell}, that does not answer for it; see: bocage apps"));
+        }
+        Ok(first)
+    }
+
+    /// The cell of an app, by the app's name, or by that cell's id as `bocage apps` shows it.
     pub(crate) async fn cell_of(&self, tenant: TenantId, app: &str) -> Result<CellId, Failure> {
-        let found = self.apps(tenant, Some(app)).await?.into_iter().find(|found| found.app == app);
+        let mut found = self.app(tenant, app).await?;
+        if found.is_none() {
+            let is_meant = |found: &App| found.cell == app || say::short(&found.cell) == app;
+            found = self.apps(tenant, None).await?.into_iter().find(is_meant);
+        }
         let found = found.ok_or_else(|| {
             Failure::new(Exit::NotFound, "not-found", format!("you have no app {app:?} that this node knows of"))
                 .next("list your apps: bocage apps; see who you are: bocage whoami")

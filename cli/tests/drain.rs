@@ -133,4 +133,9 @@ fn the_next_one_is_refused_for_nobody_could_take_over(demo: &Demo, through: &Val
     let undone = demo.person.asks(&["node", "drain", "--dir", dir, "--undo"]);
     assert_eq!(undone["stage"].as_str(), Some("not"), "{undone}");
     assert!(demo.person.asks(&["node", "status", "--dir", dir])["draining_since_ms"].is_null());
+
+    let control = through["control"].as_str().expect("the demo names each node's control");
+    demo.person.asks(&["rm", "guestbook", "--yes", "--node", control]);
+    let emptied = demo.person.asks(&["node", "drain", "--dir", dir, "--deadline", "1m"]);
+    assert_eq!(emptied["stage"].as_str(), Some("empty"), "nobody needs what an ended app has left: {emptied}");
 }

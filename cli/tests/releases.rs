@@ -92,6 +92,31 @@ fn an_app_moves_with_its_home_and_its_tenant_is_told_what_stays() {
     deploys_to(r#"["FR", "BE"]"#);
     eventually("the vote has left Germany", || replicas() == ["BE false", "FR false", "FR false"]);
     assert_eq!(demo.person.types(&["kv", "get", "exerciser", "motto", "--node", node]).out, "hedges");
+
+    let refused = demo.person.types(&["rollback", "exerciser", "--to", "1", "--node", node]);
+    refused.failed(4, &["error[would-move]", "nothing was done", "--to 1 --move"]);
+    let releases = demo.person.types(&["releases", "exerciser", "--node", node]).out;
+    assert_eq!(releases.matches("under other laws").count(), 2, "{releases}");
+    demo.person.asks(&["rollback", "exerciser", "--to", "1", "--move", "--node", node]);
+    eventually("the vote is back in Germany", || replicas() == ["DE false", "FR false", "FR false"]);
+}
+
+#[test]
+fn the_only_instance_that_an_app_may_have_moves_too() {
+    let demo = Demo::start("only");
+    let node = control(&demo.nodes()[0]);
+    let wasm = root().join("examples/fixtures/exerciser/exerciser.wasm");
+    demo.person.has("exerciser/exerciser.wasm", fs::read(wasm).expect("the fixture is in the repository"));
+    for law in ["DE", "BE"] {
+        let manifest = MANIFEST.replace(r#"["FR", "DE", "BE"]"#, &format!("[{law:?}]\nvoters = 1\n[scale]\nmax = 1"));
+        let said = demo.deploys(&manifest);
+        assert_eq!(said.code, 0, "{}", said.err);
+        eventually("its one instance serves at home", || {
+            let status = demo.person.asks(&["status", "exerciser", "--node", node]);
+            let instances = status["instances"].as_array().expect("an app lists its instances");
+            matches!(&instances[..], [only] if only["jurisdiction"] == law && only["state"] == "running")
+        });
+    }
 }
 
 /// Deploys the example that counts visits, under these domains too.

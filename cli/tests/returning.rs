@@ -25,6 +25,27 @@ fn voters<'a>(demo: &'a Demo, asked: &Value) -> Vec<&'a Value> {
     replicas.filter(|it| it["role"] == "voter").filter_map(|it| Some(demo.node(it["node_id"].as_str()?))).collect()
 }
 
+/// It knew of no app, and had a second cell founded: from then on the app answered from that, with nothing in its stores.
+#[test]
+fn a_deploy_through_a_node_that_has_just_started_is_a_release_of_the_app_that_exists() {
+    let demo = Demo::start("restart");
+    let wasm = fs::read(root().join("examples/guestbook/guestbook.wasm")).expect("it is in the repository");
+    demo.person.has("book/guestbook.wasm", wasm);
+    let manifest = demo.person.has("book/book.toml", MANIFEST);
+    let manifest = manifest.to_str().expect("its path is text");
+    let first = demo.person.asks(&["deploy", manifest, "--node", control(&demo.nodes()[0])]);
+    let away = demo.nodes().last().expect("the demo has nodes");
+    kill(away);
+    let _back = demo.start_again(away);
+    let began = Instant::now();
+    while demo.person.types(&["deploy", manifest, "--no-wait", "--node", control(away)]).code != 0 {
+        assert!(began.elapsed().as_secs() < 60, "a script that tries until it works does not get through");
+    }
+    let cell = first["cell"].as_str().expect("a deploy names its cell");
+    let status = demo.person.asks(&["status", &cell[..8], "--node", control(away)]);
+    assert!(status["releases"].as_array().is_some_and(|releases| releases.len() > 1), "{status}");
+}
+
 /// Nobody whom its replica believes can tell it that it was replaced, and its edge failed for that app for ever.
 #[test]
 fn the_edge_of_a_node_that_has_outlived_all_voters_that_it_knew_finds_the_app() {

@@ -294,6 +294,8 @@ pub struct HeldShown {
 pub struct AppShown {
     /// Its name.
     pub app: String,
+    /// A later cell of the same name answers in its place.
+    pub shadowed: bool,
     /// Its cell 0.
     pub cell: CellId,
     /// The hosts that it answers for.
@@ -304,7 +306,7 @@ pub struct AppShown {
 
 impl AppShown {
     pub(crate) fn new(app: &str, cell: CellId) -> Self {
-        Self { app: app.to_owned(), cell, hosts: Vec::new(), taken: Vec::new() }
+        Self { app: app.to_owned(), shadowed: false, cell, hosts: Vec::new(), taken: Vec::new() }
     }
 }
 

@@ -154,11 +154,12 @@ impl Departure {
     }
 }
 
-/// What of a cell is here, and whether what it has elsewhere would survive one more loss without it; `None`: nothing.
+/// What of a cell is here, and whether what it has elsewhere would survive one more loss without it; `None`: nothing. What an app
+/// that has ended left behind is nothing: nobody takes it over, and nobody needs it.
 fn held(cell: &Description, me: NodeId, has_replica: bool, down: impl Fn(NodeId) -> bool) -> Option<HeldShown> {
     let here = cell.members.iter().find(|member| member.node == me);
     let instances = cell.leases.iter().filter(|lease| lease.node == me).count();
-    if here.is_none() && instances == 0 && !has_replica {
+    if cell.removed.is_some() || (here.is_none() && instances == 0 && !has_replica) {
         return None;
     }
     let votes = here.is_some_and(|member| member.votes);
@@ -251,6 +252,14 @@ mod tests {
         assert_eq!(stage(&drain, late, of_five[1], &five, &[of_five[3]]), DrainStage::Refused, "one is lost already");
         assert_eq!(stage(&drain, late, of_five[0], &five, &[]), DrainStage::Refused, "nobody else serves the app");
         assert_eq!(stage(&draining(true), late, nodes[1], &three, &[]), DrainStage::AsCrash);
+    }
+
+    /// For the seven days that it is kept, no drain of that node ended.
+    #[test]
+    fn what_an_ended_app_has_left_keeps_no_node_from_going() {
+        let (nodes, cell) = cell(3);
+        let ended = Description { removed: Some(NOW), ..cell };
+        assert_eq!(stage(&draining(false), NOW, nodes[1], &ended, &[]), DrainStage::Empty);
     }
 
     #[test]

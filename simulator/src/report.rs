@@ -113,6 +113,8 @@ pub enum Property {
     CutContract,
     /// Something of an app stands under a law that its tenant has not named, or has left.
     Residence,
+    /// An app answers after its tenant has ended it, or still runs in the end.
+    Removal,
     /// Converging stores differ in the end, or something acknowledged is lost, doubled or back.
     Converge,
     /// An instance started without the secrets that its release has, or somebody has their key who should not, or has not who should.

@@ -15,11 +15,18 @@ impl Apps {
                 ["APP", "CELL", "HOSTS"],
                 apps.iter().map(|app| {
                     let taken = app.taken.iter().map(|host| say::red(&format!("{host} (another tenant's)")));
-                    let hosts: Vec<_> = app.hosts.iter().cloned().chain(taken).collect();
+                    let shadowed = app.shadowed.then(|| say::red("(a later cell of this name answers)"));
+                    let hosts: Vec<_> = app.hosts.iter().cloned().chain(taken).chain(shadowed).collect();
                     [app.app.clone(), say::short(&app.cell), hosts.join(" ")]
                 }),
             )
         });
+        if apps.iter().any(|app| app.shadowed) {
+            at.say.step(
+                "Two cells have one name, each with its own state. Commands take a cell in place of the name: look at both \
+                 (bocage export CELL), and end one (bocage rm CELL). The other answers then.",
+            );
+        }
         if apps.is_empty() {
             at.say.step("You have no apps here. Deploy one: bocage deploy PATH");
         }

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bocage_node::control::api::{AppStatus, Deployed, Instance};
+use bocage_node::control::api::{App, AppStatus, Deployed, Instance};
 use bocage_protocol::{cell::TenantAction, id::CellId};
 use clap::Args;
 use serde::{Deserialize, Serialize};
@@ -97,30 +97,44 @@ async fn has_its_domains(control: &Control, tenant: &Tenant, app: &str) -> Resul
 pub(crate) async fn release(control: &Control, tenant: &Tenant, package: &Package) -> Result<Deployed, Failure> {
     let say = control.say;
     let app = &package.manifest.app;
-    let there = control.apps(tenant.id(), Some(app)).await?.into_iter().find(|found| found.app == *app);
+    let there = control.app(tenant.id(), app).await?;
     let size = say::in_bytes(package.component.len() as u64);
     say.step(format!("uploading {size}, {}", say::short(&package.hash.to_string())));
     control.upload(package.hash, package.component.clone()).await?;
-    let action = TenantAction::Release(Box::new(package.release()));
     if let Some(there) = there {
-        let cell: CellId = there.cell.parse().expect("a node names cells by their ids");
-        let before = control.app_status(cell).await.ok().map(|status| (status.scale_min, status.scale_max));
-        let applied = control.submit(cell, &tenant.command(Some(cell), action)).await?;
-        say.step(format!("release {} is committed", applied.number));
-        let (min, max) = (package.manifest.policy.scale.min, package.manifest.policy.scale.max);
-        if let Some((was_min, was_max)) = before.filter(|before| *before != (min, max)) {
-            say.step(format!(
-                "{min} to {max} instances from now on, as the manifest says; it was {was_min} to {was_max}"
-            ));
-        }
-        super::status::tell_of_a_move(control, cell).await;
-        let host = there.hosts.into_iter().next().unwrap_or_default();
-        return Ok(Deployed { app: app.clone(), cell: there.cell, release: applied.number, host });
+        return release_to(control, tenant, package, there).await;
     }
-    let deployed = found(control, tenant, app, action).await?;
-    tell_voters(control, &deployed).await;
-    say.step(format!("granted, stored and founded: cell {}", say::short(&deployed.cell)));
-    Ok(deployed)
+    match found(control, tenant, app, TenantAction::Release(Box::new(package.release()))).await {
+        Ok(deployed) => {
+            tell_voters(control, &deployed).await;
+            say.step(format!("granted, stored and founded: cell {}", say::short(&deployed.cell)));
+            Ok(deployed)
+        }
+        Err(taken) if taken.exit == Exit::Conflict => {
+            say.step(format!("{app} exists, and this node has not heard of it yet"));
+            let there = heard_of(control, tenant, app).await?;
+            let there = there.ok_or_else(|| taken.next("try again in a moment, or through another node: --node"))?;
+            release_to(control, tenant, package, there).await
+        }
+        Err(failure) => Err(failure),
+    }
+}
+
+/// The next release of an app that exists.
+async fn release_to(control: &Control, tenant: &Tenant, package: &Package, there: App) -> Result<Deployed, Failure> {
+    let say = control.say;
+    let cell: CellId = there.cell.parse().expect("a node names cells by their ids");
+    let before = control.app_status(cell).await.ok().map(|status| (status.scale_min, status.scale_max));
+    let action = TenantAction::Release(Box::new(package.release()));
+    let applied = control.submit(cell, &tenant.command(Some(cell), action)).await?;
+    say.step(format!("release {} is committed", applied.number));
+    let (min, max) = (package.manifest.policy.scale.min, package.manifest.policy.scale.max);
+    if let Some((was_min, was_max)) = before.filter(|before| *before != (min, max)) {
+        say.step(format!("{min} to {max} instances from now on, as the manifest says; it was {was_min} to {was_max}"));
+    }
+    super::status::tell_of_a_move(control, cell).await;
+    let host = there.hosts.into_iter().next().unwrap_or_default();
+    Ok(Deployed { app: there.app, cell: there.cell, release: applied.number, host })
 }
 
 /// Says where the votes went, and why. The app stands whether or not a node can say so now.
@@ -152,16 +166,22 @@ pub(crate) async fn found(
         Err(failure) if failure.exit == Exit::Indefinite => failure,
         result => return result,
     };
+    let there = heard_of(control, tenant, app).await?;
+    let there = there.ok_or_else(|| unknown.next(format!("look before you repeat it: bocage status {app}")))?;
+    let host = there.hosts.into_iter().next().unwrap_or_default();
+    Ok(Deployed { app: there.app, cell: there.cell, release: 1, host })
+}
+
+/// Waits a while for the node to hear of an app.
+async fn heard_of(control: &Control, tenant: &Tenant, app: &str) -> Result<Option<App>, Failure> {
     let began = Instant::now();
-    while began.elapsed() < ANSWER_MAX {
-        let apps = control.apps(tenant.id(), Some(app)).await?;
-        if let Some(found) = apps.into_iter().find(|found| found.app == app) {
-            let host = found.hosts.into_iter().next().unwrap_or_default();
-            return Ok(Deployed { app: found.app, cell: found.cell, release: 1, host });
+    loop {
+        let there = control.app(tenant.id(), app).await?;
+        if there.is_some() || began.elapsed() >= ANSWER_MAX {
+            return Ok(there);
         }
         tokio::time::sleep(LOOK_EVERY * 20).await;
     }
-    Err(unknown.next(format!("look before you repeat it: bocage status {app}")))
 }
 
 /// Waits until an instance runs this release; says what became of those that do not.

@@ -96,7 +96,7 @@ impl Importing<'_> {
     /// The app, founded without instances, or left so by an import of this bundle that was cut off.
     async fn begin(&self) -> Result<CellId, Failure> {
         let (control, app) = (self.control, &self.release.app);
-        let there = control.apps(self.tenant.id(), Some(app)).await?.into_iter().find(|found| found.app == *app);
+        let there = control.app(self.tenant.id(), app).await?;
         if let Some(there) = there {
             let cell: CellId = there.cell.parse().expect("a node names cells by their ids");
             self.must_be_ours(cell).await?;

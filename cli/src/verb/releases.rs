@@ -24,6 +24,7 @@ impl Releases {
                         notes.push("current".to_owned());
                     }
                     notes.extend(release.rolled_back_to.map(|to| format!("{to} again")));
+                    notes.extend(release.elsewhere.then(|| "under other laws".to_owned()));
                     [
                         release.number.to_string(),
                         say::time(release.deployed_ms),

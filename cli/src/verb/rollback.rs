@@ -15,6 +15,9 @@ pub(crate) struct Rollback {
     /// To which release [default: the one before that which runs]
     #[arg(long, value_name = "N")]
     to: Option<u64>,
+    /// Also where that release has another home or away, so that the app and its data move there
+    #[arg(long = "move")]
+    may_move: bool,
 }
 
 impl Rollback {
@@ -27,10 +30,20 @@ impl Rollback {
             let what = format!("{} has no earlier release to go back to", self.app);
             Failure::new(Exit::Conflict, "no-release", what).next(format!("see them: bocage releases {}", self.app))
         })?;
-        if !releases.iter().any(|release| release.number == to) {
+        let Some(release) = releases.iter().find(|release| release.number == to) else {
             let what = format!("{} does not retain a release {to}", self.app);
             return Err(Failure::new(Exit::NotFound, "not-found", what)
                 .next(format!("see which: bocage releases {}", self.app)));
+        };
+        if release.elsewhere && !self.may_move {
+            let what = format!(
+                "release {to} has another home or away: {} and its data would move under other laws; nothing was done",
+                self.app
+            );
+            return Err(Failure::new(Exit::Conflict, "would-move", what).next(format!(
+                "if you mean it: bocage rollback {} --to {to} --move; to stay, deploy the earlier code with today's manifest",
+                self.app
+            )));
         }
         let applied = control.submit(cell, &tenant.command(Some(cell), TenantAction::Rollback { to })).await?;
         super::status::tell_of_a_move(&control, cell).await;
@@ -58,6 +71,7 @@ mod tests {
             content: "all the same".to_owned(),
             deployed_ms: 0,
             rolled_back_to,
+            elsewhere: false,
         };
         assert_eq!(before(&[release(1, true, None)]), None);
         let mut three = vec![release(1, false, None), release(2, false, None), release(3, true, None)];

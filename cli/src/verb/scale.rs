@@ -41,6 +41,10 @@ impl Scale {
         let command = tenant.command(Some(cell), TenantAction::Scale { min, max });
         let applied = control.submit(cell, &command).await?;
         at.say.done(&applied, format!("{} runs {min} to {max} instances now.", self.app));
+        let stay = now.instances.iter().filter(|instance| instance.state == "running").count().min(max as usize);
+        if min < now.scale_min && stay > min as usize {
+            at.say.step(format!("{stay} go on running: only a lower --max ends instances"));
+        }
         Ok(())
     }
 }

@@ -36,6 +36,9 @@ pub struct App {
     /// Domains of its manifest that are another tenant's.
     #[serde(default)]
     pub taken: Vec<String>,
+    /// A later cell of the same name answers in its place.
+    #[serde(default)]
+    pub shadowed: bool,
 }
 
 /// An app that was deployed.
@@ -134,6 +137,9 @@ pub struct Release {
     pub deployed_ms: u64,
     /// The number that this rollback made current again.
     pub rolled_back_to: Option<u64>,
+    /// Its `home` or `away` is not that of the current one: a rollback to it moves the app.
+    #[serde(default)]
+    pub elsewhere: bool,
 }
 
 /// All about one app.
@@ -450,7 +456,7 @@ impl AppStatus {
             app: description.app.clone(),
             cells: vec![cell],
             instances: description.leases.iter().map(|lease| instance(lease, policy)).collect(),
-            releases: description.releases.iter().map(|release| self::release(release, description.current)).collect(),
+            releases: description.releases.iter().map(|release| self::release(release, description)).collect(),
             secrets: description.secrets.values.iter().map(|(name, _)| name.clone()).collect(),
             scale_min: policy.scale.min,
             scale_max: policy.scale.max,
@@ -480,7 +486,7 @@ fn instance(lease: &bocage_protocol::cell::LeaseInfo, policy: &bocage_protocol::
     }
 }
 
-fn release(release: &bocage_protocol::cell::ReleaseInfo, current: u64) -> Release {
+fn release(release: &bocage_protocol::cell::ReleaseInfo, of: &Description) -> Release {
     use bocage_protocol::cell::Workload;
     let content = match &release.workload {
         Workload::Component { hash, .. } | Workload::Site { hash, .. } => hash.to_string(),
@@ -488,10 +494,11 @@ fn release(release: &bocage_protocol::cell::ReleaseInfo, current: u64) -> Releas
     };
     Release {
         number: release.number,
-        current: release.number == current,
+        current: release.number == of.current,
         content,
         deployed_ms: release.deployed.0,
         rolled_back_to: release.rolled_back_to,
+        elsewhere: of.elsewhere.contains(&release.number),
     }
 }
 

@@ -221,8 +221,8 @@ async fn apps(State(control): State<Shared>, known: Known, Query(which): Query<W
     let command = Command::Apps { tenant: which.tenant, app: which.app };
     let Reply::Apps(apps) = ask(&control, COMMAND_MAX, command).await? else { return Err(unexpected()) };
     let shown = |app: AppShown| {
-        let AppShown { app, cell, hosts, taken } = app;
-        api::App { app, cell: cell.to_string(), hosts, taken }
+        let AppShown { app, shadowed, cell, hosts, taken } = app;
+        api::App { app, cell: cell.to_string(), hosts, taken, shadowed }
     };
     Ok(Json(apps.into_iter().map(shown).collect()))
 }

@@ -402,7 +402,7 @@ impl Machine for Host {
         self.outbox.begin_step();
         match input {
             Input::Received { from, message } => match message {
-                Message::Grant { context, purpose, tenant, roles } => {
+                Message::Grant { context, purpose, tenant, roles, .. } => {
                     let result = self.grant(now, from, purpose, tenant, &roles);
                     self.answer(from, Message::Granted { request: context.request, result });
                 }

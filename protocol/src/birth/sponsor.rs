@@ -341,11 +341,12 @@ impl Sponsor {
         self.outbox.push(Output::Introduce { request: RequestId(id), operators });
         let context = Context { request: RequestId(id), ..project.context }.to_wire(now);
         let (purpose, tenant) = (project.purpose, project.tenant);
+        let app = matches!(project.goal, Goal::Deploy { .. }).then(|| project.app.clone());
         let pending =
             roles.iter().map(|(node, (_, roles))| (*node, roles.iter().map(|(role, _)| *role).collect())).collect();
         project.stage = Stage::Granting { plan, pending, grants: BTreeMap::new() };
         for (to, (addresses, roles)) in roles {
-            let message = Message::Grant { context, purpose, tenant, roles };
+            let message = Message::Grant { context, purpose, tenant, roles, app: app.clone() };
             self.outbox.push(Output::Send { to, addresses, message });
         }
         self.await_strangers(now, id, GRANT_MAX);
@@ -374,7 +375,7 @@ impl Sponsor {
                 return;
             }
             Ok(_) => format!("node {} granted something else than it offered and was asked for", from.short()),
-            Err(refusal) => refusal.detail,
+            Err(refusal) => project.said_no(refusal),
         };
         project.exclude.insert(from, why);
         self.plan_anew(now, id);
@@ -595,6 +596,7 @@ impl Sponsor {
     fn end(&mut self, id: u64, result: Result<Reply, Refusal>) {
         let Some(project) = self.projects.get(&id) else { return };
         let (context, goal) = (project.context, project.goal.clone());
+        let result = result.map_err(|refusal| project.why_not(refusal));
         self.forget(id);
         self.answer(&context, &goal, result);
     }

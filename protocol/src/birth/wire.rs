@@ -54,6 +54,9 @@ pub enum Message {
         /// To what: each gets a grant of its own, or none does.
         #[n(3)]
         roles: Vec<(Role, Resources)>,
+        /// What a new cell's app is to be called: who knows that the tenant has one of that name says no, `Conflict`. Left out: the cell exists.
+        #[n(4)]
+        app: Option<String>,
     },
     /// Yes, in the order of the roles; or no.
     #[n(3)]

@@ -90,6 +90,9 @@ pub struct Description {
     /// When the recovery was made with which this line began; `None` on the first line.
     #[n(21)]
     pub recovered: Option<Timestamp>,
+    /// Numbers of the retained releases whose `home` or `away` is not that of the current one: a rollback to one of them moves the app.
+    #[cbor(n(22), skip_if = "Vec::is_empty")]
+    pub elsewhere: Vec<u64>,
 }
 
 /// A member of a cell.

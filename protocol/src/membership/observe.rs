@@ -201,7 +201,9 @@ impl Membership {
         let is_over = |(node, it): &(&NodeId, &Watched)| it.post == Post::Drawn && !drawn.contains(node);
         let over: Vec<NodeId> = self.watch.watched.iter().filter(is_over).map(|(node, _)| *node).collect();
         for node in over {
-            self.stop_watching(node);
+            // Only who watches takes a word back: it stays as a reserve while one stands.
+            self.watch.watched.get_mut(&node).into_iter().for_each(|watched| watched.post = Post::Reserve);
+            self.stand_down(node);
         }
         self.watch.drawn = drawn.iter().chain(&self.watch.lot.observers).copied().collect();
         for node in drawn {

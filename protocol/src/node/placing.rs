@@ -17,6 +17,11 @@ impl Node {
             Message::Candidates { context, ask } => {
                 self.send(from, Frame::Birth(Message::naming(context.request, self.market.answer(&ask))));
             }
+            Message::Grant { context, tenant, app: Some(ref app), .. }
+                if let Err(taken) = self.router.is_unused(tenant, app) =>
+            {
+                self.send(from, Frame::Birth(Message::Granted { request: context.request, result: Err(taken) }));
+            }
             Message::Grant { .. } | Message::Store { .. } | Message::Found { .. } => {
                 self.hand(HandOver::Host(HostInput::Received { from, message }));
             }

@@ -3,6 +3,7 @@
 //!
 //! An edge that is asked for an unknown host looks for its binding and subscribes to a voter, which sends an `Update` now
 //! and on each change. A subscription lasts [`SUBSCRIPTION`] and is renewed at half of it.
+mod apps;
 mod behind;
 mod claims;
 mod known;
@@ -28,7 +29,6 @@ use crate::{
     agenda::Agenda,
     cell::{Description, InstanceState, Told},
     codec::Blob,
-    command::AppShown,
     context::Context,
     flat::FlatMap,
     id::{CellId, InstanceId, NodeId, RequestId, TenantId},
@@ -586,33 +586,6 @@ impl Router {
             Some(binding) => self.follow(now, &binding),
             None => self.bindings.seek(now.instant, cell),
         }
-    }
-
-    /// A tenant's apps, as bindings and the cells here say.
-    #[must_use]
-    pub fn apps(&self, tenant: TenantId, app: Option<&str>) -> Vec<AppShown> {
-        let wanted = |name: &str| app.is_none_or(|app| app == name);
-        let mut found: BTreeMap<CellId, AppShown> = BTreeMap::new();
-        for (binding, has) in self.bindings.of_tenant(tenant).iter().filter(|(binding, _)| wanted(&binding.app)) {
-            let shown = found.entry(binding.cell).or_insert_with(|| AppShown::new(&binding.app, binding.cell));
-            let hosts = if *has { &mut shown.hosts } else { &mut shown.taken };
-            hosts.push(binding.host.clone());
-        }
-        for (cell, known) in self.apps.iter().filter(|(_, known)| known.tenant == tenant && wanted(&known.app)) {
-            let Some(update) = self.update(known) else { continue };
-            if update.removed {
-                found.remove(cell);
-                continue;
-            }
-            let is_his = |host: &String| self.bindings.of_host(host).is_none_or(|holder| holder.tenant == tenant);
-            let hosts = self.names.hosts(&known.app, tenant, &update.hosts).into_iter().map(|host| (*host).to_owned());
-            let hosts: Vec<String> = hosts.filter(is_his).collect();
-            let taken = update.hosts.into_iter().filter(|host| !hosts.contains(host)).collect();
-            found.insert(*cell, AppShown { hosts, taken, ..AppShown::new(&known.app, *cell) });
-        }
-        let mut apps: Vec<AppShown> = found.into_values().collect();
-        apps.sort();
-        apps
     }
 
     /// Apps of tenants that are called otherwise from now on are served under their new hosts too.

@@ -117,6 +117,26 @@ fn an_app_whose_nodes_do_not_answer_is_unreachable_and_only_an_unknown_one_is_no
     assert_eq!((refused("app"), refused("other")), (Some(Code::Unreachable), Some(Code::NotFound)));
 }
 
+#[test]
+fn a_name_is_in_use_while_a_binding_or_a_replica_says_so() {
+    let (tenant, cell, ada) = (TenantId::of(b"tenant"), CellId::of(b"cell"), Keypair::from_secret(&[3; 32]));
+    let mut router = router();
+    step(&mut router, at(0), Input::Learned(binding(cell, &ada)));
+    assert_eq!(router.is_unused(tenant, "app").map_err(|refusal| refusal.code), Err(Code::Conflict));
+    assert!(router.is_unused(tenant, "other").is_ok() && router.is_unused(TenantId::of(b"other"), "app").is_ok());
+    step(&mut router, at(0), Input::Learned(said(cell, &ada, 2, Some(true))));
+    assert_eq!(router.is_unused(tenant, "app"), Ok(()));
+
+    let (mut router, here, ..) = left_behind(0);
+    step(&mut router, at(0), Input::Described(Arc::new(here.clone())));
+    assert!(router.is_unused(here.tenant, &here.app).is_err(), "after all power has failed there is no binding");
+    let bound = claim(here.cell, &ada, here.tenant, &host_of(&here.app, here.tenant, "zone"), None);
+    step(&mut router, at(0), Input::Learned(record(&ada, 1, &Binding { app: here.app.clone(), ..bound })));
+    let ended = Description { removed: Some(Timestamp(1)), applied: 9, ..here.clone() };
+    step(&mut router, at(0), Input::Described(Arc::new(ended)));
+    assert_eq!(router.is_unused(here.tenant, &here.app), Ok(()), "its end is known here before gossip says it");
+}
+
 /// An app was once looked for at its first cell, whose word had the higher count, until that expired.
 #[test]
 fn an_app_that_is_deployed_anew_is_found_at_its_new_cell() {
@@ -128,7 +148,8 @@ fn an_app_that_is_deployed_anew_is_found_at_its_new_cell() {
     step(&mut router, at(0), Input::Learned(said(old, &ada, 1, None)));
     assert_eq!(cells(&router), [old]);
     step(&mut router, at(0), Input::Learned(said(new, &bob, 3, None)));
-    assert_eq!(cells(&router), [new], "it spoke last");
+    assert_eq!(cells(&router), [new, old], "it spoke last");
+    assert_eq!(router.apps(tenant, None).iter().map(|app| app.shadowed).collect::<Vec<_>>(), [false, true]);
     step(&mut router, at(0), Input::Learned(said(old, &ada, 4, None)));
     step(&mut router, at(0), Input::Learned(said(old, &ada, 5, Some(true))));
     assert_eq!(cells(&router), [new], "the old one has ended");

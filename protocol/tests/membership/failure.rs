@@ -191,6 +191,35 @@ fn a_node_that_merely_stalled_is_back_within_two_seconds() {
     assert_eq!(last_verdict(&world, other, stalled), Some(Liveness::Alive));
 }
 
+/// They stopped watching him, and he refutes an accuser only twice a minute: so long he was down for all (hunts, seed 194).
+#[test]
+fn observers_whom_newcomers_have_displaced_still_take_their_words_back() {
+    let mut world = settled(22, 6, &["FR"], 6);
+    let (accused, other) = (node_keys(4).node(), node_keys(5).node());
+    world.stall(&[accused], secs(5));
+    world.run(secs(2));
+    world.cut = Box::new(move |a, b| *a == accused || *b == accused);
+    world.run(secs(5));
+    assert_eq!(last_verdict(&world, other, accused), Some(Liveness::Down));
+    for number in 6..18 {
+        world.start(number, number, law("FR"));
+    }
+    world.run(secs(5));
+    world.cut = Box::new(|_, _| false);
+    world.redial();
+    let first: Vec<NodeId> = (0..6).map(|number| node_keys(number).node()).collect();
+    let incarnation = world.hosts[&accused].member.incarnation();
+    let accuses = |world: &World, by: &NodeId| {
+        let said = world.record(other, Kind::VERDICT, Verdict::subject(accused, *by));
+        let said = said.and_then(|record| codec::decode::<Verdict>("verdict", &record.body.content).ok());
+        said.is_some_and(|said| said.state == Liveness::Down && said.incarnation == incarnation)
+    };
+    let accusers: Vec<NodeId> = first.into_iter().filter(|by| accuses(&world, by)).collect();
+    assert!(accusers.len() >= 2);
+    world.run(secs(3));
+    assert!(accusers.iter().all(|by| !accuses(&world, by)));
+}
+
 /// It refused them as too far ahead, so it refuted nothing, and was down for all others until that time had come (hunts, seed 4307).
 #[test]
 fn verdicts_that_were_signed_while_all_clocks_were_ahead_count_no_more_once_they_are_right() {

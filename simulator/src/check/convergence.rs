@@ -21,14 +21,20 @@ pub(crate) struct View {
 pub(crate) struct Convergence {
     silent: BTreeSet<String>,
     excused: BTreeSet<String>,
+    spared: BTreeSet<String>,
     apart: Option<String>,
     converged_at: Option<u64>,
 }
 
 impl Convergence {
-    /// The faults are over: these apps must take a write.
+    /// Its tenant does not want it to answer: it owes nothing.
+    pub(crate) fn spare(&mut self, app: &str) {
+        self.spared.insert(app.to_owned());
+    }
+
+    /// The faults are over: these apps must take a write, unless they are spared.
     pub(crate) fn faults_over(&mut self, apps: impl Iterator<Item = String>) {
-        self.silent = apps.collect();
+        self.silent = apps.filter(|app| !self.spared.contains(app)).collect();
         self.apart = Some("no node was asked".into());
     }
 
@@ -59,10 +65,10 @@ impl Convergence {
 
     /// Whether nothing is expected of an app.
     pub(crate) fn is_excused(&self, app: &str) -> bool {
-        self.excused.contains(app)
+        self.excused.contains(app) || self.spared.contains(app)
     }
 
-    /// So many apps owe nothing.
+    /// So many apps have lost their majority.
     pub(crate) fn excused(&self) -> u64 {
         self.excused.len() as u64
     }

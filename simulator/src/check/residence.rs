@@ -36,7 +36,7 @@ pub(crate) fn ended(
     let voters = || of.members.iter().filter(|member| member.votes);
     // What finds no successor stays.
     let scale = of.policy.scale;
-    if operators(&|law| last.is_home(law)) < voters().count().max(scale.min as usize) || scale.max == 1 {
+    if operators(&|law| last.is_home(law)) < voters().count().max(scale.min as usize) {
         return Ok(());
     }
     if let Some(what) = outside(of, std::slice::from_ref(last), Residence::is_home) {

@@ -6,7 +6,7 @@ use std::num::NonZero;
 use bocage_protocol::{random::Rng, resources::Jurisdiction};
 use toml::Spanned;
 
-use super::{calamity, members, moves, terrain};
+use super::{calamity, members, moves, sizes, terrain};
 use crate::{
     chance::seed_of,
     scenario::{App, Checks, Expect, Fault, Liar, Lie, Population, Scenario, Select, Stop, What},
@@ -85,6 +85,7 @@ pub fn scenario(seed: u64, load: Load) -> Scenario {
     let mut scenario = settled(seed, load);
     members::add(&mut scenario, &mut seed_of(seed).split("members").rng());
     members::amend(&mut scenario, &mut seed_of(seed).split("amendments").rng());
+    sizes::add(&mut scenario, &mut seed_of(seed).split("sizes").rng());
     scenario
 }
 
@@ -372,7 +373,7 @@ fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
         | What::Drain => {}
         What::Revoke | What::Recover | What::RecoverApps | What::Fire => unreachable!("they are calamities"),
         What::Join | What::Exclude | What::Amend => unreachable!("they are drawn with the members"),
-        What::Move => unreachable!("it needs a place to go to"),
+        What::Move | What::Scale | What::Remove | What::Redeploy => unreachable!("they are what tenants wish"),
     }
     fault
 }

@@ -5,6 +5,7 @@ mod draw;
 mod members;
 mod moves;
 mod shrink;
+mod sizes;
 mod terrain;
 
 use std::{

@@ -1,7 +1,7 @@
 //! A fault of the timeline: what befalls whom, when, for how long.
 use std::num::NonZero;
 
-use bocage_protocol::resources::Jurisdiction;
+use bocage_protocol::{cell::state::INSTANCES_MAX, resources::Jurisdiction};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -65,6 +65,9 @@ pub struct Fault {
     /// Of a move: where all apps are to stand from then on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Residence>,
+    /// Of scale: at least and at most so many instances of each app from then on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instances: Option<[u32; 2]>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks so")]
@@ -135,6 +138,12 @@ pub enum What {
     BadRelease,
     /// All tenants deploy a release that is to stand under other laws, those of `to`. It befalls apps: who does not fit.
     Move,
+    /// All tenants ask for other bounds, those of `instances`, without a release. It befalls apps: who does not fit.
+    Scale,
+    /// All tenants end their apps for good. It befalls apps: who does not fit.
+    Remove,
+    /// All tenants deploy again, each by a script that tries one of these nodes until it works: it founds the app anew if that node knows none.
+    Redeploy,
 }
 
 /// Who is meant: all that match every key given.
@@ -196,7 +205,15 @@ impl What {
                 | Self::Amend
                 | Self::RecoverApps
                 | Self::Move
+                | Self::Scale
+                | Self::Remove
+                | Self::Redeploy
         )
+    }
+
+    /// Whether it is a word of all tenants, which befalls no node.
+    pub(crate) const fn is_a_wish(self) -> bool {
+        matches!(self, Self::Move | Self::Scale | Self::Remove)
     }
 
     /// As a scenario says it.
@@ -230,6 +247,9 @@ impl What {
             Self::RecoverApps => "recover-apps",
             Self::BadRelease => "bad-release",
             Self::Move => "move",
+            Self::Scale => "scale",
+            Self::Remove => "remove",
+            Self::Redeploy => "redeploy",
         }
     }
 }
@@ -256,11 +276,12 @@ impl Fault {
             times: 0,
             fork: false,
             to: None,
+            instances: None,
         }
     }
 
     /// Numbers that belong to some kinds only: whether the fault says one, which kinds it fits, and whether they need it.
-    fn numbers(&self) -> [(&'static str, bool, &'static [What], bool); 11] {
+    fn numbers(&self) -> [(&'static str, bool, &'static [What], bool); 12] {
         [
             ("one_way", self.one_way, &[What::Cut], false),
             ("part_per_mille", self.part_per_mille > 0, &[What::Cut], false),
@@ -273,6 +294,7 @@ impl Fault {
             ("battery_s", self.battery_s.is_some(), &[What::Blackout], true),
             ("back_s", self.back_s > 0, &[What::Blackout, What::Fire], false),
             ("times", self.times > 0, &[What::Crowd], true),
+            ("instances", self.instances.is_some(), &[What::Scale], true),
         ]
     }
 
@@ -298,6 +320,7 @@ impl Fault {
             ("slow_us", self.slow_us, SLOW_US_MAX),
             ("times", self.times, TIMES_MAX),
             ("mbit", self.mbit, MBIT_MAX),
+            ("instances", self.instances.map_or(0, |[_, most]| most.into()), INSTANCES_MAX.into()),
             ("for_s", self.for_s.unwrap_or(0), DURATION_S_MAX),
             ("battery_s", self.battery_s.map_or(0, |[_, most]| most), DURATION_S_MAX),
             ("flaps_ms", self.flaps_ms.map_or(0, |[cut, whole]| cut.max(whole)), LASTS_MS_MAX),
@@ -313,6 +336,9 @@ impl Fault {
         }
         if self.battery_s.is_some_and(|[least, most]| least > most) {
             return Err("battery_s: the first must not be greater".into());
+        }
+        if self.instances.is_some_and(|[least, most]| least > most) {
+            return Err("instances: the first must not be greater".into());
         }
         Ok(())
     }
@@ -344,14 +370,14 @@ impl Fault {
         }
         self.who.validate()?;
         self.from.as_ref().map_or(Ok(()), Select::validate)?;
-        if self.what == What::Move && (self.who != Select::default() || self.for_s.is_some()) {
-            return Err("move befalls all apps, at once: who and for_s do not fit".into());
+        if self.what.is_a_wish() && (self.who != Select::default() || self.for_s.is_some()) {
+            return Err(format!("{} befalls all apps, at once: who and for_s do not fit", self.what.name()));
         }
-        if self.what == What::RecoverApps && (self.who.any.is_some() || self.for_s.is_some()) {
-            return Err(
-                "recover-apps befalls all apps, at once, by way of the nodes that who names: any and for_s do not fit"
-                    .into(),
-            );
+        if matches!(self.what, What::RecoverApps | What::Redeploy) && (self.who.any.is_some() || self.for_s.is_some()) {
+            let what = self.what.name();
+            return Err(format!(
+                "{what} befalls all apps, at once, by way of the nodes that who names: any and for_s do not fit"
+            ));
         }
         if self.what == What::Join && (self.who.any.is_some() || self.for_s.is_some()) {
             return Err("by a join one hoster comes, beside one of the nodes that who names, and stays: any and for_s do not fit".into());

@@ -9,7 +9,7 @@ use bocage_protocol::{
     refusal::{Code, Refusal},
 };
 
-use super::{Beat, Event, SECOND, WORLD, World, recovering::Rescue};
+use super::{Beat, Event, SECOND, WORLD, World, recovering::Rescue, redeploy::Redeploy, wishes::Said};
 use crate::host::Daemon;
 
 /// A person waits so much longer than the node was given.
@@ -31,7 +31,8 @@ pub(super) enum Waiting {
     Shared { app: u32, write: i64 },
     Holders { app: u32 },
     SecretSet { app: u32 },
-    Released { app: u32, tries: u32, moves: usize },
+    Wished(Said),
+    Redeployed(Redeploy),
     Searched { app: u32 },
     Same { app: u32 },
     Reckoned { asked_at: u64 },
@@ -100,7 +101,8 @@ impl<D: Daemon> World<D> {
             Waiting::Shared { app, write } => self.shared(app, write, result),
             Waiting::Holders { app } => self.holders(node, app, result),
             Waiting::SecretSet { app } => self.secret_set(app, &result),
-            Waiting::Released { app, tries, moves } => self.released(app, tries, moves, &result),
+            Waiting::Wished(said) => self.wished(said, &result),
+            Waiting::Redeployed(script) => self.redeployed(script, result),
             Waiting::Searched { app } => self.searched(node, app, &result),
             Waiting::Same { app } => self.compared(app, node, result),
             Waiting::Reckoned { asked_at } => self.reckoned(node, asked_at, result),

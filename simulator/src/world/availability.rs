@@ -9,9 +9,14 @@ use crate::{check::cut_contract::Link, host::Daemon, report::Property};
 const CALM_AFTER: u64 = 30 * SECOND;
 
 impl<D: Daemon> World<D> {
+    /// Whether no client has felt any fault since then.
+    pub(super) fn is_calm_since(&self, at: u64) -> bool {
+        self.faults.iter().filter_map(|fault| fault.unrest(self.at)).all(|(_, over)| over + CALM_AFTER <= at)
+    }
+
     /// An attempt that was made at an edge then has failed.
     pub(super) fn check_availability(&mut self, app: u32, edge: u32, began: u64, why: &Refusal) {
-        if !self.scenario.check.availability || self.liars.are_there() {
+        if !self.scenario.check.availability || self.liars.are_there() || !self.apps[app as usize].is_wanted() {
             return;
         }
         // Where frames are lost at random, now and then all repetitions of one are.
@@ -19,10 +24,8 @@ impl<D: Daemon> World<D> {
         if why.code == Code::Timeout && (network.loss_per_mille > 0 || network.burst.is_some()) {
             return;
         }
-        let mut unrests = self.faults.iter().filter_map(|fault| fault.unrest(self.at));
         let has_served = self.apps[app as usize].serves_since.is_some_and(|since| since <= began);
-        let is_calm = has_served && unrests.all(|(_, over)| over + CALM_AFTER <= began);
-        if is_calm && self.link_home(app, edge) == Link::Whole {
+        if has_served && self.is_calm_since(began) && self.link_home(app, edge) == Link::Whole {
             let what = format!(
                 "app {}: all is well, and an attempt at this edge failed: {}",
                 self.apps[app as usize].name, why.detail

@@ -152,9 +152,9 @@ impl<D: Daemon> World<D> {
             Event::BatteryEmpty { .. } => Gist::Other("a battery is empty"),
             Event::Heal { .. } | Event::LetGo { .. } => Gist::Other("a fault is over"),
             Event::Beat(Beat::Share { .. }) => Gist::Other("a guest writes to a converging store"),
-            Event::Beat(Beat::Deploy { .. } | Beat::Release { .. } | Beat::Secret { .. } | Beat::Survey { .. }) => {
-                Gist::Other("a tenant acts")
-            }
+            Event::Beat(
+                Beat::Deploy { .. } | Beat::Wish(_) | Beat::Redeploy(_) | Beat::Secret { .. } | Beat::Survey { .. },
+            ) => Gist::Other("a tenant acts"),
             Event::Beat(Beat::Offer | Beat::Undrain { .. }) => Gist::Other("an operator acts"),
             Event::Beat(Beat::Lies) => Gist::Other("liars act"),
             Event::Beat(_) => Gist::Look,

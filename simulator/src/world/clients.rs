@@ -16,7 +16,7 @@ use bocage_protocol::{
     route::{Attempt, Decision, RequestFacts, Target},
 };
 
-use super::{Bug, Event, MILLI, WORLD, Waiting, World, early::Concerns, offers::WELL_AFTER};
+use super::{Bug, Event, MILLI, WORLD, Waiting, World, early::Concerns, offers::WELL_AFTER, sizes::End};
 use crate::{
     check::{
         cut_contract::{Link, NOTICED},
@@ -304,6 +304,10 @@ impl<D: Daemon> World<D> {
         if let Some((edge, began)) = self.tried_at(client) {
             self.check_availability(self.clients[client as usize].app, edge, began, why);
         }
+        // Nobody insists on an app that has ended; but somebody keeps coming by.
+        if matches!(self.apps[self.clients[client as usize].app as usize].end, End::Taken(_)) {
+            return self.finish(client);
+        }
         self.repeat(client);
     }
 
@@ -416,6 +420,11 @@ impl<D: Daemon> World<D> {
 
     /// The client has its answer.
     fn told(&mut self, client: u32, reply: &Reply, sent_to: Option<(u32, u32, InstanceId, u64)>) {
+        let Client { app, current, .. } = &self.clients[client as usize];
+        let is_refused = matches!(reply, Reply::Applied(applied) if matches!(applied.outcome, Outcome::Refused(_)));
+        if let Some(Current { edge, began, writes, .. }) = current.as_ref().filter(|_| !is_refused) {
+            self.check_end(*app, *edge, *began, *writes);
+        }
         match reply {
             Reply::Applied(applied) => match &applied.outcome {
                 Outcome::Written { version, counters } => {
@@ -497,6 +506,7 @@ impl<D: Daemon> World<D> {
         let law = self.network.place(node).jurisdiction;
         // Where a move has brought the app, or taken it from, there may be no copy to owe anything.
         let is_away = self.apps[app as usize].residences.iter().all(|residence| residence.is_away(law));
+        let is_away = is_away && self.apps[app as usize].end == End::Not;
         if current.writes || !self.scenario.check.cut_contract || !is_away || self.may_follow_an_ended_line(app) {
             return;
         }

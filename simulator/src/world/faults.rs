@@ -4,7 +4,7 @@
 //! all faults that hold it.
 use bocage_protocol::{command::Command, departure, random::Seed};
 
-use super::{Event, MILLI, SECOND, WORLD, Waiting, World, watch::ASK_MAX};
+use super::{Event, MILLI, SECOND, WORLD, Waiting, World, watch::ASK_MAX, wishes::Wish};
 use crate::{
     host::{Daemon, Host, State},
     network::Cutting,
@@ -57,7 +57,8 @@ impl Fault {
     /// Whether it befalls a node now, as far as that is known: by its name in the scenario, or because it is held down.
     pub(super) fn befalls(&self, seating: &Seating, number: u32, place: &Place) -> bool {
         match self.due.spec.what {
-            What::Crowd | What::Join | What::Amend | What::RecoverApps | What::BadRelease | What::Move => false,
+            What::Crowd | What::Join | What::Amend | What::RecoverApps | What::BadRelease | What::Redeploy => false,
+            what if what.is_a_wish() => false,
             _ => self.is_active() && (seating.names(&self.due.spec.who, number, place) || self.holds(number)),
         }
     }
@@ -138,6 +139,9 @@ impl<D: Daemon> World<D> {
         let chosen = match spec.what {
             What::RecoverApps => return self.recover_apps(number),
             What::Move => return spec.to.as_ref().map_or(0, |to| self.move_all(to)),
+            What::Scale => return spec.instances.map_or(0, |instances| self.scale_all(instances)),
+            What::Remove => return self.remove_all(),
+            What::Redeploy => return self.redeploy_all(&self.selected(&spec.who, stream)),
             What::Join => return self.join(&self.selected(&spec.who, stream), stream),
             What::Exclude => return self.exclude(&self.selected(&spec.who, stream)),
             What::Amend => return self.amend(&self.selected(&spec.who, stream)),
@@ -167,7 +171,7 @@ impl<D: Daemon> World<D> {
                 self.pace_flows();
             }
             What::Blackout => self.run_on_battery(number, &chosen, spec.battery_s.unwrap_or_default(), stream),
-            What::BadRelease => self.release_all(),
+            What::BadRelease => self.wish_all(Wish::Release),
             What::Slow | What::FailSync | What::DiskFull => chosen.iter().for_each(|node| self.bear(spec.what, *node)),
             _ => {
                 self.strike(number, due, &chosen);
@@ -413,7 +417,7 @@ impl<D: Daemon> World<D> {
             }
             What::Crowd => self.crowd_changes(),
             What::Drain => self.end_drain(holds),
-            What::BadRelease if self.lasting(what).next().is_none() => self.release_all(),
+            What::BadRelease if self.lasting(what).next().is_none() => self.wish_all(Wish::Release),
             What::BadRelease
             | What::Stall
             | What::Replace
@@ -424,7 +428,10 @@ impl<D: Daemon> World<D> {
             | What::Exclude
             | What::Amend
             | What::RecoverApps
-            | What::Move => {}
+            | What::Move
+            | What::Scale
+            | What::Remove
+            | What::Redeploy => {}
         }
     }
 

@@ -16,7 +16,7 @@ use bocage_protocol::{
 };
 use bytes::Bytes;
 
-use super::{Beat, Event, MILLI, SECOND, WORLD, Waiting, World, clients::Client, recovering::Recoveries};
+use super::{Beat, Event, MILLI, SECOND, WORLD, Waiting, World, clients::Client, recovering::Recoveries, sizes::End};
 use crate::{
     check::{
         converge::Converge,
@@ -60,6 +60,9 @@ pub(super) struct App {
     spec: scenario::App,
     /// Where its tenant wanted it at first, and by each move since.
     pub(super) residences: Vec<Residence>,
+    /// How often its tenant has wished it otherwise.
+    pub(super) wishes: u32,
+    pub(super) end: End,
     keys: Keypair,
     pub(super) component: Component,
     pub(super) cell: Option<CellId>,
@@ -126,6 +129,8 @@ impl<D: Daemon> World<D> {
             name,
             spec: spec.clone(),
             residences: vec![spec.residence()],
+            wishes: 0,
+            end: End::Not,
             keys,
             component,
             cell: None,
@@ -181,8 +186,14 @@ impl<D: Daemon> World<D> {
         if this.asked == 0 {
             this.began = at;
         }
+        self.have_founded(app, sponsor, Waiting::Deploy { app });
+    }
+
+    /// A tenant asks a node for a new cell.
+    pub(super) fn have_founded(&mut self, app: u32, sponsor: u32, waiting: Waiting) {
+        let this = &mut self.apps[app as usize];
         this.asked += 1;
-        let wall = self.hosts[sponsor as usize].clock.now(at).wall;
+        let wall = self.hosts[sponsor as usize].clock.now(self.at).wall;
         let release = this.release(this.residence());
         let (_, tenant) = self.population.tenant(&this.name);
         let session = SessionId::of(format!("deploy {} {}", this.name, this.asked).as_bytes());
@@ -198,7 +209,7 @@ impl<D: Daemon> World<D> {
         let (hash, bytes) = &*this.component;
         self.hosts[sponsor as usize].content.insert(*hash, bytes.clone());
         let command = Command::Deploy { tenant, successions: Vec::new(), release };
-        self.ask(sponsor, Waiting::Deploy { app }, Some(statement.op), command, DEPLOY_MAX);
+        self.ask(sponsor, waiting, Some(statement.op), command, DEPLOY_MAX);
     }
 
     pub(super) fn deployed(&mut self, app: u32, result: Result<Reply, Refusal>) {
@@ -281,6 +292,20 @@ impl App {
     /// Where its tenant wants it now.
     pub(super) fn residence(&self) -> &Residence {
         self.residences.last().expect("it has one from its first release on")
+    }
+
+    /// At least and at most so many instances its tenant wants now.
+    pub(super) const fn instances(&self) -> [u32; 2] {
+        [self.spec.min, self.spec.max]
+    }
+
+    pub(super) const fn scale(&mut self, [min, max]: [u32; 2]) {
+        (self.spec.min, self.spec.max) = (min, max);
+    }
+
+    /// Whether its tenant wants it to answer anybody.
+    pub(super) fn is_wanted(&self) -> bool {
+        self.spec.min > 0 && self.end == End::Not
     }
 
     /// Whether it has a converging store.

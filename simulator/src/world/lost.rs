@@ -29,7 +29,7 @@ impl<D: Daemon> World<D> {
 
     /// Whether most voters of its cell are gone for ever, by the newest that was heard of it. Whoever survives was asked
     /// again since the last fault, so that what is held against the app is not an old list.
-    fn is_lost(&self, app: &App) -> bool {
+    pub(super) fn is_lost(&self, app: &App) -> bool {
         let Some(((_, newest), healed)) = app.newest().zip(self.healed) else { return false };
         let number = |node| self.numbers.get(&node).copied();
         let is_gone = |node: &NodeId| number(*node).is_some_and(|node| self.is_out(node));

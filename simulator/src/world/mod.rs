@@ -25,8 +25,10 @@ mod asking;
 mod watch;
 mod lost;
 mod recovering;
-mod releases;
+mod wishes;
 mod moves;
+mod sizes;
+mod redeploy;
 mod shared;
 mod secrets;
 mod offers;
@@ -246,6 +248,8 @@ pub enum Bug {
     LostRoutes,
     /// A release that is to move an app says what its first one said.
     ForgottenMove,
+    /// A tenant who asks for other bounds, or for the end of his app, takes it for done and tells nobody.
+    UnspokenWish,
     /// A member of a line that has ended keeps nothing of it.
     ForgottenLine,
     /// Of the ballots that an exclusion or an amendment needs, one is never cast.

@@ -7,7 +7,7 @@ use bocage_protocol::{
     resources::Jurisdiction,
 };
 
-use super::{Beat, Event, SECOND, WORLD, Waiting, World, found::App, watch::ASK_MAX};
+use super::{Beat, Event, SECOND, WORLD, Waiting, World, found::App, watch::ASK_MAX, wishes::Wish};
 use crate::{check::residence, host::Daemon, report::Property, scenario::Residence};
 
 impl<D: Daemon> World<D> {
@@ -19,9 +19,10 @@ impl<D: Daemon> World<D> {
                 self.queue.push(over.saturating_sub(SECOND).max(self.at), WORLD, Event::Beat(Beat::Search { app }));
             }
             this.residences.push(to.clone());
+            this.wishes += 1;
         }
-        self.release_all();
-        self.apps.iter().filter(|app| app.cell.is_some()).count() as u64
+        self.wish_all(Wish::Release);
+        self.founded()
     }
 
     /// Asks the nodes that an app has no business on, and that its cell does not count on for want of others.

@@ -9,7 +9,7 @@ use bocage_protocol::{
     refusal::Refusal,
 };
 
-use super::{Beat, Event, MILLI, SECOND, WORLD, Waiting, World, watch::ASK_MAX};
+use super::{Beat, Event, MILLI, SECOND, WORLD, Waiting, World, sizes::End, watch::ASK_MAX};
 use crate::{host::Daemon, report::Property, seals};
 
 /// What a guest finds it under.
@@ -28,7 +28,8 @@ fn value(cell: CellId, generation: u64) -> String {
 
 impl<D: Daemon> World<D> {
     pub(super) fn secret_later(&mut self, app: u32, after: u64) {
-        if self.apps[app as usize].has_secrets() && self.healed.is_none() {
+        let this = &self.apps[app as usize];
+        if this.has_secrets() && this.end == End::Not && self.healed.is_none() {
             self.queue.push(self.at + after, WORLD, Event::Beat(Beat::Secret { app }));
         }
     }

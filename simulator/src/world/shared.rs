@@ -105,8 +105,10 @@ impl<D: Daemon> World<D> {
             return;
         }
         let unrest = |fault: &Fault| fault.unrest(self.at).map(|(began, over)| (began, over + PEACE_AFTER));
-        let parts =
-            |fault: &&Fault| !matches!(fault.due.spec.what, What::Crowd | What::BadRelease | What::Drain | What::Move);
+        let parts = |fault: &&Fault| {
+            let what = fault.due.spec.what;
+            !what.is_a_wish() && !matches!(what, What::Crowd | What::BadRelease | What::Redeploy | What::Drain)
+        };
         let mut unrests: Vec<(u64, u64)> = self.faults.iter().filter(parts).filter_map(unrest).collect();
         unrests.sort_unstable_by_key(|(_, over)| Reverse(*over));
         let since =
@@ -160,7 +162,7 @@ impl<D: Daemon> World<D> {
         let healed = self.healed.unwrap_or(u64::MAX);
         for app in 0..self.apps.len() {
             let this = &self.apps[app];
-            if this.cell.is_none() || !this.shares() {
+            if this.cell.is_none() || !this.shares() || !this.is_wanted() {
                 continue;
             }
             let (name, found) = (this.name.clone(), self.checks.converge[app].ended(healed));

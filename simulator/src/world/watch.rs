@@ -2,7 +2,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use bocage_protocol::{
-    cell::{Answer, Answered, Barrier, InstanceState, LeaseInfo, Query},
+    cell::{Answer, Answered, Barrier, Query},
     command::{Command, DrainStage, Reply},
     id::RequestId,
     notice::Notice,
@@ -15,6 +15,9 @@ use super::{
     found::App,
     offers::OfferChange,
     recovering::Rescue,
+    redeploy::Redeploy,
+    sizes::End,
+    wishes::Said,
 };
 use crate::{
     check::{convergence::View, exactly_once::ExactlyOnce, residence, strangers},
@@ -45,7 +48,7 @@ const QUIET: u64 = 7 * SECOND;
 const READS_APART: u64 = 2 * MILLI;
 
 /// So many apps that are not writable are explained.
-const EXPLAINED_MAX: usize = 10;
+pub(super) const EXPLAINED_MAX: usize = 10;
 
 /// A longer word is a name, not a word.
 const WORD_MAX: usize = 24;
@@ -90,8 +93,10 @@ pub(super) enum Beat {
     Undrain { node: u32 },
     /// An operator says that a key is dead, unless a node has taken his word.
     Tell { death: u32 },
-    /// A tenant deploys again.
-    Release { app: u32, tries: u32 },
+    /// A tenant says again what he wishes.
+    Wish(Said),
+    /// A tenant's script takes its next step.
+    Redeploy(Redeploy),
     /// An elector casts his ballot again.
     Cast { ballot: usize },
     /// A person has waited long enough for an answer.
@@ -291,6 +296,9 @@ impl<D: Daemon> World<D> {
                 self.tally.rates = Some(self.tally.rates(self.at));
                 self.heal_all();
                 self.hear_all();
+                for app in self.apps.iter().filter(|app| !app.is_wanted()) {
+                    self.checks.convergence.spare(&app.name);
+                }
                 if self.scenario.check.convergence {
                     let founded = self.apps.iter().filter(|app| app.cell.is_some()).map(|app| app.name.clone());
                     let clients = self.scenario.workload.clients;
@@ -313,7 +321,8 @@ impl<D: Daemon> World<D> {
             Beat::Secret { app } => self.secret(app),
             Beat::Undrain { node } => self.undrain(node),
             Beat::Tell { death } => self.tell(death),
-            Beat::Release { app, tries } => self.release(app, tries),
+            Beat::Wish(said) => self.say(said),
+            Beat::Redeploy(script) => self.redeploy(script),
             Beat::Cast { ballot } => self.cast(ballot),
             Beat::Unanswered { node, request } => self.wait_no_longer(node, request),
             Beat::Search { app } => self.search(app),
@@ -428,7 +437,7 @@ impl<D: Daemon> World<D> {
     }
 
     /// What is known of the cells of apps that are not writable: who should vote, and what each of them is doing.
-    fn explain(&self, app: &App) -> String {
+    pub(super) fn explain(&self, app: &App) -> String {
         let Some((_, newest)) = app.newest() else {
             return format!("{}: nobody has a replica", app.name);
         };
@@ -464,25 +473,6 @@ impl<D: Daemon> World<D> {
         format!("{}: replicas {}; {}{}", app.name, members.join("; "), leases.join("; "), apart.concat())
     }
 
-    /// Apps of which fewer instances serve than their tenants asked for, though nodes enough run at home.
-    fn lacking_instances(&self) -> Vec<String> {
-        let serves = |lease: &&LeaseInfo| {
-            let node = self.numbers.get(&lease.node).copied();
-            lease.state == InstanceState::Running && node.is_some_and(|node| self.runs(node))
-        };
-        let honest = self.honest();
-        let lacking = |app: &App| {
-            let (_, newest) = app.newest()?;
-            let at_home = |node: &&u32| app.residence().is_home(self.network.place(**node).jurisdiction);
-            let wanted = honest.iter().filter(at_home).take(newest.policy.scale.min as usize).count();
-            let there = newest.leases.iter().filter(serves).count();
-            let what = || format!("{}: {there} of {wanted} instances serve: {}", app.name, self.explain(app));
-            (there < wanted).then(what)
-        };
-        let owing = self.apps.iter().filter(|app| !self.checks.convergence.is_excused(&app.name));
-        owing.filter_map(lacking).take(EXPLAINED_MAX).collect()
-    }
-
     /// A node that nothing keeps down any more, and that does not run: nobody has asked it anything.
     fn never_up(&self) -> Option<String> {
         let node = self.hosts.iter().position(|host| matches!(host.state, State::Down | State::Booting))?;
@@ -495,6 +485,9 @@ impl<D: Daemon> World<D> {
         let left = (self.scenario.settle_s * SECOND / 3).saturating_sub(PATIENCE + QUIET);
         let apart = READS_APART.min(left * 2 / 3 / (self.apps.len() as u64).max(1));
         for app in 0..u32::try_from(self.apps.len()).expect("apps are fewer than numbers") {
+            if self.apps[app as usize].end != End::Not {
+                continue;
+            }
             if self.apps[app as usize].cell.is_some() && self.scenario.check.exactly_once {
                 self.read_later(app, PATIENCE + QUIET + u64::from(app) * apart);
             }
@@ -564,9 +557,10 @@ impl<D: Daemon> World<D> {
                 .take(EXPLAINED_MAX)
                 .map(|app| self.explain(app))
                 .collect();
-            for what in silent.into_iter().chain(self.lacking_instances()).chain(self.never_up()) {
+            for what in silent.into_iter().chain(self.never_up()) {
                 self.violated(Property::Convergence, None, what);
             }
+            self.end_sizes();
         }
         if self.scenario.check.exactly_once {
             self.end_exactly_once();

@@ -1,4 +1,4 @@
-//! Releases that do not start, nowhere or on some nodes only; and those that move their apps.
+//! Releases that do not start, nowhere or on some nodes only; and those that move their apps. Other bounds for their instances, and their end.
 use bocage_protocol::node::Node;
 use bocage_simulator::{Bug, Options, Property, Scenario, run, run_with};
 
@@ -31,6 +31,47 @@ fn an_app_that_stays_where_it_was_to_leave_is_found() {
     assert_eq!(found.count(), 12, "{}", report.to_text());
 }
 
+/// Its only instance stayed in France, and one away took the room that home needed.
+#[test]
+fn apps_keep_within_narrow_bounds_and_move_with_them() {
+    let report = run(&shipped("narrow"), 1);
+    assert!(report.violations.is_empty(), "{}", report.to_text());
+    assert_eq!(report.counts["apps_scaled"], 16, "{}", report.to_text());
+}
+
+/// The drain never ended.
+#[test]
+fn apps_that_have_ended_answer_nobody_and_keep_no_node_from_going() {
+    let report = run(&shipped("ended"), 1);
+    assert!(report.violations.is_empty(), "{}", report.to_text());
+    assert_eq!(report.counts["apps_removed"], 4, "{}", report.to_text());
+}
+
+#[test]
+fn an_app_that_runs_on_beyond_its_bound_or_its_end_is_found() {
+    let planted = Options { bug: Some(Bug::UnspokenWish), ..Options::default() };
+    let mut fewer = shipped("narrow");
+    fewer.fault.retain(|fault| fault.get_ref().instances == Some([1, 1]));
+    for (scenario, found) in [
+        (fewer, &["2 instances of at most 1"][..]),
+        (shipped("ended"), &["has ended, and answered a write", "has ended, and answered a read", "still runs"]),
+    ] {
+        let text = run_with::<Node>(&scenario, 1, &planted).0.to_text();
+        assert!(found.iter().all(|what| text.contains(what)), "{text}");
+    }
+}
+
+/// Each was founded a second time, and answered from there with nothing in its stores.
+#[test]
+fn a_deploy_through_a_node_that_knows_no_app_yet_founds_none_anew() {
+    for seed in 1..=3 {
+        let report = run(&shipped("redeploy"), seed);
+        assert!(report.violations.is_empty(), "seed {seed}: {}", report.to_text());
+        assert_eq!(report.counts["releases"], 6, "seed {seed}: {}", report.to_text());
+        assert!(report.to_text().contains("has an app of that name"), "seed {seed}: {}", report.to_text());
+    }
+}
+
 #[test]
 fn a_move_says_where_to_and_there_is_room() {
     let mesh = "name = \"a\"\nduration_s = 9\napp = [{ name = \"a\" }]\n\
@@ -42,6 +83,9 @@ fn a_move_says_where_to_and_there_is_room() {
         ("what = \"move\", to = { home = [\"BE\"] }", "where the population has no node"),
         ("what = \"move\", to = { away = [\"FR\"] }", "its home has 2"),
         ("what = \"move\", to = { home = [\"FR\"], home_cut = \"DE\" }", "not at home"),
+        ("what = \"scale\"", "instances is missing"),
+        ("what = \"scale\", instances = [2, 1]", "must not be greater"),
+        ("what = \"remove\", who = { node = 0 }", "who and for_s do not fit"),
     ] {
         let error = Scenario::parse(&format!("{mesh}\nfault = [{{ at_s = 1, {keys} }}]")).unwrap_err().to_string();
         assert!(error.contains(expected) && error.starts_with("line 5,"), "{error}");

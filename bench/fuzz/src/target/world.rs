@@ -624,6 +624,7 @@ pub(super) fn all_frames() -> Named<Frame> {
         (
             "grant",
             Birth::Grant {
+                app: Some("guestbook".to_owned()),
                 context: context(1),
                 purpose: ContentHash([4; 32]),
                 tenant: founding.tenant.tenant_id(),

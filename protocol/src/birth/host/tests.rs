@@ -25,7 +25,11 @@ fn hears(host: &mut Host, now: Now, message: Message) -> Vec<Output> {
 fn granted(host: &mut Host, now: Now, hosts: &[fixture::Host]) -> CellGenesis {
     let mut genesis = fixture::genesis(&hosts[..3]);
     let Grant { purpose, tenant, role, resources, .. } = genesis.voters[1].grant.open().expect("a grant");
-    let said = hears(host, now, Message::Grant { context: context(), purpose, tenant, roles: vec![(role, resources)] });
+    let said = hears(
+        host,
+        now,
+        Message::Grant { context: context(), purpose, tenant, roles: vec![(role, resources)], app: None },
+    );
     let [Output::Send { message: Message::Granted { result: Ok(grants), .. }, .. }] = &said[..] else {
         panic!("{said:?}")
     };
@@ -64,7 +68,7 @@ fn nothing_is_granted_to_a_cell_while_its_replica_here_is_behind() {
     for is_behind in [true, false] {
         host.handle_input(NOW, Input::Behind { cell, is_behind });
         let (purpose, roles) = (ContentHash(cell.0), vec![(Role::Learn, resources)]);
-        let said = hears(&mut host, NOW, Message::Grant { context: context(), purpose, tenant, roles });
+        let said = hears(&mut host, NOW, Message::Grant { context: context(), purpose, tenant, roles, app: None });
         assert_eq!(said.contains(&Output::Expect(cell)), !is_behind, "{said:?}");
     }
 }
@@ -119,6 +123,7 @@ fn what_is_asked_for_again_is_held_once() {
     let mut is_granted = |purpose: &[u8]| {
         let roles = vec![(Role::Vote, Resources { cpu_millis: 5_000, ..Resources::default() })];
         let asks = Message::Grant {
+            app: None,
             context: context(),
             purpose: ContentHash::of(purpose),
             tenant: TenantId::default(),

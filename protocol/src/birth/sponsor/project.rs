@@ -119,6 +119,8 @@ pub(super) struct Project {
     pub(super) rounds: u32,
     /// Who said no, and why.
     pub(super) exclude: BTreeMap<NodeId, String>,
+    /// What the last host said who knows an app of this name. Any host can say so: it counts as a no like another.
+    name_taken: Option<Refusal>,
     /// By what those who were asked are members.
     pub(super) credentials: BTreeMap<OperatorId, Credentials>,
     /// It is asked for by name, and others only if it will not do: gates name a few of their choice.
@@ -204,10 +206,24 @@ impl Project {
             content,
             rounds: 0,
             exclude: BTreeMap::new(),
+            name_taken: None,
             credentials: BTreeMap::new(),
             shortlist: Shortlist::new(mesh, keyring, admitted),
             withheld: BTreeSet::new(),
         })
+    }
+
+    /// A host does not grant what it was asked for; why, in its words.
+    pub(super) fn said_no(&mut self, refusal: Refusal) -> String {
+        if refusal.code == Code::Conflict && matches!(self.goal, Goal::Deploy { .. }) {
+            self.name_taken = Some(Refusal::definite(Code::Conflict, &refusal.detail));
+        }
+        refusal.detail
+    }
+
+    /// Where too few hosts are left because the app exists, that is what its tenant needs to hear.
+    pub(super) fn why_not(&self, refusal: Refusal) -> Refusal {
+        self.name_taken.clone().filter(|_| refusal.code == Code::Unplaceable).unwrap_or(refusal)
     }
 
     /// The one jurisdiction that can help, if it is one.

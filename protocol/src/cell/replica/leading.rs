@@ -300,7 +300,9 @@ impl Replica {
 
     fn brief(&self, need: &Need) -> Brief {
         let Some(state) = &self.state else { return Brief::default() };
-        let relieved = self.relief().filter(|_| need.role == Seeking::Instance).map(|relief| relief.instance.number);
+        let displaced = || state.displaced().filter(|_| *need == Need::instance());
+        let relieved = self.relief().filter(|_| need.role == Seeking::Instance).map(|relief| relief.instance);
+        let relieved = relieved.or_else(displaced).map(|instance| instance.number);
         let lately = self.leading.tried.iter().filter(|((of, _), until)| of == need && **until > self.now.instant);
         let replaced = state.members().filter(|member| Some(member.replica) == need.replaces).map(|member| member.node);
         Brief {

@@ -1,21 +1,16 @@
 //! What a leader does to keep its cell whole, decided by a pure function of the agreed state and of what it sees: its `votes`, its
-//! copies `abroad`, and its leases.
-//!
-//! A lost instance gets a stand-in at once; its own lease ends only when it has run out, and counts against the policy's upper bound
-//! until then.
-//! What stands on a draining node is replaced likewise, but goes on until the stand-in is ready; a leader there hands over first. So is
-//! what stands under a law that a new release has left.
+//! copies `abroad`, and its `instances`. A leader that is to go hands over first.
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
-use super::{abroad, votes::Votes};
+use super::{abroad, instances, votes::Votes};
 use crate::{
     cell::{
         Evidence, InstanceState, LeaseInfo, Member, Need, State,
-        state::{RULES_OF_CUT, RULES_OF_DRAIN, RULES_OF_KEYS},
+        state::{RULES_OF_DRAIN, RULES_OF_KEYS},
     },
     id::{InstanceId, NodeId, OperatorId, ReplicaId},
     identity::{FOR_EVER, Lineage, Ruled, Signed},
@@ -25,10 +20,6 @@ use crate::{
 
 /// A learner so close behind the commit has caught up: it is within what a few appends carry.
 pub(super) const CAUGHT_UP_WITHIN: u64 = 64;
-
-/// An instance on a draining node has said for so long that it takes nothing new before its lease ends: less than between two
-/// renewals, and long enough for most requests that it had begun.
-const LET_GO_FOR: Duration = Duration::from_secs(2);
 
 /// A member whose node was called down so lately keeps its place: a machine that merely stood still for ten seconds is back by then, and
 /// none of its data has moved.
@@ -137,73 +128,8 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>) -> Vec<Step> {
             abroad::mend(state, seen, &mut steps);
         }
     }
-    mend_leases(state, seen, &mut steps);
+    instances::mend(state, seen, &mut steps);
     steps
-}
-
-fn mend_leases(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
-    let scale = state.policy().scale;
-    let (min, max) = (scale.min as usize, scale.max as usize);
-    let (mut held, mut live, mut serving) = (0_usize, 0, 0);
-    let (mut unwanted, mut leaving): (Vec<&LeaseInfo>, Vec<(&LeaseInfo, &Draining)>) = (Vec::new(), Vec::new());
-    let mut misplaced = Vec::new();
-    // Instances away serve those who are there; they do not stand in for one at home.
-    let counts = |lease: &LeaseInfo| state.rules() < RULES_OF_CUT || state.policy().is_home(lease.jurisdiction);
-    for lease in state.leases() {
-        if let Some(evidence) = seen.ends(state, lease) {
-            steps.push(end_lease(lease, evidence));
-            continue;
-        }
-        held += 1;
-        if seen.is_late(state, lease) {
-            steps.push(Step::Remind(lease.node));
-        }
-        if state.removed().is_some() || matches!(lease.state, InstanceState::Failed(_)) || state.is_stuck(lease) {
-            unwanted.push(lease);
-        } else if let Some(draining) = seen.drains(state, lease.node) {
-            leaving.push((lease, draining));
-        } else if state.is_misplaced(lease) {
-            misplaced.push(lease);
-        } else if seen.lives(lease) && counts(lease) {
-            live += 1;
-            serving += usize::from(lease.state == InstanceState::Running);
-        }
-    }
-    if state.removed().is_some() {
-        steps.extend(unwanted.into_iter().map(|lease| end_lease(lease, Evidence::Policy)));
-        return;
-    }
-    // An app that served from a draining node goes on serving, whatever its lower bound. What stands there may exceed the upper
-    // one by one, for as long as its stand-in takes.
-    let enough = min.max(usize::from(!leaving.is_empty()));
-    if live < enough && held - usize::from(!leaving.is_empty()) < max {
-        steps.push(Step::Seek(Need::instance()));
-        return;
-    }
-    // Those that failed make room once enough others live, or when there is no room for another try.
-    steps.extend(unwanted.iter().map(|lease| end_lease(lease, Evidence::Policy)));
-    if serving >= enough {
-        let drained = |(lease, draining): &(&LeaseInfo, &Draining)| {
-            end_lease(lease, Evidence::Drain(Box::new(draining.presence.clone())))
-        };
-        let let_go = |(lease, _): &&(&LeaseInfo, &Draining)| {
-            let idle = lease.state != InstanceState::Running && seen.stamp > lease.renewed + LET_GO_FOR;
-            idle || !seen.lives(lease)
-        };
-        steps.extend(leaving.iter().filter(let_go).map(drained));
-    }
-    // Those under a law that the app has left go once others serve. Where there is no room for another they go one by one, but never the
-    // last that serves.
-    let runs = |lease: &LeaseInfo| lease.state == InstanceState::Running && seen.lives(lease);
-    let is_spare =
-        serving == live && unwanted.is_empty() && (serving > 0 || misplaced.iter().skip(1).any(|it| runs(it)));
-    let may_go = if serving >= enough { misplaced.len() } else { usize::from(is_spare) };
-    steps.extend(misplaced.iter().take(may_go).map(|lease| end_lease(lease, Evidence::Policy)));
-    held -= unwanted.len() + leaving.len() + misplaced.len();
-    let stays = |lease: &&LeaseInfo| seen.lives(lease) && seen.drains(state, lease.node).is_none();
-    let living: Vec<&LeaseInfo> = state.leases().filter(stays).collect();
-    let surplus = held.saturating_sub(max).min(live.saturating_sub(min));
-    steps.extend(living.into_iter().rev().take(surplus).map(|lease| end_lease(lease, Evidence::Policy)));
 }
 
 pub(super) fn end_lease(lease: &LeaseInfo, evidence: Evidence) -> Step {
@@ -272,7 +198,7 @@ impl Seen<'_> {
     }
 
     /// Why a lease may end for good now, if it may.
-    fn ends(&self, state: &State, lease: &LeaseInfo) -> Option<Evidence> {
+    pub(super) fn ends(&self, state: &State, lease: &LeaseInfo) -> Option<Evidence> {
         if let Some(ruled) = self.revoked(state, lease.operator, lease.node) {
             return Some(Evidence::Revoked(ruled));
         }
@@ -282,12 +208,12 @@ impl Seen<'_> {
     }
 
     /// Whether a host without a replica, which does not hear when the cell wakes, should have renewed its lease by now.
-    fn is_late(&self, state: &State, lease: &LeaseInfo) -> bool {
+    pub(super) fn is_late(&self, state: &State, lease: &LeaseInfo) -> bool {
         self.stamp > lease.renewed + lease.duration / LATE_SHARE && state.replica_of(lease.node).is_none()
     }
 
     /// Whether requests can go to it: its host has not said that it failed, and nobody says that its host is lost.
-    fn lives(&self, lease: &LeaseInfo) -> bool {
+    pub(super) fn lives(&self, lease: &LeaseInfo) -> bool {
         let failed = matches!(lease.state, InstanceState::Failed(_));
         !failed && !self.is_down(lease.node) && !self.is_unlinked(lease.node)
     }
@@ -299,7 +225,7 @@ mod tests {
     use crate::{
         cell::{
             Command, Outcome, Repair, Role, Seeking, TenantAction,
-            state::{RULES_MAX, RULES_OF_SERVED, fixture},
+            state::{RULES_MAX, RULES_OF_HOME_FIRST, RULES_OF_SERVED, fixture},
         },
         membership::Liveness,
     };
@@ -440,7 +366,7 @@ mod tests {
         apply(&mut state, lets_go);
         assert_eq!(instances(look(&state)), [], "it ends what it has begun");
         let later = Seen { draining: Some(&word), ..seen(&state) };
-        let later = Seen { stamp: state.time() + LET_GO_FOR + Duration::from_millis(1), ..later };
+        let later = Seen { stamp: state.time() + instances::LET_GO_FOR + Duration::from_millis(1), ..later };
         let lease = hosts[0].lease(&state);
         let evidence = Evidence::Drain(Box::new(word[&hosts[0].node()].presence.clone()));
         let ends = Step::End { instance: lease.instance, generation: lease.generation, evidence };
@@ -596,8 +522,8 @@ mod tests {
     }
 
     #[test]
-    fn the_only_instance_that_an_app_may_have_is_not_ended_for_a_move() {
-        let (hosts, mut state) = cell_on(RULES_MAX);
+    fn on_earlier_rules_the_only_instance_that_an_app_may_have_is_not_ended_for_a_move() {
+        let (hosts, mut state) = cell_on(RULES_OF_HOME_FIRST - 1);
         leave_the_first_law(&hosts, &mut state, 1);
         assert_eq!(mend(&state, &seen(&state)), [seek(Seeking::Replica, Some(1))]);
     }
@@ -606,7 +532,7 @@ mod tests {
     #[test]
     fn what_stands_under_a_law_that_a_release_has_left_moves() {
         let (hosts, mut state) = cell_on(RULES_MAX);
-        leave_the_first_law(&hosts, &mut state, 3);
+        leave_the_first_law(&hosts, &mut state, 1);
         let vote = seek(Seeking::Replica, Some(1));
         assert_eq!(mend(&state, &seen(&state)), [vote.clone(), seek(Seeking::Instance, None)]);
 
@@ -624,7 +550,7 @@ mod tests {
         let (hosts, mut state) = cell_on(RULES_MAX);
         leave_the_first_law(&hosts, &mut state, 1);
         let unlinked = BTreeSet::from([hosts[1].node()]);
-        assert_eq!(mend(&state, &Seen { unlinked: Some(&unlinked), ..seen(&state) }), []);
+        assert_eq!(mend(&state, &Seen { unlinked: Some(&unlinked), ..seen(&state) }), [seek(Seeking::Instance, None)]);
     }
 
     /// It took its own vote, and nobody led until the others had noticed.
@@ -638,7 +564,7 @@ mod tests {
             |state: &State| Seen { leader: Some(hosts[0].node()), logs: logs.clone(), ..seen(state) };
         assert_eq!(
             mend(&state, &led_by_the_first(&state)),
-            [seek(Seeking::Replica, Some(1))],
+            [seek(Seeking::Replica, Some(1)), seek(Seeking::Instance, None)],
             "there may be no successor"
         );
         let (candidate, grant) = (hosts[3].candidate(), hosts[3].grant_to(&state, Role::Learn));

@@ -25,6 +25,7 @@ mod answers;
 mod membership;
 mod mend;
 mod abroad;
+mod instances;
 mod leading;
 mod handing;
 mod farewell;

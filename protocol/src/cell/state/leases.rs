@@ -12,7 +12,8 @@ use std::{collections::BTreeMap, time::Duration};
 use minicbor::{Decode, Encode};
 
 use super::{
-    Effects, RULES_OF_CUT, RULES_OF_DRAIN, RULES_OF_FRESH_STARTS, RULES_OF_SERVED, Refusal, State, no,
+    Effects, RULES_OF_CUT, RULES_OF_DRAIN, RULES_OF_FRESH_STARTS, RULES_OF_HOME_FIRST, RULES_OF_SERVED, Refusal, State,
+    no,
     place::{self, Cost, Place},
 };
 use crate::{
@@ -204,11 +205,12 @@ impl State {
         self.not_removed()?;
         let relieved =
             relieves.filter(|_| self.rules >= RULES_OF_DRAIN).map(|relief| self.relieved(relief)).transpose()?;
+        let place = self.wanted(Role::Instance).accept(candidate, grant)?;
+        let relieved = relieved.or_else(|| self.displaced().filter(|_| self.policy.is_home(place.jurisdiction)));
         let held = self.leases.len() - usize::from(relieved.is_some());
         if held >= self.policy.scale.max as usize {
             return Err(no(Code::Conflict, format!("the policy wants at most {} instances", self.policy.scale.max)));
         }
-        let place = self.wanted(Role::Instance).accept(candidate, grant)?;
         if self.leases.on(place.node).is_some() {
             return Err(no(Code::Conflict, format!("node {:?} holds a lease of this app already", place.node)));
         }
@@ -221,6 +223,15 @@ impl State {
         self.remember_charter(&place);
         self.leases.grant(self.cell, place, why, self.time);
         Ok(Effects::head(Outcome::Done))
+    }
+
+    /// The instance that a newcomer at home relieves where the policy has room for no other: one under a law that the app has left, else one away.
+    pub(in crate::cell) fn displaced(&self) -> Option<InstanceId> {
+        if self.rules < RULES_OF_HOME_FIRST || self.leases.len() < self.policy.scale.max as usize {
+            return None;
+        }
+        let elsewhere = self.leases.iter().filter(|lease| !self.policy.is_home(lease.jurisdiction));
+        elsewhere.min_by_key(|lease| !self.is_misplaced(lease)).map(|lease| lease.instance)
     }
 
     /// Ends a lease for good, if the evidence bears it.

@@ -70,8 +70,9 @@ use crate::{
 /// shows by what its operator is a member. 8: holders of an app's secrets care for their data key, and hosts say which release they
 /// serve. 9: most voters can set cell time back. 10: a failure to start is held against no later release. 11: no vote stands away,
 /// also where home is anywhere, and a release with the bytes of the current one needs no receipts. 12: a rollback hides no keys.
-/// 13: a copy away that has lost its disk rejoins. 14: a copy away that most voters miss may be replaced.
-pub const RULES_MAX: u32 = 14;
+/// 13: a copy away that has lost its disk rejoins. 14: a copy away that most voters miss may be replaced. 15: an instance elsewhere takes no room
+/// from one at home.
+pub const RULES_MAX: u32 = 15;
 /// From these rules on there are `Command::Succeed` and `Evidence::Revoked`: replicas of an earlier version cannot read them.
 pub const RULES_OF_KEYS: u32 = 2;
 /// From these rules on there are `Evidence::Drain` and a relief in `Repair::GrantLease`, and all voters let their leader hand
@@ -111,6 +112,8 @@ pub const RULES_OF_CHECKED_ROLLBACKS: u32 = 12;
 pub const RULES_OF_REJOINING_COPIES: u32 = 13;
 /// From these rules on `Repair::AddCopy` takes `Evidence::Missed`.
 pub const RULES_OF_MISSED_COPIES: u32 = 14;
+/// From these rules on a newcomer at home for whom `scale.max` has no room relieves an instance that is not at home.
+pub const RULES_OF_HOME_FIRST: u32 = 15;
 /// A follower takes no new entry stamped further ahead of its own wall clock: one fast clock must not move cell time. Where that is
 /// further ahead all the same, voters set it back.
 pub const STAMP_AHEAD_MAX: Duration = Duration::from_secs(30);
@@ -424,6 +427,7 @@ impl State {
             progress: Vec::new(),
             named: current.release.domains.iter().map(|domain| self.releases.named_since(domain)).collect(),
             recovered: self.which_line().recovered,
+            elsewhere: self.releases.elsewhere().collect(),
         }
     }
 

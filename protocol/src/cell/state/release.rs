@@ -78,6 +78,16 @@ impl Releases {
         naming.last().unwrap_or(self.current()).info.deployed
     }
 
+    /// The numbers of those that have another home than the current one, or are away elsewhere.
+    pub(super) fn elsewhere(&self) -> impl Iterator<Item = u64> {
+        let is_same = |ours: &[Jurisdiction], theirs: &[Jurisdiction]| {
+            ours.len() == theirs.len() && ours.iter().all(|law| theirs.contains(law))
+        };
+        let now = &self.current().release.policy;
+        let differs = move |then: &Policy| !is_same(&now.home, &then.home) || !is_same(&now.away, &then.away);
+        self.0.iter().filter(move |retained| differs(&retained.release.policy)).map(|retained| retained.info.number)
+    }
+
     /// Makes `release` current and drops the oldest beyond [`RELEASES_MAX`]. Returns its number.
     pub(super) fn push(&mut self, release: Release, rolled_back_to: Option<u64>, now: Timestamp) -> u64 {
         let number = self.current().info.number.saturating_add(1);
@@ -202,6 +212,19 @@ fn is_host(text: &str) -> bool {
 mod tests {
     use super::*;
     use crate::cell::fixture;
+
+    #[test]
+    fn a_release_stands_elsewhere_by_other_laws_and_not_by_their_order() {
+        let release = |home: &[&str], away: &[&str]| {
+            let laws = |names: &[&str]| names.iter().map(|name| fixture::law(name)).collect();
+            fixture::release("app", b"app", Policy { home: laws(home), away: laws(away), ..Policy::default() })
+        };
+        let mut releases = Releases::found(release(&["FR"], &[]), Timestamp(1));
+        for next in [release(&["DE", "FR"], &[]), release(&["FR", "DE"], &["BR"]), release(&["FR", "DE"], &[])] {
+            releases.push(next, None, Timestamp(2));
+        }
+        assert_eq!(releases.elsewhere().collect::<Vec<_>>(), [1, 3]);
+    }
 
     #[test]
     fn a_domain_is_named_since_the_first_release_that_all_others_have_followed_in_naming_it() {

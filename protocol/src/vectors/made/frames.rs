@@ -323,6 +323,17 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
                 purpose: ContentHash::of(b"plan"),
                 tenant: state.tenant_id(),
                 roles: vec![(Role::Vote, state.policy().replica), (Role::Instance, state.policy().instance)],
+                app: None,
+            }),
+        ),
+        (
+            "Birth Grant, for a new app",
+            Frame::Birth(birth::Message::Grant {
+                context: context(),
+                purpose: ContentHash::of(b"plan"),
+                tenant: state.tenant_id(),
+                roles: vec![(Role::Vote, state.policy().replica)],
+                app: Some("guestbook".to_owned()),
             }),
         ),
         ("Birth Granted", Frame::Birth(birth::Message::Granted { request: RequestId(42), result: Ok(vec![grant]) })),

@@ -1,0 +1,65 @@
+//! Which apps a tenant has, as far as bindings and the cells here say. No order for all makes a name his only once: hosts refuse a second cell of
+//! a name that they know, and where there are two all the same, both are shown (`docs/adr/0056-hosts-refuse-a-second-cell-of-one-name.md`).
+use std::collections::BTreeMap;
+
+use super::Router;
+use crate::{
+    birth::host_of,
+    command::AppShown,
+    id::{CellId, TenantId},
+    refusal::{Code, Refusal},
+};
+
+impl Router {
+    /// A tenant's apps by name, or the one of this name; of one name first the cell that answers for it.
+    #[must_use]
+    pub fn apps(&self, tenant: TenantId, app: Option<&str>) -> Vec<AppShown> {
+        let wanted = |name: &str| app.is_none_or(|app| app == name);
+        let mut found: BTreeMap<CellId, AppShown> = BTreeMap::new();
+        for (binding, has) in self.bindings.of_tenant(tenant).iter().filter(|(binding, _)| wanted(&binding.app)) {
+            for cell in self.bindings.claimants(&host_of(&binding.app, tenant, &self.zone)) {
+                found.entry(cell).or_insert_with(|| AppShown::new(&binding.app, cell));
+            }
+            let shown = found.entry(binding.cell).or_insert_with(|| AppShown::new(&binding.app, binding.cell));
+            let hosts = if *has { &mut shown.hosts } else { &mut shown.taken };
+            hosts.push(binding.host.clone());
+        }
+        for (cell, known) in self.apps.iter().filter(|(_, known)| known.tenant == tenant && wanted(&known.app)) {
+            let Some(update) = self.update(known) else { continue };
+            if update.removed {
+                found.remove(cell);
+                continue;
+            }
+            let holder = |host: &str| self.bindings.of_host(&self.names.certifying(host));
+            let is_its = |host: &String| holder(host).is_none_or(|holder| holder.cell == *cell);
+            let is_taken = |host: &String| holder(host).is_some_and(|holder| holder.tenant != tenant);
+            let hosts = self.names.hosts(&known.app, tenant, &update.hosts).into_iter().map(|host| (*host).to_owned());
+            let hosts = hosts.filter(is_its).collect();
+            let taken = update.hosts.into_iter().filter(is_taken).collect();
+            found.insert(*cell, AppShown { hosts, taken, ..AppShown::new(&known.app, *cell) });
+        }
+        let mut apps: Vec<AppShown> = found.into_values().collect();
+        for shown in &mut apps {
+            let holder = self.bindings.of_host(&host_of(&shown.app, tenant, &self.zone));
+            shown.shadowed = holder.is_some_and(|holder| holder.cell != shown.cell);
+        }
+        apps.sort();
+        apps
+    }
+
+    /// Whether a tenant may have a cell founded for an app of this name.
+    ///
+    /// # Errors
+    /// `Conflict` if a binding, or a replica here, says that he has one that has not ended.
+    pub fn is_unused(&self, tenant: TenantId, app: &str) -> Result<(), Refusal> {
+        let bound = self.bindings.claimants(&host_of(app, tenant, &self.zone));
+        let named = self.apps.iter().filter(|(_, known)| known.tenant == tenant && known.app == app);
+        let here = named.filter_map(|(cell, known)| Some((*cell, known.believed()?.read().removed.is_none())));
+        // A replica hears of an end before gossip does.
+        let lives: BTreeMap<CellId, bool> = bound.into_iter().map(|cell| (cell, true)).chain(here).collect();
+        lives.into_iter().find(|(_, lives)| *lives).map_or(Ok(()), |(cell, _)| {
+            let detail = format!("this tenant has an app of that name already, in cell {}", cell.short());
+            Err(Refusal::definite(Code::Conflict, detail))
+        })
+    }
+}
