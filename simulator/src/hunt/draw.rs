@@ -6,7 +6,7 @@ use std::num::NonZero;
 use bocage_protocol::{random::Rng, resources::Jurisdiction};
 use toml::Spanned;
 
-use super::{calamity, members, moves, sizes, terrain};
+use super::{calamity, members, moves, redeploys, sizes, terrain};
 use crate::{
     chance::seed_of,
     scenario::{App, Checks, Expect, Fault, Liar, Lie, Population, Scenario, Select, Stop, What},
@@ -86,6 +86,7 @@ pub fn scenario(seed: u64, load: Load) -> Scenario {
     members::add(&mut scenario, &mut seed_of(seed).split("members").rng());
     members::amend(&mut scenario, &mut seed_of(seed).split("amendments").rng());
     sizes::add(&mut scenario, &mut seed_of(seed).split("sizes").rng());
+    redeploys::add(&mut scenario, &mut seed_of(seed).split("redeploys").rng());
     scenario
 }
 

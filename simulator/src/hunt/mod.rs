@@ -4,6 +4,7 @@ mod calamity;
 mod draw;
 mod members;
 mod moves;
+mod redeploys;
 mod shrink;
 mod sizes;
 mod terrain;

@@ -52,12 +52,20 @@ fn an_app_that_runs_on_beyond_its_bound_or_its_end_is_found() {
     let planted = Options { bug: Some(Bug::UnspokenWish), ..Options::default() };
     let mut fewer = shipped("narrow");
     fewer.fault.retain(|fault| fault.get_ref().instances == Some([1, 1]));
+    // A report holds a hundred violations: so each kind has a run of its own.
+    let ended = |clients, reads_per_mille| {
+        let mut ended = shipped("ended");
+        (ended.workload.clients, ended.workload.reads_per_mille) = (clients, reads_per_mille);
+        ended
+    };
     for (scenario, found) in [
-        (fewer, &["2 instances of at most 1"][..]),
-        (shipped("ended"), &["has ended, and answered a write", "has ended, and answered a read", "still runs"]),
+        (fewer, "2 instances of at most 1"),
+        (ended(1, 0), "has ended, and answered a write"),
+        (ended(1, 1_000), "has ended, and answered a read"),
+        (ended(0, 0), "has ended, and still runs"),
     ] {
         let text = run_with::<Node>(&scenario, 1, &planted).0.to_text();
-        assert!(found.iter().all(|what| text.contains(what)), "{text}");
+        assert!(text.contains(found), "{found}: {text}");
     }
 }
 
