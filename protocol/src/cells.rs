@@ -499,6 +499,7 @@ impl Cells {
             | CellInput::Keys(_)
             | CellInput::Counted(_)
             | CellInput::OtherLine { .. }
+            | CellInput::Stillborn
             | CellInput::Found { .. } => return,
             CellInput::Recover { ticket, .. } => {
                 let detail = "there is no replica of this cell here: look again";

@@ -302,6 +302,9 @@ impl Node {
                 cell::Message::Surveyed { request, .. } if request == cell::MEMBER_ASKED => {
                     self.hand(HandOver::Cells(cells::Input::Received { from, cell, message }));
                 }
+                cell::Message::Surveyed { request, .. } if request == lease::FOUNDER_ASKED => {
+                    self.hand(HandOver::Leases(lease::Input::Received { from, cell, message }));
+                }
                 cell::Message::Survey { .. }
                 | cell::Message::Surveyed { .. }
                 | cell::Message::Recover { .. }
@@ -619,6 +622,9 @@ impl Node {
             lease::Output::Over(description) => {
                 self.need_nobody(description.cell);
                 self.hand(HandOver::Converge(converge::Input::Over(description)));
+            }
+            lease::Output::Stillborn(cell) => {
+                self.hand(HandOver::Cells(cells::Input::To { cell, input: Box::new(cell::Input::Stillborn) }));
             }
             lease::Output::Distant(description) => {
                 self.want_members(&description);

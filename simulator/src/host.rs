@@ -114,6 +114,8 @@ pub(crate) struct Host<D> {
     pub(crate) let_down: bool,
     /// Some of its disk rotted: what it had to give up is no surprise.
     pub(crate) rotten: bool,
+    /// It has lost what it held, all or some, at any time.
+    pub(crate) has_lost_a_disk: bool,
     /// Its operator has it drained, or had until then: cells that take its votes are right.
     pub(crate) drained_until: Option<u64>,
     /// A drain has ended, and no process has answered that it knows.
@@ -216,6 +218,7 @@ impl<D: Daemon> Host<D> {
             heir: None,
             let_down: false,
             rotten: false,
+            has_lost_a_disk: false,
             drained_until: None,
             owed_an_undrain: false,
             corrupt: false,

@@ -127,7 +127,7 @@ pub enum Property {
     Fault,
     /// What should be seen in the run was not.
     Sometimes,
-    /// The mesh never stood, or an app was not deployed.
+    /// The mesh never stood; or an app was not deployed, or twice, or a founding that was broken off has left something behind.
     Founding,
     /// A node was sent what it cannot read.
     Wire,

@@ -197,6 +197,15 @@ impl Member {
 }
 
 impl Description {
+    /// The index of the state that a genesis makes.
+    pub(crate) const GENESIS: u64 = 1;
+
+    /// Whether somebody is known to lead the cell, or to have led it. A founding that was broken off leaves cells that nobody ever does.
+    #[must_use]
+    pub fn has_begun(&self) -> bool {
+        self.leader.is_some() || self.rank() > Self::GENESIS
+    }
+
     /// On which line it was made.
     #[must_use]
     pub const fn which_line(&self) -> Line {

@@ -116,6 +116,8 @@ pub enum Input {
         /// Who votes there.
         nodes: Vec<NodeId>,
     },
+    /// Too few of its founders hold anything of the cell for a majority: the replica ends, unless it holds more than the genesis.
+    Stillborn,
 }
 
 /// Output of a replica.

@@ -1,13 +1,14 @@
 //! The right to run an instance, as its holder keeps it: fetch the bytes, start, renew, stop when the cell says so.
 //!
 //! Only the cell counts how long a lease lasts, and it takes no write under one that it has ended. Silence ends nothing here: an
-//! instance is stopped only because a cell says that the lease is over.
+//! instance is stopped only because a cell says that the lease is over, or its founders that it never began (`unborn`).
 mod held;
 mod search;
 mod sleep;
 #[cfg(test)]
 mod tests;
 mod custody;
+mod unborn;
 mod properties;
 
 use std::{
@@ -21,6 +22,8 @@ pub use custody::KEY_WAIT;
 use custody::Turn;
 use held::{Held, Phase};
 use search::Searches;
+pub(crate) use unborn::FOUNDER_ASKED;
+use unborn::Unborn;
 
 use crate::{
     agenda::Agenda,
@@ -83,7 +86,7 @@ pub enum Input {
         /// It sleeps.
         asleep: bool,
     },
-    /// A leader's word about sleep, where there is no replica.
+    /// A leader's word about sleep, where there is no replica; or what a founder holds.
     Received {
         /// The node that the transport authenticated.
         from: NodeId,
@@ -200,7 +203,9 @@ pub enum Output {
     Distant(Arc<Description>),
     /// Nothing of a cell is here any more, and what was known of it last.
     Over(Arc<Description>),
-    /// Best effort: to the leader of a cell without a replica here.
+    /// A cell can never begin: its replica here is to end, if there is one.
+    Stillborn(CellId),
+    /// Best effort: to the leader of a cell without a replica here, or to a founder.
     Send {
         /// To which node.
         to: NodeId,
@@ -231,6 +236,8 @@ enum Due {
     Secrets(CellId),
     /// An instance waits for one.
     Key(InstanceId),
+    /// They are asked about a cell that has not begun.
+    Founders(CellId),
 }
 
 /// What is known of a cell with leases or a replica here.
@@ -261,6 +268,8 @@ pub struct Leases {
     searches: Searches,
     /// What is due for secrets.
     turns: BTreeMap<CellId, Turn>,
+    /// Some of `cells`.
+    unborn: BTreeMap<CellId, Unborn>,
     agenda: Agenda<Due>,
     outbox: Outbox<Output>,
 }
@@ -280,6 +289,7 @@ impl Leases {
             departs: false,
             searches: Searches::default(),
             turns: BTreeMap::new(),
+            unborn: BTreeMap::new(),
             agenda: Agenda::default(),
             outbox: Outbox::default(),
         };
@@ -347,6 +357,7 @@ impl Leases {
         let replica = Some(description.policy.replica).filter(|_| concerns && is_member);
         let uses = mine.iter().fold(replica.unwrap_or_default(), |sum, _| sum.plus(&description.policy.instance));
         self.count_used(cell, &uses);
+        self.watch_birth(now, cell, concerns && !description.has_begun());
         if concerns && !local {
             self.outbox.push(Output::Distant(Arc::clone(&description)));
         }
@@ -665,6 +676,9 @@ impl Machine for Leases {
             Input::Granted(cell) if !self.cells.contains_key(&cell) => self.ask_about(now, cell),
             Input::Granted(cell) | Input::News(cell) => self.look(now, cell),
             Input::Sleeps { cell, asleep } => self.local_sleeps(now, cell, asleep),
+            Input::Received { from, cell, message: cell::Message::Surveyed { report, .. } } => {
+                self.founder_answered(now, from, cell, &report);
+            }
             Input::Received { from, cell, message } => self.hear(now, from, cell, &message),
             Input::PeerDown(peer) => self.wake_without(now, peer),
             Input::Instance { id, generation, change } => self.on_instance(now, id, generation, change),
@@ -694,6 +708,7 @@ impl Machine for Leases {
                 }
                 Due::Secrets(cell) => self.take_turn(now, cell),
                 Due::Key(instance) => self.wait_on(now, instance),
+                Due::Founders(cell) => self.ask_founders(now, cell),
             }
         }
     }

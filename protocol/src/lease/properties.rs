@@ -1,6 +1,9 @@
 //! What must be true of the leases.
 use super::{Asked, Due, Leases, held::Phase};
-use crate::property::{Properties, Rare, Witness};
+use crate::{
+    id::CellId,
+    property::{Properties, Rare, Witness},
+};
 
 impl Properties for Leases {
     fn properties(&self, witness: &mut dyn Witness) {
@@ -15,6 +18,8 @@ impl Properties for Leases {
             witness.sometimes(Rare::InstanceLocked, matches!(held.phase, Phase::Locked));
             witness.sometimes(Rare::InstanceLetsGo, held.lets_go);
         }
+        let is_watched = |cell: &CellId| self.cells.contains_key(cell) && self.agenda.has(&Due::Founders(*cell));
+        witness.always_each("the founders of a cell that has not begun will be asked", self.unborn.keys(), is_watched);
         witness.eventually("what is asked for a lease is answered", &self.asked);
     }
 }

@@ -183,3 +183,32 @@ fn what_cells_use_here_is_free_again_when_nothing_of_them_is_here() {
     assert_eq!(uses(described(ended)), policy.replica);
     assert_eq!(uses(Input::Closed(cell)), Resources::default(), "it is a member still, but has no replica");
 }
+
+#[test]
+fn a_founder_lets_go_of_a_cell_that_has_not_begun_once_too_few_are_left_for_a_majority() {
+    let hosts = fixture::hosts(3);
+    let genesis = State::found(&fixture::genesis(&hosts)).expect("three hosts found it").description();
+    let (cell, me) = (genesis.cell, genesis.leases[0].node);
+    let others: Vec<NodeId> = genesis.voters().filter(|node| *node != me).collect();
+    let identity = hosts.iter().find(|host| host.node() == me).expect("a voter runs it").identity();
+    let holds_nothing = |leases: &mut Leases, ms, from| {
+        let message = Message::Surveyed { request: FOUNDER_ASKED, report: Box::default() };
+        step(leases, ms, Input::Received { from, cell, message }).contains(&Output::Stillborn(cell))
+    };
+    for begins in [false, true] {
+        let mut leases = Leases::open(identity.clone(), &BTreeMap::new(), at(0));
+        step(&mut leases, 0, Input::Described { description: Arc::new(genesis.clone()), local: true });
+        assert!(!others.iter().any(|from| holds_nothing(&mut leases, 1, *from)), "they may still be told");
+        renewals(&mut leases, 61_000);
+        assert!(!holds_nothing(&mut leases, 61_000, NodeId([9; 32])), "a stranger");
+        assert!(!holds_nothing(&mut leases, 61_000, others[0]), "the silent one may hold it");
+        if begins {
+            let description = Arc::new(Description { applied: 2, ..genesis.clone() });
+            step(&mut leases, 61_000, Input::Described { description, local: true });
+        }
+        assert_eq!(holds_nothing(&mut leases, 61_000, others[1]), !begins);
+        assert_eq!(leases.held(), usize::from(begins));
+        step(&mut leases, 61_001, Input::Closed(cell));
+        assert_eq!(leases.used() == Resources::default() && leases.poll_timeout().is_none(), !begins);
+    }
+}

@@ -272,6 +272,12 @@ impl Router {
         known.believed().map(|told| self.update_of(&told.read())).or_else(|| known.heard.as_deref().cloned())
     }
 
+    /// Whether neither a replica nor a binding says that a cell has begun. It may never, and its tenant deploy again: so until then it has no
+    /// name and no host here, as on all other nodes (`docs/adr/0057-a-cell-begins-with-its-first-leader.md`).
+    fn is_unborn(&self, update: &Update) -> bool {
+        !update.has_begun() && self.bindings.of_cell(update.cell).next().is_none()
+    }
+
     fn on_described(&mut self, now: Now, description: &Arc<Description>) {
         let cell = description.cell;
         let went_on = self.went_on_without(description);
@@ -284,7 +290,10 @@ impl Router {
         let was_on = before.as_ref().map(|before| before.line);
         let was_behind = self.end_behind(cell);
         let known = self.known(cell, description.tenant, &description.app);
-        let changed = was_behind || before.is_none_or(|before| Update { rank: update.rank, ..before } != update);
+        let is_news = |before: Update| {
+            before.has_begun() != update.has_begun() || Update { rank: update.rank, ..before } != update
+        };
+        let changed = was_behind || before.is_none_or(is_news);
         let is_new_here = known.local.is_none() || was_on != Some(update.line);
         (known.local, known.heard, known.given_up_at) = (Some(Told::Whole(Arc::clone(description))), None, None);
         self.agenda.set(Due::Subscribe(cell), None);
@@ -438,7 +447,7 @@ impl Router {
         self.dismiss_subscribers(cell);
         let last = self.apps.get(&cell).and_then(|known| self.update(known));
         let was_behind = self.end_behind(cell);
-        if last.as_ref().is_some_and(|last| last.removed) {
+        if last.as_ref().is_some_and(|last| last.removed || self.is_unborn(last)) {
             return self.unfollow(cell);
         }
         let binding = self.bindings.of_cell(cell).next();
@@ -559,6 +568,9 @@ impl Router {
             let named = here.domains.contains(&binding.host) && !binding.has_ended();
             self.claimed.note(&mut self.outbox, binding.cell, &binding.host, binding.since.filter(|_| named));
             self.doubt_line(now, binding.cell);
+            if !here.has_begun() {
+                self.serve(binding.cell);
+            }
             let is_believed = self.apps.get(&binding.cell).is_some_and(|known| !known.is_behind);
             if let Some(latest) = self.went_on_without(&here).filter(|_| is_believed) {
                 return self.leave_behind(now, &here, &latest);

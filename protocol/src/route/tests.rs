@@ -128,13 +128,38 @@ fn a_name_is_in_use_while_a_binding_or_a_replica_says_so() {
     assert_eq!(router.is_unused(tenant, "app"), Ok(()));
 
     let (mut router, here, ..) = left_behind(0);
-    step(&mut router, at(0), Input::Described(Arc::new(here.clone())));
+    step(&mut router, at(0), Input::Described(Arc::new(Description { applied: 2, ..here.clone() })));
     assert!(router.is_unused(here.tenant, &here.app).is_err(), "after all power has failed there is no binding");
     let bound = claim(here.cell, &ada, here.tenant, &host_of(&here.app, here.tenant, "zone"), None);
     step(&mut router, at(0), Input::Learned(record(&ada, 1, &Binding { app: here.app.clone(), ..bound })));
     let ended = Description { removed: Some(Timestamp(1)), applied: 9, ..here.clone() };
     step(&mut router, at(0), Input::Described(Arc::new(ended)));
     assert_eq!(router.is_unused(here.tenant, &here.app), Ok(()), "its end is known here before gossip says it");
+}
+
+/// It kept the name from being deployed again, and its edge from the cell that was.
+#[test]
+fn a_cell_has_no_name_and_no_host_until_somebody_has_led_it() {
+    for proof in ["leader", "entry", "binding", "none"] {
+        let (mut router, here, voter, _) = left_behind(0);
+        let serves = |outputs: &[Output]| outputs.iter().any(|it| matches!(it, Output::Serve(RouteDelta::Put(_))));
+        let is_named = |router: &Router| {
+            (!router.apps(here.tenant, None).is_empty(), router.is_unused(here.tenant, &here.app).is_err())
+        };
+        assert!(!serves(&step(&mut router, at(0), Input::Described(Arc::new(here.clone())))));
+        assert_eq!(is_named(&router), (false, false));
+        let bound = claim(here.cell, &voter, here.tenant, &host_of(&here.app, here.tenant, "zone"), None);
+        let input = match proof {
+            "leader" => Input::Described(Arc::new(Description { leader: Some(voter.node()), ..here.clone() })),
+            "entry" => Input::Described(Arc::new(Description { applied: 2, ..here.clone() })),
+            "binding" => Input::Learned(record(&voter, 1, &Binding { app: here.app.clone(), ..bound })),
+            _ => Input::Closed(here.cell),
+        };
+        let has_begun = proof != "none";
+        assert_eq!(serves(&step(&mut router, at(1), input)), has_begun, "{proof}");
+        assert_eq!(is_named(&router), (has_begun, has_begun), "{proof}");
+        assert!(has_begun || router.poll_timeout().is_none(), "nobody is asked for news of it");
+    }
 }
 
 /// An app was once looked for at its first cell, whose word had the higher count, until that expired.
@@ -174,7 +199,7 @@ fn a_replica_is_told_of_a_later_line_ever_more_rarely_until_it_has_ended() {
     let state = State::found(&fixture::Founding::of(&hosts).genesis()).expect("the fixture founds a cell");
     let (cell, voter) = (state.cell(), Keypair::from_secret(&[9; 32]));
     let mut router = router_of(hosts[0].node());
-    step(&mut router, at(0), Input::Described(Arc::new(state.description())));
+    step(&mut router, at(0), Input::Described(Arc::new(Description { applied: 2, ..state.description() })));
     let said = |line| {
         Input::Learned(record_on_line(line, &voter, 1, &claim(cell, &voter, state.tenant_id(), "a.example", None)))
     };
@@ -284,7 +309,7 @@ fn a_binding_does_not_outrank_a_replica_that_it_names() {
     let (mut router, here, stranger, _) = left_behind(2);
     let mut binding = claim(here.cell, &stranger, here.tenant, "a.example", None);
     binding.voters.push((here.members[2].node, fixture::law("FR")));
-    step(&mut router, at(0), Input::Described(Arc::new(here)));
+    step(&mut router, at(0), Input::Described(Arc::new(Description { applied: 2, ..here })));
     let later = record_at(Order { line: 1, generation: 90, version: 1 }, &stranger, &binding);
     assert_eq!(step(&mut router, at(1), Input::Learned(later)), []);
 }

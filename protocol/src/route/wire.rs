@@ -2,6 +2,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::{
+    cell::Description,
     id::{CellId, InstanceId, NodeId, TenantId},
     identity::{Envelope, Envelopes},
     record::Subject,
@@ -105,6 +106,13 @@ pub struct Update {
     /// The tenant ended the app.
     #[n(7)]
     pub removed: bool,
+}
+
+impl Update {
+    /// See [`Description::has_begun`].
+    pub(super) const fn has_begun(&self) -> bool {
+        self.leader.is_some() || self.rank > Description::GENESIS
+    }
 }
 
 impl Envelopes for Message {

@@ -6,7 +6,7 @@ use std::num::NonZero;
 use bocage_protocol::{random::Rng, resources::Jurisdiction};
 use toml::Spanned;
 
-use super::{calamity, members, moves, redeploys, sizes, terrain};
+use super::{calamity, launches, members, moves, redeploys, sizes, terrain};
 use crate::{
     chance::seed_of,
     scenario::{App, Checks, Expect, Fault, Liar, Lie, Population, Scenario, Select, Stop, What},
@@ -86,6 +86,7 @@ pub fn scenario(seed: u64, load: Load) -> Scenario {
     members::add(&mut scenario, &mut seed_of(seed).split("members").rng());
     members::amend(&mut scenario, &mut seed_of(seed).split("amendments").rng());
     sizes::add(&mut scenario, &mut seed_of(seed).split("sizes").rng());
+    launches::add(&mut scenario, &mut seed_of(seed).split("launches").rng());
     redeploys::add(&mut scenario, &mut seed_of(seed).split("redeploys").rng());
     scenario
 }
@@ -374,7 +375,9 @@ fn fault(what: What, nodes: u64, duration_s: u64, rng: &mut Rng) -> Fault {
         | What::Drain => {}
         What::Revoke | What::Recover | What::RecoverApps | What::Fire => unreachable!("they are calamities"),
         What::Join | What::Exclude | What::Amend => unreachable!("they are drawn with the members"),
-        What::Move | What::Scale | What::Remove | What::Redeploy => unreachable!("they are what tenants wish"),
+        What::Move | What::Scale | What::Remove | What::Redeploy | What::Launch => {
+            unreachable!("they are what tenants wish")
+        }
     }
     fault
 }

@@ -2,6 +2,7 @@
 //! capsule.
 mod calamity;
 mod draw;
+mod launches;
 mod members;
 mod moves;
 mod redeploys;

@@ -68,6 +68,9 @@ pub struct Fault {
     /// Of scale: at least and at most so many instances of each app from then on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instances: Option<[u32; 2]>,
+    /// Of a launch: so many.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub tenants: u64,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks so")]
@@ -144,6 +147,8 @@ pub enum What {
     Remove,
     /// All tenants deploy again, each by a script that tries one of these nodes until it works: it founds the app anew if that node knows none.
     Redeploy,
+    /// Within a second new tenants come, as many as `tenants` says, each to one of these nodes, and deploy their first app until it works.
+    Launch,
 }
 
 /// Who is meant: all that match every key given.
@@ -208,6 +213,7 @@ impl What {
                 | Self::Scale
                 | Self::Remove
                 | Self::Redeploy
+                | Self::Launch
         )
     }
 
@@ -250,6 +256,7 @@ impl What {
             Self::Scale => "scale",
             Self::Remove => "remove",
             Self::Redeploy => "redeploy",
+            Self::Launch => "launch",
         }
     }
 }
@@ -277,11 +284,12 @@ impl Fault {
             fork: false,
             to: None,
             instances: None,
+            tenants: 0,
         }
     }
 
     /// Numbers that belong to some kinds only: whether the fault says one, which kinds it fits, and whether they need it.
-    fn numbers(&self) -> [(&'static str, bool, &'static [What], bool); 12] {
+    fn numbers(&self) -> [(&'static str, bool, &'static [What], bool); 13] {
         [
             ("one_way", self.one_way, &[What::Cut], false),
             ("part_per_mille", self.part_per_mille > 0, &[What::Cut], false),
@@ -295,6 +303,7 @@ impl Fault {
             ("back_s", self.back_s > 0, &[What::Blackout, What::Fire], false),
             ("times", self.times > 0, &[What::Crowd], true),
             ("instances", self.instances.is_some(), &[What::Scale], true),
+            ("tenants", self.tenants > 0, &[What::Launch], true),
         ]
     }
 
@@ -303,6 +312,8 @@ impl Fault {
         /// One that takes longer hears nothing in time.
         const SLOW_US_MAX: u64 = 1_000_000;
         const TIMES_MAX: u64 = 10_000;
+        /// In the end each of their apps is asked for at every edge.
+        const TENANTS_MAX: u64 = 1_000;
         for (key, said, kinds, needed) in self.numbers() {
             let fits = kinds.contains(&self.what);
             if said && !fits {
@@ -319,6 +330,7 @@ impl Fault {
             ("delay_ms", self.delay_ms, DELAY_MS_MAX),
             ("slow_us", self.slow_us, SLOW_US_MAX),
             ("times", self.times, TIMES_MAX),
+            ("tenants", self.tenants, TENANTS_MAX),
             ("mbit", self.mbit, MBIT_MAX),
             ("instances", self.instances.map_or(0, |[_, most]| most.into()), INSTANCES_MAX.into()),
             ("for_s", self.for_s.unwrap_or(0), DURATION_S_MAX),
@@ -378,6 +390,9 @@ impl Fault {
             return Err(format!(
                 "{what} befalls all apps, at once, by way of the nodes that who names: any and for_s do not fit"
             ));
+        }
+        if self.what == What::Launch && self.for_s.is_some() {
+            return Err("the tenants of a launch come within a second, and stay: for_s does not fit".into());
         }
         if self.what == What::Join && (self.who.any.is_some() || self.for_s.is_some()) {
             return Err("by a join one hoster comes, beside one of the nodes that who names, and stays: any and for_s do not fit".into());

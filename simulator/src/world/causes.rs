@@ -153,7 +153,12 @@ impl<D: Daemon> World<D> {
             Event::Heal { .. } | Event::LetGo { .. } => Gist::Other("a fault is over"),
             Event::Beat(Beat::Share { .. }) => Gist::Other("a guest writes to a converging store"),
             Event::Beat(
-                Beat::Deploy { .. } | Beat::Wish(_) | Beat::Redeploy(_) | Beat::Secret { .. } | Beat::Survey { .. },
+                Beat::Deploy { .. }
+                | Beat::Wish(_)
+                | Beat::Redeploy(_)
+                | Beat::Launch { .. }
+                | Beat::Secret { .. }
+                | Beat::Survey { .. },
             ) => Gist::Other("a tenant acts"),
             Event::Beat(Beat::Offer | Beat::Undrain { .. }) => Gist::Other("an operator acts"),
             Event::Beat(Beat::Lies) => Gist::Other("liars act"),

@@ -57,7 +57,13 @@ impl Fault {
     /// Whether it befalls a node now, as far as that is known: by its name in the scenario, or because it is held down.
     pub(super) fn befalls(&self, seating: &Seating, number: u32, place: &Place) -> bool {
         match self.due.spec.what {
-            What::Crowd | What::Join | What::Amend | What::RecoverApps | What::BadRelease | What::Redeploy => false,
+            What::Crowd
+            | What::Join
+            | What::Amend
+            | What::RecoverApps
+            | What::BadRelease
+            | What::Redeploy
+            | What::Launch => false,
             what if what.is_a_wish() => false,
             _ => self.is_active() && (seating.names(&self.due.spec.who, number, place) || self.holds(number)),
         }
@@ -142,6 +148,7 @@ impl<D: Daemon> World<D> {
             What::Scale => return spec.instances.map_or(0, |instances| self.scale_all(instances)),
             What::Remove => return self.remove_all(),
             What::Redeploy => return self.redeploy_all(&self.selected(&spec.who, stream)),
+            What::Launch => return self.launch_all(spec.tenants, &self.selected(&spec.who, stream)),
             What::Join => return self.join(&self.selected(&spec.who, stream), stream),
             What::Exclude => return self.exclude(&self.selected(&spec.who, stream)),
             What::Amend => return self.amend(&self.selected(&spec.who, stream)),
@@ -309,6 +316,7 @@ impl<D: Daemon> World<D> {
 
     /// What a node alone holds is lost to the mesh.
     pub(super) fn lose_disk(&mut self, node: u32) {
+        self.host(node).has_lost_a_disk = true;
         self.lose_unshared(node);
         self.lose_papers(node);
     }
@@ -431,7 +439,8 @@ impl<D: Daemon> World<D> {
             | What::Move
             | What::Scale
             | What::Remove
-            | What::Redeploy => {}
+            | What::Redeploy
+            | What::Launch => {}
         }
     }
 

@@ -48,7 +48,7 @@ const DEPLOYS_MAX: u64 = 20 * SECOND;
 const STANDS_WITHIN: u64 = 180 * SECOND;
 
 /// A deploy takes no longer.
-const DEPLOY_MAX: Duration = Duration::from_secs(20);
+pub(super) const DEPLOY_MAX: Duration = Duration::from_secs(20);
 
 /// A tenant sets its app's first secret so long after the deploy.
 const SECRET_AFTER: u64 = 3 * SECOND;

@@ -29,6 +29,7 @@ mod wishes;
 mod moves;
 mod sizes;
 mod redeploy;
+mod launch;
 mod shared;
 mod secrets;
 mod offers;
@@ -349,6 +350,7 @@ pub(crate) struct World<D> {
     apps: Vec<App>,
     /// Their numbers, once they are deployed.
     by_cell: FxHashMap<CellId, u32>,
+    launches: Vec<launch::Launch>,
     clients: Vec<Client>,
     faults: Vec<Fault>,
     /// Of the report; what they touched is counted by each fault.
@@ -438,6 +440,7 @@ impl<D: Daemon> World<D> {
             requests: 0,
             apps: Vec::new(),
             by_cell: FxHashMap::default(),
+            launches: Vec::new(),
             clients: Vec::new(),
             faults: Vec::new(),
             liars: Liars::new(stream("liars")),

@@ -107,7 +107,8 @@ impl<D: Daemon> World<D> {
         let unrest = |fault: &Fault| fault.unrest(self.at).map(|(began, over)| (began, over + PEACE_AFTER));
         let parts = |fault: &&Fault| {
             let what = fault.due.spec.what;
-            !what.is_a_wish() && !matches!(what, What::Crowd | What::BadRelease | What::Redeploy | What::Drain)
+            !what.is_a_wish()
+                && !matches!(what, What::Crowd | What::BadRelease | What::Redeploy | What::Launch | What::Drain)
         };
         let mut unrests: Vec<(u64, u64)> = self.faults.iter().filter(parts).filter_map(unrest).collect();
         unrests.sort_unstable_by_key(|(_, over)| Reverse(*over));

@@ -24,7 +24,7 @@ use crate::{
     host::{Daemon, State, Written},
     measure::{Level, Measures, Samples, ms, ratio},
     report::Property,
-    scenario::{Sight, Sometimes},
+    scenario::{Sight, Sometimes, What},
     traffic::{Sent, Traffic},
 };
 
@@ -97,6 +97,10 @@ pub(super) enum Beat {
     Wish(Said),
     /// A tenant's script takes its next step.
     Redeploy(Redeploy),
+    /// A new tenant's script begins.
+    Launch { launch: usize },
+    /// Edges are asked for the apps of new tenants.
+    Visit,
     /// An elector casts his ballot again.
     Cast { ballot: usize },
     /// A person has waited long enough for an answer.
@@ -254,6 +258,9 @@ impl<D: Daemon> World<D> {
         beat(SECOND, Beat::Verdicts);
         beat(duration + settle * 2 / 3, Beat::Stop);
         beat(duration + settle, Beat::Over);
+        if self.scenario.faults_of(&[What::Launch]).next().is_some() {
+            beat(duration + settle.saturating_sub(PATIENCE), Beat::Visit);
+        }
         let per_minute = self.scenario.workload.offer_changes_per_minute;
         if let Some(every) = (60 * SECOND).checked_div(per_minute) {
             self.queue.push(self.at + every, WORLD, Event::Beat(Beat::Offer));
@@ -323,6 +330,8 @@ impl<D: Daemon> World<D> {
             Beat::Tell { death } => self.tell(death),
             Beat::Wish(said) => self.say(said),
             Beat::Redeploy(script) => self.redeploy(script),
+            Beat::Launch { launch } => self.launch(launch),
+            Beat::Visit => self.visit_launched(),
             Beat::Cast { ballot } => self.cast(ballot),
             Beat::Unanswered { node, request } => self.wait_no_longer(node, request),
             Beat::Search { app } => self.search(app),
@@ -568,6 +577,7 @@ impl<D: Daemon> World<D> {
         if self.scenario.check.converge {
             self.end_sharing();
         }
+        self.end_launches();
         self.end_secrets();
         self.end_residence();
         self.check_lines();

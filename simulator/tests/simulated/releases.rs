@@ -80,6 +80,21 @@ fn a_deploy_through_a_node_that_knows_no_app_yet_founds_none_anew() {
     }
 }
 
+/// What such a founding left stayed for ever, and that name could not be deployed again.
+#[test]
+fn a_founding_that_is_broken_off_leaves_its_name_free_and_nothing_behind() {
+    for seed in 1..=3 {
+        let report = run(&shipped("launch"), seed);
+        assert!(report.violations.is_empty(), "seed {seed}: {}", report.to_text());
+        assert_eq!(report.counts["apps_launched"], 60, "seed {seed}: {}", report.to_text());
+    }
+    let mut hasty = shipped("launch");
+    (hasty.duration_s, hasty.settle_s) = (20, 30);
+    hasty.fault.truncate(2);
+    let text = run(&hasty, 1).to_text();
+    assert!(text.contains("that never began"), "before a minute is over there is something to be found: {text}");
+}
+
 #[test]
 fn a_move_says_where_to_and_there_is_room() {
     let mesh = "name = \"a\"\nduration_s = 9\napp = [{ name = \"a\" }]\n\
@@ -91,6 +106,8 @@ fn a_move_says_where_to_and_there_is_room() {
         ("what = \"move\", to = { home = [\"BE\"] }", "where the population has no node"),
         ("what = \"move\", to = { away = [\"FR\"] }", "its home has 2"),
         ("what = \"move\", to = { home = [\"FR\"], home_cut = \"DE\" }", "not at home"),
+        ("what = \"launch\"", "tenants is missing"),
+        ("what = \"launch\", tenants = 1, for_s = 1", "for_s does not fit"),
         ("what = \"scale\"", "instances is missing"),
         ("what = \"scale\", instances = [2, 1]", "must not be greater"),
         ("what = \"remove\", who = { node = 0 }", "who and for_s do not fit"),

@@ -385,6 +385,7 @@ impl Replica {
             | Input::Keys(_)
             | Input::Counted(_)
             | Input::OtherLine { .. }
+            | Input::Stillborn
             | Input::Found { .. } => {}
         }
     }

@@ -17,7 +17,7 @@ use raft::{
 
 use super::{CONTACTS_MAX, Replica, letter};
 use crate::{
-    cell::{Message as CellMessage, Output, RaftMessage, State},
+    cell::{Description, Message as CellMessage, Output, RaftMessage, State},
     codec::Blob,
     id::{NodeId, ReplicaId},
     planted::{self, Planted},
@@ -268,6 +268,13 @@ impl Replica {
             return;
         }
         self.end();
+    }
+
+    /// Entries that it does not know to be agreed may be the last copy of some that were.
+    pub(super) fn end_if_empty(&mut self) {
+        if self.state.is_some() && self.raw.raft.raft_log.last_index() == Description::GENESIS {
+            self.end();
+        }
     }
 
     /// Index and term of the last entry that it knows to be agreed.

@@ -299,6 +299,7 @@ impl Replica {
             Input::Found { need, found } => self.found_candidate(&need, found),
             Input::Recover { ticket, papers } => self.carry_out(ticket, *papers),
             Input::OtherLine { line, nodes } => self.told_of_line(line, &nodes),
+            Input::Stillborn => self.end_if_empty(),
         }
     }
 

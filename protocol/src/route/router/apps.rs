@@ -25,7 +25,7 @@ impl Router {
             hosts.push(binding.host.clone());
         }
         for (cell, known) in self.apps.iter().filter(|(_, known)| known.tenant == tenant && wanted(&known.app)) {
-            let Some(update) = self.update(known) else { continue };
+            let Some(update) = self.update(known).filter(|update| !self.is_unborn(update)) else { continue };
             if update.removed {
                 found.remove(cell);
                 continue;
@@ -50,11 +50,12 @@ impl Router {
     /// Whether a tenant may have a cell founded for an app of this name.
     ///
     /// # Errors
-    /// `Conflict` if a binding, or a replica here, says that he has one that has not ended.
+    /// `Conflict` if a binding, or a replica here, says that he has one that has begun and not ended.
     pub fn is_unused(&self, tenant: TenantId, app: &str) -> Result<(), Refusal> {
         let bound = self.bindings.claimants(&host_of(app, tenant, &self.zone));
         let named = self.apps.iter().filter(|(_, known)| known.tenant == tenant && known.app == app);
-        let here = named.filter_map(|(cell, known)| Some((*cell, known.believed()?.read().removed.is_none())));
+        let begun = named.filter_map(|(_, known)| Some(known.believed()?.read())).filter(|here| here.has_begun());
+        let here = begun.map(|here| (here.cell, here.removed.is_none()));
         // A replica hears of an end before gossip does.
         let lives: BTreeMap<CellId, bool> = bound.into_iter().map(|cell| (cell, true)).chain(here).collect();
         lives.into_iter().find(|(_, lives)| *lives).map_or(Ok(()), |(cell, _)| {

@@ -23,11 +23,11 @@ impl Router {
         let Some(update) = self.apps.get(&cell).and_then(|known| self.update(known)) else { return };
         self.want_instances(cell, Some(&update));
         if update.removed {
-            let was = self.apps.get_mut(&cell).and_then(|known| known.served.take());
-            if was.is_some() {
-                self.outbox.push(Output::Serve(RouteDelta::Remove(cell)));
-            }
+            self.withdraw(cell);
             return self.answer_waiting(&update.hosts);
+        }
+        if self.is_unborn(&update) {
+            return self.withdraw(cell);
         }
         let Some(known) = self.apps.get(&cell) else { return };
         let mut hosts = self.names.hosts(&known.app, known.tenant, &update.hosts);
@@ -38,6 +38,12 @@ impl Router {
         let targets = self.nearest_first(update.instances.iter().copied());
         self.put(AppRoute { cell, tenant: known.tenant, app: known.app.clone(), hosts: hosts.clone(), targets });
         self.answer_waiting(&hosts);
+    }
+
+    fn withdraw(&mut self, cell: CellId) {
+        if self.apps.get_mut(&cell).and_then(|known| known.served.take()).is_some() {
+            self.outbox.push(Output::Serve(RouteDelta::Remove(cell)));
+        }
     }
 
     /// A link changed, and nothing of the cell: what it said need not be read again.
