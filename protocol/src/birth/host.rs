@@ -132,6 +132,8 @@ struct Granted {
     /// Who asked, and for what. Nothing is held for it any more once he has asked for the same again.
     by: NodeId,
     roles: Vec<(Role, Resources)>,
+    /// Of a founding: whose app, by its name.
+    founds: Option<(TenantId, String)>,
 }
 
 #[derive(Debug)]
@@ -200,9 +202,15 @@ impl Host {
         purpose: ContentHash,
         tenant: TenantId,
         roles: &[(Role, Resources)],
+        app: Option<String>,
     ) -> Result<Vec<crate::identity::Signed<Grant>>, Refusal> {
         while self.granted.front().is_some_and(|granted| granted.at + GRANT_LIFETIME <= now.instant) {
             self.granted.pop_front();
+        }
+        // Each try of a deploy has another purpose: scripts that try again would keep a host full with what they gave up.
+        let founds = app.map(|app| (tenant, app));
+        if founds.is_some() {
+            self.granted.retain(|granted| granted.by != by || granted.founds != founds || granted.purpose == purpose);
         }
         if self.granted.len() >= GRANTS_MAX {
             let detail = format!("this host has {GRANTS_MAX} grants out; ask another");
@@ -218,7 +226,7 @@ impl Host {
         let prices = accept(self.terms.as_ref(), &held, roles, tenant)?;
         self.granted.iter_mut().filter(|granted| is_same(granted)).for_each(|granted| granted.roles.clear());
         let expires = now.wall + GRANT_LIFETIME;
-        self.granted.push_back(Granted { at: now.instant, expires, purpose, by, roles: roles.to_vec() });
+        self.granted.push_back(Granted { at: now.instant, expires, purpose, by, roles: roles.to_vec(), founds });
         if roles.iter().any(|(role, _)| *role == Role::Learn) {
             self.outbox.push(Output::Expect(CellId(purpose.0)));
         }
@@ -402,8 +410,8 @@ impl Machine for Host {
         self.outbox.begin_step();
         match input {
             Input::Received { from, message } => match message {
-                Message::Grant { context, purpose, tenant, roles, .. } => {
-                    let result = self.grant(now, from, purpose, tenant, &roles);
+                Message::Grant { context, purpose, tenant, roles, app } => {
+                    let result = self.grant(now, from, purpose, tenant, &roles, app);
                     self.answer(from, Message::Granted { request: context.request, result });
                 }
                 Message::Store { context, content, size_bytes, holder } => {

@@ -1,6 +1,10 @@
 //! A founding that is broken off may have reached too few of its founders. Nobody ever leads such a cell, so nobody can end it: whoever holds a
 //! replica or a lease of it asks the founders, and lets go once too few are left for a majority (`docs/adr/0057-a-cell-begins-with-its-first-leader.md`).
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeSet, btree_map::Entry},
+    sync::Arc,
+    time::Duration,
+};
 
 use super::{Due, Leases, Output};
 use crate::{
@@ -34,8 +38,8 @@ impl Leases {
             if self.unborn.remove(&cell).is_some() {
                 self.agenda.set(Due::Founders(cell), None);
             }
-        } else if !self.unborn.contains_key(&cell) {
-            self.unborn.insert(cell, Unborn::default());
+        } else if let Entry::Vacant(first) = self.unborn.entry(cell) {
+            first.insert(Unborn::default());
             self.ask_founders_after(now, cell, FOUNDING_MAX);
         }
     }

@@ -136,3 +136,20 @@ fn what_is_asked_for_again_is_held_once() {
     };
     assert_eq!([b"one", b"one", b"two"].map(|purpose| is_granted(purpose)), [true, true, false]);
 }
+
+/// Thirty scripts that tried again kept three hosts full for ever (a hunt in `launch.toml`, seed 4).
+#[test]
+fn the_next_try_of_a_deploy_voids_the_grants_of_the_last() {
+    let mut host = started(&fixture::hosts(1)[0]);
+    let mut is_granted = |from, purpose: &[u8], app: &str| {
+        let roles = vec![(Role::Vote, Resources { cpu_millis: 5_000, ..Resources::default() })];
+        let (purpose, tenant, app) = (ContentHash::of(purpose), TenantId::default(), Some(app.to_owned()));
+        let message = Message::Grant { context: context(), purpose, tenant, roles, app };
+        host.handle_input(NOW, Input::Received { from, message });
+        matches!(host.poll_output(), Some(Output::Send { message: Message::Granted { result: Ok(_), .. }, .. }))
+    };
+    assert!(is_granted(SPONSOR, b"first", "shop") && is_granted(SPONSOR, b"second", "shop"));
+    assert!(!is_granted(SPONSOR, b"third", "blog"), "another app");
+    assert!(!is_granted(NodeId([8; 32]), b"fourth", "shop"), "nobody voids what another asked for");
+    assert_eq!(host.granted.iter().map(|granted| granted.purpose).collect::<Vec<_>>(), [ContentHash::of(b"second")]);
+}
