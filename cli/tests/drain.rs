@@ -1,4 +1,5 @@
-//! A hoster empties a node and leaves: others take over while a client writes, and the node does not come back by itself.
+//! A hoster empties a node and leaves: others take over while a client writes, and the node does not come back by itself. Instances that their tenant
+//! no longer wants go as gently.
 mod common;
 
 use std::{
@@ -11,7 +12,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use common::hedge::Demo;
+use common::{
+    hedge::{Demo, control},
+    nodes::eventually,
+};
 use serde_json::Value;
 
 /// Cells agree on the rules that know of draining within this.
@@ -40,7 +44,7 @@ fn writer(url: String, stop: Arc<AtomicBool>) -> thread::JoinHandle<Written> {
         let mut number = 0;
         while !stop.load(Ordering::Relaxed) {
             number += 1;
-            let text = format!("entry {number}");
+            let text = format!("entry {number} by {:?}", thread::current().id());
             let key = format!("Idempotency-Key: {text}");
             match curl(&["--fail-with-body", "-H", &key, "--data-binary", &text, &url]) {
                 Ok(answer) => {
@@ -115,6 +119,33 @@ fn a_node_that_leaves_is_relieved_under_load_and_does_not_come_back_by_itself() 
 
     demo.person.types(&["node", "run", "--dir", dir]).failed(4, &["error[left]", "left.json", "node drain --undo"]);
     the_next_one_is_refused_for_nobody_could_take_over(&demo, stays);
+}
+
+/// The two that were no longer wanted ran on, and were paid for.
+#[test]
+fn instances_that_a_lower_bound_no_longer_wants_end_under_load_and_no_write_fails() {
+    let demo = Demo::start("ebb");
+    let node = &demo.nodes()[0];
+    let at_home = || {
+        let status = demo.status(node);
+        let instances = status["instances"].as_array().expect("an app lists its instances");
+        instances.iter().filter(|instance| instance["jurisdiction"] != "CN").count()
+    };
+    assert_eq!(at_home(), 3);
+    let stop = Arc::new(AtomicBool::new(false));
+    let writers: Vec<_> =
+        demo.nodes().iter().map(|edge| writer(demo.url(edge, "/entries"), Arc::clone(&stop))).collect();
+    demo.person.asks(&["scale", "guestbook", "--min", "1", "--node", control(node)]);
+    let began = Instant::now();
+    eventually("one instance is left at home", || at_home() == 1);
+    println!("two of three instances have ended after {:.1?}", began.elapsed());
+    thread::sleep(Duration::from_secs(1));
+    stop.store(true, Ordering::Relaxed);
+    for writer in writers {
+        let (acknowledged, failed) = writer.join().expect("a writer does not panic");
+        println!("{} writes through one edge", acknowledged.len());
+        assert!(failed.is_empty() && !acknowledged.is_empty(), "{failed:?}");
+    }
 }
 
 /// Four nodes are left, one of them away: three homes for three votes.

@@ -116,6 +116,8 @@ rare! {
     InstanceLocked = "instance-locked",
     /// An instance takes no new requests, for its node drains.
     InstanceLetsGo = "instance-lets-go",
+    /// An instance takes no new requests, for its app can do without it.
+    InstanceRetired = "instance-retired",
     /// A call was made again while whoever was asked before may still carry it out.
     CallOpen = "call-open-twice",
     /// A node that has left an app still holds writes to its converging stores that nobody else has.

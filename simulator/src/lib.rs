@@ -30,6 +30,7 @@ mod clock;
 mod chance;
 mod seating;
 mod population;
+mod tenant;
 mod electors;
 mod timeline;
 mod crowd;

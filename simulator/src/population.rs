@@ -24,6 +24,7 @@ use crate::{
     policy::Chosen,
     scenario::{Knobs, Scenario},
     seating::{Place, Seating},
+    tenant::Tenant,
 };
 
 /// All parties of a world.
@@ -310,11 +311,10 @@ impl Population {
     }
 
     /// The tenant of an app.
-    pub(crate) fn tenant(&self, app: &str) -> (Keypair, Signed<Genesis>) {
+    pub(crate) fn tenant(&self, app: &str) -> Tenant {
         let keys = self.keys("tenant", app.as_bytes());
         let genesis = Genesis::new(Party::Tenant, &format!("tenant of {app}"), keys.public(), MADE);
-        let signed = Signed::seal(&keys, &genesis);
-        (keys, signed)
+        Tenant::new(keys, &genesis)
     }
 }
 

@@ -10,10 +10,10 @@ use crate::{
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true, id = "bounds")]
 pub(crate) struct Bounds {
-    /// At least so many; with 0 nothing starts one, and the app answers nobody
+    /// So many run at home; with 0 the last one stays, but nothing starts another
     #[arg(long, value_name = "N")]
     min: Option<u32>,
-    /// At most so many
+    /// At most so many, with those away and stand-ins
     #[arg(long, value_name = "N")]
     max: Option<u32>,
 }
@@ -41,9 +41,8 @@ impl Scale {
         let command = tenant.command(Some(cell), TenantAction::Scale { min, max });
         let applied = control.submit(cell, &command).await?;
         at.say.done(&applied, format!("{} runs {min} to {max} instances now.", self.app));
-        let stay = now.instances.iter().filter(|instance| instance.state == "running").count().min(max as usize);
-        if min < now.scale_min && stay > min as usize {
-            at.say.step(format!("{stay} go on running: only a lower --max ends instances"));
+        if min == 0 && max > 0 && now.instances.iter().any(|instance| instance.state == "running") {
+            at.say.step("one goes on running, for no request would start another: --max 0 ends it");
         }
         Ok(())
     }

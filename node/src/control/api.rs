@@ -109,7 +109,7 @@ pub struct Instance {
     pub jurisdiction: String,
     /// The place that fails together.
     pub site: String,
-    /// `starting`, `running` or `failed`.
+    /// `starting`, `running`, `stopping` or `failed`.
     pub state: String,
     /// The release that it serves, where its host says so: an earlier one while the current one starts, or if that does not.
     pub release: Option<u64>,
@@ -467,6 +467,7 @@ impl AppStatus {
 
 fn instance(lease: &bocage_protocol::cell::LeaseInfo, policy: &bocage_protocol::placement::Policy) -> Instance {
     let (state, reason) = match &lease.state {
+        InstanceState::Starting if lease.retired.is_some() => ("stopping", None),
         InstanceState::Starting => ("starting", None),
         InstanceState::Running => ("running", lease.served.as_ref().and_then(|served| served.stuck.clone())),
         InstanceState::Failed(why) => ("failed", Some(why.clone())),

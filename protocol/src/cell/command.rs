@@ -518,6 +518,16 @@ pub enum Repair {
         #[n(1)]
         evidence: Evidence,
     },
+    /// The policy can do without an instance: it gets no new requests, and may end what it has begun. From rules 16 on.
+    #[n(6)]
+    RetireLease {
+        /// Which instance.
+        #[n(0)]
+        instance: InstanceId,
+        /// Under which generation.
+        #[n(1)]
+        generation: u64,
+    },
 }
 
 /// Why a cell mends itself.
@@ -736,7 +746,7 @@ impl Envelopes for Command {
                     into.extend(relieves.iter().map(|relief| relief.presence.envelope()));
                 }
                 Repair::EndLease { evidence, .. } | Repair::EndCopy { evidence, .. } => evidence.envelopes(into),
-                Repair::Promote { .. } => {}
+                Repair::Promote { .. } | Repair::RetireLease { .. } => {}
             },
         }
     }

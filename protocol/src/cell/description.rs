@@ -186,6 +186,9 @@ pub struct LeaseInfo {
     /// What it serves, if its host says so.
     #[n(12)]
     pub served: Option<Served>,
+    /// Cell time since which it is to end. It still writes, but `state` is never `Running` again, so no edge sends it anything new.
+    #[n(13)]
+    pub retired: Option<Timestamp>,
 }
 
 impl Member {
@@ -203,7 +206,12 @@ impl Description {
     /// Whether somebody is known to lead the cell, or to have led it. A founding that was broken off leaves cells that nobody ever does.
     #[must_use]
     pub fn has_begun(&self) -> bool {
-        self.leader.is_some() || self.rank() > Self::GENESIS
+        Self::shows_a_beginning(self.leader, self.rank())
+    }
+
+    /// The same, by those parts of a description that tell.
+    pub(crate) const fn shows_a_beginning(leader: Option<NodeId>, rank: u64) -> bool {
+        leader.is_some() || rank > Self::GENESIS
     }
 
     /// On which line it was made.

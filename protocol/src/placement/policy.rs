@@ -61,7 +61,7 @@ pub struct Policy {
 /// How many instances run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
 pub struct Scale {
-    /// At least so many. With 0 perhaps none runs, and nobody is answered: no request starts one.
+    /// So many run at home. With 0 the last one stays; once that is lost nobody is answered, for no request starts one.
     #[n(0)]
     pub min: u32,
     /// At most so many.

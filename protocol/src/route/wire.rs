@@ -111,7 +111,7 @@ pub struct Update {
 impl Update {
     /// See [`Description::has_begun`].
     pub(super) const fn has_begun(&self) -> bool {
-        self.leader.is_some() || self.rank > Description::GENESIS
+        Description::shows_a_beginning(self.leader, self.rank)
     }
 }
 

@@ -7,11 +7,10 @@ use std::{
 };
 
 use bocage_protocol::{
-    cell::{Description, Release, TenantAction, TenantCommand},
+    cell::{Description, Release},
     codec::Blob,
-    command::{Command, Reply},
-    id::{CellId, ContentHash, NodeId, OpId, SessionId},
-    identity::{Keypair, Signed},
+    command::Reply,
+    id::{CellId, ContentHash, NodeId},
     refusal::Refusal,
 };
 use bytes::Bytes;
@@ -27,6 +26,7 @@ use crate::{
     population::acquaintances,
     report::Property,
     scenario::{self, Residence},
+    tenant::{Tenant, operation},
 };
 
 /// Nodes start one after the other, so far apart.
@@ -63,7 +63,7 @@ pub(super) struct App {
     /// How often its tenant has wished it otherwise.
     pub(super) wishes: u32,
     pub(super) end: End,
-    keys: Keypair,
+    pub(super) tenant: Tenant,
     pub(super) component: Component,
     pub(super) cell: Option<CellId>,
     pub(super) host: String,
@@ -124,14 +124,14 @@ impl<D: Daemon> World<D> {
 
     fn add_app(&mut self, name: String, spec: &scenario::App, bytes: Blob) {
         let component = Arc::new((ContentHash::of(&bytes), bytes));
-        let (keys, _) = self.population.tenant(&name);
+        let tenant = self.population.tenant(&name);
         self.apps.push(App {
             name,
             spec: spec.clone(),
             residences: vec![spec.residence()],
             wishes: 0,
             end: End::Not,
-            keys,
+            tenant,
             component,
             cell: None,
             host: String::new(),
@@ -194,22 +194,11 @@ impl<D: Daemon> World<D> {
         let this = &mut self.apps[app as usize];
         this.asked += 1;
         let wall = self.hosts[sponsor as usize].clock.now(self.at).wall;
-        let release = this.release(this.residence());
-        let (_, tenant) = self.population.tenant(&this.name);
-        let session = SessionId::of(format!("deploy {} {}", this.name, this.asked).as_bytes());
-        let tenant_id = tenant.open().expect("made by this world").tenant();
-        let statement = TenantCommand {
-            tenant: tenant_id,
-            cell: None,
-            op: OpId { session, seq: 1 },
-            issued: wall,
-            action: TenantAction::Release(Box::new(release)),
-        };
-        let release = Signed::seal(&this.keys, &statement);
+        let op = operation(&format!("deploy {} {}", this.name, this.asked));
+        let command = this.tenant.founds(op, wall, this.release(this.residence()));
         let (hash, bytes) = &*this.component;
         self.hosts[sponsor as usize].content.insert(*hash, bytes.clone());
-        let command = Command::Deploy { tenant, successions: Vec::new(), release };
-        self.ask(sponsor, waiting, Some(statement.op), command, DEPLOY_MAX);
+        self.ask(sponsor, waiting, Some(op), command, DEPLOY_MAX);
     }
 
     pub(super) fn deployed(&mut self, app: u32, result: Result<Reply, Refusal>) {
@@ -316,11 +305,6 @@ impl App {
     /// Whether its tenant sets secrets.
     pub(super) const fn has_secrets(&self) -> bool {
         self.spec.secrets
-    }
-
-    /// Its tenant's.
-    pub(super) const fn keys(&self) -> &Keypair {
-        &self.keys
     }
 
     /// What it promises to who reads away.

@@ -1,14 +1,16 @@
 //! New tenants come while other things happen, each with a script that deploys until it works. Wherever a founding is broken off, in the end each
 //! app is served by the cell that its tenant was told of, at every edge, and nobody keeps anything for a cell that never began. These apps have
 //! no clients, and no other fault befalls them.
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use bocage_protocol::{
-    cell::{self, Description, Outcome, State, TenantAction, TenantCommand},
+    cell::{Description, Outcome, State, TenantAction},
     codec::Blob,
     command::{Command, Reply},
-    id::{CellId, ContentHash, OpId, SessionId},
-    identity::Signed,
+    id::{CellId, ContentHash},
     refusal::Refusal,
 };
 
@@ -17,7 +19,7 @@ use super::{
     found::DEPLOY_MAX,
     watch::{ASK_MAX, EXPLAINED_MAX},
 };
-use crate::{host::Daemon, report::Property, scenario};
+use crate::{host::Daemon, report::Property, scenario, tenant::operation};
 
 /// The tenants of one fault come within so long.
 const WITHIN: u64 = SECOND;
@@ -64,7 +66,7 @@ impl<D: Daemon> World<D> {
         let next = honest.iter().find(|node| **node >= this.node).or(honest.first());
         let Some(node) = next.copied() else { return self.launch_later(launch, AGAIN) };
         this.node = node;
-        let tenant = self.population.tenant(&this.name).1.open().expect("made by this world").tenant();
+        let tenant = self.population.tenant(&this.name).id;
         let command = Command::Apps { tenant, app: Some(this.name.clone()) };
         self.ask_in_time(node, Waiting::Launched { launch }, None, command, ASK_MAX);
     }
@@ -72,24 +74,14 @@ impl<D: Daemon> World<D> {
     /// It brings a release to the cell that it was told of, or has one founded.
     fn bring(&mut self, launch: usize) {
         let Launch { ref name, node, cell, .. } = self.launches[launch];
-        let (keys, tenant) = self.population.tenant(name);
+        let tenant = self.population.tenant(name);
         let mut spec = scenario::App::named(name, self.scenario.app.first().map_or(3, |app| app.voters));
         spec.component_bytes = name.len();
         let (hash, bytes) = (ContentHash::of(name.as_bytes()), Blob::from(name.as_bytes()));
-        let op = OpId { session: SessionId::of(format!("launch {name} {}", self.at).as_bytes()), seq: 1 };
-        let statement = TenantCommand {
-            tenant: tenant.open().expect("made by this world").tenant(),
-            cell,
-            op,
-            issued: self.wall(),
-            action: TenantAction::Release(Box::new(spec.release(name, hash))),
-        };
-        let signed = Signed::seal(&keys, &statement);
+        let (op, release) = (operation(&format!("launch {name} {}", self.at)), spec.release(name, hash));
         let command = match cell {
-            Some(cell) => {
-                Command::Submit { cell, command: Box::new(cell::Command::Tenant { signed, receipts: Vec::new() }) }
-            }
-            None => Command::Deploy { tenant, successions: Vec::new(), release: signed },
+            Some(cell) => tenant.tells(cell, op, self.wall(), TenantAction::Release(Box::new(release))),
+            None => tenant.founds(op, self.wall(), release),
         };
         self.host(node).content.insert(hash, bytes);
         self.ask_in_time(node, Waiting::Launched { launch }, Some(op), command, DEPLOY_MAX);
@@ -135,8 +127,9 @@ impl<D: Daemon> World<D> {
     /// Whether a cell may still begin, nobody can know while one of its founders is gone.
     pub(super) fn visited(&mut self, node: u32, result: Result<Reply, Refusal>) {
         let Ok(Reply::Cells(held)) = result else { return };
-        for description in &held {
-            let Some(this) = self.launches.iter_mut().find(|it| it.cell == Some(description.cell)) else { continue };
+        let by_cell: BTreeMap<CellId, _> = held.iter().map(|description| (description.cell, description)).collect();
+        for this in &mut self.launches {
+            let Some(description) = this.cell.and_then(|cell| by_cell.get(&cell).copied()) else { continue };
             this.holders.insert(node);
             this.newest = this.newest.iter().chain([description]).max_by_key(|it| it.position()).cloned();
         }

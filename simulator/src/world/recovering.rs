@@ -104,9 +104,12 @@ impl<D: Daemon> World<D> {
         let base = found.best()?.base;
         let until = made + Duration::from_hours(1);
         let recovery = Recovery { mesh: found.mesh, cell: found.cell, line: found.line, base, fork, made, until };
-        let (keys, tenant) = self.population.tenant(&this.name);
-        let tenant = Lineage::first(tenant.open().expect("made by this world"));
-        Some(RecoveryPapers { statement: Endorsed::draft(&recovery).with(&keys), tenant, operators: Vec::new() })
+        let tenant = Lineage::first(this.tenant.genesis.open().expect("made by this world"));
+        Some(RecoveryPapers {
+            statement: Endorsed::draft(&recovery).with(&this.tenant.keys),
+            tenant,
+            operators: Vec::new(),
+        })
     }
 
     /// A tenant hears that his recovery was carried out, or not.

@@ -45,8 +45,7 @@ impl<D: Daemon> World<D> {
         if founds {
             return self.have_founded(app, node, Waiting::Redeployed(script));
         }
-        let tenant = self.population.tenant(&this.name).1.open().expect("made by this world").tenant();
-        let command = Command::Apps { tenant, app: Some(this.name.clone()) };
+        let command = Command::Apps { tenant: this.tenant.id, app: Some(this.name.clone()) };
         self.ask_in_time(node, Waiting::Redeployed(script), None, command, ASK_MAX);
     }
 

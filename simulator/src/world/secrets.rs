@@ -1,16 +1,15 @@
 //! Secrets: tenants set them again and again while nodes come and go, holders seal them for others, and no instance starts
 //! without those that its release has.
 use bocage_protocol::{
-    cell::{Answer, Answered, Barrier, Outcome, Query, TenantAction, TenantCommand},
+    cell::{Answer, Answered, Barrier, Outcome, Query, TenantAction},
     command::{Command, Reply},
-    id::{CellId, OpId, SessionId},
-    identity::Signed,
+    id::CellId,
     io::{Input, Seal, Start},
     refusal::Refusal,
 };
 
 use super::{Beat, Event, MILLI, SECOND, WORLD, Waiting, World, sizes::End, watch::ASK_MAX};
-use crate::{host::Daemon, report::Property, seals};
+use crate::{host::Daemon, report::Property, seals, tenant::operation};
 
 /// What a guest finds it under.
 const NAME: &str = "TOKEN";
@@ -50,13 +49,9 @@ impl<D: Daemon> World<D> {
         let (this, wall) = (&self.apps[app as usize], self.wall());
         let (cell, generation) = (description.cell, description.secrets.key_generation + 1);
         let value = value(cell, generation);
-        let secrets = seals::set(generation, this.keys().public(), description.holders(), (NAME, &value));
-        let op = OpId { session: SessionId::of(format!("secret {} {}", this.name, self.at).as_bytes()), seq: 1 };
-        let action = TenantAction::Secrets(secrets);
-        let statement = TenantCommand { tenant: description.tenant, cell: Some(cell), op, issued: wall, action };
-        let signed = Signed::seal(this.keys(), &statement);
-        let command = bocage_protocol::cell::Command::Tenant { signed, receipts: Vec::new() };
-        let command = Command::Submit { cell, command: Box::new(command) };
+        let secrets = seals::set(generation, this.tenant.keys.public(), description.holders(), (NAME, &value));
+        let op = operation(&format!("secret {} {}", this.name, self.at));
+        let command = this.tenant.tells(cell, op, wall, TenantAction::Secrets(secrets));
         self.ask(node, Waiting::SecretSet { app }, Some(op), command, ASK_MAX);
     }
 

@@ -1,5 +1,5 @@
 //! Tenants ask for more instances or fewer, and end their apps. In the end as many run as they said last: what that is the world knows, no cell is asked.
-use bocage_protocol::cell::{InstanceState, LeaseInfo};
+use bocage_protocol::cell::{InstanceState, LeaseInfo, state::RULES_OF_RETIREMENT};
 
 use super::{World, found::App, watch::EXPLAINED_MAX, wishes::Wish};
 use crate::{host::Daemon, report::Property};
@@ -57,7 +57,7 @@ impl<D: Daemon> World<D> {
         }
     }
 
-    /// It has more instances than its tenant allows; or fewer serve at home than he asked for, though nodes enough run there.
+    /// It has more instances than its tenant allows; or more serve at home than he asked for; or fewer, though nodes enough run there.
     fn wrong_size(&self, app: &App, honest: &[u32]) -> Option<String> {
         let ((_, newest), [min, max]) = (app.newest()?, app.instances());
         if newest.leases.len() > max as usize {
@@ -71,6 +71,9 @@ impl<D: Daemon> World<D> {
         let at_home = |node: &&u32| app.residence().is_home(self.network.place(**node).jurisdiction);
         let wanted = honest.iter().filter(at_home).take(min as usize).count();
         let there = newest.leases.iter().filter(serves).count();
+        if there > min.max(1) as usize && newest.rules >= RULES_OF_RETIREMENT {
+            return Some(format!("{there} instances serve at home, where {min} would do"));
+        }
         (there < wanted).then(|| format!("{there} of {wanted} instances serve at home"))
     }
 

@@ -1,16 +1,14 @@
 //! What tenants wish after their first release, and say until it is taken: a bad release, which does not start on some nodes, and later a good one;
 //! one that [moves](super::moves) its app; [another size](super::sizes), or its end.
 use bocage_protocol::{
-    cell::{self, Outcome, TenantAction, TenantCommand},
-    command::{Command, Reply},
-    id::{OpId, SessionId},
-    identity::Signed,
+    cell::{Outcome, TenantAction},
+    command::Reply,
     io::Start,
     refusal::Refusal,
 };
 
 use super::{Beat, Bug, Event, SECOND, WORLD, Waiting, World, found::App, sizes::End, watch::ASK_MAX};
-use crate::{host::Daemon, scenario::What};
+use crate::{host::Daemon, scenario::What, tenant::operation};
 
 /// What a bad release has in its environment.
 const BAD: &str = "BAD";
@@ -71,17 +69,14 @@ impl<D: Daemon> World<D> {
             return self.is_granted(said);
         }
         let (word, action) = self.action(this, wish);
-        let (_, tenant) = self.population.tenant(&this.name);
-        let op = OpId { session: SessionId::of(format!("{word} {} {}", this.name, self.at).as_bytes()), seq: 1 };
-        let tenant = tenant.open().expect("made by this world").tenant();
-        let signed = Signed::seal(this.keys(), &TenantCommand { tenant, cell: Some(cell), op, issued: wall, action });
+        let op = operation(&format!("{word} {} {}", this.name, self.at));
+        let command = this.tenant.tells(cell, op, wall, action);
         let waiting = Waiting::Wished(Said { as_of: this.wishes, ..said });
         if wish == Wish::Release {
             let (hash, bytes) = (this.component.0, this.component.1.clone());
             self.host(node).content.insert(hash, bytes);
         }
-        let command = Box::new(cell::Command::Tenant { signed, receipts: Vec::new() });
-        self.ask_in_time(node, waiting, Some(op), Command::Submit { cell, command }, ASK_MAX);
+        self.ask_in_time(node, waiting, Some(op), command, ASK_MAX);
     }
 
     /// And a word for it.

@@ -39,6 +39,20 @@ fn apps_keep_within_narrow_bounds_and_move_with_them() {
     assert_eq!(report.counts["apps_scaled"], 16, "{}", report.to_text());
 }
 
+/// All five stayed, and each restart left one more.
+#[test]
+fn instances_beyond_need_end_and_no_client_notices() {
+    let mut calm = shipped("ebb");
+    calm.fault.truncate(2);
+    calm.duration_s = 45;
+    for seed in 1..=3 {
+        let report = run(&shipped("ebb"), seed);
+        assert!(report.violations.is_empty(), "seed {seed}: {}", report.to_text());
+        let text = run(&calm, seed).to_text();
+        assert!(text.contains("instance-retired") && !text.contains("refused: "), "seed {seed}: {text}");
+    }
+}
+
 /// The drain never ended.
 #[test]
 fn apps_that_have_ended_answer_nobody_and_keep_no_node_from_going() {
@@ -52,6 +66,9 @@ fn an_app_that_runs_on_beyond_its_bound_or_its_end_is_found() {
     let planted = Options { bug: Some(Bug::UnspokenWish), ..Options::default() };
     let mut fewer = shipped("narrow");
     fewer.fault.retain(|fault| fault.get_ref().instances == Some([1, 1]));
+    let mut idle = shipped("ebb");
+    (idle.duration_s, idle.app[0].min) = (45, 3);
+    idle.fault.retain(|fault| fault.get_ref().instances == Some([1, 9]));
     // A report holds a hundred violations: so each kind has a run of its own.
     let ended = |clients, reads_per_mille| {
         let mut ended = shipped("ended");
@@ -60,6 +77,7 @@ fn an_app_that_runs_on_beyond_its_bound_or_its_end_is_found() {
     };
     for (scenario, found) in [
         (fewer, "2 instances of at most 1"),
+        (idle, "3 instances serve at home, where 1 would do"),
         (ended(1, 0), "has ended, and answered a write"),
         (ended(1, 1_000), "has ended, and answered a read"),
         (ended(0, 0), "has ended, and still runs"),

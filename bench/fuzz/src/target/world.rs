@@ -213,6 +213,10 @@ pub(super) fn lived() -> (State, Named<Entry>) {
                 grant: hosts()[1].grant_to(&state, Role::Learn),
             },
         ),
+        (
+            "retire-lease",
+            Repair::RetireLease { instance: host.lease(&state).instance, generation: host.lease(&state).generation },
+        ),
         ("end-copy", Repair::EndCopy { replica: ReplicaId(2), evidence: Evidence::Policy }),
         (
             "end-lease",

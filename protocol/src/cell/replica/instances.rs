@@ -3,15 +3,18 @@
 //! A lost instance gets a stand-in at once; its own lease ends only when it has run out, and takes room until then. What stands on a draining
 //! node is replaced likewise, but goes on until the stand-in serves. So does what stands under a law that a new release has left, and what
 //! stands [away](super::abroad) and takes the room that home needs. For so long there may be one more than `scale.max`.
+//!
+//! Once enough serve, all others at home go, the lost before their stand-ins. One that may have requests is retired first, and ends when it has had
+//! time for them (`docs/adr/0058-instances-beyond-need-are-retired.md`).
 use std::{cmp::Reverse, time::Duration};
 
 use super::mend::{Draining, Seen, Step, end_lease};
 use crate::cell::{
     Evidence, InstanceState, LeaseInfo, Need, State,
-    state::{RULES_OF_CUT, RULES_OF_HOME_FIRST},
+    state::{RULES_OF_CUT, RULES_OF_HOME_FIRST, RULES_OF_RETIREMENT},
 };
 
-/// An instance on a draining node has said for so long that it takes nothing new before its lease ends: less than between two
+/// An instance that is retired, or on a draining node, has taken nothing new for so long before its lease ends: less than between two
 /// renewals, and long enough for most requests that it had begun.
 pub(super) const LET_GO_FOR: Duration = Duration::from_secs(2);
 
@@ -28,8 +31,10 @@ struct Census<'a> {
     away: Vec<&'a LeaseInfo>,
     /// At home, and requests can go there.
     live: Vec<&'a LeaseInfo>,
-    /// So many at home to which none can: they run out, or come back.
-    lost: usize,
+    /// At home, and none can: they run out, or come back.
+    lost: Vec<&'a LeaseInfo>,
+    /// So many are retired, and take room for a moment.
+    retired: usize,
 }
 
 /// What is to be done about leases.
@@ -46,12 +51,20 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
     let by_policy = |lease: &LeaseInfo| end_lease(lease, Evidence::Policy);
     // Those that failed make room once enough others live, or when there is no room for another try.
     steps.extend(census.unwanted.iter().copied().map(by_policy));
-    let spare = census.spare(state, enough);
-    steps.extend(spare.iter().copied().map(by_policy));
+    let retires = state.rules() >= RULES_OF_RETIREMENT;
+    let retire = |lease: &LeaseInfo| Step::Retire { instance: lease.instance, generation: lease.generation };
+    let gently = |lease: &LeaseInfo| {
+        if retires && lease.state == InstanceState::Running { retire(lease) } else { by_policy(lease) }
+    };
+    // Nothing starts an instance for a request, so the last one stays.
+    let needed = Some(enough.max(1)).filter(|needed| retires && census.serving() >= *needed);
+    let spare = census.spare(state, enough, needed);
+    steps.extend(spare.iter().copied().map(gently));
+    steps.extend(census.lost.iter().copied().filter(|_| needed.is_some()).map(retire));
     let beyond = (census.live.len() - spare.len() + census.away.len()).saturating_sub(max);
     if census.serving() >= enough {
         steps.extend(census.drained(seen));
-        steps.extend(census.misplaced.iter().chain(census.away.iter().take(beyond)).copied().map(by_policy));
+        steps.extend(census.misplaced.iter().chain(census.away.iter().take(beyond)).copied().map(gently));
     } else {
         steps.extend(census.in_the_way(seen, max).map(by_policy));
     }
@@ -72,6 +85,10 @@ impl<'a> Census<'a> {
             }
             if is_over || matches!(lease.state, InstanceState::Failed(_)) || state.is_stuck(lease) {
                 this.unwanted.push(lease);
+            } else if let Some(retired) = lease.retired {
+                this.retired += 1;
+                // By its renewal, not by the time: who was cut off meanwhile has not been able to end anything.
+                steps.extend((lease.renewed > retired + LET_GO_FOR).then(|| end_lease(lease, Evidence::Policy)));
             } else if let Some(draining) = seen.drains(state, lease.node) {
                 this.leaving.push((lease, draining));
             } else if state.is_misplaced(lease) {
@@ -81,14 +98,19 @@ impl<'a> Census<'a> {
             } else if seen.lives(lease) {
                 this.live.push(lease);
             } else {
-                this.lost += 1;
+                this.lost.push(lease);
             }
         }
         this
     }
 
     fn held(&self) -> usize {
-        self.unwanted.len() + self.leaving.len() + self.misplaced.len() + self.away.len() + self.live.len() + self.lost
+        self.staying() + self.lost.len() + self.retired
+    }
+
+    /// How many take room that time alone does not give back.
+    fn staying(&self) -> usize {
+        self.unwanted.len() + self.leaving.len() + self.misplaced.len() + self.away.len() + self.live.len()
     }
 
     fn serving(&self) -> usize {
@@ -101,15 +123,17 @@ impl<'a> Census<'a> {
         !self.leaving.is_empty() || (is_any_abroad && state.rules() >= RULES_OF_HOME_FIRST)
     }
 
-    /// Those at home beyond `enough` that exceed the upper bound, or take the room of one beside a copy. First who does not serve yet, then the newest.
-    fn spare(&self, state: &State, enough: usize) -> Vec<&'a LeaseInfo> {
+    /// Those at home beyond what is `needed`, if so many serve; and in any case those beyond `enough` that exceed the upper bound, or take the room of
+    /// one beside a copy. First who does not serve yet, then the newest.
+    fn spare(&self, state: &State, enough: usize, needed: Option<usize>) -> Vec<&'a LeaseInfo> {
         let scale = state.policy().scale;
         let lacks_one = |law| scale.min > 0 && state.leases().all(|lease| lease.jurisdiction != law);
         let awaited = state.copies().filter(|copy| lacks_one(copy.jurisdiction)).count();
         let beyond = (self.live.len() + self.away.len() + awaited).saturating_sub(scale.max as usize);
         let mut spare = self.live.clone();
         spare.sort_by_key(|lease| (lease.state == InstanceState::Running, Reverse(lease.instance.number)));
-        spare.truncate(beyond.min(self.live.len().saturating_sub(enough)));
+        let idle = needed.map_or(0, |needed| self.live.len() - needed);
+        spare.truncate(beyond.min(self.live.len().saturating_sub(enough)).max(idle));
         spare
     }
 
@@ -126,7 +150,7 @@ impl<'a> Census<'a> {
     /// Too few serve at home, and there is no room for another: those elsewhere go one by one, each when the last newcomer serves, and never the
     /// last that serves. One away does not go for a lost one, whose lease will soon make room.
     fn in_the_way(&self, seen: &Seen<'_>, max: usize) -> Option<&'a LeaseInfo> {
-        let is_crowded = self.held() - self.lost > max;
+        let is_crowded = self.staying() > max;
         let mut elsewhere = self.misplaced.iter().chain(self.away.iter().filter(|_| is_crowded));
         let first = elsewhere.next()?;
         let is_served =
@@ -161,13 +185,17 @@ mod tests {
 
     impl Cell {
         fn new(min: u32, max: u32) -> Self {
+            Self::on(RULES_MAX, min, max)
+        }
+
+        fn on(rules: u32, min: u32, max: u32) -> Self {
             let hosts = fixture::hosts(4);
             let mut founding = fixture::Founding::of(&hosts[..3]);
             founding.release.policy.away = vec![fixture::law("NL")];
             let state = State::found(&founding.genesis()).expect("three hosts found it");
             let mut this = Self { hosts, state, unlinked: BTreeSet::new() };
             for (replica, host) in (1..).zip(0..3) {
-                this.apply(this.hosts[host].support(&this.state, ReplicaId(replica), RULES_MAX));
+                this.apply(this.hosts[host].support(&this.state, ReplicaId(replica), rules));
             }
             this.scale(min, max);
             this.serves(0);
@@ -196,7 +224,16 @@ mod tests {
         }
 
         fn serves(&mut self, host: usize) {
-            self.apply(self.hosts[host].renewal(&self.state, 1, InstanceState::Running));
+            self.renews(host, Duration::ZERO);
+        }
+
+        /// So long after the last entry its host says that it runs.
+        fn renews(&mut self, host: usize, after: Duration) {
+            let index = self.state.applied() + 1;
+            let mut entry =
+                fixture::entry(&self.state, self.hosts[host].renewal(&self.state, index, InstanceState::Running));
+            entry.stamp = entry.stamp + after;
+            assert_eq!(self.state.apply(index, &entry).outcome, Outcome::Done);
         }
 
         fn starts(&mut self, host: usize) {
@@ -204,7 +241,7 @@ mod tests {
             self.serves(host);
         }
 
-        /// Takes the steps that are due: whether one more is sought, and the hosts that are left.
+        /// Takes the steps that are due: whether one more is sought, and the hosts that are left, and not retired.
         fn mended(&mut self) -> (bool, Vec<usize>) {
             let (now, mut steps) = (Instant::default(), Vec::new());
             let seen = Seen { now, stamp: self.state.time(), unlinked: Some(&self.unlinked), ..Seen::default() };
@@ -212,9 +249,12 @@ mod tests {
             for step in steps.clone() {
                 if let Step::End { instance, generation, evidence } = step {
                     self.apply(Command::Repair(Box::new(Repair::EndLease { instance, generation, evidence })));
+                } else if let Step::Retire { instance, generation } = step {
+                    self.apply(Command::Repair(Box::new(Repair::RetireLease { instance, generation })));
                 }
             }
-            let holds = |host: &usize| self.state.leases().any(|lease| lease.node == self.hosts[*host].node());
+            let stay = || self.state.leases().filter(|lease| lease.retired.is_none());
+            let holds = |host: &usize| stay().any(|lease| lease.node == self.hosts[*host].node());
             (steps.contains(&Step::Seek(Need::instance())), (0..self.hosts.len()).filter(holds).collect())
         }
     }
@@ -227,6 +267,8 @@ mod tests {
         assert_eq!(cell.mended(), (false, vec![0, AWAY]));
         cell.scale(1, 1);
         assert_eq!(cell.mended(), (false, vec![0]));
+        cell.renews(AWAY, LET_GO_FOR * 2);
+        cell.mended();
         assert!(!cell.grants(AWAY), "and it finds no room again");
     }
 
@@ -244,8 +286,8 @@ mod tests {
     }
 
     #[test]
-    fn one_away_does_not_go_for_a_lost_one_and_its_stand_in_goes_when_that_is_back() {
-        let mut cell = Cell::new(1, 2);
+    fn one_away_does_not_go_for_a_lost_one_and_on_earlier_rules_its_stand_in_goes_when_that_is_back() {
+        let mut cell = Cell::on(RULES_OF_RETIREMENT - 1, 1, 2);
         cell.starts(AWAY);
         cell.unlinked.insert(cell.hosts[0].node());
         assert_eq!(cell.mended(), (true, vec![0, AWAY]));
@@ -260,13 +302,80 @@ mod tests {
         let mut cell = Cell::new(3, 3);
         assert!(cell.grants(1));
         cell.starts(2);
-        cell.scale(1, 2);
+        cell.scale(2, 2);
         assert_eq!(cell.mended(), (false, vec![0, 2]));
     }
 
+    /// They ran on, and were paid for.
     #[test]
-    fn a_spare_one_at_home_leaves_the_last_room_to_one_beside_a_copy() {
-        let mut cell = Cell::new(1, 2);
+    fn a_lower_bound_that_falls_retires_the_newest_and_they_end_when_they_have_had_their_time() {
+        let mut cell = Cell::new(3, 9);
+        for host in [1, 2, AWAY] {
+            cell.starts(host);
+        }
+        assert_eq!(cell.mended(), (false, vec![0, 1, 2, AWAY]));
+        cell.scale(0, 9);
+        assert_eq!(cell.mended(), (false, vec![0, AWAY]), "nothing would start another");
+        cell.renews(1, LET_GO_FOR / 2);
+        cell.renews(2, LET_GO_FOR);
+        cell.mended();
+        let left = |host: usize| cell.state.leases().find(|lease| lease.node == cell.hosts[host].node());
+        assert_eq!(left(1).map(|lease| &lease.state), Some(&InstanceState::Starting), "whatever its host says");
+        assert_eq!(left(2), None);
+    }
+
+    /// Each short fault left one more, up to the upper bound.
+    #[test]
+    fn a_lost_one_is_retired_once_its_stand_in_serves_and_a_stand_in_that_comes_too_late_ends() {
+        let mut cell = Cell::new(1, 9);
+        cell.unlinked.insert(cell.hosts[0].node());
+        assert!(cell.grants(1));
+        assert_eq!(cell.mended(), (false, vec![0, 1]));
+        cell.unlinked.clear();
+        assert_eq!((cell.mended(), cell.state.leases().count()), ((false, vec![0]), 1));
+
+        cell.unlinked.insert(cell.hosts[0].node());
+        cell.starts(1);
+        assert_eq!(cell.mended(), (false, vec![1]));
+        cell.renews(1, LET_GO_FOR * 2);
+        assert_eq!((cell.mended(), cell.state.leases().count()), ((false, vec![1]), 2), "it may believe in its lease");
+        cell.unlinked.clear();
+        cell.serves(0);
+        assert_eq!((cell.mended(), cell.state.leases().count()), ((false, vec![1]), 1));
+    }
+
+    /// Its host may be the only one there is.
+    #[test]
+    fn a_retired_one_ends_also_while_another_is_sought() {
+        let mut cell = Cell::new(1, 9);
+        cell.starts(1);
+        assert_eq!(cell.mended(), (false, vec![0]));
+        cell.scale(2, 9);
+        cell.renews(1, LET_GO_FOR * 2);
+        assert_eq!(cell.mended(), (true, vec![0]));
+        assert!(cell.grants(1));
+    }
+
+    #[test]
+    fn no_leader_retires_or_ends_what_the_lower_bound_wants() {
+        let repair = |cell: &mut Cell, host: usize, ends: bool| {
+            let LeaseInfo { instance, generation, .. } = *cell.hosts[host].lease(&cell.state);
+            let retire = Repair::RetireLease { instance, generation };
+            let end = Repair::EndLease { instance, generation, evidence: Evidence::Policy };
+            cell.outcome(Command::Repair(Box::new(if ends { end } else { retire }))) == Outcome::Done
+        };
+        let mut cell = Cell::new(1, 9);
+        cell.starts(1);
+        assert!(repair(&mut cell, 0, false));
+        assert!(!repair(&mut cell, 1, false) && !repair(&mut cell, 1, true), "a retired one counts for nothing");
+        let mut earlier = Cell::on(RULES_OF_RETIREMENT - 1, 1, 9);
+        earlier.starts(1);
+        assert!(!repair(&mut earlier, 0, false));
+    }
+
+    #[test]
+    fn on_earlier_rules_a_spare_one_at_home_stays_but_leaves_the_last_room_to_one_beside_a_copy() {
+        let mut cell = Cell::on(RULES_OF_RETIREMENT - 1, 1, 2);
         cell.starts(1);
         assert_eq!(cell.mended(), (false, vec![0, 1]), "there is no copy");
         let (candidate, grant) = (cell.hosts[AWAY].candidate(), cell.hosts[AWAY].grant_to(&cell.state, Role::Learn));

@@ -70,6 +70,7 @@ pub(super) struct Leading {
 enum Proposed {
     Promotion(ReplicaId),
     EndCopy(ReplicaId),
+    Retirement(InstanceId),
     End(InstanceId, u64),
     Succession,
 }
@@ -281,6 +282,9 @@ impl Replica {
             }
             Step::EndCopy { replica, evidence } => {
                 self.repair(Proposed::EndCopy(replica), Repair::EndCopy { replica, evidence });
+            }
+            Step::Retire { instance, generation } => {
+                self.repair(Proposed::Retirement(instance), Repair::RetireLease { instance, generation });
             }
             Step::End { instance, generation, evidence } => {
                 let key = Proposed::End(instance, generation);

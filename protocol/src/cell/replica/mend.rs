@@ -102,6 +102,8 @@ pub(super) enum Step {
     Promote { learner: ReplicaId, leaves: Option<ReplicaId> },
     /// A copy away is no more, or nobody needs who joins.
     EndCopy { replica: ReplicaId, evidence: Evidence },
+    /// An instance gets no new requests.
+    Retire { instance: InstanceId, generation: u64 },
     /// A lease ends for good.
     End { instance: InstanceId, generation: u64, evidence: Evidence },
     /// A host that holds no replica may believe that the cell still sleeps: its lease is late.

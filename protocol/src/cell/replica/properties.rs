@@ -43,6 +43,9 @@ impl Replica {
         let matched = could.filter_map(|it| Some((cell, it.node, peers.get(it.replica.0)?.matched)));
         witness.eventually("a member that is linked catches up", matched.filter(|(.., index)| *index < committed));
         let lacks = || state.members().any(|member| self.leading.lacks(member.node));
+        let retired = || state.leases().filter(|lease| lease.retired.is_some()).map(|lease| lease.instance);
+        witness.eventually("a retired instance ends", retired());
+        witness.sometimes(Rare::InstanceRetired, retired().next().is_some());
         witness.sometimes(Rare::JointMembership, is_joint);
         witness.sometimes(Rare::JointAndLacking, is_joint && lacks());
         witness.sometimes(Rare::HandingOver, self.is_handing_over());

@@ -20,7 +20,7 @@ use super::{
     sleep::Sleep,
 };
 use crate::{
-    cell::{CellConfig, CellGenesis, Output, State},
+    cell::{CellConfig, CellGenesis, Description, Output, State},
     id::{CellId, NodeId, ReplicaId},
     identity::NodeIdentity,
     machine::Outbox,
@@ -71,17 +71,18 @@ impl Replica {
             )
         })?;
         let target = state.target_membership();
+        let index = Description::GENESIS;
         let meta = SnapshotMeta {
-            index: 1,
+            index,
             term: 1,
             voters: target.voters.iter().map(|id| id.0).collect(),
             ..SnapshotMeta::default()
         };
-        let hard_state = HardState { term: 1, commit: 1, ..HardState::default() };
+        let hard_state = HardState { term: 1, commit: index, ..HardState::default() };
         let snapshot = StoreOp::Snapshot { cell: state.cell(), meta: meta.clone(), state: state.encode() };
         let log = Log::new(hard_state, &meta, Vec::new());
         let cell = state.cell();
-        let mut this = Self::new(config, seed, me, cell, Origin { id, log, applied: 1, state: Some(state) }, now);
+        let mut this = Self::new(config, seed, me, cell, Origin { id, log, applied: index, state: Some(state) }, now);
         let first = target.voters.first() == Some(&id);
         this.begin_founding(snapshot, first);
         Ok(this)

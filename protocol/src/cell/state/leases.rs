@@ -12,8 +12,8 @@ use std::{collections::BTreeMap, time::Duration};
 use minicbor::{Decode, Encode};
 
 use super::{
-    Effects, RULES_OF_CUT, RULES_OF_DRAIN, RULES_OF_FRESH_STARTS, RULES_OF_HOME_FIRST, RULES_OF_SERVED, Refusal, State,
-    no,
+    Effects, RULES_OF_CUT, RULES_OF_DRAIN, RULES_OF_FRESH_STARTS, RULES_OF_HOME_FIRST, RULES_OF_RETIREMENT,
+    RULES_OF_SERVED, Refusal, State, no,
     place::{self, Cost, Place},
 };
 use crate::{
@@ -91,10 +91,11 @@ impl Leases {
         self.by_number.clear();
     }
 
-    /// Cell time is this again: none was renewed later.
+    /// Cell time is this again: none was renewed or retired later.
     pub(super) fn set_back(&mut self, now: Timestamp) {
         for held in self.by_number.values_mut() {
             held.info.renewed = now.min(held.info.renewed);
+            held.info.retired = held.info.retired.map(|retired| now.min(retired));
         }
     }
 
@@ -135,8 +136,16 @@ impl Leases {
             why,
             sealing: place.sealing,
             served: None,
+            retired: None,
         };
         self.by_number.insert(instance.number, Held { info, serial: 0, cost });
+    }
+
+    /// The lease that a repair names.
+    fn named(&self, instance: InstanceId, generation: u64) -> Result<&LeaseInfo, Refusal> {
+        let lease = self.by_number.get(&instance.number).map(|held| &held.info);
+        let lease = lease.filter(|lease| (lease.instance, lease.generation) == (instance, generation));
+        lease.ok_or_else(|| no(Code::Conflict, format!("instance {instance} has no lease of generation {generation}")))
     }
 
     /// The lease of `instance`, if it is `generation` that holds, and `key` is its holder's.
@@ -186,6 +195,9 @@ impl State {
             forget_failure(&mut state, &mut served);
         }
         let held = self.leases.by_number.get_mut(&renewal.instance.number).expect("it was found held just above");
+        if held.info.retired.is_some() {
+            take_out_of_service(&mut state);
+        }
         let head_changed = held.info.state != state || held.info.served != served;
         held.info.state = state;
         held.info.served = served;
@@ -234,6 +246,22 @@ impl State {
         elsewhere.min_by_key(|lease| !self.is_misplaced(lease)).map(|lease| lease.instance)
     }
 
+    /// Takes an instance that the policy can do without out of every route, for good. Its lease holds until it is ended.
+    pub(super) fn retire_lease(&mut self, instance: InstanceId, generation: u64) -> Result<Effects, Refusal> {
+        if self.rules < RULES_OF_RETIREMENT {
+            let detail =
+                format!("this cell is still on rules {}: retiring comes with {RULES_OF_RETIREMENT}", self.rules);
+            return Err(no(Code::Unsupported, detail));
+        }
+        if !self.unwanted(self.leases.named(instance, generation)?) {
+            return Err(no(Code::Conflict, "the policy wants this instance"));
+        }
+        let held = self.leases.by_number.get_mut(&instance.number).expect("it was found just above");
+        held.info.retired.get_or_insert(self.time);
+        take_out_of_service(&mut held.info.state);
+        Ok(Effects::head(Outcome::Done))
+    }
+
     /// Ends a lease for good, if the evidence bears it.
     pub(super) fn end_lease(
         &mut self,
@@ -241,10 +269,7 @@ impl State {
         generation: u64,
         evidence: &Evidence,
     ) -> Result<Effects, Refusal> {
-        let held = self.leases.by_number.get(&instance.number).filter(|held| held.info.instance == instance);
-        let Some(Held { info, .. }) = held.filter(|held| held.info.generation == generation) else {
-            return Err(no(Code::Conflict, format!("instance {instance} has no lease of generation {generation}")));
-        };
+        let info = self.leases.named(instance, generation)?;
         let runs_out = info.renewed + info.duration;
         match evidence {
             Evidence::Silent if self.time > runs_out + self.patience_with(info) => {}
@@ -272,9 +297,9 @@ impl State {
     }
 
     /// How long after it ran out a lease may be ended for mere silence. One away may be silent because of a cut, which its app
-    /// has a contract for.
+    /// has a contract for, unless it is retired.
     pub(in crate::cell) fn patience_with(&self, lease: &LeaseInfo) -> Duration {
-        if self.rules >= RULES_OF_CUT && self.policy.is_away(lease.jurisdiction) {
+        if self.rules >= RULES_OF_CUT && lease.retired.is_none() && self.policy.is_away(lease.jurisdiction) {
             return self.policy.cut.lost_after.max(SILENCE_MARGIN);
         }
         SILENCE_MARGIN
@@ -291,10 +316,11 @@ impl State {
         stuck && self.leases().any(serves)
     }
 
-    /// Whether the policy can do without this lease: there are more than the scale's lower bound, its host says that it
-    /// cannot start, or it stands where the policy of the current release places none.
+    /// Whether the policy can do without this lease: it is retired, or more are not than the scale's lower bound; its host says that it
+    /// cannot start; or it stands where the policy of the current release places none.
     fn unwanted(&self, lease: &LeaseInfo) -> bool {
-        self.leases.len() > self.policy.scale.min as usize
+        lease.retired.is_some()
+            || self.leases().filter(|lease| lease.retired.is_none()).count() > self.policy.scale.min as usize
             || matches!(lease.state, InstanceState::Failed(_))
             || self.is_stuck(lease)
             || self.is_misplaced(lease)
@@ -308,6 +334,13 @@ impl State {
     /// What each instance costs an hour, by its number.
     pub(in crate::cell) fn instance_prices(&self) -> impl Iterator<Item = (u64, u64)> {
         self.leases.by_number.iter().map(|(number, held)| (*number, held.cost.per_hour))
+    }
+}
+
+/// Routes name running instances alone, also those of nodes that know nothing of retiring.
+fn take_out_of_service(state: &mut InstanceState) {
+    if *state == InstanceState::Running {
+        *state = InstanceState::Starting;
     }
 }
 

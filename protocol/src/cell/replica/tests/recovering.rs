@@ -413,3 +413,14 @@ fn of_two_recoveries_of_one_line_the_later_one_stands() {
         "the other ends, and what it held is kept"
     );
 }
+
+/// Most founders may say that they hold nothing because they have lost it: then this is the survivor.
+#[test]
+fn a_replica_that_is_told_that_its_cell_never_began_ends_only_if_it_has_no_entry() {
+    for (age, ends) in [(Duration::ZERO, true), (Duration::from_secs(1), false)] {
+        let mut world = World::new(1, 3, 0, Knobs::default());
+        world.run(age);
+        world.input(1, Input::Stillborn);
+        assert_eq!(world.sites[1].left.is_some(), ends, "after {age:?}");
+    }
+}

@@ -113,6 +113,7 @@ fn repair() -> impl Strategy<Value = Command> {
             generation,
             evidence
         }),
+        (instance(), number()).prop_map(|(instance, generation)| Repair::RetireLease { instance, generation }),
     ];
     repair.prop_map(|repair| Command::Repair(Box::new(repair)))
 }
