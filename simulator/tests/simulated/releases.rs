@@ -53,6 +53,19 @@ fn instances_beyond_need_end_and_no_client_notices() {
     }
 }
 
+/// One came every five seconds.
+#[test]
+fn an_app_grows_by_round_trips() {
+    let sales = [(10, 5), (12, 1), (20, 5), (22, 1)];
+    let faults = sales.map(|(at_s, min)| format!("{{ at_s = {at_s}, what = \"scale\", instances = [{min}, 9] }}"));
+    let mesh = "name = \"a\"\nduration_s = 30\napp = [{ name = \"a\", min = 1, max = 9 }]\n\
+        population = [{ jurisdiction = \"FR\", operators = 9 }]";
+    let report =
+        run(&Scenario::parse(&format!("{mesh}\nfault = [{}]", faults.join(", "))).expect("it is a scenario"), 1);
+    assert!(report.violations.is_empty(), "{}", report.to_text());
+    assert_eq!(report.counts["instances_started"], 9, "{}", report.to_text());
+}
+
 /// The drain never ended.
 #[test]
 fn apps_that_have_ended_answer_nobody_and_keep_no_node_from_going() {

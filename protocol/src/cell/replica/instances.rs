@@ -37,6 +37,11 @@ struct Census<'a> {
     retired: usize,
 }
 
+/// Its host has started it, and says that it takes nothing: that node is about to stop.
+fn has_stopped_serving(lease: &LeaseInfo) -> bool {
+    lease.state == InstanceState::Starting && lease.served.is_some()
+}
+
 /// What is to be done about leases.
 pub(super) fn mend(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
     let census = Census::take(state, seen, steps);
@@ -95,7 +100,7 @@ impl<'a> Census<'a> {
                 this.misplaced.push(lease);
             } else if state.rules() >= RULES_OF_CUT && !state.policy().is_home(lease.jurisdiction) {
                 this.away.push(lease);
-            } else if seen.lives(lease) {
+            } else if seen.lives(lease) && !has_stopped_serving(lease) {
                 this.live.push(lease);
             } else {
                 this.lost.push(lease);
@@ -166,10 +171,11 @@ mod tests {
     use super::*;
     use crate::{
         cell::{
-            Command, Outcome, Repair, Role, TenantAction,
+            Command, Outcome, Renewal, Repair, Role, TenantAction,
             state::{RULES_MAX, fixture},
         },
         id::{NodeId, ReplicaId},
+        identity::Signed,
         time::Instant,
     };
 
@@ -342,6 +348,18 @@ mod tests {
         cell.unlinked.clear();
         cell.serves(0);
         assert_eq!((cell.mended(), cell.state.leases().count()), ((false, vec![1]), 1));
+    }
+
+    /// Its clients waited for the second that a node takes to stop, and only then was another sought.
+    #[test]
+    fn one_whose_node_is_about_to_stop_gets_a_stand_in_at_once() {
+        let mut cell = Cell::new(1, 9);
+        let Command::Renew(serves) = cell.hosts[0].serving(&cell.state, 99, 1, None) else { panic!("no renewal") };
+        let lets_go = Renewal { state: InstanceState::Starting, ..serves.open().expect("it was just made") };
+        cell.apply(Command::Renew(Signed::seal(&cell.hosts[0].keys, &lets_go)));
+        assert_eq!(cell.mended(), (true, vec![0]));
+        cell.starts(1);
+        assert_eq!(cell.mended(), (false, vec![1]));
     }
 
     /// Its host may be the only one there is.

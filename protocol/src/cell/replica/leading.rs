@@ -9,11 +9,13 @@ use std::{
 use super::{
     Replica, membership,
     mend::{self, Down, Draining, Known, Seen, Step},
+    searches::Searches,
     wiped::Wiped,
 };
 use crate::{
     cell::{
-        Brief, Candidate, Command, Evidence, Grant, LeaseInfo, Message, Need, Output, Relief, Repair, Seeking, State,
+        Brief, Candidate, Command, Evidence, Grant, InstanceState, LeaseInfo, Message, Need, Output, Relief, Repair,
+        Seeking, State,
     },
     id::{InstanceId, NodeId, ReplicaId},
     identity::Signed,
@@ -23,14 +25,8 @@ use crate::{
 
 /// The leader looks at its cell so often, and whenever something stirred.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// After nobody was found, the next search waits so long.
-const SEEK_AGAIN: Duration = Duration::from_secs(10);
-/// A search that was not answered at all is asked for again after so long.
-const SEEK_LOST: Duration = Duration::from_secs(30);
 /// A repair that did not show in the state is proposed again after so long.
 const REPAIR_AGAIN: Duration = Duration::from_secs(5);
-/// Who was found for a need goes behind all others for so long, when that is sought again.
-const TRIED_FOR: Duration = Duration::from_mins(10);
 /// A leader whose clock is off hands over once it has led for so long: if all voters' are, the lead does not go round all the time.
 const OFF_LEADS_MAX: Duration = Duration::from_secs(15);
 /// Links and verdicts remembered, of members and hosts; the cell has far fewer.
@@ -56,10 +52,7 @@ pub(super) struct Leading {
     unwilling: BTreeMap<ReplicaId, Instant>,
     unlinked: BTreeSet<NodeId>,
     keyring: Arc<Keyring>,
-    /// Searches under way or failed: not before then again.
-    sought: BTreeMap<Need, Instant>,
-    /// Who was found lately, until when that counts. If the same is sought again, it was of no use.
-    tried: BTreeMap<(Need, NodeId), Instant>,
+    pub(super) searches: Searches,
     /// Repairs proposed: not before then again.
     proposed: BTreeMap<Proposed, Instant>,
     /// The joining learner, and an index by which it was a member.
@@ -156,19 +149,21 @@ impl Leading {
         &self.keyring
     }
 
-    /// Whether somebody is sought for this, or was in vain a moment ago.
-    pub(super) fn seeks(&self, need: &Need, now: Instant) -> bool {
-        self.sought.get(need).is_some_and(|until| *until > now)
-    }
-
-    /// Whether it is time for this, which then counts as done until `again`.
-    fn may<K: Ord>(done: &mut BTreeMap<K, Instant>, key: K, now: Instant, again: Duration) -> bool {
-        done.retain(|_, until| *until > now);
-        if done.contains_key(&key) {
+    /// Whether it is time for this repair, which then counts as proposed for a while.
+    fn may_propose(&mut self, key: Proposed, now: Instant) -> bool {
+        self.proposed.retain(|_, until| *until > now);
+        if self.proposed.contains_key(&key) {
             return false;
         }
-        done.insert(key, now + again);
+        self.proposed.insert(key, now + REPAIR_AGAIN);
         true
+    }
+
+    /// Before each look at the cell.
+    fn look_at(&mut self, state: &State, now: Instant) {
+        (self.looked, self.stirred) = (now, false);
+        self.unwilling.retain(|_, until| *until > now);
+        self.searches.look_at(state, |node| self.unlinked.contains(&node) || self.down.contains_key(&node), now);
     }
 }
 
@@ -180,7 +175,7 @@ impl Replica {
         }
         self.give_up_leading();
         self.withdraw(None);
-        self.leading.sought.clear();
+        self.leading.searches.abandon();
         self.leading.proposed.clear();
         self.leading.joined_by = None;
         self.wiped = Wiped::default();
@@ -217,10 +212,8 @@ impl Replica {
             return;
         }
         let Some(state) = &self.state else { return };
-        self.leading.looked = now;
-        self.leading.stirred = false;
+        self.leading.look_at(state, now);
         self.leading.joined_by = self.joined_by(state);
-        self.leading.unwilling.retain(|_, until| *until > now);
         for step in mend::mend(state, &self.seen(state)) {
             self.take_step(step);
         }
@@ -271,7 +264,7 @@ impl Replica {
         match step {
             Step::HandOver { to } => self.hand_over(to),
             Step::Seek(need) => {
-                if Leading::may(&mut self.leading.sought, need.clone(), now, SEEK_LOST) {
+                if self.leading.searches.begin(&need, now) {
                     let brief = self.brief(&need);
                     self.outbox.push(Output::Seek(need, Box::new(brief)));
                 }
@@ -283,9 +276,7 @@ impl Replica {
             Step::EndCopy { replica, evidence } => {
                 self.repair(Proposed::EndCopy(replica), Repair::EndCopy { replica, evidence });
             }
-            Step::Retire { instance, generation } => {
-                self.repair(Proposed::Retirement(instance), Repair::RetireLease { instance, generation });
-            }
+            Step::Retire { instance, generation } => self.retire(instance, generation),
             Step::End { instance, generation, evidence } => {
                 let key = Proposed::End(instance, generation);
                 self.repair(key, Repair::EndLease { instance, generation, evidence });
@@ -295,11 +286,20 @@ impl Replica {
                 self.send(host, Message::Wake { line });
             }
             Step::Succeed(lineage) => {
-                if Leading::may(&mut self.leading.proposed, Proposed::Succession, now, REPAIR_AGAIN) {
+                if self.leading.may_propose(Proposed::Succession, now) {
                     self.proposals.push_own(Command::Succeed(lineage));
                 }
             }
         }
+    }
+
+    fn retire(&mut self, instance: InstanceId, generation: u64) {
+        let lease = self.state.iter().flat_map(State::leases).find(|lease| lease.instance == instance);
+        let serves = |lease: &&LeaseInfo| lease.state == InstanceState::Running && !self.leading.lacks(lease.node);
+        if let Some(lease) = lease.filter(serves) {
+            self.leading.searches.was_of_use(lease.node);
+        }
+        self.repair(Proposed::Retirement(instance), Repair::RetireLease { instance, generation });
     }
 
     fn brief(&self, need: &Need) -> Brief {
@@ -307,19 +307,19 @@ impl Replica {
         let displaced = || state.displaced().filter(|_| *need == Need::instance());
         let relieved = self.relief().filter(|_| need.role == Seeking::Instance).map(|relief| relief.instance);
         let relieved = relieved.or_else(displaced).map(|instance| instance.number);
-        let lately = self.leading.tried.iter().filter(|((of, _), until)| of == need && **until > self.now.instant);
+        let tried = self.leading.searches.tried(need, self.now.instant);
         let replaced = state.members().filter(|member| Some(member.replica) == need.replaces).map(|member| member.node);
         Brief {
             replica_prices: state.replica_prices().collect(),
             instance_prices: state.instance_prices().filter(|(number, _)| Some(*number) != relieved).collect(),
             came_for: state.joining().filter(|(learner, _)| Some(*learner) == need.replaces).and_then(|(_, vote)| vote),
-            tried: lately.map(|((_, node), _)| *node).chain(replaced).collect(),
+            tried: tried.into_iter().chain(replaced).collect(),
             unlinked: self.leading.unlinked.clone(),
         }
     }
 
     fn repair(&mut self, key: Proposed, repair: Repair) {
-        if Leading::may(&mut self.leading.proposed, key, self.now.instant, REPAIR_AGAIN) {
+        if self.leading.may_propose(key, self.now.instant) {
             self.proposals.push_own(Command::Repair(Box::new(repair)));
         }
     }
@@ -330,12 +330,8 @@ impl Replica {
         if !self.is_leader() {
             return;
         }
-        // Sought again soon if this does not show in the state.
-        let again = if found.is_some() { REPAIR_AGAIN } else { SEEK_AGAIN };
-        self.leading.sought.insert(need.clone(), now + again);
+        self.leading.searches.end(need, found.as_ref().map(|found| NodeId(found.1.key().0)), now);
         let (Some((mut candidate, grant)), Some(state)) = (found.map(|found| *found), &self.state) else { return };
-        self.leading.tried.retain(|_, until| *until > now);
-        self.leading.tried.insert((need.clone(), NodeId(grant.key().0)), now + TRIED_FOR);
         candidate.credentials = state.unshown(candidate.credentials);
         let repair = match need.role {
             Seeking::Instance => Repair::GrantLease { candidate, grant, relieves: self.relief() },

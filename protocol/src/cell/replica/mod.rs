@@ -27,6 +27,7 @@ mod mend;
 mod abroad;
 mod instances;
 mod leading;
+mod searches;
 mod handing;
 mod farewell;
 mod announce;

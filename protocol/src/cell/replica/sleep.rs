@@ -253,7 +253,7 @@ impl Replica {
     /// Whether nothing is to be done, or only what was just tried: a copy that nobody grants keeps no cell awake. A retired instance does: its lease
     /// ends by cell time.
     fn is_mended(&self, state: &State, seen: &mend::Seen<'_>) -> bool {
-        let tried = |need: &Need| need.law.is_some() && self.leading.seeks(need, self.now.instant);
+        let tried = |need: &Need| need.law.is_some() && self.leading.searches.seeks(need, self.now.instant);
         state.leases().all(|lease| lease.retired.is_none())
             && mend::mend(state, seen).iter().all(|step| matches!(step, mend::Step::Seek(need) if tried(need)))
     }
