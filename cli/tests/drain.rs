@@ -123,13 +123,13 @@ fn a_node_that_leaves_is_relieved_under_load_and_does_not_come_back_by_itself() 
 
 /// The two that were no longer wanted ran on, and were paid for.
 #[test]
-fn instances_that_a_lower_bound_no_longer_wants_end_under_load_and_no_write_fails() {
+fn an_app_shrinks_under_load_without_a_failed_write_and_grows_as_far_as_there_are_hosts() {
     let demo = Demo::start("ebb");
     let node = &demo.nodes()[0];
     let at_home = || {
         let status = demo.status(node);
         let instances = status["instances"].as_array().expect("an app lists its instances");
-        instances.iter().filter(|instance| instance["jurisdiction"] != "CN").count()
+        instances.iter().filter(|instance| instance["away"] == false).count()
     };
     assert_eq!(at_home(), 3);
     let stop = Arc::new(AtomicBool::new(false));
@@ -146,6 +146,14 @@ fn instances_that_a_lower_bound_no_longer_wants_end_under_load_and_no_write_fail
         println!("{} writes through one edge", acknowledged.len());
         assert!(failed.is_empty() && !acknowledged.is_empty(), "{failed:?}");
     }
+
+    let began = Instant::now();
+    demo.person.asks(&["scale", "guestbook", "--min", "4", "--node", control(node)]);
+    println!("three more run after {:.1?}", began.elapsed());
+    assert_eq!(at_home(), 4);
+    let beyond = demo.person.types(&["scale", "guestbook", "--min", "5", "--node", control(node)]);
+    beyond.failed(7, &["error[too-few]", "only 4 of 5"]);
+    assert!(demo.person.types(&["status", "guestbook", "--node", control(node)]).out.contains("only 4 of 5"));
 }
 
 /// Four nodes are left, one of them away: three homes for three votes.

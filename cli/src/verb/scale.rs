@@ -1,11 +1,23 @@
 //! `bocage scale APP`: how many instances run, from now on and without a new release.
-use bocage_protocol::cell::TenantAction;
+use std::time::{Duration, Instant};
+
+use bocage_protocol::{cell::TenantAction, id::CellId};
 use clap::Args;
 
+use super::{
+    deploy::START_MAX,
+    status::{self, WHAT_IT_TAKES},
+};
 use crate::{
+    control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
 };
+
+/// A cell that finds no host looks again after ten seconds: so it has looked twice by then.
+const FIND_MAX: Duration = Duration::from_secs(15);
+/// Between two looks.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true, id = "bounds")]
@@ -24,6 +36,9 @@ pub(crate) struct Scale {
     app: String,
     #[command(flatten)]
     bounds: Bounds,
+    /// Do not wait until so many run
+    #[arg(long)]
+    detach: bool,
 }
 
 impl Scale {
@@ -40,10 +55,37 @@ impl Scale {
         }
         let command = tenant.command(Some(cell), TenantAction::Scale { min, max });
         let applied = control.submit(cell, &command).await?;
-        at.say.done(&applied, format!("{} runs {min} to {max} instances now.", self.app));
-        if min == 0 && max > 0 && now.instances.iter().any(|instance| instance.state == "running") {
+        if !self.detach && status::running_at_home(&now) < min as usize {
+            until_grown(&control, cell, min as usize).await?;
+        }
+        at.say.done(&applied, format!("{} is set to {min} to {max} instances.", self.app));
+        if min == 0 && max > 0 && status::running_at_home(&now) > 0 {
             at.say.step("one goes on running, for no request would start another: --max 0 ends it");
         }
         Ok(())
+    }
+}
+
+/// Waits until so many run at home, for as long as more come.
+async fn until_grown(control: &Control, cell: CellId, wanted: usize) -> Result<(), Failure> {
+    let (mut most, mut since) = (0, Instant::now());
+    loop {
+        let status = control.app_status(cell).await?;
+        let running = status::running_at_home(&status);
+        if running > most {
+            (most, since) = (running, Instant::now());
+            control.say.step(format!("{running} of {wanted} running"));
+        }
+        if running >= wanted {
+            return Ok(());
+        }
+        let is_any_starting = status.instances.iter().any(|instance| instance.state == "starting");
+        if since.elapsed() > if is_any_starting { START_MAX } else { FIND_MAX } {
+            let why = status.instances.iter().find_map(|it| it.reason.as_deref()).unwrap_or(WHAT_IT_TAKES);
+            let what = format!("the bounds are set, but only {running} of {wanted} instances run at home: {why}");
+            return Err(Failure::new(Exit::Partial, "too-few", what)
+                .next(format!("its cell goes on trying; look at it: bocage status {}", status.app)));
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
     }
 }

@@ -7,6 +7,9 @@ use clap::Args;
 
 use crate::{control::Control, failure::Failure, invocation::Invocation, say};
 
+/// Why an app may have fewer instances than its tenant wants.
+pub(super) const WHAT_IT_TAKES: &str = "each takes a node of its own with room, within max_price";
+
 #[derive(Debug, Args)]
 pub(crate) struct Status {
     /// Which app
@@ -61,15 +64,24 @@ fn shown(status: &AppStatus) -> String {
             ]
         }),
     ));
+    let (running, wanted) = (running_at_home(status), status.scale_min as usize);
     if let Some(misplaced) = misplaced(status) {
         let stays =
             "Each stays until it has a successor, which takes a hoster with room, within max_price and scale.max.";
         let _ = writeln!(text, "\n{}. {stays}", say::red(&misplaced));
+    } else if running < wanted && status.removed_ms.is_none() {
+        let few = format!("only {running} of {wanted} instances run at home");
+        let _ = writeln!(text, "\n{}: {WHAT_IT_TAKES}", say::red(&few));
     }
     if !status.secrets.is_empty() {
         let _ = writeln!(text, "\nsecrets: {}", status.secrets.join(", "));
     }
     text
+}
+
+/// How many instances serve that count towards `scale.min`.
+pub(super) fn running_at_home(status: &AppStatus) -> usize {
+    status.instances.iter().filter(|it| it.state == "running" && !it.away && !it.misplaced).count()
 }
 
 /// What stands where the current release has no place for it, if anything does.

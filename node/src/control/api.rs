@@ -122,6 +122,9 @@ pub struct Instance {
     /// The current release has no place for it under that law: it stays until it has a successor.
     #[serde(default)]
     pub misplaced: bool,
+    /// It stands under a law that the app calls away, and does not count towards `scale_min`.
+    #[serde(default)]
+    pub away: bool,
 }
 
 /// A retained release.
@@ -155,7 +158,7 @@ pub struct AppStatus {
     pub releases: Vec<Release>,
     /// Names of its secrets.
     pub secrets: Vec<String>,
-    /// At least so many instances.
+    /// So many instances are to run at home.
     pub scale_min: u32,
     /// At most so many.
     pub scale_max: u32,
@@ -484,6 +487,7 @@ fn instance(lease: &bocage_protocol::cell::LeaseInfo, policy: &bocage_protocol::
         generation: lease.generation,
         why: lease.why.clone(),
         misplaced: !policy.allows(lease.jurisdiction),
+        away: policy.is_away(lease.jurisdiction),
     }
 }
 
