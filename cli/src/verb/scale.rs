@@ -4,10 +4,7 @@ use std::time::{Duration, Instant};
 use bocage_protocol::{cell::TenantAction, id::CellId};
 use clap::Args;
 
-use super::{
-    deploy::START_MAX,
-    status::{self, WHAT_IT_TAKES},
-};
+use super::{deploy::START_MAX, status};
 use crate::{
     control::Control,
     failure::{Exit, Failure},
@@ -81,7 +78,7 @@ async fn until_grown(control: &Control, cell: CellId, wanted: usize) -> Result<(
         }
         let is_any_starting = status.instances.iter().any(|instance| instance.state == "starting");
         if since.elapsed() > if is_any_starting { START_MAX } else { FIND_MAX } {
-            let why = status.instances.iter().find_map(|it| it.reason.as_deref()).unwrap_or(WHAT_IT_TAKES);
+            let why = status::why_too_few(&status);
             let what = format!("the bounds are set, but only {running} of {wanted} instances run at home: {why}");
             return Err(Failure::new(Exit::Partial, "too-few", what)
                 .next(format!("its cell goes on trying; look at it: bocage status {}", status.app)));

@@ -7,9 +7,6 @@ use clap::Args;
 
 use crate::{control::Control, failure::Failure, invocation::Invocation, say};
 
-/// Why an app may have fewer instances than its tenant wants.
-pub(super) const WHAT_IT_TAKES: &str = "each takes a node of its own with room, within max_price";
-
 #[derive(Debug, Args)]
 pub(crate) struct Status {
     /// Which app
@@ -71,7 +68,7 @@ fn shown(status: &AppStatus) -> String {
         let _ = writeln!(text, "\n{}. {stays}", say::red(&misplaced));
     } else if running < wanted && status.removed_ms.is_none() {
         let few = format!("only {running} of {wanted} instances run at home");
-        let _ = writeln!(text, "\n{}: {WHAT_IT_TAKES}", say::red(&few));
+        let _ = writeln!(text, "\n{}: {}", say::red(&few), why_too_few(status));
     }
     if !status.secrets.is_empty() {
         let _ = writeln!(text, "\nsecrets: {}", status.secrets.join(", "));
@@ -82,6 +79,14 @@ fn shown(status: &AppStatus) -> String {
 /// How many instances serve that count towards `scale.min`.
 pub(super) fn running_at_home(status: &AppStatus) -> usize {
     status.instances.iter().filter(|it| it.state == "running" && !it.away && !it.misplaced).count()
+}
+
+/// Why an app has fewer instances than its tenant wants, as far as they show it.
+pub(super) fn why_too_few(status: &AppStatus) -> &str {
+    let at_home = |state| status.instances.iter().find(|it| !it.away && it.state == state);
+    let failed = at_home("failed").and_then(|it| it.reason.as_deref());
+    let starts = at_home("starting").map(|_| "more are starting");
+    failed.or(starts).unwrap_or("each takes a node of its own with room, within max_price")
 }
 
 /// What stands where the current release has no place for it, if anything does.

@@ -186,7 +186,8 @@ pub struct LeaseInfo {
     /// What it serves, if its host says so.
     #[n(12)]
     pub served: Option<Served>,
-    /// Cell time since which it is to end. It still writes, but `state` is never `Running` again, so no edge sends it anything new.
+    /// It is to end: cell time of that decision, and then of its first renewal since. It still writes, but `state` is never `Running` again, so no edge
+    /// sends it anything new.
     #[n(13)]
     pub retired: Option<Timestamp>,
 }

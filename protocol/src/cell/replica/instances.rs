@@ -29,7 +29,7 @@ struct Census<'a> {
     misplaced: Vec<&'a LeaseInfo>,
     /// They serve those who are there, and stand in for none at home.
     away: Vec<&'a LeaseInfo>,
-    /// At home, and requests can go there.
+    /// At home, and requests can go there. First who would be missed least: he does not serve yet, or an earlier release; or he is the newest.
     live: Vec<&'a LeaseInfo>,
     /// At home, and none can: they run out, or come back.
     lost: Vec<&'a LeaseInfo>,
@@ -62,10 +62,17 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
         if retires && lease.state == InstanceState::Running { retire(lease) } else { by_policy(lease) }
     };
     // Nothing starts an instance for a request, so the last one stays.
-    let needed = Some(enough.max(1)).filter(|needed| retires && census.serving() >= *needed);
-    let spare = census.spare(state, enough, needed);
+    let kept = enough.max(usize::from(retires));
+    let (beyond_need, best) = census.live.split_at(census.live.len().saturating_sub(kept));
+    let is_served = retires && census.serving() >= kept;
+    let is_proven = is_served && best.iter().all(|lease| lease.renewed + seen.calm_for >= seen.stamp);
+    let spare = if is_proven { beyond_need } else { &beyond_need[..census.excess(state).min(beyond_need.len())] };
     steps.extend(spare.iter().copied().map(gently));
-    steps.extend(census.lost.iter().copied().filter(|_| needed.is_some()).map(retire));
+    if is_proven {
+        steps.extend(census.lost.iter().copied().map(retire));
+    } else if is_served && spare.len() < beyond_need.len() + census.lost.len() {
+        steps.push(Step::StayAwake);
+    }
     let beyond = (census.live.len() - spare.len() + census.away.len()).saturating_sub(max);
     if census.serving() >= enough {
         steps.extend(census.drained(seen));
@@ -92,8 +99,8 @@ impl<'a> Census<'a> {
                 this.unwanted.push(lease);
             } else if let Some(retired) = lease.retired {
                 this.retired += 1;
-                // By its renewal, not by the time: who was cut off meanwhile has not been able to end anything.
-                steps.extend((lease.renewed > retired + LET_GO_FOR).then(|| end_lease(lease, Evidence::Policy)));
+                let has_had_its_time = lease.renewed > retired + LET_GO_FOR;
+                steps.push(if has_had_its_time { end_lease(lease, Evidence::Policy) } else { Step::StayAwake });
             } else if let Some(draining) = seen.drains(state, lease.node) {
                 this.leaving.push((lease, draining));
             } else if state.is_misplaced(lease) {
@@ -106,6 +113,10 @@ impl<'a> Census<'a> {
                 this.lost.push(lease);
             }
         }
+        this.live.sort_by_key(|lease| {
+            let release = lease.served.as_ref().map(|served| served.release);
+            (lease.state == InstanceState::Running, release, Reverse(lease.instance.number))
+        });
         this
     }
 
@@ -128,18 +139,12 @@ impl<'a> Census<'a> {
         !self.leaving.is_empty() || (is_any_abroad && state.rules() >= RULES_OF_HOME_FIRST)
     }
 
-    /// Those at home beyond what is `needed`, if so many serve; and in any case those beyond `enough` that exceed the upper bound, or take the room of
-    /// one beside a copy. First who does not serve yet, then the newest.
-    fn spare(&self, state: &State, enough: usize, needed: Option<usize>) -> Vec<&'a LeaseInfo> {
+    /// By how many those that live exceed the upper bound, or take the room of one beside a copy.
+    fn excess(&self, state: &State) -> usize {
         let scale = state.policy().scale;
         let lacks_one = |law| scale.min > 0 && state.leases().all(|lease| lease.jurisdiction != law);
         let awaited = state.copies().filter(|copy| lacks_one(copy.jurisdiction)).count();
-        let beyond = (self.live.len() + self.away.len() + awaited).saturating_sub(scale.max as usize);
-        let mut spare = self.live.clone();
-        spare.sort_by_key(|lease| (lease.state == InstanceState::Running, Reverse(lease.instance.number)));
-        let idle = needed.map_or(0, |needed| self.live.len() - needed);
-        spare.truncate(beyond.min(self.live.len().saturating_sub(enough)).max(idle));
-        spare
+        (self.live.len() + self.away.len() + awaited).saturating_sub(scale.max as usize)
     }
 
     /// The ends of those on draining nodes that have let go.
@@ -187,6 +192,7 @@ mod tests {
         hosts: Vec<fixture::Host>,
         state: State,
         unlinked: BTreeSet<NodeId>,
+        calm_for: Duration,
     }
 
     impl Cell {
@@ -199,7 +205,7 @@ mod tests {
             let mut founding = fixture::Founding::of(&hosts[..3]);
             founding.release.policy.away = vec![fixture::law("NL")];
             let state = State::found(&founding.genesis()).expect("three hosts found it");
-            let mut this = Self { hosts, state, unlinked: BTreeSet::new() };
+            let mut this = Self { hosts, state, unlinked: BTreeSet::new(), calm_for: Duration::from_mins(1) };
             for (replica, host) in (1..).zip(0..3) {
                 this.apply(this.hosts[host].support(&this.state, ReplicaId(replica), rules));
             }
@@ -247,10 +253,17 @@ mod tests {
             self.serves(host);
         }
 
+        /// A retired one is heard from, and again when it has had its time.
+        fn winds_up(&mut self, host: usize) {
+            self.renews(host, Duration::ZERO);
+            self.renews(host, LET_GO_FOR * 2);
+        }
+
         /// Takes the steps that are due: whether one more is sought, and the hosts that are left, and not retired.
         fn mended(&mut self) -> (bool, Vec<usize>) {
             let (now, mut steps) = (Instant::default(), Vec::new());
-            let seen = Seen { now, stamp: self.state.time(), unlinked: Some(&self.unlinked), ..Seen::default() };
+            let (stamp, calm_for) = (self.state.time(), self.calm_for);
+            let seen = Seen { now, stamp, calm_for, unlinked: Some(&self.unlinked), ..Seen::default() };
             mend(&self.state, &seen, &mut steps);
             for step in steps.clone() {
                 if let Step::End { instance, generation, evidence } = step {
@@ -273,7 +286,7 @@ mod tests {
         assert_eq!(cell.mended(), (false, vec![0, AWAY]));
         cell.scale(1, 1);
         assert_eq!(cell.mended(), (false, vec![0]));
-        cell.renews(AWAY, LET_GO_FOR * 2);
+        cell.winds_up(AWAY);
         cell.mended();
         assert!(!cell.grants(AWAY), "and it finds no room again");
     }
@@ -322,8 +335,9 @@ mod tests {
         assert_eq!(cell.mended(), (false, vec![0, 1, 2, AWAY]));
         cell.scale(0, 9);
         assert_eq!(cell.mended(), (false, vec![0, AWAY]), "nothing would start another");
+        cell.serves(1);
         cell.renews(1, LET_GO_FOR / 2);
-        cell.renews(2, LET_GO_FOR);
+        cell.winds_up(2);
         cell.mended();
         let left = |host: usize| cell.state.leases().find(|lease| lease.node == cell.hosts[host].node());
         assert_eq!(left(1).map(|lease| &lease.state), Some(&InstanceState::Starting), "whatever its host says");
@@ -347,7 +361,31 @@ mod tests {
         assert_eq!((cell.mended(), cell.state.leases().count()), ((false, vec![1]), 2), "it may believe in its lease");
         cell.unlinked.clear();
         cell.serves(0);
+        assert_eq!((cell.mended(), cell.state.leases().count()), ((false, vec![1]), 2), "its time begins now");
+        cell.renews(0, LET_GO_FOR * 2);
         assert_eq!((cell.mended(), cell.state.leases().count()), ((false, vec![1]), 1));
+    }
+
+    /// A leader that has just come may not know that the first is dead, and one that is back may not have started again.
+    #[test]
+    fn none_goes_for_one_that_has_not_said_since_that_it_serves() {
+        let mut cell = Cell::new(1, 9);
+        assert!(cell.grants(1));
+        cell.renews(1, LET_GO_FOR);
+        cell.calm_for = LET_GO_FOR / 2;
+        assert_eq!(cell.mended(), (false, vec![0, 1]));
+        cell.serves(0);
+        assert_eq!(cell.mended(), (false, vec![0]));
+    }
+
+    #[test]
+    fn who_serves_the_later_release_stays_though_he_is_newer() {
+        let mut cell = Cell::new(1, 9);
+        assert!(cell.grants(1));
+        for (host, release) in [(0, 1), (1, 2)] {
+            cell.apply(cell.hosts[host].serving(&cell.state, 99, release, None));
+        }
+        assert_eq!(cell.mended(), (false, vec![1]));
     }
 
     /// Its clients waited for the second that a node takes to stop, and only then was another sought.
@@ -369,7 +407,7 @@ mod tests {
         cell.starts(1);
         assert_eq!(cell.mended(), (false, vec![0]));
         cell.scale(2, 9);
-        cell.renews(1, LET_GO_FOR * 2);
+        cell.winds_up(1);
         assert_eq!(cell.mended(), (true, vec![0]));
         assert!(cell.grants(1));
     }
@@ -386,6 +424,12 @@ mod tests {
         cell.starts(1);
         assert!(repair(&mut cell, 0, false));
         assert!(!repair(&mut cell, 1, false) && !repair(&mut cell, 1, true), "a retired one counts for nothing");
+        for min in [0, 1] {
+            let mut cell = Cell::new(min, 9);
+            cell.starts(1);
+            cell.starts(AWAY);
+            assert!(repair(&mut cell, 0, false) && !repair(&mut cell, 1, false), "the last at home, of at least {min}");
+        }
         let mut earlier = Cell::on(RULES_OF_RETIREMENT - 1, 1, 9);
         earlier.starts(1);
         assert!(!repair(&mut earlier, 0, false));
@@ -399,6 +443,14 @@ mod tests {
         let (candidate, grant) = (cell.hosts[AWAY].candidate(), cell.hosts[AWAY].grant_to(&cell.state, Role::Learn));
         let copy = Repair::AddCopy { replaces: None, evidence: Evidence::Policy, candidate, grant };
         cell.apply(Command::Repair(Box::new(copy)));
+        assert_eq!(cell.mended(), (false, vec![0]));
+    }
+
+    #[test]
+    fn the_last_one_stays_at_home_also_where_none_is_wanted() {
+        let mut cell = Cell::new(1, 2);
+        cell.starts(AWAY);
+        cell.scale(0, 1);
         assert_eq!(cell.mended(), (false, vec![0]));
     }
 

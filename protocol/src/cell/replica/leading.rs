@@ -51,6 +51,8 @@ pub(super) struct Leading {
     /// Voters that did not take the lead over: not asked again before then.
     unwilling: BTreeMap<ReplicaId, Instant>,
     unlinked: BTreeSet<NodeId>,
+    /// A node that was lost came back then.
+    returned: Instant,
     keyring: Arc<Keyring>,
     pub(super) searches: Searches,
     /// Repairs proposed: not before then again.
@@ -69,9 +71,11 @@ enum Proposed {
 }
 
 impl Leading {
-    pub(super) fn link(&mut self, node: NodeId, up: bool) {
+    pub(super) fn link(&mut self, now: Instant, node: NodeId, up: bool) {
         if up {
-            self.unlinked.remove(&node);
+            if self.unlinked.remove(&node) {
+                self.returned = now;
+            }
         } else if self.unlinked.len() < NODES_MAX {
             self.unlinked.insert(node);
         }
@@ -98,7 +102,9 @@ impl Leading {
     pub(super) fn verdict(&mut self, now: Instant, node: NodeId, verdicts: Option<Vec<Signed<RecordBody>>>) {
         match verdicts {
             None => {
-                self.down.remove(&node);
+                if self.down.remove(&node).is_some() {
+                    self.returned = now;
+                }
             }
             Some(mut verdicts) if self.down.len() < NODES_MAX || self.down.contains_key(&node) => {
                 verdicts.truncate(EVIDENCE_MAX);
@@ -256,6 +262,7 @@ impl Replica {
             now: self.now.instant,
             stamp: self.stamp().max(state.time()),
             led_for,
+            calm_for: led_for.min(self.now.instant.since(self.leading.returned)),
         }
     }
 
@@ -281,6 +288,7 @@ impl Replica {
                 let key = Proposed::End(instance, generation);
                 self.repair(key, Repair::EndLease { instance, generation, evidence });
             }
+            Step::StayAwake => {}
             Step::Remind(host) => {
                 let line = self.line();
                 self.send(host, Message::Wake { line });

@@ -63,6 +63,8 @@ pub(super) struct Seen<'a> {
     pub(super) stamp: Timestamp,
     /// So long it has led: before that, renewals had nobody to go to.
     pub(super) led_for: Duration,
+    /// And so long no node that was lost has come back: what a host said before may be the word of a process that is no more.
+    pub(super) calm_for: Duration,
 }
 
 /// What this leader knows of a member's log.
@@ -106,6 +108,8 @@ pub(super) enum Step {
     Retire { instance: InstanceId, generation: u64 },
     /// A lease ends for good.
     End { instance: InstanceId, generation: u64, evidence: Evidence },
+    /// Something is due with a renewal, and there are none while the cell sleeps.
+    StayAwake,
     /// A host that holds no replica may believe that the cell still sleeps: its lease is late.
     Remind(NodeId),
     /// The tenant has another key.

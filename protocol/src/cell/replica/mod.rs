@@ -500,7 +500,7 @@ impl Replica {
     }
 
     fn link(&mut self, node: NodeId, up: bool) {
-        self.leading.link(node, up);
+        self.leading.link(self.now.instant, node, up);
         self.missing.link(node, up);
         if up {
             self.ask_anew();

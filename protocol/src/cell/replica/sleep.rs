@@ -250,12 +250,10 @@ impl Replica {
             && self.is_mended(state, &self.seen(state))
     }
 
-    /// Whether nothing is to be done, or only what was just tried: a copy that nobody grants keeps no cell awake. A retired instance does: its lease
-    /// ends by cell time.
+    /// Whether nothing is to be done, or only what was just tried: a copy that nobody grants keeps no cell awake.
     fn is_mended(&self, state: &State, seen: &mend::Seen<'_>) -> bool {
         let tried = |need: &Need| need.law.is_some() && self.leading.searches.seeks(need, self.now.instant);
-        state.leases().all(|lease| lease.retired.is_none())
-            && mend::mend(state, seen).iter().all(|step| matches!(step, mend::Step::Seek(need) if tried(need)))
+        mend::mend(state, seen).iter().all(|step| matches!(step, mend::Step::Seek(need) if tried(need)))
     }
 
     /// Its log ends at `index`, and all of it is applied.

@@ -195,8 +195,12 @@ impl State {
             forget_failure(&mut state, &mut served);
         }
         let held = self.leases.by_number.get_mut(&renewal.instance.number).expect("it was found held just above");
-        if held.info.retired.is_some() {
+        if let Some(retired) = &mut held.info.retired {
             take_out_of_service(&mut state);
+            // A host that was cut off until now has not been able to end anything.
+            if held.info.renewed < *retired {
+                *retired = now;
+            }
         }
         let head_changed = held.info.state != state || held.info.served != served;
         held.info.state = state;
@@ -253,7 +257,14 @@ impl State {
                 format!("this cell is still on rules {}: retiring comes with {RULES_OF_RETIREMENT}", self.rules);
             return Err(no(Code::Unsupported, detail));
         }
-        if !self.unwanted(self.leases.named(instance, generation)?) {
+        let lease = self.leases.named(instance, generation)?;
+        let is_home = |lease: &LeaseInfo| self.policy.is_home(lease.jurisdiction);
+        // A leader may have changed his mind about which one before his first word was agreed.
+        let serves = |other: &&LeaseInfo| other.instance != instance && other.state == InstanceState::Running;
+        let others = self.leases().filter(serves).filter(|other| is_home(other)).count();
+        let is_spare =
+            if is_home(lease) { others >= self.policy.scale.min.max(1) as usize } else { self.unwanted(lease) };
+        if !is_spare {
             return Err(no(Code::Conflict, "the policy wants this instance"));
         }
         let held = self.leases.by_number.get_mut(&instance.number).expect("it was found just above");
