@@ -37,11 +37,6 @@ struct Census<'a> {
     retired: usize,
 }
 
-/// Its host has started it, and says that it takes nothing: that node is about to stop.
-fn has_stopped_serving(lease: &LeaseInfo) -> bool {
-    lease.state == InstanceState::Starting && lease.served.is_some()
-}
-
 /// What is to be done about leases.
 pub(super) fn mend(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
     let census = Census::take(state, seen, steps);
@@ -56,30 +51,34 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
     let by_policy = |lease: &LeaseInfo| end_lease(lease, Evidence::Policy);
     // Those that failed make room once enough others live, or when there is no room for another try.
     steps.extend(census.unwanted.iter().copied().map(by_policy));
-    let retires = state.rules() >= RULES_OF_RETIREMENT;
-    let retire = |lease: &LeaseInfo| Step::Retire { instance: lease.instance, generation: lease.generation };
-    let gently = |lease: &LeaseInfo| {
-        if retires && lease.state == InstanceState::Running { retire(lease) } else { by_policy(lease) }
-    };
-    // Nothing starts an instance for a request, so the last one stays.
-    let kept = enough.max(usize::from(retires));
-    let (beyond_need, best) = census.live.split_at(census.live.len().saturating_sub(kept));
-    let is_served = retires && census.serving() >= kept;
-    let is_proven = is_served && best.iter().all(|lease| lease.renewed + seen.calm_for >= seen.stamp);
-    let spare = if is_proven { beyond_need } else { &beyond_need[..census.excess(state).min(beyond_need.len())] };
-    steps.extend(spare.iter().copied().map(gently));
-    if is_proven {
-        steps.extend(census.lost.iter().copied().map(retire));
-    } else if is_served && spare.len() < beyond_need.len() + census.lost.len() {
-        steps.push(Step::StayAwake);
-    }
-    let beyond = (census.live.len() - spare.len() + census.away.len()).saturating_sub(max);
+    let left = census.thin_out(state, seen, enough, steps);
+    let beyond = (left + census.away.len()).saturating_sub(max);
     if census.serving() >= enough {
         steps.extend(census.drained(seen));
-        steps.extend(census.misplaced.iter().chain(census.away.iter().take(beyond)).copied().map(gently));
+        let elsewhere = census.misplaced.iter().chain(census.away.iter().take(beyond));
+        steps.extend(elsewhere.map(|lease| end_gently(state, lease)));
     } else {
         steps.extend(census.in_the_way(seen, max).map(by_policy));
     }
+}
+
+const fn retire(lease: &LeaseInfo) -> Step {
+    Step::Retire { instance: lease.instance, generation: lease.generation }
+}
+
+/// One that may have requests is retired first, where the cell's rules know of that.
+fn end_gently(state: &State, lease: &LeaseInfo) -> Step {
+    let may_have_requests = lease.state == InstanceState::Running;
+    if may_have_requests && state.rules() >= RULES_OF_RETIREMENT {
+        retire(lease)
+    } else {
+        end_lease(lease, Evidence::Policy)
+    }
+}
+
+/// Its host has started it, and says that it takes nothing: that node is about to stop.
+fn has_stopped_serving(lease: &LeaseInfo) -> bool {
+    lease.state == InstanceState::Starting && lease.served.is_some()
 }
 
 impl<'a> Census<'a> {
@@ -137,6 +136,24 @@ impl<'a> Census<'a> {
     fn can_relieve(&self, state: &State) -> bool {
         let is_any_abroad = !self.misplaced.is_empty() || !self.away.is_empty();
         !self.leaving.is_empty() || (is_any_abroad && state.rules() >= RULES_OF_HOME_FIRST)
+    }
+
+    /// Lets go of those at home beyond `enough`: all, once so many are known to serve, and else those in excess. How many of the living are left.
+    fn thin_out(&self, state: &State, seen: &Seen<'_>, enough: usize, steps: &mut Vec<Step>) -> usize {
+        let retires = state.rules() >= RULES_OF_RETIREMENT;
+        // Nothing starts an instance for a request, so the last one stays.
+        let kept = enough.max(usize::from(retires));
+        let (spare, best) = self.live.split_at(self.live.len().saturating_sub(kept));
+        let is_served = retires && self.serving() >= kept;
+        let is_sure = is_served && best.iter().all(|lease| lease.renewed + seen.calm_for >= seen.stamp);
+        let going = if is_sure { spare.len() } else { spare.len().min(self.excess(state)) };
+        steps.extend(spare.iter().take(going).map(|lease| end_gently(state, lease)));
+        if is_sure {
+            steps.extend(self.lost.iter().copied().map(retire));
+        } else if is_served && going < spare.len() + self.lost.len() {
+            steps.push(Step::StayAwake);
+        }
+        self.live.len() - going
     }
 
     /// By how many those that live exceed the upper bound, or take the room of one beside a copy.
