@@ -51,8 +51,9 @@ fn an_answer_before_its_write_is_durable() {
 
 #[test]
 fn two_votes_in_one_term() {
-    let crash = storm("crash", 3, "who = { any = 2 }");
-    caught(Planted::DoubleVote, &crash, &[Property::Agreement, Property::ExactlyOnce]);
+    // Who start together campaign together.
+    let power = storm("power", 1, "");
+    caught(Planted::DoubleVote, &power, &[Property::Agreement, Property::ExactlyOnce]);
 }
 
 #[test]
