@@ -346,6 +346,7 @@ impl Membership {
         if self.tally.is_down(&from) {
             self.look_by(now.instant + REFUTED_AFTER);
         }
+        self.mind_the_accused(now, from);
         if let Some(waiting) = self.watch.for_others.remove(&from) {
             for node in waiting.into_keys() {
                 self.send(node, Message::Probed(from));
@@ -441,7 +442,7 @@ impl Membership {
         let may_answer = |(node, it): (&NodeId, &Watched)| it.missing.is_some() && self.links.contains_key(node);
         !self.watch.settled()
             || self.watch.watched.iter().any(may_answer)
-            || self.tally.counted_down().any(|node| self.hears(node))
+            || !self.accused_and_heard().is_empty()
             || self.accusers().next().is_some()
     }
 

@@ -66,11 +66,11 @@ impl Membership {
         self.rng.index(far.len()).map(|chosen| far[chosen])
     }
 
-    /// Whom this node counts as down and hears all the same: he does not know that he is accused, or what he answered was lost.
+    /// Whom this node holds a verdict against and hears all the same: he does not know that he is accused, or what he answered was lost.
     /// He can refute what he is shown, and shows what is newer. He is given the verdicts that no comparison covers: abroad all, at home those
     /// that are about to end.
     pub(super) fn compare_with_the_accused(&mut self, now: Now) {
-        let accused: Vec<NodeId> = self.tally.counted_down().filter(|node| self.hears(*node)).collect();
+        let accused = self.accused_and_heard();
         let Some(node) = self.rng.index(accused.len()).map(|chosen| accused[chosen]) else { return };
         let compared = self.shares(Tier::Home, node).then(|| Settled::at(now.wall));
         let is_left_out = |verdict: &&Shared| compared.is_none_or(|settled| settled.is_dying(verdict.body.expires));

@@ -43,6 +43,13 @@ pub(super) struct Roster {
     pub(super) witnesses: Vec<(NodeId, Common<Vec<Address>>)>,
 }
 
+impl Roster {
+    /// Whether that node's verdicts count.
+    pub(super) fn names(&self, observer: NodeId) -> bool {
+        [&self.inner, &self.outer, &self.reserves].iter().any(|nodes| nodes.contains(&observer))
+    }
+}
+
 /// See the module. Bounded by the subjects of this life and of the last.
 #[derive(Debug, Default)]
 pub(super) struct Rosters {
@@ -56,6 +63,11 @@ pub(super) struct Rosters {
 impl Rosters {
     pub(super) fn of(&self, node: NodeId) -> Option<&Roster> {
         self.named.get(&node)
+    }
+
+    /// Of whom there is one: nodes abroad that this one follows.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.named.keys().copied()
     }
 }
 
@@ -93,6 +105,7 @@ impl Membership {
         self.rosters.named.insert(of, roster);
         self.ask_anew_about(now, of);
         self.count(now, of);
+        self.mind_the_accused(now, of);
     }
 
     /// A node is followed no more.

@@ -19,7 +19,7 @@ use crate::{
     interned::MixedMap,
     notice::Notice,
     planted::{self, Planted},
-    record::{Kind, RecordBody, Shared, Subject, Tier},
+    record::{Kind, RecordBody, Scope, Shared, Subject, Tier},
     time::{Instant, Now},
 };
 
@@ -105,6 +105,7 @@ impl Membership {
             if verdict.state == Liveness::Down && !self.tally.is_down(&verdict.about) {
                 self.step_in(now, &verdict);
             }
+            self.mind_the_accused(now, verdict.about);
         } else if verdict.state != Liveness::Alive && verdict.incarnation == self.own.incarnation {
             self.look_by(now.instant + REFUTED_AFTER);
             if self.tally.accused_anew(now.instant, verdict.observer) {
@@ -139,6 +140,34 @@ impl Membership {
                 .is_some_and(|verdict| verdict.incarnation == self.own.incarnation && verdict.state != Liveness::Alive)
         };
         self.tally.votes_about(self.me).filter(stands).map(|record| NodeId(record.signer().0))
+    }
+
+    /// Whether an observer's word stands here against a node abroad that is heard. No comparison covers it, so what took it back may be lost
+    /// for good: short of a quorum, it would wait for the next voice, or for a smaller panel.
+    fn is_accused_abroad(&self, node: NodeId) -> bool {
+        let Some((roster, link)) = self.rosters.of(node).zip(self.links.get(&node)) else { return false };
+        let stands = |verdict: &Verdict| {
+            verdict.state != Liveness::Alive
+                && self.present.get(&node) == Some(&verdict.incarnation)
+                && roster.names(verdict.observer)
+        };
+        // One that is meant for another jurisdiction he would refuse.
+        let mut for_him =
+            self.tally.votes_about(node).filter(|it| it.body.scope == Scope::Jurisdiction(link.jurisdiction));
+        self.hears(node) && for_him.any(|record| record.content::<Verdict>().is_some_and(|it| stands(&it)))
+    }
+
+    /// A node that [is accused abroad](Self::is_accused_abroad) is shown that, unless it is void in a moment.
+    pub(super) fn mind_the_accused(&mut self, now: Now, node: NodeId) {
+        if self.is_accused_abroad(node) {
+            self.look_by(now.instant + REFUTED_AFTER);
+        }
+    }
+
+    /// Who is heard here, and may not know what is held against him: those who are counted as down, or else those accused abroad.
+    pub(super) fn accused_and_heard(&self) -> Vec<NodeId> {
+        let down: Vec<NodeId> = self.tally.counted_down().filter(|node| self.hears(*node)).collect();
+        if down.is_empty() { self.rosters.nodes().filter(|node| self.is_accused_abroad(*node)).collect() } else { down }
     }
 
     pub(super) fn verdict_expired(&mut self, now: Now, record: &Shared) {

@@ -3,12 +3,13 @@ use std::collections::BTreeMap;
 
 use bocage_protocol::{
     id::NodeId,
-    membership::{Input, Liveness},
-    record::{Kind, Subject, Tier},
+    membership::{Draft, Input, Liveness},
+    notice::Notice,
+    record::{Kind, Scope, Subject, Tier},
 };
 
 use crate::{
-    failure::{accusations_by, last_verdict, lie, watchers_of},
+    failure::{accusation, accusations_by, accuse, last_verdict, lie, watchers_of},
     world::{World, demo, identity, law, ms, node_keys, secs, settled},
 };
 
@@ -224,6 +225,36 @@ fn a_subscriber_elsewhere_who_lost_a_refutation_or_that_verdicts_were_taken_back
         world.run(secs(5));
         assert_eq!(last_verdict(&world, subscriber, about), Some(Liveness::Alive), "refutes: {refutes}");
     }
+}
+
+/// Those who had told it were asked no more, and the accused never knew. When his panel shrank, two such words were a quorum (hunts, seed 1010).
+#[test]
+fn a_word_short_of_a_quorum_that_a_subscriber_elsewhere_holds_is_shown_to_the_accused() {
+    let (mut world, about, subscriber) = alone_and_followed(48);
+    let stands = |world: &World| {
+        let mut verdicts = world.hosts[&subscriber].member.records().of_kind(Tier::Asked, Kind::VERDICT);
+        let life = world.presence(subscriber, about).incarnation;
+        verdicts.any(|verdict| verdict.body.order.generation == life)
+    };
+    // The subscriber's own word, as after a restart: nobody takes it back, and no compatriot of the accused spreads it.
+    let life = world.presence(subscriber, about).incarnation;
+    accuse(&mut world, subscriber, about, life, Liveness::UnreachableFrom(law("FR")));
+    world.run(secs(1));
+    assert!(stands(&world));
+    world.run(secs(3));
+    assert!(!stands(&world));
+    assert_eq!(last_verdict(&world, subscriber, about), None);
+}
+
+/// He would refuse it, and so be shown it for as long as it lasts.
+#[test]
+fn a_word_that_is_meant_for_another_jurisdiction_is_not_shown_to_the_accused() {
+    let (mut world, about, subscriber) = alone_and_followed(48);
+    let word = accusation(&world, subscriber, about, 1, Liveness::UnreachableFrom(law("FR")));
+    world.input(subscriber, Input::Say(Draft { scope: Scope::Jurisdiction(law("FR")), ..word }));
+    world.run(secs(20));
+    let refusals = world.hosts[&about].notices.iter().filter(|it| matches!(it, Notice::RecordRefused { .. }));
+    assert_eq!((refusals.count(), world.hosts[&about].member.incarnation()), (0, 1));
 }
 
 #[test]

@@ -29,11 +29,11 @@ pub(crate) fn lie(world: &mut World, liar: NodeId, about: NodeId, incarnation: u
     accuse(world, liar, about, incarnation, Liveness::Down);
 }
 
-fn accuse(world: &mut World, liar: NodeId, about: NodeId, incarnation: u64, state: Liveness) {
+pub(crate) fn accuse(world: &mut World, liar: NodeId, about: NodeId, incarnation: u64, state: Liveness) {
     world.input(liar, Input::Say(accusation(world, liar, about, incarnation, state)));
 }
 
-fn accusation(world: &World, liar: NodeId, about: NodeId, incarnation: u64, state: Liveness) -> Draft {
+pub(crate) fn accusation(world: &World, liar: NodeId, about: NodeId, incarnation: u64, state: Liveness) -> Draft {
     let verdict = Verdict { about, incarnation, state, observer: liar };
     Draft {
         kind: Kind::VERDICT,

@@ -111,10 +111,10 @@ fn in_an_experiment_of_ones_own_nothing_is_violated_and_a_planted_bug_is() {
 
 /// A node that stood still was missed for ever (562, 924), a newcomer took itself for the replica before it (360), a failed disk was told as
 /// a wrong state (142), who was wrongly counted as down did not hear of it (59), who asked about a node again was told of its last life (1002),
-/// and whoever took over a vote waited for a member that had left long ago (1742).
+/// words against a living node that were long taken back made a quorum (1010), and whoever took over a vote waited for a member that had left long ago (1742).
 #[test]
 fn what_hunts_found_is_mended() {
-    for seed in [59, 142, 360, 562, 924, 1_002, 1_742] {
+    for seed in [59, 142, 360, 562, 924, 1_002, 1_010, 1_742] {
         for load in [Load::Light, Load::Busy] {
             let report = run(&breakdowns(seed, load), seed);
             assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());

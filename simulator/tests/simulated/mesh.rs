@@ -354,6 +354,12 @@ fn a_process_whose_disk_fails_while_it_opens_is_started_again_when_the_disk_is_w
     assert_eq!(report.counts["nodes_running"], 5);
 }
 
+/// In each of these a node counted a living one as down.
+#[test]
+fn accusations_that_were_taken_back_unheard_make_no_quorum_later() {
+    is_clean(&shipped("hearsay"), [21, 96, 143, 169]);
+}
+
 #[test]
 fn a_hoster_who_comes_late_takes_the_vote_of_one_who_left_long_ago() {
     is_clean(&shipped("late-newcomer"), 1..=8);
