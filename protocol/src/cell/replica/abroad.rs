@@ -6,7 +6,7 @@
 //! rejoins there.
 use std::collections::BTreeSet;
 
-use super::mend::{Seen, Step, end_lease};
+use super::mend::{Seen, Step, let_go};
 use crate::{
     cell::{
         Evidence, InstanceState, LeaseInfo, Member, Need, State,
@@ -34,7 +34,7 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
             Some(copy) if is_lost(seen, copy) => Some(Step::Seek(Need::copy(law, Some(copy.replica)))),
             Some(copy) if seen.is_wiped(copy) => Some(Step::Seek(Need::rejoin_away(law, copy.replica, copy.node))),
             Some(copy) if wants_instance(state, seen, copy) => Some(Step::Seek(Need::beside(law, copy.node))),
-            Some(copy) => left_behind(state, seen, copy).map(|lease| end_lease(lease, Evidence::Policy)),
+            Some(copy) => left_behind(state, seen, copy).map(|lease| let_go(state, lease)),
         });
     }
     steps.extend(ended);
@@ -80,16 +80,16 @@ fn wants_instance(state: &State, seen: &Seen<'_>, copy: &Member) -> bool {
 /// An instance under the law of a copy that has no replica beside it, and so would refuse reads in a cut, once the one beside the copy serves.
 fn left_behind<'a>(state: &'a State, seen: &Seen<'_>, copy: &Member) -> Option<&'a LeaseInfo> {
     let serves = |lease: &LeaseInfo| lease.node == copy.node && lease.state == InstanceState::Running;
-    let may_go = state.leases().any(serves)
-        && !seen.is_unlinked(copy.node)
-        && state.leases().count() > state.policy().scale.min as usize;
+    let staying = || state.leases().filter(|lease| lease.retired.is_none());
+    let may_go =
+        staying().any(serves) && !seen.is_unlinked(copy.node) && staying().count() > state.policy().scale.min as usize;
     // One that drains lets go by itself.
     let is_alone = |lease: &&LeaseInfo| {
         lease.jurisdiction == copy.jurisdiction
             && state.replica_of(lease.node).is_none()
             && seen.drains(state, lease.node).is_none()
     };
-    state.leases().find(is_alone).filter(|_| may_go)
+    staying().find(is_alone).filter(|_| may_go)
 }
 
 #[cfg(test)]

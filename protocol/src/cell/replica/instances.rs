@@ -8,7 +8,7 @@
 //! time for them (`docs/adr/0058-instances-beyond-need-are-retired.md`).
 use std::{cmp::Reverse, time::Duration};
 
-use super::mend::{Draining, Seen, Step, end_lease};
+use super::mend::{Draining, Seen, Step, end_lease, let_go, retire};
 use crate::cell::{
     Evidence, InstanceState, LeaseInfo, Need, State,
     state::{RULES_OF_CUT, RULES_OF_HOME_FIRST, RULES_OF_RETIREMENT},
@@ -48,31 +48,16 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
     if census.live.len() < enough && census.held() < max + usize::from(census.can_relieve(state)) {
         return steps.push(Step::Seek(Need::instance()));
     }
-    let by_policy = |lease: &LeaseInfo| end_lease(lease, Evidence::Policy);
     // Those that failed make room once enough others live, or when there is no room for another try.
-    steps.extend(census.unwanted.iter().copied().map(by_policy));
+    steps.extend(census.unwanted.iter().map(|lease| let_go(state, lease)));
     let left = census.thin_out(state, seen, enough, steps);
     let beyond = (left + census.away.len()).saturating_sub(max);
     if census.serving() >= enough {
         steps.extend(census.drained(seen));
         let elsewhere = census.misplaced.iter().chain(census.away.iter().take(beyond));
-        steps.extend(elsewhere.map(|lease| end_gently(state, lease)));
+        steps.extend(elsewhere.map(|lease| let_go(state, lease)));
     } else {
-        steps.extend(census.in_the_way(seen, max).map(by_policy));
-    }
-}
-
-const fn retire(lease: &LeaseInfo) -> Step {
-    Step::Retire { instance: lease.instance, generation: lease.generation }
-}
-
-/// One that may have requests is retired first, where the cell's rules know of that.
-fn end_gently(state: &State, lease: &LeaseInfo) -> Step {
-    let may_have_requests = lease.state == InstanceState::Running;
-    if may_have_requests && state.rules() >= RULES_OF_RETIREMENT {
-        retire(lease)
-    } else {
-        end_lease(lease, Evidence::Policy)
+        steps.extend(census.in_the_way(seen, max).map(|lease| let_go(state, lease)));
     }
 }
 
@@ -85,7 +70,6 @@ impl<'a> Census<'a> {
     /// What ends by itself goes to `steps`, and so does who is to be reminded.
     fn take(state: &'a State, seen: &'a Seen<'_>, steps: &mut Vec<Step>) -> Self {
         let mut this = Self::default();
-        let is_over = state.removed().is_some() || state.policy().scale.max == 0;
         for lease in state.leases() {
             if let Some(evidence) = seen.ends(state, lease) {
                 steps.push(end_lease(lease, evidence));
@@ -94,12 +78,14 @@ impl<'a> Census<'a> {
             if seen.is_late(state, lease) {
                 steps.push(Step::Remind(lease.node));
             }
-            if is_over || matches!(lease.state, InstanceState::Failed(_)) || state.is_stuck(lease) {
+            if state.removed().is_some() || matches!(lease.state, InstanceState::Failed(_)) {
                 this.unwanted.push(lease);
             } else if let Some(retired) = lease.retired {
                 this.retired += 1;
                 let has_had_its_time = lease.renewed > retired + LET_GO_FOR;
                 steps.push(if has_had_its_time { end_lease(lease, Evidence::Policy) } else { Step::StayAwake });
+            } else if state.policy().scale.max == 0 || state.is_stuck(lease) {
+                this.unwanted.push(lease);
             } else if let Some(draining) = seen.drains(state, lease.node) {
                 this.leaving.push((lease, draining));
             } else if state.is_misplaced(lease) {
@@ -147,7 +133,7 @@ impl<'a> Census<'a> {
         let is_served = retires && self.serving() >= kept;
         let is_sure = is_served && best.iter().all(|lease| lease.renewed + seen.calm_for >= seen.stamp);
         let going = if is_sure { spare.len() } else { spare.len().min(self.excess(state)) };
-        steps.extend(spare.iter().take(going).map(|lease| end_gently(state, lease)));
+        steps.extend(spare.iter().take(going).map(|lease| let_go(state, lease)));
         if is_sure {
             steps.extend(self.lost.iter().copied().map(retire));
         } else if is_served && going < spare.len() + self.lost.len() {
@@ -182,7 +168,8 @@ impl<'a> Census<'a> {
         let first = elsewhere.next()?;
         let is_served =
             self.serving() > 0 || elsewhere.any(|lease| lease.state == InstanceState::Running && seen.lives(lease));
-        (is_served && self.serving() == self.live.len() && self.unwanted.is_empty()).then_some(first)
+        let is_room_coming = !self.unwanted.is_empty() || self.retired > 0;
+        (is_served && self.serving() == self.live.len() && !is_room_coming).then_some(first)
     }
 }
 
@@ -194,10 +181,11 @@ mod tests {
     use crate::{
         cell::{
             Command, Outcome, Renewal, Repair, Role, TenantAction,
-            state::{RULES_MAX, fixture},
+            state::{RULES_MAX, RULES_OF_RETIRING_ALL, fixture},
         },
         id::{NodeId, ReplicaId},
         identity::Signed,
+        placement::Policy,
         time::Instant,
     };
 
@@ -243,6 +231,18 @@ mod tests {
         fn scale(&mut self, min: u32, max: u32) {
             let op = fixture::op("t", self.state.applied());
             self.apply(fixture::Party::tenant("tess").command(&self.state, op, TenantAction::Scale { min, max }));
+        }
+
+        fn releases(&mut self, change: impl FnOnce(&mut Policy)) {
+            let mut policy = self.state.policy().clone();
+            change(&mut policy);
+            let outcome = self.outcome(fixture::releasing(&self.state, &self.hosts[..3], policy));
+            assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+        }
+
+        /// How many leases there are, with those that are retired.
+        fn held(&self) -> usize {
+            self.state.leases().count()
         }
 
         fn grants(&mut self, host: usize) -> bool {
@@ -369,18 +369,18 @@ mod tests {
         assert!(cell.grants(1));
         assert_eq!(cell.mended(), (false, vec![0, 1]));
         cell.unlinked.clear();
-        assert_eq!((cell.mended(), cell.state.leases().count()), ((false, vec![0]), 1));
+        assert_eq!((cell.mended(), cell.held()), ((false, vec![0]), 1));
 
         cell.unlinked.insert(cell.hosts[0].node());
         cell.starts(1);
         assert_eq!(cell.mended(), (false, vec![1]));
         cell.renews(1, LET_GO_FOR * 2);
-        assert_eq!((cell.mended(), cell.state.leases().count()), ((false, vec![1]), 2), "it may believe in its lease");
+        assert_eq!((cell.mended(), cell.held()), ((false, vec![1]), 2), "it may believe in its lease");
         cell.unlinked.clear();
         cell.serves(0);
-        assert_eq!((cell.mended(), cell.state.leases().count()), ((false, vec![1]), 2), "its time begins now");
+        assert_eq!((cell.mended(), cell.held()), ((false, vec![1]), 2), "its time begins now");
         cell.renews(0, LET_GO_FOR * 2);
-        assert_eq!((cell.mended(), cell.state.leases().count()), ((false, vec![1]), 1));
+        assert_eq!((cell.mended(), cell.held()), ((false, vec![1]), 1));
     }
 
     /// A leader that has just come may not know that the first is dead, and one that is back may not have started again.
@@ -476,6 +476,51 @@ mod tests {
         let mut cell = Cell::new(1, 2);
         cell.starts(AWAY);
         cell.scale(0, 0);
-        assert_eq!(cell.mended(), (false, vec![]));
+        assert_eq!((cell.mended(), cell.held()), ((false, vec![]), 2), "they may have requests");
+        assert_eq!((cell.mended(), cell.held()), ((false, vec![]), 2));
+        for host in [0, AWAY] {
+            cell.winds_up(host);
+        }
+        assert_eq!((cell.mended(), cell.held()), ((false, vec![]), 0));
+    }
+
+    #[test]
+    fn on_earlier_rules_the_last_one_ends_at_once() {
+        let mut cell = Cell::on(RULES_OF_RETIRING_ALL - 1, 1, 2);
+        cell.scale(0, 0);
+        assert_eq!((cell.mended(), cell.held()), ((false, vec![]), 0));
+    }
+
+    #[test]
+    fn one_that_is_stuck_on_an_earlier_release_has_its_time_before_it_makes_room() {
+        let mut cell = Cell::new(2, 2);
+        cell.starts(1);
+        cell.releases(|_| {});
+        let stuck = |cell: &Cell| cell.hosts[1].serving(&cell.state, cell.state.applied() + 1, 1, Some("it traps"));
+        cell.apply(stuck(&cell));
+        assert_eq!(cell.mended(), (false, vec![0, 1]), "nobody serves the new one");
+        cell.apply(cell.hosts[0].serving(&cell.state, 99, 2, None));
+        assert_eq!((cell.mended(), cell.held()), ((false, vec![0]), 2));
+        cell.apply(stuck(&cell));
+        assert_eq!((cell.mended(), cell.held()), ((false, vec![0]), 2));
+        cell.renews(1, LET_GO_FOR * 2);
+        cell.mended();
+        assert_eq!((cell.mended(), cell.held()), ((true, vec![0]), 1));
+    }
+
+    /// They ended at once, and the writes of their requests were fenced.
+    #[test]
+    fn those_in_the_way_of_a_move_are_retired_one_by_one() {
+        let mut cell = Cell::new(2, 2);
+        cell.starts(1);
+        cell.releases(|policy| (policy.home, policy.away) = (vec![fixture::law("BE"), fixture::law("NL")], Vec::new()));
+        assert_eq!(cell.mended(), (true, vec![0, 1]));
+        cell.starts(2);
+        for _ in 0..2 {
+            assert_eq!((cell.mended(), cell.held()), ((false, vec![1, 2]), 3));
+        }
+        cell.winds_up(0);
+        assert_eq!((cell.mended(), cell.held()), ((false, vec![1, 2]), 2));
+        assert_eq!(cell.mended(), (true, vec![1, 2]));
     }
 }

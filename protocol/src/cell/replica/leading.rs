@@ -303,7 +303,10 @@ impl Replica {
 
     fn retire(&mut self, instance: InstanceId, generation: u64) {
         let lease = self.state.iter().flat_map(State::leases).find(|lease| lease.instance == instance);
-        let serves = |lease: &&LeaseInfo| lease.state == InstanceState::Running && !self.leading.lacks(lease.node);
+        let serves = |lease: &&LeaseInfo| {
+            let is_stuck = lease.served.as_ref().is_some_and(|served| served.stuck.is_some());
+            lease.state == InstanceState::Running && !is_stuck && !self.leading.lacks(lease.node)
+        };
         if let Some(lease) = lease.filter(serves) {
             self.leading.searches.was_of_use(lease.node);
         }

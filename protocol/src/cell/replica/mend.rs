@@ -142,6 +142,16 @@ pub(super) fn end_lease(lease: &LeaseInfo, evidence: Evidence) -> Step {
     Step::End { instance: lease.instance, generation: lease.generation, evidence }
 }
 
+pub(super) const fn retire(lease: &LeaseInfo) -> Step {
+    Step::Retire { instance: lease.instance, generation: lease.generation }
+}
+
+/// How an instance goes that the policy does not want. One that may have requests is retired first, where the cell's rules allow.
+pub(super) fn let_go(state: &State, lease: &LeaseInfo) -> Step {
+    let may_have_requests = lease.state == InstanceState::Running && state.removed().is_none();
+    if may_have_requests && state.may_retire(lease) { retire(lease) } else { end_lease(lease, Evidence::Policy) }
+}
+
 impl Seen<'_> {
     /// The proof that an operator has revoked its node for ever, where the cell's rules know such a thing.
     pub(super) fn revoked(&self, state: &State, operator: OperatorId, node: NodeId) -> Option<Box<Ruled>> {
@@ -520,11 +530,7 @@ mod tests {
         let home: BTreeSet<_> = laws.filter(|law| *law != left).collect();
         let mut policy = crate::placement::Policy { home: home.into_iter().collect(), ..state.policy().clone() };
         policy.scale.max = instances_max;
-        let release = fixture::release("guestbook", b"moved", policy);
-        let receipts = hosts[..3].iter().map(|host| host.receipt(&release.workload)).collect();
-        let action = TenantAction::Release(Box::new(release));
-        let signed = fixture::Party::tenant("tess").sign(Some(state.cell()), fixture::op("t", 1), state.time(), action);
-        apply(state, Command::Tenant { signed, receipts });
+        apply(state, fixture::releasing(state, &hosts[..3], policy));
     }
 
     #[test]

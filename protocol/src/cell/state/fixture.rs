@@ -376,6 +376,16 @@ pub fn genesis(hosts: &[Host]) -> CellGenesis {
     Founding::of(hosts).genesis()
 }
 
+/// The tenant's next release, with this policy; these hosts have its bytes.
+#[must_use]
+pub fn releasing(state: &State, holders: &[Host], policy: Policy) -> Command {
+    let release = release("guestbook", b"next", policy);
+    let receipts = holders.iter().map(|host| host.receipt(&release.workload)).collect();
+    let action = TenantAction::Release(Box::new(release));
+    let signed = Party::tenant("tess").sign(Some(state.cell()), op("t", state.applied()), state.time(), action);
+    Command::Tenant { signed, receipts }
+}
+
 /// A release of a component made of those bytes.
 #[must_use]
 pub fn release(app: &str, component: &[u8], policy: Policy) -> Release {

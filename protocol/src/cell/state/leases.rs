@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 
 use super::{
     Effects, RULES_OF_CUT, RULES_OF_DRAIN, RULES_OF_FRESH_STARTS, RULES_OF_HOME_FIRST, RULES_OF_RETIREMENT,
-    RULES_OF_SERVED, Refusal, State, no,
+    RULES_OF_RETIRING_ALL, RULES_OF_SERVED, Refusal, State, no,
     place::{self, Cost, Place},
 };
 use crate::{
@@ -257,20 +257,25 @@ impl State {
                 format!("this cell is still on rules {}: retiring comes with {RULES_OF_RETIREMENT}", self.rules);
             return Err(no(Code::Unsupported, detail));
         }
-        let lease = self.leases.named(instance, generation)?;
-        let is_home = |lease: &LeaseInfo| self.policy.is_home(lease.jurisdiction);
         // A leader may have changed his mind about which one before his first word was agreed.
-        let serves = |other: &&LeaseInfo| other.instance != instance && other.state == InstanceState::Running;
-        let others = self.leases().filter(serves).filter(|other| is_home(other)).count();
-        let is_spare =
-            if is_home(lease) { others >= self.policy.scale.min.max(1) as usize } else { self.unwanted(lease) };
-        if !is_spare {
+        if !self.may_retire(self.leases.named(instance, generation)?) {
             return Err(no(Code::Conflict, "the policy wants this instance"));
         }
         let held = self.leases.by_number.get_mut(&instance.number).expect("it was found just above");
         held.info.retired.get_or_insert(self.time);
         take_out_of_service(&mut held.info.state);
         Ok(Effects::head(Outcome::Done))
+    }
+
+    /// Whether the rules let an instance be retired now.
+    pub(in crate::cell) fn may_retire(&self, lease: &LeaseInfo) -> bool {
+        let is_home = |lease: &LeaseInfo| self.policy.is_home(lease.jurisdiction);
+        let serves = |other: &&LeaseInfo| other.instance != lease.instance && other.state == InstanceState::Running;
+        let others = self.leases().filter(serves).filter(|other| is_home(other)).count();
+        let is_spare =
+            if is_home(lease) { others >= self.policy.scale.min.max(1) as usize } else { self.unwanted(lease) };
+        let must_go = self.policy.scale.max == 0 || self.is_stuck(lease);
+        (is_spare && self.rules >= RULES_OF_RETIREMENT) || (must_go && self.rules >= RULES_OF_RETIRING_ALL)
     }
 
     /// Ends a lease for good, if the evidence bears it.

@@ -71,8 +71,8 @@ use crate::{
 /// serve. 9: most voters can set cell time back. 10: a failure to start is held against no later release. 11: no vote stands away,
 /// also where home is anywhere, and a release with the bytes of the current one needs no receipts. 12: a rollback hides no keys.
 /// 13: a copy away that has lost its disk rejoins. 14: a copy away that most voters miss may be replaced. 15: an instance elsewhere takes no room
-/// from one at home. 16: instances are retired.
-pub const RULES_MAX: u32 = 16;
+/// from one at home. 16: instances are retired. 17: also those that are stuck, and the last ones.
+pub const RULES_MAX: u32 = 17;
 /// From these rules on there are `Command::Succeed` and `Evidence::Revoked`: replicas of an earlier version cannot read them.
 pub const RULES_OF_KEYS: u32 = 2;
 /// From these rules on there are `Evidence::Drain` and a relief in `Repair::GrantLease`, and all voters let their leader hand
@@ -116,6 +116,8 @@ pub const RULES_OF_MISSED_COPIES: u32 = 14;
 pub const RULES_OF_HOME_FIRST: u32 = 15;
 /// From these rules on there is `Repair::RetireLease`: replicas of an earlier version cannot read it.
 pub const RULES_OF_RETIREMENT: u32 = 16;
+/// From these rules on an instance may be retired though too few others serve, if it is stuck on an earlier release or `scale.max` is 0.
+pub const RULES_OF_RETIRING_ALL: u32 = 17;
 /// A follower takes no new entry stamped further ahead of its own wall clock: one fast clock must not move cell time. Where that is
 /// further ahead all the same, voters set it back.
 pub const STAMP_AHEAD_MAX: Duration = Duration::from_secs(30);
