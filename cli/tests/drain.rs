@@ -3,7 +3,8 @@
 mod common;
 
 use std::{
-    process::Command,
+    io::{BufRead as _, BufReader, Write as _},
+    process::{Command, Stdio},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -154,6 +155,44 @@ fn an_app_shrinks_under_load_without_a_failed_write_and_grows_as_far_as_there_ar
     let beyond = demo.person.types(&["scale", "guestbook", "--min", "5", "--node", control(node)]);
     beyond.failed(7, &["error[too-few]", "only 4 of 5"]);
     assert!(demo.person.types(&["status", "guestbook", "--node", control(node)]).out.contains("only 4 of 5"));
+}
+
+/// Its write was fenced; and whoever came later waited ten seconds, to be told to try again.
+#[test]
+fn an_app_that_is_stopped_ends_the_request_that_it_has_begun_and_tells_later_ones_so() {
+    let demo = Demo::start("pause");
+    let node = &demo.nodes()[0];
+    let states = || -> Vec<Value> {
+        let status = demo.status(node);
+        status["instances"].as_array().into_iter().flatten().map(|instance| instance["state"].clone()).collect()
+    };
+    // A body of unknown length is passed on as it comes: this request is under way until its input ends.
+    let url = demo.url(node, "/entries");
+    let mut upload = Command::new("curl")
+        .args(["--silent", "--verbose", "--fail-with-body", "--expect100-timeout", "60", "--max-time", "60"])
+        .args(["--request", "POST", "--upload-file", "-", &url])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("curl is installed");
+    let mut told = BufReader::new(upload.stderr.take().expect("it is piped")).lines().map_while(Result::ok);
+    assert!(told.any(|line| line.contains("100 Continue")), "no instance has asked for the body");
+    demo.person.asks(&["scale", "guestbook", "--min", "0", "--max", "0", "--node", control(node)]);
+    eventually("no instance takes requests", || !states().contains(&"running".into()));
+    upload.stdin.take().expect("it is piped").write_all(b"last words").expect("curl reads on");
+    let answer = upload.wait_with_output().expect("curl ends");
+    assert!(answer.status.success(), "{}", String::from_utf8_lossy(&answer.stdout));
+
+    eventually("all instances have ended", || states().is_empty());
+    for edge in demo.nodes() {
+        let refusal = curl(&[&demo.url(edge, "/entries")]).expect("the edge answers");
+        assert!(refusal.contains("guestbook is stopped"), "{refusal}");
+    }
+    demo.person.asks(&["scale", "guestbook", "--min", "1", "--max", "1", "--node", control(node)]);
+    for edge in demo.nodes() {
+        assert!(curl(&["--fail", &demo.url(edge, "/entries")]).is_ok_and(|book| book.contains("last words")));
+    }
 }
 
 /// Four nodes are left, one of them away: three homes for three votes.

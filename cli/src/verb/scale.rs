@@ -22,7 +22,7 @@ pub(crate) struct Bounds {
     /// So many run at home; with 0 the last one stays, but nothing starts another
     #[arg(long, value_name = "N")]
     min: Option<u32>,
-    /// At most so many, with those away and stand-ins
+    /// At most so many, with those away and stand-ins; 0 stops the app and keeps its data
     #[arg(long, value_name = "N")]
     max: Option<u32>,
 }

@@ -264,6 +264,7 @@ impl Router {
             leader: description.leader,
             hosts: self.hosts(description),
             removed: description.removed.is_some(),
+            stopped: (description.policy.scale.max == 0).then_some(true),
         }
     }
 

@@ -26,6 +26,8 @@ pub struct AppRoute {
     pub hosts: Vec<Arc<str>>,
     /// Best first: local, then by round trip.
     pub targets: Vec<Target>,
+    /// Its tenant lets no instance run, so none is worth waiting for.
+    pub is_stopped: bool,
 }
 
 /// An instance that may serve.
@@ -113,6 +115,9 @@ const HOLD_MAX: Duration = Duration::from_secs(10);
 /// A request that has found no instance for so long, or has tried all that it may, has the route refreshed: the update that names one may have been lost.
 const REFRESH_AFTER: Duration = Duration::from_secs(1);
 
+/// A request for an app that is stopped has the route refreshed at once, and waits so long for the answer: the app may have been started.
+const STOPPED_HOLD_MAX: Duration = Duration::from_secs(1);
+
 /// A request goes to at most so many instances.
 const ATTEMPTS_MAX: usize = 4;
 
@@ -195,12 +200,17 @@ impl Table {
         {
             return Decision::Go(target.clone());
         }
-        if !attempt.refreshed && (request.waited >= REFRESH_AFTER || attempt.tried.len() >= ATTEMPTS_MAX) {
+        let is_spent = attempt.tried.len() >= ATTEMPTS_MAX;
+        if !attempt.refreshed && (request.waited >= REFRESH_AFTER || is_spent || route.is_stopped) {
             return Decision::Refresh;
         }
-        let left = HOLD_MAX.saturating_sub(request.waited);
-        if left.is_zero() || attempt.tried.len() >= ATTEMPTS_MAX {
-            let detail = format!("no instance of {} answered in time; try again", route.app);
+        let left = if route.is_stopped { STOPPED_HOLD_MAX } else { HOLD_MAX }.saturating_sub(request.waited);
+        if left.is_zero() || is_spent {
+            let detail = if route.is_stopped {
+                format!("{} is stopped: its tenant has scaled it to no instances", route.app)
+            } else {
+                format!("no instance of {} answered in time; try again", route.app)
+            };
             return Decision::Refuse(attempt.ends_with(Refusal::definite(Code::Unreachable, detail)));
         }
         let reason = if attempt.tried.is_empty() { HoldReason::NoInstance } else { HoldReason::AllTried };
@@ -212,18 +222,33 @@ impl Table {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_request_that_finds_no_instance_for_a_second_has_the_route_refreshed_once() {
+    /// What becomes of one request for an app without instances, each time that it has waited so long.
+    fn decisions(is_stopped: bool, waited: [Duration; 3]) -> [Decision; 3] {
         let (cell, tenant, hosts) = (CellId::of(b"cell"), TenantId::of(b"tenant"), vec!["app".into()]);
-        let mut table = Table::default();
-        table.change(RouteDelta::Put(Arc::new(AppRoute { cell, tenant, app: "app".into(), hosts, targets: vec![] })));
-        let mut attempt = Attempt::default();
-        let refreshes = [Duration::ZERO, REFRESH_AFTER, REFRESH_AFTER * 2].map(|waited| {
+        let route = AppRoute { cell, tenant, app: "app".into(), hosts, targets: vec![], is_stopped };
+        let (mut table, mut attempt) = (Table::default(), Attempt::default());
+        table.change(RouteDelta::Put(Arc::new(route)));
+        waited.map(|waited| {
             let decision = table.decide(&RequestFacts { host: "app", repeatable: true, waited }, &attempt);
             attempt.follows(&decision);
-            decision == Decision::Refresh
-        });
-        assert_eq!(refreshes, [false, true, false]);
+            decision
+        })
+    }
+
+    #[test]
+    fn a_request_that_finds_no_instance_for_a_second_has_the_route_refreshed_once() {
+        let decided = decisions(false, [Duration::ZERO, REFRESH_AFTER, REFRESH_AFTER * 2]);
+        assert!(matches!(decided, [Decision::Hold { .. }, Decision::Refresh, Decision::Hold { .. }]), "{decided:?}");
+    }
+
+    /// It waited ten seconds, and was told to try again.
+    #[test]
+    fn a_request_for_an_app_that_is_stopped_waits_only_to_hear_whether_it_still_is() {
+        let decided = decisions(true, [Duration::ZERO, Duration::ZERO, STOPPED_HOLD_MAX]);
+        let [Decision::Refresh, Decision::Hold { .. }, Decision::Refuse(refusal)] = &decided else {
+            panic!("{decided:?}")
+        };
+        assert!(refusal.detail.contains("is stopped"), "{refusal:?}");
     }
 
     #[test]

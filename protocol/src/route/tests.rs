@@ -262,7 +262,17 @@ fn left_behind(founder: usize) -> (Router, Description, Keypair, Input) {
 
 fn moved(cell: CellId, to: &Keypair) -> Input {
     let (instances, voters) = (vec![(InstanceId { cell, number: 9 }, 1, to.node())], vec![to.node()]);
-    let update = Update { cell, line: 1, rank: 90, instances, voters, leader: None, hosts: Vec::new(), removed: false };
+    let update = Update {
+        cell,
+        line: 1,
+        rank: 90,
+        instances,
+        voters,
+        leader: None,
+        hosts: Vec::new(),
+        removed: false,
+        stopped: None,
+    };
     Input::Received { from: to.node(), message: Message::Update(update) }
 }
 
@@ -407,7 +417,7 @@ fn a_voter_without_news_is_believed_though_it_applied_less() {
     step(&mut router, at(0), Input::Learned(binding(cell, &voter)));
     let update = |rank, host: &str, leader| {
         let (instances, voters, hosts) = (Vec::new(), vec![voter.node(), other], vec![host.to_owned()]);
-        let update = Update { cell, line: 1, rank, instances, voters, leader, hosts, removed: false };
+        let update = Update { cell, line: 1, rank, instances, voters, leader, hosts, removed: false, stopped: None };
         Input::Received { from: voter.node(), message: Message::Update(update) }
     };
     let asked_again = |router: &mut Router, ms| {
@@ -476,6 +486,7 @@ fn an_edge_wants_links_to_some_of_the_instances_that_it_routes_to_and_gives_them
             leader: Some(voter.node()),
             hosts: vec!["app".into()],
             removed: false,
+            stopped: None,
         };
         Input::Received { from: voter.node(), message: Message::Update(update) }
     };
@@ -507,6 +518,7 @@ fn says_hosts(cell: CellId, voter: &Keypair, hosts: &[&str]) -> Input {
         leader: None,
         hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
         removed: false,
+        stopped: None,
     };
     Input::Received { from: voter.node(), message: Message::Update(update) }
 }

@@ -106,6 +106,9 @@ pub struct Update {
     /// The tenant ended the app.
     #[n(7)]
     pub removed: bool,
+    /// The tenant lets no instance run: `scale.max` is 0. Said only if so; earlier versions do not say.
+    #[n(8)]
+    pub stopped: Option<bool>,
 }
 
 impl Update {

@@ -654,6 +654,7 @@ pub(super) fn all_frames() -> Named<Frame> {
         leader: Some(hosts()[0].node()),
         hosts: vec!["guestbook.example.org".into()],
         removed: false,
+        stopped: None,
     };
     let route = named([
         ("route-subscribe", route::Message::Subscribe { cell: cell.id }),

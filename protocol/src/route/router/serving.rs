@@ -36,7 +36,8 @@ impl Router {
             holder.is_none_or(|holder| holder.cell == cell)
         });
         let targets = self.nearest_first(update.instances.iter().copied());
-        self.put(AppRoute { cell, tenant: known.tenant, app: known.app.clone(), hosts: hosts.clone(), targets });
+        let (tenant, app, is_stopped) = (known.tenant, known.app.clone(), update.stopped == Some(true));
+        self.put(AppRoute { cell, tenant, app, hosts: hosts.clone(), targets, is_stopped });
         self.answer_waiting(&hosts);
     }
 

@@ -386,6 +386,7 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
                 leader: Some(host.node()),
                 hosts: vec!["guestbook.example.org".into()],
                 removed: false,
+                stopped: None,
             })),
         ),
         ("Reach Find", Frame::Reach(reach::Message::Find(host.node()))),
