@@ -99,9 +99,9 @@ mod tests {
     use super::*;
     use crate::{
         cell::{
-            Command, Outcome, Repair, Role,
-            replica::mend::{Down, Draining, Known, mend},
-            state::fixture,
+            Command, Outcome, Repair, Role, TenantAction,
+            replica::mend::{Down, Draining, Known, mend, retire},
+            state::{RULES_OF_RETIRING_ALL, fixture},
         },
         membership::Liveness,
         time::{Instant, Timestamp},
@@ -190,6 +190,34 @@ mod tests {
         entry.stamp = state.time() + crate::cell::state::JOIN_MAX + std::time::Duration::from_secs(1);
         state.apply(state.applied() + 1, &entry);
         assert!(mend(&state, &seen(&state, 9)).contains(&ends(Evidence::Policy)));
+    }
+
+    /// It ended at once, and the writes of its requests were fenced.
+    #[test]
+    fn an_instance_without_a_copy_beside_it_is_retired_once_the_one_beside_the_copy_serves() {
+        let (hosts, mut state) = with_copy();
+        for (replica, host) in (1..).zip(&hosts[..4]) {
+            let command = host.support(&state, ReplicaId(replica), RULES_OF_RETIRING_ALL);
+            apply(&mut state, command);
+        }
+        let wider = TenantAction::Scale { min: 1, max: 9 };
+        let wider = fixture::Party::tenant("tess").command(&state, fixture::op("t", state.applied()), wider);
+        apply(&mut state, wider);
+        let (beside, alone) = (&hosts[3], &hosts[8]);
+        for host in [alone, beside] {
+            let (candidate, grant) = (host.candidate(), host.grant_to(&state, Role::Instance));
+            apply(&mut state, Command::Repair(Box::new(Repair::GrantLease { candidate, grant, relieves: None })));
+        }
+        let mut serves = |host: &fixture::Host| {
+            let renewal = host.renewal(&state, state.applied() + 1, InstanceState::Running);
+            apply(&mut state, renewal);
+            (mend(&state, &seen(&state, 9)), retire(alone.lease(&state)))
+        };
+        for host in [&hosts[0], alone] {
+            assert_eq!(serves(host).0, []);
+        }
+        let (steps, retired) = serves(beside);
+        assert_eq!(steps, [retired]);
     }
 
     #[test]
