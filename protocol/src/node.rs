@@ -649,6 +649,7 @@ impl Node {
                 self.hand(HandOver::Caller(caller::Input::Located { cell, voters, leader }));
             }
             route::Output::News(cell) => self.hand(HandOver::Leases(lease::Input::News(cell))),
+            route::Output::Unbound(cell) => self.hand(HandOver::Leases(lease::Input::Unbound(cell))),
             route::Output::OtherLine { cell, line, nodes } => {
                 let input = Box::new(cell::Input::OtherLine { line, nodes });
                 self.hand(HandOver::Cells(cells::Input::To { cell, input }));

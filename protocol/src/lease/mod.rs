@@ -79,6 +79,8 @@ pub enum Input {
     Granted(CellId),
     /// Another node's replica has news: look, if a lease of that cell is held here.
     News(CellId),
+    /// Nobody else here knows who votes there. Who holds a lease does, and would else never hear that the app has ended meanwhile.
+    Unbound(CellId),
     /// The replica here sleeps from now on, or is awake.
     Sleeps {
         /// Of which cell.
@@ -675,6 +677,11 @@ impl Machine for Leases {
             Input::Closed(cell) => self.closed(now, cell),
             Input::Granted(cell) if !self.cells.contains_key(&cell) => self.ask_about(now, cell),
             Input::Granted(cell) | Input::News(cell) => self.look(now, cell),
+            Input::Unbound(cell) => {
+                if let Some(seen) = self.cells.get(&cell).filter(|seen| !seen.local) {
+                    self.outbox.push(Output::Distant(seen.told.read()));
+                }
+            }
             Input::Sleeps { cell, asleep } => self.local_sleeps(now, cell, asleep),
             Input::Received { from, cell, message: cell::Message::Surveyed { report, .. } } => {
                 self.founder_answered(now, from, cell, &report);

@@ -416,8 +416,8 @@ impl Membership {
             self.listen_anew(now);
         }
         self.refute_what_stands(now);
-        // Whose clock is off signs no verdict, and need not ask.
-        let judges = !self.own.clock_off;
+        // Who can sign no verdict need not ask.
+        let judges = self.own.can_sign(now);
         if self.detector.is_none() && judges {
             self.probe_the_missing(now);
             self.judge(now);
@@ -442,7 +442,7 @@ impl Membership {
         let may_answer = |(node, it): (&NodeId, &Watched)| it.missing.is_some() && self.links.contains_key(node);
         !self.watch.settled()
             || self.watch.watched.iter().any(may_answer)
-            || !self.accused_and_heard().is_empty()
+            || self.accused_and_heard().next().is_some()
             || self.accusers().next().is_some()
     }
 

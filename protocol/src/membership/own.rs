@@ -1,5 +1,5 @@
 //! What this node itself says: drafts become signed records here and nowhere else, are renewed before they end (`renewal`),
-//! and held back while this node's clock is off.
+//! and held back while this node's clock is off, or too far behind its versions.
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
@@ -17,7 +17,7 @@ use crate::{
     machine::Deadline,
     notice::Notice,
     record::{AHEAD_MAX, Inserted, Kind, Known, Record, Scope, Shared, Subject, Tier},
-    time::{Instant, Now, millis},
+    time::{Instant, Now, Timestamp, millis},
 };
 
 /// How far ahead of the last version a floor is stored: so many milliseconds pass between two writes of it at least. A
@@ -28,6 +28,9 @@ const FLOOR_AHEAD_MS: u64 = 2_000;
 /// Versions that are ahead of the clock by more were signed while it was wrong: nobody whose clock is right took them, even had it been as
 /// far ahead as others tolerate.
 const WRONG_AHEAD: Duration = Duration::from_mins(2);
+
+/// Versions that were too far ahead are signed so much later than this node would take them: the clocks of its peers may be a little behind.
+const CAUGHT_UP_BY: Duration = Duration::from_secs(5);
 
 /// Key of [`Counters`] in the store.
 pub(super) const COUNTERS: &str = "membership/own";
@@ -92,6 +95,17 @@ impl Own {
             return None;
         }
         self.sayable().map(|(_, standing)| standing.due).min()
+    }
+
+    /// How long it is until the next version can be signed. After a clock was set back by less than [`WRONG_AHEAD`] nobody would take it
+    /// before, not even this node; and what is said only once, such as an app's binding, would be lost.
+    fn too_early_by(&self, now: Now) -> Duration {
+        Timestamp(self.version.saturating_add(1)).since(now.wall + AHEAD_MAX)
+    }
+
+    /// Whether what falls due is signed at once.
+    pub(super) fn can_sign(&self, now: Now) -> bool {
+        !self.clock_off && self.too_early_by(now).is_zero()
     }
 
     pub(super) fn all_due(&mut self, now: Instant) {
@@ -210,14 +224,19 @@ impl Membership {
     /// Signs what is due, and what will be soon: together they travel in the same messages.
     pub(super) fn renew(&mut self, now: Now) {
         self.go_back(now);
-        if !self.own.clock_off && self.own.sayable().any(|(_, it)| it.due <= now.instant) {
+        if self.own.can_sign(now) && self.own.sayable().any(|(_, it)| it.due <= now.instant) {
             let due: Vec<Slot> =
                 self.own.sayable().filter(|(_, it)| it.along <= now.instant).map(|(slot, _)| *slot).collect();
             for slot in due {
-                self.sign(now, slot);
+                // Each takes a version.
+                if self.own.can_sign(now) {
+                    self.sign(now, slot);
+                }
             }
         }
-        let next = self.own.next_due().map(|at| Deadline { at, reason: "renew own records" });
+        let early = self.own.too_early_by(now);
+        let not_before = if early.is_zero() { now.instant } else { now.instant + early + CAUGHT_UP_BY };
+        let next = self.own.next_due().map(|at| Deadline { at: at.max(not_before), reason: "renew own records" });
         self.agenda.set(Timer::Renew, next);
     }
 
@@ -355,6 +374,25 @@ mod tests {
             membership.publish_presence(now);
             assert_eq!(version(&membership), first + later);
         }
+    }
+
+    /// It refused its own binding, and the app was found at no other edge until that was renewed, twelve hours later (hunts, seed 2801).
+    #[test]
+    fn what_is_said_after_the_clock_was_set_back_waits_until_it_would_be_taken() {
+        let mut membership = open(&BTreeMap::new(), at(0, Duration::from_secs(100)));
+        let presence = membership.own.drafts.iter().next().expect("it stands by its presence").1.draft.clone();
+        let hosts = [b"one", b"two"].map(|host| Subject::of(host));
+        for subject in hosts {
+            kept(&mut membership);
+            let binding = Draft { kind: Kind::BINDING, scope: Scope::Mesh, subject, ..presence.clone() };
+            membership.handle_input(at(1_000, Duration::ZERO), Input::Say(binding));
+        }
+        let mut said_by = |ms: u64| {
+            kept(&mut membership);
+            membership.handle_timeout(at(ms, Duration::ZERO));
+            hosts.iter().filter(|host| membership.records().find_any(Kind::BINDING, **host).is_some()).count()
+        };
+        assert_eq!([39_000, 46_000].map(&mut said_by), [0, 2]);
     }
 
     /// It waited for its next renewal, and counted as down until then (hunts, seed 31223).

@@ -70,7 +70,7 @@ impl Membership {
     /// He can refute what he is shown, and shows what is newer. He is given the verdicts that no comparison covers: abroad all, at home those
     /// that are about to end.
     pub(super) fn compare_with_the_accused(&mut self, now: Now) {
-        let accused = self.accused_and_heard();
+        let accused: Vec<NodeId> = self.accused_and_heard().collect();
         let Some(node) = self.rng.index(accused.len()).map(|chosen| accused[chosen]) else { return };
         let compared = self.shares(Tier::Home, node).then(|| Settled::at(now.wall));
         let is_left_out = |verdict: &&Shared| compared.is_none_or(|settled| settled.is_dying(verdict.body.expires));

@@ -165,9 +165,10 @@ impl Membership {
     }
 
     /// Who is heard here, and may not know what is held against him: those who are counted as down, or else those accused abroad.
-    pub(super) fn accused_and_heard(&self) -> Vec<NodeId> {
-        let down: Vec<NodeId> = self.tally.counted_down().filter(|node| self.hears(*node)).collect();
-        if down.is_empty() { self.rosters.nodes().filter(|node| self.is_accused_abroad(*node)).collect() } else { down }
+    pub(super) fn accused_and_heard(&self) -> impl Iterator<Item = NodeId> {
+        let mut down = self.tally.counted_down().filter(|node| self.hears(*node)).peekable();
+        let abroad = down.peek().is_none().then(|| self.rosters.nodes().filter(|node| self.is_accused_abroad(*node)));
+        down.chain(abroad.into_iter().flatten())
     }
 
     pub(super) fn verdict_expired(&mut self, now: Now, record: &Shared) {

@@ -149,6 +149,8 @@ pub enum Output {
     },
     /// A voter elsewhere has news: for leases of that cell.
     News(CellId),
+    /// Somebody asked who votes there, and no binding says: none has come yet, or the app has ended.
+    Unbound(CellId),
     /// A binding says that a cell with a replica here is on another line: a later one, an earlier one, or one of the same number.
     OtherLine {
         /// Which cell.
@@ -595,10 +597,11 @@ impl Router {
             return self.located(cell);
         }
         let binding = self.bindings.of_cell(cell).next();
-        match binding {
-            Some(binding) => self.follow(now, &binding),
-            None => self.bindings.seek(now.instant, cell),
+        if let Some(binding) = binding {
+            return self.follow(now, &binding);
         }
+        self.bindings.seek(now.instant, cell);
+        self.outbox.push(Output::Unbound(cell));
     }
 
     /// Apps of tenants that are called otherwise from now on are served under their new hosts too.
@@ -652,11 +655,7 @@ impl Machine for Router {
                 self.on_closed(now, cell);
             }
             Input::Learned(record) => self.on_learned(now, record),
-            Input::Expired(record) => {
-                if let Some(news) = self.bindings.forget(&record) {
-                    self.settle(&news);
-                }
-            }
+            Input::Expired(record) => self.on_expired(now, &record),
             Input::Received { from, message } => match message {
                 Message::Subscribe { cell } => self.on_subscribe(now, from, cell),
                 Message::Update(update) => self.on_update(now, from, update),

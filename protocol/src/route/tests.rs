@@ -90,7 +90,7 @@ fn located(outputs: &[Output], voter: NodeId) -> bool {
 fn a_cell_that_was_asked_for_before_its_binding_came_is_located_when_it_comes() {
     let (cell, voter) = (CellId::of(b"cell"), Keypair::from_secret(&[3; 32]));
     let mut router = router();
-    assert!(step(&mut router, at(0), Input::Locate(cell)).is_empty(), "nobody has said yet");
+    assert!(matches!(step(&mut router, at(0), Input::Locate(cell))[..], [Output::Unbound(_)]), "nobody has said yet");
     let outputs = step(&mut router, at(50), Input::Learned(binding(cell, &voter)));
     assert!(located(&outputs, voter.node()), "{outputs:?}");
 }
@@ -368,6 +368,28 @@ fn the_binding_in_force_is_its_leaders_under_his_newest_certificate() {
     assert!(!says(led_by(other)) && !says(Input::Learned(binding(state.cell(), &Keypair::from_secret(&[3; 32])))));
     assert!(says(led_by(me)), "another has spoken since");
     assert!(!says(led_by(other)) && !says(Input::SayAnew));
+}
+
+/// Clocks that were a day behind were set right, and for up to twelve hours no edge found the apps that were deployed meanwhile.
+#[test]
+fn a_binding_whose_time_is_over_before_its_renewal_is_said_anew_by_who_leads() {
+    let hosts = fixture::hosts(3);
+    let state = State::found(&fixture::Founding::of(&hosts).genesis()).expect("the fixture founds a cell");
+    let says_anew = |leader: usize, wall: u64, ended: Option<bool>| {
+        let mut router = router_of(hosts[0].node());
+        let description = Description { leader: Some(hosts[leader].node()), ..state.description() };
+        let host = host_of(&description.app, description.tenant, "zone");
+        let own = claim(state.cell(), &hosts[0].keys, description.tenant, &host, None);
+        let own = record(&hosts[0].keys, 1, &Binding { app: description.app.clone(), ended, ..own });
+        step(&mut router, at(0), Input::Described(Arc::new(description)));
+        step(&mut router, at(0), Input::Learned(Arc::clone(&own)));
+        let outputs = step(&mut router, Now { wall: Timestamp(wall), ..at(1) }, Input::Expired(own));
+        outputs.iter().any(|output| matches!(output, Output::Say(_)))
+    };
+    assert!(says_anew(0, u64::MAX, None));
+    assert!(!says_anew(1, u64::MAX, None), "another leads");
+    assert!(!says_anew(0, 0, None), "it was taken back");
+    assert!(!says_anew(0, u64::MAX, Some(true)), "an end is said once");
 }
 
 fn subscriptions(outputs: &[Output]) -> usize {

@@ -2,12 +2,12 @@
 use std::{num::NonZero, sync::Mutex};
 
 use bocage_simulator::{
-    Bug, Capsule, Property, View,
+    Bug, Capsule, Property, Scenario, View,
     hunt::{Hunt, Hunted, Load, ailing, breakdowns, hunt, lowland, sedentary},
     replay, replay_run, run,
 };
 
-use crate::common::{parsed, small};
+use crate::common::{fault, five, is_clean, parsed, small};
 
 const TWO: NonZero<usize> = NonZero::new(2).expect("two is not zero");
 
@@ -134,6 +134,27 @@ fn what_hunts_found_among_ailments_is_mended() {
         let report = run(&ailing(seed, Load::Light), seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
     }
+}
+
+/// By 100 s, and the leaders of new apps refused their own bindings (hunts, seed 2801); by a day, and these ended when clocks were right again.
+#[test]
+fn an_app_that_is_deployed_after_all_clocks_were_set_back_is_found_at_every_edge() {
+    for by_ms in [-100_000, -86_400_000] {
+        let faults = format!(
+            "[[fault]]\nat_s = 5\nwhat = \"clock-jump\"\nby_ms = {by_ms}\n[[fault]]\nat_s = 25\nwhat = \"launch\"\ntenants = 4\n"
+        );
+        is_clean(&Scenario { settle_s: 150, ..five(80, &faults) }, 1..=3);
+    }
+}
+
+/// It asked the app's binding who votes, of which nothing is kept once that has ended; and ran the instance for ever (hunts, seed 4132).
+#[test]
+fn a_host_that_was_dark_while_its_app_ended_ends_the_instance() {
+    let dark = fault(10, 15, "power", "who = { nodes = [3, 4] }");
+    is_clean(
+        &five(40, &format!("[[app]]\nname = \"a\"\nmin = 5\n{dark}[[fault]]\nat_s = 15\nwhat = \"remove\"\n")),
+        1..=8,
+    );
 }
 
 /// The checker held it against a cell that it took the vote of a wiped disk more than a minute later, when it had a majority again.

@@ -92,6 +92,15 @@ impl Router {
         }
     }
 
+    /// A binding is no more. Where clocks have leapt ahead its time is over long before its renewal is due, which goes by the steady one.
+    pub(super) fn on_expired(&mut self, now: Now, record: &Shared) {
+        let Some(news) = self.bindings.forget(record) else { return };
+        self.settle(&news);
+        if record.body.expires <= now.wall && !news.binding.has_ended() {
+            self.publish_anew(now, news.binding.cell);
+        }
+    }
+
     pub(super) fn publish_all_anew(&mut self, now: Now) {
         for cell in self.published.keys().copied().collect::<Vec<_>>() {
             self.publish_anew(now, cell);
