@@ -28,7 +28,7 @@ fn main() -> ExitCode {
         println!("{}", if json { report.to_json() } else { report.to_text() });
         return report.exit_code().into();
     }
-    let sweep = sweep(&scenario, seeds, thread::available_parallelism().unwrap_or(NonZero::<usize>::MIN));
+    let sweep = sweep(&scenario, seeds, thread::available_parallelism().unwrap_or(NonZero::<usize>::MIN), &|_| {});
     println!("{}", if json { sweep.to_json() } else { sweep.to_text() });
     u8::from(sweep.ended()).into()
 }

@@ -1,6 +1,8 @@
 //! Work for all cores: each thread takes the next piece when it is done with one, and runs know whether a core is left for more.
 use std::{
+    collections::BTreeMap,
     num::NonZero,
+    ops::Range,
     sync::{
         LazyLock, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicUsize, Ordering},
@@ -65,6 +67,29 @@ pub(crate) fn each<T, E: Send>(
     failed.into_inner().unwrap_or_else(PoisonError::into_inner).map_or(Ok(()), Err)
 }
 
+/// What comes of each seed, in their order, whichever thread is done first. `told` hears how many are done.
+///
+/// # Errors
+/// That of the least seed that has one; after an error nothing more is begun.
+pub(crate) fn in_order<T: Send, E: Send>(
+    seeds: Range<u64>,
+    threads: NonZero<usize>,
+    told: &(dyn Fn(u64) + Sync),
+    work: impl Fn(u64) -> Result<T, E> + Sync,
+) -> Result<Vec<T>, E> {
+    let done = Mutex::new(BTreeMap::new());
+    // Seeds are begun in their order, and what was begun is finished: none before one that fails is missing.
+    let _stopped = each(seeds, threads, |seed| {
+        let result = work(seed);
+        let goes_on = if result.is_ok() { Ok(()) } else { Err(()) };
+        let mut done = held(&done);
+        done.insert(seed, result);
+        told(done.len() as u64);
+        goes_on
+    });
+    done.into_inner().unwrap_or_else(PoisonError::into_inner).into_values().collect()
+}
+
 /// Whatever panicked with it in hand: the scope panics in the end.
 pub(crate) fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -93,5 +118,22 @@ mod tests {
             if piece == 3 { Err(piece) } else { Ok(()) }
         };
         assert_eq!((each(0..100, one, fails), *held(&begun)), (Err(3), 4));
+    }
+
+    #[test]
+    fn results_and_errors_come_by_seed_though_a_later_one_is_done_first() {
+        let two = NonZero::new(2).unwrap();
+        for (result, expected) in [(Ok as fn(u64) -> Result<u64, u64>, Ok(vec![5, 6])), (Err, Err(5))] {
+            let (tell, heard) = std::sync::mpsc::channel();
+            let heard = Mutex::new(heard);
+            let first_waits = |seed| {
+                if seed == 5 {
+                    assert_eq!(held(&heard).recv(), Ok(1));
+                }
+                result(seed)
+            };
+            assert_eq!(in_order(5..7, two, &|done| tell.send(done).unwrap(), first_waits), expected);
+            assert_eq!(held(&heard).try_recv(), Ok(2));
+        }
     }
 }

@@ -36,6 +36,7 @@ mod timeline;
 mod crowd;
 pub mod policy;
 mod detection;
+mod waits;
 mod cores;
 mod alike;
 mod helper;

@@ -9,6 +9,7 @@ pub(crate) const NAMES: &[&str] = &[
     "read_p50_ms",
     "read_p99_ms",
     "silent_app_max_ms",
+    "availability_percent",
     "deploy_p50_ms",
     "deploy_max_ms",
     "plan_p50_ms",
@@ -49,6 +50,7 @@ pub(crate) const NAMES: &[&str] = &[
 pub(crate) fn unit(name: &str) -> &'static str {
     match () {
         () if name.ends_with("_ms") => "ms",
+        () if name.ends_with("_percent") => "%",
         () if name.ends_with("_bytes_per_node_s") => "B/s",
         () if name.ends_with("_per_node_s") => "1/s",
         () => "1",

@@ -5,10 +5,12 @@ use std::{collections::BTreeMap, ops::Range};
 use bocage_protocol::resources::Jurisdiction;
 
 use crate::{
+    detection::Living,
     measure::{ms, ratio},
     results::Row,
     timeline::Due,
     traffic::Sent,
+    waits::LATE_AFTER,
 };
 
 /// No run keeps more rows; later ones are counted only.
@@ -138,11 +140,13 @@ impl Observer {
         self.tried(tried_at..at, law, false);
     }
 
-    /// Who waits for an answer begins nothing new: an interval in which all do is no gap, but an outage.
+    /// Who waits for an answer begins nothing new: an interval in which all do is no gap, but an outage. Not so before he is late, or
+    /// a mesh that is well would be down in intervals that are shorter than its round trips.
     fn tried(&mut self, lasted: Range<u64>, law: Jurisdiction, well: bool) {
         let interval = |at: u64| Some(at.checked_sub(self.stood?)? / self.every);
         let Some((first, last)) = interval(lasted.start).zip(interval(lasted.end)) else { return };
-        for interval in first..last.max(first + 1) {
+        let late_from = interval(lasted.start + LATE_AFTER).filter(|_| well).unwrap_or(first);
+        for interval in std::iter::once(first).chain(late_from.max(first + 1)..last) {
             let (answered, all) = self.attempts.entry((interval, law)).or_default();
             *answered += u64::from(well && interval == first);
             *all += 1;
@@ -175,9 +179,9 @@ impl Observer {
         self.keep(self.row(at, "detect_ms", ms(took)).on(about).within(law));
     }
 
-    /// Another node counts a living one as down, which is well or stands still.
-    pub(crate) fn falsely_down(&mut self, at: u64, about: u32, law: Jurisdiction, kind: &'static str) {
-        self.keep(self.row(at, "false_death", 1.0).of(kind).on(about).within(law));
+    /// Another node counts a living one as down.
+    pub(crate) fn falsely_down(&mut self, at: u64, about: u32, law: Jurisdiction, how: Living) {
+        self.keep(self.row(at, "false_death", 1.0).of(how.name()).on(about).within(law));
     }
 
     /// A cell elected a leader anew.
@@ -316,16 +320,22 @@ mod tests {
         of.iter().enumerate().map(|(number, share)| (number.to_string(), *share)).collect()
     }
 
-    #[test]
-    fn an_attempt_counts_against_each_interval_that_it_waits_all_through() {
-        let (mut observer, law) = (Observer::new(1, 10), "FR".parse().expect("it is one"));
+    /// The availability of intervals of so many milliseconds, where attempts that lasted so were answered.
+    fn availability(every_ms: u64, answered_ms: &[Range<u64>]) -> Vec<f64> {
+        const MS: u64 = 1_000_000;
+        let (mut observer, law) = (Observer::new(1, every_ms * MS), "FR".parse().expect("it is one"));
         observer.begin(0);
-        observer.acknowledged(35, "write", law, 5, 5);
-        observer.acknowledged(41, "write", law, 39, 39);
-        observer.end(50, &[]);
-        let rows = observer.into_rows().0;
-        let shares: Vec<f64> = rows.iter().filter(|row| row.measure == "availability").map(|row| row.value).collect();
-        assert_eq!(shares, [1.0, 0.0, 0.0, 1.0]);
+        for Range { start, end } in answered_ms {
+            observer.acknowledged(end * MS, "write", law, start * MS, start * MS);
+        }
+        observer.end(5_000 * MS, &[]);
+        observer.into_rows().0.iter().filter(|row| row.measure == "availability").map(|row| row.value).collect()
+    }
+
+    #[test]
+    fn an_attempt_that_is_late_counts_against_each_interval_that_it_waits_all_through() {
+        assert_eq!(availability(1_000, &[500..3_500, 3_900..4_100]), [1.0, 0.0, 0.0, 1.0]);
+        assert_eq!(availability(10, &[5..45, 100..1_125]), [1.0, 1.0, 0.0, 0.0]);
     }
 
     #[test]

@@ -61,8 +61,10 @@ pub struct LiarsShown {
 pub struct FaultShown {
     /// What befell them.
     pub what: What,
-    /// When, after the mesh stood.
+    /// When, after the mesh stood; 0 of churn.
     pub at_s: u64,
+    /// It is all that `[churn]` did of this kind, all along.
+    pub is_churn: bool,
     /// So many nodes were touched. Of a cut: links broken and dials in vain; of a loss, delay or throttle: frames; of a slow node: its steps;
     /// of a disk: what it refused; of a bad release: instances that did not start; of a move: apps.
     pub touched: u64,
@@ -174,7 +176,7 @@ impl Report {
     /// When a violation was seen, for people: by its own clock, and by that of faults and samples.
     pub(crate) fn when(&self, violation: &Violation) -> String {
         let at_s = violation.at_s;
-        let since = self.stood_s.filter(|stood_s| *stood_s <= at_s).map(|stood_s| at_s - stood_s);
+        let since = self.stood_s.filter(|stood_s| *stood_s < at_s).map(|stood_s| at_s - stood_s);
         let since = since.map(|since| format!(" ({since:.3} s after the mesh stood)"));
         format!("{at_s:.3} s{}", since.unwrap_or_default())
     }
@@ -209,7 +211,8 @@ impl Report {
         }
         self.remarks.iter().for_each(|(remark, count)| line(format_args!("  {count:>6} x {remark}")));
         for fault in &self.faults {
-            line(format_args!("  {:?} at {} s touched {}", fault.what, fault.at_s, fault.touched));
+            let when = if fault.is_churn { "by churn".to_owned() } else { format!("at {} s", fault.at_s) };
+            line(format_args!("  {:?} {when} touched {}", fault.what, fault.touched));
         }
         for liars in &self.liars {
             line(format_args!("  {:?} by {} nodes touched {}", liars.what, liars.nodes, liars.touched));

@@ -60,15 +60,17 @@ pub struct Spread {
     pub most_seed: u64,
 }
 
-/// Runs a scenario with each of these seeds, on so many threads.
+/// Runs a scenario with each of these seeds, on so many threads. `told` hears how many are done.
 #[must_use]
-pub fn sweep(scenario: &Scenario, seeds: Range<u64>, threads: NonZero<usize>) -> Sweep {
+pub fn sweep(scenario: &Scenario, seeds: Range<u64>, threads: NonZero<usize>, told: &(dyn Fn(u64) + Sync)) -> Sweep {
     let began = std::time::Instant::now();
     let first = seeds.start;
     let summary = Mutex::new(Summary::default());
     let Ok(()) = each(seeds, threads, |seed| {
         let report = crate::run(scenario, seed);
-        held(&summary).add(report);
+        let mut summary = held(&summary);
+        summary.add(report);
+        told(summary.seeds);
         Ok::<(), Infallible>(())
     });
     let summary = summary.into_inner().unwrap_or_else(PoisonError::into_inner);

@@ -55,7 +55,7 @@ impl Timeline {
     pub(crate) fn new(scenario: &Scenario, seating: &Seating, seed: Seed) -> Self {
         let mut this = Self::default();
         for spec in scenario.fault.iter().map(|fault| fault.get_ref().clone()) {
-            this.lines.push(FaultShown { what: spec.what, at_s: spec.at_s, touched: 0 });
+            this.lines.push(FaultShown { what: spec.what, at_s: spec.at_s, is_churn: false, touched: 0 });
             let lasts = spec.for_s.map(|seconds| seconds * SECOND).or((spec.what == What::Stall).then_some(STALL));
             this.add(spec.at_s * SECOND, spec, lasts, true, seed);
         }
@@ -82,7 +82,7 @@ impl Timeline {
         if per_mille_per_minute == 0 {
             return;
         }
-        self.lines.push(FaultShown { what, at_s: 0, touched: 0 });
+        self.lines.push(FaultShown { what, at_s: 0, is_churn: true, touched: 0 });
         let stream = seed.split("churn");
         let count =
             (scenario.churned_per_mille(per_mille_per_minute) + stream.split(what.name()).rng().below(1_000)) / 1_000;
@@ -101,7 +101,7 @@ impl Timeline {
     /// Each node comes and goes as the model says, some together with their site.
     fn add_model(&mut self, churn: &Churn, duration: u64, seating: &Seating, seed: Seed) {
         let Some(model) = churn.model else { return };
-        self.lines.push(FaultShown { what: What::Power, at_s: 0, touched: 0 });
+        self.lines.push(FaultShown { what: What::Power, at_s: 0, is_churn: true, touched: 0 });
         let stream = seed.split("churn").split(model.name());
         let [stays, stays_away] = model.fits(churn.family);
         for (node, place) in (0_u32..).zip(&seating.places) {
@@ -141,14 +141,14 @@ pub(crate) fn drawn(mut matching: Vec<u32>, select: &Select, stream: Seed) -> Ve
 
 /// What is to be said of the lines of a report that touched nothing, unless the scenario does not mind.
 pub(crate) fn idle(lines: &[FaultShown], scenario: &Scenario) -> Vec<String> {
-    let said = |(line, FaultShown { what, at_s, .. }): (usize, &FaultShown)| match what {
-        _ if line >= scenario.fault.len() => format!("the declared churn ({}) touched nothing", what.name()),
+    let said = |FaultShown { what, at_s, is_churn, .. }: &FaultShown| match what {
+        _ if *is_churn => format!("the declared churn ({}) touched nothing", what.name()),
         What::DiskFull => format!(
             "the declared {what:?} at {at_s} s touched nothing: no store needed a new segment meanwhile; lower disk.segment_kib"
         ),
         _ => format!("the declared {what:?} at {at_s} s touched nothing"),
     };
-    lines.iter().enumerate().filter(|(_, line)| scenario.check.faults && line.touched == 0).map(said).collect()
+    lines.iter().filter(|line| scenario.check.faults && line.touched == 0).map(said).collect()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! One question, answered by real processes and by this world, and held against each other. What both must do alike stands
 //! here once: when what happens, what a plan of everybody is, and what counts as the answer.
-use std::{fmt::Write as _, path::Path, time::Duration};
+use std::{fmt::Write as _, num::NonZero, ops::Range, path::Path, time::Duration};
 
 use bocage_protocol::{node::Node, placement::Policy, random::Rng, resources::Jurisdiction};
 use serde::Serialize;
@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::{
     Options,
     chance::seed_of,
+    cores::in_order,
     measure::ms,
     results::{ResultsError, folder::Folder},
     scenario::{Experiment, Question, Scenario},
@@ -66,11 +67,21 @@ pub fn pause(died: u64, acknowledged: &[u64]) -> Option<u64> {
     gaps.max()
 }
 
-/// What this world answers with a seed: as often as a mesh answers, in milliseconds.
+/// What this world answers, seed after seed, in milliseconds: with each as often as a mesh answers. The threads change nothing of it;
+/// `told` hears how many seeds are done.
 ///
 /// # Errors
-/// In words: an answer did not come, or something else went wrong in that run.
-pub fn simulated(scenario: &Scenario, seed: u64) -> Result<Vec<f64>, String> {
+/// In words, of the first such seed: an answer did not come, or something else went wrong in that run.
+pub fn simulated(
+    scenario: &Scenario,
+    seeds: Range<u64>,
+    threads: NonZero<usize>,
+    told: &(dyn Fn(u64) + Sync),
+) -> Result<Vec<f64>, String> {
+    Ok(in_order(seeds, threads, told, |seed| answers_of_mesh(scenario, seed))?.concat())
+}
+
+fn answers_of_mesh(scenario: &Scenario, seed: u64) -> Result<Vec<f64>, String> {
     let mut scenario = scenario.clone();
     // Nothing ends before the last answer: each takes half a minute at most, or a minute if none comes.
     scenario.duration_s = 60 + 30 * u64::from(ANSWERS_A_MESH) + 60;

@@ -55,7 +55,7 @@ impl Broadcasts {
         }
     }
 
-    /// Once all have neighbours the broadcasts begin; once all have them all the run is over.
+    /// Once all have neighbours the broadcasts begin; the run is over once their time is, and all have them all.
     fn look(&mut self, crowd: &mut Crowd) {
         let count = self.settings.count;
         if crowd.stood.is_none() && (crowd.members().all(Member::has_a_neighbour) || crowd.at >= GATHERED_MAX) {
@@ -71,8 +71,10 @@ impl Broadcasts {
         let said = &crowd.roster.said;
         let last = said.values().map(|(_, at)| *at).max().unwrap_or(crowd.at);
         let heard_all = |member: &Member| member.heard.count_ones() == count;
-        let is_done =
-            said.len() == count as usize && (crowd.members().all(heard_all) || crowd.at > last + self.settles);
+        let is_time = crowd.stood.is_some_and(|stood| crowd.at >= stood + self.lasts);
+        let is_done = is_time
+            && said.len() == count as usize
+            && (crowd.members().all(heard_all) || crowd.at > last + self.settles);
         if !is_done && crowd.members().next().is_some() {
             self.steps.push(crowd.at + LOOK_EVERY, 0, Step::Look);
         }

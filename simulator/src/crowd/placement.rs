@@ -19,7 +19,7 @@ use super::{
     warm,
 };
 use crate::{
-    detection::{Detected, Detection},
+    detection::{Detected, Detection, Living},
     measure::{Samples, ms, ratio},
     queue::Queue,
     report::Property,
@@ -173,7 +173,7 @@ impl<'a> Placements<'a> {
             }
             Change::Start => {
                 fellows.insert(id);
-                self.detection.started(node);
+                self.detection.started(crowd.at, node);
                 crowd.start(crowd.at, node);
             }
         }
@@ -219,10 +219,11 @@ impl<'a> Placements<'a> {
                     observer.detected(at, about, law, took, first);
                 }
             }
-        } else if crowd.stood.is_some() && by_since.max(about_since) + WELL_AFTER <= at {
-            self.detection.mistaken();
-            crowd.observer.iter_mut().for_each(|observer| observer.falsely_down(at, about, law, "well"));
-            if self.scenario.check.eviction {
+        } else if crowd.stood.is_some() {
+            let how = if by_since.max(about_since) + WELL_AFTER <= at { Living::Well } else { Living::Disturbed };
+            self.detection.mistaken(by, about, how);
+            crowd.observer.iter_mut().for_each(|observer| observer.falsely_down(at, about, law, how));
+            if how == Living::Well && self.scenario.check.eviction {
                 let what = format!("it counts node {about} as down, which is well");
                 self.found.violated(Property::Eviction, at, Some(by), what);
             }
@@ -251,7 +252,7 @@ impl Programme for Placements<'_> {
     fn findings(&mut self, crowd: &mut Crowd) -> Findings {
         let mut found = std::mem::take(&mut self.found);
         let asked = self.asked.len() as u64;
-        self.detection.measures(&mut found.measures);
+        self.detection.measures(crowd.at, &mut found.measures);
         found.measures.note("plan_p50_ms", self.plans.percentile_ms(500));
         found.measures.note("plan_p99_ms", self.plans.percentile_ms(990));
         found.measures.note("plans_sound", ratio(self.sound, asked));

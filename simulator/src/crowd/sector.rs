@@ -377,7 +377,9 @@ impl Turn<'_> {
                 if let Some((broadcast, said)) = self.roster.said.get(&record.body.subject) {
                     self.member().heard |= 1 << broadcast;
                     let (at, by) = (self.sector.at, self.member().number);
-                    self.sector.tally.heard.push(Heard { at, by, after: at - said });
+                    if self.roster.id(by).0 != record.signer().0 {
+                        self.sector.tally.heard.push(Heard { at, by, after: at - said });
+                    }
                 }
             }
             Output::Notice(Notice::Verdict { about, state }) if state != Liveness::Alive => {

@@ -43,7 +43,9 @@ impl Matrix {
             for (cell, text) in (2..).zip(cells) {
                 let value = if text.is_empty() { None } else { Some(micros(text)) };
                 let wrong = || spoilt(number, cell, &format!("{text:?} is no number of milliseconds"));
-                values.push(value.map(|value| value.ok_or_else(wrong)).transpose()?);
+                let value = value.map(|value| value.ok_or_else(wrong)).transpose()?;
+                // Between two places nothing takes no time: so tools write what they have not measured.
+                values.push(value.filter(|micros| *micros > 0 || names.get(values.len()) == Some(&name)));
             }
             if values.len() != names.len() {
                 let what = format!("has {} values where the first line has {} names", values.len(), names.len());
@@ -117,6 +119,12 @@ mod tests {
         let missing = matrix.round_trip_us("Paris", "Ghent").unwrap_err();
         assert_eq!((missing.line, missing.cell), (3, 4));
         assert_eq!(matrix.pairs().count(), 2);
+    }
+
+    #[test]
+    fn no_time_between_two_places_is_no_measurement() {
+        let matrix = Matrix::parse("source,Paris,Tokyo\nParis,0,0\nTokyo,240,0\n").expect("it is a matrix");
+        assert_eq!((matrix.round_trip_us("Paris", "Tokyo"), matrix.one_way("Paris", "Paris")), (Ok(240_000), Some(0)));
     }
 
     #[test]

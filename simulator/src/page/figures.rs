@@ -33,20 +33,20 @@ pub(crate) fn all(variants: &[OfVariant]) -> Vec<Figure> {
             variants,
             "converge",
             "Time to converge",
-            "From when all faults were over until every node knew the same and every app took writes; one sample a run.",
+            "From when all faults were over until every node knew the same and every app took writes; one sample for each run in which that came about.",
             &[("converge_ms", "")],
         ),
         samples(
             variants,
             "offers",
             "Time until an offer's change is known",
-            "To 99 % of the honest nodes of its jurisdiction.",
+            "To 99 % of the honest nodes of its jurisdiction; one that was not in the end, until then.",
             &[("offer_known_ms", "")],
         ),
         over_time(variants, "availability", "Availability by country", "availability", Label::Law, &marks)
             .map(|figure| Figure {
-                caption: "Of clients' attempts at an edge there that began within each interval, or waited all through it, the share \
-                          that was answered; mean over the runs; no line where there was none, as where no edge runs. Shaded: declared \
+                caption: "Of clients' attempts at an edge there that began within each interval, or waited all through it and were late, the share \
+                          that was answered; mean over the runs; no line where there was none, as where only edges elsewhere run. Shaded: declared \
                           faults that all variants have."
                     .into(),
                 y: axis("answered", "1"),
@@ -68,7 +68,7 @@ pub(crate) fn all(variants: &[OfVariant]) -> Vec<Figure> {
             ..figure
         }),
         counted(variants, "leaders", "Leader changes", "leader_change", "leader changes", &marks),
-        counted(variants, "repairs", "Replicas opened to mend cells", "repair", "repairs", &marks),
+        counted(variants, "repairs", "Replicas opened to mend or move cells", "repair", "repairs", &marks),
         over_time(variants, "recovery", "Recovery bandwidth", "recovery_bytes_per_s", Label::Law, &marks).map(|figure| Figure {
             caption: "Snapshots and components that came to the nodes of a jurisdiction; mean over the runs.".into(),
             y: axis("fetched", "B/s"),
@@ -196,7 +196,7 @@ fn latency(variants: &[OfVariant]) -> Option<Figure> {
     figure(Figure {
         name: "latency",
         title: "What clients wait for",
-        caption: "An operation that began while faults went on, from its first attempt to its answer, repetitions included; one that had none in the end, until then.".into(),
+        caption: "An operation that began while faults went on, from when its client wanted it to its answer, repetitions included; one that had none in the end, until then.".into(),
         x: Axis { tenfold: true, ..axis("time", "ms") },
         y: SHARE,
         steps: true,

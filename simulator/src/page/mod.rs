@@ -12,7 +12,7 @@ use crate::{
         Kept, ResultsError,
         folder::{self, Folder, MANIFEST},
         kept,
-        runs::{RUNS, missed as missed_by},
+        runs::{RUNS, counts, missed as missed_by},
     },
     sweep::taken_in,
 };
@@ -119,7 +119,11 @@ fn page(path: &Path, runs: &[Kept], figures: Vec<Shown>) -> Result<String, Resul
         seeds,
         kept: runs,
         figures,
-        measures: measures(runs, &variants),
+        measures: [
+            table(runs, runs.iter().map(|run| run.manifest.measures.clone()), &variants),
+            table(runs, counts(runs.iter()), &variants),
+        ]
+        .concat(),
         missed: missed(path, runs, &variants),
         variants,
         violations: all.into_iter().take(VIOLATIONS_MAX).collect(),
@@ -147,13 +151,17 @@ fn missed(path: &Path, runs: &[Kept], variants: &[String]) -> Vec<(String, Strin
     variants.iter().filter(|_| !by_itself).filter_map(of_variant).flatten().collect()
 }
 
-/// Each measure of whole runs, its mean and range over the runs of each variant.
+/// Each number that was taken of `each` whole run, its mean and range over the runs of each variant.
 #[expect(clippy::cast_precision_loss, reason = "for people, who need no 16th digit")]
-fn measures(runs: &[Kept], variants: &[String]) -> Vec<(String, Vec<String>)> {
-    let mut values: BTreeMap<&String, BTreeMap<&String, Vec<f64>>> = BTreeMap::new();
-    for run in runs {
-        for (measure, value) in &run.manifest.measures {
-            values.entry(measure).or_default().entry(&run.manifest.variant).or_default().push(*value);
+fn table(
+    runs: &[Kept],
+    each: impl Iterator<Item = BTreeMap<String, f64>>,
+    variants: &[String],
+) -> Vec<(String, Vec<String>)> {
+    let mut values: BTreeMap<String, BTreeMap<&String, Vec<f64>>> = BTreeMap::new();
+    for (run, measured) in runs.iter().zip(each) {
+        for (measure, value) in measured {
+            values.entry(measure).or_default().entry(&run.manifest.variant).or_default().push(value);
         }
     }
     let shown = |variant: &String, values: Option<&Vec<f64>>| {
@@ -166,8 +174,8 @@ fn measures(runs: &[Kept], variants: &[String]) -> Vec<(String, Vec<String>)> {
         let all = runs.iter().filter(|run| run.manifest.variant == *variant).count();
         format!("{mean:.3}{range}{}", taken_in(values.len() as u64, all as u64))
     };
-    let row = |(measure, of): (&String, BTreeMap<&String, Vec<f64>>)| {
-        (measure.clone(), variants.iter().map(|variant| shown(variant, of.get(variant))).collect())
+    let row = |(measure, of): (String, BTreeMap<&String, Vec<f64>>)| {
+        (measure, variants.iter().map(|variant| shown(variant, of.get(variant))).collect())
     };
     values.into_iter().map(row).collect()
 }

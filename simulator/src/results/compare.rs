@@ -7,7 +7,7 @@ use statrs::distribution::{ContinuousCDF as _, StudentsT};
 
 use super::{
     folder::ResultsError,
-    runs::{Kept, kept},
+    runs::{Kept, counts, kept},
 };
 
 /// How sure an interval is.
@@ -30,6 +30,8 @@ pub struct Comparison {
     pub measures: BTreeMap<String, Compared>,
     /// Measures that one took with seeds with which the other did not: deaths that were detected in A alone, say.
     pub one_sided: BTreeMap<String, OneSided>,
+    /// How often what happened: changes of leader, false deaths, acknowledged writes. What a run did not count is 0 there.
+    pub counts: BTreeMap<String, Compared>,
 }
 
 /// With how many seeds of both a measure was taken.
@@ -78,7 +80,7 @@ pub fn compare(a: &Path, b: &Path) -> Result<Comparison, ResultsError> {
             Some(other) => {
                 violated[0] += u64::from(run.manifest.ended != "well");
                 violated[1] += u64::from(other.manifest.ended != "well");
-                pairs.push((run.manifest.measures, other.manifest.measures));
+                pairs.push([run, other]);
             }
             None => unpaired += 1,
         }
@@ -88,8 +90,13 @@ pub fn compare(a: &Path, b: &Path) -> Result<Comparison, ResultsError> {
         let what = format!("no seed is both in it and in {}: run both with the same seeds", a.display());
         return Err(ResultsError::Unreadable { path: b.to_owned(), what });
     }
-    let (measures, one_sided) = paired(&pairs);
-    Ok(Comparison { a: name_a, b: name_b, pairs: pairs.len() as u64, unpaired, violated, measures, one_sided })
+    let measured: Vec<_> =
+        pairs.iter().map(|pair| pair.each_ref().map(|run| run.manifest.measures.clone()).into()).collect();
+    let (measures, one_sided) = paired(&measured);
+    let mut each = counts(pairs.iter().flatten());
+    let counted: Vec<_> = std::iter::from_fn(|| each.next().zip(each.next())).collect();
+    let (counts, _) = paired(&counted);
+    Ok(Comparison { a: name_a, b: name_b, pairs: pairs.len() as u64, unpaired, violated, measures, one_sided, counts })
 }
 
 /// Those of a run, by name.
@@ -167,7 +174,7 @@ impl Comparison {
         serde_json::to_string_pretty(self).expect("a comparison holds nothing that JSON cannot")
     }
 
-    /// For people. A star marks what differs for sure enough.
+    /// For people. A star marks what differs for sure enough; counts that are alike in the mean are left out.
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = format!("A  {}\nB  {}\n{} seeds in both", self.a, self.b, self.pairs);
@@ -187,7 +194,8 @@ impl Comparison {
             "", "pairs", heads[0], heads[1], heads[2], heads[3], heads[4]
         )
         .expect("a String takes every line");
-        for (measure, of) in &self.measures {
+        let differ = self.counts.iter().filter(|(_, of)| of.difference != 0.0);
+        for (measure, of) in self.measures.iter().chain(differ) {
             let interval = of.interval.map_or("—".to_owned(), |[low, high]| format!("{low:.3} … {high:.3}"));
             let effect = of.effect.map_or("—".to_owned(), |effect| format!("{effect:.2}"));
             let star = if of.significant { "*" } else { " " };

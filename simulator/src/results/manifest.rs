@@ -43,7 +43,7 @@ pub struct Manifest {
     pub rows: u64,
     /// So many more were taken and not kept.
     pub rows_left_out: u64,
-    /// The measures of the whole run, by name: what `bocage sim compare` compares.
+    /// The measures of the whole run, by name. `bocage sim compare` compares them, and the counts.
     pub measures: BTreeMap<String, f64>,
     /// How often what happened.
     pub counts: BTreeMap<String, u64>,

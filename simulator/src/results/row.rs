@@ -57,7 +57,7 @@ pub const MEASURES: [(&str, &str, &str); 28] = [
     (
         "operation_ms",
         "ms",
-        "A client's operation (kind: write, read) that began within duration_s, from its first attempt to its answer.",
+        "A client's operation (kind: write, read) that began within duration_s, from when he wanted it to its answer.",
     ),
     ("abandoned_ms", "ms", "An operation (kind: write, read) that had no answer in the end: how long it had waited."),
     ("acknowledged", "1", "Operations answered within the interval (kind: write, read), by the edge's jurisdiction."),
@@ -69,7 +69,7 @@ pub const MEASURES: [(&str, &str, &str); 28] = [
     (
         "availability",
         "1",
-        "Of the attempts that began within the interval at edges there, or waited all through it, the share that was answered.",
+        "Of the attempts that began within the interval at edges there, or waited all through it and for more than a second, the share that was answered.",
     ),
     ("live_nodes", "1", "Nodes that run at the end of the interval."),
     (
@@ -87,14 +87,18 @@ pub const MEASURES: [(&str, &str, &str); 28] = [
     (
         "false_death",
         "1",
-        "A node counted another as down that lives: well, or stalled (kind): one row each, on that other.",
+        "A node counted another as down that lives: well, stalled or disturbed (kind): one row each, on that other.",
     ),
     ("converge_ms", "ms", "From when all faults were over until every node knew the same and every app took writes."),
-    ("offer_known_ms", "ms", "From an offer's change until 99 % of the honest nodes concerned knew it."),
+    (
+        "offer_known_ms",
+        "ms",
+        "From an offer's change until 99 % of the honest nodes concerned knew it or a later one, or until the run ended.",
+    ),
     ("rejoin_ms", "ms", "From a process's start until it had its first peer."),
     ("broadcast_ms", "ms", "In a crowd: from when something was said to all until a node heard it. One row each."),
     ("plan_ms", "ms", "In a crowd: from when a node was asked where an app would go until it said. One row each."),
-    ("repair", "1", "A replica was opened to mend a cell: one row each, on its node."),
+    ("repair", "1", "A replica was opened to mend a cell, to move it or as a copy: one row each, on its node."),
     (
         "recovery_bytes_per_s",
         "B/s",

@@ -1,6 +1,6 @@
 //! Results that were kept, found again: of one run, of all runs of one variant, or of a whole sweep.
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
 };
 
@@ -20,7 +20,7 @@ pub(crate) const RUNS: &str = "runs";
 pub struct Kept {
     /// What is known of it.
     pub manifest: Manifest,
-    path: PathBuf,
+    pub(super) path: PathBuf,
 }
 
 impl Kept {
@@ -86,6 +86,16 @@ pub(crate) fn missed<'r>(scenario: &Scenario, runs: impl Iterator<Item = &'r Man
     // No digits that nobody reads.
     let mean = |(total, count): &(f64, f64)| (total / count * 1e6).round() / 1e6;
     sweep::missed(scenario, |measure| values.get(measure).map(mean))
+}
+
+/// The counts of each of these runs. What only others of them counted never happened in it: that is a 0, and no gap.
+#[expect(clippy::cast_precision_loss, reason = "for people, who need no 16th digit")]
+pub(crate) fn counts<'r>(runs: impl Iterator<Item = &'r Kept> + Clone) -> impl Iterator<Item = BTreeMap<String, f64>> {
+    let names: BTreeSet<&String> = runs.clone().flat_map(|run| run.manifest.counts.keys()).collect();
+    runs.map(move |run| {
+        let count = |name: &String| run.manifest.counts.get(name).map_or(0.0, |count| *count as f64);
+        names.iter().map(|name| ((*name).clone(), count(name))).collect()
+    })
 }
 
 fn parquets(folder: &Path) -> Result<Vec<PathBuf>, ResultsError> {

@@ -6,7 +6,7 @@
 //!   runs/VARIANT/scenario.toml  each variant as it is run
 //!   runs/VARIANT/SEED.parquet   the rows of one run, its manifest within
 //!   measures.parquet, .csv      the rows of all runs, in the end
-//!   runs.csv                    the measures of each whole run
+//!   runs.csv                    the measures and counts of each whole run
 //!   manifest.json               of the sweep; written last
 //! ```
 use std::{
@@ -25,7 +25,7 @@ use super::{
     folder::{self, Folder, MANIFEST, ResultsError},
     manifest::{Manifest, Program},
     parquet,
-    runs::{Kept, RUNS, kept, missed},
+    runs::{Kept, RUNS, counts, kept, missed},
     table::{self, Parquet},
 };
 use crate::{Ended, Options, Variant, cores::each, scenario::Experiment};
@@ -147,6 +147,13 @@ pub fn sweep_into(
     run_all(&missing, &folder, threads, &|done| progress(found + done, all.len(), found))?;
     // Those of other seeds too, which an earlier command asked for: figures and comparisons are of all that lies here.
     let runs = kept(path)?;
+    if let Some(stray) = runs.iter().find(|run| !begun.variants.contains_key(&run.manifest.variant)) {
+        let variant = &stray.manifest.variant;
+        let what = format!(
+            "it is a run of {variant}, which is no variant of this sweep: move it elsewhere, then do the sweep again"
+        );
+        return Err(ResultsError::Unreadable { path: stray.path.clone(), what });
+    }
     let found = runs.len().saturating_sub(missing.len());
     let missed_by = |variant: &Variant| {
         let of = runs.iter().map(|run| &run.manifest).filter(|run| run.variant == variant.name);
@@ -184,10 +191,7 @@ fn begin(folder: &Folder, path: &Path, begun: &Begun) -> Result<(), ResultsError
             () => Ok(()),
         };
     }
-    let mut entries = fs::read_dir(path).map_err(|why| ResultsError::io("read", path, why))?;
-    if entries.any(|entry| entry.is_ok_and(|entry| entry.file_name() != LOCK)) {
-        return Err(ResultsError::Exists { path: path.to_owned() });
-    }
+    let folder = Folder::new(path, &[LOCK, SWEEP])?;
     let text = serde_json::to_string_pretty(begun).expect("it holds nothing that JSON cannot");
     folder.write(SWEEP, text.as_bytes())
 }
@@ -245,12 +249,12 @@ fn close(
     let mut whole = Parquet::new();
     let mut summary = csv::Writer::from_writer(Vec::new());
     summary.write_record(["variant", "seed", "measure", "unit", "value"]).map_err(|error| failed(error.into()))?;
-    for (number, run) in runs.iter().enumerate() {
+    for (number, (run, counts)) in runs.iter().zip(counts(runs.iter())).enumerate() {
         let Manifest { variant, seed, ended, trace_hash, measures, .. } = &run.manifest;
         let rows = run.rows()?;
         whole.add(variant, &rows).map_err(|error| ResultsError::table(&folder.path("measures.parquet"), &error))?;
         table::write_csv(&mut writer, number == 0, variant, &rows).map_err(failed)?;
-        for (measure, value) in measures {
+        for (measure, value) in measures.iter().chain(&counts) {
             let unit = crate::measure::unit(measure);
             let record = [variant, &seed.to_string(), measure, unit, &value.to_string()];
             summary.write_record(record).map_err(|error| failed(error.into()))?;

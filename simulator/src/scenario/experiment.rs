@@ -13,12 +13,17 @@ use toml::{
 
 use super::{
     Mistake, Scenario, ScenarioError,
-    idle::idle_keys,
+    idle::{cut_short, idle_keys},
     source::{Places, Source},
+    surplus,
 };
 
 /// No grid has more variants.
 const VARIANTS_MAX: usize = 10_000;
+/// A value that takes more letters is called by its place in the grid's list, from 0 up.
+const SHOWN_MAX: usize = 64;
+/// File systems take no longer name.
+const NAME_MAX: usize = 255;
 
 /// What a sweep varies. `bocage sim run` takes the scenario as it stands and looks at none of it.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -29,7 +34,7 @@ pub struct Grid {
     /// How many seeds each variant runs with.
     pub seeds: u64,
     /// Keys of the scenario, each with the values that it takes in turn: `network.delay_ms = [5, 50]`, `fault.0.for_s =
-    /// [60, 600]`. Every combination is a variant.
+    /// [60, 600]`. Every combination is a variant. A table or a list among the values stands instead of the scenario's, as a whole.
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub grid: toml::Table,
 }
@@ -94,15 +99,16 @@ impl Experiment {
         let all: Vec<&Scenario> = [&self.scenario].into_iter().chain(variants.iter().map(|it| &it.scenario)).collect();
         let merged = self.source.merged()?;
         let places = Places::new(&self.source, merged.get_ref());
-        let warning = |(key, why): (String, &str)| {
+        let warning = |(key, what): (String, String)| {
             let path: Vec<String> = key.split('.').map(str::to_owned).collect();
             let span = grid_value(merged.get_ref(), &path, 0).map_or_else(|| places.of(&key), |value| value.span());
-            self.source.at(span, format!("{key} has no effect: {why}"), None)
+            self.source.at(span, format!("{key} {what}"), None)
         };
-        Ok(idle_keys(&all).into_iter().map(warning).collect())
+        let idle = idle_keys(&all).into_iter().map(|(key, why)| (key, format!("has no effect: {why}")));
+        Ok(idle.chain(cut_short(&all)).map(warning).collect())
     }
 
-    /// Keys that are said and have no effect, in the scenario and in any of its variants. It runs all the same.
+    /// Keys that are said and have no effect, in the scenario and in any of its variants; and faults that end before their time. It runs all the same.
     #[must_use]
     pub fn warnings(&self) -> &[Mistake] {
         &self.warnings
@@ -154,11 +160,17 @@ impl Experiment {
 
     fn variant(&self, merged: &Spanned<DeTable<'_>>, axes: &[Axis], number: usize) -> Result<Variant, ScenarioError> {
         let mut tables = merged.clone();
-        let (mut rest, mut names) = (number, Vec::new());
+        let (mut rest, mut names, mut chosen) = (number, Vec::new(), Vec::new());
         for (path, values) in axes.iter().rev() {
             let value = grid_value(merged.get_ref(), path, rest % values).expect("the axes were read from it");
-            names.push(name(path, &value));
+            let shown = Some(shown(&value)).filter(|shown| shown.len() <= SHOWN_MAX);
+            names.push(format!("{}={}", path.join("."), shown.unwrap_or_else(|| format!("value-{}", rest % values))));
+            chosen.push((path, value));
             rest /= values;
+        }
+        // A whole table or list first, or it would undo what another key has set within it.
+        chosen.sort_by_key(|(path, _)| path.len());
+        for (path, value) in chosen {
             let span = value.span();
             set(tables.get_mut(), path, value).map_err(|what| {
                 let help = "a key of the grid is the path of a key in this scenario: network.delay_ms, fault.0.for_s";
@@ -167,6 +179,11 @@ impl Experiment {
         }
         names.reverse();
         let name = if names.is_empty() { "base".to_owned() } else { names.join(",") };
+        if name.len() > NAME_MAX {
+            let what = format!("the variant {name} cannot be a folder: its name has more than {NAME_MAX} letters");
+            let help = "say what takes only one value outside of the grid, or vary whole tables";
+            return Err(Places::new(&self.source, merged.get_ref()).wrong("sweep.grid", what, Some(help)));
+        }
         let (scenario, hashes) = read(&self.source, &tables)?;
         Ok(Variant { name, scenario, hashes })
     }
@@ -264,27 +281,28 @@ fn set<'a>(table: &mut DeTable<'a>, path: &[String], value: Spanned<DeValue<'a>>
 }
 
 /// What a variant is called after one of its values, without what file names take badly.
-fn name(path: &[String], value: &Spanned<DeValue<'_>>) -> String {
-    let shown = match value.get_ref() {
+fn shown(value: &Spanned<DeValue<'_>>) -> String {
+    let text = match value.get_ref() {
         DeValue::String(text) => text.to_string(),
         DeValue::Integer(number) => number.to_string(),
         DeValue::Float(number) => number.to_string(),
         DeValue::Boolean(yes) => yes.to_string(),
-        DeValue::Array(items) => items.iter().map(|item| name(&[], item)).collect::<Vec<_>>().join("-"),
+        DeValue::Array(items) => items.iter().map(shown).collect::<Vec<_>>().join("-"),
         DeValue::Table(table) => {
-            let said = table.iter().map(|(key, value)| format!("{}-{}", key.get_ref(), name(&[], value)));
+            let said = table.iter().map(|(key, value)| format!("{}-{}", key.get_ref(), shown(value)));
             said.collect::<Vec<_>>().join("-")
         }
         DeValue::Datetime(time) => time.to_string(),
     };
     let fit = |letter: char| if letter.is_ascii_alphanumeric() || "-_.".contains(letter) { letter } else { '_' };
-    let shown: String = shown.chars().map(fit).collect();
-    if path.is_empty() { shown } else { format!("{}={shown}", path.join(".")) }
+    text.chars().map(fit).collect()
 }
 
 fn read(source: &Source, tables: &Spanned<DeTable<'_>>) -> Result<(Scenario, Hashes), ScenarioError> {
     let read = Scenario::deserialize(toml::Deserializer::from(tables.clone()));
     let mut scenario = read.map_err(|error| source.malformed(&error))?;
+    let said = Spanned::new(tables.span(), DeValue::Table(tables.get_ref().clone()));
+    surplus::refuse(source, "", &said, &scenario.to_json())?;
     let places = Places::new(source, tables.get_ref());
     let matrix = scenario.survey(&places)?;
     scenario.validate(&places)?;

@@ -13,10 +13,25 @@ pub(super) fn idle_keys(scenarios: &[&Scenario]) -> BTreeMap<String, &'static st
     each.for_each(|there| idle.retain(|key, _| there.contains_key(key)));
     let mut said = BTreeMap::new();
     for scenario in scenarios {
-        let (its, usual) = (tables(scenario), tables(&scenario.as_usual()));
+        let (its, usual) = (scenario.to_json(), scenario.as_usual().to_json());
         said.extend(idle.extract_if(.., |key, _| value(&its, key) != value(&usual, key)));
     }
     said
+}
+
+/// The faults that would outlast `duration_s` in any of these scenarios, by their keys, and what becomes of the first of each.
+pub(super) fn cut_short(scenarios: &[&Scenario]) -> BTreeMap<String, String> {
+    let mut found = BTreeMap::new();
+    for scenario in scenarios {
+        for (number, fault) in scenario.fault.iter().map(toml::Spanned::get_ref).enumerate() {
+            let left_s = scenario.duration_s - fault.at_s;
+            if let Some(for_s) = fault.for_s.filter(|for_s| *for_s > left_s) {
+                let why = format!("= {for_s} lasts for {left_s} s only: all heals when duration_s is over");
+                found.entry(format!("fault.{number}.for_s")).or_insert(why);
+            }
+        }
+    }
+    found
 }
 
 impl Scenario {
@@ -81,10 +96,6 @@ impl Scenario {
     }
 }
 
-fn tables(scenario: &Scenario) -> serde_json::Value {
-    serde_json::to_value(scenario).expect("a scenario holds nothing that JSON cannot")
-}
-
 fn value<'t>(tables: &'t serde_json::Value, key: &str) -> Option<&'t serde_json::Value> {
     tables.pointer(&format!("/{}", key.replace('.', "/")))
 }
@@ -109,6 +120,7 @@ mod tests {
             ("workload.clients = 8", "there is no app"),
             ("sweep.grid.churn.faster = [2, 10]", "churn has no model"),
             ("app = [{ name = \"a\", away = [\"CN\"] }]", "app.0.away has no effect"),
+            ("fault = [{ at_s = 10, for_s = 51, what = \"crash\" }]", "fault.0.for_s = 51 lasts for 50 s only"),
             ("disk.verb_us = 1\n[broadcast]", "have no disks"),
         ] {
             let said = warnings(more);

@@ -2,6 +2,7 @@
 //! named with line, column and what to do.
 mod aims;
 mod idle;
+mod surplus;
 mod app;
 mod bounds;
 mod crowd;
@@ -183,6 +184,11 @@ impl Scenario {
     #[must_use]
     pub fn to_toml(&self) -> String {
         toml::to_string(self).expect("a scenario holds nothing that TOML cannot")
+    }
+
+    /// The same, to look into by the names of its keys.
+    fn to_json(&self) -> serde_json::Value {
+        serde_json::to_value(self).expect("a scenario holds nothing that JSON cannot")
     }
 
     /// The JSON schema of scenario files, for editors.

@@ -475,6 +475,12 @@ impl Expect {
         Ok(())
     }
 
+    /// Whether it says anything of the average of many seeds.
+    #[must_use]
+    pub const fn is_of_the_mean(&self) -> bool {
+        self.mean_at_most.is_some() || self.mean_at_least.is_some()
+    }
+
     /// How one run misses it, if it does.
     pub(super) fn missed(&self, measures: &Measures) -> Option<String> {
         self.outside(measures.0.get(self.measure.as_str()).copied(), [self.at_most, self.at_least], "")
@@ -483,7 +489,7 @@ impl Expect {
     /// How the average of all seeds misses it, if it does.
     pub(crate) fn missed_by(&self, mean: Option<f64>) -> Option<String> {
         let bounds = [self.mean_at_most, self.mean_at_least];
-        if bounds == [None; 2] { None } else { self.outside(mean, bounds, " on the average") }
+        self.outside(mean, bounds, " on the average").filter(|_| self.is_of_the_mean())
     }
 
     fn outside(&self, value: Option<f64>, [at_most, at_least]: [Option<f64>; 2], how: &str) -> Option<String> {

@@ -23,6 +23,7 @@ use crate::{
         exactly_once::ExactlyOnce,
     },
     host::Daemon,
+    observe::Observer,
     report::Property,
 };
 
@@ -70,7 +71,11 @@ pub(super) struct Client {
     edge: Option<u32>,
     /// The edge that answered its last operation, if it stays with that.
     kept: Option<u32>,
+    /// Where its last attempt went, or the first node: while none runs, its failures count there.
+    last_edge: u32,
     count: u64,
+    /// Since when it waits, which is what is measured. Its operation begins later if no node runs.
+    wanted: Option<u64>,
     current: Option<Current>,
     /// Raised by each step: events of an older one are stale.
     ticket: u32,
@@ -97,7 +102,18 @@ struct Current {
 
 impl Client {
     pub(super) const fn new(app: u32, number: u32) -> Self {
-        Self { app, number, edge: None, kept: None, count: 0, current: None, ticket: 0, attempt: 0 }
+        Self {
+            app,
+            number,
+            edge: None,
+            kept: None,
+            last_edge: 0,
+            count: 0,
+            wanted: None,
+            current: None,
+            ticket: 0,
+            attempt: 0,
+        }
     }
 
     /// One that speaks to one edge only.
@@ -185,15 +201,24 @@ impl<D: Daemon> World<D> {
     }
 
     fn begin(&mut self, client: u32) {
+        let this = &mut self.clients[client as usize];
+        if this.wanted.is_none() && !self.tally.clients_stopped {
+            this.wanted = Some(self.at);
+            self.apps[this.app as usize].waits.begin(client, self.at);
+        }
         let Some(edge) = self.edge_for(client) else {
+            if let Client { wanted: Some(_), last_edge, .. } = self.clients[client as usize] {
+                self.observe_failure(last_edge, self.at);
+            }
             return self.client_later(client, 500 * MILLI);
         };
         let (at, edge_life) = (self.at, self.hosts[edge as usize].life);
         let this = &mut self.clients[client as usize];
+        this.last_edge = edge;
         let checker = &mut self.checks.exactly_once[this.app as usize];
         if this.current.is_none() {
             if self.tally.clients_stopped {
-                return;
+                return self.end_wait(client);
             }
             this.count += 1;
             let reads = self.streams.clients.chance(self.scenario.workload.reads_per_mille);
@@ -460,12 +485,8 @@ impl<D: Daemon> World<D> {
         let (app, op) = (this.app, (this.number, this.count));
         let Some(current) = &this.current else { return };
         let (began, reached) = (current.began, current.reached);
-        let (edge, tried_at) = (current.edge, current.attempt_began);
-        self.observe_answer("write", edge, began, tried_at);
+        self.measure_operation(client, true);
         self.probe_acknowledged();
-        if !self.began_healed(began) {
-            self.tally.writes.add(at - began);
-        }
         let line = self.line_of_write(app, index, began);
         if line == Some(self.apps[app as usize].recoveries.lines.standing()) {
             // It counts what was acknowledged, too.
@@ -483,9 +504,8 @@ impl<D: Daemon> World<D> {
         }
         let began_healed = self.began_healed(began);
         let app = &mut self.apps[app as usize];
-        app.was_silent(began, at);
+        app.waits.written(at);
         app.serves_since.get_or_insert(at);
-        app.acknowledged_at = at;
         if began_healed {
             self.checks.convergence.wrote(self.at, &app.name);
         }
@@ -580,12 +600,8 @@ impl<D: Daemon> World<D> {
     fn has_read(&mut self, client: u32, answered: &Answered) {
         let this = &self.clients[client as usize];
         let Some(current) = &this.current else { return };
-        let (app, floor, began) = (this.app, current.floor, current.began);
-        let (edge, tried_at) = (current.edge, current.attempt_began);
-        self.observe_answer("read", edge, began, tried_at);
-        if !self.began_healed(began) {
-            self.tally.reads.add(self.at - began);
-        }
+        let (app, floor, tried_at) = (this.app, current.floor, current.attempt_began);
+        self.measure_operation(client, true);
         self.tally.reads_answered += 1;
         let stands = self.apps[app as usize].recoveries.lines.is_read_of_the_standing(answered.index, tried_at);
         let found = match answered.answers.first() {
@@ -605,9 +621,9 @@ impl<D: Daemon> World<D> {
 
     /// A copy away has answered; one that is cut off says how `stale` it may be.
     fn has_read_a_copy(&mut self, client: u32, stale: Option<Duration>) {
-        let Some(Current { edge, began, attempt_began, .. }) = self.clients[client as usize].current else { return };
+        let Some(Current { edge, .. }) = self.clients[client as usize].current else { return };
         self.tally.count("reads_from_copies");
-        self.observe_answer("read", edge, began, attempt_began);
+        self.measure_operation(client, true);
         if let Some((observer, age)) = self.observer.as_mut().zip(stale) {
             let age = u64::try_from(age.as_nanos()).unwrap_or(u64::MAX);
             observer.sample_of(self.at, "stale_read_ms", age, edge, self.network.place(edge).jurisdiction);
@@ -615,7 +631,33 @@ impl<D: Daemon> World<D> {
         self.finish(client);
     }
 
+    /// How long a client's operation has taken, now that it is answered or let go of.
+    fn measure_operation(&mut self, client: u32, is_answered: bool) {
+        let Client { wanted: Some(wanted), current: Some(ref current), .. } = self.clients[client as usize] else {
+            return;
+        };
+        let is_measured = !self.began_healed(wanted);
+        let (kind, samples) =
+            if current.writes { ("write", &mut self.tally.writes) } else { ("read", &mut self.tally.reads) };
+        if is_measured {
+            samples.add(self.at - wanted);
+        }
+        if let Some(observer) = &mut self.observer {
+            let tell = if is_answered { Observer::acknowledged } else { Observer::abandoned };
+            tell(observer, self.at, kind, self.network.place(current.edge).jurisdiction, wanted, current.attempt_began);
+        }
+    }
+
+    fn end_wait(&mut self, client: u32) {
+        let measured = self.time_of_faults();
+        let this = &mut self.clients[client as usize];
+        if let Some(wanted) = this.wanted.take() {
+            self.apps[this.app as usize].waits.end(client, wanted..self.at, &measured);
+        }
+    }
+
     fn finish(&mut self, client: u32) {
+        self.end_wait(client);
         let this = &mut self.clients[client as usize];
         this.kept = this.current.take().map(|current| current.edge).filter(|_| self.scenario.workload.keeps_edge);
         this.attempt += 1;
@@ -639,22 +681,13 @@ impl<D: Daemon> World<D> {
     /// What is still under way is let go of: nobody waits for it any more. It counts with what it has waited so far, or who
     /// answers less would look faster.
     pub(super) fn clients_go(&mut self) {
-        for client in &mut self.clients {
-            if let Some(current) = client.current.take() {
-                self.tally.abandoned += 1;
-                let (kind, samples) =
-                    if current.writes { ("write", &mut self.tally.writes) } else { ("read", &mut self.tally.reads) };
-                if self.healed.is_none_or(|healed| current.began < healed) {
-                    samples.add(self.at - current.began);
-                }
-                if let Some(observer) = &mut self.observer {
-                    let law = self.network.place(current.edge).jurisdiction;
-                    observer.abandoned(self.at, kind, law, current.began, current.attempt_began);
-                }
-                self.apps[client.app as usize].was_silent(current.began, self.at);
-            }
-            client.ticket += 1;
-            client.attempt += 1;
+        for client in 0..u32::try_from(self.clients.len()).expect("clients are fewer than numbers") {
+            self.measure_operation(client, false);
+            self.end_wait(client);
+            let this = &mut self.clients[client as usize];
+            self.tally.abandoned += u64::from(this.current.take().is_some());
+            this.ticket += 1;
+            this.attempt += 1;
         }
     }
 

@@ -54,7 +54,7 @@ impl<D: Daemon> World<D> {
         let outputs: Vec<_> = std::iter::from_fn(|| store.poll_output()).collect();
         let deadline = store.poll_timeout();
         host.store = Some(store);
-        self.detection.started(node);
+        self.detection.started(self.at, node);
         self.trace.note(at, node, Way::Opened, u128::from(self.hosts[node as usize].life));
         self.store_act(node, outputs);
         self.store_arm(node, deadline);

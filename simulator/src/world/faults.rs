@@ -164,6 +164,11 @@ impl<D: Daemon> World<D> {
             What::Stall | What::Drain | What::Revoke | What::Recover => {
                 self.selected_among(Host::runs, &spec.who, stream)
             }
+            // A model of churn has drawn for places, whoever stands there by now.
+            What::Power if !due.declared => {
+                let node = spec.who.node.map(|node| self.in_place_of(node));
+                self.selected(&Select { node, ..spec.who.clone() }, stream)
+            }
             _ if spec.who.any.is_some() => self.selected_among(Host::runs, &spec.who, stream),
             _ => self.selected(&spec.who, stream),
         };

@@ -27,6 +27,7 @@ use crate::{
     report::Property,
     scenario::{self, Residence},
     tenant::{Tenant, operation},
+    waits::Waits,
 };
 
 /// Nodes start one after the other, so far apart.
@@ -74,9 +75,9 @@ pub(super) struct App {
     pub(super) described: BTreeMap<u32, (u64, Arc<Description>)>,
     /// When it first acknowledged a write: before, it may have had no leader yet, and nobody knows of it.
     pub(super) serves_since: Option<u64>,
-    /// When it last acknowledged a write, and the longest time it did not.
-    pub(super) acknowledged_at: u64,
-    pub(super) silent_max: u64,
+    pub(super) waits: Waits,
+    /// The edges that once found no way to it while all was well.
+    pub(super) unlucky: BTreeSet<u32>,
     /// What the last reading of everything has found so far.
     pub(super) counter: Option<i64>,
     pub(super) keys_found: BTreeSet<String>,
@@ -140,8 +141,8 @@ impl<D: Daemon> World<D> {
             described: BTreeMap::new(),
             recoveries: Recoveries::default(),
             serves_since: None,
-            acknowledged_at: 0,
-            silent_max: 0,
+            waits: Waits::default(),
+            unlucky: BTreeSet::new(),
             counter: None,
             keys_found: BTreeSet::new(),
             read_whole: false,
@@ -213,7 +214,6 @@ impl<D: Daemon> World<D> {
                 self.by_cell.insert(cell, app);
                 self.turns.founded(cell, &genesis);
                 this.host = host;
-                this.acknowledged_at = at;
                 self.tally.deploys.add(at - this.began);
                 self.add_clients(app);
                 self.share_later(app);
@@ -271,11 +271,6 @@ impl App {
     /// What was heard of its cell last, and when.
     pub(super) fn newest(&self) -> Option<&(u64, Arc<Description>)> {
         self.described.values().max_by_key(|(_, description)| description.position())
-    }
-
-    /// A client has waited from then until now.
-    pub(super) fn was_silent(&mut self, began: u64, at: u64) {
-        self.silent_max = self.silent_max.max(at - self.acknowledged_at.max(began));
     }
 
     /// Where its tenant wants it now.

@@ -376,6 +376,8 @@ pub(crate) struct World<D> {
     amiss_until: u64,
     /// How often a driver looks whether peers live, in nanoseconds.
     look_every: u64,
+    /// By which it is drawn at what moment they do.
+    phases: u64,
     /// Clients do their next operation so many times as soon.
     crowd: u64,
     quiet_p99_ns: Option<u64>,
@@ -457,6 +459,7 @@ impl<D: Daemon> World<D> {
             slow_nodes: 0,
             amiss_until: 0,
             look_every: u64::try_from(population.membership().probe.as_nanos()).unwrap_or(SECOND),
+            phases: stream("vigils").next(),
             crowd: 1,
             quiet_p99_ns: options.quiet_p99_ns,
             over: false,

@@ -1,6 +1,7 @@
 //! What the observer is told, and what the world counts on the way whether somebody observes it or not.
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     time::Duration,
 };
 
@@ -12,10 +13,12 @@ use bocage_protocol::{
     resources::Jurisdiction,
 };
 
-use super::{World, offers::WELL_AFTER};
+use super::{MILLI, World, offers::WELL_AFTER};
 use crate::{
-    detection::Detected,
+    check::offers::Spread,
+    detection::{Detected, Living},
     host::Daemon,
+    measure::{Measures, ms, ratio},
     observe::{Observer, Shares},
     results::Row,
     spectator::Spectator,
@@ -79,7 +82,7 @@ impl<D: Daemon> World<D> {
                 return false;
             }
             spectator.look(&|| self.scene(moment));
-            let every = u64::try_from(spectator.every().as_nanos()).unwrap_or(u64::MAX).max(super::MILLI);
+            let every = u64::try_from(spectator.every().as_nanos()).unwrap_or(u64::MAX).max(MILLI);
             *look_at = look_at.saturating_add(every);
         }
         true
@@ -94,12 +97,12 @@ impl<D: Daemon> World<D> {
         living
     }
 
-    /// Who has how many of the nodes that run, of the votes and of the leases of all apps, as far as these were described.
+    /// Who has how many of the nodes that run, of the votes and of the leases of all apps that have not ended, as far as these were described.
     fn shares(&self) -> Vec<(&'static str, &'static str, Shares)> {
         let mut held: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
         held.insert("nodes", self.running());
         for app in &self.apps {
-            let newest = app.newest();
+            let newest = app.newest().filter(|(_, description)| description.removed.is_none());
             let Some((_, description)) = newest else { continue };
             let voters = description.voters().filter_map(|node| self.numbers.get(&node).copied());
             held.entry("votes").or_default().extend(voters);
@@ -120,12 +123,19 @@ impl<D: Daemon> World<D> {
         all
     }
 
-    /// A client's operation was answered.
-    pub(super) fn observe_answer(&mut self, kind: &'static str, edge: u32, began: u64, tried_at: u64) {
-        let law = self.network.place(edge).jurisdiction;
-        if let Some(observer) = &mut self.observer {
-            observer.acknowledged(self.at, kind, law, began, tried_at);
-        }
+    /// From when the mesh stood until all healed, as far as either has come.
+    pub(super) fn time_of_faults(&self) -> Range<u64> {
+        self.stood.unwrap_or(self.at)..self.healed.unwrap_or(self.at)
+    }
+
+    /// What clients made of their apps.
+    pub(super) fn measure_waits(&self, measures: &mut Measures) {
+        let waits = || self.apps.iter().map(|app| &app.waits);
+        measures.note("silent_app_max_ms", waits().filter_map(|waits| waits.silent_max(self.at)).max().map(ms));
+        let measured = self.time_of_faults();
+        let late_ms: u64 = waits().map(|waits| waits.late(&measured) / MILLI).sum();
+        let all_ms = (measured.end - measured.start) / MILLI * self.clients.len() as u64;
+        measures.note("availability_percent", ratio(late_ms, all_ms).map(|late| 100.0 * (1.0 - late)));
     }
 
     /// A client's attempt failed.
@@ -182,6 +192,7 @@ impl<D: Daemon> World<D> {
     fn called_down(&mut self, by: u32, about: u32) {
         let at = self.at;
         let law = self.network.place(about).jurisdiction;
+        self.detection.counts_as_down(by, about);
         if let Some(died) = self.detection.died_at(about) {
             let was_there = |node: u32| self.hosts[node as usize].clock.started() <= died;
             let is_fellow = |node: u32| self.network.place(node).jurisdiction == law;
@@ -198,18 +209,15 @@ impl<D: Daemon> World<D> {
             }
             return;
         }
-        let is_well = self.is_well(about, WELL_AFTER);
         let stalled_until = self.hosts[about as usize].stalled_until;
-        // Who just came back from somewhere else is no matter of a detector's.
-        if is_well || (stalled_until > 0 && stalled_until + WELL_AFTER > at) {
-            let kind = if is_well { "well" } else { "stalled" };
-            if is_well {
-                self.detection.mistaken();
-            } else {
-                self.detection.wrote_off(by, about);
-            }
-            self.observer.iter_mut().for_each(|observer| observer.falsely_down(at, about, law, kind));
-        }
+        let how = match () {
+            () if self.is_well(about, WELL_AFTER) => Living::Well,
+            () if stalled_until > 0 && stalled_until + WELL_AFTER > at => Living::Stalled,
+            () if self.runs(about) => Living::Disturbed,
+            () => return,
+        };
+        self.detection.mistaken(by, about, how);
+        self.observer.iter_mut().for_each(|observer| observer.falsely_down(at, about, law, how));
     }
 
     /// The run is over.
@@ -218,6 +226,9 @@ impl<D: Daemon> World<D> {
         let at = self.at;
         if let Some((converged, healed)) = self.checks.convergence.converged_at().zip(self.healed) {
             observer.sample(converged, "converge_ms", converged - healed);
+        }
+        for Spread { by, at, took } in self.offer_spreads() {
+            observer.sample_of(at + took, "offer_known_ms", took, by, self.network.place(by).jurisdiction);
         }
         for (fault, touched) in self.touched_by_each() {
             if let Some(began) = fault.began {
@@ -231,6 +242,6 @@ impl<D: Daemon> World<D> {
     }
 
     pub(super) fn observer(seed: u64, every_ms: u64) -> Box<Observer> {
-        Box::new(Observer::new(seed, every_ms * super::MILLI))
+        Box::new(Observer::new(seed, every_ms * MILLI))
     }
 }

@@ -10,9 +10,9 @@ use bocage_protocol::{
 
 use super::{Bug, MILLI, SECOND, Waiting, World, watch::ASK_MAX};
 use crate::{
-    check::attribution::Readers,
+    check::{attribution::Readers, offers::Spread},
     host::Daemon,
-    measure::{Measures, ms, ratio},
+    measure::{Measures, Samples, ms, ratio},
     policy,
     population::terms,
     report::Property,
@@ -46,14 +46,10 @@ const NAMED_WITHIN: u64 = 20 * SECOND;
 /// An offer that changed, on its way.
 #[derive(Debug)]
 pub(super) struct OfferChange {
-    pub(super) node: u32,
+    node: u32,
     at: u64,
     /// The record that says so, once it was seen.
     record: Option<u32>,
-    knowers: usize,
-    /// Its node is not alone in its jurisdiction.
-    pub(super) concerns_others: bool,
-    pub(super) known_99: bool,
 }
 
 impl<D: Daemon> World<D> {
@@ -68,8 +64,7 @@ impl<D: Daemon> World<D> {
         let law = self.network.place(node).jurisdiction;
         let mut listeners = self.honest();
         listeners.retain(|other| *other != node && self.network.place(*other).jurisdiction == law);
-        let concerns_others = !listeners.is_empty();
-        let change = OfferChange { node, at: self.at, record: None, knowers: 0, concerns_others, known_99: false };
+        let change = OfferChange { node, at: self.at, record: None };
         self.checks.offers.changed(self.at, self.tally.offers.len(), node, listeners.into_iter());
         self.tally.offers.push(change);
         self.ask(node, Waiting::Offered, None, Command::Offer(Some(terms)), ASK_MAX);
@@ -120,27 +115,18 @@ impl<D: Daemon> World<D> {
         let says = |change: &OfferChange| change.node == signer && change.record.is_some_and(|known| known <= record);
         let Some(index) = self.tally.offers.iter().rposition(says) else { return };
         self.checks.offers.came(at, index, node);
-        let jurisdiction = self.network.place(signer).jurisdiction;
-        let is_concerned =
-            node != signer && self.liars.is_honest(node) && self.network.place(node).jurisdiction == jurisdiction;
-        if !is_concerned || self.tally.offers[index].record != Some(record) {
-            return;
-        }
-        let others =
-            self.honest().iter().filter(|node| self.network.place(**node).jurisdiction == jurisdiction).count();
-        let change = &mut self.tally.offers[index];
-        change.knowers += 1;
-        if !change.known_99 && change.knowers * 100 >= others.saturating_sub(1) * 99 {
-            change.known_99 = true;
-            let took = at - change.at;
-            self.tally.offer_times.add(took);
-            if let Some(observer) = &mut self.observer {
-                observer.sample_of(at, "offer_known_ms", took, signer, jurisdiction);
-            }
-        }
+    }
+
+    pub(super) fn offer_spreads(&self) -> impl Iterator<Item = Spread> {
+        self.checks.offers.spreads(self.at, |node| self.runs(node) && self.is_member(node))
     }
 
     pub(super) fn measure_offers(&self, measures: &mut Measures) {
+        let mut known = Samples::default();
+        self.offer_spreads().for_each(|spread| known.add(spread.took));
+        measures.note("offer_known_99_p50_ms", known.percentile_ms(500));
+        measures.note("offer_known_99_max_ms", known.percentile_ms(1_000));
+        measures.note("offer_changes_known_within_1s", ratio(known.within(SECOND) as u64, known.len() as u64));
         let offers = &self.checks.offers;
         measures.note("honest_offers_p99_ms", offers.p99_ns().map(ms));
         if let Some(quiet) = self.quiet_p99_ns {

@@ -24,7 +24,7 @@ impl<D: Daemon> World<D> {
     }
 
     /// A node, or whoever has taken its place since.
-    fn in_place_of(&self, node: u32) -> u32 {
+    pub(super) fn in_place_of(&self, node: u32) -> u32 {
         std::iter::successors(Some(node), |node| self.hosts[*node as usize].heir).last().unwrap_or(node)
     }
 

@@ -71,8 +71,11 @@ impl<D: Daemon> World<D> {
         let at_home = |node: &&u32| app.residence().is_home(self.network.place(**node).jurisdiction);
         let wanted = honest.iter().filter(at_home).take(min as usize).count();
         let there = newest.leases.iter().filter(serves).count();
-        if there > min.max(1) as usize && newest.rules >= RULES_OF_RETIREMENT {
-            return Some(format!("{there} instances serve at home, where {min} would do"));
+        // What a move has left behind stays for lack of a successor. And where frames are lost at random, a host may have been missed just now.
+        let home =
+            newest.leases.iter().filter(serves).filter(|lease| app.residence().is_home(lease.jurisdiction)).count();
+        if home > min.max(1) as usize && newest.rules >= RULES_OF_RETIREMENT && !self.loses_at_random() {
+            return Some(format!("{home} instances serve at home, where {min} would do"));
         }
         (there < wanted).then(|| format!("{there} of {wanted} instances serve at home"))
     }

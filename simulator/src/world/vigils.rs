@@ -121,8 +121,11 @@ impl<D: Daemon> World<D> {
             return;
         }
         host.looks = true;
-        // Two peers last heard each other at a moment of theirs, and each node looks at one of its own.
-        let moment = |a: u32, b: u32, every: u64| mix(u64::from(a.min(b)) << 32 | u64::from(a.max(b))) % every;
+        // Two peers last heard each other at a moment of theirs, and each node looks at one of its own. They are others with each seed and
+        // each time, or the deaths of some nodes would be noticed sooner than those of others, by their numbers.
+        let phases = mix(self.phases ^ at);
+        let moment =
+            |a: u32, b: u32, every: u64| mix(phases ^ (u64::from(a.min(b)) << 32 | u64::from(a.max(b)))) % every;
         let last = |peer: u32| at.saturating_sub(moment(node, peer, heard_every));
         let next = at + 1 + moment(node, node, look_every);
         let clock = host.clock;

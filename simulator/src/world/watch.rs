@@ -135,7 +135,6 @@ pub(super) struct Tally {
     pub(super) rejoins: Samples,
     views: Vec<View>,
     pub(super) offers: Vec<OfferChange>,
-    pub(super) offer_times: Samples,
     pub(super) payloads: u64,
     pub(super) payloads_new: u64,
     pub(super) traffic: Traffic,
@@ -643,21 +642,16 @@ impl<D: Daemon> World<D> {
         measures.note("write_max_ms", tally.writes.percentile_ms(1_000));
         measures.note("read_p50_ms", tally.reads.percentile_ms(500));
         measures.note("read_p99_ms", tally.reads.percentile_ms(990));
-        measures.note("silent_app_max_ms", self.apps.iter().map(|app| app.silent_max).max().map(ms));
+        self.measure_waits(&mut measures);
         measures.note("deploy_p50_ms", tally.deploys.percentile_ms(500));
         measures.note("deploy_max_ms", tally.deploys.percentile_ms(1_000));
-        measures.note("offer_known_99_p50_ms", tally.offer_times.percentile_ms(500));
-        measures.note("offer_known_99_max_ms", tally.offer_times.percentile_ms(1_000));
         let deaths = self.deaths.samples();
         measures.note("key_dead_p50_ms", deaths.percentile_ms(500));
         measures.note("key_dead_max_ms", deaths.percentile_ms(1_000));
         measures.note("admitted_p50_ms", self.electorate.admissions.percentile_ms(500));
         measures.note("admitted_max_ms", self.electorate.admissions.percentile_ms(1_000));
-        let lasting =
-            tally.offers.iter().filter(|it| it.known_99 || (it.concerns_others && self.runs(it.node))).count() as u64;
-        measures.note("offer_changes_known_within_1s", ratio(tally.offer_times.within(SECOND) as u64, lasting));
         self.measure_offers(&mut measures);
-        self.detection.measures(&mut measures);
+        self.detection.measures(self.at, &mut measures);
         measures.note("rejoin_max_ms", tally.rejoins.percentile_ms(1_000));
         measures.note("payload_redundancy", ratio(tally.payloads, tally.payloads_new));
         let [bytes, frames] = tally.rates(self.at);

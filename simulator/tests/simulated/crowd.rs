@@ -37,7 +37,14 @@ fn what_one_node_says_comes_to_all_soon_and_hardly_twice() {
 fn each_node_that_hears_a_broadcast_is_a_row() {
     let scenario = Scenario::parse(FOUR_HUNDRED).expect("it is a scenario");
     let rows = measure::<Node>(&scenario, 1, &Options::default()).rows;
-    assert_eq!(rows.iter().filter(|row| row.measure == "broadcast_ms").count(), 4 * 400);
+    assert_eq!(rows.iter().filter(|row| row.measure == "broadcast_ms").count(), 4 * 399, "who says it hears nothing");
+}
+
+/// A run with one was over after a second, and cost ten times as much by the second as one with ten.
+#[test]
+fn a_crowd_runs_for_its_whole_time_however_few_broadcasts_there_are() {
+    let report = run(&Scenario::parse(&FOUR_HUNDRED.replace("count = 4", "count = 1")).expect("it is a scenario"), 1);
+    assert!(report.stood_s.is_some_and(|stood_s| report.simulated_s >= stood_s + 4.0), "{}", report.to_text());
 }
 
 #[test]

@@ -71,6 +71,37 @@ fn a_grid_has_every_combination_and_its_mistakes_are_shown_in_it() {
     assert!(text.contains("did you mean \"seeds\""), "{text}");
 }
 
+/// The rest was left unread, and another experiment ran.
+#[test]
+fn a_list_with_too_many_values_is_refused_where_it_stands() {
+    for (more, expected) in [
+        (
+            "[[fault]]\nat_s = 1\nwhat = \"leave\"\nwho = { nodes = [0, 1, 2] }",
+            "line 9, column 17: nodes takes 2 values, and has 3 (the first",
+        ),
+        ("[disk]\nsync_us = [1, 2, \"x\"]", "line 7, column 11: sync_us takes 2 values"),
+        ("[sweep.grid]\ndisk.sync_us = [[1, 2], [1, 2, 3]]", "line 7, column 25: sync_us takes 2 values"),
+    ] {
+        let text = complaint(&Experiment::parse(&format!("{SMALL}{more}")).expect_err(more));
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
+fn a_variant_is_what_its_name_says_and_that_fits_a_folder() {
+    let with = |grid: &str| Experiment::parse(&format!("{SMALL}[sweep.grid]\n{grid}")).and_then(|it| it.variants());
+    let within = with("workload = [{ clients = 3 }]\n\"workload.think_ms\" = [50]").expect("both fit");
+    assert_eq!((within[0].scenario.workload.clients, within[0].scenario.workload.think_ms), (3, 50));
+    let group = "{ jurisdiction = \"FR\", operators = 3, nodes = 2, city = \"Paris\", access = \"business-fibre\" }";
+    let large = with(&format!("population = [[{group}], [{group}, {group}]]")).expect("both stand");
+    assert_eq!([&*large[0].name, &*large[1].name], ["population=value-0", "population=value-1"]);
+    let many = "network.delay_ms network.inside_ms network.site_us network.jitter_percent network.frame_us network.loss_per_mille \
+        network.duplicates_per_mille network.bandwidth_mbit network.handshake_round_trips workload.clients workload.think_ms workload.reads_per_mille";
+    let grid: Vec<String> = many.split(' ').map(|key| format!("{key} = [1]")).collect();
+    let text = complaint(&with(&grid.join("\n")).expect_err("it is too long"));
+    assert!(text.contains("cannot be a folder") && text.contains("line "), "{text}");
+}
+
 #[test]
 fn what_must_be_seen_and_was_not_fails_the_run() {
     let seen = |more: &str| -> Vec<Property> {

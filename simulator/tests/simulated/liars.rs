@@ -115,7 +115,7 @@ fn a_contradiction_that_nobody_names_is_found() {
 fn a_sweep_says_the_same_however_many_threads_make_it() {
     let scenario = twelve("");
     let sweep = |threads: usize| {
-        let mut sweep = sweep(&scenario, 5..8, NonZero::new(threads).unwrap());
+        let mut sweep = sweep(&scenario, 5..8, NonZero::new(threads).unwrap(), &|_| {});
         sweep.wall_s = 0.0;
         sweep.to_json()
     };

@@ -65,3 +65,55 @@ fn nodes_at_home_may_come_first_and_be_without_their_relays_for_a_while() {
         fault = [{ at_s = 10, for_s = 20, what = "power", who = { nodes = [4, 6] } }]"#,
     ));
 }
+
+/// Clients that found no edge began nothing, and those that hung in a read wrote nothing: either outage was told as half a second or less.
+#[test]
+fn an_outage_is_as_long_whether_clients_write_read_or_find_no_edge() {
+    for (who, reads_per_mille) in [("{}", 0), ("{ nodes = [0, 3] }", 0), ("{ nodes = [0, 3] }", 950)] {
+        let dark = fault(10, 40, "power", &format!("who = {who}"));
+        let more = format!(
+            "[[app]]\nname = \"shop\"\n[workload]\nthink_ms = 200\nreads_per_mille = {reads_per_mille}\n{dark}"
+        );
+        let report = clean(&five(100, &more));
+        assert!((39_000.0..50_000.0).contains(&report.measures["silent_app_max_ms"]), "{}", report.to_text());
+        assert!((50.0..62.0).contains(&report.measures["availability_percent"]), "{}", report.to_text());
+        assert!(reads_per_mille > 0 || report.measures["write_max_ms"] > 39_000.0, "{}", report.to_text());
+    }
+}
+
+/// Drivers looked at moments that followed from the numbers of nodes alone: the means were 1.80 and 2.08 s.
+#[test]
+fn of_nodes_that_are_alike_none_is_missed_sooner() {
+    let mean_ms = |node: u32| {
+        let dark = fault(10, 10, "power", &format!("who = {{ node = {node} }}"));
+        let mesh =
+            "name = \"alike\"\nduration_s = 20\nsettle_s = 20\npopulation = [{ jurisdiction = \"FR\", operators = 5 }]";
+        let scenario = parsed(&format!("{mesh}\n{dark}"));
+        (1..=200).map(|seed| run(&scenario, seed).measures["detect_first_max_ms"]).sum::<f64>() / 200.0
+    };
+    let (first, last) = (mean_ms(0), mean_ms(4));
+    assert!((first - last).abs() < 120.0, "{first} and {last}");
+}
+
+/// It aimed at the first nodes only, and so faded as these were replaced.
+#[test]
+fn a_model_of_churn_befalls_whoever_has_taken_a_place() {
+    let churn = "[churn]\nmodel = \"web-sites-2002\"\nfaster = 500\n";
+    let touched = |more: &str| run(&five(300, &format!("{churn}{more}")), 1).faults.last().map(|model| model.touched);
+    let (stay, replaced) = (touched(""), touched("[[fault]]\nat_s = 0\nwhat = \"replace\"\nwho = { nodes = [0, 3] }"));
+    assert!(stay > Some(10) && replaced == stay, "{replaced:?} of {stay:?}");
+}
+
+#[test]
+fn an_app_that_nobody_asks_is_neither_silent_nor_available() {
+    let measures = clean(&five(10, "[[app]]\nname = \"shop\"\n[workload]\nclients = 0")).measures;
+    assert!(!measures.contains_key("silent_app_max_ms") && !measures.contains_key("availability_percent"));
+}
+
+/// While any fault lost frames none was counted, so no detector could be measured against loss.
+#[test]
+fn false_deaths_are_counted_amid_loss() {
+    let lossy = fault(1, 59, "loss", "per_mille = 600");
+    let report = run(&five(60, &format!("[knobs]\ndetector = \"swim\"\n{lossy}")), 1);
+    assert!(report.counts["false_deaths"] > report.counts["false_deaths_of_the_well"], "{}", report.to_text());
+}

@@ -101,6 +101,14 @@ fn an_operation_that_is_never_answered_counts_with_what_it_has_waited() {
 }
 
 #[test]
+fn while_no_node_runs_nothing_is_available() {
+    let dark = "[[app]]\nname = \"a\"\n[[fault]]\nat_s = 5\nfor_s = 20\nwhat = \"power\"\n";
+    let rows = measured(&five(30, dark), 1).rows;
+    let meanwhile = rows.iter().filter(|row| row.measure == "availability" && (8.0..25.0).contains(&row.time_s));
+    assert_eq!(meanwhile.map(|row| row.value).collect::<Vec<_>>(), [0.0; 17]);
+}
+
+#[test]
 fn what_is_fetched_to_mend_cells_is_measured_and_what_founded_them_is_not() {
     let mesh = "[[app]]\nname = \"a\"\ncount = 4\n[[fault]]\nat_s = 20\nwhat = \"leave\"\nwho = { node = 1 }\n";
     let rows = measured(&five(60, mesh), 1).rows;
@@ -178,6 +186,7 @@ fn sweep(experiment: &Experiment, seeds: std::ops::Range<u64>, out: &Path) -> Re
 fn a_sweep_tells_of_variants_that_are_none_of_runs_that_failed_and_of_files_that_are_not_theirs() {
     let folder = tempfile::tempdir().expect("there is room");
     let out = folder.path();
+    fs::write(out.join(".sweep.json.part"), b"half").expect("as a sweep leaves it that is killed at once");
     let too_long = experiment("[[sometimes]]\nwhat = \"line-ended\"\n[sweep.grid]\nfault.1.for_s = [600, 70]\n");
     let swept = sweep(&too_long, 1..3, out).expect("the folder is empty");
     assert_eq!(swept.variants["fault.1.for_s=70"].same_as.as_deref(), Some("fault.1.for_s=600"));
@@ -190,6 +199,33 @@ fn a_sweep_tells_of_variants_that_are_none_of_runs_that_failed_and_of_files_that
     fs::remove_file(out.join("manifest.json")).expect("the first sweep ended");
     write_report(out).expect("they are whole");
     assert!(fs::read_to_string(out.join("report.html")).is_ok_and(|page| page.contains("has not ended")));
+}
+
+/// It panicked when all had run.
+#[test]
+fn a_sweep_names_a_run_of_another_that_lies_among_its_own() {
+    let folder = tempfile::tempdir().expect("there is room");
+    let (ours, theirs) = (folder.path().join("ours"), folder.path().join("theirs"));
+    sweep(&experiment(""), 1..2, &ours).expect("the folder is new");
+    sweep(&experiment("[sweep.grid]\nsettle_s = [46]\n"), 1..2, &theirs).expect("the folder is new");
+    fs::rename(theirs.join("runs/settle_s=46"), ours.join("runs/baseline")).expect("both are there");
+    let error = sweep(&experiment(""), 1..2, &ours).expect_err("one is not its own").to_string();
+    assert!(error.contains("baseline/1.parquet: it is a run of settle_s=46") && error.contains("move it"), "{error}");
+}
+
+#[test]
+fn what_is_counted_is_compared_and_what_never_happened_is_none() {
+    let folder = tempfile::tempdir().expect("there is room");
+    let out = folder.path();
+    let grid = "[[fault]]\nat_s = 1\nfor_s = 9\nwhat = \"crash\"\nwho = { nodes = [0, 1] }\n[sweep.grid]\nworkload.clients = [0, 8]\n";
+    sweep(&experiment(grid), 1..3, out).expect("the folder is empty");
+    let [idle, busy] = [0, 8].map(|clients| out.join(format!("runs/workload.clients={clients}")));
+    let comparison = results::compare(&idle, &busy).expect("they are whole");
+    let repeated = &comparison.counts["attempts_repeated"];
+    assert!(repeated.pairs == 2 && repeated.mean_a < 0.001 && repeated.mean_b > 0.0, "{repeated:?}");
+    assert!(comparison.to_text().contains("writes_acknowledged") && !comparison.to_text().contains("nodes_ever"));
+    let table = fs::read_to_string(out.join("runs.csv")).expect("the sweep has ended");
+    assert!(table.contains("workload.clients=0,2,attempts_repeated,1,0\n"), "{table}");
 }
 
 #[test]

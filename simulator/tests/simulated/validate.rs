@@ -1,5 +1,5 @@
 //! The questions of `bocage sim validate`, as this world answers them. That real processes answer the same: `cli/tests/validate.rs`.
-use std::path::PathBuf;
+use std::{num::NonZero, path::PathBuf};
 
 use bocage_simulator::{
     Experiment, run,
@@ -17,15 +17,17 @@ fn shipped(name: &str) -> Experiment {
 fn failover_takes_an_election_and_one_seed_gives_one_answer() {
     let experiment = shipped("validate-failover.toml");
     assert_eq!(experiment.layout().unwrap().seats.len(), 5);
-    let of = |seed| simulated(experiment.scenario(), seed).unwrap();
+    let of = |seeds, threads| simulated(experiment.scenario(), seeds, NonZero::new(threads).unwrap(), &|_| {}).unwrap();
     // No election is over before the leader was silent for twelve ticks of 50 ms, less the heartbeat before its death.
-    let answers = of(1);
+    let answers = of(1..2, 1);
     assert_eq!(answers.len(), ANSWERS_A_MESH as usize);
     assert!(answers.iter().all(|ms| (250.0..5_000.0).contains(ms)), "{answers:?}");
     assert!(answers.iter().any(|ms| (ms - answers[0]).abs() > 1.0), "moments are drawn: {answers:?}");
     let bits = |answers: &[f64]| answers.iter().map(|ms| ms.to_bits()).collect::<Vec<u64>>();
-    assert_eq!(bits(&of(1)), bits(&answers));
-    assert_ne!(bits(&of(2)), bits(&answers));
+    let both = of(1..3, 2);
+    let (first, second) = both.split_at(answers.len());
+    assert_eq!(bits(first), bits(&answers));
+    assert!(second.len() == answers.len() && bits(second) != bits(&answers), "{both:?}");
 }
 
 #[test]
@@ -35,7 +37,7 @@ fn an_offer_is_known_no_sooner_than_the_longest_way_takes() {
     // Each node is somewhere from which the farthest other one is at least so far.
     let farthest = |from: usize| layout.ways.iter().filter(|way| way.from == from).map(|way| way.delay).max().unwrap();
     let least = (0..layout.seats.len()).map(farthest).min().unwrap().as_secs_f64() * 1_000.0;
-    let answers = simulated(experiment.scenario(), 1).unwrap();
+    let answers = simulated(experiment.scenario(), 1..2, NonZero::<usize>::MIN, &|_| {}).unwrap();
     assert!(answers.iter().all(|ms| (least..2_000.0).contains(ms)), "{least} {answers:?}");
 }
 

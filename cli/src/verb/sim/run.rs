@@ -59,11 +59,19 @@ impl Run {
         let scenario = experiment.scenario();
         if let Some(count) = seeds {
             at.say.step(format!("{} with {count} seeds from {seed}", scenario.name));
-            let sweep = bocage_simulator::sweep::sweep(scenario, seeds_from(seed, count.get())?, cores());
+            let seeds = seeds_from(seed, count.get())?;
+            let bar = progress(at.say.quiet, "runs");
+            bar.set_length(count.get());
+            let sweep = bocage_simulator::sweep::sweep(scenario, seeds, cores(), &|done| bar.set_position(done));
+            bar.finish_and_clear();
             say::to_stdout(&if at.say.is_json() { sweep.to_json() + "\n" } else { sweep.to_text() });
             return Ok(ExitCode::from(u8::from(sweep.ended())));
         }
         at.say.step(format!("{} with seed {seed}", scenario.name));
+        for expect in scenario.expect.iter().filter(|expect| expect.get_ref().is_of_the_mean()) {
+            let measure = &expect.get_ref().measure;
+            at.say.step(format!("the mean of {measure} is not looked at with one seed: --seeds does that"));
+        }
         let mut clock = Clock(progress(at.say.quiet, "simulated seconds"));
         clock.0.set_length(scenario.duration_s + scenario.settle_s);
         let report = match &out {

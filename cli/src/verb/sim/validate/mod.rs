@@ -16,7 +16,7 @@ use bocage_simulator::{
 use clap::Args;
 
 use self::nodes::Nodes;
-use super::{load, unkept, wrong};
+use super::{cores, load, seeds_from, sweep::progress, unkept, wrong};
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -62,16 +62,13 @@ impl Validate {
         let scenario = experiment.scenario();
         let meshes = runs.get().div_ceil(ANSWERS_A_MESH);
         let seeds = seeds.map_or(u64::from(SEEDS_A_MESH) * u64::from(meshes), |seeds| seeds.get().into());
-        let after = seed.checked_add(seeds).ok_or_else(|| {
-            Failure::new(
-                Exit::Usage,
-                "seed",
-                format!("{seeds} seeds from {seed} go beyond {}: take a smaller --seed", u64::MAX),
-            )
-        })?;
+        let all = seeds_from(seed, seeds)?;
         at.say.step(format!("{} in the simulator with {seeds} seeds from {seed}", scenario.name));
-        let answers: Result<Vec<Vec<f64>>, String> = (seed..after).map(|seed| simulated(scenario, seed)).collect();
-        let simulated = answers.map_err(|what| Failure::new(Exit::Usage, "no-answer", what))?.concat();
+        let bar = progress(at.say.quiet, "simulated meshes");
+        bar.set_length(seeds);
+        let simulated = simulated(scenario, all, cores(), &|done| bar.set_position(done));
+        bar.finish_and_clear();
+        let simulated = simulated.map_err(|what| Failure::new(Exit::Usage, "no-answer", what))?;
         at.say.step(format!("{} as {} real processes, {runs} runs", scenario.name, layout.seats.len()));
         let mut real = Vec::new();
         for first in (1..=runs.get()).step_by(ANSWERS_A_MESH as usize) {
