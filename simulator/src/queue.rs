@@ -3,11 +3,16 @@
 //! Near events lie in a ring of buckets, unsorted until their bucket's turn; far ones by the round of the ring that they are
 //! due in. So an event costs about the same with a thousand pending or a million (R. Brown, *Calendar Queues*, 1988; the
 //! fixed bucket width is ours, for a mesh's delays all lie between microseconds and seconds).
+//!
+//! With a million pending, what an event costs is the memory that it waits for. So a bucket is a list of small pages, which are used again
+//! while the processor still has them, and nothing is copied when it grows.
 use std::{
     cmp::Ordering,
     collections::{BTreeMap, BinaryHeap},
     mem,
 };
+
+use bocage_protocol::prefetch::prefetch;
 
 /// A bucket is 2¹⁷ ns wide: 131 µs, well below a link's delay, so a bucket holds few events.
 const WIDTH_BITS: u32 = 17;
@@ -18,8 +23,14 @@ const BUCKETS: u64 = 64 * WORDS as u64;
 /// So many words have a bit for each bucket.
 const WORDS: usize = 64;
 
-/// Room for more events is given back when their bucket is done: else each bucket would in time have as much as the fullest.
-const SPARE_MAX: usize = 16;
+/// So many events lie side by side.
+const PAGE: usize = 32;
+
+/// So many empty pages are kept. The room of more is given back, or a calendar would for ever be as large as in its busiest moment.
+const SPARE_MAX: usize = 256;
+
+/// A bucket is dealt out to so many piles at most; those of a larger one are higher.
+const PILES_MAX: usize = 1 << 10;
 
 /// Among fewer events an early one is put in its place, behind more it waits aside.
 const FEW: usize = 192;
@@ -33,6 +44,17 @@ struct Entry<E> {
     event: E,
 }
 
+/// At most [`PAGE`] events.
+type Page<E> = Vec<Entry<E>>;
+
+/// The events of a stretch of time, in no order.
+#[derive(Debug)]
+struct Bucket<E> {
+    /// Empty only if the bucket is.
+    open: Page<E>,
+    full: Vec<Page<E>>,
+}
+
 /// The calendar.
 #[derive(Debug)]
 pub(crate) struct Queue<E> {
@@ -40,13 +62,15 @@ pub(crate) struct Queue<E> {
     current: Vec<Entry<E>>,
     /// Pushed for the current bucket, or for one before, when it held many.
     late: BinaryHeap<Entry<E>>,
-    ring: Vec<Vec<Entry<E>>>,
+    ring: Vec<Bucket<E>>,
     /// Buckets of the ring that hold events, a bit each: in a small mesh most are empty.
     filled: [u64; WORDS],
-    /// The room of buckets that are done. The last of them is still in the processor's cache, and taken first.
-    spare: Vec<Vec<Entry<E>>>,
+    /// The pages of buckets that are done. The last of them is still in the processor's cache, and taken first.
+    spare: Vec<Page<E>>,
+    /// Where a large bucket is dealt out by time, to be sorted; empty but for that moment.
+    piles: Vec<Vec<Entry<E>>>,
     /// By round; of later ones than the current.
-    far: BTreeMap<u64, Vec<Entry<E>>>,
+    far: BTreeMap<u64, Bucket<E>>,
     /// The number of the current bucket since the start of time.
     turn: u64,
     sequence: u64,
@@ -56,13 +80,14 @@ pub(crate) struct Queue<E> {
 
 impl<E> Default for Queue<E> {
     fn default() -> Self {
-        let ring = (0..BUCKETS).map(|_| Vec::new()).collect();
+        let ring = (0..BUCKETS).map(|_| Bucket::default()).collect();
         Self {
             current: Vec::new(),
             late: BinaryHeap::new(),
             ring,
             filled: [0; WORDS],
             spare: Vec::new(),
+            piles: Vec::new(),
             far: BTreeMap::new(),
             turn: 0,
             sequence: 0,
@@ -85,7 +110,7 @@ impl<E> Queue<E> {
         } else if bucket < self.turn + BUCKETS {
             self.lay(entry);
         } else {
-            self.far.entry(bucket / BUCKETS).or_default().push(entry);
+            self.far.entry(bucket / BUCKETS).or_default().push(entry, &mut self.spare);
         }
     }
 
@@ -137,12 +162,8 @@ impl<E> Queue<E> {
 
     fn lay(&mut self, entry: Entry<E>) {
         let index = Self::index(entry.at >> WIDTH_BITS);
-        let bucket = &mut self.ring[index];
-        if bucket.is_empty() {
-            self.filled[index / 64] |= 1 << (index % 64);
-            *bucket = self.spare.pop().unwrap_or_default();
-        }
-        bucket.push(entry);
+        self.filled[index / 64] |= 1 << (index % 64);
+        self.ring[index].push(entry, &mut self.spare);
     }
 
     /// The first bucket of the ring that holds events, by its number since the start of time.
@@ -167,27 +188,69 @@ impl<E> Queue<E> {
         if self.turn.is_multiple_of(BUCKETS)
             && let Some(due) = self.far.remove(&(self.turn / BUCKETS))
         {
-            for entry in due {
-                self.lay(entry);
-            }
+            self.empty(due, Self::lay);
         }
         let index = Self::index(self.turn);
-        let mut bucket = mem::take(&mut self.ring[index]);
-        if bucket.is_empty() {
-            return Some(());
-        }
         self.filled[index / 64] &= !(1 << (index % 64));
-        bucket.sort_unstable();
-        if self.current.is_empty() {
-            mem::swap(&mut self.current, &mut bucket);
+        let (bucket, sooner) = (mem::take(&mut self.ring[index]), self.current.len());
+        if bucket.full.is_empty() {
+            self.empty(bucket, |this, entry| this.current.push(entry));
+            self.current[sooner..].sort_unstable();
         } else {
-            // What is there already is due sooner.
-            self.current.splice(..0, bucket.drain(..));
+            self.deal(bucket);
         }
-        if bucket.capacity() <= SPARE_MAX {
-            self.spare.push(bucket);
-        }
+        // What was there already is due sooner.
+        self.current.rotate_left(sooner);
         Some(())
+    }
+
+    /// Appends a large bucket to the current events, in order. Its times are spread evenly, as a rule: dealt out by them, two to four
+    /// events are left to be compared with each other.
+    fn deal(&mut self, bucket: Bucket<E>) {
+        let bits = (bucket.full.len() * PAGE / 2).min(PILES_MAX).ilog2();
+        self.piles.resize_with(self.piles.len().max(1 << bits), Vec::new);
+        self.empty(bucket, |this, entry| {
+            let within = (entry.at % (1 << WIDTH_BITS)) as usize;
+            this.piles[within >> (WIDTH_BITS - bits)].push(entry);
+        });
+        for pile in self.piles[..1 << bits].iter_mut().rev() {
+            pile.sort_unstable();
+            self.current.append(pile);
+            // Thousands may be due at the very same time.
+            pile.shrink_to(PAGE);
+        }
+    }
+
+    /// Puts each event of a bucket somewhere else, and keeps its pages.
+    fn empty(&mut self, Bucket { open, mut full }: Bucket<E>, put: impl Fn(&mut Self, Entry<E>)) {
+        let mut next = Some(open);
+        while let Some(mut page) = next {
+            next = full.pop().inspect(|page| prefetch(page.as_slice()));
+            page.drain(..).for_each(|entry| put(self, entry));
+            if page.capacity() > 0 && self.spare.len() < SPARE_MAX {
+                self.spare.push(page);
+            }
+        }
+    }
+}
+
+impl<E> Default for Bucket<E> {
+    fn default() -> Self {
+        Self { open: Vec::new(), full: Vec::new() }
+    }
+}
+
+impl<E> Bucket<E> {
+    fn push(&mut self, entry: Entry<E>, spare: &mut Vec<Page<E>>) {
+        if self.open.len() == PAGE {
+            self.full.push(mem::take(&mut self.open));
+        }
+        if self.open.is_empty() {
+            self.open = spare.pop().unwrap_or_default();
+        }
+        self.open.push(entry);
+        // The next one here would wait for its place, and all that follows it.
+        self.open.spare_capacity_mut().first().into_iter().for_each(prefetch);
     }
 }
 
@@ -214,6 +277,8 @@ impl<E> Eq for Entry<E> {}
 
 #[cfg(test)]
 mod tests {
+    use std::cmp::Reverse;
+
     use bocage_protocol::random::Seed;
 
     use super::*;
@@ -232,6 +297,34 @@ mod tests {
         expected.sort_unstable();
         let popped: Vec<_> = std::iter::from_fn(|| queue.pop()).collect();
         assert_eq!(popped, expected);
+    }
+
+    /// From a bucket within one page to one with more than its piles are meant for; spread out, and all at three moments.
+    #[test]
+    fn a_crowded_calendar_says_what_a_heap_says() {
+        let mut rng = Seed([6; 32]).rng();
+        for pending in [PAGE, PAGE + 1, 2 * PAGE, 1_000, 20 * PILES_MAX] {
+            for (moments, apart) in [(1 << WIDTH_BITS, 1), (400_000, 1), (3, 1), (3, 700_000_000)] {
+                let (mut queue, mut heap) = (Queue::default(), BinaryHeap::<Reverse<(u64, u32, usize)>>::new());
+                let mut now = 1 << WIDTH_BITS;
+                for number in 0..4 * pending {
+                    if number >= pending {
+                        queue.foresee(rng.index(2 * PAGE).unwrap());
+                        let Reverse(expected) = heap.pop().unwrap();
+                        assert_eq!(queue.pop(), Some(expected), "of {pending} at {moments} moments");
+                        now = expected.0;
+                    }
+                    if number < 3 * pending {
+                        let (at, node) = (now + rng.below(moments) * apart, u32::try_from(rng.below(3)).unwrap());
+                        queue.push(at, node, number);
+                        heap.push(Reverse((at, node, number)));
+                    }
+                }
+                assert_eq!(queue.pop(), None);
+                let kept: usize = queue.spare.iter().chain(&queue.piles).map(Vec::capacity).sum();
+                assert!(kept <= (SPARE_MAX + queue.piles.len()) * PAGE, "room for {kept} is kept");
+            }
+        }
     }
 
     #[test]
