@@ -19,6 +19,11 @@ use pyo3::{
     types::PyBytes,
 };
 
+/// As that of the CLI: with the system's, large meshes take longer. Only where it was tried beside pyarrow, which has one of its own.
+#[cfg(target_os = "linux")]
+#[global_allocator]
+static HEAP: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// So often it is looked whether somebody pressed Ctrl-C.
 const SIGNALS_EVERY: Duration = Duration::from_millis(50);
 

@@ -28,3 +28,7 @@ mod scenarios;
 mod secrets;
 mod sleepers;
 mod validate;
+
+/// As that of the CLI: with the system's they take longer.
+#[global_allocator]
+static HEAP: mimalloc::MiMalloc = mimalloc::MiMalloc;
