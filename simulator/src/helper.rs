@@ -30,23 +30,23 @@ const YIELDS: u32 = 2_000;
 const WAITING_MAX: usize = 256;
 
 /// A node that is to take a step.
-pub(crate) struct Work<D> {
-    pub(crate) daemon: Box<D>,
+pub(crate) struct Work {
+    pub(crate) daemon: Box<dyn Daemon>,
     pub(crate) now: Now,
     pub(crate) step: Step<Input>,
     pub(crate) outputs: Vec<Output>,
 }
 
 /// One that has taken it, or panicked.
-pub(crate) struct Done<D> {
-    pub(crate) daemon: Box<D>,
+pub(crate) struct Done {
+    pub(crate) daemon: Box<dyn Daemon>,
     pub(crate) stepped: Result<Stepped<Output>, Box<dyn Any + Send>>,
     /// Of the frames that it sends, in their order: made where these are still in the cache.
     pub(crate) marks: Vec<FrameMark>,
 }
 
-impl<D: Daemon> Work<D> {
-    fn take_step(self) -> Done<D> {
+impl Work {
+    fn take_step(self) -> Done {
         let Self { mut daemon, now, step, outputs } = self;
         let stepped = host::step(&mut *daemon, now, step, outputs);
         let mark = |output: &Output| match output {
@@ -59,15 +59,15 @@ impl<D: Daemon> Work<D> {
 }
 
 /// A step that was asked for. Whoever takes it holds its lock meanwhile.
-pub(crate) struct Asked<D>(Arc<Mutex<Stage<D>>>);
+pub(crate) struct Asked(Arc<Mutex<Stage>>);
 
-enum Stage<D> {
-    Waits(Work<D>),
-    Done(Done<D>),
+enum Stage {
+    Waits(Work),
+    Done(Done),
     GivenBack,
 }
 
-impl<D: Daemon> Stage<D> {
+impl Stage {
     fn take_step(&mut self) {
         if matches!(self, Self::Waits(_))
             && let Self::Waits(work) = mem::replace(self, Self::GivenBack)
@@ -77,7 +77,7 @@ impl<D: Daemon> Stage<D> {
     }
 }
 
-impl<D: Daemon> Asked<D> {
+impl Asked {
     /// Takes the step, unless somebody has or does.
     fn help(&self) {
         if let Ok(mut stage) = self.0.try_lock() {
@@ -87,14 +87,14 @@ impl<D: Daemon> Asked<D> {
 }
 
 /// See the module. The other core's thread ends when this is dropped.
-pub(crate) struct Helper<D> {
-    ask: Sender<Asked<D>>,
-    asked: Receiver<Asked<D>>,
+pub(crate) struct Helper {
+    ask: Sender<Asked>,
+    asked: Receiver<Asked>,
 }
 
-impl<D: Daemon> Helper<D> {
+impl Helper {
     pub(crate) fn begin(nodes: u64) -> Self {
-        let (ask, asked) = bounded::<Asked<D>>(WAITING_MAX);
+        let (ask, asked) = bounded::<Asked>(WAITING_MAX);
         let waiting = asked.clone();
         thread::spawn(move || {
             let _gathered = alike::gathered(nodes);
@@ -106,14 +106,14 @@ impl<D: Daemon> Helper<D> {
     }
 
     /// Has a node take a step, at the latest when it is waited for.
-    pub(crate) fn ask(&self, work: Work<D>) -> Asked<D> {
+    pub(crate) fn ask(&self, work: Work) -> Asked {
         let stage = Arc::new(Mutex::new(Stage::Waits(work)));
         let _left_to_its_turn = self.ask.try_send(Asked(Arc::clone(&stage)));
         Asked(stage)
     }
 
     /// Gives a node back that was to take a step. While the other core is at it, other steps are taken here.
-    pub(crate) fn wait_for(&self, Asked(stage): Asked<D>) -> Done<D> {
+    pub(crate) fn wait_for(&self, Asked(stage): Asked) -> Done {
         let mut looks = 0;
         let mut stage = loop {
             match stage.try_lock() {

@@ -27,12 +27,14 @@ use bocage_protocol::{
 use crate::{blocks::Blocks, check::no_panic::Tail, clock::Clock, measure::Level, memo::Bits, tape::Step};
 
 /// What this world can run on a host: the whole node, or a part of it in a test.
-pub trait Daemon: Machine<Input = Input, Output = Output> + Send + 'static {
+pub trait Daemon: Machine<Input = Input, Output = Output> + Send + Any {
     /// Opens it on what its disk held.
-    fn open(config: Config, seed: Seed, boot: Boot, now: Now) -> Self;
+    fn open(config: Config, seed: Seed, boot: Boot, now: Now) -> Self
+    where
+        Self: Sized;
 
     /// As [`Node::take_over`], if it can.
-    fn take_over(&mut self, now: Now, kind: Kind, fellow: &Self) -> bool {
+    fn take_over(&mut self, now: Now, kind: Kind, fellow: &dyn Daemon) -> bool {
         let _ = (now, kind, fellow);
         false
     }
@@ -48,8 +50,8 @@ impl Daemon for Node {
         Self::open(config, seed, boot, now)
     }
 
-    fn take_over(&mut self, now: Now, kind: Kind, fellow: &Self) -> bool {
-        Self::take_over(self, now, kind, fellow)
+    fn take_over(&mut self, now: Now, kind: Kind, fellow: &dyn Daemon) -> bool {
+        (fellow as &dyn Any).downcast_ref().is_some_and(|fellow| Self::take_over(self, now, kind, fellow))
     }
 
     fn testify(&self, witness: &mut dyn Witness) {
@@ -57,8 +59,16 @@ impl Daemon for Node {
     }
 }
 
+/// How a world opens its daemons. It does not know their type, or each program that runs a world would compile all of it anew.
+pub(crate) type Open = fn(Config, Seed, Boot, Now) -> Box<dyn Daemon>;
+
+/// The [`Open`] of one type.
+pub(crate) fn open<D: Daemon>(config: Config, seed: Seed, boot: Boot, now: Now) -> Box<dyn Daemon> {
+    Box::new(D::open(config, seed, boot, now))
+}
+
 /// One machine.
-pub(crate) struct Host<D> {
+pub(crate) struct Host {
     pub(crate) identity: NodeIdentity,
     pub(crate) id: NodeId,
     pub(crate) clock: Clock,
@@ -66,7 +76,7 @@ pub(crate) struct Host<D> {
     pub(crate) life: u32,
     pub(crate) state: State,
     /// The node, while it runs, unless it steps on another core.
-    pub(crate) daemon: Option<Box<D>>,
+    pub(crate) daemon: Option<Box<dyn Daemon>>,
     /// Its store, while the process lives.
     pub(crate) store: Option<Store>,
     pub(crate) disk: Blocks,
@@ -182,7 +192,7 @@ pub(crate) struct Stepped<O> {
 /// No wake-up is on its way.
 pub(crate) const UNARMED: u64 = u64::MAX;
 
-impl<D: Daemon> Host<D> {
+impl Host {
     /// Its driver looks so often whether peers live.
     pub(crate) fn new(identity: NodeIdentity, clock: Clock, look_every: Duration) -> Self {
         Self {
@@ -248,7 +258,7 @@ impl<D: Daemon> Host<D> {
 }
 
 /// Steps a machine and drains it; a panic is caught and given back.
-pub(crate) fn step<M: Machine>(
+pub(crate) fn step<M: Machine + ?Sized>(
     machine: &mut M,
     now: Now,
     step: Step<M::Input>,

@@ -63,6 +63,7 @@ pub use tape::Tape;
 pub use traffic::Sent;
 pub use world::{Befell, Bug, Cause, Cores, Delivery, Entry, Excerpt, NodeShown, Options};
 
+use host::Open;
 use results::Measured;
 use spectator::{Blind, Nobody};
 use world::World;
@@ -92,7 +93,7 @@ pub fn run_before<D: Daemon>(
         return Some((crowd::run(scenario, seed, options, spectator)?.report, None));
     }
     let began = Instant::now();
-    let world = ended::<D>(scenario, seed, options, spectator)?;
+    let world = ended(host::open::<D>, scenario, seed, options, spectator)?;
     Some(world.report(seed, began.elapsed()))
 }
 
@@ -115,38 +116,40 @@ pub fn measure_before<D: Daemon>(
         return crowd::run(scenario, seed, &options, spectator);
     }
     let began = Instant::now();
-    let mut world = ended::<D>(scenario, seed, &options, spectator)?;
+    let mut world = ended(host::open::<D>, scenario, seed, &options, spectator)?;
     let (rows, rows_left_out) = world.take_rows();
     Some(Measured { report: world.report(seed, began.elapsed()).0, rows, rows_left_out })
 }
 
 /// A world whose run is over; none if the spectator left.
-fn ended<D: Daemon>(
+fn ended(
+    open: Open,
     scenario: &Scenario,
     seed: u64,
     options: &Options,
     spectator: &mut dyn Spectator,
-) -> Option<World<D>> {
+) -> Option<World> {
     let mut options = options.clone();
     #[cfg(feature = "planted")]
     let _planted = Bug::plant(options.bug);
     if options.quiet_p99_ns.is_none() && !scenario.liar.is_empty() && scenario.workload.offer_changes_per_minute > 0 {
-        let quiet = judged::<D>(&scenario.quiet(), seed, Options::default(), &mut Blind(&mut *spectator))?;
+        let quiet = judged(open, &scenario.quiet(), seed, Options::default(), &mut Blind(&mut *spectator))?;
         options.quiet_p99_ns = quiet.offers_p99_ns();
     }
-    judged::<D>(scenario, seed, options, spectator)
+    judged(open, scenario, seed, options, spectator)
 }
 
 /// As [`ended`]: on another core, too, unless that went wrong.
-fn judged<D: Daemon>(
+fn judged(
+    open: Open,
     scenario: &Scenario,
     seed: u64,
     mut options: Options,
     spectator: &mut dyn Spectator,
-) -> Option<World<D>> {
+) -> Option<World> {
     let _gathered = alike::gathered(scenario.nodes());
     loop {
-        let mut world = World::<D>::new(scenario, seed, &options);
+        let mut world = World::new(open, scenario, seed, &options);
         world.run_before(spectator).then_some(())?;
         if !world.is_misjudged() {
             return Some(world);

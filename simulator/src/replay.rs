@@ -81,7 +81,8 @@ fn play(scenario: &Scenario, seed: u64, bug: Option<Bug>, View { until_s, node, 
     let excerpt = |(node, since_s)| Excerpt { node, since_ns: nanos(since_s), about: about.map(str::to_owned) };
     let diary = node.zip(since_s).map(excerpt);
     let options = Options { bug, recorded: true, diary, until_ns: until_s.map(nanos), ..Options::default() };
-    let mut world = crate::ended::<Node>(scenario, seed, &options, &mut Nobody).expect("nobody does not leave");
+    let mut world =
+        crate::ended(crate::host::open::<Node>, scenario, seed, &options, &mut Nobody).expect("nobody does not leave");
     let node = node.or_else(|| world.some_voter());
     let (steps, steps_left_out) = world.diary();
     Replayed {

@@ -86,7 +86,8 @@ fn answers_of_mesh(scenario: &Scenario, seed: u64) -> Result<Vec<f64>, String> {
     // Nothing ends before the last answer: each takes half a minute at most, or a minute if none comes.
     scenario.duration_s = 60 + 30 * u64::from(ANSWERS_A_MESH) + 60;
     let options = Options { probed: true, ..Options::default() };
-    let world = crate::ended::<Node>(&scenario, seed, &options, &mut Nobody).expect("nobody does not leave");
+    let world =
+        crate::ended(crate::host::open::<Node>, &scenario, seed, &options, &mut Nobody).expect("nobody does not leave");
     if let Some(violation) = world.violations().first() {
         return Err(format!("seed {seed}: {:?}: {}", violation.property, violation.what));
     }

@@ -10,7 +10,6 @@ use bocage_protocol::{
 };
 
 use super::{Beat, Event, SECOND, WORLD, World, recovering::Rescue, redeploy::Redeploy, wishes::Said};
-use crate::host::Daemon;
 
 /// A person waits so much longer than the node was given.
 const GRACE: u64 = SECOND / 2;
@@ -46,7 +45,7 @@ pub(super) enum Waiting {
     Recovered(Rescue),
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// Gives a command to a node, whose reply is waited for.
     pub(super) fn ask(&mut self, node: u32, waiting: Waiting, op: Option<OpId>, command: Command, at_most: Duration) {
         self.requests += 1;

@@ -3,12 +3,12 @@
 use bocage_protocol::refusal::{Code, Refusal};
 
 use super::{SECOND, World};
-use crate::{check::cut_contract::Link, host::Daemon, report::Property};
+use crate::{check::cut_contract::Link, report::Property};
 
 /// So long after a fault no client feels it any more.
 const CALM_AFTER: u64 = 30 * SECOND;
 
-impl<D: Daemon> World<D> {
+impl World {
     /// Whether no client has felt any fault since then.
     pub(super) fn is_calm_since(&self, at: u64) -> bool {
         self.faults.iter().filter_map(|fault| fault.unrest(self.at)).all(|(_, over)| over + CALM_AFTER <= at)

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use serde::Serialize;
 
 use super::{Beat, Event, WORLD, World, clients::ClientStep};
-use crate::{host::Daemon, measure::ms, traffic};
+use crate::{measure::ms, traffic};
 
 /// So many events are remembered, the last ones. A chain ends where they do.
 const EVENTS_MAX: usize = 1_000_000;
@@ -120,7 +120,7 @@ const fn in_words(step: ClientStep) -> &'static str {
     }
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// An event was taken from the calendar.
     pub(super) fn remember(&mut self, node: u32, event: &Event) {
         if self.causes.is_some() {

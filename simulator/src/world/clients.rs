@@ -22,7 +22,6 @@ use crate::{
         cut_contract::{Link, NOTICED},
         exactly_once::ExactlyOnce,
     },
-    host::Daemon,
     observe::Observer,
     report::Property,
 };
@@ -132,7 +131,7 @@ impl Client {
     }
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// A client begins its next operation after some time.
     pub(super) fn client_later(&mut self, client: u32, after: u64) {
         self.client_next(client, after, WORLD, ClientStep::Begin);

@@ -6,7 +6,7 @@ use bocage_protocol::io::{Input, Output};
 use serde::Serialize;
 
 use super::{World, inspect::head};
-use crate::{host::Daemon, measure::ms, tape::Step};
+use crate::{measure::ms, tape::Step};
 
 /// So many steps are written down, the first ones.
 const STEPS_MAX: usize = 2_000;
@@ -93,7 +93,7 @@ impl Diary {
     }
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// A node opens, or with a step takes that.
     pub(super) fn note_step(&mut self, node: u32, step: Option<&Step<Input>>) {
         let Some(diary) = self.diary.as_mut().filter(|diary| diary.is_about(node, self.at)) else { return };

@@ -12,7 +12,7 @@ use bocage_protocol::{
 use super::{Beat, Bug, Event, SECOND, WORLD, World};
 use crate::{
     blocks::Cost,
-    host::{self, Daemon, State, Stepped, UNARMED, Written},
+    host::{self, State, Stepped, UNARMED, Written},
     population::{address, address_at_home},
     report::Property,
     scenario::What,
@@ -26,7 +26,7 @@ const SPINS_MAX: u32 = 10_000;
 /// A process that its disk has ended is started again after so long: `RestartSec` of `packaging/bocage.service`.
 const RESTARTED_AFTER: u64 = 2 * SECOND;
 
-impl<D: Daemon> World<D> {
+impl World {
     /// The process of a host starts: its store reads what the disk holds.
     pub(super) fn start(&mut self, node: u32) {
         let at = self.at;
@@ -76,13 +76,13 @@ impl<D: Daemon> World<D> {
         if let Some(tape) = self.tape_of(node) {
             *tape = Some(Tape::new(config.clone(), seed, boot.clone(), now));
         }
-        let mut daemon = D::open(config, seed, boot, now);
+        let mut daemon = (self.open)(config, seed, boot, now);
         let outputs: Vec<_> = std::iter::from_fn(|| daemon.poll_output()).collect();
         self.note_step(node, None);
         self.record_outputs(node, &outputs);
         let deadline = daemon.poll_timeout();
         let host = self.host(node);
-        host.daemon = Some(Box::new(daemon));
+        host.daemon = Some(daemon);
         host.state = State::Up;
         host.written = Written::Anything;
         host.disturbed_at = at;

@@ -18,7 +18,6 @@ use super::{Cores, Event, Options, World};
 use crate::{
     cores,
     helper::{Asked, Done, Helper, Work},
-    host::Daemon,
     memo::Carried,
     network::end,
     scenario::Scenario,
@@ -60,20 +59,20 @@ impl Marks {
 }
 
 /// A step that waits for its turn.
-struct Early<D> {
+struct Early {
     at: u64,
-    asked: Asked<D>,
+    asked: Asked,
     taken: Taken,
     /// What the frame brought, if it was one.
     carried: Option<Carried>,
 }
 
 /// Steps under way and done.
-pub(super) struct Steps<D> {
+pub(super) struct Steps {
     cores: Cores,
-    helper: Option<Helper<D>>,
+    helper: Option<Helper>,
     /// By node.
-    early: FxHashMap<u32, Early<D>>,
+    early: FxHashMap<u32, Early>,
     /// Nothing gets from one site to another sooner, in nanoseconds.
     sites_apart: u64,
     /// So many events happen before the calendar is looked at again.
@@ -83,7 +82,7 @@ pub(super) struct Steps<D> {
     misjudged: bool,
 }
 
-impl<D: Daemon> Steps<D> {
+impl Steps {
     pub(super) fn new(options: &Options, scenario: &Scenario, sites_apart: u64) -> Self {
         // Who looks into nodes, or changes what they do, does so in their turn.
         let looks = options.recorded || options.probed || options.tape.is_some() || options.diary.is_some();
@@ -101,7 +100,7 @@ impl<D: Daemon> Steps<D> {
     }
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// Whether a node was reached before a turn that it had taken early: the run is worth nothing, and ends.
     pub(crate) const fn is_misjudged(&self) -> bool {
         self.steps.misjudged
@@ -322,7 +321,8 @@ who = { any = 1 }
 
     fn is_one_run(scenario: &Scenario, early_min: u64) {
         let run = |cores| {
-            let mut world = World::<Node>::new(scenario, 1, &Options { cores, ..Options::default() });
+            let mut world =
+                World::new(crate::host::open::<Node>, scenario, 1, &Options { cores, ..Options::default() });
             assert!(world.run_before(&mut crate::spectator::Nobody));
             assert!(!world.is_misjudged());
             assert_eq!(world.violations(), []);

@@ -11,7 +11,7 @@ use bocage_protocol::{
 };
 
 use super::{Beat, Bug, Event, SECOND, WORLD, Waiting, World, watch::ASK_MAX};
-use crate::{check::roll::Rolls, host::Daemon, measure::Samples, report::Property, seating::Place};
+use crate::{check::roll::Rolls, measure::Samples, report::Property, seating::Place};
 
 /// An elector whose ballot was not taken turns to another node after so long.
 const CAST_AGAIN: u64 = SECOND;
@@ -47,7 +47,7 @@ struct Ballot {
     kept_by: Option<u32>,
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// A hoster sets up a node beside one of these, and comes with an invite that a majority has signed. How many came.
     pub(super) fn join(&mut self, neighbours: &[u32], stream: Seed) -> u64 {
         let mut rng = stream.split("join").rng();

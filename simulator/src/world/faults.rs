@@ -6,7 +6,7 @@ use bocage_protocol::{command::Command, departure, random::Seed};
 
 use super::{Event, MILLI, SECOND, WORLD, Waiting, World, watch::ASK_MAX, wishes::Wish};
 use crate::{
-    host::{Daemon, Host, State},
+    host::{Host, State},
     network::Cutting,
     report::{FaultShown, Property},
     scenario::{self, Select, What},
@@ -70,7 +70,7 @@ impl Fault {
     }
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// Puts the timeline on the calendar.
     pub(super) fn plan_faults(&mut self) {
         let Timeline { faults, lines } = Timeline::new(&self.scenario, &self.population.seating, self.seed);
@@ -118,7 +118,7 @@ impl<D: Daemon> World<D> {
         self.selected_among(|host| host.state != State::Gone, select, stream)
     }
 
-    fn selected_among(&self, among: fn(&Host<D>) -> bool, select: &Select, stream: Seed) -> Vec<u32> {
+    fn selected_among(&self, among: fn(&Host) -> bool, select: &Select, stream: Seed) -> Vec<u32> {
         let matches = |node: &u32| self.population.seating.matches(select, *node, self.network.place(*node));
         let there = (0..).zip(&self.hosts).filter(|(_, host)| among(host)).map(|(node, _)| node);
         timeline::drawn(there.filter(matches).collect(), select, stream)

@@ -22,7 +22,7 @@ use crate::{
         cut_contract::{Contract, CutContract},
         exactly_once::ExactlyOnce,
     },
-    host::{Component, Daemon, State},
+    host::{Component, State},
     population::acquaintances,
     report::Property,
     scenario::{self, Residence},
@@ -84,7 +84,7 @@ pub(super) struct App {
     pub(super) read_whole: bool,
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// Settles everybody and has them start.
     pub(super) fn found(&mut self) {
         let places = self.population.seating.places.clone();

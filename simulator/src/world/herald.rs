@@ -34,7 +34,7 @@ const AGAIN_MAX: u64 = SECOND;
 /// Fewer records of a kind are heard sooner than they are taken over.
 const TAKEN_OVER_FROM: usize = 12;
 
-impl<D: Daemon> World<D> {
+impl World {
     /// All nodes start at once, and a herald sets out. How far apart they start.
     pub(super) fn set_out(&mut self) -> u64 {
         self.queue.push(FIRST, WORLD, Event::Beat(Beat::Herald));
@@ -109,7 +109,7 @@ impl<D: Daemon> World<D> {
     }
 
     /// Whether a node knows the records of a kind now that a fellow knows. One that is recorded hears them, or its tape would not play.
-    fn takes_over(&mut self, node: u32, kind: Kind, fellow: &D) -> bool {
+    fn takes_over(&mut self, node: u32, kind: Kind, fellow: &dyn Daemon) -> bool {
         let is_taped = self.taped.as_ref().is_some_and(|(taped, _)| *taped == node);
         let host = &mut self.hosts[node as usize];
         let Some(daemon) = host.daemon.as_mut().filter(|_| !is_taped) else { return false };
@@ -148,7 +148,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::{Options, Scenario};
+    use crate::{Options, Scenario, host::open};
 
     /// A node that takes nothing over.
     struct Listener(Node);
@@ -192,7 +192,8 @@ check = { stated = false }
 "#;
 
     fn run<D: Daemon>() -> crate::Report {
-        let mut world = World::<D>::new(&Scenario::parse(MESH).expect("it is a scenario"), 1, &Options::default());
+        let mut world =
+            World::new(open::<D>, &Scenario::parse(MESH).expect("it is a scenario"), 1, &Options::default());
         assert!(world.run_before(&mut crate::spectator::Nobody));
         world.report(1, std::time::Duration::ZERO).0
     }

@@ -15,11 +15,7 @@ use bocage_protocol::{
 use serde::Serialize;
 
 use super::{World, watch::ASK_MAX};
-use crate::{
-    host::{Daemon, State},
-    measure::ms,
-    scenario::What,
-};
+use crate::{host::State, measure::ms, scenario::What};
 
 /// So many deliveries are remembered, the last ones.
 const DELIVERIES_MAX: usize = 400_000;
@@ -145,7 +141,7 @@ pub(super) fn head(of: &dyn fmt::Debug, letters: usize) -> String {
     head.text
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// A node, as it is now.
     pub(crate) fn inspect(&mut self, node: u32) -> Option<NodeShown> {
         let host = self.hosts.get(node as usize)?;

@@ -14,11 +14,7 @@ use bocage_protocol::{
 };
 
 use super::{Beat, Event, SECOND, WORLD, Waiting, World, watch::ASK_MAX};
-use crate::{
-    host::{Daemon, State},
-    measure::Samples,
-    report::Property,
-};
+use crate::{host::State, measure::Samples, report::Property};
 
 /// By then a stolen key has lost its power at every node that can be reached.
 const POWERLESS_WITHIN: u64 = 60 * SECOND;
@@ -82,7 +78,7 @@ impl Deaths {
     }
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// Nodes that run, whose keys count, and whose operators are admitted and know it.
     pub(super) fn members(&self) -> Vec<u32> {
         self.up.iter().copied().filter(|node| self.is_member(*node)).collect()

@@ -19,7 +19,7 @@ use super::{
     found::DEPLOY_MAX,
     watch::{ASK_MAX, EXPLAINED_MAX},
 };
-use crate::{host::Daemon, report::Property, scenario, tenant::operation};
+use crate::{report::Property, scenario, tenant::operation};
 
 /// The tenants of one fault come within so long.
 const WITHIN: u64 = SECOND;
@@ -43,7 +43,7 @@ pub(super) struct Launch {
     holders: BTreeSet<u32>,
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// So many tenants come, one after the other, each to the next of these nodes; how many do.
     pub(super) fn launch_all(&mut self, tenants: u64, nodes: &[u32]) -> u64 {
         for (number, node) in (0..tenants).zip(nodes.iter().copied().cycle()) {

@@ -8,7 +8,6 @@ use bocage_protocol::{frame::Frame, id::NodeId, io::Path, random::Rng, wire::WIR
 
 use super::{Beat, SECOND, WORLD, World};
 use crate::{
-    host::Daemon,
     liar::{self, Act, Lie, Stage},
     population::address,
     report::{LiarsShown, Property},
@@ -64,7 +63,7 @@ impl Liars {
     }
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// Draws the liars, before anybody starts.
     pub(super) fn plan_liars(&mut self) {
         let declared: Vec<scenario::Liar> = self.scenario.liar.iter().map(|liar| liar.get_ref().clone()).collect();

@@ -13,7 +13,6 @@ use bocage_protocol::{
 
 use super::{Bug, Event, SECOND, World};
 use crate::{
-    host::Daemon,
     network::{Sent, end},
     population::{address, number_of},
     report::Property,
@@ -27,7 +26,7 @@ const BACKLOG_MAX: u64 = 5 * SECOND;
 /// When a dial fails that waits for a link which is coming, by whichever path and from whichever end: if that does.
 const WITH_THE_LINK: u64 = u64::MAX;
 
-impl<D: Daemon> World<D> {
+impl World {
     /// A node wants a link. It hears `Up` or `Unreachable`, unless it has the link.
     pub(super) fn dial(&mut self, node: u32, peer: NodeId, via: &Path) {
         match via {

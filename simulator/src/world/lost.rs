@@ -4,9 +4,8 @@
 use bocage_protocol::id::NodeId;
 
 use super::{SECOND, World, found::App, watch::DESCRIBE_EVERY};
-use crate::host::Daemon;
 
-impl<D: Daemon> World<D> {
+impl World {
     pub(super) fn excuse_lost_apps(&mut self) {
         let lost = self.apps.iter().filter(|app| self.checks.convergence.is_silent(&app.name) && self.is_lost(app));
         let lost: Vec<(String, String)> = lost.map(|app| (app.name.clone(), self.obituary(app))).collect();

@@ -72,7 +72,7 @@ use crate::{
     clock::Clock,
     cores::Busy,
     detection::Detection,
-    host::{Daemon, Host},
+    host::{Host, Open},
     memo::{Carried, Memo},
     network::Network,
     observe::Observer,
@@ -313,13 +313,14 @@ pub enum Cores {
 }
 
 /// See the module.
-pub(crate) struct World<D> {
+pub(crate) struct World {
     at: u64,
     seed: Seed,
     scenario: Scenario,
     queue: Queue<Event>,
     events: u64,
-    hosts: Vec<Host<D>>,
+    hosts: Vec<Host>,
+    open: Open,
     /// Those that run, by number.
     up: Vec<u32>,
     numbers: FxHashMap<NodeId, u32>,
@@ -397,11 +398,11 @@ pub(crate) struct World<D> {
     nudge: Option<u64>,
     /// The node that is recorded, and its last life.
     taped: Option<(u32, Option<Tape>)>,
-    steps: Steps<D>,
+    steps: Steps,
 }
 
-impl<D: Daemon> World<D> {
-    pub(crate) fn new(scenario: &Scenario, seed: u64, options: &Options) -> Self {
+impl World {
+    pub(crate) fn new(open: Open, scenario: &Scenario, seed: u64, options: &Options) -> Self {
         let observer = options.measured.then(|| Self::observer(seed, scenario.measure.every_ms));
         let seed = seed_of(seed);
         let stream = |name: &str| seed.split(name).rng();
@@ -415,6 +416,7 @@ impl<D: Daemon> World<D> {
             queue: Queue::default(),
             events: 0,
             hosts: Vec::new(),
+            open,
             up: Vec::new(),
             numbers: FxHashMap::default(),
             network,
@@ -575,7 +577,7 @@ impl<D: Daemon> World<D> {
         number
     }
 
-    fn host(&mut self, node: u32) -> &mut Host<D> {
+    fn host(&mut self, node: u32) -> &mut Host {
         &mut self.hosts[node as usize]
     }
 
@@ -621,7 +623,7 @@ impl<D: Daemon> World<D> {
     }
 }
 
-impl<D: Daemon> Host<D> {
+impl Host {
     /// The process is stopped: what was to happen at `at` happens at `until`. A wake-up that is put off is the one that was
     /// armed, or the node would wait for ever for one that came to nothing.
     const fn put_off(&mut self, event: &Event, at: u64, until: u64) {
@@ -642,7 +644,7 @@ fn signed_below(rng: &mut Rng, bound: u64) -> i64 {
 /// Counts of what happened, by name.
 pub(crate) type Counts = BTreeMap<&'static str, u64>;
 
-impl<D: Daemon> World<D> {
+impl World {
     /// The report of a run that is over, and the tape.
     pub(crate) fn report(mut self, seed: u64, took: Duration) -> (crate::Report, Option<Tape>) {
         let report = crate::Report {

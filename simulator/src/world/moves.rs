@@ -8,9 +8,9 @@ use bocage_protocol::{
 };
 
 use super::{Beat, Event, SECOND, WORLD, Waiting, World, found::App, watch::ASK_MAX, wishes::Wish};
-use crate::{check::residence, host::Daemon, report::Property, scenario::Residence};
+use crate::{check::residence, report::Property, scenario::Residence};
 
-impl<D: Daemon> World<D> {
+impl World {
     /// All tenants deploy what is to stand there; how many they are.
     pub(super) fn move_all(&mut self, to: &Residence) -> u64 {
         let over = self.stood.unwrap_or(0) + (self.scenario.duration_s + self.scenario.settle_s) * SECOND;

@@ -2,7 +2,7 @@
 use bocage_protocol::random::Seed;
 
 use super::{Event, MILLI, SECOND, World};
-use crate::{host::Daemon, scenario::What};
+use crate::scenario::What;
 
 impl Event {
     /// Whether a node has work with it.
@@ -11,7 +11,7 @@ impl Event {
     }
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// What a node does takes so long from now on.
     pub(super) fn slow_down(&mut self, node: u32, takes: u64) {
         let at = self.at;

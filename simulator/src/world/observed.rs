@@ -17,7 +17,6 @@ use super::{MILLI, World, offers::WELL_AFTER};
 use crate::{
     check::offers::Spread,
     detection::{Detected, Living},
-    host::Daemon,
     measure::{Measures, ms, ratio},
     observe::{Observer, Shares},
     results::Row,
@@ -57,7 +56,7 @@ impl Turns {
     }
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// What an observer has written down; empty without one.
     pub(crate) fn take_rows(&mut self) -> (Vec<Row>, u64) {
         self.observer.take().map(|observer| observer.into_rows()).unwrap_or_default()

@@ -11,7 +11,6 @@ use bocage_protocol::{
 use super::{Bug, MILLI, SECOND, Waiting, World, watch::ASK_MAX};
 use crate::{
     check::{attribution::Readers, offers::Spread},
-    host::Daemon,
     measure::{Measures, Samples, ms, ratio},
     policy,
     population::terms,
@@ -52,7 +51,7 @@ pub(super) struct OfferChange {
     record: Option<u32>,
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     pub(super) fn change_offer(&mut self) {
         let mut nodes = self.honest();
         let late = self.tally.offers.iter().rev().take_while(|change| change.at + APART > self.at);

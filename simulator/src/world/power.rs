@@ -2,9 +2,9 @@
 use bocage_protocol::random::Seed;
 
 use super::{Event, SECOND, WORLD, World};
-use crate::host::{Daemon, State};
+use crate::host::State;
 
-impl<D: Daemon> World<D> {
+impl World {
     /// The grid is gone: each of these goes on until its battery is empty.
     pub(super) fn run_on_battery(&mut self, fault: u32, nodes: &[u32], [least, most]: [u64; 2], stream: Seed) {
         for node in nodes {

@@ -16,7 +16,6 @@ use super::{
     watch::{ASK_MAX, Beat},
 };
 use crate::{
-    host::Daemon,
     population::terms,
     scenario::{Question, Validate},
     validate::{ANSWERS_A_MESH, BACK, PHASE, QUIET, REST, WATCH, WRITES_BEFORE, pause, policy_of_all, price_asked},
@@ -82,7 +81,7 @@ const fn nanos(of: std::time::Duration) -> u64 {
     of.as_secs() * SECOND + of.subsec_nanos() as u64
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// The mesh stands: the question comes once it is quiet.
     pub(super) fn plan_probe(&mut self) {
         if self.probe.is_some() {

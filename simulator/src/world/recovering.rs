@@ -17,7 +17,7 @@ use bocage_protocol::{
 };
 
 use super::{Beat, Bug, Event, MILLI, SECOND, WORLD, Waiting, World, watch::DESCRIBE_EVERY};
-use crate::{check::lines::Lines, clock::EPOCH_MS, host::Daemon, report::Property};
+use crate::{check::lines::Lines, clock::EPOCH_MS, report::Property};
 
 /// A survey, or a recovery, is answered within this.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
@@ -50,7 +50,7 @@ pub(super) struct Recoveries {
     fenced: BTreeSet<(u32, u64)>,
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// All tenants look what is left of their apps. How many there are.
     pub(super) fn recover_apps(&mut self, fault: u32) -> u64 {
         let apps = u32::try_from(self.apps.len()).expect("apps are fewer than numbers");

@@ -6,7 +6,7 @@ use bocage_protocol::{
 };
 
 use super::{Beat, Event, MILLI, SECOND, WORLD, Waiting, World, watch::ASK_MAX, wishes::Wish};
-use crate::{host::Daemon, report::Property};
+use crate::report::Property;
 
 /// A script that was refused, or reached nobody, begins again after this.
 const AGAIN: u64 = 100 * MILLI;
@@ -23,7 +23,7 @@ pub(super) struct Redeploy {
     founds: bool,
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// Each tenant begins at one of these nodes; how many do.
     pub(super) fn redeploy_all(&mut self, nodes: &[u32]) -> u64 {
         let apps = u32::try_from(self.apps.len()).expect("apps are fewer than numbers");

@@ -6,10 +6,7 @@ use bocage_protocol::{
 };
 
 use super::{Event, InstanceTurn, MILLI, UnderWay, WORLD, World};
-use crate::{
-    host::{Daemon, Running},
-    network::Flow,
-};
+use crate::{host::Running, network::Flow};
 
 /// Starting an instance takes so long: compiling, mostly.
 const START_MS: [u64; 2] = [30, 120];
@@ -17,7 +14,7 @@ const START_MS: [u64; 2] = [30, 120];
 /// Stopping one.
 const STOP_MS: u64 = 5;
 
-impl<D: Daemon> World<D> {
+impl World {
     pub(super) fn transfer(&mut self, node: u32, id: TransferId, from: NodeId, what: &Content) {
         let life = self.hosts[node as usize].life;
         let giver = self.numbers.get(&from).copied();

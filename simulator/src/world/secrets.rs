@@ -9,7 +9,7 @@ use bocage_protocol::{
 };
 
 use super::{Beat, Event, MILLI, SECOND, WORLD, Waiting, World, sizes::End, watch::ASK_MAX};
-use crate::{host::Daemon, report::Property, seals, tenant::operation};
+use crate::{report::Property, seals, tenant::operation};
 
 /// What a guest finds it under.
 const NAME: &str = "TOKEN";
@@ -25,7 +25,7 @@ fn value(cell: CellId, generation: u64) -> String {
     format!("word {generation} on {cell}")
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     pub(super) fn secret_later(&mut self, app: u32, after: u64) {
         let this = &self.apps[app as usize];
         if this.has_secrets() && this.end == End::Not && self.healed.is_none() {

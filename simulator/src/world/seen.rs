@@ -6,7 +6,7 @@ use bocage_protocol::resources::Jurisdiction;
 use super::{SECOND, World};
 use crate::{
     geo,
-    host::{Daemon, State},
+    host::State,
     measure::ms,
     scene::{AreaSeen, CitySeen, Condition, FaultSeen, PlaceSeen, Scene},
     seating::Place,
@@ -16,7 +16,7 @@ use crate::{
 /// No scene tells of more pairs of areas that are cut apart: how the nodes are says enough then.
 const CUTS_MAX: usize = 1_000;
 
-impl<D: Daemon> World<D> {
+impl World {
     /// At the moment `at`, when everything before it has happened.
     pub(super) fn scene(&self, at: u64) -> Scene {
         let nodes = u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers");

@@ -17,7 +17,6 @@ use super::{
 };
 use crate::{
     check::converge::{Kind, REGISTERS},
-    host::Daemon,
     report::Property,
     scenario::{SHARED, What},
 };
@@ -37,7 +36,7 @@ fn register(of: u64) -> String {
     format!("who/{of}")
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// Guests begin to write to the converging store of an app.
     pub(super) fn share_later(&mut self, app: u32) {
         if self.apps[app as usize].shares() {

@@ -2,7 +2,7 @@
 use bocage_protocol::cell::{InstanceState, LeaseInfo, state::RULES_OF_RETIREMENT};
 
 use super::{World, found::App, watch::EXPLAINED_MAX, wishes::Wish};
-use crate::{host::Daemon, report::Property};
+use crate::report::Property;
 
 /// Whether a tenant has ended his app.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub(super) enum End {
     Taken(u64),
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// All tenants ask for at least and at most so many; how many they are.
     pub(super) fn scale_all(&mut self, instances: [u32; 2]) -> u64 {
         for app in &mut self.apps {

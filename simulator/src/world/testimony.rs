@@ -3,7 +3,6 @@
 use super::{SECOND, World};
 use crate::{
     check::stated::{Testimony, WAITS_MAX},
-    host::Daemon,
     report::Property,
     scenario::Scenario,
 };
@@ -27,7 +26,7 @@ impl Hearings {
     }
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// A node has taken a step.
     pub(super) fn hear_now_and_then(&mut self, node: u32) {
         self.hearings.left -= 1;

@@ -12,10 +12,7 @@ use bocage_protocol::{
 };
 
 use super::{Event, SECOND, World};
-use crate::{
-    host::{Daemon, Host},
-    traffic::Sent,
-};
+use crate::{host::Host, traffic::Sent};
 
 /// What befalls somebody is over for those who look after so long: links that broke by it are gone.
 const AMISS_FOR: u64 = 30 * SECOND;
@@ -26,7 +23,7 @@ const BUSY_MAX: u64 = SECOND / 5;
 /// A frame that says only that somebody lives, or asks.
 const PULSE_BYTES: u64 = 6;
 
-impl<D: Daemon> World<D> {
+impl World {
     /// A node relies on a peer from now on, or no longer.
     pub(super) fn keep_vigil(&mut self, node: u32, peer: NodeId, kept: bool) {
         let Some(peer) = self.numbers.get(&peer).copied() else { return };
@@ -88,7 +85,7 @@ impl<D: Daemon> World<D> {
         }
     }
 
-    fn have_look(&mut self, who: impl Fn(&Host<D>) -> bool) {
+    fn have_look(&mut self, who: impl Fn(&Host) -> bool) {
         for node in 0..u32::try_from(self.hosts.len()).expect("nodes are fewer than numbers") {
             if who(&self.hosts[node as usize]) {
                 self.look_on(node);

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     check::{convergence::View, exactly_once::ExactlyOnce, residence, strangers},
-    host::{Daemon, State, Written},
+    host::{State, Written},
     measure::{Level, Measures, Samples, ms, ratio},
     report::Property,
     scenario::{Sight, Sometimes, What},
@@ -247,7 +247,7 @@ impl Tally {
     }
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// The mesh stands: the clockwork begins.
     pub(super) fn plan_watch(&mut self) {
         let (duration, settle) = (self.scenario.duration_s * SECOND, self.scenario.settle_s * SECOND);

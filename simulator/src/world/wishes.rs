@@ -8,7 +8,7 @@ use bocage_protocol::{
 };
 
 use super::{Beat, Bug, Event, SECOND, WORLD, Waiting, World, found::App, sizes::End, watch::ASK_MAX};
-use crate::{host::Daemon, scenario::What, tenant::operation};
+use crate::{scenario::What, tenant::operation};
 
 /// What a bad release has in its environment.
 const BAD: &str = "BAD";
@@ -34,7 +34,7 @@ pub(super) struct Said {
     as_of: u32,
 }
 
-impl<D: Daemon> World<D> {
+impl World {
     /// All tenants say it.
     pub(super) fn wish_all(&mut self, wish: Wish) {
         for app in 0..u32::try_from(self.apps.len()).expect("apps are fewer than numbers") {
