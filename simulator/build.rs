@@ -1,18 +1,29 @@
-//! Says which commit is built, for the manifests of results: `unknown` outside a repository.
-use std::process::Command;
+//! Records the commit of the simulator and the protocol, for result manifests and tapes.
+//!
+//! The script watches the sources and not `HEAD`, so a commit rebuilds nothing. The value is the commit that was
+//! checked out when those sources last changed, with `-dirty` if they differed from it, or `unknown` outside a
+//! repository. Set `BOCAGE_COMMIT` to override it.
+use std::{path::Path, process::Command};
+
+const SOURCES: [&str; 5] = ["src", "data", "templates", "../protocol/src", "../Cargo.lock"];
 
 fn main() {
-    let git = |arguments: &[&str]| {
-        let output = Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
-        Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
-    };
-    let commit = git(&["rev-parse", "HEAD"]).unwrap_or_else(|| "unknown".to_owned());
-    println!("cargo::rustc-env=BOCAGE_COMMIT={commit}");
-    println!("cargo::rerun-if-changed=build.rs");
-    // A commit moves the log of HEAD, in whichever worktree this is.
-    for file in ["HEAD", "logs/HEAD"] {
-        if let Some(path) = git(&["rev-parse", "--git-path", file]).filter(|path| std::path::Path::new(path).exists()) {
-            println!("cargo::rerun-if-changed={path}");
-        }
+    let commit = std::env::var("BOCAGE_COMMIT").ok().filter(|commit| !commit.is_empty()).or_else(checked_out);
+    println!("cargo::rustc-env=BOCAGE_COMMIT={}", commit.as_deref().unwrap_or("unknown"));
+    println!("cargo::rerun-if-env-changed=BOCAGE_COMMIT");
+    // Cargo treats a missing path as always changed, and a vendored copy has no workspace around it.
+    for path in SOURCES.iter().filter(|path| Path::new(path).exists()) {
+        println!("cargo::rerun-if-changed={path}");
     }
+}
+
+fn checked_out() -> Option<String> {
+    let commit = git(&["rev-parse", "HEAD"])?;
+    let changes = git(&[&["--no-optional-locks", "status", "--porcelain", "--"], &SOURCES[..]].concat())?;
+    Some(if changes.is_empty() { commit } else { format!("{commit}-dirty") })
+}
+
+fn git(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
+    Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
 }

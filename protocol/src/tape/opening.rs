@@ -21,7 +21,7 @@ pub struct Program {
     /// Of the package.
     #[n(0)]
     pub version: String,
-    /// The commit that it was built from, uncommitted changes aside.
+    /// The commit that it was built from, with `-dirty` if the sources had uncommitted changes.
     #[n(1)]
     pub commit: String,
 }

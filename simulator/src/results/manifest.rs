@@ -57,7 +57,7 @@ pub struct Manifest {
 pub struct Program {
     /// Of the package.
     pub version: String,
-    /// The commit that it was built from, uncommitted changes aside.
+    /// The commit that the simulator and the protocol were built from, with `-dirty` if they had uncommitted changes.
     pub commit: String,
     /// The BLAKE3 hash of the file that this simulator was loaded from, the program or a library in it: tells builds of one
     /// commit apart. Empty where it cannot be read.
