@@ -162,6 +162,10 @@ impl<'a> Stretch<'a> {
     }
 
     fn next_magic(&self, from: u64) -> Option<u64> {
+        // Most of an open segment is zeros. Comparing whole blocks is fast in an unoptimised build too.
+        const ZEROS: &[u8] = &[0; 4096];
+        let blocks = self.bytes.get(index(from - self.base)..)?.chunks_exact(ZEROS.len());
+        let from = from + (blocks.take_while(|block| *block == ZEROS).count() * ZEROS.len()) as u64;
         let start = index(from - self.base);
         let words = self.bytes.get(start..)?.chunks_exact(index(ALIGN));
         let skipped = words.take_while(|word| word[..4] != MAGIC).count();
@@ -242,6 +246,18 @@ mod tests {
         let next = stretch(&bytes).read(second).expect("it was sealed just above");
         assert!(stretch(&bytes).precedes(4096, &next));
         assert!(!Stretch { base: 2048, ..stretch(&bytes) }.precedes(2048, &next));
+    }
+
+    #[test]
+    fn a_search_finds_a_frame_after_any_run_of_zeros() {
+        for zeros in [0, 8, 4088, 4096, 4104, 3 * 4096] {
+            let mut bytes = vec![0; index(zeros)];
+            let header = Header { seq: 5, synced: 4, life: 2, previous: Check::default() };
+            seal(KEY, SegmentId(1), 4096 + zeros, header, b"payload", &mut bytes);
+            bytes.extend([0; 2 * 4096]);
+            let found: Vec<u64> = stretch(&bytes).search(4096).map(|frame| frame.offset).collect();
+            assert_eq!(found, [4096 + zeros]);
+        }
     }
 
     #[test]
