@@ -1,5 +1,5 @@
 //! Bugs planted on purpose. Each breaks one promise of the protocol, so that whoever checks the promises can show that he
-//! would notice. They are compiled in by the cargo feature `planted` only: without it every question here is a constant no.
+//! would notice. Dev builds contain them, switched off. Release builds contain them only with the cargo feature `planted`.
 //!
 //! Whoever drives machines chooses one at run time, for all machines of his thread.
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ pub enum Planted {
     SkippedEntry,
 }
 
-#[cfg(any(test, feature = "planted"))]
+#[cfg(any(test, debug_assertions, feature = "planted"))]
 mod chosen {
     use std::{cell::Cell, marker::PhantomData};
 
@@ -88,13 +88,13 @@ mod chosen {
     }
 }
 
-#[cfg(any(test, feature = "planted"))]
+#[cfg(any(test, debug_assertions, feature = "planted"))]
 pub use chosen::Chosen;
-#[cfg(any(test, feature = "planted"))]
+#[cfg(any(test, debug_assertions, feature = "planted"))]
 pub(crate) use chosen::has;
 
 /// Whether machines have this bug.
-#[cfg(not(any(test, feature = "planted")))]
+#[cfg(not(any(test, debug_assertions, feature = "planted")))]
 pub(crate) const fn has(_: Planted) -> bool {
     false
 }

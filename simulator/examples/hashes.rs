@@ -1,5 +1,5 @@
 //! The trace hashes of short runs: the beginning of every scenario in `scenarios/`, and small ones whole, each with another
-//! fault. `.ci/run` compares what one thread and two say, a build with debug assertions and other optimisation, and runs that
+//! fault. `.ci/full` compares what one thread and two say, a build with debug assertions and other optimisation, and runs that
 //! are measured, recorded and looked at: `cargo run --release -p bocage-simulator --example hashes -- THREADS (plain|watched)`.
 use std::{
     collections::BTreeMap,

@@ -130,7 +130,7 @@ fn ended(
     spectator: &mut dyn Spectator,
 ) -> Option<World> {
     let mut options = options.clone();
-    #[cfg(feature = "planted")]
+    #[cfg(any(debug_assertions, feature = "planted"))]
     let _planted = Bug::plant(options.bug);
     if options.quiet_p99_ns.is_none() && !scenario.liar.is_empty() && scenario.workload.offer_changes_per_minute > 0 {
         let quiet = judged(open, &scenario.quiet(), seed, Options::default(), &mut Blind(&mut *spectator))?;

@@ -5,13 +5,13 @@ use bocage_node::runtime::{RunError, Stream};
 use bocage_protocol::id::{CellId, InstanceId};
 use http_body_util::{BodyExt, Full};
 
-use crate::world::{EXERCISER, INSTANCE, World, bytes, context, order, request};
+use super::world::{EXERCISER, INSTANCE, World, bytes, context, order, request};
 
 const NEIGHBOUR: InstanceId = InstanceId { cell: CellId([8; 32]), number: 1 };
 
 #[tokio::test]
 async fn an_endless_loop_is_stopped_while_its_neighbours_are_served() {
-    let world = World::new();
+    let world = World::with(|config| config.cpu_max = Duration::from_millis(200));
     world.start(EXERCISER).await.unwrap();
     world.runtime.start(order(NEIGHBOUR, EXERCISER), bytes(EXERCISER)).await.unwrap();
 
@@ -34,7 +34,7 @@ async fn an_endless_loop_is_stopped_while_its_neighbours_are_served() {
 
 #[tokio::test]
 async fn a_memory_hog_is_refused_at_its_policys_bound() {
-    let world = World::with(|config| config.cpu_max = Duration::from_secs(20));
+    let world = World::new();
     world.start(EXERCISER).await.unwrap();
     assert_eq!(world.get("/hog").await, Err(RunError::Memory { max_bytes: 32 << 20 }));
     let readings = world.runtime.take_readings();

@@ -1,5 +1,5 @@
 //! The guestbook: no entry lost, none doubled, whatever is lost on the way.
-use crate::world::{GUESTBOOK, INSTANCE, Lost, World, request};
+use super::world::{GUESTBOOK, INSTANCE, Lost, World, request};
 
 async fn book() -> World {
     let world = World::with(|config| config.cpu_max = std::time::Duration::from_secs(5));
@@ -35,7 +35,7 @@ async fn the_page_is_there_and_says_who_served_it() {
     let world = book().await;
     let mut request = request("GET", "/", "");
     request.headers_mut().insert("x-bocage-node", "some-node".parse().unwrap());
-    let response = world.runtime.handle(INSTANCE, request, crate::world::context(None)).await.unwrap();
+    let response = world.runtime.handle(INSTANCE, request, super::world::context(None)).await.unwrap();
     assert_eq!(response.headers()["content-type"], "text/html; charset=utf-8");
     assert_eq!(response.headers()["x-bocage-node"], "some-node");
 }
@@ -121,6 +121,6 @@ async fn a_long_book_lists_its_newest_thousand_and_pages_through_the_rest() {
     let listed: Vec<serde_json::Value> = serde_json::from_str(&listed).unwrap();
     assert_eq!(listed.len(), 1_000);
     assert_eq!((listed[0]["id"].as_u64(), listed[999]["id"].as_u64()), (Some(11), Some(1_010)));
-    let first = world.runtime.handle(INSTANCE, request("GET", "/entries?after=0", ""), crate::world::context(None));
+    let first = world.runtime.handle(INSTANCE, request("GET", "/entries?after=0", ""), super::world::context(None));
     assert_eq!(first.await.unwrap().headers()["link"], "</entries?after=64>; rel=\"next\"");
 }

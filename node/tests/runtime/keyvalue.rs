@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use bocage_node::runtime::Rested;
 
-use crate::world::{EXERCISER, INSTANCE, World, context, request};
+use super::world::{EXERCISER, INSTANCE, World, context, request};
 
 #[tokio::test]
 async fn an_answer_says_how_old_the_state_may_be_that_it_rests_on() {

@@ -18,7 +18,7 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-use crate::world::{EXERCISER, INSTANCE, World, bytes, order};
+use super::world::{EXERCISER, INSTANCE, World, bytes, order};
 
 /// Addresses of the open internet, as far as anybody can tell.
 const PUBLIC: [u8; 4] = [93, 184, 216, 34];

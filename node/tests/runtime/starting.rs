@@ -7,7 +7,7 @@ use bocage_protocol::{
     id::{ContentHash, InstanceId},
 };
 
-use crate::world::{EXERCISER, INSTANCE, World, bytes, order};
+use super::world::{EXERCISER, INSTANCE, World, bytes, order};
 
 /// A component that imports the interface `name`, and nothing else.
 fn importing(name: &str) -> Vec<u8> {

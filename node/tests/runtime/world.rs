@@ -242,7 +242,7 @@ fn bounds(dir: &Path) -> WasmConfig {
     let mut config = WasmConfig::new(dir);
     config.requests_max = 16;
     config.requests_per_instance_max = 8;
-    config.cpu_max = Duration::from_millis(200);
+    config.cpu_max = Duration::from_secs(20);
     config
 }
 

@@ -48,7 +48,7 @@ fn a_newcomer_whose_leader_falls_silent_before_its_first_snapshot_ends_and_may_b
     assert_eq!([after(40, &nothing), after(10, &nothing), after(10, &beat)], [1, 0, 1]);
 }
 
-/// Seed 2 of `simulator/tests/planted.rs`, two votes in one term.
+/// Seed 2 of `simulator/tests/simulated/planted.rs`, two votes in one term.
 #[test]
 fn a_newcomer_that_restarts_before_its_first_snapshot_came_is_brought_in_again() {
     let hosts = fixture::hosts(4);

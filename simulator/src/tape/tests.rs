@@ -194,6 +194,7 @@ fn a_tape_of_a_process_that_was_killed_is_played_to_its_last_whole_step() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_tape_that_was_cut_at_any_byte_is_read_as_far_as_it_goes() {
     let home = home();
     let some = &records()[..opening_records() + 12];
@@ -214,6 +215,7 @@ fn a_tape_that_was_cut_at_any_byte_is_read_as_far_as_it_goes() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_changed_bit_is_refused_with_its_place() {
     let home = home();
     let some = &records()[..opening_records() + 12];

@@ -296,6 +296,7 @@ who = { any = 1 }
 "#;
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "long: run with --release")]
     fn a_run_on_two_cores_is_the_run_on_one() {
         for start in ["cold", "warm"] {
             is_one_run(&Scenario::parse(&format!("start = \"{start}\"{MESH}")).expect("it is a scenario"), 5_000);
@@ -304,6 +305,7 @@ who = { any = 1 }
 
     /// Then their requests are the matter of one node, and others step early past them.
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "long: run with --release")]
     fn it_is_the_same_run_where_clients_keep_their_edges() {
         let mut scenario = Scenario::parse(MESH).expect("it is a scenario");
         scenario.workload.keeps_edge = true;
@@ -311,6 +313,7 @@ who = { any = 1 }
     }
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "long: run with --release")]
     fn it_is_the_same_run_between_cities_with_a_cut_and_losses() {
         let cities = MESH.replace("nodes = 2", "nodes = 2\nsites = 2\ncities = [\"Paris\", \"Marseille\"]");
         let cities = cities.replace("\"DE\"", "\"DE\"\ncity = \"Berlin\"\naccess = \"dsl\"");

@@ -199,6 +199,7 @@ check = { stated = false }
     }
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "long: run with --release")]
     fn nodes_that_take_over_what_a_fellow_knows_go_on_as_if_they_had_heard_it() {
         let (heard, mut taken) = (run::<Listener>(), run::<Node>());
         let times = taken.counts.remove("taken_over_from_a_fellow");

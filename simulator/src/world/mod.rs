@@ -258,11 +258,11 @@ pub enum Bug {
     /// Frames are encoded as the newest version has them, whatever their link agreed on.
     ForgottenVersion,
     /// In the protocol itself, of all nodes.
-    #[cfg(feature = "planted")]
+    #[cfg(any(debug_assertions, feature = "planted"))]
     Protocol(bocage_protocol::planted::Planted),
 }
 
-#[cfg(feature = "planted")]
+#[cfg(any(debug_assertions, feature = "planted"))]
 impl Bug {
     /// Has the machines of this thread have it, if it is one of the protocol.
     pub(crate) fn plant(bug: Option<Self>) -> bocage_protocol::planted::Chosen {

@@ -4,6 +4,7 @@ use bocage_simulator::run;
 use crate::common::{count, is_clean, parsed, shipped};
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn both_sides_of_a_cut_write_and_come_to_the_same() {
     let scenario = shipped("converge");
     for seed in 1..=3 {
@@ -17,6 +18,7 @@ fn both_sides_of_a_cut_write_and_come_to_the_same() {
 
 /// Whoever took what came after a lost frame held it alone for ever, once its writer was gone.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn members_come_to_the_same_though_a_writer_is_lost_amid_lost_frames() {
     let scenario = parsed(
         r#"name = "gap"

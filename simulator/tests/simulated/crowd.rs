@@ -25,6 +25,7 @@ fn told(more: &str, seed: u64) -> Report {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_one_node_says_comes_to_all_soon_and_hardly_twice() {
     let report = told("", 1);
     assert_eq!(report.violations, [], "{}", report.to_text());
@@ -34,6 +35,7 @@ fn what_one_node_says_comes_to_all_soon_and_hardly_twice() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn each_node_that_hears_a_broadcast_is_a_row() {
     let scenario = Scenario::parse(FOUR_HUNDRED).expect("it is a scenario");
     let rows = measure::<Node>(&scenario, 1, &Options::default()).rows;
@@ -42,18 +44,21 @@ fn each_node_that_hears_a_broadcast_is_a_row() {
 
 /// A run with one was over after a second, and cost ten times as much by the second as one with ten.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_crowd_runs_for_its_whole_time_however_few_broadcasts_there_are() {
     let report = run(&Scenario::parse(&FOUR_HUNDRED.replace("count = 4", "count = 1")).expect("it is a scenario"), 1);
     assert!(report.stood_s.is_some_and(|stood_s| report.simulated_s >= stood_s + 4.0), "{}", report.to_text());
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_seed_gives_one_run_and_another_seed_another() {
     let hashes: Vec<String> = [2, 2, 3].map(|seed| told("", seed).trace_hash).to_vec();
     assert!(hashes[0] == hashes[1] && hashes[1] != hashes[2], "{hashes:?}");
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_crowd_on_two_cores_is_the_crowd_on_one() {
     let scenario = Scenario::parse(&format!("{FOUR_HUNDRED}dark_per_mille = 200\n")).unwrap();
     let [one, two] = [Cores::One, Cores::Two]
@@ -62,6 +67,7 @@ fn a_crowd_on_two_cores_is_the_crowd_on_one() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn sites_without_a_delay_between_them_hear_everything_too() {
     let report = told("[network]\ninside_ms = 0\n", 1);
     assert_eq!(report.violations, [], "{}", report.to_text());
@@ -69,6 +75,7 @@ fn sites_without_a_delay_between_them_hear_everything_too() {
 
 /// Where all places were taken each asked some fifteen others.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_newcomer_to_a_large_mesh_asks_few_others_until_it_has_its_neighbours() {
     let report = run(&Scenario::parse(&FOUR_HUNDRED.replace("nodes = 10", "nodes = 50")).unwrap(), 1);
     assert_eq!(report.violations, [], "{}", report.to_text());
@@ -76,6 +83,7 @@ fn a_newcomer_to_a_large_mesh_asks_few_others_until_it_has_its_neighbours() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn who_hears_nothing_and_what_is_expected_in_vain_are_violations() {
     let report =
         told("[network]\nloss_per_mille = 1_000\n[[expect]]\nmeasure = \"links_per_node\"\nat_least = 3.0\n", 1);
@@ -96,6 +104,7 @@ fn a_crowd_hosts_nothing_and_has_its_bounds() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn whoever_is_left_when_half_of_all_go_dark_still_hears_everything() {
     let report = told("dark_per_mille = 500\n", 1);
     assert_eq!(report.violations, [], "{}", report.to_text());

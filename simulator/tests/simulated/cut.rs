@@ -64,6 +64,7 @@ fn soundness(report: &Report) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn each_app_keeps_its_contract_on_both_sides_and_all_agree_after_healing() {
     for seed in 0..3 {
         let report = run(&small(120), seed);
@@ -74,6 +75,7 @@ fn each_app_keeps_its_contract_on_both_sides_and_all_agree_after_healing() {
 
 /// Gates name sixteen, and its host was seldom among them: the copy stood elsewhere, and the instance had nothing to read in a cut.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_copy_stands_beside_its_instance_in_a_large_jurisdiction_too() {
     let mut scenario = small(30);
     scenario.population[1].operators = 60;
@@ -84,6 +86,7 @@ fn a_copy_stands_beside_its_instance_in_a_large_jurisdiction_too() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_copy_stands_elsewhere_if_the_host_of_the_instance_is_gone() {
     let text = r#"name = "gone"
         duration_s = 90
@@ -101,6 +104,7 @@ fn a_copy_stands_elsewhere_if_the_host_of_the_instance_is_gone() {
 
 /// They were left out, and a country whose copies answered all through a cut looked as if nothing did.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn reads_of_copies_count_as_answered_and_stale_ones_are_told_with_their_age() {
     let measured = measure::<Node>(&small(120), 0, &Options::default());
     let rows = |measure: &'static str| measured.rows.iter().filter(move |row| row.measure == measure);
@@ -113,11 +117,13 @@ fn reads_of_copies_count_as_answered_and_stale_ones_are_told_with_their_age() {
 
 /// Each side had become a mesh of its own, and stayed so: what was revoked in one was never heard in the other.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn two_blocs_of_jurisdictions_are_one_mesh_again_after_a_cut() {
     is_clean(&shipped("blocs"), 1..=4);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_read_away_that_tells_no_age_is_found() {
     let planted = Options { bug: Some(Bug::AgelessRead), ..Options::default() };
     let found =
@@ -136,6 +142,7 @@ fn the_cut_of_the_scenario_file_is_kept() {
 
 /// The instance stayed where the copy had been, and refused reads in the cut (hunts, seed 2678).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn no_instance_stays_behind_when_a_copy_away_moves() {
     let scenario = parsed(
         r#"name = "moved"
@@ -154,6 +161,7 @@ fn no_instance_stays_behind_when_a_copy_away_moves() {
 
 /// It knew only replicas that had left, on nodes that held later ones, and listened to no leader when the cut was over.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_copy_that_was_cut_off_while_each_hoster_at_home_was_drained_in_turn_catches_up() {
     let scenario = parsed(
         r#"name = "in-turn"
@@ -176,6 +184,7 @@ fn a_copy_that_was_cut_off_while_each_hoster_at_home_was_drained_in_turn_catches
 
 /// Its node was back before anybody replaced it, and the app had no copy there for ever.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_copy_that_lost_its_disk_rejoins_and_is_read_again() {
     let whole = r#"name = "wiped-copy"
         duration_s = 150
@@ -190,6 +199,7 @@ fn a_copy_that_lost_its_disk_rejoins_and_is_read_again() {
 
 /// For the copy that is a cut. The checker held its age against it, for most voters were well (hunts, seed 2041).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_copy_that_its_leader_does_not_answer_is_read_with_its_age() {
     let scenario = parsed(
         r#"

@@ -184,6 +184,7 @@ fn properties(report: &Report) -> Vec<Property> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_world_with_every_fault_loses_nothing_that_was_durable() {
     for seed in 0..20 {
         let report = run(&scenario(FAULTS), seed, &Options::default());
@@ -195,6 +196,7 @@ fn a_world_with_every_fault_loses_nothing_that_was_durable() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_disk_that_lies_is_found() {
     let caught = (0..10).filter(|seed| {
         let options = Options { bug: Some(Bug::LyingDisk), ..Options::default() };
@@ -225,6 +227,7 @@ fn a_declared_fault_that_touched_nothing_fails_the_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn one_seed_gives_one_trace_and_a_delivery_moved_by_a_nanosecond_another() {
     let trace = |seed, nudge| run(&scenario(FAULTS), seed, &Options { nudge, ..Options::default() }).trace_hash;
     assert_eq!(trace(5, None), trace(5, None));
@@ -235,6 +238,7 @@ fn one_seed_gives_one_trace_and_a_delivery_moved_by_a_nanosecond_another() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_tape_plays_back_the_same_outputs() {
     for node in 0..5 {
         let (_, tape) = run_with::<Toy>(&scenario(FAULTS), 9, &Options { tape: Some(node), ..Options::default() });

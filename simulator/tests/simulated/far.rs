@@ -27,6 +27,7 @@ fn clean(scenario: &Scenario, seed: u64) -> Report {
 
 /// From 600 ms on no leader lasted for as long as one write takes.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn voters_that_answer_later_than_an_election_timeout_elect_a_leader_and_keep_it() {
     let slow_disks = "disk = { sync_us = [500_000, 1_000_000] }\n".to_owned();
     for late in [apart(600), apart(1_200), slow_disks] {
@@ -58,6 +59,7 @@ fn a_quiet_cell_sleeps_though_its_voters_are_far_apart() {
 /// A new leader spoke to its old id too, the node answered under that one, and answers that were on their way said again and again that it
 /// had lost nothing: it never rejoined.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_voter_far_away_that_lost_its_disk_rejoins_though_its_leader_changes_meanwhile() {
     let (wipe, power) = (fault(5, 2, "wipe", "who = { node = 2 }"), fault(14, 1, "power", "who = { nodes = [0, 1] }"));
     is_clean(&three(70, 2_000, &format!("{}{wipe}{power}", apart(470))), 1..=24);
@@ -65,6 +67,7 @@ fn a_voter_far_away_that_lost_its_disk_rejoins_though_its_leader_changes_meanwhi
 
 /// Up to 14 s: the two who were left split the vote again and again, and the winner then waited for the dead one to name candidates.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_app_on_three_continents_is_soon_back_after_a_crash() {
     let scenario = three(60, 500, &format!("{}{}", apart(470), fault(20, 30, "crash", "who = { any = 1 }")));
     let silent_ms = (1..=40).map(|seed| clean(&scenario, seed).measures["silent_app_max_ms"]).fold(0.0, f64::max);
@@ -74,6 +77,7 @@ fn an_app_on_three_continents_is_soon_back_after_a_crash() {
 
 /// Its observers were all compatriots of the other voters, who asked none of them: its votes stayed for five minutes.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn the_votes_of_the_only_node_abroad_move_when_it_dies() {
     let scenario = parsed(
         r#"
@@ -90,6 +94,7 @@ fn the_votes_of_the_only_node_abroad_move_when_it_dies() {
 
 /// They had forgotten who watched it, and counted no verdict: its votes stayed for five minutes.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn voters_that_start_after_a_death_abroad_replace_the_dead() {
     let scenario = parsed(
         r#"

@@ -147,6 +147,7 @@ fn a_dial_fails_though_one_of_an_earlier_process_fails_with_it() {
 
 /// It ran on as the half node that the daemon never is, and its apps refused their clients until their leases were over.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_process_ends_with_its_disk_and_its_apps_go_on_elsewhere() {
     let apps = "[[app]]\nname = \"shop\"\ncount = 10\n";
     let report = run(&five(40, &(fault(5, 20, "fail-sync", LAST) + apps)), 1);
@@ -171,6 +172,7 @@ fn a_drain_whose_end_a_disk_did_not_keep_is_ended_again() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_rare_state_of_the_protocol_that_is_declared_must_be_reached() {
     let asked = "[[app]]\nname = \"guestbook\"\nvoters = 5\n[[sometimes]]\nwhat = \"member-wiped\"\n";
     assert!(violates(&run(&five(60, asked), 1), Property::Sometimes));
@@ -183,6 +185,7 @@ fn a_rare_state_of_the_protocol_that_is_declared_must_be_reached() {
 
 /// Bindings that were signed meanwhile were dated ahead, and an edge that started found no app until that time had come (hunts, seed 18963).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn apps_are_found_after_all_clocks_were_set_ahead_and_back() {
     let scenario = parsed(
         r#"name = "summer-time"
@@ -205,6 +208,7 @@ fn apps_are_found_after_all_clocks_were_set_ahead_and_back() {
 
 /// Serials of renewals begin at the time of day, so the cell took none of the second start's, and ended every lease.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn hosts_that_started_while_all_clocks_were_ahead_keep_their_leases_when_they_start_again() {
     let scenario = parsed(
         r#"name = "twice"

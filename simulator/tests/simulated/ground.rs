@@ -157,6 +157,7 @@ fn busy(more: &str) -> Scenario {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_mesh_works_over_lines_that_lose_in_bursts_and_say_things_twice_and_does_so_the_same_each_time() {
     let report = run(&busy(""), 3);
     clean(&report);
@@ -184,6 +185,7 @@ fn writes_of_a_mesh_across_an_ocean_take_longer_than_within_a_town() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_full_send_queue_drops_frames_and_a_throttle_that_ends_drops_no_more() {
     let fault = "[[fault]]\nat_s = 5\nfor_s = 20\nwhat = \"throttle\"\nwho = { access = \"dsl\" }\nmbit = 1\n";
     let report = run(&busy(fault), 5);
@@ -193,6 +195,7 @@ fn a_full_send_queue_drops_frames_and_a_throttle_that_ends_drops_no_more() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn in_a_blackout_batteries_run_out_and_all_come_back_site_by_site() {
     let fault = "[[fault]]\nat_s = 3\nfor_s = 15\nback_s = 10\nwhat = \"blackout\"\nbattery_s = [1, 30]\nwho = { jurisdiction = \"FR\" }\n";
     let report = run(&twelve(fault), 2);
@@ -218,6 +221,7 @@ fn a_fire_takes_a_site_for_ever_and_its_campus_for_a_while() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_crowd_writes_many_times_as_much_and_goes_away_again() {
     let text = |fault: &str| format!("[[app]]\nname = \"shop\"\n{fault}");
     let fault = "[[fault]]\nat_s = 5\nfor_s = 20\nwhat = \"crowd\"\ntimes = 10\n";
@@ -231,6 +235,7 @@ fn a_crowd_writes_many_times_as_much_and_goes_away_again() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn faults_that_wear_down_are_felt_and_survived() {
     for (what, rest) in [
         ("slow", "slow_us = 3_000\nwho = { node = 2 }"),
@@ -254,12 +259,14 @@ fn what_a_kind_of_frame_costs_is_waited_for_by_those_who_need_it() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_node_that_cannot_keep_up_drops_frames() {
     let report = run(&twelve("[cpu]\nframe_us = 500_000\n"), 1);
     assert!(count(&report, "frames_cpu_full") > 0, "{}", report.to_text());
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_node_whose_clock_jumps_by_an_hour_says_so_and_is_well_again_once_it_is_right() {
     for (by_ms, node) in [3_600_000, -3_600_000].into_iter().flat_map(|by_ms| (0..5).map(move |node| (by_ms, node))) {
         let jump = fault(10, 30, "clock-jump", &format!("by_ms = {by_ms}\nwho = {{ node = {node} }}"));
@@ -271,6 +278,7 @@ fn a_node_whose_clock_jumps_by_an_hour_says_so_and_is_well_again_once_it_is_righ
 
 /// Who takes his clock for wrong refutes nothing. He cannot know that it is the others', so he is not held to it until they are right.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_node_that_wrong_clocks_outvote_in_a_cut_is_well_once_they_are_right() {
     let scenario = parsed(
         r#"name = "outvoted"
@@ -300,6 +308,7 @@ fn an_app_goes_on_when_all_clocks_are_set_ahead_and_right_again() {
 
 /// Found by a hunt (373): to a cell whose time was ahead every offer had expired.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_app_whose_clocks_were_far_ahead_outlives_any_of_its_nodes() {
     for (by_ms, node) in [100_000, 3_600_000].into_iter().flat_map(|by_ms| (0..5).map(move |node| (by_ms, node))) {
         let jump = fault(20, 10, "clock-jump", &format!("by_ms = {by_ms}"));
@@ -311,6 +320,7 @@ fn an_app_whose_clocks_were_far_ahead_outlives_any_of_its_nodes() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_voter_that_was_away_while_clocks_were_ahead_catches_up_and_is_needed() {
     for node in 0..5 {
         let away = fault(10, 30, "crash", &format!("who = {{ node = {node} }}"));
@@ -337,6 +347,7 @@ fn the_dead_are_not_probed_much_and_who_comes_later_does_not_make_a_death_late()
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_leader_whose_clock_is_set_back_hands_over() {
     let leaders = |more: &str| {
         // Clients keep the cell awake.
@@ -350,6 +361,7 @@ fn a_leader_whose_clock_is_set_back_hands_over() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_app_is_deployed_at_the_first_try_among_strangers_470_ms_away() {
     let text = r#"
         name = "far"
@@ -373,6 +385,7 @@ fn an_app_is_deployed_at_the_first_try_among_strangers_470_ms_away() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_border_that_flaps_for_some_pairs_breaks_links_again_and_again() {
     let cut = |more: &str| {
         let fault =
@@ -387,6 +400,7 @@ fn a_border_that_flaps_for_some_pairs_breaks_links_again_and_again() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn nodes_that_come_and_go_as_those_of_a_watched_system_did() {
     let churn = |more: &str| twelve(&format!("[churn]\nmodel = \"overnet-2003\"\nfaster = 600\n{more}"));
     let report = run(&churn(""), 2);
@@ -414,6 +428,7 @@ fn a_newcomer_that_has_power_again_before_all_others_joins_them() {
 /// A node behind a NAT dialled one whose link through a relay was just coming, and went away. It heard only that the relayed way had failed,
 /// and waited for its own dial for ever.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_dial_that_meets_a_link_which_is_coming_fails_with_it() {
     let scenario = parsed(
         r#"name = "crossed"

@@ -38,6 +38,7 @@ fn nodes_that_can_only_dial_out_form_a_cell_through_relays() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_relay_dies_for_ever_and_another_carries_on() {
     let dies = "[[fault]]\nat_s = 10\nwhat = \"leave\"\nwho = { node = 0 }\n";
     is_clean(&homes(2, 60, dies), 0..3);
@@ -60,6 +61,7 @@ fn who_comes_while_all_public_nodes_are_down_joins_when_they_are_back() {
 
 /// Edges abroad heard where hosts behind NATs are before these had relays, and dialled there twice before they asked anybody.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_edge_abroad_reaches_a_host_that_is_not_where_it_heard() {
     let scenario = parsed(
         r#"name = "hearsay"
@@ -85,6 +87,7 @@ fn an_edge_abroad_reaches_a_host_that_is_not_where_it_heard() {
 /// With one relay, that passed on where they were before it relayed for them, and took no later word. With many, who was being dialled where
 /// he had been was dialled nowhere else. Either way they met after 40 s in one seed of twenty.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn nodes_behind_nats_whose_relays_stand_abroad_find_each_other_at_once() {
     for (relays, seeds, within_s) in [(1, 60, 15.0), (8, 40, 20.0)] {
         let scenario = homes(relays, 1, "");
@@ -98,6 +101,7 @@ fn nodes_behind_nats_whose_relays_stand_abroad_find_each_other_at_once() {
 
 /// A probe counted as lost after a quarter of a second, and its answer takes one: in half of these seeds somebody was called down.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn compatriots_whose_relays_stand_beyond_an_ocean_do_not_call_each_other_down() {
     let scenario = parsed(
         r#"
@@ -113,6 +117,7 @@ fn compatriots_whose_relays_stand_beyond_an_ocean_do_not_call_each_other_down() 
 
 /// They left it alone for 30 s, for it had not answered.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_app_behind_nats_is_back_soon_after_its_only_relay() {
     let scenario = homes(1, 60, &fault(10, 8, "crash", "who = { node = 0 }"));
     for seed in 1..=10 {

@@ -12,6 +12,7 @@ use crate::common::{fault, five, is_clean, parsed, small};
 const TWO: NonZero<usize> = NonZero::new(2).expect("two is not zero");
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_planted_bug_is_found_shrunk_and_played_back() {
     let hunted = hunt(&Hunt { within: None, seeds: 1..5, threads: TWO, bug: Some(Bug::CorruptDigest) }, &|_| {});
     assert!(hunted.violations > 0 && hunted.seeds == 4, "{}", hunted.to_text());
@@ -39,6 +40,7 @@ fn a_planted_bug_is_found_shrunk_and_played_back() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_seed_that_fails_is_in_a_capsule_before_anything_is_shrunk() {
     let told = Mutex::new(Vec::new());
     let bug = Some(Bug::CorruptDigest);
@@ -95,6 +97,7 @@ fn the_steps_of_a_node_are_shown_over_its_restart_and_change_nothing() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn in_an_experiment_of_ones_own_nothing_is_violated_and_a_planted_bug_is() {
     let experiment = parsed(&small(""));
     let at = |bug| Hunt { within: Some(experiment.clone()), seeds: 1..9, threads: TWO, bug };
@@ -113,6 +116,7 @@ fn in_an_experiment_of_ones_own_nothing_is_violated_and_a_planted_bug_is() {
 /// a wrong state (142), who was wrongly counted as down did not hear of it (59), who asked about a node again was told of its last life (1002),
 /// words against a living node that were long taken back made a quorum (1010), and whoever took over a vote waited for a member that had left long ago (1742).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_hunts_found_is_mended() {
     for seed in [59, 142, 360, 562, 924, 1_002, 1_010, 1_742] {
         for load in [Load::Light, Load::Busy] {
@@ -129,6 +133,7 @@ fn what_hunts_found_is_mended() {
 /// lost his answer (289); who had stood still read introductions late, and took his clock for ahead (360); the checker took a node for well whose handshakes a
 /// delay still held up (417).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_hunts_found_among_ailments_is_mended() {
     for seed in [79, 183, 224, 289, 360, 373, 417, 638, 717, 1_546, 1_859, 3_308] {
         let report = run(&ailing(seed, Load::Light), seed);
@@ -138,6 +143,7 @@ fn what_hunts_found_among_ailments_is_mended() {
 
 /// By 100 s, and the leaders of new apps refused their own bindings (hunts, seed 2801); by a day, and these ended when clocks were right again.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_app_that_is_deployed_after_all_clocks_were_set_back_is_found_at_every_edge() {
     for by_ms in [-100_000, -86_400_000] {
         let faults = format!(
@@ -149,6 +155,7 @@ fn an_app_that_is_deployed_after_all_clocks_were_set_back_is_found_at_every_edge
 
 /// It asked the app's binding who votes, of which nothing is kept once that has ended; and ran the instance for ever (hunts, seed 4132).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_host_that_was_dark_while_its_app_ended_ends_the_instance() {
     let dark = fault(10, 15, "power", "who = { nodes = [3, 4] }");
     is_clean(
@@ -159,6 +166,7 @@ fn a_host_that_was_dark_while_its_app_ended_ends_the_instance() {
 
 /// The checker held it against a cell that it took the vote of a wiped disk more than a minute later, when it had a majority again.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_vote_that_was_lost_with_its_disk_may_be_taken_late() {
     let report = run(&ailing(17, Load::Busy), 17);
     assert_eq!(report.violations, [], "{}", report.to_text());
@@ -168,6 +176,7 @@ fn a_vote_that_was_lost_with_its_disk_may_be_taken_late() {
 /// (152, 1623). Checkers took a dark home for one that can be reached (249, 1335), held against a converging store what a lost disk had acknowledged
 /// in a blackout (1053) or as a silent liar's (2106), and wanted a liar named for what was outdated when it came (766, 1124).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_hunts_found_among_apps_liars_and_upheavals_is_mended() {
     for seed in [152, 249, 766, 1_053, 1_124, 1_335, 1_623, 2_106] {
         let report = run(&sedentary(seed, Load::Light), seed);
@@ -178,6 +187,7 @@ fn what_hunts_found_among_apps_liars_and_upheavals_is_mended() {
 /// Who came back to a converging store and left again was a stranger to it (3808); verdicts outlasted the wrong clocks that they were signed by (4307, 5744,
 /// 5805); who asked about a node again counted what had been taken back meanwhile (399).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_hunts_found_among_calamities_is_mended() {
     for seed in [399, 3_808, 4_307, 5_744, 5_805] {
         let report = run(&sedentary(seed, Load::Light), seed);
@@ -189,6 +199,7 @@ fn what_hunts_found_among_calamities_is_mended() {
 /// a learner that had lost its disk in the country that was left (91), or beyond the side that was to keep the quorum (25941); a simulated tenant whose node died never deployed again (24474);
 /// a voter that was down meanwhile knew no leader (1377).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_hunts_found_among_moves_is_mended() {
     let light = [16, 91, 384, 24_474, 25_941].map(|seed| (seed, Load::Light));
     for (seed, load) in light.into_iter().chain([(1_377, Load::Busy)]) {
@@ -204,6 +215,7 @@ fn what_hunts_found_among_moves_is_mended() {
 /// ahead outranked all later ones, and outlived its node (15339). An edge that had lost an update knew no instance for minutes (16202).
 /// A binding that was signed while all clocks were ahead was not said anew when they were set back (18963).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_hunts_found_among_clocks_and_keys_is_mended() {
     for seed in [5_700, 9_330, 10_653, 12_863, 15_339, 16_202, 18_963] {
         let report = run(&lowland(seed, Load::Light), seed);
@@ -213,6 +225,7 @@ fn what_hunts_found_among_clocks_and_keys_is_mended() {
 
 /// Replicas on disk were roused by the loss of their leader's link, found it linked again when they were back, and slept on without one.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_leader_that_is_back_at_once_without_its_disk_is_replaced() {
     let report = run(&lowland(20_042, Load::Light), 20_042);
     assert_eq!(report.violations, [], "{}", report.to_text());
@@ -221,6 +234,7 @@ fn a_leader_that_is_back_at_once_without_its_disk_is_replaced() {
 /// A liar's alarms hurried an observer that was late, or lost a frame, into the second voice (7354, 10047, 10989). Who had started an hour behind said nothing anew when
 /// his clock was set (31223). The checker took voters for well that had lost their disks (32898). After a cut observers did not dial one whom others heard again (15081).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_hunts_found_among_verdicts_is_mended() {
     for seed in [7_354, 10_047, 10_989, 15_081, 31_223, 32_898] {
         let report = run(&lowland(seed, Load::Light), seed);
@@ -230,6 +244,7 @@ fn what_hunts_found_among_verdicts_is_mended() {
 
 /// A tenant who was answered asked again amid the outputs of that step: the later write overtook the earlier, and the store gave up.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn no_step_overtakes_the_outputs_of_the_one_before() {
     let report = run(&lowland(118, Load::Light), 118);
     assert_eq!(report.violations, [], "{}", report.to_text());

@@ -19,6 +19,7 @@ use bocage_simulator::{Bug, Daemon, Options, Property, Report, Scenario, Violati
 use crate::common::{count, is_clean, parsed, shipped};
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_stolen_key_has_lost_its_power_everywhere_within_a_minute_and_across_a_cut_when_it_heals() {
     let report = run(&shipped("keys"), 1);
     assert!(report.violations.is_empty(), "{}", report.to_text());
@@ -102,6 +103,7 @@ fn twisted(liar: &NodeIdentity, Parcel(known): Parcel) -> Parcel {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_node_that_offers_two_things_at_once_is_known_to_all_for_a_liar_and_nobody_else_is() {
     let text = r#"
         name = "liar"
@@ -185,11 +187,13 @@ fn new_key() -> Scenario {
 /// What the other node had signed counted no more, and it said only its presence anew: edges that had not served the apps that it led said
 /// for up to twelve hours that there are none (hunts, seed 12863).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn apps_are_found_after_their_leaders_operator_has_a_new_key() {
     is_clean(&new_key(), 1..=8);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_edge_that_finds_no_app_is_found_though_clients_turn_to_others() {
     let (report, _) = run_with::<Node>(&new_key(), 1, &Options { bug: Some(Bug::LostRoutes), ..Options::default() });
     let found = |it: &Violation| it.property == Property::Availability && it.node == Some(0);

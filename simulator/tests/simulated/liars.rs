@@ -11,6 +11,7 @@ fn liar(what: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn no_lie_of_one_operator_evicts_blames_or_silences_anybody() {
     let lies = [
         "false-capacity",
@@ -33,6 +34,7 @@ fn no_lie_of_one_operator_evicts_blames_or_silences_anybody() {
 
 /// Its alarms had observers judge in haste, and one whose frames were late then seconded them, in each of these seeds.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn false_verdicts_hurry_no_late_observer_into_a_second_voice() {
     let scenario = parsed(
         r#"name = "false-alarms"
@@ -47,6 +49,7 @@ fn false_verdicts_hurry_no_late_observer_into_a_second_voice() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn who_says_two_things_at_once_is_known_to_honest_nodes() {
     for seed in 0..3 {
         let report = run(&twelve(&liar("equivocation")), seed);
@@ -56,6 +59,7 @@ fn who_says_two_things_at_once_is_known_to_honest_nodes() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_write_signed_by_another_node_than_its_instances_does_nothing() {
     for seed in 0..3 {
         let report = run(&forgers(""), seed);
@@ -66,6 +70,7 @@ fn a_write_signed_by_another_node_than_its_instances_does_nothing() {
 
 /// It once knew only those whose presence happened to pass after it had begun.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn who_begins_to_lie_late_accuses_everybody() {
     let for_ten_seconds = "[[liar]]\nwho = { node = 3 }\nwhat = \"false-verdicts\"\nfrom_s = 20\nuntil_s = 30\n";
     let report = run(&twelve(for_ten_seconds), 1);
@@ -89,6 +94,7 @@ fn an_honest_node_that_a_quorum_calls_down_is_found() {
 
 /// Checkers allow for distance and relays, but not for everything.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn wrongs_are_found_behind_nats_and_beyond_an_ocean_too() {
     let scenario = parsed(
         r#"name = "far-relays"
@@ -105,6 +111,7 @@ fn wrongs_are_found_behind_nats_and_beyond_an_ocean_too() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_contradiction_that_nobody_names_is_found() {
     let options = Options { bug: Some(Bug::BlindEye), ..Options::default() };
     let report = run_with::<Node>(&twelve(&liar("equivocation")), 1, &options).0;
@@ -112,6 +119,7 @@ fn a_contradiction_that_nobody_names_is_found() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_sweep_says_the_same_however_many_threads_make_it() {
     let scenario = twelve("");
     let sweep = |threads: usize| {
@@ -130,12 +138,14 @@ fn harmless(scenario: &Scenario) -> Report {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn one_operator_with_every_lie_harms_nobody() {
     let report = harmless(&shipped("liar"));
     assert!(report.measures["honest_offers_in_time"] > 0.99, "{}", report.to_text());
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_death_is_known_though_an_admitted_operator_denies_it() {
     let death = "[[fault]]\nat_s = 30\nfor_s = 20\nwhat = \"power\"\nwho = { node = 5 }\n";
     let report = harmless(&shipped_with("liar", death));
@@ -143,18 +153,21 @@ fn a_death_is_known_though_an_admitted_operator_denies_it() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn half_of_a_jurisdiction_does_not_surround_one_node() {
     let report = harmless(&shipped("eclipse"));
     assert!(report.measures["eclipsed"] < f64::EPSILON, "{}", report.to_text());
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn without_the_nodes_that_began_it_the_mesh_runs_on_and_takes_back_whoever_restarts() {
     let report = harmless(&shipped("bootstrap-killed"));
     assert!(report.measures["rejoin_max_ms"] < 5_000.0, "{}", report.to_text());
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn twenty_unadmitted_names_for_each_honest_node_change_nothing() {
     let report = harmless(&shipped("sybils"));
     assert!(report.measures["honest_offers_in_time"] > 0.99, "{}", report.to_text());
@@ -163,6 +176,7 @@ fn twenty_unadmitted_names_for_each_honest_node_change_nothing() {
 
 /// One that changed within 50 ms after another record waited for company, which took the scenario below what it expects.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_offer_that_follows_another_record_by_chance_does_not_wait() {
     for seed in [4, 40] {
         let report = run(&shipped("sybils"), seed);

@@ -60,6 +60,7 @@ fn looked_at(text: &str, looks: usize) -> (Option<Measured>, Vec<Scene>) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_run_that_is_looked_at_is_the_same_run_and_shows_what_befalls_it() {
     let (measured, seen) = looked_at(&small(""), usize::MAX);
     let measured = measured.unwrap();

@@ -20,6 +20,8 @@ mod measures;
 mod members;
 mod mesh;
 mod mixed;
+#[cfg(any(debug_assertions, feature = "planted"))]
+mod planted;
 mod policies;
 mod recover;
 mod releases;

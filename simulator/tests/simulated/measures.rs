@@ -68,6 +68,7 @@ fn nodes_at_home_may_come_first_and_be_without_their_relays_for_a_while() {
 
 /// Clients that found no edge began nothing, and those that hung in a read wrote nothing: either outage was told as half a second or less.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_outage_is_as_long_whether_clients_write_read_or_find_no_edge() {
     for (who, reads_per_mille) in [("{}", 0), ("{ nodes = [0, 3] }", 0), ("{ nodes = [0, 3] }", 950)] {
         let dark = fault(10, 40, "power", &format!("who = {who}"));
@@ -83,6 +84,7 @@ fn an_outage_is_as_long_whether_clients_write_read_or_find_no_edge() {
 
 /// Drivers looked at moments that followed from the numbers of nodes alone: the means were 1.80 and 2.08 s.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn of_nodes_that_are_alike_none_is_missed_sooner() {
     let mean_ms = |node: u32| {
         let dark = fault(10, 10, "power", &format!("who = {{ node = {node} }}"));
@@ -97,6 +99,7 @@ fn of_nodes_that_are_alike_none_is_missed_sooner() {
 
 /// It aimed at the first nodes only, and so faded as these were replaced.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_model_of_churn_befalls_whoever_has_taken_a_place() {
     let churn = "[churn]\nmodel = \"web-sites-2002\"\nfaster = 500\n";
     let touched = |more: &str| run(&five(300, &format!("{churn}{more}")), 1).faults.last().map(|model| model.touched);

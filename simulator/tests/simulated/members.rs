@@ -5,6 +5,7 @@ use bocage_simulator::{Bug, Options, Property, Scenario, run, run_with};
 use crate::common::{count, is_clean, parsed, shipped, violates};
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn hosters_come_and_one_is_voted_out_while_the_mesh_is_cut_and_all_count_the_same() {
     is_clean(&shipped("newcomers"), 1..=4);
 }
@@ -25,6 +26,7 @@ fn an_exclusion_that_lacks_a_ballot_is_found() {
 
 /// Nobody called them down, so their votes moved after five minutes: by then the third was gone too.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn apps_outlive_hosters_who_are_voted_out_one_after_the_other() {
     let text = r#"name = "outcasts"
         duration_s = 300
@@ -43,6 +45,7 @@ fn apps_outlive_hosters_who_are_voted_out_one_after_the_other() {
 
 /// They were taken to be behind a cut, for ever.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn copies_away_leave_hosters_who_are_voted_out() {
     let text = r#"name = "copies"
         duration_s = 200
@@ -61,6 +64,7 @@ fn copies_away_leave_hosters_who_are_voted_out() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn hosters_who_came_under_later_charters_take_the_founders_votes_over() {
     is_clean(&shipped("generations"), 1..=4);
 }
@@ -105,6 +109,7 @@ fn joins_that_cannot_be_are_refused_where_they_stand() {
 
 /// They were all admitted at once, and the charter had the forty-ninth wait until the day after the run.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn absent_founders_have_admitted_more_than_a_charter_has_electors() {
     let text = r#"name = "many"
         duration_s = 1
@@ -116,6 +121,7 @@ fn absent_founders_have_admitted_more_than_a_charter_has_electors() {
 
 /// They were drawn to watch from abroad, and watched nothing: no death was ever known in a small jurisdiction.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn strangers_under_a_law_of_their_own_are_nobodys_observers() {
     let text = r#"name = "abroad"
         duration_s = 60

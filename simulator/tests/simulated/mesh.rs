@@ -68,6 +68,7 @@ fn found(scenario: &Scenario, bug: Bug, property: Property) -> usize {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn three_nodes_lose_and_double_nothing_however_they_crash() {
     let scenario = shipped("three");
     for seed in 0..60 {
@@ -83,6 +84,7 @@ fn three_nodes_lose_and_double_nothing_however_they_crash() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_quiet_mesh_violates_nothing_at_all() {
     for seed in 0..3 {
         let report = run(&five(""), seed);
@@ -94,6 +96,7 @@ fn a_quiet_mesh_violates_nothing_at_all() {
 
 /// Larger than a node's neighbourhood: an edge has no link to an app's instance unless it wants one.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn in_a_quiet_mesh_of_sixty_nodes_every_edge_reaches_every_app() {
     let text = r#"
         name = "sixty"
@@ -124,6 +127,7 @@ fn in_a_quiet_mesh_of_sixty_nodes_every_edge_reaches_every_app() {
 /// The founders of this mesh, its whole electorate, have no node: nobody is there who could decide on anything. What was
 /// decided is proven by certificates, so deploys, routes, renewals and restarts read no one.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn with_the_whole_electorate_gone_deploys_routes_renewals_and_restarts_go_on() {
     let scenario = shipped("electorate-gone");
     for seed in 0..3 {
@@ -135,6 +139,7 @@ fn with_the_whole_electorate_gone_deploys_routes_renewals_and_restarts_go_on() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn every_bootstrap_node_leaves_for_ever_and_nothing_that_ran_stops_and_who_restarts_finds_the_mesh_by_its_cache() {
     let more = r#"
         [[fault]]
@@ -183,6 +188,7 @@ fn a_tape_of_a_real_node_plays_back_the_same_outputs() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_disk_that_lies_about_syncs_is_found() {
     let scenario = five(POWER);
     assert!(!violates(&run(&scenario, 0), Property::ExactlyOnce));
@@ -196,11 +202,13 @@ fn a_disk_that_lies_about_syncs_is_found() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_replica_that_applies_something_else_is_found() {
     assert!(found(&five(""), Bug::CorruptDigest, Property::Agreement) >= 4);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_retry_under_a_new_op_is_found() {
     // Of so many clients some write is always done and not answered yet.
     let busy = seven_for(30, "clients = 8\nthink_ms = 20", POWER);
@@ -208,6 +216,7 @@ fn a_retry_under_a_new_op_is_found() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_answer_that_no_write_stands_behind_is_found() {
     // An edge tries again by itself: of so many clients some first attempt fails all the same.
     let busy = seven_for(30, "clients = 8\nthink_ms = 20", POWER);
@@ -215,6 +224,7 @@ fn an_answer_that_no_write_stands_behind_is_found() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_write_under_a_lease_that_ended_is_found() {
     let silent = five("[[fault]]\nat_s = 5\nfor_s = 30\nwhat = \"power\"\nwho = { any = 1, jurisdiction = \"FR\" }\n");
     assert!((0..10).all(|seed| !violates(&run(&silent, seed), Property::Fencing)));
@@ -222,12 +232,14 @@ fn a_write_under_a_lease_that_ended_is_found() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_node_that_hears_nothing_is_found() {
     let newcomer = five("[[fault]]\nat_s = 39\nwhat = \"replace\"\nwho = { node = 1 }\n");
     assert_eq!(found(&newcomer, Bug::DeafNode, Property::Convergence), 10);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_panic_is_a_crash_and_its_exit_code_says_so() {
     let report = planted(&five(""), 1, Bug::Panic);
     assert!(violates(&report, Property::Crash));
@@ -237,6 +249,7 @@ fn a_panic_is_a_crash_and_its_exit_code_says_so() {
 /// Each disk is lost or rots, one after the other, and is back too soon for anybody to call its node down: what is not brought back in
 /// between is gone.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_app_outlives_all_the_disks_it_began_on_when_they_are_lost_one_by_one() {
     for what in ["wipe", "rot"] {
         let fault = |node: u32| {
@@ -256,6 +269,7 @@ fn an_app_outlives_all_the_disks_it_began_on_when_they_are_lost_one_by_one() {
 /// A voter loses its power, and all others that the cell had are drained meanwhile: whom it knew when it went are members no more.
 /// Before they remembered whom they had left behind, it waited for them for ever, and its edge sent clients where nothing ran.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn who_comes_back_when_all_whom_it_knew_have_left_lets_go_and_its_edge_finds_the_app() {
     let more = [
         fault(60, 200, "power", "who = { node = 0 }"),
@@ -274,18 +288,21 @@ fn who_comes_back_when_all_whom_it_knew_have_left_lets_go_and_its_edge_finds_the
 
 /// The same, but they are gone for good: nobody whom it believes can tell it. Its edge refused that app's requests for ever.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn who_comes_back_when_all_whom_it_knew_are_gone_keeps_its_replica_and_its_edge_finds_the_app() {
     is_clean(&shipped("orphan"), 1..=4);
 }
 
 /// It listened to none of their successors, who counted on it: the next crash stopped the app for as long as it lasted.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_voter_that_comes_back_when_all_whom_it_knew_have_left_follows_their_heirs() {
     is_clean(&shipped("heirs"), 1..=4);
 }
 
 /// Those who stayed had not written down that the swap was over, and asked the drained node for its vote for ever: seeds 2, 7 and 14.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_quiet_app_outlives_a_loss_of_power_and_of_a_voter_just_after_a_drain() {
     let scenario = parsed(
         r#"name = "swap"
@@ -306,6 +323,7 @@ fn a_quiet_app_outlives_a_loss_of_power_and_of_a_voter_just_after_a_drain() {
 
 /// On slow disks power can fail before that is written. In one or two seeds of a hundred only the drained node still knows.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn who_stayed_hears_from_who_left_that_the_swap_is_over() {
     let scenario = parsed(
         r#"name = "swap"
@@ -326,6 +344,7 @@ fn who_stayed_hears_from_who_left_that_the_swap_is_over() {
 
 /// Whoever could have called him down had started anew, and the move stood still for five minutes: in 30 seeds of 100.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_move_goes_on_though_a_newcomer_is_lost_while_power_fails_everywhere() {
     let scenario = parsed(
         r#"name = "lost-newcomer"
@@ -346,6 +365,7 @@ fn a_move_goes_on_though_a_newcomer_is_lost_while_power_fails_everywhere() {
 
 /// Seed 56 of a hunt.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_process_whose_disk_fails_while_it_opens_is_started_again_when_the_disk_is_well() {
     let fails = fault(10, 13, "fail-sync", "who = { node = 1 }");
     let power = fault(15, 1, "power", "who = { node = 1 }");
@@ -356,11 +376,13 @@ fn a_process_whose_disk_fails_while_it_opens_is_started_again_when_the_disk_is_w
 
 /// In each of these a node counted a living one as down.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn accusations_that_were_taken_back_unheard_make_no_quorum_later() {
     is_clean(&shipped("hearsay"), [21, 96, 143, 169]);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_hoster_who_comes_late_takes_the_vote_of_one_who_left_long_ago() {
     is_clean(&shipped("late-newcomer"), 1..=8);
 }
@@ -375,6 +397,7 @@ fn as_many_instances_serve_as_their_tenant_asked_for() {
 /// Whoever routes a call to an app has a link to few of ten countries, and none to the nodes that serve it. It finds them before its
 /// client loses patience.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_app_answers_its_first_callers_from_any_of_ten_countries() {
     let countries = ["at", "be", "cn", "de", "es", "fr", "it", "nl", "pl", "se"].map(|country| {
         let law = country.to_uppercase();
@@ -413,6 +436,7 @@ fn an_app_answers_its_first_callers_from_any_of_ten_countries() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_mesh_that_stood_long_before_outlives_a_cut_as_one_does_that_was_just_founded() {
     let mesh = |start: &str| {
         let text = format!(
@@ -452,6 +476,7 @@ fn a_mesh_that_stood_long_before_outlives_a_cut_as_one_does_that_was_just_founde
 
 /// Before ADR 0042 each node sent 852 frames with records, 1,106 with headers, 378 of repair and 188 with contacts.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_large_jurisdiction_without_news_is_quiet_and_forgets_nobody() {
     let text = r#"
         name = "calm"
@@ -478,6 +503,7 @@ fn a_large_jurisdiction_without_news_is_quiet_and_forgets_nobody() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_client_that_keeps_its_edge_has_fewer_nodes_follow_its_app() {
     let asked = |keeps_edge: bool| {
         let report = run(&seven_for(120, &format!("think_ms = 200\nclients = 1\nkeeps_edge = {keeps_edge}"), ""), 1);

@@ -52,6 +52,7 @@ fn a_mixed_mesh_violates_nothing_at_all() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_mixed_cell_loses_and_doubles_nothing_however_its_nodes_crash() {
     let graves = [
         Property::Agreement,
@@ -71,6 +72,7 @@ fn a_mixed_cell_loses_and_doubles_nothing_however_its_nodes_crash() {
 
 /// Nodes come back from a crash as the newer version, one after the other: what an upgrade of a federation looks like.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_mesh_that_is_being_upgraded_violates_nothing_grave() {
     let mut scenario = shipped("three");
     scenario.knobs.previous_wire_per_mille = 1_000;

@@ -51,6 +51,7 @@ fn clean(text: &str) -> Report {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn after_a_fire_and_churn_everybody_knows_who_runs_however_the_mesh_began() {
     for start in ["warm", "cold"] {
         let report = clean(&format!("{}{FIRE}", MESH.replace("warm", start)));
@@ -62,6 +63,7 @@ fn after_a_fire_and_churn_everybody_knows_who_runs_however_the_mesh_began() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_crowd_is_measured_over_time_and_is_the_same_run_for_it() {
     let text = format!("{MESH}{FIRE}");
     let Measured { report, rows, .. } = measure::<Node>(&parsed(&text), 1, &Options::default());
@@ -78,12 +80,14 @@ fn a_crowd_is_measured_over_time_and_is_the_same_run_for_it() {
 
 /// Gates once named the same sixteen to everybody, as long as these had room.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn apps_are_spread_over_those_who_ask_the_same_price() {
     let report = clean(&format!("{MESH}[[app]]\nname = \"french\"\ncount = 100\nhome = [\"FR\"]\n"));
     assert!(report.counts["nodes_in_plans"] > 24, "{}", report.to_text());
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_crowd_knows_of_deaths_as_soon_as_whole_nodes_do() {
     let text = format!("{}[churn]\nreplaced_per_mille = 100\n", MESH.replace("duration_s = 60", "duration_s = 420"));
     let [crowd, whole] =
@@ -94,12 +98,14 @@ fn a_crowd_knows_of_deaths_as_soon_as_whole_nodes_do() {
 
 /// A summary that was signed among few lives for five minutes, and was once renewed as late as one among many.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn gates_stay_known_when_a_mesh_has_grown_by_many_countries() {
     clean(&with_seventy_countries().replace("duration_s = 60", "duration_s = 300"));
 }
 
 /// Gates have places abroad for one in four. While nodes asked gates again and again, each had asked 7.5 others by then.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn who_is_turned_down_abroad_asks_others_than_gates() {
     let laws = ('G'..='I').flat_map(|first| ('A'..='J').map(move |second| format!("{first}{second}")));
     let groups: Vec<_> = laws.map(|law| format!("{{ jurisdiction = \"{law}\", operators = 25, nodes = 2 }}")).collect();
@@ -110,6 +116,7 @@ fn who_is_turned_down_abroad_asks_others_than_gates() {
 
 /// Each sector has countries of its own then.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn seventy_countries_on_two_cores_are_the_same_as_on_one() {
     let text = with_seventy_countries() + FIRE;
     let scenario = Scenario::parse(&text.replace("mille = 30", "mille = 5")).unwrap();
@@ -129,6 +136,7 @@ fn a_death_that_nobody_knows_of_and_a_fault_that_touches_nobody_are_violations()
 
 /// More records than one answer holds come in any order, and verdicts that came before the presence of the dead were never counted.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn who_joins_a_large_jurisdiction_counts_on_none_of_its_dead() {
     let population = "population = [{ jurisdiction = \"FR\", operators = 250, nodes = 5 }]";
     let rest = "name = \"latecomers\"\nstart = \"warm\"\nduration_s = 180\nchurn = { replaced_per_mille = 5 }";

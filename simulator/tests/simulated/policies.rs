@@ -44,6 +44,7 @@ fn ran(text: &str) -> Report {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn each_policy_changes_what_happens_and_what_ships_does_not() {
     let hash = |knob: &str| ran(&small(&format!("[knobs]\n{knob}"))).trace_hash;
     let plain = hash("");

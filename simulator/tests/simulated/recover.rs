@@ -7,6 +7,7 @@ use crate::common::{count, is_clean, parsed, shipped, shipped_with};
 const SHIPPED: &str = include_str!("../../scenarios/recover.toml");
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn apps_without_a_majority_go_on_and_whoever_comes_back_to_the_old_line_stops() {
     let scenario = parsed(SHIPPED);
     for seed in 1..=4 {
@@ -20,6 +21,7 @@ fn apps_without_a_majority_go_on_and_whoever_comes_back_to_the_old_line_stops() 
 
 /// The majority of an ended line elected, and acknowledged writes, while it still dialled the survivor.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn who_comes_back_hears_of_a_recovery_before_it_elects_though_the_survivor_is_far() {
     let far = r#"
         [[fault]]
@@ -34,6 +36,7 @@ fn who_comes_back_hears_of_a_recovery_before_it_elects_though_the_survivor_is_fa
 
 /// The question was dropped for want of a link, and both lines took writes until the next binding was said, up to half a day later.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn who_comes_back_when_the_survivor_is_gone_hears_of_the_recovery_from_strangers() {
     let scenario = parsed(
         r#"
@@ -63,6 +66,7 @@ fn who_comes_back_when_the_survivor_is_gone_hears_of_the_recovery_from_strangers
 
 /// The same as the first, and whoever lost his power never comes back.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_app_goes_on_though_most_of_its_disks_are_gone_for_ever() {
     let gone = SHIPPED.replace("for_s = 120\nwhat = \"power\"", "what = \"leave\"");
     let without_return = gone.split("[[sometimes]]\nwhat = \"line-ended\"").next().unwrap();
@@ -111,6 +115,7 @@ fn france_goes(fork: bool, more: &str) -> Scenario {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn strangers_who_say_that_they_stand_in_a_jurisdiction_do_not_make_it_reachable() {
     let strangers = r#"
         [[population]]
@@ -131,6 +136,7 @@ fn strangers_who_say_that_they_stand_in_a_jurisdiction_do_not_make_it_reachable(
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn while_a_home_jurisdiction_is_unreachable_as_a_whole_only_a_fork_is_carried_out() {
     let waits = run(&france_goes(false, ""), 1);
     assert!(waits.violations.is_empty(), "{}", waits.to_text());
@@ -168,6 +174,7 @@ fn an_app_is_counted_as_lost_whichever_of_its_voters_survives() {
 
 /// The checker took the hosts of instances for members of the old line (`recover.toml`, seeds 501 and 525).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn where_the_new_line_is_lost_too_the_old_one_ends_all_the_same() {
     let scenario = parsed(
         r#"
@@ -219,6 +226,7 @@ fn a_line_counts_that_begins_after_its_tenant_has_stopped_waiting() {
 
 /// The earlier one had applied more, so its word outranked that of the line that stands: edges and hosts looked for the app where it was no more.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_line_that_is_recovered_on_both_sides_of_a_cut_goes_on_as_the_later_one_at_every_edge() {
     let scenario = shipped("recovered-twice");
     for seed in 1..=3 {
@@ -236,11 +244,13 @@ fn a_line_that_is_recovered_on_both_sides_of_a_cut_goes_on_as_the_later_one_at_e
 
 /// A node that had heard of the last line, and was then taken into another, stayed on that.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn lines_that_meet_one_after_the_other_become_one() {
     is_clean(&shipped("forked"), [8, 14, 18, 19]);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn checkers_find_what_is_wrong_though_two_lines_took_writes() {
     // In a crowd some write is always done and not answered yet.
     let busy = r#"

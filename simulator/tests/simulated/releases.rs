@@ -5,6 +5,7 @@ use bocage_simulator::{Bug, Options, Property, Scenario, run, run_with};
 use crate::common::shipped;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_bad_release_takes_no_app_down_and_who_alone_cannot_start_one_is_replaced() {
     let scenario = shipped("bad-release");
     for seed in 0..5 {
@@ -16,6 +17,7 @@ fn a_bad_release_takes_no_app_down_and_who_alone_cannot_start_one_is_replaced() 
 
 /// What the hoster that is dark had counted and told nobody was lost, and stayed in France.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn apps_leave_a_country_with_all_that_they_hold() {
     let report = run(&shipped("change-of-law"), 1);
     assert!(report.violations.is_empty(), "{}", report.to_text());
@@ -24,6 +26,7 @@ fn apps_leave_a_country_with_all_that_they_hold() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_app_that_stays_where_it_was_to_leave_is_found() {
     let planted = Options { bug: Some(Bug::ForgottenMove), ..Options::default() };
     let (report, _) = run_with::<Node>(&shipped("change-of-law"), 1, &planted);
@@ -33,6 +36,7 @@ fn an_app_that_stays_where_it_was_to_leave_is_found() {
 
 /// Its only instance stayed in France, and one away took the room that home needed.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn apps_keep_within_narrow_bounds_and_move_with_them() {
     let report = run(&shipped("narrow"), 1);
     assert!(report.violations.is_empty(), "{}", report.to_text());
@@ -41,6 +45,7 @@ fn apps_keep_within_narrow_bounds_and_move_with_them() {
 
 /// All five stayed, and each restart left one more.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn instances_beyond_need_end_and_no_client_notices() {
     let mut calm = shipped("ebb");
     calm.fault.truncate(2);
@@ -68,6 +73,7 @@ fn an_app_grows_by_round_trips() {
 
 /// The drain never ended.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn apps_that_have_ended_answer_nobody_and_keep_no_node_from_going() {
     let report = run(&shipped("ended"), 1);
     assert!(report.violations.is_empty(), "{}", report.to_text());
@@ -75,6 +81,7 @@ fn apps_that_have_ended_answer_nobody_and_keep_no_node_from_going() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_app_that_runs_on_beyond_its_bound_or_its_end_is_found() {
     let planted = Options { bug: Some(Bug::UnspokenWish), ..Options::default() };
     let mut fewer = shipped("narrow");
@@ -102,6 +109,7 @@ fn an_app_that_runs_on_beyond_its_bound_or_its_end_is_found() {
 
 /// Each was founded a second time, and answered from there with nothing in its stores.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_deploy_through_a_node_that_knows_no_app_yet_founds_none_anew() {
     for seed in 1..=3 {
         let report = run(&shipped("redeploy"), seed);
@@ -113,6 +121,7 @@ fn a_deploy_through_a_node_that_knows_no_app_yet_founds_none_anew() {
 
 /// What such a founding left stayed for ever, and that name could not be deployed again.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_founding_that_is_broken_off_leaves_its_name_free_and_nothing_behind() {
     for seed in 1..=3 {
         let report = run(&shipped("launch"), seed);

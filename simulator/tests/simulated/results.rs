@@ -81,6 +81,7 @@ fn the_traffic_of_a_quiet_mesh_is_even_and_its_rows_add_up_to_the_whole() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn replicas_that_found_a_cell_are_no_repairs() {
     for seed in 1..9 {
         let mut scenario = five(1, "[[app]]\nname = \"a\"\ncount = 3\n");
@@ -109,6 +110,7 @@ fn while_no_node_runs_nothing_is_available() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_is_fetched_to_mend_cells_is_measured_and_what_founded_them_is_not() {
     let mesh = "[[app]]\nname = \"a\"\ncount = 4\n[[fault]]\nat_s = 20\nwhat = \"leave\"\nwho = { node = 1 }\n";
     let rows = measured(&five(60, mesh), 1).rows;
@@ -183,6 +185,7 @@ fn sweep(experiment: &Experiment, seeds: std::ops::Range<u64>, out: &Path) -> Re
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_sweep_tells_of_variants_that_are_none_of_runs_that_failed_and_of_files_that_are_not_theirs() {
     let folder = tempfile::tempdir().expect("there is room");
     let out = folder.path();
@@ -214,6 +217,7 @@ fn a_sweep_names_a_run_of_another_that_lies_among_its_own() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_is_counted_is_compared_and_what_never_happened_is_none() {
     let folder = tempfile::tempdir().expect("there is room");
     let out = folder.path();
@@ -229,6 +233,7 @@ fn what_is_counted_is_compared_and_what_never_happened_is_none() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_sweep_that_was_broken_off_runs_what_is_missing_and_nothing_twice() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().join("sweep");

@@ -31,6 +31,7 @@ fn scenario() -> Scenario {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn who_takes_over_starts_with_the_secrets_and_who_is_gone_loses_their_key() {
     let (mut wrapped, mut rotated, mut started) = (0, 0, 0);
     for seed in 0..6 {

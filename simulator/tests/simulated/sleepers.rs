@@ -4,6 +4,7 @@ use bocage_simulator::run;
 use crate::common::{count, five, shipped};
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn cells_on_disk_only_keep_all_promises_and_come_back_when_they_are_needed() {
     let scenario = shipped("sleepers");
     for seed in 0..10 {

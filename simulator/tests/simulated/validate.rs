@@ -1,4 +1,4 @@
-//! The questions of `bocage sim validate`, as this world answers them. That real processes answer the same: `cli/tests/validate.rs`.
+//! The questions of `bocage sim validate`, as this world answers them. That real processes answer the same: `cli/tests/integration/validate.rs`.
 use std::{num::NonZero, path::PathBuf};
 
 use bocage_simulator::{
@@ -14,6 +14,7 @@ fn shipped(name: &str) -> Experiment {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn failover_takes_an_election_and_one_seed_gives_one_answer() {
     let experiment = shipped("validate-failover.toml");
     assert_eq!(experiment.layout().unwrap().seats.len(), 5);
@@ -31,6 +32,7 @@ fn failover_takes_an_election_and_one_seed_gives_one_answer() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn an_offer_is_known_no_sooner_than_the_longest_way_takes() {
     let experiment = shipped("validate-offer.toml");
     let layout = experiment.layout().unwrap();

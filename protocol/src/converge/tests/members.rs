@@ -467,7 +467,7 @@ fn a_newcomer_that_can_ask_nobody_serves_after_a_while() {
     world.all_count(2);
 }
 
-/// Seed 6 of `counts_of_one_writer_that_are_added_up` in `simulator/tests/planted.rs`: it took itself for filled at once, again and again.
+/// Seed 6 of `counts_of_one_writer_that_are_added_up` in `simulator/tests/simulated/planted.rs`: it took itself for filled at once, again and again.
 #[test]
 fn a_newcomer_that_served_alone_begins_anew_and_waits_for_what_the_others_have() {
     let mut world = World::new();

@@ -91,6 +91,7 @@ impl World {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_was_acknowledged_survives_every_crash_and_batches_are_atomic() {
     let (mut trims, mut lives) = (0, 0);
     for seed in 0..400 {

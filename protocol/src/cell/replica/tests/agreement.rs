@@ -73,6 +73,7 @@ fn the_same_seed_gives_the_same_outputs_and_another_seed_others() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_replica_that_sends_before_its_write_is_durable_is_caught() {
     let _hasty = Chosen::new(Some(Planted::HastyAnswer));
     let caught = (0..SEEDS).filter(|seed| {

@@ -254,6 +254,7 @@ fn only_its_leader_puts_a_replica_to_sleep_and_only_where_its_log_ends() {
 
 /// Cells that write, fall asleep, leave memory, are cut and crash, over and over.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn replicas_that_leave_memory_between_crashes_and_cuts_agree_and_lose_nothing() {
     let (mut rested, mut written) = (0, 0);
     for seed in 0..24 {

@@ -1,0 +1,22 @@
+//! Tests of the `bocage` binary, with real processes. They share one executable, so they are linked once.
+mod common;
+mod converging;
+mod demo;
+mod disks;
+mod doubles;
+mod drain;
+mod electors;
+mod export;
+mod join;
+mod live;
+mod nat;
+mod recover;
+mod released;
+mod releases;
+mod returning;
+mod secrets;
+mod sim;
+mod stolen;
+mod tape;
+mod typed;
+mod validate;

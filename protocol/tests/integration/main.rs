@@ -1,0 +1,3 @@
+//! Tests of several protocol state machines together. They share one executable, so they are linked once.
+mod charter;
+mod membership;
