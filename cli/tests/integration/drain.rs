@@ -5,7 +5,7 @@ use std::{
     process::{Command, Stdio},
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     thread,
     time::{Duration, Instant},
@@ -30,9 +30,24 @@ fn curl(args: &[&str]) -> Result<String, String> {
 /// Acknowledged entries, and failures.
 type Written = (Vec<(u64, String)>, Vec<String>);
 
+struct Writer {
+    thread: thread::JoinHandle<Written>,
+    /// Requests that have completed, successfully or not.
+    completed: Arc<AtomicUsize>,
+}
+
+impl Writer {
+    fn await_writes(&self, more: usize) {
+        let goal = self.completed.load(Ordering::Relaxed) + more;
+        eventually("writes complete", || self.completed.load(Ordering::Relaxed) >= goal);
+    }
+}
+
 /// Signs the book again and again.
-fn writer(url: String, stop: Arc<AtomicBool>) -> thread::JoinHandle<Written> {
-    thread::spawn(move || {
+fn writer(url: String, stop: Arc<AtomicBool>) -> Writer {
+    let completed = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&completed);
+    let thread = thread::spawn(move || {
         let (mut acknowledged, mut failed) = (Vec::new(), Vec::new());
         let mut number = 0;
         while !stop.load(Ordering::Relaxed) {
@@ -46,10 +61,12 @@ fn writer(url: String, stop: Arc<AtomicBool>) -> thread::JoinHandle<Written> {
                 }
                 Err(why) => failed.push(format!("{text}: {why}")),
             }
+            counter.fetch_add(1, Ordering::Relaxed);
             thread::sleep(Duration::from_millis(20));
         }
         (acknowledged, failed)
-    })
+    });
+    Writer { thread, completed }
 }
 
 fn entries(url: &dyn Fn(u64) -> String) -> Vec<(u64, String)> {
@@ -96,9 +113,9 @@ fn a_node_that_leaves_is_relieved_under_load_and_does_not_come_back_by_itself() 
         assert!(began.elapsed() < Duration::from_secs(20), "the process of a node that has left ends");
         thread::sleep(Duration::from_millis(50));
     }
-    thread::sleep(Duration::from_secs(2));
+    writing.await_writes(50);
     stop.store(true, Ordering::Relaxed);
-    let (acknowledged, failed) = writing.join().unwrap();
+    let (acknowledged, failed) = writing.thread.join().unwrap();
     assert_eq!(failed, Vec::<String>::new(), "of {} writes", acknowledged.len());
     assert!(acknowledged.len() > 20, "{}", acknowledged.len());
     let found = entries(&|after| demo.url(stays, &format!("/entries?after={after}")));
@@ -132,10 +149,12 @@ fn an_app_shrinks_under_load_without_a_failed_write_and_grows_as_far_as_there_ar
     let began = Instant::now();
     eventually("one instance is left at home", || at_home() == 1);
     println!("two of three instances have ended after {:.1?}", began.elapsed());
-    thread::sleep(Duration::from_secs(1));
+    for writer in &writers {
+        writer.await_writes(5);
+    }
     stop.store(true, Ordering::Relaxed);
     for writer in writers {
-        let (acknowledged, failed) = writer.join().expect("a writer does not panic");
+        let (acknowledged, failed) = writer.thread.join().expect("a writer does not panic");
         println!("{} writes through one edge", acknowledged.len());
         assert!(failed.is_empty() && !acknowledged.is_empty(), "{failed:?}");
     }
