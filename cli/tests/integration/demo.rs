@@ -14,7 +14,7 @@ use std::{
 use crate::common::{
     Person,
     hedge::{self, Demo, kill, runs},
-    nodes::eventually,
+    nodes::await_writes,
 };
 use serde_json::Value;
 
@@ -227,14 +227,10 @@ fn the_leader_dies_under_a_client_that_writes(demo: &Demo) {
         let (writing, count, url) = (Arc::clone(&writing), Arc::clone(&count), demo.url(survivor, "/entries"));
         thread::spawn(move || write(&url, &writing, &count))
     };
-    let await_writes = |more: usize| {
-        let goal = count.load(Ordering::Relaxed) + more;
-        eventually("writes are acknowledged", || count.load(Ordering::Relaxed) >= goal);
-    };
-    await_writes(20);
+    await_writes(&count, 20);
     let killed = Instant::now();
     kill(demo.node(&leader));
-    await_writes(100);
+    await_writes(&count, 100);
     writing.store(false, Ordering::Relaxed);
     let acknowledged = client.join().unwrap();
 

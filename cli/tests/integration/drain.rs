@@ -13,7 +13,7 @@ use std::{
 
 use crate::common::{
     hedge::{Demo, control},
-    nodes::eventually,
+    nodes::{await_writes, eventually},
 };
 use serde_json::Value;
 
@@ -34,13 +34,6 @@ struct Writer {
     thread: thread::JoinHandle<Written>,
     /// Requests that have completed, successfully or not.
     completed: Arc<AtomicUsize>,
-}
-
-impl Writer {
-    fn await_writes(&self, more: usize) {
-        let goal = self.completed.load(Ordering::Relaxed) + more;
-        eventually("writes complete", || self.completed.load(Ordering::Relaxed) >= goal);
-    }
 }
 
 /// Signs the book again and again.
@@ -113,7 +106,7 @@ fn a_node_that_leaves_is_relieved_under_load_and_does_not_come_back_by_itself() 
         assert!(began.elapsed() < Duration::from_secs(20), "the process of a node that has left ends");
         thread::sleep(Duration::from_millis(50));
     }
-    writing.await_writes(50);
+    await_writes(&writing.completed, 50);
     stop.store(true, Ordering::Relaxed);
     let (acknowledged, failed) = writing.thread.join().unwrap();
     assert_eq!(failed, Vec::<String>::new(), "of {} writes", acknowledged.len());
@@ -150,7 +143,7 @@ fn an_app_shrinks_under_load_without_a_failed_write_and_grows_as_far_as_there_ar
     eventually("one instance is left at home", || at_home() == 1);
     println!("two of three instances have ended after {:.1?}", began.elapsed());
     for writer in &writers {
-        writer.await_writes(5);
+        await_writes(&writer.completed, 5);
     }
     stop.store(true, Ordering::Relaxed);
     for writer in writers {

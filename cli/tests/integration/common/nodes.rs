@@ -3,6 +3,7 @@ use std::{
     fs::File,
     os::fd::AsRawFd as _,
     process::{Child, Stdio},
+    sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
 
@@ -96,6 +97,12 @@ pub(crate) fn run_with(person: &Person, flags: &[&str], log: File) -> Running {
 
 pub(crate) fn eventually(what: &str, is_so: impl FnMut() -> bool) {
     within(Duration::from_mins(1), what, is_so);
+}
+
+/// Waits until a client thread has counted `more` further writes.
+pub(crate) fn await_writes(count: &AtomicUsize, more: usize) {
+    let goal = count.load(Ordering::Relaxed) + more;
+    eventually("writes complete", || count.load(Ordering::Relaxed) >= goal);
 }
 
 pub(crate) fn within(bound: Duration, what: &str, mut is_so: impl FnMut() -> bool) {
