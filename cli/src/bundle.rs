@@ -44,22 +44,25 @@ pub(crate) struct Bundle {
 impl Bundle {
     /// Reads a bundle and checks all of it.
     pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
-        let unreadable = |error: io::Error| not_whole(path, &format!("it ends or breaks in the middle ({error})"));
+        let unreadable = |error: io::Error| not_whole(path, &format!("the archive is truncated or corrupt ({error})"));
         let file = File::open(path).map_err(|error| Failure::io(path.display(), &error))?;
         let mut archive = tar::Archive::new(file);
         let mut parts: BTreeMap<String, Vec<u8>> = BTreeMap::new();
         for entry in archive.entries().map_err(unreadable)? {
             let mut entry = entry.map_err(unreadable)?;
             let name = entry.path().map_err(unreadable)?.to_string_lossy().into_owned();
-            let most = bytes_max(&name).ok_or_else(|| not_whole(path, &format!("it holds {name:?}")))?;
+            let most = bytes_max(&name).ok_or_else(|| not_whole(path, &format!("unexpected entry {name:?}")))?;
             if entry.size() > most || parts.contains_key(&name) {
-                return Err(not_whole(path, &format!("{name} stands in it twice, or with {} bytes", entry.size())));
+                return Err(not_whole(
+                    path,
+                    &format!("entry {name} is duplicated or too large ({} bytes)", entry.size()),
+                ));
             }
             let expected = entry.size();
             let mut bytes = Vec::new();
             entry.read_to_end(&mut bytes).map_err(unreadable)?;
             if bytes.len() as u64 != expected {
-                let why = format!("of {name} it holds {} bytes of {expected}", bytes.len());
+                let why = format!("entry {name} is truncated ({} of {expected} bytes)", bytes.len());
                 return Err(not_whole(path, &why));
             }
             parts.insert(name, bytes);
@@ -68,19 +71,19 @@ impl Bundle {
     }
 
     fn of(parts: &mut BTreeMap<String, Vec<u8>>) -> Result<Self, String> {
-        let head = parts.remove(HEAD).ok_or("it has no head")?;
+        let head = parts.remove(HEAD).ok_or("the header is missing")?;
         let signed: Signed<BundleHead> = codec::decode("bundle", &head).map_err(|error| error.to_string())?;
         let head = BundleHead::open(&signed)?;
         let tenant = head.tenant.open().map_err(|error| error.to_string())?.tenant();
         let state = part(parts, STATE, &head.state)?;
         let capture = Capture::decode(&state).map_err(|error| error.to_string())?;
         if capture.tenant != tenant {
-            return Err("its state is another tenant's than who signed it".to_owned());
+            return Err("its state does not belong to the tenant that signed it".to_owned());
         }
         let Workload::Component { hash, .. } = capture.release.workload else {
-            return Err("it holds no WASM component, and this version runs nothing else".to_owned());
+            return Err("it contains no WASM component, the only supported workload".to_owned());
         };
-        let held = head.components.iter().find(|held| held.content == hash).ok_or("its component is not in it")?;
+        let held = head.components.iter().find(|held| held.content == hash).ok_or("the component is missing")?;
         let component = part(parts, &component_name(hash), held)?.into();
         Ok(Self { tenant, head, capture, component })
     }
@@ -137,14 +140,18 @@ fn bytes_max(name: &str) -> Option<u64> {
 }
 
 fn part(parts: &mut BTreeMap<String, Vec<u8>>, name: &str, said: &Part) -> Result<Vec<u8>, String> {
-    let bytes = parts.remove(name).ok_or_else(|| format!("{name} is not in it"))?;
+    let bytes = parts.remove(name).ok_or_else(|| format!("entry {name} is missing"))?;
     if ContentHash::of(&bytes) != said.content || bytes.len() as u64 != said.size_bytes {
-        return Err(format!("{name} was changed: its bytes are not those that the tenant signed"));
+        return Err(format!("entry {name} does not match the hash that the tenant signed"));
     }
     Ok(bytes)
 }
 
 fn not_whole(path: &Path, why: &str) -> Failure {
-    Failure::new(Exit::Usage, "bundle", format!("{} is no whole bundle: {why}; nothing was changed", path.display()))
-        .next(format!("export it again, or look into it: {}", say::bold(&format!("tar -tvf {}", path.display()))))
+    Failure::new(
+        Exit::Usage,
+        "bundle",
+        format!("{} is not a valid export file: {why}; nothing was changed", path.display()),
+    )
+    .next(format!("export the app again, or inspect the file: {}", say::bold(&format!("tar -tvf {}", path.display()))))
 }

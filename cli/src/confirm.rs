@@ -22,6 +22,6 @@ pub(crate) fn ask(question: &str, word: &str) -> Result<Answer, Failure> {
     }
     say::to_stderr(question);
     let mut answer = String::new();
-    stdin.lock().read_line(&mut answer).map_err(|error| Failure::io("no answer", &error))?;
+    stdin.lock().read_line(&mut answer).map_err(|error| Failure::io("cannot read the confirmation", &error))?;
     Ok(if answer.trim() == word { Answer::Yes } else { Answer::Other })
 }

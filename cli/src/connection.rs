@@ -24,10 +24,10 @@ pub(crate) enum Broken {
     #[error("{0}")]
     Connect(std::io::Error),
     /// It was asked, and the connection broke.
-    #[error("the connection broke: {0}")]
+    #[error("connection lost: {0}")]
     Lost(hyper::Error),
     /// It was asked, and there was no answer in time.
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Late(Duration),
 }
 

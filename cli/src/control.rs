@@ -90,7 +90,9 @@ impl Control {
         let first = named.next();
         for other in named {
             let cell = say::short(&other.cell);
-            self.say.step(format!("{app} has a second cell, {cell}, that does not answer for it; see: bocage apps"));
+            self.say.step(format!(
+                "{app} has a second cell, {cell}, which receives no traffic. For details, run: bocage apps"
+            ));
         }
         Ok(first)
     }
@@ -103,8 +105,8 @@ impl Control {
             found = self.apps(tenant, None).await?.into_iter().find(is_meant);
         }
         let found = found.ok_or_else(|| {
-            Failure::new(Exit::NotFound, "not-found", format!("you have no app {app:?} that this node knows of"))
-                .next("list your apps: bocage apps; see who you are: bocage whoami")
+            Failure::new(Exit::NotFound, "not-found", format!("app {app:?} was not found for your tenant on this node"))
+                .next("list your apps with `bocage apps`, or check your identity with `bocage whoami`")
         })?;
         found.cell.parse().map_err(|error| nonsense(&format!("{error}")))
     }
@@ -230,7 +232,7 @@ impl Control {
             if repeat == Repeat::Never || !failure.is_passing() || began.elapsed() > PATIENCE {
                 return Err(if open { failure.after_an_open_attempt() } else { failure });
             }
-            self.say.detail(format!("{}; asking again", failure.what));
+            self.say.detail(format!("{}; retrying", failure.what));
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -248,13 +250,14 @@ impl Control {
     fn broken(&self, broken: Broken) -> Failure {
         match broken {
             Broken::Connect(error) => {
-                let what = format!("no node answers at {}: {error}", self.target);
+                let what = format!("cannot connect to the node at {}: {error}", self.target);
                 Failure::new(Exit::Failed, "no-node", what)
-                    .next("name another one with --node, or start it: bocage node run --dir FOLDER")
+                    .next("choose another node with --node, or start this one: bocage node run --dir DIR")
             }
             Broken::Lost(_) | Broken::Late(_) => {
-                let what = format!("asked {}, and {broken}", self.target);
-                Failure::new(Exit::Indefinite, "lost", what).next("it may have happened: look with bocage status APP")
+                let what = format!("request to {} failed: {broken}", self.target);
+                Failure::new(Exit::Indefinite, "lost", what)
+                    .next("the change may or may not have been applied; check with: bocage status APP")
             }
         }
     }
@@ -275,8 +278,8 @@ fn problem(answer: &Response<Bytes>) -> Failure {
     }
     let text = String::from_utf8_lossy(answer.body());
     let text: String = text.trim().chars().take(300).collect();
-    Failure::new(Exit::Failed, "no-control", format!("the node answered {}: {text}", answer.status()))
-        .next("is this the control address? demo and node status name it; the edge has another port")
+    Failure::new(Exit::Failed, "no-control", format!("the node returned {}: {text}", answer.status()))
+        .next("check that --node is the control API address and not the edge address")
 }
 
 fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
@@ -284,8 +287,8 @@ fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
 }
 
 fn nonsense(why: &str) -> Failure {
-    Failure::new(Exit::Failed, "other-version", format!("the node's answer cannot be read: {why}"))
-        .next("node and CLI are of different versions? bocage --version, and GET /version of the node")
+    Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {why}"))
+        .next("compare the CLI's version (`bocage --version`) with the node's (GET /version)")
 }
 
 /// Text as one value in a query or segment of a path.

@@ -65,16 +65,17 @@ impl Failure {
         };
         let next = match problem.code.as_str() {
             "not-found" => Some("list your apps: bocage apps".to_owned()),
-            "unauthorised" => Some("see who you are: bocage whoami".to_owned()),
-            "unplaceable" => {
-                Some("ask for less, or for other places: home, voters, max_price or allow_degraded in the manifest's [place]".to_owned())
-            }
-            _ if exit == Exit::Indefinite => {
-                Some(
-                    "look which of the app's voters are there: bocage recover APP --look; what was to change may have changed all the same"
-                        .to_owned(),
-                )
-            }
+            "unauthorised" => Some("check your identity: bocage whoami".to_owned()),
+            "unplaceable" => Some(
+                "request fewer resources, or relax home, voters, max_price or allow_degraded in the manifest's \
+                 [place]"
+                    .to_owned(),
+            ),
+            _ if exit == Exit::Indefinite => Some(
+                "the change may or may not have been applied; check which voters are reachable: bocage recover \
+                 APP --look"
+                    .to_owned(),
+            ),
             _ => None,
         };
         Self { exit, code: problem.code, what: problem.detail, next, drawn: None }
@@ -85,8 +86,8 @@ impl Failure {
         if self.exit == Exit::Indefinite {
             return self;
         }
-        let what = format!("{}; an attempt before that was cut off, and may have been done", self.what);
-        let next = "look before you repeat it: bocage status APP".to_owned();
+        let what = format!("{}; an earlier attempt was interrupted and may have been applied", self.what);
+        let next = "check before retrying: bocage status APP".to_owned();
         Self { exit: Exit::Indefinite, code: "lost".to_owned(), what, next: Some(next), drawn: None }
     }
 

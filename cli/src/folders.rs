@@ -7,8 +7,8 @@ use crate::failure::{Exit, Failure};
 
 fn xdg() -> Result<Xdg, Failure> {
     Xdg::new().map_err(|_| {
-        Failure::new(Exit::Failed, "no-home", "this user has no home folder")
-            .next("set HOME, or name files yourself: --dir, --key")
+        Failure::new(Exit::Failed, "no-home", "cannot find your home directory")
+            .next("set HOME, or pass --dir and --key")
     })
 }
 

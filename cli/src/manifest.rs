@@ -76,20 +76,22 @@ impl Found {
         let size = fs::metadata(&path).map_err(|error| unreadable(&path, &error))?.len();
         if size > COMPONENT_BYTES_MAX {
             let what = format!(
-                "{} has {}, a component has at most {}",
+                "{} is {}, which exceeds the component size limit of {}",
                 path.display(),
                 say::in_bytes(size),
                 say::in_bytes(COMPONENT_BYTES_MAX)
             );
-            return Err(Failure::new(Exit::Usage, "too-large", what).next("strip it: opt-level = \"s\", strip = true"));
+            return Err(
+                Failure::new(Exit::Usage, "too-large", what).next("reduce its size: opt-level = \"s\", strip = true")
+            );
         }
         let component = fs::read(&path).map_err(|error| unreadable(&path, &error))?;
         check(&path, &component)?;
         may_swap(&self.manifest, &path, &component)?;
         if self.manifest.policy.scale.min == 0 {
             let what =
-                "min = 0 in [scale]: no request starts an instance in this version, so the app would answer nobody";
-            return Err(Failure::new(Exit::Usage, "no-instance", what).next("write min = 1"));
+                "min = 0 in [scale]: scaling from zero is not supported yet, so the app could not serve requests";
+            return Err(Failure::new(Exit::Usage, "no-instance", what).next("set min = 1"));
         }
         Ok(Package::new(self.manifest, component.into()))
     }
@@ -147,14 +149,14 @@ fn in_folder(folder: &Path) -> Result<PathBuf, Failure> {
     match manifests.len() {
         1 => Ok(manifests.remove(0)),
         0 => {
-            let what = format!("{} holds no manifest", folder.display());
+            let what = format!("no manifest found in {}", folder.display());
             Err(Failure::new(Exit::NotFound, "no-manifest", what)
-                .next("write one called bocage.toml: app = \"a-name\", [component] path = \"a.wasm\""))
+                .next("create bocage.toml with: app = \"a-name\", [component] path = \"a.wasm\""))
         }
         _ => {
             let names: Vec<_> = manifests.iter().map(|path| path.display().to_string()).collect();
-            let what = format!("{} holds several manifests: {}", folder.display(), names.join(", "));
-            Err(Failure::new(Exit::Usage, "which-manifest", what).next("name the one that you mean"))
+            let what = format!("{} contains several manifests: {}", folder.display(), names.join(", "));
+            Err(Failure::new(Exit::Usage, "which-manifest", what).next("pass the path of one manifest"))
         }
     }
 }
@@ -180,7 +182,7 @@ fn check(path: &Path, component: &[u8]) -> Result<(), Failure> {
     let (what, next) = if component.starts_with(&MODULE_HEAD) {
         ("is a core WASM module, not a component", "build it for wasm32-wasip2, or wrap it: wasm-tools component new")
     } else {
-        ("is not a WASM component", "name the file that your build made under [component] path")
+        ("is not a WASM component", "set [component] path to the built .wasm file")
     };
     Err(Failure::new(Exit::Usage, "not-a-component", format!("{} {what}", path.display())).next(next))
 }
@@ -192,18 +194,18 @@ fn may_swap(manifest: &Manifest, path: &Path, component: &[u8]) -> Result<(), Fa
         return Ok(());
     }
     let what = format!(
-        "{} compares and swaps (wasi:keyvalue/atomics swap), and every store that its manifest names converges: {}",
+        "{} uses compare-and-swap (wasi:keyvalue/atomics swap), but its manifest declares only CRDT stores: {}",
         path.display(),
         manifest.policy.converging.join(", ")
     );
-    let next = "compare-and-swap needs one order for all: say which store it is for by [state.NAME] mode = \"strong\", or use \
-                increment, set and delete";
+    let next = "declare a strongly consistent store with [state.NAME] mode = \"strong\", or use only increment, set \
+         and delete";
     Err(Failure::new(Exit::Usage, "swaps-converging", what).next(next))
 }
 
 fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
     let exit = if error.kind() == std::io::ErrorKind::NotFound { Exit::NotFound } else { Exit::Failed };
-    Failure::new(exit, "unreadable", format!("{} cannot be read: {error}", path.display()))
+    Failure::new(exit, "unreadable", format!("cannot read {}: {error}", path.display()))
 }
 
 fn drawn(name: &str, text: &str, error: ManifestError) -> miette::Report {

@@ -22,7 +22,7 @@ impl FromStr for Cores {
     type Err = NotThat;
 
     fn from_str(text: &str) -> Result<Self, NotThat> {
-        thousandths(text).map(Self).ok_or(NotThat("cores, such as 2 or 0.5"))
+        thousandths(text).map(Self).ok_or(NotThat("a number of cores, such as 2 or 0.5"))
     }
 }
 
@@ -30,7 +30,7 @@ impl FromStr for Time {
     type Err = NotThat;
 
     fn from_str(text: &str) -> Result<Self, NotThat> {
-        let wrong = NotThat("a time with a unit, such as 30s, 10m or 2h");
+        let wrong = NotThat("a duration with a unit, such as 30s, 10m or 2h");
         let unit_at = text.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(text.len());
         let (number, unit) = text.split_at(unit_at);
         let unit_ms: u64 = match unit {
@@ -49,7 +49,7 @@ impl FromStr for Bytes {
     type Err = NotThat;
 
     fn from_str(text: &str) -> Result<Self, NotThat> {
-        let wrong = NotThat("bytes with a unit, such as 512MiB, 2GiB or 0.5TiB");
+        let wrong = NotThat("a size with a unit, such as 512MiB, 2GiB or 0.5TiB");
         let unit_at = text.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(text.len());
         let (number, unit) = text.split_at(unit_at);
         let unit: u64 = match unit.to_ascii_lowercase().as_str() {

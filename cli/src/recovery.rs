@@ -18,19 +18,19 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Reads one. Every signature in it holds.
 pub(crate) fn read(path: &Path) -> Result<(RecoveryPapers, Recovery), Failure> {
     let broken = |why: &str| {
-        Failure::new(Exit::Usage, "recovery", format!("{} is no recovery: {why}", path.display()))
-            .next("ask for the file again, or make one: bocage recover APP")
+        Failure::new(Exit::Usage, "recovery", format!("{} is not a valid recovery file: {why}", path.display()))
+            .next("ask for a new copy, or create one: bocage recover APP")
     };
     let size = fs::metadata(path).map_err(|error| Failure::io(path.display(), &error))?.len();
     if size > FILE_BYTES_MAX {
-        return Err(broken("it is far too long"));
+        return Err(broken("it is too large"));
     }
     let text = fs::read_to_string(path).map_err(|error| Failure::io(path.display(), &error))?;
     let bytes = text.trim().strip_prefix(PREFIX).and_then(|text| BASE64URL_NOPAD.decode(text.as_bytes()).ok());
     let papers = bytes.and_then(|bytes| codec::decode::<RecoveryPapers>("recovery", &bytes).ok());
-    let papers = papers.ok_or_else(|| broken("it is cut off or changed"))?;
+    let papers = papers.ok_or_else(|| broken("it is truncated or corrupt"))?;
     let papers = Verified::check(papers, |_| false).map_err(|error| broken(&error.to_string()))?.into_inner();
-    let recovery = papers.statement.open().map_err(|_| broken("what was signed cannot be read"))?;
+    let recovery = papers.statement.open().map_err(|_| broken("cannot decode the signed statement"))?;
     Ok((papers, recovery))
 }
 

@@ -23,13 +23,13 @@ use crate::{
     verb::offer::Whose,
 };
 
-/// Whose key signs, and which node carries it.
+/// The operator key to sign with, and the node to submit through.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Elector {
-    /// The node's folder [default: `$XDG_DATA_HOME/bocage/node`]
-    #[arg(long, value_name = "FOLDER", env = "BOCAGE_DIR")]
+    /// Node directory [default: `$XDG_DATA_HOME/bocage/node`]
+    #[arg(long, value_name = "DIR", env = "BOCAGE_DIR")]
     pub(crate) dir: Option<PathBuf>,
-    /// The operator's key file [default: keys/operator.key in the node's folder]
+    /// Operator key file [default: keys/operator.key in the node directory]
     #[arg(long, value_name = "FILE")]
     pub(crate) operator_key: Option<PathBuf>,
 }
@@ -58,7 +58,7 @@ impl Elector {
     pub(crate) fn key(&self) -> Result<KeyFile, Failure> {
         KeyFile::load(&self.key_path()?, Kind::Operator).map_err(|error| {
             Failure::new(Exit::Unauthorised, "no-key", error.to_string())
-                .next("name it: --operator-key FILE, or the node's folder: --dir FOLDER")
+                .next("pass --operator-key FILE, or the node directory with --dir DIR")
         })
     }
 
@@ -70,9 +70,9 @@ impl Elector {
             return Err(Failure::new(
                 Exit::Conflict,
                 "no-charter",
-                "this node does not know how its mesh was founded yet",
+                "this node has not received the mesh's charter yet",
             )
-            .next("it learns it from its peers: bocage node status shows whether it has any"));
+            .next("check that it is connected to peers: bocage node status"));
         };
         let (charter, founding) = (read(&charter.document)?, read(founding)?);
         Ok(Known { control, roll, charter, founding })
@@ -90,9 +90,10 @@ impl Elector {
             return voting.ok_or_else(|| no_voting_key(&genesis.name, &path));
         }
         let electors: Vec<_> = seats.iter().map(Seat::name).collect();
-        let what = format!("{} is no elector of this mesh; these are: {}", genesis.name, electors.join(", "));
+        let what =
+            format!("{} is not an elector of this mesh; the electors are: {}", genesis.name, electors.join(", "));
         Err(Failure::new(Exit::Unauthorised, "no-elector", what)
-            .next("ask one of them; the next version of the charter may list you: bocage charter amend"))
+            .next("ask an elector to do this, or to add you to the charter: bocage charter amend"))
     }
 
     /// Casts this elector's ballot on a motion: the motion as it stands then.
@@ -127,10 +128,10 @@ impl Known {
         match (found.next(), found.next()) {
             (Some(motion), None) => Ok(motion),
             (Some(_), Some(_)) => {
-                Err(Failure::new(Exit::Usage, "motion", format!("more than one motion begins with {id}")))
+                Err(Failure::new(Exit::Usage, "motion", format!("more than one proposal ID starts with {id}")))
             }
-            (None, _) => Err(Failure::new(Exit::NotFound, "not-found", format!("there is no motion {id}"))
-                .next("list them: bocage charter show, bocage operator requests")),
+            (None, _) => Err(Failure::new(Exit::NotFound, "not-found", format!("proposal {id} not found"))
+                .next("list proposals with `bocage charter show` or `bocage operator requests`")),
         }
     }
 
@@ -140,21 +141,21 @@ impl Known {
         match (found.next(), found.next()) {
             (Some(operator), None) => Ok(operator),
             (Some(_), Some(_)) => {
-                Err(Failure::new(Exit::Usage, "operator", format!("more than one operator is called {who}"))
-                    .next("say its id: bocage operator list --output json"))
+                Err(Failure::new(Exit::Usage, "operator", format!("more than one operator is named {who}"))
+                    .next("use the operator ID from: bocage operator list --output json"))
             }
-            (None, _) => Err(Failure::new(Exit::NotFound, "not-found", format!("no operator is called {who}"))
-                .next("list them: bocage operator list")),
+            (None, _) => Err(Failure::new(Exit::NotFound, "not-found", format!("operator {who} not found"))
+                .next("list operators: bocage operator list")),
         }
     }
 }
 
 fn no_voting_key(name: &str, path: &Path) -> Failure {
     let path = path.display();
-    let what = format!("the charter knows {name} by a key that is neither {path} nor one of those retired beside it");
+    let what = format!("the charter's key for {name} matches neither {path} nor a retired key next to it");
     Failure::new(Exit::Unauthorised, "no-key", what).next(format!(
-        "put it there as {path}.retired-0, or the next free number; if it is lost, the other electors give the vote to \
-         your current key: bocage charter amend"
+        "restore that key as {path}.retired-0 (or the next free number); if it is lost, ask the other electors to \
+         register your current key: bocage charter amend"
     ))
 }
 
@@ -173,8 +174,8 @@ pub(crate) fn id_of(text: &str) -> Result<[u8; 32], Failure> {
 /// CBOR in base64, as the control API sends documents.
 pub(crate) fn read<T: for<'b> minicbor::Decode<'b, ()>>(text: &str) -> Result<T, Failure> {
     let wrong = |why: String| {
-        Failure::new(Exit::Failed, "other-version", format!("the node's answer cannot be read: {why}"))
-            .next("node and CLI are of different versions? bocage --version, and GET /version of the node")
+        Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {why}"))
+            .next("compare the CLI's version (`bocage --version`) with the node's (GET /version)")
     };
     let bytes = BASE64.decode(text.as_bytes()).map_err(|error| wrong(error.to_string()))?;
     codec::decode("document", &bytes).map_err(|error| wrong(error.to_string()))
@@ -199,8 +200,8 @@ fn void_invite(motion: &MotionShown) -> Option<&str> {
 pub(crate) fn stands(motion: &MotionShown, now_ms: u64) -> String {
     match motion.effective_ms {
         None if motion.overtaken => "overtaken".to_owned(),
-        Some(at) if at <= now_ms => "carried".to_owned(),
-        Some(at) => format!("carried, from {}", crate::say::time(at)),
+        Some(at) if at <= now_ms => "passed".to_owned(),
+        Some(at) => format!("passed, effective {}", crate::say::time(at)),
         None => {
             let invite = void_invite(motion).map(|why| format!(", invite {why}")).unwrap_or_default();
             format!("{} of {}{invite}", motion.yes.len(), motion.needed)
@@ -222,7 +223,7 @@ pub(crate) fn tally(motion: &MotionShown) -> serde_json::Value {
 /// The same in words, with those that were not heard while that matters.
 pub(crate) fn told(about: &str, motion: &MotionShown) -> String {
     let unheard = match (motion.effective_ms, names(&motion.silent)) {
-        (None, silent) if !silent.is_empty() => format!(" Not heard yet: {silent}."),
+        (None, silent) if !silent.is_empty() => format!(" Not voted yet: {silent}."),
         _ => String::new(),
     };
     format!("{about}: {}.{unheard}", stands(motion, wall().0))

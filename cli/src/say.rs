@@ -9,10 +9,10 @@ use serde::Serialize;
 /// How a result is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Table,
-    /// One JSON document; fields are only ever added.
+    /// One JSON document with backward-compatible fields.
     Json,
 }
 

@@ -43,7 +43,7 @@ impl FromStr for Named {
 
 /// Text that names no control API.
 #[derive(Debug, thiserror::Error)]
-#[error("expected host:port, the path of a control.sock, or a node's folder")]
+#[error("expected host:port, the path of a control.sock, or a node directory")]
 pub(crate) struct NoTarget;
 
 impl FromStr for Target {
@@ -79,8 +79,8 @@ impl Target {
         let demo = record::newest_running();
         let node = demo.as_ref().and_then(|demo| demo.nodes.iter().find(|node| node.is_alive()));
         node.map(|node| Self::Tcp(node.control.clone())).ok_or_else(|| {
-            Failure::new(Exit::Usage, "no-node", "no node is named, and no demo runs here")
-                .next("name one: --node HOST:PORT (or BOCAGE_NODE); or start five: bocage demo")
+            Failure::new(Exit::Usage, "no-node", "no node was specified and no demo is running")
+                .next("pass --node HOST:PORT, set BOCAGE_NODE, or start a local mesh: bocage demo")
         })
     }
 }

@@ -36,7 +36,7 @@ impl Tenant {
         let path = path(named)?;
         match KeyFile::load(&path, Kind::Tenant) {
             Ok(key) => Ok(Self::of(path, key)),
-            Err(error @ KeyFileError::Missing(_)) => Err(no_key(&error).next("make one: bocage login")),
+            Err(error @ KeyFileError::Missing(_)) => Err(no_key(&error).next("create a key: bocage login")),
             Err(error) => Err(no_key(&error)),
         }
     }
@@ -63,7 +63,7 @@ impl Tenant {
     pub(crate) fn at_first_use(named: Option<&PathBuf>, say: Say) -> Result<Self, Failure> {
         let (tenant, made) = Self::load_or_make(named, None, Recovery::default())?;
         if made.is_some() {
-            say.step(format!("Made your tenant key: {}. Whoever has it is you: keep a copy.", tenant.path.display()));
+            say.step(format!("Created your tenant key: {}. Keep it secret and back it up.", tenant.path.display()));
         }
         Ok(tenant)
     }

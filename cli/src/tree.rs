@@ -11,17 +11,17 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  bocage demo                              five hosters and an app, on this machine
+  bocage demo                              run five nodes and a sample app locally
   bocage deploy examples/guestbook         deploy an app from its manifest
-  bocage status guestbook                  where it runs, and why there
-  bocage logs guestbook -f                 what it prints
-  bocage node join INVITE                  be a hoster: become a member of a mesh
-  bocage node run                          and run the node
+  bocage status guestbook                  show where it runs
+  bocage logs guestbook -f                 follow its logs
+  bocage node join INVITE                  join a mesh as an operator
+  bocage node run                          run your node
 
-Exit codes: 0 done, 1 failed, 2 usage, 3 not found, 4 conflict, 5 not allowed, 6 not known whether it happened,
-7 done in part, 130 interrupted.";
+Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 conflict, 5 unauthorised,
+6 outcome unknown, 7 partial success, 130 interrupted.";
 
-/// A cloud that nobody owns: independent hosters run nodes, and apps outlive any one of them.
+/// A federated hosting mesh: independent operators run nodes, and apps survive the loss of any one operator.
 #[derive(Debug, Parser)]
 #[command(name = "bocage", version, after_help = EXAMPLES, arg_required_else_help = true, propagate_version = true)]
 pub(crate) struct Cli {
@@ -42,28 +42,28 @@ impl Cli {
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Flags of every command")]
+#[command(next_help_heading = "Global options")]
 pub(crate) struct Globals {
-    /// The node to ask: host:port of its control API, its control.sock, or its folder [default: the newest demo]
+    /// Node to connect to: control API host:port, control.sock path or node directory [default: the newest demo]
     #[arg(long, global = true, env = "BOCAGE_NODE", value_name = "CONTROL")]
     pub(crate) node: Option<Named>,
     /// The node was named by the flag, not by the environment.
     #[arg(skip)]
     pub(crate) node_is_typed: bool,
-    /// The tenant's key file [default: `$XDG_CONFIG_HOME/bocage/tenant.key`]
+    /// Tenant key file [default: `$XDG_CONFIG_HOME/bocage/tenant.key`]
     // A verb may have a key of its own, such as `kv get APP KEY`: clap tells arguments apart by their ids.
     #[arg(id = "key_file", long = "key", value_name = "FILE", global = true, env = "BOCAGE_KEY")]
     pub(crate) key: Option<PathBuf>,
-    /// How results are written
+    /// Output format
     #[arg(long, short, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) output: Format,
     /// When to use colour
     #[arg(long, global = true, value_enum, default_value_t, value_name = "WHEN")]
     pub(crate) color: Color,
-    /// Say only results and errors
+    /// Print only results and errors
     #[arg(long, short, global = true)]
     pub(crate) quiet: bool,
-    /// Say more
+    /// Print more detail (repeatable)
     #[arg(long, short, global = true, action = ArgAction::Count)]
     pub(crate) verbose: u8,
 }
@@ -71,71 +71,71 @@ pub(crate) struct Globals {
 #[derive(Debug, Subcommand)]
 #[allow(clippy::large_enum_variant, reason = "a process has one")]
 pub(crate) enum Verb {
-    /// Run five hosters and an app on this machine
+    /// Run a local five-node mesh with a sample app
     Demo(verb::demo::Demo),
-    /// Make or load your tenant key
+    /// Create or load your tenant key
     Login(verb::login::Login),
-    /// Show in whose name you ask, and whom
+    /// Show your tenant identity and the node in use
     Whoami(verb::whoami::Whoami),
     /// Deploy an app, or a new release of it
     Deploy(verb::deploy::Deploy),
-    /// Show where a deploy would place an app, and why; changes nothing
+    /// Preview an app's placement and cost without deploying it
     Plan(verb::plan::Plan),
     /// List your apps
     Apps(verb::apps::Apps),
-    /// Show an app's replicas and instances, and why each is where it is
+    /// Show an app's replicas and instances, with the reason for each placement
     Status(verb::status::Status),
-    /// Show what an app prints
+    /// Show an app's logs
     Logs(verb::logs::Logs),
-    /// Change how many instances of an app run
+    /// Change an app's instance count
     Scale(verb::scale::Scale),
-    /// List the releases of an app that it can go back to
+    /// List an app's retained releases
     Releases(verb::releases::Releases),
-    /// Go back to an earlier release
+    /// Roll back to an earlier release
     Rollback(verb::rollback::Rollback),
-    /// Read and write an app's keys
+    /// Read and write an app's key-value stores
     #[command(subcommand)]
     Kv(verb::kv::Kv),
     /// Set and list an app's secrets
     #[command(subcommand)]
     Secrets(verb::secrets::Secrets),
-    /// End an app
+    /// Delete an app
     Rm(verb::rm::Rm),
-    /// Write an app and all its state into one signed file
+    /// Export an app and its state to a signed file
     Export(verb::export::Export),
-    /// Begin an app again from such a file, in any mesh
+    /// Restore an app from an export file
     Import(verb::import::Import),
-    /// Go on with an app that has lost most of its voters for good
+    /// Recover an app that has permanently lost quorum
     Recover(verb::recover::Recover),
-    /// Change, recover, revoke and back up keys
+    /// Rotate, recover, revoke and back up keys
     #[command(subcommand)]
     Keys(verb::keys::Keys),
-    /// Be a hoster: make, run and look at a node
+    /// Create, run and inspect a node
     #[command(subcommand)]
     Node(verb::node::Node),
-    /// Found a mesh, invite others into it
+    /// Create a mesh and invite operators
     #[command(subcommand)]
     Mesh(verb::mesh::Mesh),
-    /// See who is a member of the mesh, admit and exclude
+    /// List, admit and exclude operators
     #[command(subcommand)]
     Operator(verb::operator::Operator),
-    /// See and change the mesh's charter
+    /// Show and amend the mesh's charter
     #[command(subcommand)]
     Charter(verb::charter::Charter),
-    /// Ask for a short name for your apps' hosts; see whose names are whose
+    /// Manage tenant aliases (short names in app hostnames)
     #[command(subcommand)]
     Alias(verb::alias::Alias),
-    /// Show and change what a node offers to the mesh
+    /// Show and change the resources and prices that a node offers
     #[command(subcommand)]
     Offer(verb::offer::Offer),
-    /// Show how a node reaches its peers, why not better, and what to do
+    /// Diagnose a node's connectivity and health
     Doctor(verb::doctor::Doctor),
-    /// Run the mesh in a simulated world
+    /// Run the deterministic mesh simulator
     #[command(subcommand)]
     Sim(verb::sim::Sim),
-    /// Write completions for a shell
+    /// Generate shell completions
     Completion(verb::completion::Completion),
-    /// Compile a component, for a daemon
+    /// Compile a component (used internally by the daemon)
     #[command(name = verb::compile::COMPILE, hide = true)]
     CompileComponent,
 }

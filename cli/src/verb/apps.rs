@@ -12,10 +12,10 @@ impl Apps {
         let apps = at.control(&tenant)?.apps(tenant.id(), None).await?;
         at.say.result(&apps, |apps| {
             say::table(
-                ["APP", "CELL", "HOSTS"],
+                ["APP", "CELL", "HOSTNAMES"],
                 apps.iter().map(|app| {
-                    let taken = app.taken.iter().map(|host| say::red(&format!("{host} (another tenant's)")));
-                    let shadowed = app.shadowed.then(|| say::red("(a later cell of this name answers)"));
+                    let taken = app.taken.iter().map(|host| say::red(&format!("{host} (owned by another tenant)")));
+                    let shadowed = app.shadowed.then(|| say::red("(shadowed by a newer cell with this name)"));
                     let hosts: Vec<_> = app.hosts.iter().cloned().chain(taken).chain(shadowed).collect();
                     [app.app.clone(), say::short(&app.cell), hosts.join(" ")]
                 }),
@@ -23,12 +23,12 @@ impl Apps {
         });
         if apps.iter().any(|app| app.shadowed) {
             at.say.step(
-                "Two cells have one name, each with its own state. Commands take a cell in place of the name: look at both \
-                 (bocage export CELL), and end one (bocage rm CELL). The other answers then.",
+                "Two cells with separate state share an app name. Inspect both with `bocage export CELL` and delete \
+                 one with `bocage rm CELL`. The remaining cell then serves the app.",
             );
         }
         if apps.is_empty() {
-            at.say.step("You have no apps here. Deploy one: bocage deploy PATH");
+            at.say.step("You have no apps in this mesh. Deploy one: bocage deploy PATH");
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use crate::{say, tree::Cli};
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  bocage completion bash > ~/.local/share/bash-completion/completions/bocage")]
 pub(crate) struct Completion {
-    /// For which shell
+    /// Shell to generate completions for
     #[arg(value_enum)]
     shell: Shell,
 }

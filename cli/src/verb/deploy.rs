@@ -34,12 +34,15 @@ const ANSWER_MAX: Duration = Duration::from_secs(15);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  bocage deploy examples/guestbook\n  bocage deploy app.wasm --name my-app\n\n\
-    The last line on stdout is the app's URL; what happens on the way goes to stderr.")]
+#[command(after_help = "Examples:
+  bocage deploy examples/guestbook
+  bocage deploy app.wasm --name my-app
+
+The last line on stdout is the app's URL. Progress goes to stderr.")]
 pub(crate) struct Deploy {
-    /// A manifest, a folder that holds one, or a .wasm component
+    /// A manifest, a directory that contains one, or a .wasm component
     path: PathBuf,
-    /// What to call the app, whatever the manifest says
+    /// App name (overrides the manifest)
     #[arg(long, value_name = "APP")]
     name: Option<String>,
     /// Return as soon as the release is committed, before an instance runs
@@ -87,9 +90,8 @@ async fn has_its_domains(control: &Control, tenant: &Tenant, app: &str) -> Resul
     if taken.is_empty() {
         return Ok(());
     }
-    let what = format!("{app} is live, but not under {}: that is another tenant's", taken.join(", "));
-    let next =
-        "take it out of [domains], or leave it there: a domain leads to this app once the other tenant gives it up";
+    let what = format!("{app} is live, but another tenant owns {}", taken.join(", "));
+    let next = "remove the domain from [domains], or keep it to claim it when the other tenant releases it";
     Err(Failure::new(Exit::Partial, "domain-taken", what).next(next))
 }
 
@@ -107,13 +109,13 @@ pub(crate) async fn release(control: &Control, tenant: &Tenant, package: &Packag
     match found(control, tenant, app, TenantAction::Release(Box::new(package.release()))).await {
         Ok(deployed) => {
             tell_voters(control, &deployed).await;
-            say.step(format!("granted, stored and founded: cell {}", say::short(&deployed.cell)));
+            say.step(format!("created cell {}", say::short(&deployed.cell)));
             Ok(deployed)
         }
         Err(taken) if taken.exit == Exit::Conflict => {
-            say.step(format!("{app} exists, and this node has not heard of it yet"));
+            say.step(format!("{app} already exists; waiting for this node to discover it"));
             let there = heard_of(control, tenant, app).await?;
-            let there = there.ok_or_else(|| taken.next("try again in a moment, or through another node: --node"))?;
+            let there = there.ok_or_else(|| taken.next("retry shortly, or choose another node with --node"))?;
             release_to(control, tenant, package, there).await
         }
         Err(failure) => Err(failure),
@@ -130,7 +132,7 @@ async fn release_to(control: &Control, tenant: &Tenant, package: &Package, there
     say.step(format!("release {} is committed", applied.number));
     let (min, max) = (package.manifest.policy.scale.min, package.manifest.policy.scale.max);
     if let Some((was_min, was_max)) = before.filter(|before| *before != (min, max)) {
-        say.step(format!("{min} to {max} instances from now on, as the manifest says; it was {was_min} to {was_max}"));
+        say.step(format!("the manifest sets {min} to {max} instances (previously {was_min} to {was_max})"));
     }
     super::status::tell_of_a_move(control, cell).await;
     let host = there.hosts.into_iter().next().unwrap_or_default();
@@ -167,7 +169,7 @@ pub(crate) async fn found(
         result => return result,
     };
     let there = heard_of(control, tenant, app).await?;
-    let there = there.ok_or_else(|| unknown.next(format!("look before you repeat it: bocage status {app}")))?;
+    let there = there.ok_or_else(|| unknown.next(format!("check before retrying: bocage status {app}")))?;
     let host = there.hosts.into_iter().next().unwrap_or_default();
     Ok(Deployed { app: there.app, cell: there.cell, release: 1, host })
 }
@@ -212,10 +214,10 @@ pub(crate) async fn until_running(
             let why = failed.first().map_or("none has started yet", |why| *why);
             let mut what = format!("release {release} is committed, but no instance of {} runs it: {why}", status.app);
             if let Some(before) = running().find_map(|instance| instance.release) {
-                let _ = write!(what, "; release {before} goes on serving");
+                let _ = write!(what, "; release {before} is still serving");
             }
             return Err(Failure::new(Exit::Partial, "not-running", what)
-                .next(format!("look at it: bocage status {0}; bocage logs {0}", status.app)));
+                .next(format!("check `bocage status {0}` and `bocage logs {0}`", status.app)));
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
@@ -233,9 +235,9 @@ pub(crate) async fn until_answered(edge: &str, host: &str, path: &str) -> Result
             Err(broken) => broken.to_string(),
         };
         if began.elapsed() > ANSWER_MAX {
-            let what = format!("the edge at {edge} does not answer for {host}: {last}");
+            let what = format!("the edge at {edge} is not serving {host}: {last}");
             return Err(Failure::new(Exit::Partial, "no-answer", what)
-                .next(format!("ask it yourself: curl -v -H 'Host: {host}' http://{edge}/")));
+                .next(format!("test it with: curl -v -H 'Host: {host}' http://{edge}/")));
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }

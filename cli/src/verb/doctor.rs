@@ -11,7 +11,7 @@ use crate::{
     verb::offer::Whose,
 };
 
-/// Ends with 1 when something keeps the node from its work.
+/// Exits with status 1 if a problem prevents the node from working.
 #[derive(Debug, Args)]
 pub(crate) struct Doctor {
     #[command(flatten)]
@@ -30,19 +30,19 @@ impl Doctor {
 fn shown(health: &Health) -> String {
     let mut text = format!("{}\n", say::bold(&say::short(&health.node_id)));
     let open = match health.openness.as_str() {
-        "announced" => "its operator says where",
-        "tested" => "peers got through to it",
-        "closed" => "peers cannot dial it",
+        "announced" => "at an address configured by the operator",
+        "tested" => "yes, confirmed by peers",
+        "closed" => "no, peers cannot dial it",
         "local" => "from this machine only",
-        _ => "nobody has tried yet",
+        _ => "not tested yet",
     };
     let nat = match health.nat.as_str() {
         "none" => "none",
-        "steady" => "one port for all peers: holes can be punched",
-        "shifting" => "another port for each peer: holes cannot be punched",
-        _ => "not known yet",
+        "steady" => "endpoint-independent mapping (hole punching is possible)",
+        "shifting" => "symmetric (hole punching is not possible)",
+        _ => "unknown",
     };
-    let _ = writeln!(text, "reached      {open}\nnat          {nat}");
+    let _ = writeln!(text, "reachable    {open}\nnat          {nat}");
     for address in &health.announced {
         let _ = writeln!(text, "announces    {address}");
     }
@@ -53,19 +53,19 @@ fn shown(health: &Health) -> String {
         let circuits = usize::try_from(relaying.circuits).unwrap_or_default();
         let _ = writeln!(
             text,
-            "relays       {} now, {} carried",
+            "relaying     {}, {} transferred",
             say::counted(circuits, "circuit"),
             say::in_bytes(relaying.bytes)
         );
     }
-    let _ = writeln!(text, "clock        {} ms off its peers'", health.clock_off_ms);
-    let _ = writeln!(text, "certificate  until {}", say::time(health.certificate_expires_ms));
+    let _ = writeln!(text, "clock        {} ms offset from peers", health.clock_off_ms);
+    let _ = writeln!(text, "certificate  expires {}", say::time(health.certificate_expires_ms));
     if let Some(free) = health.disk_free_bytes {
         let _ = writeln!(text, "disk         {} free", say::in_bytes(free));
     }
     text.push_str("\npeers\n");
     text.push_str(&say::table(
-        ["NODE", "OPERATOR", "LAW", "PATH", "ROUND TRIP", "CLOCK"],
+        ["NODE", "OPERATOR", "JURISDICTION", "PATH", "ROUND TRIP", "CLOCK"],
         health.peers.iter().map(row),
     ));
     for peer in &health.peers {
@@ -79,7 +79,7 @@ fn shown(health: &Health) -> String {
         let _ = writeln!(text, "{what}\n          → {advice}");
     }
     if health.findings.is_empty() {
-        let _ = writeln!(text, "{}", say::green("nothing is wrong with this node"));
+        let _ = writeln!(text, "{}", say::green("no problems found"));
     }
     text
 }

@@ -31,16 +31,19 @@ const ATTEMPTS_MAX: u32 = 5;
 const CAPTURE_WITHIN: Duration = Duration::from_mins(2);
 
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  bocage export guestbook\n  bocage export guestbook backup/guestbook.tar\n  \
-    bocage export guestbook --line 1 before-the-fire.tar      what is kept of a line that a recovery ended\n\n\
-    The file holds what the app's instances wrote and may be read by whoever has it; secrets stay sealed to your key.")]
+#[command(after_help = "Examples:
+  bocage export guestbook
+  bocage export guestbook backup/guestbook.tar
+  bocage export guestbook --line 1 old.tar      export state retained from recovery epoch 1
+
+App data in the file is not encrypted. Secrets remain encrypted to your key.")]
 pub(crate) struct Export {
-    /// Which app
+    /// App name
     app: String,
-    /// Where to [default: APP.bundle.tar]
+    /// Output file [default: APP.bundle.tar]
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
-    /// What a node keeps of a line that a recovery has ended: what was written there and is not in the app
+    /// Export the state retained from this earlier recovery epoch, including writes that the recovery lost
     #[arg(long, value_name = "N")]
     line: Option<u64>,
 }
@@ -64,8 +67,8 @@ impl Export {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let file = self.file.unwrap_or_else(|| PathBuf::from(format!("{}.bundle.tar", self.app)));
         if file.exists() {
-            return Err(Failure::new(Exit::Conflict, "exists", format!("{} exists already", file.display()))
-                .next("name another file, or move that one away"));
+            return Err(Failure::new(Exit::Conflict, "exists", format!("{} already exists", file.display()))
+                .next("choose another file name, or move the existing file"));
         }
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
@@ -77,7 +80,7 @@ impl Export {
         let coming = Coming::beside(&file)?;
         let (capture, state) = coming.state(&control, cell).await?;
         let Workload::Component { hash, .. } = capture.release.workload else {
-            let what = format!("{} is no WASM component, and this version exports nothing else", self.app);
+            let what = format!("cannot export {}: only WASM components are supported", self.app);
             return Err(Failure::new(Exit::Failed, "unsupported", what));
         };
         let component = coming.component(&control, cell, hash).await?;
@@ -88,7 +91,7 @@ impl Export {
         let left_out = capture.release.policy.converging.clone();
         if !left_out.is_empty() {
             at.say.step(say::red(&format!(
-                "Not in the file: what {} holds in its converging stores ({}). An import begins without it.",
+                "The export omits the CRDT stores of {} ({}). They will be empty after an import.",
                 self.app,
                 left_out.join(", ")
             )));
@@ -135,17 +138,17 @@ impl Coming {
             match self.read("state", content, control, path).await {
                 Ok(bytes) => {
                     let capture = Capture::decode(&bytes).map_err(|error| {
-                        Failure::new(Exit::Failed, "other-version", format!("the app's state cannot be read: {error}"))
-                            .next("node and CLI are of different versions? bocage --version, and GET /version of the node")
+                        Failure::new(Exit::Failed, "other-version", format!("cannot decode the app's state: {error}"))
+                            .next("compare the CLI's version (`bocage --version`) with the node's (GET /version)")
                     })?;
                     return Ok((capture, bytes));
                 }
-                Err(Broken::Gone) => control.say.step("it went away while it was read; once more"),
+                Err(Broken::Gone) => control.say.step("the snapshot became unavailable during the download; retrying"),
                 Err(Broken::Failed(failure)) => return Err(failure),
             }
         }
-        let what = format!("the app's state went away {ATTEMPTS_MAX} times while it was read");
-        Err(Failure::new(Exit::Failed, "restless", what).next("its leader changes too often: bocage status APP"))
+        let what = format!("the snapshot became unavailable during all {ATTEMPTS_MAX} download attempts");
+        Err(Failure::new(Exit::Failed, "restless", what).next("check for frequent leader changes: bocage status APP"))
     }
 
     async fn component(&self, control: &Control, cell: CellId, hash: ContentHash) -> Result<Vec<u8>, Failure> {
@@ -155,8 +158,8 @@ impl Coming {
         self.read("component", hash, control, path).await.map_err(|broken| match broken {
             Broken::Failed(failure) => failure,
             Broken::Gone => {
-                let what = format!("none of the app's hosts gives its component {hash}");
-                Failure::new(Exit::Failed, "no-component", what).next("look whether they are up: bocage status APP")
+                let what = format!("cannot fetch component {hash} from any of the app's nodes");
+                Failure::new(Exit::Failed, "no-component", what).next("check that they are up: bocage status APP")
             }
         })
     }
@@ -221,9 +224,9 @@ async fn kept(control: &Control, cell: CellId, line: u64) -> Result<CellId, Fail
     let found = survey.kept.iter().filter(|kept| kept.line == line).max_by_key(|kept| kept.index);
     let found = found.and_then(|kept| kept.cell.parse().ok());
     found.ok_or_else(|| {
-        let what = format!("no node that could be asked keeps anything of line {line} of {}", survey.app);
+        let what = format!("no reachable node retains recovery epoch {line} of {}", survey.app);
         Failure::new(Exit::NotFound, "not-found", what)
-            .next("the node that keeps it said so when it came back; ask it: --node HOST:PORT")
+            .next("connect to the node that reported retaining it when it rejoined: --node HOST:PORT")
     })
 }
 
@@ -234,7 +237,7 @@ async fn captured(control: &Control, cell: CellId) -> Result<Captured, Failure> 
             Err(failure)
                 if matches!(failure.code.as_str(), "full" | "unsupported") && began.elapsed() < CAPTURE_WITHIN =>
             {
-                control.say.detail(format!("{}; asking again", failure.what));
+                control.say.detail(format!("{}; retrying", failure.what));
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
             result => return result,

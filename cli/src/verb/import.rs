@@ -30,18 +30,19 @@ const MARK_KEY: &str = "progress";
 const BATCH_BYTES_MAX: usize = 1_200 << 10;
 
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Examples:\n  bocage import guestbook.bundle.tar\n  bocage import guestbook.bundle.tar --name copy\n\n\
-    Nothing serves before all of it is there. An import that was cut off is gone on with: give the same command again."
-)]
+#[command(after_help = "Examples:
+  bocage import guestbook.bundle.tar
+  bocage import guestbook.bundle.tar --name copy
+
+The app starts serving once the import is complete. To resume an interrupted import, repeat the command.")]
 pub(crate) struct Import {
-    /// The bundle
+    /// File written by `bocage export`
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// What to call the app here [default: as in the bundle]
+    /// App name [default: the name in the export file]
     #[arg(long, value_name = "APP")]
     name: Option<String>,
-    /// Take over what this other tenant exported; its secrets stay behind
+    /// Accept a file exported by this other tenant; its secrets are not imported
     #[arg(long, value_name = "TENANT")]
     of: Option<TenantId>,
 }
@@ -54,7 +55,7 @@ impl Import {
         if foreign && self.of != Some(bundle.tenant) {
             let what = format!("{} was exported by another tenant, {}", self.file.display(), bundle.tenant);
             return Err(Failure::new(Exit::Unauthorised, "another-tenant", what)
-                .next(format!("if you mean to take it over: add --of {}", bundle.tenant)));
+                .next(format!("to import it as your own app, add --of {}", bundle.tenant)));
         }
         let control = at.control(&tenant)?;
         let mut release = bundle.capture.release.clone();
@@ -63,7 +64,7 @@ impl Import {
         let cell = import.begin().await?;
         import.keys(cell).await?;
         if foreign && !bundle.capture.secrets.values.is_empty() {
-            at.say.step("its secrets are sealed to the other tenant and stay behind: bocage secrets set");
+            at.say.step("skipped secrets, which are encrypted to the other tenant. Set them with: bocage secrets set");
         } else {
             import.secrets(cell).await?;
         }
@@ -100,7 +101,7 @@ impl Importing<'_> {
         if let Some(there) = there {
             let cell: CellId = there.cell.parse().expect("a node names cells by their ids");
             self.must_be_ours(cell).await?;
-            control.say.step("going on with an import that was cut off");
+            control.say.step("resuming an interrupted import");
             return Ok(cell);
         }
         let component = self.bundle.component.clone();
@@ -110,7 +111,7 @@ impl Importing<'_> {
         (release.policy.scale.min, release.policy.scale.max) = (0, 0);
         let action = TenantAction::Release(Box::new(release));
         let deployed = deploy::found(control, self.tenant, app, action).await?;
-        control.say.step(format!("founded without instances: cell {}", say::short(&deployed.cell)));
+        control.say.step(format!("created cell {} with no instances", say::short(&deployed.cell)));
         Ok(deployed.cell.parse().expect("a node names cells by their ids"))
     }
 
@@ -124,7 +125,7 @@ impl Importing<'_> {
         if ours {
             return Ok(());
         }
-        let what = format!("you have an app {:?} here already; nothing was changed", self.release.app);
+        let what = format!("app {:?} already exists; nothing was changed", self.release.app);
         Err(Failure::new(Exit::Conflict, "exists", what).next("import it under another name: --name APP"))
     }
 
@@ -152,9 +153,9 @@ impl Importing<'_> {
         match mark.and_then(|(hash, batches)| Some((hash, batches.parse().ok()?))) {
             Some((hash, batches)) if hash == here => Ok(Some(batches)),
             Some(_) | None => {
-                let what = format!("an import of another bundle into {:?} was cut off", self.release.app);
+                let what = format!("app {:?} has an unfinished import from another file", self.release.app);
                 Err(Failure::new(Exit::Conflict, "other-import", what)
-                    .next("end that one first: give its file, or bocage rm APP"))
+                    .next("finish importing that file, or delete the app: bocage rm APP"))
             }
         }
     }
@@ -174,7 +175,7 @@ impl Importing<'_> {
                 Write::Set { store: MARK_STORE.to_owned(), key: MARK_KEY.to_owned(), value: mark.as_str().into() };
             let writes = std::iter::once(mark).chain(batch).collect();
             self.submit(cell, number, TenantAction::Write(writes)).await?;
-            self.control.say.detail(format!("batch {number} is there"));
+            self.control.say.detail(format!("batch {number} committed"));
         }
         Ok(())
     }
@@ -187,8 +188,8 @@ impl Importing<'_> {
         }
         let opened = self.tenant.keypairs().find_map(|keys| sealing::open_all(before, &keys).ok());
         let values = opened.ok_or_else(|| {
-            Failure::new(Exit::Unauthorised, "sealed", "the bundle's secrets are sealed to a key that is not here")
-                .next("restore the key that you had then: bocage keys restore")
+            Failure::new(Exit::Unauthorised, "sealed", "none of your keys can decrypt the exported secrets")
+                .next("restore the key that they were encrypted to: bocage keys restore")
         })?;
         let there = secrets::sealed(self.control, cell).await?;
         secrets::seal(self.control, self.tenant, cell, &there, &values).await?;

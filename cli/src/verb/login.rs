@@ -9,7 +9,7 @@ use crate::{failure::Failure, invocation::Invocation, tenant::Tenant};
 
 #[derive(Debug, Args)]
 pub(crate) struct Login {
-    /// What people call you; kept in a new key, not unique
+    /// Display name for a new key (need not be unique)
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     #[command(flatten)]
@@ -27,11 +27,12 @@ impl Login {
         at.say.step(match &made {
             Some(apart) if apart.is_empty() => {
                 format!(
-                    "Made your key: {path}. Whoever has it is you; lost, it is gone: keep a copy (bocage keys backup)."
+                    "Created your key: {path}. Keep it secret. It cannot be recovered if lost, so back it up: bocage \
+                     keys backup"
                 )
             }
-            Some(apart) => format!("Made your key: {path}. Whoever has it is you.{}", make::told(apart)),
-            None => format!("You are {}, by {path}.", tenant.key.name),
+            Some(apart) => format!("Created your key: {path}. Keep it secret.{}", make::told(apart)),
+            None => format!("Logged in as {} (key: {path}).", tenant.key.name),
         });
         Ok(ExitCode::SUCCESS)
     }

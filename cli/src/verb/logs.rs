@@ -13,12 +13,12 @@ use crate::{
 /// A line longer than this is not one of ours.
 const LINE_BYTES_MAX: usize = 1 << 20;
 
-/// With --output json each line is a JSON document of its own.
+/// With --output json, each line is a separate JSON document.
 #[derive(Debug, Args)]
 pub(crate) struct Logs {
-    /// Which app
+    /// App name
     app: String,
-    /// Go on with every new line, until interrupted
+    /// Stream new lines until interrupted
     #[arg(long, short)]
     follow: bool,
 }
@@ -47,8 +47,8 @@ impl Logs {
         let mut text = BytesMut::new();
         while let Some(frame) = body.frame().await {
             let frame = frame.map_err(|error| {
-                Failure::new(Exit::Failed, "lost", format!("the node broke off: {error}"))
-                    .next(format!("go on through another node: bocage logs {} --node CONTROL", self.app))
+                Failure::new(Exit::Failed, "lost", format!("the log stream was interrupted: {error}"))
+                    .next(format!("try another node: bocage logs {} --node CONTROL", self.app))
             })?;
             if let Some(data) = frame.data_ref() {
                 text.extend_from_slice(data);

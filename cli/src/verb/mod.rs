@@ -40,8 +40,10 @@ use crate::{
 pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
     let at = Invocation::new(cli.globals);
     if at.simulated.is_some() && !matches!(cli.verb, Verb::Sim(sim::Sim::Replay(_))) {
-        let what = "a number names a node of a simulated mesh, and only sim replay shows one";
-        return Err(Failure::new(Exit::Usage, "node", what).next("name a node that runs: --node HOST:PORT"));
+        let what = "--node accepts a node number only with `bocage sim replay`";
+        return Err(
+            Failure::new(Exit::Usage, "node", what).next("pass the address of a running node: --node HOST:PORT")
+        );
     }
     match cli.verb {
         Verb::Node(node) => node.run(&at),
@@ -95,6 +97,6 @@ impl Ended for ExitCode {
 /// Runs on this thread.
 pub(crate) fn wait<T: Ended>(verb: impl Future<Output = Result<T, Failure>>) -> Result<ExitCode, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::io("this process gets no event loop from the system", &error))?;
+    let runtime = runtime.map_err(|error| Failure::io("cannot start the async runtime", &error))?;
     runtime.block_on(verb).map(Ended::code)
 }

@@ -12,7 +12,7 @@ const MONTH_HOURS: u128 = 730;
 
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
-    /// A manifest, a folder that holds one, or a .wasm component
+    /// A manifest, a directory that contains one, or a .wasm component
     path: PathBuf,
 }
 
@@ -25,7 +25,7 @@ impl Plan {
         if control.apps(tenant.id(), Some(&manifest.app)).await?.iter().any(|found| found.app == manifest.app) {
             let app = &manifest.app;
             at.say.step(format!(
-                "{app} runs already, and a deploy leaves it where it is: bocage status {app}. Were it new:"
+                "{app} is already deployed and keeps its placement (see `bocage status {app}`). Plan for a new app:"
             ));
         }
         at.say.result(&plan, shown);
@@ -35,7 +35,7 @@ impl Plan {
 
 fn shown(plan: &Shown) -> String {
     let mut text = say::table(
-        ["ROLE", "OPERATOR", "LAW", "SITE", "NODE", "WHY THERE"],
+        ["ROLE", "OPERATOR", "JURISDICTION", "SITE", "NODE", "REASON"],
         plan.placed.iter().map(|placed| {
             [
                 placed.role.clone(),
@@ -50,11 +50,11 @@ fn shown(plan: &Shown) -> String {
     let micro = u128::from(plan.price_per_hour_micro) * MONTH_HOURS;
     let cents = micro.div_ceil(1_000_000);
     let _ = writeln!(text, "\nsurvives {}", survives(&plan.grade));
-    let _ = writeln!(text, "costs {}.{:02} a month, in the currency of the offers", cents / 100, cents % 100);
+    let _ = writeln!(text, "costs {}.{:02} per month, in the currency of the offers", cents / 100, cents % 100);
     if !plan.rejected.is_empty() {
-        text.push_str("\nleft out\n");
+        text.push_str("\nrejected nodes\n");
         let rows = plan.rejected.iter().map(|rejected| [say::short(&rejected.node_id), rejected.why.clone()]);
-        text.push_str(&say::table(["NODE", "WHY NOT"], rows));
+        text.push_str(&say::table(["NODE", "REASON"], rows));
     }
     text
 }

@@ -29,29 +29,29 @@ use crate::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  bocage recover guestbook --look           what is left, and what would be lost at worst; changes nothing
-  bocage recover guestbook                  the same, then asks, then does it, or writes a file for operators to sign
-  bocage operator recover guestbook.recovery     what each of them types
-  bocage recover guestbook --with guestbook.recovery
+  bocage recover guestbook --look                       show surviving replicas and worst-case data loss
+  bocage recover guestbook                              recover, or write a file for operators to sign
+  bocage operator recover guestbook.recovery            sign that file as an operator
+  bocage recover guestbook --with guestbook.recovery    recover with the signed file
 
-An app that still has most of its voters is refused: nothing is lost, and it goes on by itself. Whoever comes back to what
-was before the recovery stops, and keeps what only he holds: bocage export APP --line N.")]
+Recovery is rejected while the app has a quorum. A replica that returns from an earlier recovery epoch
+stops and retains its state, which you can export with: bocage export APP --line N")]
 pub(crate) struct Recover {
-    /// Which app
+    /// App name
     app: String,
-    /// Only show what is left
+    /// Show surviving replicas and worst-case data loss without changing anything
     #[arg(long, conflicts_with_all = ["with", "yes"])]
     look: bool,
-    /// Go on even while a jurisdiction where the app is at home is unreachable as a whole: it may go on there too
+    /// Recover even if an entire home jurisdiction is unreachable, which risks a split brain
     #[arg(long, conflicts_with = "with")]
     accept_fork: bool,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
-    /// Where the file goes that operators sign [default: APP.recovery]
+    /// Where to write the file for operators to sign [default: APP.recovery]
     #[arg(long, value_name = "FILE", conflicts_with = "with")]
     to: Option<PathBuf>,
-    /// Carry out what this file says, now that it is signed
+    /// Apply this signed recovery file
     #[arg(long, value_name = "FILE")]
     with: Option<PathBuf>,
 }
@@ -108,27 +108,27 @@ impl Recover {
     fn may_go_on<'a>(&self, survey: &'a Survey) -> Result<&'a Survivor, Failure> {
         if survey.majority {
             let what = format!(
-                "{} of {} voters of {} are there: nothing is lost, and it goes on by itself",
+                "{} of {} voters of {} are reachable: the app has a quorum and needs no recovery",
                 survey.voters_there, survey.voters, self.app
             );
-            let next = format!("see how it is: bocage status {}", self.app);
+            let next = format!("check the app: bocage status {}", self.app);
             return Err(Failure::new(Exit::Conflict, "majority", what).next(next));
         }
         if !survey.cut_off.is_empty() && !self.accept_fork {
             let what = format!(
-                "nobody answers from {}, where {} is at home: it may go on there",
+                "no node in home jurisdiction {} is reachable; {} may still be running there",
                 survey.cut_off.join(", "),
                 self.app
             );
             return Err(Failure::new(Exit::Conflict, "cut", what).next(
-                "wait until the cut heals; or go on all the same with --accept-fork: then both go on, and what is written \
-                 there later is kept as an export, and never merged",
+                "wait for the partition to heal, or accept a split brain with --accept-fork; later writes on the \
+                 other side can be exported but are never merged",
             ));
         }
         survey.survivors.first().filter(|survivor| survivor.stopped.is_none()).ok_or_else(|| {
-            let what = format!("nobody who could be asked holds anything of {}", self.app);
+            let what = format!("no reachable node has a usable replica of {}", self.app);
             Failure::new(Exit::NotFound, "not-found", what)
-                .next("a node that comes back may hold it; or begin again from a bundle: bocage import FILE")
+                .next("wait for a node with a replica to return, or restore an export: bocage import FILE")
         })
     }
 
@@ -136,14 +136,17 @@ impl Recover {
     fn confirm(&self, survey: &Survey) -> Result<(), Failure> {
         let app = &self.app;
         let unsure = |what: &str| {
-            Failure::new(Exit::Usage, "unconfirmed", format!("{what}; nothing was done"))
-                .next(format!("if you mean it: bocage recover {app} --yes"))
+            Failure::new(Exit::Usage, "unconfirmed", format!("{what}; nothing was changed"))
+                .next(format!("to skip confirmation: bocage recover {app} --yes"))
         };
-        let question = format!("This ends line {} of {app} for good. Type its name to go on: ", survey.line);
+        let question =
+            format!("This permanently ends recovery epoch {} of {app}. Type the app name to confirm: ", survey.line);
         match confirm::ask(&question, app)? {
             Answer::Yes => Ok(()),
-            Answer::Other => Err(unsure("that is another name")),
-            Answer::Nobody => Err(unsure("recover may lose what was written last, and there is nobody to ask")),
+            Answer::Other => Err(unsure("the name does not match")),
+            Answer::Nobody => {
+                Err(unsure("recovery may lose recent writes and needs confirmation, but stdin is not a terminal"))
+            }
         }
     }
 
@@ -157,7 +160,7 @@ impl Recover {
         let Recovered { line } = control.recover(papers).await?;
         let threshold = survey.as_ref().map_or(0, |survey| survey.threshold);
         let happened = format!(
-            "{} goes on, on line {line}. It is on one voter until others have caught up: bocage status {}",
+            "Recovered {} in recovery epoch {line}. It has one voter until others catch up: bocage status {}",
             self.app, self.app
         );
         let outcome = Outcome { app: self.app, survey, line: Some(line), file: None, threshold };
@@ -169,19 +172,19 @@ impl Recover {
 /// What the tenant signs.
 fn sign(tenant: &Tenant, survey: &Survey, from: &Survivor, fork: bool) -> Result<RecoveryPapers, Failure> {
     let unread = |what: &str| {
-        Failure::new(Exit::Failed, "other-version", format!("the node's answer cannot be read: {what}"))
-            .next("node and CLI are of different versions? bocage --version, and GET /version of the node")
+        Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {what}"))
+            .next("compare the CLI's version (`bocage --version`) with the node's (GET /version)")
     };
     let base = Base {
-        node: from.node_id.parse().map_err(|_| unread("a node's id"))?,
+        node: from.node_id.parse().map_err(|_| unread("invalid node ID"))?,
         replica: ReplicaId(from.replica),
         term: from.term,
         index: from.index,
     };
     let made = bocage_node::settings::wall();
     let recovery = Recovery {
-        mesh: survey.mesh.parse().map_err(|_| unread("the mesh's id"))?,
-        cell: survey.cell.parse().map_err(|_| unread("a cell's id"))?,
+        mesh: survey.mesh.parse().map_err(|_| unread("invalid mesh ID"))?,
+        cell: survey.cell.parse().map_err(|_| unread("invalid cell ID"))?,
         line: survey.line,
         base,
         fork,
@@ -195,7 +198,7 @@ fn sign(tenant: &Tenant, survey: &Survey, from: &Survivor, fork: bool) -> Result
 
 fn told(app: &str, file: &Path, survey: &Survey) -> String {
     let mut text = format!(
-        "{} is signed by you. {} of these operators must sign it within a day, each with\n    bocage operator recover {}\n",
+        "Signed {}. {} of the operators below must also sign it within 24 hours:\n    bocage operator recover {}\n",
         file.display(),
         survey.threshold,
         file.display()
@@ -210,7 +213,7 @@ fn told(app: &str, file: &Path, survey: &Survey) -> String {
 /// What is left, for people.
 fn shown(survey: &Survey) -> String {
     let mut text = format!(
-        "{}  line {}, {} of {} voters there\n",
+        "{}  recovery epoch {}, {} of {} voters reachable\n",
         say::bold(&survey.app),
         survey.line,
         survey.voters_there,
@@ -220,19 +223,19 @@ fn shown(survey: &Survey) -> String {
         [
             say::short(&held.node_id),
             held.role.clone(),
-            format!("line {}", held.line),
+            format!("epoch {}", held.line),
             held.index.to_string(),
             say::time(held.newest_ms),
             match (&held.stopped, held.alone_for_ms) {
                 (Some(why), _) => format!("stopped: {why}"),
-                (None, Some(ms)) => format!("alone for {}", spoken(ms)),
-                (None, None) => "alone since it started".to_owned(),
+                (None, Some(ms)) => format!("isolated for {}", spoken(ms)),
+                (None, None) => "isolated since startup".to_owned(),
             },
         ]
     });
-    text.push_str(&say::table(["SURVIVOR", "ROLE", "LINE", "INDEX", "NEWEST", ""], rows));
+    text.push_str(&say::table(["SURVIVOR", "ROLE", "EPOCH", "INDEX", "NEWEST", ""], rows));
     for missing in &survey.missing {
-        let why = missing.why.as_deref().unwrap_or("does not answer");
+        let why = missing.why.as_deref().unwrap_or("unreachable");
         let _ = writeln!(
             text,
             "missing: {} {} in {}: {why}",
@@ -245,22 +248,30 @@ fn shown(survey: &Survey) -> String {
         let node = say::short(&kept.node_id);
         let _ = writeln!(
             text,
-            "kept of line {} on {node}: up to index {}: bocage export {} --line {}",
+            "recovery epoch {} is retained on {node} up to index {}: bocage export {} --line {}",
             kept.line, kept.index, survey.app, kept.line
         );
     }
     if survey.majority {
-        text.push_str("nothing is lost: most voters are there\n");
+        text.push_str("No recovery is needed: a quorum is reachable.\n");
     } else if !survey.survivors.is_empty() {
         text.push_str(&worst(&survey.loss, Timestamp(survey.at_ms)));
     }
     for law in &survey.cut_off {
-        let _ = writeln!(text, "nobody answers from {law}, where it is at home: to go on now would be a fork");
+        let _ = writeln!(
+            text,
+            "No node in home jurisdiction {law} is reachable. The app may still be running there, \
+             so recovering now risks a split brain."
+        );
     }
     if survey.threshold > 0 {
         let all = survey.operators.len();
-        let _ =
-            writeln!(text, "a recovery takes your key and {} of {}", survey.threshold, say::counted(all, "operator"));
+        let _ = writeln!(
+            text,
+            "Recovery requires signatures from you and {} of {}.",
+            survey.threshold,
+            say::counted(all, "operator")
+        );
     }
     text
 }
@@ -269,13 +280,13 @@ fn shown(survey: &Survey) -> String {
 fn worst(loss: &Loss, now: Timestamp) -> String {
     let window = loss.window_ms.unwrap_or_else(|| now.0.saturating_sub(loss.newest_ms));
     let known = match loss.entries_known {
-        0 => "nobody who answers has heard of a write that it lacks".to_owned(),
+        0 => "no reachable node knows of a missing write".to_owned(),
         known => {
-            format!("{} are known that it lacks", say::counted(usize::try_from(known).unwrap_or(usize::MAX), "write"))
+            format!("{} known to be missing", say::counted(usize::try_from(known).unwrap_or(usize::MAX), "write"))
         }
     };
     format!(
-        "worst case: what was acknowledged in the last {} is lost, from {} on; {known}\n",
+        "worst case: writes acknowledged in the last {} (since {}) are lost; {known}\n",
         spoken(window),
         say::time(now.0.saturating_sub(window))
     )

@@ -5,7 +5,7 @@ use crate::{failure::Failure, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct Releases {
-    /// Which app
+    /// App name
     app: String,
 }
 
@@ -23,8 +23,8 @@ impl Releases {
                     if release.current {
                         notes.push("current".to_owned());
                     }
-                    notes.extend(release.rolled_back_to.map(|to| format!("{to} again")));
-                    notes.extend(release.elsewhere.then(|| "under other laws".to_owned()));
+                    notes.extend(release.rolled_back_to.map(|to| format!("rollback to {to}")));
+                    notes.extend(release.elsewhere.then(|| "different jurisdictions".to_owned()));
                     [
                         release.number.to_string(),
                         say::time(release.deployed_ms),

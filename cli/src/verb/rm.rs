@@ -10,9 +10,9 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct Rm {
-    /// Which app
+    /// App name
     app: String,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
 }
@@ -26,7 +26,7 @@ impl Rm {
             confirm(&self.app)?;
         }
         let applied = control.submit(cell, &tenant.command(Some(cell), TenantAction::Remove)).await?;
-        at.say.done(&applied, format!("{} has ended. Its hosts delete what is left of it in 7 days.", self.app));
+        at.say.done(&applied, format!("Deleted {}. Its nodes erase the remaining data in 7 days.", self.app));
         Ok(())
     }
 }
@@ -34,16 +34,16 @@ impl Rm {
 /// Asks the person; without one, says which flag answers.
 fn confirm(app: &str) -> Result<(), Failure> {
     let unsure = |what: &str| {
-        Failure::new(Exit::Usage, "unconfirmed", format!("{what}; nothing was done"))
-            .next(format!("if you mean it: bocage rm {app} --yes"))
+        Failure::new(Exit::Usage, "unconfirmed", format!("{what}; nothing was changed"))
+            .next(format!("to skip confirmation: bocage rm {app} --yes"))
     };
     let question = format!(
-        "This ends {app}: it stops answering at once, and nothing brings its state back. Keep that first: bocage export {app}\n\
-         Type its name to go on: "
+        "This stops {app} immediately and permanently deletes its state. To back it up first: bocage export \
+         {app}\nType the app name to confirm: "
     );
     match confirm::ask(&question, app)? {
         Answer::Yes => Ok(()),
-        Answer::Other => Err(unsure("that is another name")),
-        Answer::Nobody => Err(unsure("rm ends an app, and there is nobody to ask")),
+        Answer::Other => Err(unsure("the name does not match")),
+        Answer::Nobody => Err(unsure("deleting an app needs confirmation, but stdin is not a terminal")),
     }
 }

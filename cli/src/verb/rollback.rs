@@ -10,12 +10,12 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct Rollback {
-    /// Which app
+    /// App name
     app: String,
-    /// To which release [default: the one before that which runs]
+    /// Release to roll back to [default: the one before the running release]
     #[arg(long, value_name = "N")]
     to: Option<u64>,
-    /// Also where that release has another home or away, so that the app and its data move there
+    /// Allow the app and its data to move if that release uses different jurisdictions
     #[arg(long = "move")]
     may_move: bool,
 }
@@ -27,27 +27,29 @@ impl Rollback {
         let cell = control.cell_of(tenant.id(), &self.app).await?;
         let releases = control.app_status(cell).await?.releases;
         let to = self.to.or_else(|| before(&releases)).ok_or_else(|| {
-            let what = format!("{} has no earlier release to go back to", self.app);
-            Failure::new(Exit::Conflict, "no-release", what).next(format!("see them: bocage releases {}", self.app))
+            let what = format!("{} has no earlier release to roll back to", self.app);
+            Failure::new(Exit::Conflict, "no-release", what)
+                .next(format!("list releases: bocage releases {}", self.app))
         })?;
         let Some(release) = releases.iter().find(|release| release.number == to) else {
-            let what = format!("{} does not retain a release {to}", self.app);
+            let what = format!("{} has no retained release {to}", self.app);
             return Err(Failure::new(Exit::NotFound, "not-found", what)
-                .next(format!("see which: bocage releases {}", self.app)));
+                .next(format!("list releases: bocage releases {}", self.app)));
         };
         if release.elsewhere && !self.may_move {
             let what = format!(
-                "release {to} has another home or away: {} and its data would move under other laws; nothing was done",
+                "release {to} would move {} and its data to different jurisdictions; nothing was changed",
                 self.app
             );
             return Err(Failure::new(Exit::Conflict, "would-move", what).next(format!(
-                "if you mean it: bocage rollback {} --to {to} --move; to stay, deploy the earlier code with today's manifest",
+                "allow the move with `bocage rollback {} --to {to} --move`, or deploy the earlier code with the \
+                 current manifest",
                 self.app
             )));
         }
         let applied = control.submit(cell, &tenant.command(Some(cell), TenantAction::Rollback { to })).await?;
         super::status::tell_of_a_move(&control, cell).await;
-        at.say.done(&applied, format!("{} is back at release {to}, as release {}.", self.app, applied.number));
+        at.say.done(&applied, format!("Rolled {} back to release {to}, as release {}.", self.app, applied.number));
         Ok(())
     }
 }

@@ -19,21 +19,21 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true, id = "bounds")]
 pub(crate) struct Bounds {
-    /// So many run at home; with 0 the last one stays, but nothing starts another
+    /// Minimum instances in the home jurisdictions; with 0, the last instance keeps running but is not replaced
     #[arg(long, value_name = "N")]
     min: Option<u32>,
-    /// At most so many, with those away and stand-ins; 0 stops the app and keeps its data
+    /// Maximum instances, including remote ones and replacements; 0 stops the app and keeps its data
     #[arg(long, value_name = "N")]
     max: Option<u32>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Scale {
-    /// Which app
+    /// App name
     app: String,
     #[command(flatten)]
     bounds: Bounds,
-    /// Do not wait until so many run
+    /// Do not wait for the instances to start
     #[arg(long)]
     detach: bool,
 }
@@ -47,17 +47,19 @@ impl Scale {
         let min = self.bounds.min.unwrap_or(now.scale_min);
         let max = self.bounds.max.unwrap_or(now.scale_max);
         if min > max {
-            return Err(Failure::new(Exit::Usage, "bounds", format!("min is {min}, but max is {max}"))
-                .next("give both: --min and --max"));
+            return Err(Failure::new(Exit::Usage, "bounds", format!("min ({min}) is greater than max ({max})"))
+                .next("pass both --min and --max"));
         }
         let command = tenant.command(Some(cell), TenantAction::Scale { min, max });
         let applied = control.submit(cell, &command).await?;
         if !self.detach && status::running_at_home(&now) < min as usize {
             until_grown(&control, cell, min as usize).await?;
         }
-        at.say.done(&applied, format!("{} is set to {min} to {max} instances.", self.app));
+        at.say.done(&applied, format!("Scaled {}: {min} to {max} instances.", self.app));
         if min == 0 && max > 0 && status::running_at_home(&now) > 0 {
-            at.say.step("one goes on running, for no request would start another: --max 0 ends it");
+            at.say.step(
+                "One instance keeps running, because scaling from zero is not supported yet. Use `--max 0` to stop it.",
+            );
         }
         Ok(())
     }
@@ -79,9 +81,9 @@ async fn until_grown(control: &Control, cell: CellId, wanted: usize) -> Result<(
         let is_any_starting = status.instances.iter().any(|instance| instance.state == "starting");
         if since.elapsed() > if is_any_starting { START_MAX } else { FIND_MAX } {
             let why = status::why_too_few(&status);
-            let what = format!("the bounds are set, but only {running} of {wanted} instances run at home: {why}");
+            let what = format!("the limits are set, but only {running} of {wanted} home instances are running: {why}");
             return Err(Failure::new(Exit::Partial, "too-few", what)
-                .next(format!("its cell goes on trying; look at it: bocage status {}", status.app)));
+                .next(format!("placement is retried automatically; check progress: bocage status {}", status.app)));
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }

@@ -9,7 +9,7 @@ use crate::{control::Control, failure::Failure, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct Status {
-    /// Which app
+    /// App name
     app: String,
 }
 
@@ -28,11 +28,11 @@ fn shown(status: &AppStatus) -> String {
     let mut text = say::bold(&status.app);
     let current = status.releases.iter().find(|release| release.current);
     if let Some(current) = current {
-        let _ = write!(text, "  release {} of {}", current.number, say::time(current.deployed_ms));
+        let _ = write!(text, "  release {} (deployed {})", current.number, say::time(current.deployed_ms));
     }
     let _ = write!(text, ", {} to {} instances", status.scale_min, status.scale_max);
     if let Some(removed) = status.removed_ms {
-        let _ = write!(text, "; {}", say::red(&format!("ended {}", say::time(removed))));
+        let _ = write!(text, "; {}", say::red(&format!("deleted {}", say::time(removed))));
     }
     text.push('\n');
     for cell in &status.cells {
@@ -40,7 +40,7 @@ fn shown(status: &AppStatus) -> String {
     }
     text.push('\n');
     text.push_str(&say::table(
-        ["INSTANCE", "STATE", "OPERATOR", "LAW", "SITE", "NODE", "GENERATION", "WHY THERE"],
+        ["INSTANCE", "STATE", "OPERATOR", "JURISDICTION", "SITE", "NODE", "GENERATION", "REASON"],
         status.instances.iter().map(|instance| {
             let mut state = instance.state.clone();
             if let Some(release) = instance.release.filter(|serves| current.is_none_or(|it| it.number != *serves)) {
@@ -63,11 +63,10 @@ fn shown(status: &AppStatus) -> String {
     ));
     let (running, wanted) = (running_at_home(status), status.scale_min as usize);
     if let Some(misplaced) = misplaced(status) {
-        let stays =
-            "Each stays until it has a successor, which takes a hoster with room, within max_price and scale.max.";
+        let stays = "Each moves once a node has capacity for its replacement, within max_price and scale.max.";
         let _ = writeln!(text, "\n{}. {stays}", say::red(&misplaced));
     } else if running < wanted && status.removed_ms.is_none() {
-        let few = format!("only {running} of {wanted} instances run at home");
+        let few = format!("only {running} of {wanted} home instances are running");
         let _ = writeln!(text, "\n{}: {}", say::red(&few), why_too_few(status));
     }
     if !status.secrets.is_empty() {
@@ -86,7 +85,7 @@ pub(super) fn why_too_few(status: &AppStatus) -> &str {
     let at_home = |state| status.instances.iter().find(|it| !it.away && it.state == state);
     let failed = at_home("failed").and_then(|it| it.reason.as_deref());
     let starts = at_home("starting").map(|_| "more are starting");
-    failed.or(starts).unwrap_or("each takes a node of its own with room, within max_price")
+    failed.or(starts).unwrap_or("each needs a separate node with free capacity, within max_price")
 }
 
 /// What stands where the current release has no place for it, if anything does.
@@ -100,27 +99,30 @@ fn misplaced(status: &AppStatus) -> Option<String> {
         [(replicas.len(), "replica"), (instances.len(), "instance")].into_iter().filter(|(count, _)| *count > 0);
     let counts: Vec<String> = counts.map(|(count, noun)| say::counted(count, noun)).collect();
     let laws = laws.into_iter().collect::<Vec<_>>().join(", ");
-    (!counts.is_empty()).then(|| format!("still to move out of {laws}: {}", counts.join(" and ")))
+    (!counts.is_empty()).then(|| format!("waiting to move out of {laws}: {}", counts.join(" and ")))
 }
 
 /// Tells who has just made a release current that it moves his app, if it does. It is current whether or not a node can say so now.
 pub(super) async fn tell_of_a_move(control: &Control, cell: CellId) {
     let Ok(status) = control.app_status(cell).await else { return };
     if let Some(misplaced) = misplaced(&status) {
-        control.say.step(format!("{misplaced}; what finds no successor stays, see: bocage status {}", status.app));
+        control.say.step(format!(
+            "{misplaced}; each stays until it is replaced. Check progress: bocage status {}",
+            status.app
+        ));
     }
 }
 
 fn of_cell(cell: &Cell) -> String {
     let mut text = format!(
-        "\ncell {}  line {}, writer {}, survives {}\n",
+        "\ncell {}  recovery epoch {}, writer {}, survives {}\n",
         say::short(&cell.cell),
         cell.line,
         cell.writer,
         survives(&cell.grade)
     );
     text.push_str(&say::table(
-        ["REPLICA", "OPERATOR", "LAW", "SITE", "NODE", "APPLIED", "WHY THERE"],
+        ["REPLICA", "OPERATOR", "JURISDICTION", "SITE", "NODE", "APPLIED", "REASON"],
         cell.replicas.iter().map(|replica| {
             let leads = cell.leader.as_ref() == Some(&replica.node_id);
             let role = if leads { "leader" } else { &replica.role };
@@ -130,7 +132,7 @@ fn of_cell(cell: &Cell) -> String {
                 replica.jurisdiction.clone(),
                 replica.site.clone(),
                 say::short(&replica.node_id),
-                replica.applied.map_or_else(|| "no word of it".to_owned(), |applied| applied.to_string()),
+                replica.applied.map_or_else(|| "unknown".to_owned(), |applied| applied.to_string()),
                 replica.why.clone(),
             ]
         }),
@@ -141,7 +143,7 @@ fn of_cell(cell: &Cell) -> String {
 /// What a grade promises, in a sentence's end.
 pub(super) fn survives(grade: &str) -> String {
     match grade {
-        "nothing" => say::red("no loss at all"),
+        "nothing" => say::red("no failures"),
         "operator" => "the loss of any one operator".to_owned(),
         "site" => "the loss of any one operator or site".to_owned(),
         "jurisdiction" => "the loss of any one operator, site or jurisdiction".to_owned(),

@@ -26,7 +26,7 @@ impl Whoami {
                 row("tenant", tenant.id().to_string()),
                 row("name", tenant.key.name.clone()),
                 row("key", format!("{} (serial {})", tenant.path.display(), tenant.key.successions.len())),
-                row("node", node.clone().unwrap_or_else(|| "none: name one with --node".to_owned())),
+                row("node", node.clone().unwrap_or_else(|| "none (pass --node)".to_owned())),
             ];
             say::table(["", ""], rows).trim_start_matches('\n').to_owned()
         });

@@ -18,7 +18,7 @@ use crate::common::{
 };
 use serde_json::Value;
 
-/// A write that is not acknowledged so long after the leader's death fails the test; `docs/figures.md` has the figure.
+/// A write that is not acknowledged so long after the leader's death fails the test; `docs/benchmarks.md` has the figure.
 const OUTAGE_MAX: Duration = Duration::from_secs(20);
 
 impl Demo {
@@ -108,7 +108,7 @@ fn the_document_is_as_promised(demo: &Demo) {
     // To start what runs says so, and changes nothing.
     let again = demo.person.asks(&["demo", "--detach", "--dir", demo.dir.to_str().unwrap()]);
     assert_eq!(again["nodes"], demo.said["nodes"]);
-    demo.person.types(&["demo", "--dir", demo.dir.to_str().unwrap()]).failed(4, &["runs in", "demo stop"]);
+    demo.person.types(&["demo", "--dir", demo.dir.to_str().unwrap()]).failed(4, &["already running in", "demo stop"]);
 }
 
 fn entries_go_in_at_one_edge_and_come_out_at_another(demo: &Demo) {
@@ -194,12 +194,14 @@ fn every_verb_does_what_it_says(demo: &Demo) {
 
     let other = on(&["deploy", guestbook.to_str().unwrap(), "--name", "other"]);
     assert!(curl(&["--fail", other["url"].as_str().unwrap()]).unwrap().contains("<html"));
-    person.types(&["rm", "other", "--node", control]).failed(2, &["nobody to ask", "bocage rm other --yes"]);
+    person.types(&["rm", "other", "--node", control]).failed(2, &["needs confirmation", "bocage rm other --yes"]);
     on(&["rm", "other", "--yes"]);
-    person.types(&["status", "nothing", "--node", control]).failed(3, &["no app \"nothing\"", "bocage apps"]);
+    person
+        .types(&["status", "nothing", "--node", control])
+        .failed(3, &["app \"nothing\" was not found", "bocage apps"]);
     let stranger = Person::new();
     stranger.types(&["login"]);
-    stranger.types(&["status", "guestbook", "--node", control]).failed(3, &["no app"]);
+    stranger.types(&["status", "guestbook", "--node", control]).failed(3, &["not found for your tenant"]);
 
     let folder = demo.nodes()[1]["dir"].as_str().unwrap();
     let known = person.asks(&["node", "status", "--dir", folder]);

@@ -98,14 +98,14 @@ fn electors() -> [Hoster; 3] {
     });
     for hoster in [&alder, &birch, &cornel] {
         assert_eq!(hoster.members(), ["alder", "birch", "cornel"]);
-        assert!(hoster.reads(&["operator", "requests"]).contains("Nobody asks"), "nor need a founder ask");
+        assert!(hoster.reads(&["operator", "requests"]).contains("No admission requests"), "nor need a founder ask");
     }
     [alder, birch, cornel]
 }
 
 /// Whether these electors are named as not heard yet, in whatever order.
 fn waits_for(said: &str, electors: [&str; 2]) -> bool {
-    let silent = said.split("Not heard yet: ").nth(1).unwrap_or_default();
+    let silent = said.split("Not voted yet: ").nth(1).unwrap_or_default();
     electors.iter().all(|elector| silent.contains(elector))
 }
 
@@ -139,7 +139,7 @@ fn two_of_three_electors_admit_amend_and_exclude_while_the_third_is_dead() {
         assert!(one.contains("dogrose: 1 of 2") && waits_for(&one, ["birch", "cornel"]), "{one}");
         eventually("birch hears of alder's ballot", || birch.reads(&["operator", "requests"]).contains("1 of 2"));
         let two = birch.reads(&["operator", "admit", "dogrose"]);
-        assert!(two.contains("dogrose: carried"), "{two}");
+        assert!(two.contains("dogrose: passed"), "{two}");
     });
     for hoster in [&alder, &birch, &dogrose] {
         eventually("everybody counts four", || hoster.members() == ["alder", "birch", "cornel", "dogrose"]);
@@ -152,30 +152,30 @@ fn two_of_three_electors_admit_amend_and_exclude_while_the_third_is_dead() {
         eventually("the others hear of it", || hoster.reads(&["charter", "show"]).contains(&id));
     }
     let shown = birch.reads(&["charter", "show"]);
-    assert!(shown.contains(&format!("moved by {id}")) && shown.contains("3 in 24 hours"), "he reads it first: {shown}");
+    assert!(shown.contains(&format!("proposal {id}")) && shown.contains("3 in 24 hours"), "he reads it first: {shown}");
     let rival = alder.asks(&["charter", "amend", "--quorum", "700"]);
     let rival = rival["motion"].as_str().expect("it says which motion it made");
-    dogrose.fails(5, &["charter", "vote", &id], &["dogrose is no elector", "alder, birch, cornel"]);
+    dogrose.fails(5, &["charter", "vote", &id], &["dogrose is not an elector", "alder, birch, cornel"]);
     let no = birch.reads(&["charter", "vote", &id, "--no"]);
     assert!(no.contains("1 of 2"), "a no is no yes: {no}");
     let yes = birch.reads(&["charter", "vote", &id]);
-    assert!(yes.contains("amend: carried"), "and may become one: {yes}");
+    assert!(yes.contains("amend: passed"), "and may become one: {yes}");
     let shown = birch.reads(&["charter", "show"]);
     assert!(shown.contains("version 0") && shown.contains("version 1") && shown.contains("3 in 24 hours"), "{shown}");
     eventually("the rival motion is in vain", || birch.reads(&["charter", "show"]).contains("overtaken"));
-    birch.fails(4, &["charter", "vote", rival], &["version 1 has been carried already"]);
-    birch.fails(4, &["charter", "amend", "--dominance", "500"], &["never take effect", "once it is in force"]);
-    birch.fails(3, &["charter", "vote", "zzzz"], &["no motion zzzz", "bocage charter show"]);
+    birch.fails(4, &["charter", "vote", rival], &["version 1 has already passed"]);
+    birch.fails(4, &["charter", "amend", "--dominance", "500"], &["cannot take effect", "after it takes effect"]);
+    birch.fails(3, &["charter", "vote", "zzzz"], &["proposal zzzz not found", "bocage charter show"]);
 
     let one = alder.reads(&["operator", "exclude", "dogrose", "--reason", "floods us"]);
     assert!(one.contains("Exclude dogrose: 1 of 2") && one.contains("bocage operator exclude dogrose"), "{one}");
     eventually("birch hears of it", || birch.reads(&["charter", "show"]).contains("exclude"));
     let two = birch.reads(&["operator", "exclude", "dogrose"]);
-    assert!(two.contains("Exclude dogrose: carried"), "{two}");
+    assert!(two.contains("Exclude dogrose: passed"), "{two}");
     for hoster in [&alder, &birch] {
         eventually("dogrose counts no more", || hoster.members() == ["alder", "birch", "cornel"]);
     }
-    alder.fails(4, &["operator", "exclude", "dogrose"], &["excluded already"]);
+    alder.fails(4, &["operator", "exclude", "dogrose"], &["already excluded"]);
     let peers = |hoster: &Hoster| hoster.asks(&["node", "status"])["peers"].as_array().unwrap().len();
     eventually("dogrose is hung up on", || peers(&dogrose) == 0 && peers(&alder) == 1);
 
@@ -194,7 +194,7 @@ fn an_invite_that_two_of_three_cosigned_admits_with_nobody_doing_anything_more()
     assert_eq!((&cosigned["ballots"], &cosigned["needed"]), (&2.into(), &2.into()), "{cosigned}");
     let dogrose = joins_meanwhile("dogrose", cosigned["invite"].as_str().unwrap(), || {});
     assert_eq!(dogrose.members().len(), 4);
-    dogrose.fails(5, &["mesh", "cosign", made["invite"].as_str().unwrap()], &["no elector"]);
+    dogrose.fails(5, &["mesh", "cosign", made["invite"].as_str().unwrap()], &["not an elector"]);
 }
 
 /// He was told that he is no elector, and a mesh of one founder could admit nobody any more.
@@ -202,13 +202,13 @@ fn an_invite_that_two_of_three_cosigned_admits_with_nobody_doing_anything_more()
 fn an_elector_who_has_changed_his_key_still_invites() {
     let [alder, birch, _cornel] = electors();
     let rotated = alder.reads(&["keys", "rotate", "n/keys/operator.key"]);
-    assert!(rotated.contains("still signs his ballots"), "{rotated}");
+    assert!(rotated.contains("can still cast their votes"), "{rotated}");
     let made = alder.asks(&["mesh", "invite"]);
     let cosigned = birch.asks(&["mesh", "cosign", made["invite"].as_str().expect("an invite is text")]);
     let dogrose = joins_meanwhile("dogrose", cosigned["invite"].as_str().expect("an invite is text"), || {});
     assert_eq!(dogrose.members().len(), 4);
     std::fs::remove_file(alder.person.path("n/keys/operator.key.retired-0")).expect("the first key was kept");
-    alder.fails(5, &["mesh", "invite"], &["knows alder by a key", "operator.key.retired-0", "charter amend"]);
+    alder.fails(5, &["mesh", "invite"], &["key for alder matches neither", "operator.key.retired-0", "charter amend"]);
 }
 
 #[test]
@@ -223,14 +223,14 @@ fn an_elector_who_has_lost_the_key_of_his_seat_votes_again_after_an_amendment() 
         eventually("cornel hears of it", || cornel.asks(&["charter", "show"])["motions"][0]["id"] == id);
         id
     };
-    alder.fails(2, &["charter", "amend"], &["would be like this one"]);
+    alder.fails(2, &["charter", "amend"], &["would not change the charter"]);
     changes_his_key();
     eventually("alder hears of the new key", || is_stale(&alder.asks(&["charter", "show"])["charter"]));
 
     // To the others a key that is no longer birch's is like one that alder has made up.
     let outdated = amends();
     changes_his_key();
-    eventually("cornel is warned", || cornel.reads(&["charter", "show"]).contains("Do not say yes"));
+    eventually("cornel is warned", || cornel.reads(&["charter", "show"]).contains("Do not approve"));
     for hoster in [alder, cornel] {
         eventually("both know the newest", || is_stale(&hoster.asks(&["charter", "show"])["motions"][0]["charter"]));
     }
@@ -238,8 +238,8 @@ fn an_elector_who_has_lost_the_key_of_his_seat_votes_again_after_an_amendment() 
     cornel.reads(&["charter", "vote", &outdated, "--no"]);
 
     std::fs::remove_file(birch.person.path("n/keys/operator.key.retired-0")).expect("the first key was kept");
-    birch.fails(5, &["operator", "exclude", "cornel"], &["knows birch by a key"]);
-    assert!(cornel.reads(&["charter", "vote", &amends()]).contains("amend: carried"));
+    birch.fails(5, &["operator", "exclude", "cornel"], &["key for birch matches neither"]);
+    assert!(cornel.reads(&["charter", "vote", &amends()]).contains("amend: passed"));
     a_day_passes(&mut hosters);
     let [alder, birch, _] = &hosters;
     for hoster in [alder, birch] {
@@ -280,13 +280,17 @@ fn a_tenant_is_given_a_short_name_by_two_of_three_electors_and_its_app_answers_t
     eventually("the app answers", || answers(&edge, &own));
     assert!(!answers(&edge, "book.bakery.localhost"), "nobody is called bakery");
 
-    wren.types(&["alias", "request", "Bakery!", "--node", "n"]).failed(2, &["no alias", "1 to 63 of a-z"]);
+    wren.types(&["alias", "request", "Bakery!", "--node", "n"]).failed(2, &["invalid alias", "1 to 63 of a-z"]);
     let asked = wren.asks(&["alias", "request", "bakery", "--node", "n"]);
     assert_eq!((&asked["yes"], &asked["needed"]), (&0.into(), &2.into()), "{asked}");
     let again = wren.asks(&["alias", "request", "bakery", "--node", "n"]);
     assert_eq!(again["motion"], asked["motion"], "asked twice it is one request");
     eventually("birch hears of it", || birch.reads(&["alias", "requests"]).contains("bakery"));
-    birch.fails(3, &["alias", "admit", "brewery"], &["no tenant asks for the name brewery", "bocage alias requests"]);
+    birch.fails(
+        3,
+        &["alias", "admit", "brewery"],
+        &["no tenant has requested the alias brewery", "bocage alias requests"],
+    );
     let one = birch.reads(&["alias", "admit", "bakery"]);
     assert!(one.contains("bakery: 1 of 2") && waits_for(&one, ["alder", "cornel"]), "{one}");
 
@@ -295,22 +299,20 @@ fn a_tenant_is_given_a_short_name_by_two_of_three_electors_and_its_app_answers_t
     finch.asks(&["login", "--name", "finch"]);
     finch.asks(&["alias", "request", "bakery", "--node", "n"]);
     eventually("birch hears of both", || birch.asks(&["alias", "requests"]).as_array().unwrap().len() == 2);
-    birch.fails(2, &["alias", "admit", "bakery"], &["more than one tenant asks for bakery", "--tenant ID"]);
+    birch.fails(2, &["alias", "admit", "bakery"], &["more than one tenant has requested bakery", "--tenant ID"]);
     let finchs = finch.asks(&["whoami", "--node", "n"])["tenant"].as_str().unwrap().to_owned();
-    birch.fails(4, &["alias", "admit", "bakery", "--tenant", &finchs], &["you said yes already to the name bakery"]);
+    birch.fails(4, &["alias", "admit", "bakery", "--tenant", &finchs], &["you already voted to give the alias bakery"]);
 
     eventually("alder hears of both", || alder.asks(&["alias", "requests"]).as_array().unwrap().len() == 2);
     let two = alder.reads(&["alias", "admit", "bakery", "--tenant", &me[..8]]);
-    assert!(two.contains("bakery: carried"), "{two}");
+    assert!(two.contains("bakery: passed"), "{two}");
     for hoster in [&alder, &birch, &cornel] {
         eventually("everybody knows it", || hoster.reads(&["alias", "list"]).contains("bakery"));
     }
     assert!(answers(&edge, "book.bakery.localhost") && answers(&edge, &own));
     assert!(alder.person.types(&["apps", "--node", "n"]).out.contains("book.bakery.localhost"));
-    finch
-        .types(&["alias", "request", "bakery", "--node", "n"])
-        .failed(4, &["belongs to the tenant", "bocage alias list"]);
-    cornel.fails(4, &["alias", "admit", "bakery", "--tenant", &finchs], &["belongs to the tenant"]);
+    finch.types(&["alias", "request", "bakery", "--node", "n"]).failed(4, &["belongs to tenant", "bocage alias list"]);
+    cornel.fails(4, &["alias", "admit", "bakery", "--tenant", &finchs], &["belongs to tenant"]);
 
     // No app needs the electors: with two of three gone, a node that restarts serves both hosts.
     drop((birch, cornel));

@@ -24,22 +24,22 @@ fn an_app_begins_again_from_its_file_with_all_its_state_or_not_at_all() {
     let exported = person.asks(&["export", "guestbook", file]);
     assert!(exported["keys"].as_u64().unwrap() >= 70, "{exported}");
     assert!(!fs::exists(format!("{file}.part")).unwrap(), "what came lies in the file now");
-    person.types(&["export", "guestbook", file]).failed(4, &["exists already"]);
+    person.types(&["export", "guestbook", file]).failed(4, &["already exists"]);
     // What is written afterwards is not in the file.
     person.asks(&["kv", "set", "guestbook", "exported/00", "changed"]);
 
     let bytes = fs::read(file).unwrap();
     for (name, damaged, word) in [
-        ("half", bytes[..bytes.len() / 2].to_vec(), "no whole bundle"),
-        ("other", damage(&bytes, b"value 42", b"value 43"), "not those that the tenant signed"),
-        ("named", damage(&bytes, b"component/", b"../../etc/"), "no whole bundle"),
-        ("empty", Vec::new(), "it has no head"),
+        ("half", bytes[..bytes.len() / 2].to_vec(), "not a valid export file"),
+        ("other", damage(&bytes, b"value 42", b"value 43"), "does not match the hash that the tenant signed"),
+        ("named", damage(&bytes, b"component/", b"../../etc/"), "not a valid export file"),
+        ("empty", Vec::new(), "the header is missing"),
     ] {
         let path = person.path(name);
         fs::write(&path, damaged).unwrap();
         person.types(&["import", path.to_str().unwrap(), "--name", "copy"]).failed(2, &[word, "nothing was changed"]);
     }
-    person.types(&["import", file]).failed(4, &["have an app \"guestbook\" here already"]);
+    person.types(&["import", file]).failed(4, &["app \"guestbook\" already exists"]);
     let stranger = person.path("stranger.key");
     person.asks(&["login", "--key", stranger.to_str().unwrap()]);
     let owner = person.asks(&["whoami"])["tenant"].as_str().unwrap().to_owned();

@@ -57,7 +57,7 @@ fn two_commands_make_an_empty_machine_a_member_that_hosts() {
 
     let cornel = Person::new();
     let used = cornel.types(&with(&["node", "join", invite], &node("cornel")));
-    used.failed(4, &["all its uses were used", "bocage mesh invite", "nothing stays behind"]);
+    used.failed(4, &["no uses left", "bocage mesh invite", "local changes were rolled back"]);
     assert!(!cornel.path("n").exists(), "nothing half-joined stays behind");
 
     let again = birch.types(&["node", "join", invite, "--dir", "n"]);
@@ -100,7 +100,7 @@ fn a_node_that_init_made_joins_with_its_own_settings_or_stays_as_it_was() {
 
     drop(running);
     let alone = birch.types(&["node", "join", invite, "--dir", "n", "--wait", "2"]);
-    alone.failed(1, &["no node of the mesh was reached", "nothing stays behind"]);
+    alone.failed(1, &["could not reach any node", "local changes were rolled back"]);
     assert_eq!(std::fs::read_to_string(birch.path("n/bocage.toml")).unwrap(), settings);
     assert!(!birch.path("n/keys/certificate").exists() && !birch.path("n/disk").exists());
     assert!(birch.path("n/keys/operator.key").exists());
@@ -135,16 +135,16 @@ fn whatever_is_wrong_before_anybody_is_asked_is_named_and_leaves_nothing_behind(
     let damaged = &long[..long.len() - 8];
     let swapped = long.replacen('A', "B", 1);
     for (invite, flags, code, words) in [
-        (short, flags.clone(), 4, vec!["expired on 2", "set this machine's clock", "ask for a new one"]),
+        (short, flags.clone(), 4, vec!["expired on 2", "synchronise the system clock", "ask for a new one"]),
         (damaged, flags.clone(), 2, vec!["no invite", "bocage mesh invite"]),
         (swapped.as_str(), flags.clone(), 0, vec![]),
-        (long, changed("--jurisdiction", "XX"), 2, vec!["no jurisdiction XX", "ISO 3166-1"]),
+        (long, changed("--jurisdiction", "XX"), 2, vec!["unknown jurisdiction XX", "ISO 3166-1"]),
         (long, changed("--jurisdiction", "UK"), 2, vec!["GB"]),
-        (long, changed("--cpu", "100000"), 2, vec!["beyond this machine", "--cpu"]),
-        (long, changed("--memory", "1000TiB"), 2, vec!["beyond this machine", "--memory"]),
-        (long, changed("--disk", "1000TiB"), 2, vec!["beyond this machine", "--disk"]),
+        (long, changed("--cpu", "100000"), 2, vec!["exceeds this machine's capacity", "--cpu"]),
+        (long, changed("--memory", "1000TiB"), 2, vec!["exceeds this machine's capacity", "--memory"]),
+        (long, changed("--disk", "1000TiB"), 2, vec!["exceeds this machine's capacity", "--disk"]),
         (long, with(&["--mesh", &other], &flags).into_iter().map(str::to_owned).collect(), 4, vec!["not", &other]),
-        (long, vec!["--dir".into(), "n".into()], 2, vec!["--name is missing"]),
+        (long, vec!["--dir".into(), "n".into()], 2, vec!["--name is required"]),
     ] {
         let said = birch.types(&with(&["node", "join", invite], &flags));
         if code == 0 {

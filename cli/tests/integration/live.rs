@@ -205,6 +205,6 @@ fn what_cannot_be_served_is_said() {
     said.failed(2, &["from 0.01 to 100000, or max"]);
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port().to_string();
-    person.types(&["sim", "live", "lab.toml", "--port", &port]).failed(1, &["cannot be served", "name another"]);
+    person.types(&["sim", "live", "lab.toml", "--port", &port]).failed(1, &["cannot listen on port", "choose another"]);
     person.types(&["sim", "live", "nowhere.toml"]).failed(2, &["cannot read the scenario nowhere.toml"]);
 }

@@ -43,7 +43,7 @@ fn an_app_goes_on_from_one_of_three_voters_and_who_comes_back_to_its_old_line_st
     let (survivor, returns, burns) = (voters[0], voters[1], voters[2]);
     let at = ["--node", control(survivor)];
     let recover = |more: &[&str]| person.types(&[&["recover", "guestbook"], more, &at[..]].concat());
-    recover(&["--yes"]).failed(4, &["error[majority]", "nothing is lost"]);
+    recover(&["--yes"]).failed(4, &["error[majority]", "needs no recovery"]);
 
     kill(returns);
     kill(burns);
@@ -58,7 +58,7 @@ fn an_app_goes_on_from_one_of_three_voters_and_who_comes_back_to_its_old_line_st
     assert_eq!(found["missing"].as_array().unwrap().len(), 2, "{found}");
     let stranger = person.path("stranger.key");
     person.asks(&["login", "--key", stranger.to_str().unwrap()]);
-    recover(&["--yes", "--key", stranger.to_str().unwrap()]).failed(3, &["no app"]);
+    recover(&["--yes", "--key", stranger.to_str().unwrap()]).failed(3, &["not found for your tenant"]);
     recover(&["--accept-fork"]).failed(2, &["error[unconfirmed]", "--yes"]);
     let mut yes = vec!["--yes"];
     if !found["cut_off"].as_array().unwrap().is_empty() {

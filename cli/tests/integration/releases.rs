@@ -47,7 +47,7 @@ fn an_app_whose_new_release_does_not_start_goes_on_with_the_one_before() {
 
     let bad = demo.deploys(&format!("{MANIFEST}{STARVED}"));
     assert_eq!(bad.code, 7, "{}", bad.err);
-    assert!(bad.err.contains("want of memory") && bad.err.contains("release 1 goes on serving"), "{}", bad.err);
+    assert!(bad.err.contains("want of memory") && bad.err.contains("release 1 is still serving"), "{}", bad.err);
     assert_eq!(demo.serves(), [1]);
 
     let good = demo.deploys(MANIFEST);
@@ -82,19 +82,19 @@ fn an_app_moves_with_its_home_and_its_tenant_is_told_what_stays() {
 
     // France has two hosters for three votes.
     let said = deploys_to(r#"["FR"]"#);
-    assert!(said.contains("still to move out of DE: 1 replica"), "{said}");
+    assert!(said.contains("waiting to move out of DE: 1 replica"), "{said}");
     assert_eq!(replicas(), ["DE true", "FR false", "FR false"]);
     let shown = demo.person.types(&["status", "exerciser", "--node", node]).out;
-    assert!(shown.contains("still to move out of DE"), "{shown}");
+    assert!(shown.contains("waiting to move out of DE"), "{shown}");
 
     deploys_to(r#"["FR", "BE"]"#);
     eventually("the vote has left Germany", || replicas() == ["BE false", "FR false", "FR false"]);
     assert_eq!(demo.person.types(&["kv", "get", "exerciser", "motto", "--node", node]).out, "hedges");
 
     let refused = demo.person.types(&["rollback", "exerciser", "--to", "1", "--node", node]);
-    refused.failed(4, &["error[would-move]", "nothing was done", "--to 1 --move"]);
+    refused.failed(4, &["error[would-move]", "nothing was changed", "--to 1 --move"]);
     let releases = demo.person.types(&["releases", "exerciser", "--node", node]).out;
-    assert_eq!(releases.matches("under other laws").count(), 2, "{releases}");
+    assert_eq!(releases.matches("different jurisdictions").count(), 2, "{releases}");
     demo.person.asks(&["rollback", "exerciser", "--to", "1", "--move", "--node", node]);
     eventually("the vote is back in Germany", || replicas() == ["DE false", "FR false", "FR false"]);
 }
@@ -150,7 +150,7 @@ fn a_domain_is_served_at_once_and_no_other_tenant_gets_it_before_it_is_given_up(
 
     let refused = deploys_visits(&bob, node, &[DOMAIN]);
     assert_eq!(refused.code, 7, "{}", refused.err);
-    assert!(refused.err.contains("that is another tenant's"), "{}", refused.err);
+    assert!(refused.err.contains("another tenant owns"), "{}", refused.err);
     assert!(everywhere("ann"), "it stays hers");
     let bobs = bob.asks(&["apps", "--node", node]);
     assert_eq!(bobs[0]["taken"], serde_json::json!([DOMAIN]));

@@ -1,4 +1,4 @@
-//! A node comes back after long, on the demo's processes: see `docs/returning.md`.
+//! A node comes back after long, on the demo's processes: see `docs/apps/recovery.md`.
 use std::{fs, time::Instant};
 
 use crate::common::{

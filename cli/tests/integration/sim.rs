@@ -97,7 +97,7 @@ fn a_run_that_violates_nothing_is_looked_into_by_its_scenario_and_seed() {
         .types(&["sim", "replay", &three, "--since", "3", "--until", "2", "--node", "2"])
         .failed(2, &["3 is after --until 2"]);
     person.types(&["sim", "replay", &three]).failed(2, &["is a scenario", "--seed 1"]);
-    person.types(&["sim", "replay", &crowd, "--seed", "1"]).failed(2, &["a crowd"]);
+    person.types(&["sim", "replay", &crowd, "--seed", "1"]).failed(2, &["large-scale reduced model"]);
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_hunt_answers_in_numbers_and_its_capsule_plays_back() {
     }
     let before = person.types(&["sim", "replay", capsule, "--until", "5", "--node", "0"]);
     assert!(before.code == 0 && before.out.contains("before what the capsule is about"), "{}", before.out);
-    person.types(&["sim", "replay", capsule, "--node", "99"]).failed(2, &["no node 99"]);
+    person.types(&["sim", "replay", capsule, "--node", "99"]).failed(2, &["node 99 does not exist"]);
     let measured = person.asks(&["sim", "bench", "--pending", "1000", "--events", "10000", "--runs", "1"]);
     assert!(measured["events_per_s"].as_f64().unwrap() > 0.0);
 }

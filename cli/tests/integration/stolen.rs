@@ -1,5 +1,5 @@
 //! Keys that are stolen, on the demo's five processes: from the word of its owner on, how long has the thief? Prints what
-//! `docs/figures.md` quotes: `cargo test --release --workspace --test integration stolen:: -- --nocapture`.
+//! `docs/benchmarks.md` quotes: `cargo test --release --workspace --test integration stolen:: -- --nocapture`.
 use std::{
     fs, thread,
     time::{Duration, Instant},
@@ -141,7 +141,7 @@ fn a_revoked_node_is_dealt_with_by_nobody(demo: &Demo) {
     let others: Vec<usize> = (0..5).filter(|it| *it != 3).collect();
     assert!(others.iter().any(|it| demo.deals_with(*it, node)));
     let anothers = ["keys", "revoke", node, "--operator-key", &demo.operator_key(0), "--node", demo.text(3, "dir")];
-    demo.person.types(&anothers).failed(5, &["that is a node of", "nothing was done"]);
+    demo.person.types(&anothers).failed(5, &["the node belongs to", "nothing was changed"]);
     demo.person.asks(&["keys", "revoke", node, "--operator-key", &key]);
     let took = until("nobody deals with the revoked node", || others.iter().all(|it| !demo.deals_with(*it, node)));
     println!("a revoked node has no link left after {took:?}");

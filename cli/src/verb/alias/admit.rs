@@ -11,12 +11,12 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct Admit {
-    /// The name, as requests lists it
+    /// Alias, as listed by `bocage alias requests`
     name: String,
-    /// For which tenant, where more than one asks: its id, or how it begins
+    /// Tenant ID or ID prefix, if several tenants requested the alias
     #[arg(long, value_name = "TENANT")]
     tenant: Option<String>,
-    /// Say no instead
+    /// Vote no
     #[arg(long)]
     no: bool,
     #[command(flatten)]
@@ -46,12 +46,12 @@ fn request_of<'a>(known: &'a Known, name: &str, whose: Option<&str>) -> Result<&
         return Err(Failure::new(
             Exit::Usage,
             "tenant",
-            format!("more than one tenant asks for {name}: {}", two.join(", ")),
+            format!("more than one tenant has requested {name}: {}", two.join(", ")),
         )
-        .next("say which one: --tenant ID"));
+        .next("choose one with --tenant ID"));
     }
     open.first().or(asked.first()).copied().ok_or_else(|| {
-        Failure::new(Exit::NotFound, "not-found", format!("no tenant asks for the name {name}"))
-            .next("list the requests: bocage alias requests; a tenant asks with: bocage alias request NAME")
+        Failure::new(Exit::NotFound, "not-found", format!("no tenant has requested the alias {name}"))
+            .next("list requests with `bocage alias requests`, or create one with `bocage alias request NAME`")
     })
 }

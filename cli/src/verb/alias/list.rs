@@ -15,7 +15,7 @@ impl List {
         let roll: Roll = self.elector.control(at)?.get("/v1/roll").await?;
         at.say.result(&roll.aliases, |aliases| {
             if aliases.is_empty() {
-                return "No tenant has a short name yet. Ask for one: bocage alias request NAME\n".to_owned();
+                return "No aliases yet. Request one: bocage alias request NAME\n".to_owned();
             }
             let row = |alias: &bocage_node::control::roll::Alias| {
                 let since = alias.since_ms.map(say::time).unwrap_or_default();

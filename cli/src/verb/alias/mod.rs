@@ -24,13 +24,13 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Alias {
-    /// Ask, as a tenant, for a short name
+    /// Request an alias for your tenant
     Request(request::Request),
-    /// List the names that were given, and whose they are
+    /// List aliases and their tenants
     List(list::List),
-    /// List the names that are asked for, and whose ballots are missing
+    /// List pending alias requests and missing votes
     Requests(requests::Requests),
-    /// Say yes, as an elector, to a name that is asked for
+    /// Vote on an alias request (electors only)
     Admit(admit::Admit),
 }
 
@@ -52,8 +52,8 @@ fn tenant(named: &Named) -> String {
 
 /// The name is somebody's.
 fn taken(by: &Named) -> Failure {
-    let what = format!("the name {} belongs to the tenant {}", by.name, tenant(by));
-    Failure::new(Exit::Conflict, "taken", what).next("ask for another one; list them: bocage alias list")
+    let what = format!("the alias {} belongs to tenant {}", by.name, tenant(by));
+    Failure::new(Exit::Conflict, "taken", what).next("choose an alias that is not listed by: bocage alias list")
 }
 
 impl Known {
@@ -70,9 +70,9 @@ impl Known {
             |it: &&Motion| it.alias.as_ref().is_some_and(|alias| alias.name == asked.name && alias != asked);
         let signed = |it: &&Motion| it.yes.iter().any(|elector| elector.operator_id == me);
         if let Some(other) = self.roll.motions.iter().filter(same_name).find(signed).and_then(|it| it.alias.as_ref()) {
-            let what = format!("you said yes already to the name {} for the tenant {}", other.name, tenant(other));
+            let what = format!("you already voted to give the alias {} to tenant {}", other.name, tenant(other));
             return Err(Failure::new(Exit::Conflict, "one-name", what).next(
-                "an elector signs for one tenant only; that request is forgotten when it is not carried in 30 days",
+                "an elector can approve only one tenant per alias; that request expires after 30 days unless it passes",
             ));
         }
         // The node checked all but the signatures of the tenant's successions.
@@ -83,9 +83,8 @@ impl Known {
             && let Matter::Alias { tenant, .. } = opened.matter
         {
             tenant.verify().map_err(|error| {
-                let what =
-                    format!("the request for {} is forged: the tenant's lineage does not count: {error}", asked.name);
-                Failure::new(Exit::Unauthorised, "forged", what).next("leave it: it is forgotten in 30 days")
+                let what = format!("the request for {} is forged: invalid tenant key history: {error}", asked.name);
+                Failure::new(Exit::Unauthorised, "forged", what).next("ignore it; it expires after 30 days")
             })?;
         }
         Ok(())

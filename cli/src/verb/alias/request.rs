@@ -18,14 +18,15 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct Request {
-    /// One DNS label: 1 to 63 of a-z, 0-9 and -
+    /// A DNS label: 1 to 63 characters from a-z, 0-9 and -
     name: String,
 }
 
 impl Request {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let name = self.name;
-        check_alias(&name).map_err(|why| Failure::new(Exit::Usage, "alias", format!("{name:?} is no alias: {why}")))?;
+        check_alias(&name)
+            .map_err(|why| Failure::new(Exit::Usage, "alias", format!("invalid alias {name:?}: {why}")))?;
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
         let roll: Roll = control.get("/v1/roll").await?;
@@ -60,8 +61,8 @@ impl Request {
         at.say.done(
             &json!({ "motion": id, "name": name, "yes": motion.map(|it| it.yes.len()), "needed": motion.map(|it| it.needed) }),
             format!(
-                "Asked for {name} ({}): {stands} say yes. Not heard yet: {silent}. They run: bocage alias admit {name}. \
-                 You see here when it is yours: bocage alias list",
+                "Requested {name} ({}). Votes: {stands}. Not voted yet: {silent}.\nElectors approve it with: bocage \
+                 alias admit {name}\nCheck the result with: bocage alias list",
                 say::short(&id),
             ),
         );
@@ -70,14 +71,10 @@ impl Request {
 }
 
 fn yours(name: &str) -> Failure {
-    Failure::new(Exit::Conflict, "yours", format!("the name {name} is yours already")).next("bocage alias list")
+    Failure::new(Exit::Conflict, "yours", format!("you already own the alias {name}")).next("bocage alias list")
 }
 
 fn no_charter() -> Failure {
-    Failure::new(
-        Exit::Conflict,
-        "no-charter",
-        "this node does not know how its mesh was founded, so nobody can give names",
-    )
-    .next("your apps answer without one: bocage apps shows their hosts")
+    Failure::new(Exit::Conflict, "no-charter", "cannot request an alias: this node has not received the mesh's charter")
+        .next("apps are reachable without an alias; list their hostnames: bocage apps")
 }

@@ -17,7 +17,7 @@ use crate::{
 pub(crate) struct Requests {
     #[command(flatten)]
     elector: Elector,
-    /// Those that were carried, too
+    /// Include approved requests
     #[arg(long)]
     all: bool,
 }
@@ -31,14 +31,14 @@ impl Requests {
         let asked: Vec<Motion> = asked.collect();
         at.say.result(&asked, |asked| {
             if asked.is_empty() {
-                return "No tenant asks for a name.\n".to_owned();
+                return "No alias requests.\n".to_owned();
             }
             let row = |motion: &Motion| {
                 let (name, by) =
                     motion.alias.as_ref().map_or_else(Default::default, |it| (it.name.clone(), tenant(it)));
                 [name, by, say::time(motion.made_ms), stands(motion, now), names(&motion.silent)]
             };
-            say::table(["ALIAS", "TENANT", "ASKED", "BALLOTS", "SILENT"], asked.iter().map(row))
+            say::table(["ALIAS", "TENANT", "REQUESTED", "VOTES", "NOT VOTED"], asked.iter().map(row))
         });
         Ok(())
     }

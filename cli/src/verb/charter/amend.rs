@@ -23,19 +23,19 @@ use crate::{
 pub(crate) struct Amend {
     #[command(flatten)]
     elector: Elector,
-    /// A member that shall not decide any more, though it stays one; may be given again
+    /// Remove this operator from the electorate but not from the mesh (repeatable)
     #[arg(long, value_name = "OPERATOR")]
     without: Vec<String>,
-    /// So many thousandths of the electorate carry a motion
+    /// Share of the electorate needed to pass a proposal, in thousandths
     #[arg(long, value_name = "PERMILLE")]
     quorum: Option<u32>,
-    /// Operators admitted in any 24 hours
+    /// Maximum number of operators admitted in any 24 hours
     #[arg(long, value_name = "N")]
     admissions: Option<u32>,
-    /// Thousandths of what is offered that one operator may hold, from four operators on
+    /// Maximum share of offered capacity per operator, in thousandths (applies with four or more operators)
     #[arg(long, value_name = "PERMILLE")]
     dominance: Option<u32>,
-    /// Between the vote and the day that it is in force, such as 24h
+    /// Delay before a passed amendment takes effect, such as 24h
     #[arg(long, value_name = "TIME", value_parser = time)]
     notice: Option<Duration>,
 }
@@ -46,7 +46,7 @@ impl Amend {
         let key = self.elector.elector_key(&known)?;
         if let Some(coming) = &known.roll.coming {
             return Err(overtaken(coming.version)
-                .next(format!("amend it once it is in force, from {}", say::time(coming.from_ms))));
+                .next(format!("amend it after it takes effect at {}", say::time(coming.from_ms))));
         }
         let leave = self.without.iter().map(|name| Ok(known.find_operator(name)?.operator_id.clone()));
         let leave: BTreeSet<String> = leave.collect::<Result<_, Failure>>()?;
@@ -64,8 +64,8 @@ impl Amend {
         next.check().map_err(|error| Failure::new(Exit::Usage, "charter", error.to_string()))?;
         let seats = |charter: &Charter| charter.electorate.iter().map(Seat::id).collect::<BTreeSet<_>>();
         if seats(&next) == seats(&known.charter) && next.values == known.charter.values {
-            return Err(Failure::new(Exit::Usage, "nothing-to-amend", "the next version would be like this one")
-                .next("say what shall change: bocage charter amend --help"));
+            return Err(Failure::new(Exit::Usage, "nothing-to-amend", "the amendment would not change the charter")
+                .next("specify a change; see: bocage charter amend --help"));
         }
         let version = next.version;
         let motion = known.motion(&key, Matter::Amend(Box::new(next)));
@@ -76,9 +76,9 @@ impl Amend {
         let motion = after.find_motion(&id)?;
         let silent = names(&motion.silent);
         let more = if motion.effective_ms.is_none() && !silent.is_empty() {
-            format!(" Not heard yet: {silent}. They run: bocage charter vote {}", say::short(&id))
+            format!(" Not voted yet: {silent}. To vote: bocage charter vote {}", say::short(&id))
         } else {
-            format!(" It is in force {} after it was carried.", say::duration(old.notice))
+            format!(" It takes effect {} after passing.", say::duration(old.notice))
         };
         at.say.done(
             &json!({ "motion": id, "version": version, "yes": motion.yes.len(), "needed": motion.needed }),

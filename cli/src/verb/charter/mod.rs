@@ -12,11 +12,11 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Charter {
-    /// Show the charter in force, and the motions
+    /// Show the current charter and proposals
     Show(show::Show),
-    /// Move the next version: other values, another electorate, or its electors' new keys
+    /// Propose a charter version with new parameters, electors or elector keys
     Amend(amend::Amend),
-    /// Say yes or no to a motion
+    /// Vote on a proposal
     Vote(vote::Vote),
 }
 
@@ -32,6 +32,6 @@ impl Charter {
 
 /// Of two motions for one version the one that is carried first counts.
 fn overtaken(version: u64) -> Failure {
-    let what = format!("version {version} has been carried already: another motion for it would never take effect");
+    let what = format!("version {version} has already passed, so another proposal for it cannot take effect");
     Failure::new(Exit::Conflict, "overtaken", what)
 }

@@ -30,17 +30,17 @@ impl Show {
 
 fn shown(roll: &Roll) -> String {
     let Some(name) = &roll.mesh_name else {
-        return "This node does not know how its mesh was founded: it counts everybody.\n".to_owned();
+        return "This node has not received the mesh's charter, so it treats every operator as a member.\n".to_owned();
     };
     let mut text = format!("Mesh {name}\n");
     for charter in roll.charter.iter().chain(&roll.coming) {
-        text += &version(charter, &format!("in force from {}", say::time(charter.from_ms)));
+        text += &version(charter, &format!("effective from {}", say::time(charter.from_ms)));
     }
     // An elector reads what he is asked to say yes to.
     for motion in roll.motions.iter().filter(|motion| motion.effective_ms.is_none() && !motion.overtaken) {
-        let moved = format!("moved by {}", say::short(&motion.id));
+        let moved = format!("proposal {}", say::short(&motion.id));
         text.extend(motion.charter.as_ref().map(|charter| version(charter, &moved)));
-        text.extend(motion.objection.as_ref().map(|objection| format!("Do not say yes to this: {objection}.\n")));
+        text.extend(motion.objection.as_ref().map(|objection| format!("Do not approve this proposal: {objection}.\n")));
     }
     let motions: Vec<&Motion> = roll.motions.iter().filter(|motion| !is_void(motion)).collect();
     if !motions.is_empty() {
@@ -52,7 +52,7 @@ fn shown(roll: &Roll) -> String {
             [say::short(&motion.id), motion.matter.clone(), about, stands(motion, now), names(&motion.silent)]
         };
         text += "\n";
-        text += &say::table(["MOTION", "", "ABOUT", "BALLOTS", "SILENT"], motions.into_iter().map(row));
+        text += &say::table(["PROPOSAL", "", "SUBJECT", "VOTES", "NOT VOTED"], motions.into_iter().map(row));
     }
     text
 }
@@ -61,15 +61,18 @@ fn version(charter: &Charter, stands: &str) -> String {
     let mut rows = vec![
         [
             "electorate".to_owned(),
-            format!("{} ({} of them carry a motion)", names(&charter.electorate), charter.needed),
+            format!("{} ({} needed to pass a proposal)", names(&charter.electorate), charter.needed),
         ],
         ["quorum".to_owned(), format!("{} of 1000", charter.quorum_permille)],
         ["admissions".to_owned(), format!("{} in 24 hours", charter.admissions_per_day)],
-        ["dominance".to_owned(), format!("at most {} of 1000, from four operators on", charter.dominance_permille)],
+        [
+            "dominance".to_owned(),
+            format!("at most {} of 1000, with four or more operators", charter.dominance_permille),
+        ],
         ["notice".to_owned(), say::duration(Duration::from_millis(charter.notice_ms))],
     ];
     if !charter.by_other_keys.is_empty() {
-        rows.insert(1, ["not by current keys".to_owned(), names(&charter.by_other_keys)]);
+        rows.insert(1, ["key mismatch".to_owned(), names(&charter.by_other_keys)]);
     }
     let head = format!("version {}", charter.version);
     say::table([head.as_str(), stands], rows)

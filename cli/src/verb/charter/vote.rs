@@ -11,9 +11,9 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct Vote {
-    /// The motion, or how its id begins
+    /// Proposal ID or ID prefix
     motion: String,
-    /// Say no instead
+    /// Vote no
     #[arg(long)]
     no: bool,
     #[command(flatten)]
@@ -25,20 +25,20 @@ impl Vote {
         let known = self.elector.known(at).await?;
         let motion = known.find_motion(&self.motion)?;
         if let Some(moved) = motion.charter.as_ref().filter(|_| motion.overtaken) {
-            return Err(overtaken(moved.version).next("see what was carried: bocage charter show"));
+            return Err(overtaken(moved.version).next("see the version that passed: bocage charter show"));
         }
         if let Some(objection) = motion.objection.as_ref().filter(|_| !self.no) {
-            let what = format!("this amendment gets no yes: {objection}, as far as your node has heard");
+            let what = format!("cannot approve this amendment: according to your node, {objection}");
             return Err(Failure::new(Exit::Conflict, "objection", what).next(
-                "if he has joined or changed his key a moment ago, try again; else say --no, and move one yourself: \
-                 bocage charter amend",
+                "retry if that operator has just joined or rotated their key; otherwise vote --no and propose your \
+                 own: bocage charter amend",
             ));
         }
         let motion = self.elector.cast(at, &known, &motion.id, !self.no).await?;
         let silent = names(&motion.silent);
         let silent = if silent.is_empty() { "nobody" } else { &silent };
         let stands = stands(&motion, wall().0);
-        at.say.done(&tally(&motion), format!("{}: {stands}. Not heard yet: {silent}.", motion.matter));
+        at.say.done(&tally(&motion), format!("{}: {stands}. Not voted yet: {silent}.", motion.matter));
         Ok(())
     }
 }

@@ -40,11 +40,11 @@ struct Grown {
 impl Farm {
     /// Starts the daemon of each node; writes its pid into the record.
     pub(super) fn start(&mut self, nodes: &mut [NodeRecord]) -> Result<(), Failure> {
-        let exe = std::env::current_exe().map_err(|error| Failure::io("this program's own file", &error))?;
+        let exe =
+            std::env::current_exe().map_err(|error| Failure::io("cannot locate the bocage executable", &error))?;
         for node in nodes {
             let log = node.dir.join("log");
-            let child =
-                spawn(&exe, &node.dir, &log).map_err(|error| Failure::io("a node cannot be started", &error))?;
+            let child = spawn(&exe, &node.dir, &log).map_err(|error| Failure::io("cannot start a node", &error))?;
             node.pid = child.id().expect("a child that was not waited for has a pid");
             self.children.push(Grown { child, log, gone: false });
         }
@@ -54,13 +54,13 @@ impl Farm {
     /// Why a node that should start has ended, if it has.
     pub(super) fn failed(&mut self, number: usize) -> Result<Option<Failure>, Failure> {
         let Some(grown) = self.children.get_mut(number) else { return Ok(None) };
-        let ended = grown.child.try_wait().map_err(|error| Failure::io("a node's process", &error))?;
+        let ended = grown.child.try_wait().map_err(|error| Failure::io("cannot check a node process", &error))?;
         Ok(ended.map(|status| {
             grown.gone = true;
             let log = tail(&grown.log);
             let code = if log.contains("error[port]") || log.contains("in use") { "port" } else { "start" };
-            Failure::new(Exit::Failed, code, format!("a node of the demo did not start ({status}):\n{log}"))
-                .next(format!("its log: {}", shown(&grown.log)))
+            Failure::new(Exit::Failed, code, format!("a demo node failed to start ({status}):\n{log}"))
+                .next(format!("see its log: {}", shown(&grown.log)))
         }))
     }
 
@@ -161,7 +161,7 @@ pub(super) struct Interrupts {
 
 impl Interrupts {
     pub(super) fn listen() -> Result<Self, Failure> {
-        let listen = |kind| signal(kind).map_err(|error| Failure::io("signals", &error));
+        let listen = |kind| signal(kind).map_err(|error| Failure::io("cannot install signal handlers", &error));
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,
             terminate: listen(SignalKind::terminate())?,

@@ -34,9 +34,9 @@ use crate::{
 #[command(
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
-  bocage demo                                   until Ctrl-C
-  bocage demo --detach --dir /tmp/hedge         in the background
-  bocage demo stop --dir /tmp/hedge"
+  bocage demo                                  run until Ctrl-C
+  bocage demo --detach --dir /tmp/demo         run in the background
+  bocage demo stop --dir /tmp/demo"
 )]
 pub(crate) struct Demo {
     #[command(subcommand)]
@@ -47,23 +47,23 @@ pub(crate) struct Demo {
 
 #[derive(Debug, Subcommand)]
 enum Then {
-    /// Stop a demo; its folder stays, and demo --dir starts it again
+    /// Stop a demo and keep its data, so that `bocage demo --dir` can resume it
     Stop(stop::Stop),
 }
 
 #[derive(Debug, Args)]
 struct Start {
-    /// How many operators, each with one node
+    /// Number of operators, each with one node
     #[arg(long, default_value_t = 5, value_name = "N",
         value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(3..=hedge::OPERATORS_MAX))]
     operators: usize,
-    /// Where to keep it; a demo that stopped there goes on [default: a new folder in `$XDG_CACHE_HOME/bocage/demos`]
-    #[arg(long, value_name = "FOLDER")]
+    /// Data directory; resumes a stopped demo [default: a new directory in `$XDG_CACHE_HOME/bocage/demos`]
+    #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Every second node speaks the previous wire version, as if it had not been upgraded yet
+    /// Run every second node on the previous wire protocol version
     #[arg(long)]
     mixed_wire: bool,
-    /// Return once the app answers; the nodes go on
+    /// Exit once the app responds, leaving the nodes running
     #[arg(long)]
     detach: bool,
 }
@@ -111,14 +111,17 @@ impl Start {
             at.say.step(say::dim(&try_this(&record)));
         }
         if self.detach {
-            at.say.step(format!("It runs on. Stop it: bocage demo stop --dir {}", record.dir.display()));
+            at.say.step(format!(
+                "Running in the background. To stop it: bocage demo stop --dir {}",
+                record.dir.display()
+            ));
             return Ok(());
         }
-        at.say.step("Ctrl-C stops it.");
+        at.say.step("Press Ctrl-C to stop.");
         stay(&record, &mut farm, &mut interrupted, at.say).await;
         farm.stop().await;
         let dir = record.dir.display();
-        at.say.step(format!("Stopped. Start it again: bocage demo --dir {dir}; forget it: rm -r {dir}"));
+        at.say.step(format!("Stopped.\nTo resume: bocage demo --dir {dir}\nTo delete: rm -r {dir}"));
         Err(interruption())
     }
 
@@ -132,9 +135,9 @@ impl Start {
         let dir = dir.canonicalize().map_err(|error| Failure::io(dir.display(), &error))?;
         let strange = || fs::read_dir(&dir).is_ok_and(|mut entries| entries.next().is_some());
         if !dir.join(record::FILE).exists() && strange() {
-            let what = format!("{} is not empty and holds no demo", dir.display());
+            let what = format!("{} is not empty and is not a demo directory", dir.display());
             return Err(Failure::new(Exit::Conflict, "foreign-folder", what)
-                .next("name another folder with --dir, or none for a new one"));
+                .next("choose another directory with --dir, or omit the flag to create one"));
         }
         Ok(dir)
     }
@@ -142,15 +145,16 @@ impl Start {
     fn runs_already(&self, record: &Record, at: &Invocation) -> Result<(), Failure> {
         let dir = record.dir.display();
         if !self.detach {
-            let what = format!("a demo runs in {dir} already");
-            return Err(Failure::new(Exit::Conflict, "runs", what)
-                .next(format!("look at it: bocage demo --detach --dir {dir}; stop it: bocage demo stop --dir {dir}")));
+            let what = format!("a demo is already running in {dir}");
+            return Err(Failure::new(Exit::Conflict, "runs", what).next(format!(
+                "show it with `bocage demo --detach --dir {dir}`, or stop it with `bocage demo stop --dir {dir}`"
+            )));
         }
-        at.say.step(format!("A demo runs in {dir} already."));
+        at.say.step(format!("A demo is already running in {dir}."));
         at.say.result(record, table);
         for node in record.nodes.iter().filter(|node| !node.is_alive()) {
             let name = &node.operator;
-            at.say.step(format!("{name} is gone. Start it again: bocage node run --dir {dir}/{name}"));
+            at.say.step(format!("{name} is down. To restart it: bocage node run --dir {dir}/{name}"));
         }
         Ok(())
     }
@@ -170,7 +174,7 @@ async fn stay(record: &Record, farm: &mut Farm, interrupted: &mut farm::Interrup
         let left = farm.living();
         let Some(node) = record.nodes.get(number) else { continue };
         say.step(format!(
-            "{} ({}, {}) is gone: {how}. {} left; the mesh goes on. Look: bocage status guestbook",
+            "{} ({}, {}) exited: {how}. {} still running. Check the app: bocage status guestbook",
             say::bold(&node.operator),
             node.jurisdiction,
             node.site,
@@ -193,7 +197,7 @@ fn welcome(record: &Record, took: f64) -> String {
 
 fn table(record: &Record) -> String {
     say::table(
-        ["OPERATOR", "LAW", "SITE", "NODE", "CONTROL", "EDGE", "PID"],
+        ["OPERATOR", "JURISDICTION", "SITE", "NODE", "CONTROL", "EDGE", "PID"],
         record.nodes.iter().map(|node| {
             [
                 node.operator.clone(),
@@ -202,7 +206,7 @@ fn table(record: &Record) -> String {
                 say::short(&node.node_id),
                 node.control.clone(),
                 node.edge.clone(),
-                if node.is_alive() { node.pid.to_string() } else { "gone".to_owned() },
+                if node.is_alive() { node.pid.to_string() } else { "down".to_owned() },
             ]
         }),
     )
@@ -214,8 +218,12 @@ fn try_this(record: &Record) -> String {
     };
     let through_last = deploy::url(&app.host, &last.edge);
     let leader = record.leader.as_ref().and_then(|leader| record.nodes.iter().find(|node| node.node_id == *leader));
-    let kill = leader
-        .map(|node| format!("  kill -9 {}    # {}, who leads the app's cell; then go on\n", node.pid, node.operator));
+    let kill = leader.map(|node| {
+        format!(
+            "  kill -9 {}    # kill the app's leader ({}), then repeat the commands above\n",
+            node.pid, node.operator
+        )
+    });
     format!(
         "Try\n  curl -d 'hello' {url}entries\n  curl {through_last}entries    # through {last}\n  bocage status {name} --node {control}\n{kill}",
         url = app.url,

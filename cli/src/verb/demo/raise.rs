@@ -78,7 +78,7 @@ async fn host(record: &mut Record, tenant: &Tenant, at: &Invocation) -> Result<(
     let operators = record.nodes.len();
     let control = control(&record.nodes, tenant, at);
     until_known(&control, operators).await?;
-    at.say.step(format!("{operators} operators found each other"));
+    at.say.step(format!("{operators} operators connected"));
     let package = Package::new(manifest::parse("guestbook.toml", MANIFEST)?, Bytes::from_static(COMPONENT));
     until_plannable(&control, &package).await?;
     let deployed = place(&control, tenant, &package).await?;
@@ -89,7 +89,7 @@ async fn host(record: &mut Record, tenant: &Tenant, at: &Invocation) -> Result<(
 /// A demo that stopped: the same folders, keys, ports and entries.
 pub(super) async fn again(mut record: Record, farm: &mut Farm, at: &Invocation) -> Result<Record, Failure> {
     let tenant = at.tenant()?;
-    at.say.step(format!("going on with the demo in {}", record.dir.display()));
+    at.say.step(format!("resuming the demo in {}", record.dir.display()));
     start(&mut record, farm).await?;
     at.say.step(format!("{} ready", say::counted(record.nodes.len(), "node")));
     let Some(app) = record.app.clone() else {
@@ -118,7 +118,7 @@ async fn start(record: &mut Record, farm: &mut Farm) -> Result<(), Failure> {
             if began.elapsed() > READY_MAX {
                 let what = format!("{} is not ready after {} s", node.operator, READY_MAX.as_secs());
                 let log = node.dir.join("log");
-                return Err(Failure::new(Exit::Failed, "start", what).next(format!("its log: {}", log.display())));
+                return Err(Failure::new(Exit::Failed, "start", what).next(format!("see its log: {}", log.display())));
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
@@ -146,8 +146,8 @@ async fn until_known(control: &Control, operators: usize) -> Result<(), Failure>
             return Ok(());
         }
         if began.elapsed() > READY_MAX {
-            let what = format!("only {linked} of {operators} nodes found each other");
-            return Err(Failure::new(Exit::Failed, "mesh", what).next("their logs, in the demo's folders, say why"));
+            let what = format!("only {linked} of {operators} nodes connected");
+            return Err(Failure::new(Exit::Failed, "mesh", what).next("see the node logs in the demo directory"));
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }

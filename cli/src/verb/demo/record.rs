@@ -61,7 +61,7 @@ impl Record {
         };
         serde_json::from_str(&text).map(Some).map_err(|error| {
             Failure::new(Exit::Failed, "demo", format!("{}: {error}", path.display()))
-                .next("of another version? name another folder with --dir")
+                .next("another version may have created this demo; choose another directory with --dir")
         })
     }
 

@@ -16,8 +16,8 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct Stop {
-    /// Which demo [default: the newest that runs]
-    #[arg(long, value_name = "FOLDER")]
+    /// Demo directory [default: the newest running demo]
+    #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
 }
 
@@ -25,16 +25,16 @@ impl Stop {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let record = match &self.dir {
             Some(dir) => Record::load(dir)?.ok_or_else(|| {
-                Failure::new(Exit::NotFound, "no-demo", format!("{} holds no demo", dir.display()))
-                    .next("name the folder that demo --dir named, or none for the newest that runs")
+                Failure::new(Exit::NotFound, "no-demo", format!("no demo found in {}", dir.display()))
+                    .next("pass the demo's directory with --dir, or omit the flag to stop the newest running demo")
             })?,
             None => record::newest_running().ok_or_else(|| {
-                Failure::new(Exit::NotFound, "no-demo", "no demo runs here").next("start one: bocage demo")
+                Failure::new(Exit::NotFound, "no-demo", "no demo is running").next("start one: bocage demo")
             })?,
         };
         let stopped = farm::stop_all(&record.nodes).await;
         let dir = record.dir.display().to_string();
-        let said = format!("{} stopped. Start again: bocage demo --dir {dir}", say::counted(stopped, "node"));
+        let said = format!("{} stopped. To resume: bocage demo --dir {dir}", say::counted(stopped, "node"));
         at.say.done(&json!({ "dir": dir, "stopped": stopped }), said);
         Ok(())
     }

@@ -21,9 +21,9 @@ use crate::{
 #[command(after_help = "Example:
   bocage keys backup NODE/keys/operator.key --to /media/usb/operator.key.age")]
 pub(crate) struct Backup {
-    /// The key file: an operator's, tenant's, node's or recovery key [default: your tenant key]
+    /// Operator, tenant, node or recovery key file [default: your tenant key]
     file: Option<PathBuf>,
-    /// Where the copy goes; never overwritten [default: beside the key file, with .age behind]
+    /// Output file, which must not exist [default: the key file's path plus .age]
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
     #[command(flatten)]
@@ -38,14 +38,14 @@ impl Backup {
         let key = load(&path)?;
         let bytes = fs::read(&path).map_err(|error| Failure::io(path.display(), &error))?;
         let sealed = age::encrypt(&Recipient::new(self.passphrase.new_one()?), &bytes)
-            .map_err(|error| Failure::new(Exit::Failed, "backup", format!("the key is not sealed: {error}")))?;
+            .map_err(|error| Failure::new(Exit::Failed, "backup", format!("cannot encrypt the key: {error}")))?;
         write_new(&to, &sealed)?;
         let said = json!({ "key": path, "backup": to, "serial": key.successions.len() });
         at.say.done(
             &said,
             format!(
-                "The key is sealed in {}.\n  bring it back with:  bocage keys restore {} --to FILE\n  take it to another \
-                 machine; after bocage keys rotate make a new one",
+                "Wrote an encrypted backup to {}.\n  To restore it: bocage keys restore {} --to FILE\n  Store it on \
+                 another machine, and back up again after each key rotation.",
                 to.display(),
                 to.display()
             ),
@@ -60,9 +60,9 @@ pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
         std::io::ErrorKind::AlreadyExists => Failure::new(
             Exit::Conflict,
             "exists",
-            format!("{} exists already; it is never overwritten", path.display()),
+            format!("{} already exists and will not be overwritten", path.display()),
         )
-        .next("name another file with --to"),
+        .next("choose another file with --to"),
         _ => Failure::io(path.display(), &error),
     };
     let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(failed)?;

@@ -24,11 +24,11 @@ pub(crate) fn read(text: &str) -> Result<Genesis, Failure> {
     let signed = bytes.and_then(|bytes| codec::decode::<Signed<Genesis>>("card", &bytes).ok());
     let own = |signed: &Signed<Genesis>| signed.verify().is_ok_and(|genesis| genesis.key == signed.key());
     let genesis = signed.filter(own).and_then(|signed| signed.open().ok());
-    let genesis = genesis.ok_or_else(|| bad("it is cut off or changed"))?;
-    if genesis.party == Party::Operator { Ok(genesis) } else { Err(bad("it is a tenant's, not an operator's")) }
+    let genesis = genesis.ok_or_else(|| bad("it is truncated or corrupt"))?;
+    if genesis.party == Party::Operator { Ok(genesis) } else { Err(bad("it belongs to a tenant")) }
 }
 
 fn bad(why: &str) -> Failure {
-    Failure::new(Exit::Usage, "card", format!("this is no operator's card: {why}"))
-        .next("the operator shows it with: bocage keys show FOLDER/keys/operator.key")
+    Failure::new(Exit::Usage, "card", format!("invalid operator card: {why}"))
+        .next("ask the operator for the card printed by: bocage keys show DIR/keys/operator.key")
 }

@@ -10,13 +10,13 @@ use clap::Args;
 use super::beside;
 use crate::failure::{Exit, Failure};
 
-/// How a new key can be taken back when it is lost or stolen.
+/// Recovery options for a new key.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub(crate) struct Recovery {
-    /// Make so many recovery keys for a new key, at most 16; they lie beside it until you take them elsewhere
+    /// Number of recovery keys to write next to a new key (at most 16)
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=16))]
     recovery: u32,
-    /// So many of them take the key back together [default: more than half]
+    /// Number of recovery keys needed to recover the key [default: a majority]
     #[arg(long, value_name = "K")]
     threshold: Option<u32>,
 }
@@ -26,8 +26,7 @@ impl Recovery {
     pub(crate) fn checked(self) -> Result<Self, Failure> {
         let Self { recovery, threshold } = self;
         if threshold.is_some_and(|threshold| !(1..=recovery).contains(&threshold)) {
-            let what =
-                format!("--threshold is from 1 to --recovery, which is {recovery}: so many of the keys must agree");
+            let what = format!("--threshold must be between 1 and --recovery ({recovery})");
             return Err(Failure::new(Exit::Usage, "threshold", what));
         }
         Ok(self)
@@ -65,7 +64,7 @@ pub(crate) fn told(paths: &[PathBuf]) -> String {
     match paths {
         [] => String::new(),
         [first, ..] => format!(
-            "\n  {} recovery keys lie beside it, from {} on: take each to another place, and off this machine",
+            "\n  Wrote {} recovery keys, starting with {}. Move each to a separate place off this machine.",
             paths.len(),
             first.display()
         ),

@@ -38,19 +38,19 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Keys {
-    /// Show whose key a file holds, and how it came to be theirs
+    /// Show a key file's owner, serial and recovery settings
     Show(show::Show),
-    /// Change the key of an operator or tenant: the one before is dead
+    /// Replace an operator or tenant key and invalidate the old one
     Rotate(rotate::Rotate),
-    /// Take a lost or stolen key back with recovery keys
+    /// Replace a lost or stolen key using recovery keys
     Recover(recover::Recover),
-    /// Void a node's certificates: it is thrown out of the mesh
+    /// Revoke a node's certificates, removing it from the mesh
     Revoke(revoke::Revoke),
-    /// Explain a node's contradiction, so that it is given votes and leases again
+    /// Mark a node's equivocation as resolved, so that it can receive voters and leases again
     Resolve(resolve::Resolve),
-    /// Write a key into a file that only a passphrase opens
+    /// Write a passphrase-encrypted backup of a key
     Backup(backup::Backup),
-    /// Bring a key back from such a file
+    /// Restore a key from a backup
     Restore(restore::Restore),
 }
 
@@ -84,13 +84,14 @@ fn no_key(error: &KeyFileError) -> Failure {
 /// The lineage of a party's key.
 fn lineage_of(key: &KeyFile, path: &Path) -> Result<Lineage, Failure> {
     key.lineage().filter(|_| matches!(key.kind, Kind::Operator | Kind::Tenant)).ok_or_else(|| {
-        let what = format!("{} holds the key of a {:?}, not of an operator or tenant", path.display(), key.kind);
+        let what = format!("{} contains a {:?} key; expected an operator or tenant key", path.display(), key.kind);
         let failure = Failure::new(Exit::Usage, "no-party", what);
         match key.kind {
             Kind::Node => failure.next(
-                "a node's key is the node: revoke the old one (bocage keys revoke NODE) and make a new one (bocage node init)",
+                "to replace a node key, revoke the node (`bocage keys revoke NODE`) and create a new one (`bocage \
+                 node init`)",
             ),
-            Kind::Operator | Kind::Tenant | Kind::Recovery => failure.next("see what it is: bocage keys show FILE"),
+            Kind::Operator | Kind::Tenant | Kind::Recovery => failure.next("inspect the key: bocage keys show FILE"),
         }
     })
 }
@@ -123,7 +124,8 @@ async fn known(control: &Control, party: PartyId) -> Result<Option<Lineage>, Fai
         Err(failure) if failure.exit == Exit::NotFound => return Ok(None),
         Err(failure) => return Err(failure),
     };
-    let nonsense = |why: String| Failure::new(Exit::Failed, "other-version", format!("the node's answer: {why}"));
+    let nonsense =
+        |why: String| Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {why}"));
     let bytes = data_encoding::BASE64.decode(answer.lineage.as_bytes()).map_err(|error| nonsense(error.to_string()))?;
     let lineage: Lineage = codec::decode("lineage", &bytes).map_err(|error| nonsense(error.to_string()))?;
     lineage.verify().map_err(nonsense)?;
@@ -154,8 +156,8 @@ fn folder_around(key: &Path) -> Option<PathBuf> {
 fn warn_an_elector(at: &Invocation, key: &KeyFile) {
     if key.kind == Kind::Operator {
         at.say.step(format!(
-            "If {} is an elector, the key that the charter knows still signs his ballots, whoever has it. Keep it until a \
-             version with the new one is in force: bocage charter amend",
+            "If {} is an elector, anyone with the key listed in the charter can still cast their votes. Keep that \
+             key until an amendment with the new key takes effect: bocage charter amend",
             key.name
         ));
     }

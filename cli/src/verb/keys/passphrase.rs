@@ -18,7 +18,7 @@ const CHARS_MIN: usize = 10;
 
 #[derive(Debug, Args)]
 pub(super) struct From {
-    /// Take the passphrase from the first line of this file [default: ask]
+    /// Read the passphrase from the first line of this file [default: prompt]
     #[arg(long, value_name = "FILE", env = "BOCAGE_PASSPHRASE_FILE")]
     passphrase_file: Option<PathBuf>,
 }
@@ -30,14 +30,20 @@ impl From {
             first_line(path)?
         } else {
             let phrase = typed("Passphrase (not shown): ")?;
-            if typed("Once more: ")? != phrase {
-                return Err(Failure::new(Exit::Usage, "passphrase", "the two differ; nothing was written"));
+            if typed("Repeat the passphrase: ")? != phrase {
+                return Err(Failure::new(
+                    Exit::Usage,
+                    "passphrase",
+                    "the passphrases do not match; nothing was written",
+                ));
             }
             phrase
         };
         if phrase.chars().count() < CHARS_MIN {
             let what = format!("the passphrase has fewer than {CHARS_MIN} characters; nothing was written");
-            return Err(Failure::new(Exit::Usage, "passphrase", what).next("five words drawn at random are a good one"));
+            return Err(
+                Failure::new(Exit::Usage, "passphrase", what).next("use a longer one, such as five random words")
+            );
         }
         Ok(phrase.into())
     }
@@ -59,13 +65,17 @@ fn first_line(path: &Path) -> Result<String, Failure> {
 fn typed(prompt: &str) -> Result<String, Failure> {
     let stdin = std::io::stdin();
     if !stdin.is_terminal() {
-        return Err(Failure::new(Exit::Usage, "passphrase", "there is no terminal to ask for the passphrase")
-            .next("put it into a file that only you can read: --passphrase-file FILE"));
+        return Err(Failure::new(
+            Exit::Usage,
+            "passphrase",
+            "cannot prompt for the passphrase: stdin is not a terminal",
+        )
+        .next("put it in a file that only you can read, and pass --passphrase-file FILE"));
     }
     say::to_stderr(prompt);
     let _unseen = Unseen::new();
     let mut line = String::new();
-    stdin.lock().read_line(&mut line).map_err(|error| Failure::io("no passphrase", &error))?;
+    stdin.lock().read_line(&mut line).map_err(|error| Failure::io("cannot read the passphrase", &error))?;
     say::to_stderr("\n");
     Ok(line.trim_end_matches(['\n', '\r']).to_owned())
 }

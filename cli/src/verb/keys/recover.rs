@@ -21,13 +21,13 @@ use crate::{
 #[command(after_help = "Example:
   bocage keys recover NODE/keys/operator.key --recovery usb/operator.key.recovery-1 --recovery safe/operator.key.recovery-3")]
 pub(crate) struct Recover {
-    /// Where the new key goes; what is there is kept beside it [default: your tenant key]
+    /// Path for the new key; an existing file is kept as a retired key [default: your tenant key]
     file: Option<PathBuf>,
-    /// A recovery key file; as many as the threshold
+    /// Recovery key file (repeat to meet the threshold)
     #[arg(long, value_name = "FILE", required = true)]
     recovery: Vec<PathBuf>,
-    /// A node's folder whose certificate is renewed; may be given again [default: the one that the key file lies in]
-    #[arg(long = "dir", value_name = "FOLDER")]
+    /// Directory of a node whose certificate to renew (repeatable) [default: the one containing the key file]
+    #[arg(long = "dir", value_name = "DIR")]
     dirs: Vec<PathBuf>,
 }
 
@@ -38,12 +38,12 @@ impl Recover {
             self.recovery.iter().map(|path| load_kind(path, Kind::Recovery)).collect::<Result<_, _>>()?;
         let first = &recovery[0];
         let (Some(genesis), Some(mut lineage)) = (first.signed_genesis(), first.lineage()) else {
-            return Err(Failure::new(Exit::Usage, "no-party", "the recovery key does not say whose it is"));
+            return Err(Failure::new(Exit::Usage, "no-party", "the recovery key does not identify its owner"));
         };
         let party = lineage.genesis.party_id();
         if recovery.iter().any(|key| key.genesis().is_none_or(|genesis| genesis.party_id() != party)) {
-            return Err(Failure::new(Exit::Usage, "no-party", "these recovery keys are of different parties")
-                .next("see whose they are: bocage keys show FILE"));
+            return Err(Failure::new(Exit::Usage, "no-party", "the recovery keys have different owners")
+                .next("check each key's owner: bocage keys show FILE"));
         }
         // What the old file knows of recoveries counts, whoever has its key.
         if let Ok(old) = KeyFile::load_any(&path)
@@ -66,8 +66,8 @@ impl Recover {
             let after = lineage.descent().map_or(0, |descent| descent.last_recovery());
             lineage.recover(after, &by, keys, wall()).map_err(|error| {
                 let needed = lineage.genesis.threshold;
-                Failure::new(Exit::Unauthorised, "recovery", format!("the key is not recovered: {error}"))
-                    .next(format!("it takes {needed} of this party's recovery keys: give --recovery FILE for each"))
+                Failure::new(Exit::Unauthorised, "recovery", format!("cannot recover the key: {error}"))
+                    .next(format!("pass {needed} of the owner's recovery keys, each with --recovery FILE"))
             })
         };
         let signer = first.next(keys.clone(), genesis.clone(), make(&lineage, &keys)?);
@@ -90,8 +90,8 @@ impl Recover {
         at.say.done(
             &said,
             format!(
-                "The key of {} is yours again (serial {serial}): {}. Every key before it is dead.\n  what stood there is \
-                 kept as {}\n  keep a copy:  bocage keys backup {}",
+                "Recovered the key of {} (serial {serial}): {}. All earlier keys are invalid.\n  Previous key file: \
+                 {}\n  Back up the new key: bocage keys backup {}",
                 next.name,
                 path.display(),
                 retired.display(),

@@ -19,9 +19,9 @@ use crate::{
 #[command(after_help = "Example:
   bocage keys resolve NODE --operator-key operator.key")]
 pub(crate) struct Resolve {
-    /// Which node: its id, or how that begins
+    /// Node ID or ID prefix
     node_id: String,
-    /// The operator's key file
+    /// Operator key file
     #[arg(long, value_name = "FILE")]
     operator_key: PathBuf,
 }
@@ -35,8 +35,8 @@ impl Resolve {
         let status = control.status().await?;
         let Subject { node, .. } = Subject::find(&self.node_id, &lineage.genesis, Some(&status))?;
         let Some(contradiction) = status.keys.contradicted.iter().find(|one| one.node_id == node.to_string()) else {
-            return Err(Failure::new(Exit::NotFound, "not-found", "this node knows of no contradiction of that node")
-                .next("see what is known: bocage node status"));
+            return Err(Failure::new(Exit::NotFound, "not-found", "no equivocation proof found for that node")
+                .next("list known equivocations: bocage node status"));
         };
         let before = ruling(&control, operator, node).await?;
         let resolved = contradiction.version.max(before.resolved);
@@ -44,7 +44,7 @@ impl Resolve {
         let signed = Signed::seal(&key.keys, &statement);
         control.tell(&KeyWord::Ruling(Ruled { lineage, signed })).await?;
         let said = json!({ "node_id": node, "operator": operator, "resolved": resolved });
-        at.say.done(&said, format!("Node {} is given votes and leases again.", node.short()));
+        at.say.done(&said, format!("Node {} can receive voters and leases again.", node.short()));
         Ok(())
     }
 }

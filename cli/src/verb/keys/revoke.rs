@@ -16,12 +16,12 @@ use crate::{failure::Failure, invocation::Invocation};
 #[command(after_help = "Example:
   bocage keys revoke NODE --operator-key operator.key")]
 pub(crate) struct Revoke {
-    /// Which node: its id, or how that begins
+    /// Node ID or ID prefix
     node_id: String,
-    /// The operator's key file
+    /// Operator key file
     #[arg(long, value_name = "FILE")]
     operator_key: PathBuf,
-    /// Void only certificates of a lower serial, so that the node may go on with a later one: bocage node renew says its serial [default: all, for ever]
+    /// Revoke only certificates below this serial, as printed by `bocage node renew` [default: all, permanently]
     #[arg(long, value_name = "SERIAL")]
     below: Option<u64>,
 }
@@ -38,7 +38,8 @@ impl Revoke {
         if !is_known {
             let name = &lineage.genesis.name;
             at.say.step(format!(
-                "warning: the node asked has no link to that one: this counts only if it is a node of {name}"
+                "warning: cannot verify the owner of an unconnected node; the revocation applies only if it belongs \
+                 to {name}"
             ));
         }
         let before = ruling(&control, operator, node).await?;
@@ -49,13 +50,13 @@ impl Revoke {
         let short = node.short();
         let what = if below == FOR_EVER {
             format!(
-                "Node {short} is revoked: its key counts nowhere any more.\n  the mesh is told; cells move what it held \
-                 elsewhere\n  a new node in its place:  bocage node init"
+                "Node {short} is revoked permanently.\n  The revocation is published, and its workloads will move to \
+                 other nodes.\n  To create a replacement: bocage node init"
             )
         } else {
             format!(
-                "Certificates of node {short} below serial {below} are void.\n  the mesh is told; if it has no later one \
-                 yet:  bocage node renew"
+                "Certificates of node {short} below serial {below} are revoked.\n  The revocation is published. If \
+                 the node has no newer certificate, run: bocage node renew"
             )
         };
         at.say.done(&json!({ "node_id": node, "operator": operator, "below": below }), what);

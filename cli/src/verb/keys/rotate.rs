@@ -20,17 +20,17 @@ use crate::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  bocage keys rotate                                         your tenant key
-  bocage keys rotate NODE/keys/operator.key                  an operator's, and the certificate of that node
-  bocage keys rotate operator.key --dir NODE1 --dir NODE2    the same, for the nodes of these folders
+  bocage keys rotate                                         rotate your tenant key
+  bocage keys rotate NODE/keys/operator.key                  rotate an operator key and renew that node's certificate
+  bocage keys rotate operator.key --dir NODE1 --dir NODE2    the same, for several nodes
 
-Nodes on other machines are members again once they have a certificate by the new key: bring them the new key file, and
-run bocage node renew --operator-key FILE there.")]
+Nodes on other machines need a certificate from the new key to rejoin the mesh. Copy the new key file
+to each one and run: bocage node renew --operator-key FILE")]
 pub(crate) struct Rotate {
-    /// The key file of an operator or tenant [default: your tenant key]
+    /// Operator or tenant key file [default: your tenant key]
     file: Option<PathBuf>,
-    /// A node's folder whose certificate is renewed; may be given again [default: the one that the key file lies in]
-    #[arg(long = "dir", value_name = "FOLDER")]
+    /// Directory of a node whose certificate to renew (repeatable) [default: the one containing the key file]
+    #[arg(long = "dir", value_name = "DIR")]
     dirs: Vec<PathBuf>,
 }
 
@@ -50,9 +50,9 @@ impl Rotate {
         let next = if next_path.exists() { load(&next_path)? } else { made(&old, &lineage, &next_path)? };
         let next_lineage = lineage_of(&next, &next_path)?;
         if stronger(next_lineage.clone(), Some(strongest)) != next_lineage {
-            let what = "this key was replaced before, by whoever had it or your recovery keys";
+            let what = "this key has already been replaced by a rotation or recovery";
             return Err(Failure::new(Exit::Conflict, "replaced", what)
-                .next("use the newer key file; if it was not you: bocage keys recover"));
+                .next("use the newer key file; if you did not replace the key, run: bocage keys recover"));
         }
         let running = certify(at, &dirs, &next).await?;
         let control = control(at, dirs.first().map(PathBuf::as_path), &next)?;
@@ -66,14 +66,16 @@ impl Rotate {
         });
         let nodes = match dirs.len() {
             0 => String::new(),
-            count => format!("\n  {} certified anew, {running} of them at once", say::counted(count, "node")),
+            count => {
+                format!("\n  Renewed certificates for {} ({running} applied immediately).", say::counted(count, "node"))
+            }
         };
         warn_an_elector(at, &next);
         at.say.done(
             &said,
             format!(
-                "The key of {} is new (serial {serial}): {}.{nodes}\n  the old one is dead, and kept as {}: secrets sealed \
-                 to it still open with it\n  keep a copy:  bocage keys backup {}",
+                "Rotated the key of {} (serial {serial}): {}.{nodes}\n  The old key is retired, and kept as {} to \
+                 decrypt existing secrets.\n  Back up the new key: bocage keys backup {}",
                 old.name,
                 path.display(),
                 retired.display(),
@@ -91,10 +93,12 @@ fn made(
 ) -> Result<KeyFile, Failure> {
     let keys = KeyFile::generate(old.kind, &old.name, old.created).keys;
     let refuse = |error: bocage_protocol::identity::LineageError| {
-        Failure::new(Exit::Failed, "lineage", format!("the key cannot be changed: {error}"))
+        Failure::new(Exit::Failed, "lineage", format!("cannot rotate the key: {error}"))
     };
     let lineage = lineage.succeed(&old.keys, &keys, wall()).map_err(refuse)?;
-    let genesis = old.signed_genesis().ok_or_else(|| Failure::new(Exit::Failed, "lineage", "it has no genesis"))?;
+    let genesis = old
+        .signed_genesis()
+        .ok_or_else(|| Failure::new(Exit::Failed, "lineage", "the key file has no genesis record"))?;
     let next = old.next(keys, genesis, lineage);
     next.create(path).map_err(|error| no_key(&error))?;
     Ok(next)

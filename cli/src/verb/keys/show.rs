@@ -10,7 +10,7 @@ use crate::{failure::Failure, folders, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct Show {
-    /// The key file [default: your tenant key]
+    /// Key file [default: your tenant key]
     file: Option<PathBuf>,
 }
 
@@ -34,12 +34,12 @@ impl Show {
             rows.extend(party.clone().or(node).map(|id| row("id", id)));
             rows.extend((!key.name.is_empty()).then(|| row("name", key.name.clone())));
             if key.kind != Kind::Node {
-                rows.push(row("serial", format!("{} (how often its key was changed)", key.successions.len())));
+                rows.push(row("serial", format!("{} (number of key rotations)", key.successions.len())));
                 rows.push(row(
                     "recovery",
                     match recovery {
-                        0 => "none: a lost or stolen key is a lost party".to_owned(),
-                        _ => format!("{threshold} of {recovery} recovery keys take it back"),
+                        0 => "none (the key cannot be recovered if lost or stolen)".to_owned(),
+                        _ => format!("{threshold} of {recovery} recovery keys required"),
                     },
                 ));
             }

@@ -25,15 +25,16 @@ impl Subject {
             [] => text,
             [(id, owner)] if owner == operator.name => id,
             [(_, owner)] => {
-                let what =
-                    format!("that is a node of {owner}, and this is the key of {}: nothing was done", operator.name);
+                let what = format!(
+                    "the node belongs to {owner}, but the key belongs to {}; nothing was changed",
+                    operator.name
+                );
                 return Err(Failure::new(Exit::Unauthorised, "not-yours", what)
-                    .next("only its own operator rules on a node: name that key with --operator-key FILE"));
+                    .next("pass the key of the node's operator with --operator-key FILE"));
             }
             [..] => {
-                return Err(
-                    Failure::new(Exit::Usage, "node", format!("more than one node begins with {text}")).next(WHOLE_ID)
-                );
+                return Err(Failure::new(Exit::Usage, "node", format!("more than one node ID starts with {text}"))
+                    .next(WHOLE_ID));
             }
         };
         let node = id
@@ -43,7 +44,7 @@ impl Subject {
     }
 }
 
-const WHOLE_ID: &str = "say its whole id: bocage node status --output json, on that node or a peer of it";
+const WHOLE_ID: &str = "use the full ID from `bocage node status --output json` on that node or a peer";
 
 /// Ids of nodes, and what their operators are called.
 fn acquaintances(status: &api::Node) -> impl Iterator<Item = (&str, &str)> {

@@ -12,12 +12,12 @@ use crate::{
 pub(crate) struct Cas {
     #[command(flatten)]
     place: Place,
-    /// Which key
+    /// Key name
     key: String,
-    /// The version that was read, as kv get --output json tells it; 0: the key is not there
+    /// Expected version, from `kv get --output json`; 0 means that the key must not exist
     #[arg(long, value_name = "VERSION")]
     expect: u64,
-    /// What; - reads it from stdin
+    /// Value to write, or - to read it from stdin
     #[arg(allow_hyphen_values = true)]
     value: String,
 }
@@ -30,14 +30,14 @@ impl Cas {
         let applied = opened.write(Write::Swap { store, key: self.key.clone(), expected, value }).await?;
         if applied.outcome == "conflict" {
             let found = match applied.number {
-                0 => "it is not there".to_owned(),
+                0 => "it does not exist".to_owned(),
                 version => format!("its version is {version}"),
             };
             let what = format!("{} was expected at version {expected}, but {found}; nothing was written", self.key);
             return Err(Failure::new(Exit::Conflict, "conflict", what)
                 .next(format!("read it again: bocage kv get {} {} --output json", self.place.app, self.key)));
         }
-        at.say.done(&applied, format!("{} is written, version {}.", self.key, applied.number));
+        at.say.done(&applied, format!("Wrote {} (version {}).", self.key, applied.number));
         Ok(())
     }
 }

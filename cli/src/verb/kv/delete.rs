@@ -9,7 +9,7 @@ use crate::{failure::Failure, invocation::Invocation};
 pub(crate) struct Delete {
     #[command(flatten)]
     place: Place,
-    /// Which key
+    /// Key name
     key: String,
 }
 
@@ -17,7 +17,7 @@ impl Delete {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let opened = self.place.open(at).await?;
         let applied = opened.write(Write::Delete { store: self.place.store, key: self.key.clone() }).await?;
-        at.say.done(&applied, format!("{} is gone.", self.key));
+        at.say.done(&applied, format!("Deleted {}.", self.key));
         Ok(())
     }
 }

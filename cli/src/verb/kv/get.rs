@@ -17,7 +17,7 @@ use crate::{
 pub(crate) struct Get {
     #[command(flatten)]
     place: Place,
-    /// Which key
+    /// Key name
     key: String,
 }
 
@@ -28,7 +28,7 @@ impl Get {
         let path = format!("/v1/cells/{}/stores/{store}/value?key={key}", opened.cell);
         let found: Value = opened.control.get(&path).await?;
         let bytes = data_encoding::BASE64.decode(found.value.as_bytes()).map_err(|error| {
-            Failure::new(Exit::Failed, "other-version", format!("the node's answer cannot be read: {error}"))
+            Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {error}"))
         })?;
         if at.say.is_json() {
             say::json(&json!({

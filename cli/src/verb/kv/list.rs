@@ -9,13 +9,13 @@ use crate::{control::encode, failure::Failure, invocation::Invocation, say};
 pub(crate) struct List {
     #[command(flatten)]
     place: Place,
-    /// Only keys that begin so
+    /// List only keys with this prefix
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
-    /// Only keys behind this one: goes on where the last list ended
+    /// List only keys after this one (for pagination)
     #[arg(long, value_name = "KEY")]
     after: Option<String>,
-    /// At most so many
+    /// Maximum number of keys
     #[arg(long, default_value_t = 1_000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     limit: u32,
 }
@@ -34,7 +34,7 @@ impl List {
         let keys: Keys = opened.control.get(&path).await?;
         at.say.result(&keys, |keys| say::lines(&keys.keys));
         if let (true, Some(last)) = (keys.more, keys.keys.last()) {
-            at.say.step(format!("There are more: --after {last:?}"));
+            at.say.step(format!("For more keys, add: --after {last:?}"));
         }
         Ok(())
     }

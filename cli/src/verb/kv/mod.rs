@@ -34,18 +34,18 @@ pub(crate) enum Kv {
     Set(set::Set),
     /// List keys
     List(list::List),
-    /// Write a key only if nobody else did since you read it
+    /// Write a key only if it has the expected version (compare-and-swap)
     Cas(cas::Cas),
-    /// Take a key away
+    /// Delete a key
     Delete(delete::Delete),
 }
 
-/// Where keys are.
+/// The app and store to access.
 #[derive(Debug, Args)]
 pub(crate) struct Place {
-    /// Which app
+    /// App name
     app: String,
-    /// In which of its stores
+    /// Store name
     #[arg(long, short, default_value = "default", value_name = "NAME")]
     store: String,
 }
@@ -90,13 +90,13 @@ fn value(given: String) -> Result<Blob, Failure> {
     let bytes = if given == "-" {
         let mut bytes = Vec::new();
         let mut stdin = std::io::stdin().lock().take(VALUE_BYTES_MAX as u64 + 1);
-        stdin.read_to_end(&mut bytes).map_err(|error| Failure::io("stdin", &error))?;
+        stdin.read_to_end(&mut bytes).map_err(|error| Failure::io("cannot read stdin", &error))?;
         bytes
     } else {
         given.into_bytes()
     };
     if bytes.len() > VALUE_BYTES_MAX {
-        let what = format!("a value has at most {VALUE_BYTES_MAX} bytes");
+        let what = format!("the value exceeds the limit of {VALUE_BYTES_MAX} bytes");
         return Err(Failure::new(Exit::Usage, "too-large", what).next("split it over several keys"));
     }
     Ok(bytes.into())

@@ -9,9 +9,9 @@ use crate::{failure::Failure, invocation::Invocation};
 pub(crate) struct Set {
     #[command(flatten)]
     place: Place,
-    /// Which key
+    /// Key name
     key: String,
-    /// What; - reads it from stdin
+    /// Value to write, or - to read it from stdin
     #[arg(allow_hyphen_values = true)]
     value: String,
 }
@@ -21,7 +21,7 @@ impl Set {
         let opened = self.place.open(at).await?;
         let write = Write::Set { store: self.place.store, key: self.key.clone(), value: value(self.value)? };
         let applied = opened.write(write).await?;
-        at.say.done(&applied, format!("{} is written, version {}.", self.key, applied.number));
+        at.say.done(&applied, format!("Wrote {} (version {}).", self.key, applied.number));
         Ok(())
     }
 }

@@ -12,7 +12,7 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct Cosign {
-    /// The invite that another elector made
+    /// Invite created by another elector
     invite: String,
     #[command(flatten)]
     elector: Elector,
@@ -25,8 +25,8 @@ impl Cosign {
         let known = self.elector.known(at).await?;
         let key = self.elector.elector_key(&known)?;
         if invite.mesh != known.charter.mesh || invite.charter != known.charter.hash() {
-            let what = "this invite is into another mesh, or under a version of the charter that is no longer in force";
-            return Err(Failure::new(Exit::Conflict, "other-mesh", what).next("make a new one: bocage mesh invite"));
+            let what = "this invite is for another mesh or an outdated charter version";
+            return Err(Failure::new(Exit::Conflict, "other-mesh", what).next("create a new one: bocage mesh invite"));
         }
         let signed = Signed::seal(&key.keys, &invite);
         if !token.invites.contains(signed.envelope()) {
@@ -34,7 +34,9 @@ impl Cosign {
         }
         let (ballots, needed) = (token.invites.len(), known.charter.needed());
         let text = token.text();
-        at.say.step(format!("It carries {ballots} of {needed} ballots now. Hand on this one instead of the first:"));
+        at.say.step(format!(
+            "The invite now has {ballots} of {needed} votes. Share this version instead of the original:"
+        ));
         at.say.result(&json!({ "invite": text, "ballots": ballots, "needed": needed }), |_| format!("{text}\n"));
         Ok(())
     }

@@ -21,14 +21,14 @@ use crate::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  bocage mesh found our-mesh                                           of a node that node init made
-  bocage mesh found our-mesh --name alder --jurisdiction FR --site attic    on an empty machine
-  bocage mesh found our-mesh --with bocage-party-1.… --with …               with others, who decide too")]
+  bocage mesh found our-mesh                                                after `bocage node init`
+  bocage mesh found our-mesh --name alder --jurisdiction FR --site attic    also create the node
+  bocage mesh found our-mesh --with bocage-party-1.… --with …               with other initial electors")]
 pub(crate) struct Found {
-    /// What people call it
+    /// Mesh name
     #[arg(value_name = "NAME")]
     called: String,
-    /// Another founder: his card, as his bocage keys show FILE says it; may be given again. All founders are electors
+    /// Card of another initial elector, as printed by `bocage keys show FILE` (repeatable)
     #[arg(long = "with", value_name = "CARD")]
     with: Vec<String>,
     #[command(flatten)]
@@ -45,14 +45,14 @@ impl Found {
         let operator = match Settings::read(&path) {
             Ok(settings) => {
                 if let Some(mesh) = settings.mesh.id {
-                    let what = format!("the node in {} belongs to mesh {mesh} already", path.display());
+                    let what = format!("the node in {} already belongs to mesh {mesh}", path.display());
                     return Err(Failure::new(Exit::Conflict, "other-mesh", what)
-                        .next("found one with another folder: bocage mesh found NAME --dir OTHER"));
+                        .next("use another directory: bocage mesh found NAME --dir OTHER"));
                 }
                 if self.make.says_something() {
-                    let what = format!("{} is made already: flags about the node do not change it", path.display());
+                    let what = format!("{} is already initialised, so node setup flags cannot be used", path.display());
                     return Err(Failure::new(Exit::Usage, "node-folder", what)
-                        .next("change bocage.toml, and leave the flags out"));
+                        .next("omit the flags and edit bocage.toml instead"));
                 }
                 let key = self.make.operator_key.clone().unwrap_or_else(|| path.join("keys/operator.key"));
                 KeyFile::load(&key, Kind::Operator)
@@ -65,8 +65,8 @@ impl Found {
         at.say.done(
             &json!({ "dir": path, "mesh": mesh, "name": self.called, "operator": operator.name }),
             format!(
-                "Founded {} ({mesh}). {}.\nRun the node:   bocage node run{flag}\n\
-                 Invite others:  bocage mesh invite{flag}",
+                "Created mesh {} ({mesh}). {}.\nRun the node:   bocage node run{flag}\nInvite others:  bocage mesh \
+                 invite{flag}",
                 self.called,
                 electors(&operator.name, &names),
             ),

@@ -28,13 +28,13 @@ const ADDRESSES_MAX: usize = 4;
 pub(crate) struct Invite {
     #[command(flatten)]
     elector: Elector,
-    /// How long it is valid, such as 24h or 7d
+    /// Validity period, such as 24h or 7d
     #[arg(long, default_value = "24h", value_name = "TIME", value_parser = time)]
     expires: Duration,
-    /// How many operators may come with it
+    /// Number of operators that can use the invite
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     uses: u32,
-    /// Where newcomers dial first [default: what this node announces]; may be given again
+    /// Bootstrap address for joining nodes (repeatable) [default: this node's announced addresses]
     #[arg(long, value_name = "ADDR", value_parser = address)]
     address: Vec<String>,
 }
@@ -45,17 +45,17 @@ impl Invite {
         let key = self.elector.elector_key(&known)?;
         let status = known.control.status().await?;
         let witness = status.node_id.parse::<NodeId>().map_err(|error| {
-            Failure::new(Exit::Failed, "other-version", format!("the node's answer cannot be read: {error}"))
+            Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {error}"))
         })?;
         let addresses = if self.address.is_empty() { reachable(&status.addresses) } else { self.address.clone() };
         let addresses: Vec<String> = addresses.into_iter().map(|address| with_peer(address, witness)).collect();
         if addresses.is_empty() {
-            return Err(Failure::new(Exit::Usage, "address", "this node does not know where others reach it")
-                .next("say it: --address /ip4/203.0.113.7/udp/4001/quic-v1, or listen.announce in bocage.toml"));
+            return Err(Failure::new(Exit::Usage, "address", "this node has no known reachable address")
+                .next("pass --address /ip4/203.0.113.7/udp/4001/quic-v1, or set listen.announce in bocage.toml"));
         }
         let (mut id, mut bearer) = ([0; 16], [0; 32]);
         getrandom::fill(&mut id).and_then(|()| getrandom::fill(&mut bearer)).map_err(|error| {
-            Failure::new(Exit::Failed, "random", format!("the operating system gives no randomness: {error}"))
+            Failure::new(Exit::Failed, "random", format!("cannot get random bytes from the operating system: {error}"))
         })?;
         let invite = Statement {
             mesh: known.charter.mesh,
@@ -81,13 +81,13 @@ impl Invite {
             let others: Vec<_> =
                 known.charter.electorate.iter().filter(|it| it.key() != key.keys.public()).map(Seat::name).collect();
             at.say.step(format!(
-                "This mesh asks for {needed} ballots; the invite carries yours. {more} more of {} must either sign it too, \
-                 before it is used (bocage mesh cosign INVITE), or admit who comes (bocage operator admit NAME).",
+                "Admission requires {needed} votes, and the invite includes yours. {more} more of {} must either \
+                 cosign it before use (bocage mesh cosign INVITE) or vote afterwards (bocage operator admit NAME).",
                 others.join(", ")
             ));
         }
         at.say.step(format!(
-            "For {}, until {}. Whoever has it may use it. This node must run when it is used.",
+            "Valid for {} until {}. Anyone with the invite can use it. This node must be running when it is used.",
             say::counted(self.uses as usize, "operator"),
             say::time(invite.expires.0),
         ));
@@ -116,7 +116,7 @@ fn with_peer(address: String, node: NodeId) -> String {
 
 /// `90s`, `30m`, `24h`, `7d`.
 pub(crate) fn time(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is no time: write 90s, 30m, 24h or 7d");
+    let wrong = || format!("invalid duration {text:?}: expected a value such as 90s, 30m, 24h or 7d");
     let (number, unit) = text.split_at(text.len() - text.chars().last().map_or(0, char::len_utf8));
     let seconds: u64 = match unit {
         "s" => 1,

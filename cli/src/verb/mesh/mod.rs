@@ -15,11 +15,11 @@ use crate::{failure::Failure, invocation::Invocation};
 #[derive(Debug, Subcommand)]
 #[allow(clippy::large_enum_variant, reason = "a process has one")]
 pub(crate) enum Mesh {
-    /// Found a mesh: you are its first elector
+    /// Create a mesh with you as its first elector
     Found(found::Found),
-    /// Make an invite, for an operator whom you trust
+    /// Create an invite for an operator you trust
     Invite(invite::Invite),
-    /// Sign another elector's invite too, where one ballot is not enough
+    /// Add your vote to another elector's invite
     Cosign(cosign::Cosign),
 }
 

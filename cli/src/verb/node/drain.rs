@@ -26,18 +26,18 @@ pub(crate) struct Drain {
     whose: Whose,
     #[command(flatten)]
     how: How,
-    /// End a drain: the node offers again what it did before
+    /// Cancel the drain and restore the node's offer
     #[arg(long, conflicts_with_all = ["deadline", "as_crash"])]
     undo: bool,
 }
 
-/// How a node is emptied.
+/// Drain options.
 #[derive(Debug, Args)]
 pub(crate) struct How {
-    /// So long others have to take over
+    /// Time allowed for other nodes to take over
     #[arg(long, value_name = "TIME", default_value = "10m")]
     deadline: Time,
-    /// Past the deadline take it as if the node crashed, also where the rest would not survive one more loss
+    /// After the deadline, treat the node as crashed, even if some apps could not survive another failure
     #[arg(long)]
     as_crash: bool,
 }
@@ -56,7 +56,7 @@ impl Drain {
             control.put_json("/v1/drain", &None::<NewDrain>).await?;
             at.say.done(
                 &control.drain().await?,
-                "The node takes votes and leases again. What was taken over stays there.",
+                "Drain cancelled. The node accepts voters and leases again. Moved workloads do not move back.",
             );
             return Ok(());
         }
@@ -68,10 +68,11 @@ impl Drain {
 
 fn ended(last: &drain::Drain) -> String {
     match last.stage.as_str() {
-        "empty" => "The node holds nothing: it may be stopped. Undo: bocage node drain --undo".to_owned(),
-        "spared" => "Past the deadline. What is left survives without this node and one more loss: it may be stopped."
-            .to_owned(),
-        _ => "Past the deadline. The node may be stopped, which counts as a crash of it.".to_owned(),
+        "empty" => "The node is drained and safe to stop. To undo: bocage node drain --undo".to_owned(),
+        "spared" => {
+            "Deadline passed. The node is safe to stop: its apps can survive losing it and one more node.".to_owned()
+        }
+        _ => "Deadline passed. You can stop the node, which has the same effect as a crash.".to_owned(),
     }
 }
 
@@ -98,7 +99,7 @@ impl How {
                     return Err(refused(&now.held));
                 }
                 "not" => {
-                    let what = "somebody ended the drain meanwhile";
+                    let what = "the drain was cancelled by another request";
                     return Err(Failure::new(Exit::Conflict, "undone", what).next("start it again: bocage node drain"));
                 }
                 _ => return Ok(Drained { last: now, cells }),
@@ -115,15 +116,14 @@ fn progress(held: &[Held]) -> String {
     let instances: usize = held.iter().map(|held| held.instances).sum();
     let old = count(&|held| held.rules < 3);
     let mut text = format!(
-        "left: {} ({} led here), {}, {}",
-        say::counted(votes, "vote"),
+        "remaining: {} ({} leading), {}, {}",
+        say::counted(votes, "voter"),
         led,
         say::counted(others, "other replica"),
         say::counted(instances, "instance")
     );
     if old > 0 {
-        let _ =
-            write!(text, "; {} whose members have not all said that they know of draining", say::counted(old, "app"));
+        let _ = write!(text, "; {} whose members have not all reported support for draining", say::counted(old, "app"));
     }
     text
 }
@@ -136,12 +136,11 @@ fn refused(held: &[Held]) -> Failure {
         let _ = write!(named, " and {more} more");
     }
     let what = format!(
-        "past the deadline, and without this node these would not survive one more loss, or not be served: {named}. The \
-         node goes on, and still drains"
+        "the deadline passed, and without this node these apps would be unavailable or unable to survive another \
+         failure: {named}. The node is still running and draining"
     );
     Failure::new(Exit::Partial, "not-drained", what).next(
-        "wait longer: bocage node drain --deadline 1h; take it as a crash: bocage \
-         node drain --as-crash; end it: bocage node drain --undo",
+        "run `bocage node drain` with --deadline 1h to wait longer, --as-crash to accept the risk, or --undo to cancel",
     )
 }
 
@@ -157,7 +156,7 @@ mod tests {
     #[test]
     fn what_is_left_is_said_in_a_line_and_what_is_in_the_way_by_name() {
         let all = [held(Some("voter"), true, 1, false), held(Some("past"), false, 0, true), held(None, false, 2, true)];
-        assert_eq!(progress(&all), "left: 1 vote (1 led here), 1 other replica, 3 instances");
-        assert!(refused(&all).what.contains("not be served: guestbook."));
+        assert_eq!(progress(&all), "remaining: 1 voter (1 leading), 1 other replica, 3 instances");
+        assert!(refused(&all).what.contains("another failure: guestbook."));
     }
 }

@@ -29,8 +29,10 @@ use crate::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  bocage node init                    asks what it must know; then: bocage node join INVITE, or bocage mesh found NAME
-  bocage node init --name alder --jurisdiction FR --site home --cpu 2 --memory 2GiB --disk 20GiB")]
+  bocage node init                    prompt for the settings
+  bocage node init --name alder --jurisdiction FR --site home --cpu 2 --memory 2GiB --disk 20GiB
+
+Then run `bocage node join INVITE` or `bocage mesh found NAME`.")]
 pub(crate) struct Init {
     #[command(flatten)]
     folder: Folder,
@@ -43,10 +45,10 @@ pub(crate) struct Init {
 #[derive(Debug, Args)]
 #[group(multiple = false)]
 struct Which {
-    /// Be a node of the mesh of this id; its operator must be, or become, a member
+    /// ID of an existing mesh; the operator must be or become a member
     #[arg(long, value_name = "ID")]
     mesh: Option<MeshId>,
-    /// Found a mesh of this name
+    /// Create a mesh with this name
     #[arg(long, value_name = "NAME")]
     found: Option<String>,
 }
@@ -65,12 +67,12 @@ impl Init {
         });
         let next = match mesh {
             Some(mesh) => format!("  mesh     {mesh}\nRun it:  bocage node run{flag}"),
-            None => format!("Join a mesh:  bocage node join INVITE{flag}\nFound one:    bocage mesh found NAME{flag}"),
+            None => format!("Join a mesh:  bocage node join INVITE{flag}\nCreate one:   bocage mesh found NAME{flag}"),
         };
         at.say.done(
             &said,
             format!(
-                "Made node {} in {}.\n  operator {} ({}): keep a copy{}\n  address  {address}\n{next}",
+                "Created node {} in {}.\n  operator {} ({}): back up this key{}\n  address  {address}\n{next}",
                 made.node.short(),
                 path.display(),
                 made.operator.name,
@@ -93,12 +95,12 @@ pub(crate) fn found(
     let mut operators = vec![operator.genesis().expect("an operator's key file has a genesis")];
     for other in others {
         if operators.contains(&other) {
-            return Err(Failure::new(Exit::Usage, "founder", format!("{} is named as a founder twice", other.name)));
+            return Err(Failure::new(Exit::Usage, "founder", format!("{} is listed as a founder twice", other.name)));
         }
         operators.push(other);
     }
     if operators.len() > ELECTORS_MAX {
-        let what = format!("a mesh has at most {ELECTORS_MAX} founders");
+        let what = format!("a mesh can have at most {ELECTORS_MAX} founders");
         return Err(Failure::new(Exit::Usage, "founder", what).next("invite the others afterwards: bocage mesh invite"));
     }
     let founding = Founding { name: name.to_owned(), operators, founded: wall() };
@@ -136,8 +138,9 @@ pub(crate) fn peer_suffix(node: NodeId) -> String {
 }
 
 pub(super) fn not_an_address(text: &str) -> Failure {
-    Failure::new(Exit::Usage, "address", format!("{text:?} is not a node's address"))
-        .next("it looks like /ip4/203.0.113.7/udp/4001/quic-v1/p2p/PEER: see it there with bocage node status")
+    Failure::new(Exit::Usage, "address", format!("invalid node address {text:?}")).next(
+        "use an address from `bocage node status` on that node, such as /ip4/203.0.113.7/udp/4001/quic-v1/p2p/PEER",
+    )
 }
 
 /// A folder that is not a node's, or is one already.
@@ -154,7 +157,7 @@ pub(crate) fn refused(error: &SettingsError, flag: &str) -> Failure {
         SettingsError::Key(_) => (Exit::Unauthorised, None),
         SettingsError::Certificate { .. } => (
             Exit::Unauthorised,
-            Some(format!("check this machine's clock; else: bocage node renew{flag} --operator-key FILE")),
+            Some(format!("check the system clock, or run: bocage node renew{flag} --operator-key FILE")),
         ),
         SettingsError::Io { .. } => (Exit::Failed, None),
     };

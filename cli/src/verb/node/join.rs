@@ -48,22 +48,22 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  bocage node join bocage-invite-1.… --name birch --jurisdiction DE --site cellar    on an empty machine
-  bocage node join bocage-invite-1.… --run                                           and stay: be the node
-  bocage node join /ip4/203.0.113.7/udp/4001/quic-v1/p2p/PEER --mesh ID              one more to dial first")]
+  bocage node join bocage-invite-1.… --name birch --jurisdiction DE --site cellar    create a node and join
+  bocage node join bocage-invite-1.… --run                                           join, then run the node
+  bocage node join /ip4/203.0.113.7/udp/4001/quic-v1/p2p/PEER --mesh ID              add a bootstrap address")]
 pub(crate) struct Join {
-    /// An invite; or addresses of nodes that end in /p2p/PEER, for a node that is a member already
+    /// An invite, or bootstrap addresses ending in /p2p/PEER if the node is already a member
     #[arg(required = true, value_name = "INVITE|ADDR")]
     what: Vec<String>,
-    /// The mesh's id, to be sure
+    /// Fail unless the mesh has this ID
     #[arg(long, value_name = "ID")]
     mesh: Option<MeshId>,
     #[command(flatten)]
     folder: Folder,
-    /// Then run the node
+    /// Run the node after joining
     #[arg(long)]
     run: bool,
-    /// How long to wait for being admitted, in seconds
+    /// Seconds to wait for admission
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     wait: u64,
     #[command(flatten)]
@@ -82,8 +82,8 @@ impl Join {
         let token = Token::parse(&self.what[0]).map_err(|error| bad_token(&error))?;
         let invite = token.usable(wall()).map_err(|error| bad_token(&error))?;
         if let Some(mesh) = self.mesh.filter(|mesh| *mesh != invite.mesh) {
-            let what = format!("this invite is into mesh {} ({}), not {mesh}", invite.mesh, token.founding.name);
-            return Err(Failure::new(Exit::Conflict, "other-mesh", what).next("ask for an invite into yours"));
+            let what = format!("this invite is for mesh {} ({}), not {mesh}", invite.mesh, token.founding.name);
+            return Err(Failure::new(Exit::Conflict, "other-mesh", what).next("ask for an invite to the intended mesh"));
         }
         let (path, flag) = (self.folder.path()?, self.folder.flag());
         Attempt::clean_up(&path);
@@ -111,15 +111,15 @@ impl Join {
             at.say.done(
                 &said,
                 format!(
-                    "Asked to join {mesh}: {} of {} ballots are there. Still needed, from any of: {missing}.\n\
-                     They run: bocage operator admit {}\nMeanwhile run the node, it hosts once it is admitted: \
+                    "Requested to join {mesh}: {} of {} votes received. Not voted yet: {missing}.\nElectors approve \
+                     it with: bocage operator admit {}\nStart the node now, and it will host apps once admitted: \
                      bocage node run{flag}",
                     came.ballots, came.needed, genesis.name
                 ),
             );
             return Ok(Exit::Partial.into());
         }
-        at.say.step(format!("{} is a member of {mesh} after {:.1} s.", genesis.name, came.took.as_secs_f64()));
+        at.say.step(format!("{} joined {mesh} in {:.1} s.", genesis.name, came.took.as_secs_f64()));
         if self.run {
             return Run::of(self.folder).run(at);
         }
@@ -135,18 +135,18 @@ impl Join {
             Err(error) => return Err(refused(&error, flag)),
         };
         if let Some(id) = settings.mesh.id {
-            let what = format!("the node in {} belongs to mesh {id} already", path.display());
+            let what = format!("the node in {} already belongs to mesh {id}", path.display());
             let next = if id == mesh {
-                format!("it needs no invite: bocage node run{flag}")
+                format!("no invite is needed; start it with: bocage node run{flag}")
             } else {
-                "join with another folder: bocage node join INVITE --dir OTHER".to_owned()
+                "use another directory: bocage node join INVITE --dir OTHER".to_owned()
             };
             return Err(Failure::new(Exit::Conflict, "other-mesh", what).next(next));
         }
         if self.make.says_something() {
-            let what = format!("{} is made already: flags about the node do not change it", path.display());
+            let what = format!("{} is already initialised, so node setup flags cannot be used", path.display());
             return Err(
-                Failure::new(Exit::Usage, "node-folder", what).next("change bocage.toml, and leave the flags out")
+                Failure::new(Exit::Usage, "node-folder", what).next("omit the flags and edit bocage.toml instead")
             );
         }
         Ok(true)
@@ -171,21 +171,21 @@ impl Join {
         if let Some(mesh) = self.mesh.filter(|mesh| *mesh != node.mesh) {
             let what = format!("the node in {} is certified for mesh {}", path.display(), node.mesh);
             return Err(Failure::new(Exit::Conflict, "other-mesh", what)
-                .next(format!("make another one: bocage node init --dir OTHER --mesh {mesh} …")));
+                .next(format!("create another node: bocage node init --dir OTHER --mesh {mesh} …")));
         }
         let added = edit::bootstrap(&path, &self.what)?;
-        let known = say::counted(added, "new address");
+        let known = say::counted(added, "bootstrap peer");
         if self.run {
-            at.say.step(format!("{known} to dial first."));
+            at.say.step(format!("Added {known}."));
             return Run::of(self.folder).run(at);
         }
         let runs = control::fitting(&control::socket_of(&path))
             .and_then(|(socket, _folder)| std::os::unix::net::UnixStream::connect(socket))
             .is_ok();
-        let next = if runs { "It runs now: restart it to dial them." } else { "Run it:" };
+        let next = if runs { "Restart the node to apply the change:" } else { "Run it:" };
         at.say.done(
             &json!({ "dir": path, "added": added, "running": runs }),
-            format!("{known} to dial first. {next} bocage node run{flag}"),
+            format!("Added {known}. {next} bocage node run{flag}"),
         );
         Ok(ExitCode::SUCCESS)
     }
@@ -212,7 +212,7 @@ async fn be_admitted(
     let signals = run::Signals::listen()?;
     let daemon = Daemon::start(path, run::compiler(), None).await.map_err(|error| run::not_started(&error, flag))?;
     let node = daemon.node.clone();
-    at.say.step("Asking to be admitted…");
+    at.say.step("Requesting admission…");
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let mut ended = Box::pin(daemon.run_until(async {
         // An error says that nobody waits any more.
@@ -221,11 +221,11 @@ async fn be_admitted(
     let came = tokio::select! {
         came = watch(&node, operator, wait) => came,
         name = signals.stop(path) => {
-            Err(Failure::new(Exit::Interrupted, "interrupted", format!("{name} came while this node was joining"))
-                .next("nothing stays behind; run the same command again"))
+            Err(Failure::new(Exit::Interrupted, "interrupted", format!("interrupted by {name} while joining"))
+                .next("run the command again; local changes were rolled back"))
         }
         ended = &mut ended => {
-            let why = ended.err().map_or_else(|| "it stopped".to_owned(), |error| error.to_string());
+            let why = ended.err().map_or_else(|| "no error was reported".to_owned(), |error| error.to_string());
             return Err(Failure::new(Exit::Failed, "node", format!("the node stopped while it was joining: {why}")));
         }
     };
@@ -264,10 +264,8 @@ async fn watch(node: &bocage_node::handle::NodeHandle, operator: OperatorId, wai
         if status.peers.is_empty()
             && let Some((_, reason)) = status.turned_away.as_ref().filter(|_| began.elapsed() > PENDING)
         {
-            let what = format!("the node that the invite names cannot be joined: {reason}");
-            return Err(
-                Failure::new(Exit::Conflict, "turned-away", what).next("ask whoever invited you for a new invite")
-            );
+            let what = format!("cannot join through the node in the invite: {reason}");
+            return Err(Failure::new(Exit::Conflict, "turned-away", what).next("ask for a new invite"));
         }
         if began.elapsed() > wait {
             return Err(too_late(&status, case, wait));
@@ -287,46 +285,48 @@ fn clock_is_right(peers_ms: Option<i64>) -> Result<(), Failure> {
     };
     let way = if off > 0 { "behind" } else { "ahead of" };
     let what = format!(
-        "this machine's clock is {} s {way} its peer's: nobody would believe what it signs",
+        "the system clock is {} s {way} the peer's clock, so peers would reject this node's signed statements",
         off.unsigned_abs() / 1_000
     );
     Err(Failure::new(Exit::Failed, "clock", what)
-        .next("set it (timedatectl set-ntp true), then run the same command again; nothing stays behind"))
+        .next("synchronise the clock (timedatectl set-ntp true) and retry; local changes were rolled back"))
 }
 
 fn invite_counts(case: &CaseShown) -> Result<(), Failure> {
     let why = match case.stamp {
-        Some(Counted::Used) => "all its uses were used",
-        Some(Counted::Expired) => "it expired, or the charter has changed since",
+        Some(Counted::Used) => "it has no uses left",
+        Some(Counted::Expired) => "it expired, or the charter has changed",
         Some(Counted::Use(_)) | None => return Ok(()),
     };
-    let what = format!("this invite does not count any more: {why}");
+    let what = format!("this invite is no longer valid: {why}");
     Err(Failure::new(Exit::Conflict, "invite", what)
-        .next("ask for a new one: bocage mesh invite; nothing stays behind here"))
+        .next("ask an elector for a new one (bocage mesh invite); local changes were rolled back"))
 }
 
 fn too_late(status: &NodeStatus, case: Option<&CaseShown>, wait: Duration) -> Failure {
     let seconds = wait.as_secs();
     if status.peers.is_empty() {
-        let what = format!("no node of the mesh was reached within {seconds} s");
-        return Failure::new(Exit::Failed, "unreachable", what)
-            .next("is UDP and TCP open on both sides? Ask for an invite whose node runs; nothing stays behind here");
+        let what = format!("could not reach any node in the mesh within {seconds} s");
+        return Failure::new(Exit::Failed, "unreachable", what).next(
+            "check that the inviting node is running and that UDP and TCP are open on both sides; local changes \
+             were rolled back",
+        );
     }
     let what = match case {
-        None => format!("nothing was heard of the request within {seconds} s"),
+        None => format!("no response to the join request within {seconds} s"),
         Some(case) if case.stamp.is_none() => {
-            format!("the node that counts this invite's uses did not answer within {seconds} s")
+            format!("the node that issued the invite did not respond within {seconds} s")
         }
-        Some(_) => format!("it was not admitted within {seconds} s: the charter admits so many a day and no more"),
+        Some(_) => format!("not admitted within {seconds} s: the charter limits admissions per day"),
     };
     Failure::new(Exit::Failed, "not-admitted", what)
-        .next("run the same command again when that node runs, or ask for another invite; nothing stays behind here")
+        .next("retry while the inviting node is running, or ask for another invite; local changes were rolled back")
 }
 
 async fn ask_status(node: &bocage_node::handle::NodeHandle) -> Result<NodeStatus, Failure> {
     match node.ask(Ask::within(Duration::from_secs(5)), Command::Status).await {
         Ok(Reply::Status(status)) => Ok(*status),
-        Ok(_) => Err(Failure::new(Exit::Failed, "bug", "the node answered another question: this is a bug")),
+        Ok(_) => Err(Failure::new(Exit::Failed, "bug", "unexpected reply type from the node (this is a bug)")),
         Err(refusal) => Err(Failure::new(Exit::Failed, "node", refusal.detail)),
     }
 }
@@ -334,7 +334,7 @@ async fn ask_status(node: &bocage_node::handle::NodeHandle) -> Result<NodeStatus
 async fn ask_roll(node: &bocage_node::handle::NodeHandle) -> Result<RollShown, Failure> {
     match node.ask(Ask::within(Duration::from_secs(5)), Command::Roll).await {
         Ok(Reply::Roll(roll)) => Ok(*roll),
-        Ok(_) => Err(Failure::new(Exit::Failed, "bug", "the node answered another question: this is a bug")),
+        Ok(_) => Err(Failure::new(Exit::Failed, "bug", "unexpected reply type from the node (this is a bug)")),
         Err(refusal) => Err(Failure::new(Exit::Failed, "node", refusal.detail)),
     }
 }
@@ -348,15 +348,15 @@ pub(crate) fn bad_token(error: &BadToken) -> Failure {
     let (what, next) = match error {
         BadToken::Expired(at) => (
             format!("this invite expired on {}", say::time(at.0)),
-            "if that is in the future, set this machine's clock \
-              (timedatectl set-ntp true); else ask for a new one: bocage mesh invite",
+            "ask for a new one (bocage mesh invite); if that time is in the future, synchronise the system clock \
+             (timedatectl set-ntp true)",
         ),
         BadToken::NotYet(at) => {
-            let what = format!("this invite was made on {}, which this machine takes for the future", say::time(at.0));
-            (what, "set its clock: timedatectl set-ntp true")
+            let what = format!("this invite was created on {}, which is ahead of the system clock", say::time(at.0));
+            (what, "synchronise the clock: timedatectl set-ntp true")
         }
         BadToken::Damaged | BadToken::Unsigned | BadToken::OtherMesh => {
-            (error.to_string(), "an elector makes one: bocage mesh invite")
+            (error.to_string(), "ask an elector for a new invite: bocage mesh invite")
         }
     };
     Failure::new(exit, "invite", what).next(next)

@@ -27,7 +27,7 @@ impl Leave {
 
 fn shown(left: &Left) -> String {
     let mut text = say::table(
-        ["APP", "LINE", "INDEX", "VOTERS", "INSTANCES", ""],
+        ["APP", "EPOCH", "INDEX", "VOTERS", "INSTANCES", ""],
         left.handed_over.iter().map(|cell| {
             [
                 cell.app.clone().unwrap_or_else(|| say::short(&cell.cell)),
@@ -41,7 +41,7 @@ fn shown(left: &Left) -> String {
     );
     let _ = writeln!(
         text,
-        "\nThe node has left and stops. {} in its folder says so, and keeps it from starting again.",
+        "\nThe node has left the mesh and is stopping. The file {} in its directory prevents a restart.",
         drain::LEFT
     );
     text

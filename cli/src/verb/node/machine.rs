@@ -32,9 +32,9 @@ impl Machine {
     /// Whether an offer is within it.
     pub(crate) fn check(&self, offer: &OfferSettings) -> Result<(), Failure> {
         let beyond = |offered: String, has: String, flag: &str| {
-            let what = format!("the offer is beyond this machine: {offered} are offered, and it has {has}");
+            let what = format!("the offer exceeds this machine's capacity: {offered} offered, but it has {has}");
             Err(Failure::new(Exit::Usage, "offer-beyond-machine", what)
-                .next(format!("offer less, and leave some for the machine itself: {flag}")))
+                .next(format!("reduce the offer with {flag}, leaving headroom for the system")))
         };
         let cores = |millis: u64| format!("{}.{:03} cores", millis / 1_000, millis % 1_000);
         let memory = |mib: u64| format!("{} of memory", say::in_bytes(mib.saturating_mul(1 << 20)));

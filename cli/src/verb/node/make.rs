@@ -34,50 +34,50 @@ use crate::{
 /// The port for other nodes, UDP and TCP.
 const MESH_PORT: u16 = 4_001;
 
-/// Flags of everything that makes a node: `node init`, `node join`, `mesh found`.
+/// Node setup flags shared by `node init`, `node join` and `mesh found`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Make {
-    /// What the operator is called
+    /// Operator name
     #[arg(long, value_name = "OPERATOR")]
     name: Option<String>,
-    /// The operator's key file, if there is one already; else one is made in the node's folder
+    /// Existing operator key file [default: create one in the node directory]
     #[arg(long, value_name = "FILE")]
     pub(crate) operator_key: Option<PathBuf>,
     #[command(flatten)]
     recovery: Recovery,
-    /// The law that the node answers to: an ISO 3166-1 code, such as FR
+    /// The node's jurisdiction as an ISO 3166-1 code, such as FR
     #[arg(long, value_name = "CODE")]
     jurisdiction: Option<Jurisdiction>,
-    /// The place that fails together: building, power feed, uplink
+    /// Site name, shared by nodes with the same building, power feed or uplink
     #[arg(long, value_name = "NAME")]
     site: Option<String>,
-    /// A finer thing that fails together, such as power:A; may be given again
+    /// Additional failure domain, such as power:A (repeatable)
     #[arg(long = "domain", value_name = "NAME")]
     domains: Vec<String>,
-    /// A node to dial first: a multiaddress that ends in /p2p/PEER; may be given again
+    /// Bootstrap peer, as a multiaddress ending in /p2p/PEER (repeatable)
     #[arg(long, value_name = "ADDR")]
     pub(crate) bootstrap: Vec<String>,
-    /// Suffix of apps' own host names [default: localhost]
+    /// DNS suffix for app hostnames [default: localhost]
     #[arg(long, value_name = "ZONE")]
     zone: Option<String>,
-    /// Port for other nodes, UDP and TCP [default: 4001]
+    /// UDP and TCP port for mesh traffic [default: 4001]
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
-    /// An address that other nodes reach this one at, where it is not the sockets' own; may be given again
+    /// Address to announce to peers, if different from the listen address (repeatable)
     #[arg(long, value_name = "ADDR", value_parser = address)]
     announce: Vec<String>,
-    /// Where HTTP for apps comes in [default: 0.0.0.0:8080]
+    /// Listen address for app HTTP traffic [default: 0.0.0.0:8080]
     #[arg(long, value_name = "ADDR")]
     edge: Option<SocketAddr>,
-    /// Where the control API is; requests over TCP are signed [default: 127.0.0.1:4080]
+    /// Listen address for the control API; TCP requests must be signed [default: 127.0.0.1:4080]
     #[arg(long, value_name = "ADDR")]
     control: Option<SocketAddr>,
-    /// Look for nodes on the local network
+    /// Discover nodes on the local network
     #[arg(long)]
     mdns: bool,
     #[command(flatten)]
     terms: Terms,
-    /// Ask nothing: what no flag says and has no default is an error
+    /// Fail instead of prompting for missing values
     #[arg(long)]
     no_input: bool,
 }
@@ -130,21 +130,19 @@ impl Make {
         let name = match &self.name {
             Some(name) => Some(name.clone()),
             None if operator_key.exists() => None,
-            None => Some(asks.text("name", "What is the operator called?", None)?),
+            None => Some(asks.text("name", "Operator name", None)?),
         };
         let jurisdiction = match self.jurisdiction {
             Some(code) => code,
-            None => asks.parsed("jurisdiction", "Which law does the node answer to (ISO 3166-1, such as FR)?")?,
+            None => asks.parsed("jurisdiction", "Jurisdiction (ISO 3166-1 code, for example FR)")?,
         };
         known_to_iso(jurisdiction)?;
         let site = match &self.site {
             Some(site) => site.clone(),
-            None => asks.text("site", "At which site is it: the place that fails together?", None)?,
+            None => asks.text("site", "Site (shared building, power feed or uplink)", None)?,
         };
         let domains = match &self.domains[..] {
-            [] if asks.may => {
-                asks.list("What else fails together there, such as power:A? (nothing, or several with commas)")?
-            }
+            [] if asks.may => asks.list("Other failure domains (optional, comma-separated, for example power:A)")?,
             domains => domains.to_vec(),
         };
         let machine = Machine::here(path);
@@ -181,18 +179,18 @@ impl Make {
             return Ok(self.terms.over(&usual));
         }
         let cores = format!("{}.{:03}", usual.cpu_millis / 1_000, usual.cpu_millis % 1_000);
-        let cpu: Cores = asks.with_default("How many cores does it offer?", &cores)?;
-        let memory: Bytes = asks.with_default("How much memory?", &format!("{}MiB", usual.memory_mib))?;
-        let disk: Bytes = asks.with_default("How much disk?", &format!("{}GiB", usual.disk_gib))?;
+        let cpu: Cores = asks.with_default("CPU cores to offer", &cores)?;
+        let memory: Bytes = asks.with_default("Memory to offer", &format!("{}MiB", usual.memory_mib))?;
+        let disk: Bytes = asks.with_default("Disk space to offer", &format!("{}GiB", usual.disk_gib))?;
         let price = |what: &str, cents: u64| asks.with_default::<u64>(what, &cents.to_string());
         let terms = Terms {
             cpu: Some(cpu),
             memory: Some(memory),
             disk: Some(disk),
-            currency: Some(asks.with_default("In which currency are its prices (ISO 4217)?", &euro().to_string())?),
-            cpu_price: Some(price("For a core and month, in cents?", usual.cpu_core_month)?),
-            memory_price: Some(price("For a GiB of memory and month, in cents?", usual.memory_gib_month)?),
-            disk_price: Some(price("For a GiB of disk and month, in cents?", usual.disk_gib_month)?),
+            currency: Some(asks.with_default("Currency (ISO 4217 code)", &euro().to_string())?),
+            cpu_price: Some(price("Monthly price per core, in cents", usual.cpu_core_month)?),
+            memory_price: Some(price("Monthly price per GiB of memory, in cents", usual.memory_gib_month)?),
+            disk_price: Some(price("Monthly price per GiB of disk, in cents", usual.disk_gib_month)?),
         };
         Ok(terms.over(&usual))
     }
@@ -222,11 +220,11 @@ pub(super) fn known_to_iso(code: Jurisdiction) -> Result<(), Failure> {
         return Ok(());
     }
     let next = match code.as_str() {
-        "UK" => "the United Kingdom is GB".to_owned(),
-        "EU" => "name the member state whose law it is, such as FR or DE".to_owned(),
-        _ => "take the two letters of ISO 3166-1, such as FR, DE or CN".to_owned(),
+        "UK" => "use GB for the United Kingdom".to_owned(),
+        "EU" => "use the code of a member state, such as FR or DE".to_owned(),
+        _ => "use a two-letter ISO 3166-1 code, such as FR, DE or CN".to_owned(),
     };
-    Err(Failure::new(Exit::Usage, "jurisdiction", format!("there is no jurisdiction {code}")).next(next))
+    Err(Failure::new(Exit::Usage, "jurisdiction", format!("unknown jurisdiction {code}")).next(next))
 }
 
 /// Asks a person, if one is there.
@@ -237,12 +235,8 @@ struct Asks {
 impl Asks {
     fn text(&self, flag: &str, question: &str, default: Option<String>) -> Result<String, Failure> {
         if !self.may {
-            return Err(Failure::new(
-                Exit::Usage,
-                "missing",
-                format!("--{flag} is missing, and nobody is there to ask"),
-            )
-            .next(format!("say it: --{flag} …; bocage node init --help lists all flags")));
+            return Err(Failure::new(Exit::Usage, "missing", format!("--{flag} is required in non-interactive mode"))
+                .next(format!("pass --{flag}; for all flags, see: bocage node init --help")));
         }
         let mut input = Input::new().with_prompt(question);
         if let Some(default) = default {

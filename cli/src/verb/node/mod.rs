@@ -23,27 +23,27 @@ use crate::{failure::Failure, folders, invocation::Invocation};
 #[derive(Debug, Subcommand)]
 #[allow(clippy::large_enum_variant, reason = "a process has one")]
 pub(crate) enum Node {
-    /// Make a node's folder: keys and settings
+    /// Create a node directory with keys and settings
     Init(init::Init),
-    /// Run the node of a folder until SIGTERM
+    /// Run a node until SIGTERM
     Run(run::Run),
-    /// Join a mesh with an invite, or tell a node whom to dial first
+    /// Join a mesh with an invite, or add bootstrap peers
     Join(join::Join),
-    /// Give a node a new certificate
+    /// Renew a node's certificate
     Renew(renew::Renew),
-    /// Empty a node: others take over its votes and instances, then it may be stopped
+    /// Move a node's replicas and instances elsewhere so that it can be stopped
     Drain(drain::Drain),
-    /// Empty a node and end it for good
+    /// Drain a node and permanently remove it from the mesh
     Leave(leave::Leave),
-    /// Show what a node knows of itself and its mesh
+    /// Show a node's state, peers and offer
     Status(status::Status),
 }
 
-/// The folder of a node on this machine.
+/// The directory of a local node.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Folder {
-    /// The node's folder [default: `$XDG_DATA_HOME/bocage/node`]
-    #[arg(long, value_name = "FOLDER", env = "BOCAGE_DIR")]
+    /// Node directory [default: `$XDG_DATA_HOME/bocage/node`]
+    #[arg(long, value_name = "DIR", env = "BOCAGE_DIR")]
     dir: Option<PathBuf>,
 }
 

@@ -16,14 +16,14 @@ use crate::{
 };
 
 #[derive(Debug, Args)]
-#[command(after_help = "A node whose folder holds the operator's key does this by itself, in time.
+#[command(after_help = "A node renews its certificate automatically if its directory contains the operator key.
 
 Example:
   bocage node renew --operator-key operator.key")]
 pub(crate) struct Renew {
     #[command(flatten)]
     folder: Folder,
-    /// The operator's key file [default: keys/operator.key in the node's folder]
+    /// Operator key file [default: keys/operator.key in the node directory]
     #[arg(long, value_name = "FILE")]
     operator_key: Option<PathBuf>,
 }
@@ -34,7 +34,7 @@ impl Renew {
         let key_path = self.operator_key.unwrap_or_else(|| path.join("keys/operator.key"));
         let operator = KeyFile::load(&key_path, Kind::Operator).map_err(|error| {
             Failure::new(Exit::Unauthorised, "no-key", error.to_string())
-                .next("name the operator's key with --operator-key FILE; it may be on another machine")
+                .next("pass --operator-key FILE; you may need to copy the key from another machine")
         })?;
         let running = keys::certify(at, std::slice::from_ref(&path), &operator).await?;
         let unread = |why: String| Failure::new(Exit::Failed, "node-folder", why);
@@ -43,9 +43,11 @@ impl Renew {
         let said = json!({
             "dir": path, "serial": operator.successions.len(), "certificate_serial": serial, "at_once": running == 1,
         });
-        let when = if running == 1 { "it shows it to its peers now" } else { "it shows it when it next starts" };
-        at.say
-            .done(&said, format!("The node of {} has a new certificate, of serial {serial}; {when}.", path.display()));
+        let when = if running == 1 { "it is now in use" } else { "it takes effect at the next start" };
+        at.say.done(
+            &said,
+            format!("Renewed the certificate of the node in {} (serial {serial}); {when}.", path.display()),
+        );
         Ok(())
     }
 }

@@ -41,17 +41,17 @@ const STACK_BYTES: usize = 2 << 20;
 pub(crate) struct Run {
     #[command(flatten)]
     folder: Folder,
-    /// How the log on stderr is written
+    /// Format of the log on stderr
     #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
     log_format: LogFormat,
-    /// Only check folder, keys, certificate and settings
+    /// Validate the directory, keys, certificate and settings, then exit
     #[arg(long)]
     check_config: bool,
-    /// Record all that the node is told and does, for a report of a bug: in this folder, new or empty, which then holds what
-    /// your apps hold. bocage sim tape plays it
+    /// Record the node's inputs and outputs in this new or empty directory, for replay with `bocage sim tape`. The
+    /// recording contains app data
     #[arg(long, value_name = "DIR")]
     tape: Option<PathBuf>,
-    /// The tape ends when it is so long; the node goes on
+    /// Stop recording at this size; the node keeps running
     #[arg(long, value_name = "SIZE", default_value = TAPE_LIMIT, requires = "tape")]
     tape_limit: Bytes,
 }
@@ -61,10 +61,10 @@ const TAPE_LIMIT: &str = "1GiB";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Pretty,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
@@ -77,9 +77,9 @@ impl Run {
     pub(super) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
         let (path, flag) = (self.folder.path()?, self.folder.flag());
         if Attempt::is_marked(&path) {
-            let what = format!("joining a mesh was cut short in {}, or is under way there", path.display());
+            let what = format!("a join in {} was interrupted or is still in progress", path.display());
             return Err(Failure::new(Exit::Conflict, "joining", what)
-                .next(format!("run it again, it cleans up first: bocage node join INVITE{flag}")));
+                .next(format!("if it was interrupted, run it again: bocage node join INVITE{flag}")));
         }
         if let Some(failure) = left(&path) {
             return Err(failure);
@@ -89,7 +89,7 @@ impl Run {
             as_certified(&folder, &flag)?;
             let node = folder.identity.node();
             let said = json!({ "dir": path, "node_id": node, "mesh": folder.mesh, "ok": true });
-            at.say.done(&said, format!("{} is sound: node {}.", path.display(), node.short()));
+            at.say.done(&said, format!("The configuration in {} is valid (node {}).", path.display(), node.short()));
             return Ok(ExitCode::SUCCESS);
         }
         log(self.log_format, at.say.verbose);
@@ -115,11 +115,11 @@ fn as_certified(folder: &NodeFolder, flag: &str) -> Result<(), Failure> {
         return Ok(());
     }
     let what = format!(
-        "bocage.toml says that the node is at {} in {}, and its certificate says {} in {}, or another failure domain",
+        "the location or failure domains in bocage.toml ({} in {}) differ from the certificate ({} in {})",
         said.site, said.jurisdiction, certified.site, certified.jurisdiction
     );
     Err(Failure::new(Exit::Conflict, "not-certified", what)
-        .next(format!("if the file is right: bocage node renew{flag} --operator-key FILE")))
+        .next(format!("if bocage.toml is correct, run: bocage node renew{flag} --operator-key FILE")))
 }
 
 /// A node that left does not come back by itself.
@@ -127,16 +127,18 @@ fn left(path: &Path) -> Option<Failure> {
     let file = path.join(LEFT);
     let text = std::fs::read_to_string(&file).ok()?;
     let when = serde_json::from_str::<Left>(&text).map_or_else(
-        |_| "some time ago".to_owned(),
+        |_| "at an unknown time".to_owned(),
         |left| {
             jiff::Timestamp::from_millisecond(i64::try_from(left.left_ms).unwrap_or(i64::MAX))
-                .map_or_else(|_| "some time ago".to_owned(), |at| format!("at {at}"))
+                .map_or_else(|_| "at an unknown time".to_owned(), |at| format!("at {at}"))
         },
     );
-    let what = format!("this node left its mesh {when}: it hosts nothing, and others count on that");
+    let what = format!("cannot start: this node left its mesh {when}");
     Some(
-        Failure::new(Exit::Conflict, "left", what)
-            .next(format!("to have it host again: rm {}, run it, then bocage node drain --undo", file.display())),
+        Failure::new(Exit::Conflict, "left", what).next(format!(
+            "to rejoin, run `rm {}`, start the node, then run `bocage node drain --undo`",
+            file.display()
+        )),
     )
 }
 
@@ -144,7 +146,7 @@ fn left(path: &Path) -> Option<Failure> {
 /// theirs, gain a quarter of their time by them.
 pub(super) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        tracing::debug!(%error, "the system gives no say in huge pages");
+        tracing::debug!(%error, "cannot disable transparent huge pages");
     }
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(WORKERS)
@@ -153,7 +155,7 @@ pub(super) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
         .thread_name("bocage")
         .enable_all()
         .build()
-        .map_err(|error| Failure::io("this process gets no event loop from the system", &error))
+        .map_err(|error| Failure::io("cannot start the async runtime", &error))
 }
 
 /// This very program, also when its file was replaced meanwhile.
@@ -164,7 +166,7 @@ pub(super) fn compiler() -> Compiler {
 async fn serve(path: &Path, flag: &str, tape: Option<&TapeSettings>) -> Result<ExitCode, Failure> {
     let signals = Signals::listen()?;
     let daemon = Daemon::start(path, compiler(), tape).await.map_err(|error| not_started(&error, flag))?;
-    tracing::info!(node = %daemon.id, edge = %daemon.edge, control = %daemon.control, "the node runs");
+    tracing::info!(node = %daemon.id, edge = %daemon.edge, control = %daemon.control, "node started");
     tell_service_manager(&[sd_notify::NotifyState::Ready]);
     let stop = async {
         let name = signals.stop(path).await;
@@ -172,9 +174,8 @@ async fn serve(path: &Path, flag: &str, tape: Option<&TapeSettings>) -> Result<E
         tell_service_manager(&[sd_notify::NotifyState::Stopping]);
     };
     daemon.run_until(stop).await.map_err(|error| {
-        Failure::new(Exit::Failed, "node", format!("the node stopped: {error}")).next(format!(
-            "nothing acknowledged is lost; the log says what broke. Start it again: bocage node run{flag}"
-        ))
+        Failure::new(Exit::Failed, "node", format!("the node stopped: {error}"))
+            .next(format!("no acknowledged writes were lost; check the log, then restart: bocage node run{flag}"))
     })?;
     tracing::info!("stopped");
     Ok(ExitCode::SUCCESS)
@@ -183,7 +184,7 @@ async fn serve(path: &Path, flag: &str, tape: Option<&TapeSettings>) -> Result<E
 /// Does nothing where no service manager asked to be told.
 fn tell_service_manager(state: &[sd_notify::NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(state) {
-        tracing::warn!(%error, "the service manager cannot be told");
+        tracing::warn!(%error, "cannot notify the service manager");
     }
 }
 
@@ -196,7 +197,7 @@ pub(super) struct Signals {
 
 impl Signals {
     pub(super) fn listen() -> Result<Self, Failure> {
-        let listen = |kind| signal(kind).map_err(|error| Failure::io("signals", &error));
+        let listen = |kind| signal(kind).map_err(|error| Failure::io("cannot install signal handlers", &error));
         Ok(Self {
             terminate: listen(SignalKind::terminate())?,
             interrupt: listen(SignalKind::interrupt())?,
@@ -212,8 +213,8 @@ impl Signals {
                 _ = self.terminate.recv() => return "SIGTERM",
                 _ = self.interrupt.recv() => return "SIGINT",
                 _ = self.hang_up.recv() => match daemon::check(path) {
-                    Ok(_) => tracing::info!("the settings are sound; a restart applies them"),
-                    Err(error) => tracing::warn!(%error, "the settings are wrong; the node goes on with the old ones"),
+                    Ok(_) => tracing::info!("the settings are valid; restart to apply them"),
+                    Err(error) => tracing::warn!(%error, "the settings are invalid; keeping the previous settings"),
                 },
             }
         }
@@ -240,15 +241,17 @@ fn log(format: LogFormat, verbose: u8) {
         LogFormat::Json => log.with(layer.json().flatten_event(true)).init(),
     }
     if let Some(Err(error)) = said {
-        tracing::warn!(%error, "BOCAGE_LOG is left aside: write it like \"info,bocage_node::transport=debug\"");
+        tracing::warn!(%error, "ignoring invalid BOCAGE_LOG; expected a filter like \"info,bocage_node::transport=debug\"");
     }
 }
 
 pub(super) fn not_started(error: &StartError, flag: &str) -> Failure {
     match error {
         StartError::Settings(error) => refused(error, flag),
-        StartError::Port { what, addr, .. } => Failure::new(Exit::Failed, "port", error.to_string())
-            .next(format!("see who has it: ss -ltnp 'sport = :{}'; or change listen.{what}", addr.port())),
+        StartError::Port { what, addr, .. } => Failure::new(Exit::Failed, "port", error.to_string()).next(format!(
+            "find the process using the port (ss -ltnp 'sport = :{}'), or change listen.{what}",
+            addr.port()
+        )),
         StartError::Tape(TapeError::Io { .. }) => Failure::new(Exit::Failed, "tape", error.to_string()),
         StartError::Tape(TapeError::NotEmpty { .. }) => Failure::new(Exit::Conflict, "tape", error.to_string()),
         StartError::Tape(TapeError::Short { .. }) => Failure::new(Exit::Usage, "tape", error.to_string()),

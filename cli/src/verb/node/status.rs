@@ -40,30 +40,31 @@ fn shown(node: &Node) -> String {
     let _ = writeln!(text, "id    {}\nmesh  {}, zone {}", node.node_id, node.mesh, node.zone);
     let peer = node.node_id.parse().map(peer_suffix).unwrap_or_default();
     for address in &node.addresses {
-        let _ = writeln!(text, "at    {address}{peer}");
+        let _ = writeln!(text, "addr  {address}{peer}");
     }
     let _ = writeln!(
         text,
-        "knows {} of its jurisdiction, {}",
+        "knows {} in its jurisdiction, {}",
         say::counted(*known_nodes, "node"),
         say::counted(*records, "record")
     );
-    let asleep = if *resting > 0 { format!(" ({resting} asleep, on disk only)") } else { String::new() };
-    let _ = writeln!(text, "holds {}{asleep}, {}", say::counted(*cells, "replica"), say::counted(*leases, "lease"));
+    let asleep = if *resting > 0 { format!(" ({resting} unloaded, on disk only)") } else { String::new() };
+    let _ = writeln!(text, "hosts {}{asleep}, {}", say::counted(*cells, "replica"), say::counted(*leases, "lease"));
     if node.draining_since_ms.is_some() {
-        text.push_str("draining: it gets no new votes and leases; see how far it is: bocage node drain\n");
+        text.push_str("draining: not accepting new voters or leases. Check progress: bocage node drain\n");
     }
     if let Some(fault) = &node.disk_fault {
-        let what = format!("the disk failed: {fault}. It acknowledges nothing until it is mended and restarted");
+        let what =
+            format!("disk failure: {fault}. The node acknowledges no writes until you repair the disk and restart it");
         let _ = writeln!(text, "{}", say::red(&what));
     }
     if node.clock_off_ms.unsigned_abs() > 1_000 {
-        let _ = writeln!(text, "{}", say::red(&format!("its clock is {} ms off its peers'", node.clock_off_ms)));
+        let _ = writeln!(text, "{}", say::red(&format!("clock offset from peers: {} ms", node.clock_off_ms)));
     }
     text.push_str(&keys(&node.keys));
-    text.push_str("\nlinks\n");
+    text.push_str("\npeers\n");
     text.push_str(&say::table(
-        ["NODE", "OPERATOR", "LAW", "SITE", "ROUND TRIP", "WIRE"],
+        ["NODE", "OPERATOR", "JURISDICTION", "SITE", "ROUND TRIP", "WIRE"],
         node.peers.iter().map(|peer| {
             let trip = match peer.round_trip_us {
                 0 => "?".to_owned(),
@@ -77,7 +78,7 @@ fn shown(node: &Node) -> String {
         Some(offer) => {
             let _ = write!(text, "\noffer\n{}", offer::shown(offer));
         }
-        None => text.push_str("\nIt offers nothing.\n"),
+        None => text.push_str("\nThis node has no offer.\n"),
     }
     text
 }
@@ -87,25 +88,25 @@ fn keys(keys: &Trust) -> String {
     let mut text = String::new();
     let left_ms = i128::from(keys.certificate_expires_ms) - i128::from(wall().0);
     let days = left_ms / 86_400_000;
-    let _ = writeln!(text, "keys  operator's serial {}, certificate for {days} days more", keys.serial);
+    let _ = writeln!(text, "keys  operator key serial {}, certificate valid for {days} days", keys.serial);
     if left_ms < WARN_MS {
-        let what = format!("its certificate ends in {days} days: bocage node renew --operator-key FILE");
+        let what = format!("the certificate expires in {days} days: bocage node renew --operator-key FILE");
         let _ = writeln!(text, "{}", say::red(&what));
     }
     if let Some(why) = &keys.void {
-        let _ = writeln!(text, "{}", say::red(&format!("its certificate counts no more: {why}")));
+        let _ = writeln!(text, "{}", say::red(&format!("the certificate is no longer valid: {why}")));
     }
     if let Some(addresses) = &keys.double {
         let what = format!(
-            "another process runs with this node's key, at {}: stop one of the two, and make it anew with bocage node init",
+            "another process at {} is using this node's key: stop one of them and recreate it with `bocage node init`",
             addresses.join(", ")
         );
         let _ = writeln!(text, "{}", say::red(&what));
     }
     for one in &keys.contradicted {
         let of = one.operator.as_ref().map(|name| format!(" of {name}")).unwrap_or_default();
-        let bar = if one.barred { "it gets no new votes and leases" } else { "its operator has explained it" };
-        let what = format!("node {}{of} has contradicted itself: {bar}", say::short(&one.node_id));
+        let bar = if one.barred { "barred from new voters and leases" } else { "resolved by its operator" };
+        let what = format!("node {}{of} signed conflicting statements (equivocation): {bar}", say::short(&one.node_id));
         let _ = writeln!(text, "{}", if one.barred { say::red(&what) } else { what });
     }
     text

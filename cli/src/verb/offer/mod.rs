@@ -19,9 +19,9 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Offer {
-    /// Change what a node offers
+    /// Change a node's offered resources and prices
     Set(set::Set),
-    /// Show what a node offers, and how much of it is used
+    /// Show a node's offer and current usage
     Show(show::Show),
 }
 
@@ -34,13 +34,13 @@ impl Offer {
     }
 }
 
-/// Whose node, and by which key.
+/// The node to manage, and the operator key to sign with.
 #[derive(Debug, Args)]
 pub(crate) struct Whose {
-    /// The node's folder [default: `$XDG_DATA_HOME/bocage/node`]
-    #[arg(long, value_name = "FOLDER")]
+    /// Node directory [default: `$XDG_DATA_HOME/bocage/node`]
+    #[arg(long, value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,
-    /// The operator's key file [default: keys/operator.key in the node's folder]
+    /// Operator key file [default: keys/operator.key in the node directory]
     #[arg(long, value_name = "FILE")]
     pub(crate) operator_key: Option<PathBuf>,
 }
@@ -84,25 +84,25 @@ pub(crate) fn shown(offer: &bocage_node::control::api::Offer) -> String {
     };
     let cores = |millis: u64| format!("{}.{:03} cores", millis / 1_000, millis % 1_000);
     say::table(
-        ["", "OFFERED", "IN USE", "A MONTH"],
+        ["", "OFFERED", "IN USE", "MONTHLY PRICE"],
         [
             [
                 "cpu".to_owned(),
                 cores(offer.cpu_millis),
                 cores(offer.cpu_millis_used),
-                format!("{} a core", monthly(offer.cpu_core_hour_micro)),
+                format!("{} per core", monthly(offer.cpu_core_hour_micro)),
             ],
             [
                 "memory".to_owned(),
                 say::in_bytes(offer.memory_bytes),
                 say::in_bytes(offer.memory_bytes_used),
-                format!("{} a GiB", monthly(offer.memory_gib_hour_micro)),
+                format!("{} per GiB", monthly(offer.memory_gib_hour_micro)),
             ],
             [
                 "disk".to_owned(),
                 say::in_bytes(offer.disk_bytes),
                 say::in_bytes(offer.disk_bytes_used),
-                format!("{} a GiB", monthly(offer.disk_gib_hour_micro)),
+                format!("{} per GiB", monthly(offer.disk_gib_hour_micro)),
             ],
         ],
     )

@@ -15,28 +15,28 @@ use crate::{
     verb::node::{edit, machine::Machine, make::modest},
 };
 
-/// What a machine offers, in flags. Also those of `node init`.
+/// Offer flags, shared with `node init`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Terms {
-    /// Cores
+    /// CPU cores to offer, such as 2 or 0.5
     #[arg(long, value_name = "CORES")]
     pub(crate) cpu: Option<Cores>,
-    /// Memory, such as 2GiB
+    /// Memory to offer, such as 2GiB
     #[arg(long, value_name = "BYTES", value_parser = whole::<20>)]
     pub(crate) memory: Option<Bytes>,
-    /// Disk, such as 20GiB
+    /// Disk space to offer, such as 20GiB
     #[arg(long, value_name = "BYTES", value_parser = whole::<30>)]
     pub(crate) disk: Option<Bytes>,
     /// Currency of the prices: an ISO 4217 code
     #[arg(long, value_name = "CODE")]
     pub(crate) currency: Option<Currency>,
-    /// Price of a core and month, in cents
+    /// Monthly price per core, in cents
     #[arg(long, value_name = "CENTS")]
     pub(crate) cpu_price: Option<u64>,
-    /// Price of a GiB of memory and month, in cents
+    /// Monthly price per GiB of memory, in cents
     #[arg(long, value_name = "CENTS")]
     pub(crate) memory_price: Option<u64>,
-    /// Price of a GiB of disk and month, in cents
+    /// Monthly price per GiB of disk, in cents
     #[arg(long, value_name = "CENTS")]
     pub(crate) disk_price: Option<u64>,
 }
@@ -47,10 +47,10 @@ pub(crate) struct Set {
     whose: Whose,
     #[command(flatten)]
     terms: Terms,
-    /// Offer nothing any more; what runs stays
+    /// Withdraw the offer; existing workloads keep running
     #[arg(long, conflicts_with_all = ["cpu", "memory", "disk", "currency", "cpu_price", "memory_price", "disk_price"])]
     nothing: bool,
-    /// Offer more than the machine has, for apps seldom use all that they ask for
+    /// Allow the offer to exceed the machine's capacity
     #[arg(long)]
     overcommit: bool,
 }
@@ -91,7 +91,7 @@ impl Terms {
 fn whole<const BITS: u32>(text: &str) -> Result<Bytes, String> {
     let bytes: Bytes = text.parse().map_err(|error: NotThat| error.to_string())?;
     if bytes.0.trailing_zeros() < BITS && bytes.0 > 0 {
-        return Err(format!("it is offered in whole {}", if BITS == 30 { "GiB" } else { "MiB" }));
+        return Err(format!("expected a whole number of {}", if BITS == 30 { "GiB" } else { "MiB" }));
     }
     Ok(bytes)
 }
@@ -99,8 +99,8 @@ fn whole<const BITS: u32>(text: &str) -> Result<Bytes, String> {
 impl Set {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         if self.terms.is_empty() && !self.nothing {
-            return Err(Failure::new(Exit::Usage, "nothing-to-set", "no flag says what to change")
-                .next("such as: bocage offer set --memory 4GiB; or --nothing to withdraw it"));
+            return Err(Failure::new(Exit::Usage, "nothing-to-set", "no change was specified")
+                .next("pass a flag such as --memory 4GiB, or --nothing to withdraw the offer"));
         }
         let control = self.whose.control(at)?;
         let before = control.status().await?.offer;
@@ -112,16 +112,16 @@ impl Set {
         if let (Some(folder), Some(offer), false) = (&folder, &offer, self.overcommit) {
             Machine::here(folder).check(&self.terms.raised(offer)).map_err(|failure| {
                 let less = failure.next.clone().unwrap_or_default();
-                failure.next(format!("{less}; or, if it is meant so, add --overcommit"))
+                failure.next(format!("{less}, or add --overcommit"))
             })?;
         }
         control.put_json("/v1/offer", &offer.as_ref().map(asked)).await?;
         let kept = folder.map(|folder| edit::offer(&folder, offer.as_ref())).transpose()?;
         let said = match (offer.is_some(), kept.is_some()) {
-            (true, true) => "The offer is changed, also in bocage.toml.",
-            (true, false) => "The offer is changed. Change bocage.toml on the node too: a restart reads it from there.",
-            (false, true) => "The offer is withdrawn, also in bocage.toml. What runs stays.",
-            (false, false) => "The offer is withdrawn, until a restart reads it from bocage.toml. What runs stays.",
+            (true, true) => "Offer updated and saved to bocage.toml.",
+            (true, false) => "Offer updated until the next restart. To keep it, edit bocage.toml on the node.",
+            (false, true) => "Offer withdrawn and removed from bocage.toml. Existing workloads keep running.",
+            (false, false) => "Offer withdrawn until a restart reloads bocage.toml. Existing workloads keep running.",
         };
         at.say.done(&control.status().await?.offer, said);
         Ok(())

@@ -15,7 +15,7 @@ impl Show {
         let offer = self.whose.control(at)?.status().await?.offer;
         at.say.result(&offer, |offer| offer.as_ref().map(shown).unwrap_or_default());
         if offer.is_none() {
-            at.say.step("It offers nothing. Change that: bocage offer set --cpu 2 --memory 2GiB --disk 20GiB");
+            at.say.step("This node has no offer. Set one: bocage offer set --cpu 2 --memory 2GiB --disk 20GiB");
         }
         Ok(())
     }

@@ -11,9 +11,9 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct Admit {
-    /// The operator's name or id, as requests lists it
+    /// Operator name or ID, as listed by `bocage operator requests`
     who: String,
-    /// Say no instead
+    /// Vote no
     #[arg(long)]
     no: bool,
     #[command(flatten)]
@@ -41,13 +41,17 @@ fn request_of<'a>(known: &'a Known, who: &str) -> Result<&'a Motion, Failure> {
     let ids: std::collections::BTreeSet<_> =
         asked.iter().filter_map(|motion| motion.about.as_ref()).map(|about| &about.operator_id).collect();
     if ids.len() > 1 {
-        return Err(Failure::new(Exit::Usage, "operator", format!("more than one operator called {who} asks"))
-            .next("say its id: bocage operator requests"));
+        return Err(Failure::new(
+            Exit::Usage,
+            "operator",
+            format!("more than one operator named {who} has requested admission"),
+        )
+        .next("use the operator ID from: bocage operator requests"));
     }
     let open = asked.iter().find(|motion| motion.effective_ms.is_none()).copied();
     open.or(asked.first().copied()).ok_or_else(|| {
-        Failure::new(Exit::NotFound, "not-found", format!("no operator {who} asks to be admitted"))
-            .next("list who does: bocage operator requests; a newcomer asks with: bocage node join INVITE")
+        Failure::new(Exit::NotFound, "not-found", format!("no admission request found for operator {who}"))
+            .next("list requests with `bocage operator requests`; new operators apply with `bocage node join INVITE`")
     })
 }
 

@@ -12,9 +12,9 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct Exclude {
-    /// The operator's name or id
+    /// Operator name or ID
     who: String,
-    /// Why, for the others; at most 256 bytes
+    /// Reason shown to other electors (at most 256 bytes)
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
     #[command(flatten)]
@@ -27,7 +27,7 @@ impl Exclude {
         let key = self.elector.elector_key(&known)?;
         let operator = known.find_operator(&self.who)?;
         if operator.excluded_ms.is_some() {
-            return Err(Failure::new(Exit::Conflict, "excluded", format!("{} is excluded already", self.who)));
+            return Err(Failure::new(Exit::Conflict, "excluded", format!("{} is already excluded", self.who)));
         }
         let moved = known.roll.motions.iter().find(|motion| {
             let about = motion.about.as_ref().map(|about| &about.operator_id);
@@ -38,7 +38,7 @@ impl Exclude {
             moved.id.clone()
         } else {
             let who = operator.operator_id.parse::<OperatorId>().map_err(|error| {
-                Failure::new(Exit::Failed, "other-version", format!("the node's answer cannot be read: {error}"))
+                Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {error}"))
             })?;
             let motion = known.motion(&key, Matter::Exclude { operator: who, reason: self.reason.clone() });
             let vote = ballot(&key, motion.hash(), true);
@@ -49,7 +49,7 @@ impl Exclude {
         let motion = after.find_motion(&id)?;
         let silent = names(&motion.silent);
         let more = if motion.effective_ms.is_none() && !silent.is_empty() {
-            format!(" Not heard yet: {silent}. They run: bocage operator exclude {}", self.who)
+            format!(" Not voted yet: {silent}. To vote: bocage operator exclude {}", self.who)
         } else {
             String::new()
         };

@@ -14,7 +14,7 @@ impl List {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let roll: Roll = self.elector.control(at)?.get("/v1/roll").await?;
         if roll.mesh_name.is_none() {
-            at.say.step("This node does not know how its mesh was founded: it counts everybody.");
+            at.say.step("This node has not received the mesh's charter, so it treats every operator as a member.");
         }
         at.say.result(&roll.operators, |operators| {
             say::table(

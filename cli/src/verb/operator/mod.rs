@@ -13,13 +13,13 @@ use crate::{failure::Failure, invocation::Invocation};
 pub(crate) enum Operator {
     /// List the operators of the mesh
     List(list::List),
-    /// List who asks to be admitted, and whose ballots are missing
+    /// List pending admission requests and missing votes
     Requests(requests::Requests),
-    /// Say yes to an operator who asks
+    /// Vote on an operator's admission request
     Admit(admit::Admit),
-    /// Move to exclude an operator, or say yes to that
+    /// Propose or vote for an operator's exclusion
     Exclude(exclude::Exclude),
-    /// Agree to the recovery of an app that names you for it
+    /// Cosign the recovery of an app that lists you as an approver
     Recover(recover::Recover),
 }
 

@@ -18,11 +18,11 @@ use crate::{
 #[command(after_help = "Example:
   bocage operator recover guestbook.recovery --operator-key NODE/keys/operator.key
 
-The tenant says by other means that the file is theirs. What you agree to is shown first.")]
+Verify out of band that the file came from the tenant. The details are shown before you sign.")]
 pub(crate) struct Recover {
-    /// The tenant's file, from bocage recover APP
+    /// Recovery file that the tenant created with `bocage recover APP`
     file: PathBuf,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
@@ -36,9 +36,8 @@ impl Recover {
         let lineage: Lineage = key.lineage().expect("an operator's key file has a genesis");
         if bocage_node::settings::wall() >= recovery.until {
             let what = format!("{} expired {}", self.file.display(), say::time(recovery.until.0));
-            return Err(
-                Failure::new(Exit::Conflict, "expired", what).next("the tenant makes another: bocage recover APP")
-            );
+            return Err(Failure::new(Exit::Conflict, "expired", what)
+                .next("ask the tenant to create a new one: bocage recover APP"));
         }
         if !self.yes {
             self.confirm(&recovery, &papers.tenant.genesis.name)?;
@@ -50,18 +49,22 @@ impl Recover {
         recovery::write(&self.file, &papers)?;
         let said = json!({ "file": self.file, "operators": papers.operators.len() });
         let signed = say::counted(papers.operators.len(), "operator");
-        at.say.done(&said, format!("{} is signed by the tenant and {signed}: send it back", self.file.display()));
+        at.say.done(
+            &said,
+            format!("{} is signed by the tenant and {signed}. Return it to the tenant.", self.file.display()),
+        );
         Ok(())
     }
 
     fn confirm(&self, recovery: &Recovery, tenant: &str) -> Result<(), Failure> {
         let unsure = |what: &str| {
             Failure::new(Exit::Usage, "unconfirmed", format!("{what}; nothing was signed"))
-                .next(format!("if you mean it: bocage operator recover {} --yes", self.file.display()))
+                .next(format!("to skip confirmation: bocage operator recover {} --yes", self.file.display()))
         };
-        let fork = if recovery.fork { ", though it may go on elsewhere: a fork" } else { "" };
+        let fork = if recovery.fork { ", accepting the risk of a split brain" } else { "" };
         let question = format!(
-            "Tenant {tenant} ends line {} of cell {} and goes on from index {} on node {}{fork}.\nMade {}. Type yes to sign: ",
+            "Tenant {tenant} wants to end recovery epoch {} of cell {} and resume from index {} on node \
+             {}{fork}.\nCreated {}. Type yes to sign: ",
             recovery.line,
             recovery.cell.short(),
             recovery.base.index,
@@ -70,8 +73,8 @@ impl Recover {
         );
         match confirm::ask(&question, "yes")? {
             Answer::Yes => Ok(()),
-            Answer::Other => Err(unsure("that is no yes")),
-            Answer::Nobody => Err(unsure("there is nobody to ask")),
+            Answer::Other => Err(unsure("not confirmed")),
+            Answer::Nobody => Err(unsure("signing needs confirmation, but stdin is not a terminal")),
         }
     }
 }

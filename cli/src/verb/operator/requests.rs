@@ -16,7 +16,7 @@ use crate::{
 pub(crate) struct Requests {
     #[command(flatten)]
     elector: Elector,
-    /// Those that were carried, and those whose invite does not count, too
+    /// Include approved requests and those with an invalid invite
     #[arg(long)]
     all: bool,
 }
@@ -30,7 +30,7 @@ impl Requests {
         let asked: Vec<Motion> = asked.collect();
         at.say.result(&asked, |asked| {
             if asked.is_empty() {
-                return "Nobody asks to be admitted.\n".to_owned();
+                return "No admission requests.\n".to_owned();
             }
             let row = |motion: &Motion| {
                 let about = motion.about.clone();
@@ -38,7 +38,7 @@ impl Requests {
                     about.map_or_else(Default::default, |about| (about.name, say::short(&about.operator_id)));
                 [name, id, say::time(motion.made_ms), stands(motion, now), names(&motion.silent)]
             };
-            say::table(["OPERATOR", "ID", "ASKED", "BALLOTS", "SILENT"], asked.iter().map(row))
+            say::table(["OPERATOR", "ID", "REQUESTED", "VOTES", "NOT VOTED"], asked.iter().map(row))
         });
         Ok(())
     }

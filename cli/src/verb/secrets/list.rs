@@ -5,7 +5,7 @@ use crate::{failure::Failure, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Which app
+    /// App name
     app: String,
 }
 

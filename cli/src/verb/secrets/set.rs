@@ -33,11 +33,11 @@ const TRIES_MAX: u32 = 5;
 
 #[derive(Debug, Args)]
 pub(crate) struct Set {
-    /// Which app
+    /// App name
     app: String,
-    /// What the app finds it under, in its environment
+    /// Environment variable through which the app receives the secret
     name: String,
-    /// Drop all other secrets of the app, also where nobody can open them any more
+    /// Delete all of the app's other secrets, even if they can no longer be decrypted
     #[arg(long)]
     anew: bool,
 }
@@ -45,8 +45,8 @@ pub(crate) struct Set {
 impl Set {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         if self.name.is_empty() || self.name.contains(['=', '\0']) {
-            return Err(Failure::new(Exit::Usage, "name", format!("{:?} cannot be a secret's name", self.name))
-                .next("take what an environment variable is called, such as API_TOKEN"));
+            return Err(Failure::new(Exit::Usage, "name", format!("invalid secret name {:?}", self.name))
+                .next("use an environment variable name, such as API_TOKEN"));
         }
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
@@ -69,9 +69,9 @@ impl Set {
                 done => break (dropped, done?),
             }
         };
-        let mut done = format!("{} is set, for {}.", self.name, say::counted(holders, "node"));
+        let mut done = format!("Set {}, encrypted for {}.", self.name, say::counted(holders, "node"));
         if !dropped.is_empty() {
-            let _ = write!(done, " Gone, to be set again: {}.", dropped.join(", "));
+            let _ = write!(done, " Deleted secrets: {}.", dropped.join(", "));
         }
         at.say.done(&applied, done);
         Ok(())
@@ -82,12 +82,15 @@ impl Set {
         let mut opened = tenant.keypairs().map(|keys| sealing::open_all(before, &keys));
         let first = opened.next().expect("a tenant has a key");
         opened.fold(first, Result::or).map_err(|error| {
-            Failure::new(Exit::Unauthorised, "sealed", format!("the secrets that {} has: {error}", self.app)).next(
-                format!(
-                    "if they are yours, set all of them again: bocage secrets set {} {} --anew",
-                    self.app, self.name
-                ),
+            Failure::new(
+                Exit::Unauthorised,
+                "sealed",
+                format!("cannot decrypt the existing secrets of {}: {error}", self.app),
             )
+            .next(format!(
+                "discard them and set each one again, starting with: bocage secrets set {} {} --anew",
+                self.app, self.name
+            ))
         })
     }
 }
@@ -108,8 +111,8 @@ pub(crate) async fn seal(
 ) -> Result<(Applied, usize), Failure> {
     let holders = holders(sealed);
     if holders.is_empty() {
-        let what = "this node knows the sealing key of none of the app's hosts yet";
-        return Err(Failure::new(Exit::Failed, "no-holders", what).next("ask again in some seconds"));
+        let what = "this node has no encryption key for any of the app's nodes yet";
+        return Err(Failure::new(Exit::Failed, "no-holders", what).next("retry in a few seconds"));
     }
     let generation = before(sealed)?.key_generation + 1;
     let secrets = sealing::seal_all(generation, &tenant.key.keys, &holders, values);
@@ -118,7 +121,8 @@ pub(crate) async fn seal(
 }
 
 fn before(sealed: &Sealed) -> Result<Secrets, Failure> {
-    let unreadable = |why: String| Failure::new(Exit::Failed, "other-version", format!("the node's answer: {why}"));
+    let unreadable =
+        |why: String| Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {why}"));
     let bytes =
         data_encoding::BASE64.decode(sealed.secrets.as_bytes()).map_err(|error| unreadable(error.to_string()))?;
     codec::decode("secrets", &bytes).map_err(|error| unreadable(error.to_string()))
@@ -135,7 +139,7 @@ fn holders(sealed: &Sealed) -> Vec<(NodeId, PublicKey)> {
 
 /// The value: a line typed unseen, or all of stdin without its last line end.
 fn value(name: &str) -> Result<Vec<u8>, Failure> {
-    let no = |error: std::io::Error| Failure::io("no value", &error);
+    let no = |error: std::io::Error| Failure::io("cannot read the value", &error);
     let stdin = std::io::stdin();
     let mut value = Vec::new();
     if stdin.is_terminal() {
@@ -151,10 +155,10 @@ fn value(name: &str) -> Result<Vec<u8>, Failure> {
     }
     if value.is_empty() {
         return Err(Failure::new(Exit::Usage, "empty", "the value is empty; nothing was set")
-            .next(format!("give it on stdin: bocage secrets set APP {name} < FILE")));
+            .next(format!("pass it on stdin: bocage secrets set APP {name} < FILE")));
     }
     if value.len() as u64 > SECRET_BYTES_MAX {
-        let what = format!("an app's secrets have at most {SECRET_BYTES_MAX} bytes in all");
+        let what = format!("an app's secrets are limited to {SECRET_BYTES_MAX} bytes in total");
         return Err(Failure::new(Exit::Usage, "too-large", what));
     }
     Ok(value)

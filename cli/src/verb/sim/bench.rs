@@ -6,19 +6,19 @@ use clap::Args;
 
 use crate::invocation::Invocation;
 
-/// How many events a second the calendar gives and takes, on one core, with so many nodes and events pending.
+/// Measures the single-core throughput of the event queue.
 #[derive(Debug, Args)]
 pub(crate) struct Bench {
-    /// Nodes that events are of
+    /// Number of nodes
     #[arg(long, default_value_t = Engine::default().nodes, value_name = "N")]
     nodes: u32,
-    /// Events that wait all the time
+    /// Number of pending events to maintain
     #[arg(long, default_value_t = Engine::default().pending, value_parser = clap::value_parser!(u32).range(1..), value_name = "N")]
     pending: u32,
-    /// Events in each run
+    /// Events per run
     #[arg(long, default_value_t = Engine::default().events, value_name = "N")]
     events: u64,
-    /// How often
+    /// Number of runs
     #[arg(long, default_value = "3", value_name = "N")]
     runs: NonZero<u32>,
 }

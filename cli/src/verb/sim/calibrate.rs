@@ -9,32 +9,32 @@ use crate::{
     invocation::Invocation,
 };
 
-/// A factor of the way of light in fibre and a fixed part, by least absolute relative deviation; how late frames are, by the
-/// excess of mean round trips over the least ones.
+/// Fits latency as a multiple of the fibre propagation delay plus a constant, by least absolute relative deviation.
+/// Jitter is fitted to the difference between mean and minimum round-trip times.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   bocage sim calibrate --matrix rtt_matrix_min_ms.csv --average rtt_matrix_avg_ms.csv --cities cities.csv
   bocage sim calibrate --matrix rtt_matrix_min_ms.csv --cities cities.csv --check p50.json --check-cities regions.csv
 
-A matrix is a square CSV of milliseconds whose first row and first column are names, or what cloudping.co answers. Places are
-a CSV with the columns city (or region), lat and lon.")]
+A matrix is a square CSV of milliseconds with names in the first row and column, or a cloudping.co response.
+A locations file is a CSV with the columns city (or region), lat and lon.")]
 pub(crate) struct Calibrate {
-    /// The least round trips between places
+    /// Matrix of minimum round-trip times
     #[arg(long, value_name = "FILE")]
     matrix: PathBuf,
-    /// Where the places are
+    /// Locations file for --matrix
     #[arg(long, value_name = "FILE")]
     cities: PathBuf,
-    /// The mean round trips of the same places, for the jitter; left out, it stays as it ships
+    /// Matrix of mean round-trip times, used to fit jitter [default: keep the built-in jitter]
     #[arg(long, value_name = "FILE")]
     average: Option<PathBuf>,
-    /// Other round trips to hold the figures against
+    /// Independent round-trip matrix to validate the fit against
     #[arg(long, value_name = "FILE", requires = "check_cities")]
     check: Option<PathBuf>,
-    /// Where their ends are
+    /// Locations file for --check
     #[arg(long, value_name = "FILE", requires = "check")]
     check_cities: Option<PathBuf>,
-    /// Write the figures to this file; simulator/data/delay.toml is the one that ships
+    /// Write the fitted parameters to this file (the built-in ones are in simulator/data/delay.toml)
     #[arg(long, value_name = "FILE")]
     write: Option<PathBuf>,
 }
@@ -42,7 +42,7 @@ pub(crate) struct Calibrate {
 impl Calibrate {
     pub(crate) fn run(&self, at: &Invocation) -> Result<ExitCode, Failure> {
         let unfit = |error: FitError| {
-            Failure::new(Exit::Usage, "measurements", error.to_string()).next("the form of both files: --help")
+            Failure::new(Exit::Usage, "measurements", error.to_string()).next("for the file formats, see --help")
         };
         let measured = Measured::read(&self.matrix, &self.cities).map_err(unfit)?;
         let figures = measured.fit(self.average.as_deref()).map_err(unfit)?;
@@ -54,13 +54,13 @@ impl Calibrate {
         if let Some(path) = &self.write {
             let name = |path: &PathBuf| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             let why = format!(
-                "Fitted by bocage sim calibrate to {} pairs of {} (docs/simulator.md says whose measurements they are).",
+                "Fitted by bocage sim calibrate to {} pairs of {} (data sources: docs/simulator/validity.md).",
                 fitted.error.pairs,
                 name(&self.matrix)
             );
             std::fs::write(path, fitted.figures.to_file(&why)).map_err(|why| {
                 Failure::new(Exit::Usage, "figures", format!("cannot write {}: {why}", path.display()))
-                    .next("name a file in a folder that is there with --write")
+                    .next("pass --write a path in an existing directory")
             })?;
         }
         at.say.result(&fitted, shown);
@@ -73,18 +73,15 @@ fn shown(fitted: &Fitted) -> String {
     let mut text = String::new();
     let mut line = |shown: std::fmt::Arguments| writeln!(text, "{shown}").expect("a String takes every line");
     let factor = format!("{}.{:03}", figures.fibre_per_mille / 1_000, figures.fibre_per_mille % 1_000);
-    line(format_args!(
-        "one way: {factor} × the time of light in fibre along the great circle, and {} µs",
-        figures.fixed_us
-    ));
-    line(format_args!("late by, on the average, one way, for each tenth of pairs: {:?} µs", figures.jitter_us));
+    line(format_args!("one-way delay: {factor} × great-circle fibre propagation time + {} µs", figures.fixed_us));
+    line(format_args!("mean one-way jitter by decile of pairs: {:?} µs", figures.jitter_us));
     if !fitted.misplaced.is_empty() {
         let places = fitted.misplaced.join(", ");
-        line(format_args!("left out, for light would take longer from where they are said to be: {places}"));
+        line(format_args!("excluded (faster than light for the stated location): {places}"));
     }
     let mut deviation = |what: &str, of: &Deviation| {
         line(format_args!(
-            "{what}, {} pairs: off by {:.1} % (median), {:.1} % (p90); bias {:+.1} %",
+            "{what}, {} pairs: error {:.1} % (median), {:.1} % (p90); bias {:+.1} %",
             of.pairs,
             100.0 * of.median,
             100.0 * of.p90,
@@ -101,7 +98,7 @@ fn shown(fitted: &Fitted) -> String {
             ));
         }
     };
-    deviation("fitted to", &fitted.error);
-    fitted.checked.iter().for_each(|checked| deviation("held against", checked));
+    deviation("fit", &fitted.error);
+    fitted.checked.iter().for_each(|checked| deviation("validation", checked));
     text
 }

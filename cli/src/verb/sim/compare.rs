@@ -7,16 +7,16 @@ use clap::Args;
 use super::unkept;
 use crate::{failure::Failure, invocation::Invocation};
 
-/// Runs of one seed saw the same faults, so each seed is compared with itself: mean difference, its 95 % interval
-/// (Student's t over the pairs), and the effect size (Cohen's d of paired differences).
+/// Pairs runs by seed, since equal seeds inject the same faults. Reports the mean difference, its 95 % confidence
+/// interval (paired Student's t) and the effect size (Cohen's d of paired differences).
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   bocage sim compare results/lab/runs/knobs.probe_ms=500 results/lab/runs/knobs.probe_ms=2000")]
 pub(crate) struct Compare {
-    /// A folder that `sim run --out` or `sim sweep --out` made, or one variant's in it
+    /// Results directory from `sim run --out` or `sim sweep --out`, or one variant's subdirectory
     #[arg(value_name = "A")]
     a: PathBuf,
-    /// Another one
+    /// Results directory to compare with A
     #[arg(value_name = "B")]
     b: PathBuf,
 }

@@ -19,31 +19,32 @@ use crate::{
     say,
 };
 
-/// Cells of five to nine nodes, ten minutes each, a random mix of faults, every checker. Of a seed that fails as few faults
-/// as still fail it are put into a capsule, which `sim replay` plays back. Until the hunt is over the capsule holds all of them.
+/// Runs cells of five to nine nodes for ten simulated minutes each, with random faults and all checkers. Each failure
+/// is saved as a reproducer for `sim replay`, and its faults are minimised when the search ends.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   bocage sim hunt --seeds 1000
-  bocage sim hunt lab.toml --seeds 200      the nodes, apps and liars of lab.toml, and random faults besides its own
+  bocage sim hunt lab.toml --seeds 200      add random faults to the scenario in lab.toml
 
-Exit codes: 0 nothing was violated, 1 something was, or 2,000 random seeds never saw what must be seen sometimes, 2 the scenario cannot be run.")]
+Exit codes: 0 no violations, 1 a violation, or a coverage condition not reached in 2,000 random seeds,
+2 invalid scenario.")]
 pub(crate) struct Hunt {
-    /// Hunt in this experiment instead of random cells
+    /// Scenario to test [default: randomly generated cells]
     #[arg(value_name = "SCENARIO.toml")]
     scenario: Option<PathBuf>,
-    /// So many seeds; of random cells a tenth is run under 20 operations a second, too
+    /// Number of seeds; a tenth of the random cells are also run at 20 operations per second
     #[arg(long, default_value = "100", value_name = "N")]
     seeds: NonZero<u64>,
-    /// From this seed on
+    /// First seed
     #[arg(long, default_value_t = 1, value_name = "N")]
     seed: u64,
-    /// Where capsules go
+    /// Output directory for reproducers
     #[arg(long, default_value = ".", value_name = "DIR")]
     capsules: PathBuf,
-    /// On so many threads [default: all cores]
+    /// Number of threads [default: all cores]
     #[arg(long, value_name = "N")]
     threads: Option<NonZero<usize>>,
-    /// Plant a bug, to see whether it is found
+    /// Inject a known bug to check that it is detected
     #[arg(long, value_name = "BUG", value_parser = bug)]
     bug: Option<bocage_simulator::Bug>,
 }
@@ -53,8 +54,7 @@ impl Hunt {
         let Self { scenario, seeds, seed, capsules, threads, bug } = self;
         let seeds = seeds_from(seed, seeds.get())?;
         let within = scenario.map(|path| experiment(&path)).transpose()?;
-        let made =
-            |error: std::io::Error| Failure::io(format_args!("cannot write into {}", capsules.display()), &error);
+        let made = |error: std::io::Error| Failure::io(format_args!("cannot write to {}", capsules.display()), &error);
         fs::create_dir_all(&capsules).map_err(made)?;
         let bar = progress(at.say.quiet, "runs");
         let keep = |capsule: &Capsule, busy: bool| {
@@ -67,10 +67,10 @@ impl Hunt {
             if let Some(Violation { property, what, .. }) = violation {
                 let kept = match capsule.map(|capsule| keep(capsule, busy)) {
                     Some(Ok(file)) => format!(" ({file})"),
-                    Some(Err(error)) => format!(" (cannot write its capsule: {error})"),
+                    Some(Err(error)) => format!(" (cannot write the reproducer: {error})"),
                     None => String::new(),
                 };
-                let busy = if busy { ", busy," } else { "" };
+                let busy = if busy { " (under load)" } else { "" };
                 bar.suspend(|| at.say.step(format_args!("seed {seed}{busy} violates {property:?}: {what}{kept}")));
             }
         };
@@ -89,8 +89,12 @@ impl Hunt {
 fn experiment(path: &Path) -> Result<Scenario, Failure> {
     let scenario = Scenario::load(path).map_err(|error| wrong(path, &error))?;
     if scenario.is_a_crowd() {
-        let what = "it has a crowd, by [broadcast] or by parts, so no whole nodes that faults could befall";
-        return Err(Failure::new(Exit::Usage, "scenario", format!("nobody can hunt in {}: {what}", path.display())));
+        let what = "it uses the large-scale reduced model ([broadcast] or parts), which has no full nodes";
+        return Err(Failure::new(
+            Exit::Usage,
+            "scenario",
+            format!("cannot inject random faults into {}: {what}", path.display()),
+        ));
     }
     Ok(scenario)
 }

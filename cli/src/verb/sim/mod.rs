@@ -27,25 +27,25 @@ use crate::{
 pub(crate) enum Sim {
     /// Run a scenario
     Run(run::Run),
-    /// Run a scenario and draw it in the browser
+    /// Run a scenario and watch it in the browser
     Live(live::Live),
-    /// Run every variant of a scenario with many seeds, and keep what is measured
+    /// Run every variant of a scenario with many seeds and save the results
     Sweep(sweep::Sweep),
-    /// Hold two sets of runs against each other, seed by seed
+    /// Compare two sets of runs, paired by seed
     Compare(compare::Compare),
-    /// Make one page of results, with figures
+    /// Generate an HTML report with charts
     Report(report::Report),
-    /// Look for bugs by random experiments
+    /// Search for bugs with randomised fault injection
     Hunt(hunt::Hunt),
-    /// Play a failing run back and look into it
+    /// Replay and inspect a run
     Replay(replay::Replay),
-    /// Play what a real node did once more, and see whether it does the same
+    /// Replay a real node's recording and verify its outputs
     Tape(tape::Tape),
-    /// Measure the engine alone
+    /// Benchmark the simulation engine
     Bench(bench::Bench),
-    /// Fit delays to measured round trips
+    /// Fit the latency model to measured round-trip times
     Calibrate(calibrate::Calibrate),
-    /// Hold the simulator against real processes
+    /// Validate the simulator against real processes
     Validate(validate::Validate),
     /// Print the JSON schema of scenario files, for editors
     Schema(schema::Schema),
@@ -78,8 +78,8 @@ fn cores() -> NonZero<usize> {
 fn seeds_from(first: u64, count: u64) -> Result<Range<u64>, Failure> {
     let end = first.checked_add(count).filter(|_| count <= SEEDS_MAX);
     end.map(|end| first..end).ok_or_else(|| {
-        let what = format!("{count} seeds from {first} on are too many");
-        Failure::new(Exit::Usage, "seeds", what).next(format!("ask for at most {SEEDS_MAX}, all below {}", u64::MAX))
+        let what = format!("too many seeds: {count} starting at {first}");
+        Failure::new(Exit::Usage, "seeds", what).next(format!("use at most {SEEDS_MAX} seeds, all below {}", u64::MAX))
     })
 }
 
@@ -102,7 +102,7 @@ fn wrong(path: &Path, error: &ScenarioError) -> Failure {
     match error {
         ScenarioError::Unreadable { path, why } => {
             let what = format!("cannot read the scenario {}: {why}", path.display());
-            Failure::new(Exit::Usage, "scenario", what).next("simulator/scenarios/ holds some that run")
+            Failure::new(Exit::Usage, "scenario", what).next("see simulator/scenarios/ for examples")
         }
         ScenarioError::Wrong(mistake) => {
             let bocage_simulator::Mistake { path: file, text, span, line, column, message, help } = &**mistake;
@@ -111,7 +111,7 @@ fn wrong(path: &Path, error: &ScenarioError) -> Failure {
             let mut failure = Failure::new(Exit::Usage, "scenario", format!("{name}: {what}"));
             let drawn = Mistake::new("scenario", &name, text, what, Some(span.clone()), help.clone()).drawn();
             failure.drawn = Some(Box::new(drawn));
-            failure.next("every key: bocage sim schema")
+            failure.next("list valid keys: bocage sim schema")
         }
     }
 }
@@ -120,7 +120,9 @@ fn wrong(path: &Path, error: &ScenarioError) -> Failure {
 fn unkept(error: &ResultsError) -> Failure {
     let failure = Failure::new(Exit::Usage, "results", error.to_string());
     match error {
-        ResultsError::Exists { .. } | ResultsError::Differs { .. } => failure.next("name another folder with --out"),
+        ResultsError::Exists { .. } | ResultsError::Differs { .. } => {
+            failure.next("choose another directory with --out")
+        }
         ResultsError::Many { .. }
         | ResultsError::Full { .. }
         | ResultsError::Io { .. }

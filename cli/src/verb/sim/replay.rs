@@ -11,9 +11,9 @@ use crate::{
     say,
 };
 
-/// Plays a failing run back until what failed, or until a moment, and shows the chain of causes that led there, and a node
-/// as it was then: the one that --node gives by its number, else the one that the violation is about. With --seed it plays the run
-/// of a scenario, for what is odd and violates nothing.
+/// Replays a run up to its violation or a given time, then shows the causal chain and one node's state. Select the node
+/// by number with --node; the default is the node involved in the violation. With --seed, replays any run of a
+/// scenario.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   bocage sim replay capsule-17.toml --until 42.5 --node 3
@@ -21,31 +21,31 @@ use crate::{
   bocage sim replay capsule-17.toml --since 40 --until 42.5 --node 3
   bocage sim replay capsule-17.toml --since 0 --node 3 --about Verdict
 
-Exit codes: 0 nothing was violated until then, 1 something was, 2 the file cannot be played.")]
+Exit codes: 0 no violations in the replayed part, 1 a violation, 2 the file cannot be replayed.")]
 pub(crate) struct Replay {
-    /// A file that `sim hunt` made; with --seed, a scenario
-    #[arg(value_name = "CAPSULE")]
+    /// Reproducer from `sim hunt`, or a scenario file with --seed
+    #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// The file is a scenario: play its run with this seed
+    /// Treat the file as a scenario and replay this seed
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Stop so many seconds after the first node's start
+    /// Stop this many seconds after the first node starts
     #[arg(long, value_name = "T", value_parser = seconds)]
     until: Option<f64>,
-    /// Show each step of the node that --node gives from then on: what it was told, and what it asked for
+    /// Trace the inputs and outputs of the node selected by --node, from this time in seconds
     #[arg(long, value_name = "T", value_parser = seconds)]
     since: Option<f64>,
-    /// Show of these steps only what mentions this, a cell's id or a word such as Binding, and that whole
+    /// Show only trace entries containing this text (such as a cell ID or Binding), untruncated
     #[arg(long, value_name = "TEXT", requires = "since")]
     about: Option<String>,
 }
 
 fn seconds(text: &str) -> Result<f64, String> {
-    let number: f64 = text.trim_end_matches('s').parse().map_err(|_| "a number of seconds, please, such as 12.5")?;
+    let number: f64 = text.trim_end_matches('s').parse().map_err(|_| "expected a number of seconds, such as 12.5")?;
     if number.is_finite() && number >= 0.0 {
         Ok(number)
     } else {
-        Err("not before the first node's start, please".into())
+        Err("expected a finite, non-negative number of seconds".into())
     }
 }
 
@@ -53,11 +53,7 @@ impl Replay {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
         if let Some(since) = self.since {
             if at.simulated.is_none() {
-                return Err(Failure::new(
-                    Exit::Usage,
-                    "node",
-                    "--since shows the steps of one node: say which, as in --node 3",
-                ));
+                return Err(Failure::new(Exit::Usage, "node", "--since requires a node number, such as --node 3"));
             }
             if let Some(until) = self.until.filter(|until| *until < since) {
                 return Err(Failure::new(Exit::Usage, "since", format!("--since {since} is after --until {until}")));
@@ -65,7 +61,7 @@ impl Replay {
         }
         let (replayed, nodes) = self.play(at)?;
         if let (Some(node), None) = (at.simulated, &replayed.node) {
-            let what = format!("there is no node {node}: the mesh starts with {nodes}, from 0 up");
+            let what = format!("node {node} does not exist: the mesh starts with {nodes} nodes, numbered from 0");
             return Err(Failure::new(Exit::Usage, "node", what));
         }
         say::to_stdout(&if at.say.is_json() { replayed.to_json() + "\n" } else { replayed.to_text() });
@@ -83,7 +79,7 @@ impl Replay {
         let scenario = Scenario::load(&self.file).map_err(|error| wrong(&self.file, &error))?;
         at.say.step(format!("{} with seed {seed}", scenario.name));
         let replayed = bocage_simulator::replay_run(&scenario, seed, view).ok_or_else(|| {
-            let what = "this is a crowd, which has no whole nodes to show: `bocage sim run` runs it";
+            let what = "replay does not support the large-scale reduced model; use `bocage sim run`";
             Failure::new(Exit::Usage, "crowd", what)
         })?;
         Ok((replayed, scenario.nodes()))
@@ -93,8 +89,7 @@ impl Replay {
         if Scenario::load(&self.file).is_err() {
             return wrong(&self.file, error);
         }
-        let what =
-            format!("{} is a scenario, and no capsule: say which of its runs, as in --seed 1", self.file.display());
+        let what = format!("{} is a scenario, so it requires a seed, such as --seed 1", self.file.display());
         Failure::new(Exit::Usage, "seed", what)
     }
 }

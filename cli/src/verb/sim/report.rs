@@ -7,10 +7,10 @@ use serde::Serialize;
 use super::unkept;
 use crate::{failure::Failure, invocation::Invocation};
 
-/// One file that needs nothing but a browser; the numbers of each figure, and its Vega-Lite, lie in figures/ beside it.
+/// Writes a self-contained HTML file. Each chart's data and Vega-Lite specification go in figures/ next to it.
 #[derive(Debug, Args)]
 pub(crate) struct Report {
-    /// A folder that `sim run --out` or `sim sweep --out` made
+    /// Results directory from `sim run --out` or `sim sweep --out`
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }

@@ -9,28 +9,27 @@ use indicatif::ProgressBar;
 use super::{cores, load, seeds_from, sweep::progress, unkept};
 use crate::{failure::Failure, invocation::Invocation, say};
 
-/// The same scenario and seed give the same run, event by event: the trace hash shows it.
+/// Runs are deterministic: the same scenario and seed produce the same events and trace hash.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   bocage sim run simulator/scenarios/three.toml --seed 7
-  bocage sim run lab.toml --out results/lab-1       measures.parquet, measures.csv, scenario.toml, manifest.json
+  bocage sim run lab.toml --out results/lab-1       write measures.parquet, measures.csv, scenario.toml, manifest.json
 
-Exit codes: 0 nothing was violated, 1 a property was violated, 2 the scenario cannot be run or its results not kept,
-3 a node crashed.")]
+Exit codes: 0 no violations, 1 a property was violated, 2 invalid scenario or results not saved, 3 a node crashed.")]
 pub(crate) struct Run {
-    /// What to simulate
+    /// Scenario file
     #[arg(value_name = "SCENARIO.toml")]
     scenario: PathBuf,
-    /// All randomness comes from it
+    /// Random seed
     #[arg(long, default_value_t = 1, value_name = "N")]
     seed: u64,
-    /// Run so many seeds, from --seed up, on all cores, and sum them up; `sim sweep` keeps what each measured
+    /// Run N seeds in parallel, starting at --seed, and print a summary; use `sim sweep` to save each run
     #[arg(long, value_name = "N", conflicts_with = "out")]
     seeds: Option<NonZero<u64>>,
-    /// Keep what is measured in this folder, which must be new or empty
+    /// Save results in this new or empty directory
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// So many of a thousand nodes speak the previous wire version, whatever the scenario says
+    /// Share of nodes on the previous wire protocol version, in thousandths (overrides the scenario)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=1_000))]
     previous_wire_per_mille: Option<u32>,
 }
@@ -70,7 +69,7 @@ impl Run {
         at.say.step(format!("{} with seed {seed}", scenario.name));
         for expect in scenario.expect.iter().filter(|expect| expect.get_ref().is_of_the_mean()) {
             let measure = &expect.get_ref().measure;
-            at.say.step(format!("the mean of {measure} is not looked at with one seed: --seeds does that"));
+            at.say.step(format!("skipping the expectation on the mean of {measure}: it requires --seeds"));
         }
         let mut clock = Clock(progress(at.say.quiet, "simulated seconds"));
         clock.0.set_length(scenario.duration_s + scenario.settle_s);
@@ -82,7 +81,7 @@ impl Run {
         let report = report.expect("a clock stays to the end");
         say::to_stdout(&if at.say.is_json() { report.to_json() + "\n" } else { report.to_text() });
         if let Some(folder) = out {
-            at.say.step(format!("measured: {}", folder.display()));
+            at.say.step(format!("results saved in {}", folder.display()));
         }
         Ok(ExitCode::from(report.exit_code()))
     }

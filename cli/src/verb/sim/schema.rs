@@ -6,7 +6,7 @@ use clap::Args;
 
 use crate::say;
 
-/// Name it in the first line of a scenario, and editors complete and check it: #:schema scenario.schema.json
+/// For editor completion and validation, start a scenario with: #:schema scenario.schema.json
 #[derive(Debug, Args)]
 pub(crate) struct Schema {}
 

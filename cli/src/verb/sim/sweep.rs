@@ -8,28 +8,28 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use super::{cores, load, seeds_from, unkept, wrong};
 use crate::{failure::Failure, invocation::Invocation};
 
-/// One file a run, each whole or not there: broken off, the same command goes on where it was.
+/// Each run is saved atomically. To resume an interrupted sweep, repeat the command.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  bocage sim sweep lab.toml --out results/lab                 the grid and seeds of its [sweep]
-  bocage sim sweep lab.toml --out results/lab --seeds 100     more seeds; those that are there are not run again
+  bocage sim sweep lab.toml --out results/lab                 use the grid and seeds in [sweep]
+  bocage sim sweep lab.toml --out results/lab --seeds 100     add seeds, skipping completed runs
 
-Exit codes: 0 nothing was violated, 1 a property was violated or an average missed, 2 the scenario cannot be run or its
-results not kept, 3 a node crashed.")]
+Exit codes: 0 no violations, 1 a property was violated or an expected mean was missed,
+2 invalid scenario or results not saved, 3 a node crashed.")]
 pub(crate) struct Sweep {
-    /// What to simulate; its [sweep] says what varies
+    /// Scenario file, with the variants in its `[sweep]` table
     #[arg(value_name = "SCENARIO.toml")]
     scenario: PathBuf,
-    /// Keep what is measured in this folder: new, empty, or of this sweep
+    /// Results directory: new, empty or from an earlier run of this sweep
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-    /// So many seeds for each variant, whatever the scenario says
+    /// Seeds per variant (overrides the scenario)
     #[arg(long, value_name = "N")]
     seeds: Option<NonZero<u64>>,
-    /// From this seed on, whatever the scenario says
+    /// First seed (overrides the scenario)
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// On so many threads [default: all cores]
+    /// Number of threads [default: all cores]
     #[arg(long, value_name = "N")]
     threads: Option<NonZero<usize>>,
 }
@@ -58,14 +58,14 @@ impl Sweep {
         let swept = swept.map_err(|error| unkept(&error))?;
         at.say.result(&swept, |swept| {
             let mut lines = vec![format!(
-                "{}: {} runs, {} of them there before; {} violated something, {} crashed; {:.1} s",
+                "{}: {} runs ({} reused), {} with violations, {} crashed; {:.1} s",
                 swept.scenario, swept.runs, swept.found, swept.violated, swept.crashed, swept.wall_s
             )];
             let variant = |(name, of): (&String, &results::OfVariant)| {
                 let same = of
                     .same_as
                     .as_ref()
-                    .map(|other| format!("; the very same runs as {other}: what differs has no effect"));
+                    .map(|other| format!("; identical to {other}, so the varied parameters have no effect"));
                 format!("  {name:40} {:>6} runs {:>6} violated{}", of.runs, of.violated, same.unwrap_or_default())
             };
             lines.extend(swept.variants.iter().map(variant));
@@ -73,7 +73,7 @@ impl Sweep {
             lines.extend(missed.map(|(name, what)| format!("MISSED by {name}: {what}")));
             lines.join("\n") + "\n"
         });
-        at.say.step(format!("measured: {0}; look at it: bocage sim report {0}", out.display()));
+        at.say.step(format!("results saved in {0}. To generate a report: bocage sim report {0}", out.display()));
         Ok(u8::from(swept.ended()).into())
     }
 }

@@ -68,11 +68,11 @@ impl Demo {
         };
         let mut running = start();
         within(RUNS_MAX, "it runs again", || {
-            if running.has_ended() && !said(node, before, "the node runs") {
+            if running.has_ended() && !said(node, before, "node started") {
                 assert!(said(node, before, "in use"), "it does not start");
                 running = start();
             }
-            said(node, before, "the node runs")
+            said(node, before, "node started")
         });
         running
     }

@@ -4,7 +4,7 @@ use crate::common::Person;
 fn help_leads_to_examples_and_names_every_exit_code() {
     let said = Person::new().types(&["--help"]);
     assert_eq!(said.code, 0);
-    for words in ["bocage demo", "bocage deploy examples/guestbook", "Exit codes: 0 done", "130 interrupted"] {
+    for words in ["bocage demo", "bocage deploy examples/guestbook", "Exit codes: 0 success", "130 interrupted"] {
         assert!(said.out.contains(words), "no {words:?} in:\n{}", said.out);
     }
     assert_eq!(said.err, "");

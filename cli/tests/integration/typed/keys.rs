@@ -48,9 +48,9 @@ fn a_backup_opens_with_its_passphrase_only_and_brings_the_same_key_back() {
     assert!(backup.starts_with(b"age-encryption.org/v1"), "age itself opens it");
     person
         .types(&["keys", "backup", "--to", "anna.age", "--passphrase-file", "phrase"])
-        .failed(4, &["never overwritten"]);
+        .failed(4, &["will not be overwritten"]);
     let wrong = ["keys", "restore", "anna.age", "--to", "back.key", "--passphrase-file", "wrong"];
-    person.types(&wrong).failed(5, &["does not open", "another passphrase"]);
+    person.types(&wrong).failed(5, &["cannot decrypt", "check the passphrase"]);
     assert!(!person.path("back.key").exists());
     person.asks(&["keys", "restore", "anna.age", "--to", "back.key", "--passphrase-file", "phrase"]);
     let who = person.asks(&["whoami", "--key", "back.key"]);
@@ -61,7 +61,7 @@ fn a_backup_opens_with_its_passphrase_only_and_brings_the_same_key_back() {
 #[test]
 fn recovery_keys_are_made_with_the_party_and_lie_apart() {
     let person = Person::new();
-    person.types(&["login", "--recovery", "3", "--threshold", "4"]).failed(2, &["--threshold is from 1"]);
+    person.types(&["login", "--recovery", "3", "--threshold", "4"]).failed(2, &["--threshold must be between 1"]);
     let made = person.asks(&["login", "--name", "anna", "--recovery", "3"]);
     assert_eq!(made["recovery"].as_array().unwrap().len(), 3);
     let shown = person.asks(&["keys", "show"]);

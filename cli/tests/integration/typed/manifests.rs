@@ -24,7 +24,7 @@ fn what_is_missing_is_named() {
     person.types(&["deploy", "x.toml"]).failed(2, &["x.toml", "[component]"]);
     person.types(&["deploy", "nowhere.toml"]).failed(3, &["nowhere.toml"]);
     person.has("empty/Cargo.toml", "");
-    person.types(&["deploy", "empty"]).failed(3, &["holds no manifest", "bocage.toml"]);
+    person.types(&["deploy", "empty"]).failed(3, &["no manifest found", "bocage.toml"]);
 }
 
 #[test]

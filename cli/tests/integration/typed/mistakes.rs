@@ -35,7 +35,7 @@ fn a_port_that_speaks_no_control_api_is_an_error_and_no_hang() {
         let _ = stream.read(&mut [0; 1024]);
         stream.write_all(b"HTTP/1.1 404 Not Found\r\ncontent-length: 4\r\n\r\nwhat").unwrap();
     });
-    person.types(&["apps", "--node", &address]).failed(1, &["404", "control address"]);
+    person.types(&["apps", "--node", &address]).failed(1, &["404", "control API address"]);
     answers.join().unwrap();
 }
 
@@ -53,8 +53,8 @@ fn scale_asks_for_a_bound() {
 fn a_demo_does_not_move_into_a_folder_of_something_else() {
     let person = Person::new();
     person.has("photos/cat.jpg", "meow");
-    person.types(&["demo", "--dir", "photos"]).failed(4, &["photos", "holds no demo"]);
-    person.types(&["demo", "stop", "--dir", "photos"]).failed(3, &["holds no demo"]);
+    person.types(&["demo", "--dir", "photos"]).failed(4, &["photos", "not a demo directory"]);
+    person.types(&["demo", "stop", "--dir", "photos"]).failed(3, &["no demo found"]);
     person.types(&["demo", "--operators", "2"]).failed(2, &["2", "3..="]);
 }
 

@@ -82,7 +82,7 @@ fn a_place_that_the_certificate_does_not_name_is_no_place_and_one_that_no_law_ha
         std::fs::write(&file, sound.replace(from, to)).expect("the folder is ours");
         person.types(&["node", "run", "--dir", "n", "--check-config"])
     };
-    check("\"FR\"", "\"XX\"").failed(2, &["no jurisdiction XX", "ISO 3166-1"]);
+    check("\"FR\"", "\"XX\"").failed(2, &["unknown jurisdiction XX", "ISO 3166-1"]);
     check("\"home\"", "\"barn\"").failed(4, &["barn", "home", "bocage node renew --dir n"]);
 }
 
@@ -117,13 +117,13 @@ fn a_node_founds_a_mesh_or_is_of_one_or_waits_to_join() {
 #[test]
 fn what_a_node_needs_is_asked_by_its_flag_where_nobody_can_answer() {
     let person = Person::new();
-    person.types(&["node", "init", "--dir", "n"]).failed(2, &["--name is missing", "node init --help"]);
+    person.types(&["node", "init", "--dir", "n"]).failed(2, &["--name is required", "node init --help"]);
     person
         .types(&["node", "init", "--dir", "n", "--name", "a", "--jurisdiction", "france", "--site", "s"])
         .failed(2, &["france", "two capital letters"]);
     person
         .types(&["node", "init", "--dir", "n", "--name", "a", "--jurisdiction", "QQ", "--site", "s"])
-        .failed(2, &["no jurisdiction QQ", "ISO 3166-1"]);
+        .failed(2, &["unknown jurisdiction QQ", "ISO 3166-1"]);
     assert!(!person.path("n").exists(), "nothing was made");
 }
 

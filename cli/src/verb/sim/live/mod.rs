@@ -28,24 +28,24 @@ use hub::{About, Hub};
 use onlooker::Onlooker;
 use pace::Speed;
 
-/// Serves one page on this machine only: nodes by jurisdiction and site, links, leaders, faults and what clients get. The run
-/// begins when the page is opened and is the run of `sim run`, event by event. The page stays until Ctrl-C.
+/// Serves a page on localhost showing nodes, links, leaders, faults and availability. The run starts when you open the
+/// page and is identical to `sim run`. The page is served until Ctrl-C.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   bocage sim live simulator/scenarios/cut.toml --seed 1 --speed 20
 
-Exit codes: those of sim run; 130 if it was interrupted before its end.")]
+Exit codes: as for `sim run`, or 130 if interrupted before the run finishes.")]
 pub(crate) struct Live {
-    /// What to simulate
+    /// Scenario file
     #[arg(value_name = "SCENARIO.toml")]
     scenario: PathBuf,
-    /// All randomness comes from it
+    /// Random seed
     #[arg(long, default_value_t = 1, value_name = "N")]
     seed: u64,
     /// Serve the page on this port [default: a free one]
     #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "PORT")]
     port: u16,
-    /// Simulated seconds in one second, or max: as fast as it goes
+    /// Simulated seconds per real second, or max for no limit
     #[arg(long, default_value = "10", value_name = "X")]
     speed: Speed,
 }
@@ -59,8 +59,9 @@ impl Live {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
         let experiment = load(&self.scenario)?;
         if experiment.scenario().is_a_crowd() {
-            let what = format!("{}: of a crowd there is nothing to draw", self.scenario.display());
-            return Err(Failure::new(Exit::Usage, "scenario", what).next("run it: bocage sim run"));
+            let what =
+                format!("{}: the live viewer does not support the large-scale reduced model", self.scenario.display());
+            return Err(Failure::new(Exit::Usage, "scenario", what).next("run it without the viewer: bocage sim run"));
         }
         wait(self.serve(at, experiment))
     }
@@ -69,17 +70,17 @@ impl Live {
         let Self { seed, port, speed, .. } = self;
         // Heard from now on, whatever is done just then.
         let interrupted = signal(SignalKind::interrupt());
-        let mut interrupted = interrupted.map_err(|error| Failure::io("signals", &error))?;
+        let mut interrupted = interrupted.map_err(|error| Failure::io("cannot install signal handlers", &error))?;
         let unserved = |error: std::io::Error| {
-            Failure::io(format_args!("port {port} of this machine cannot be served"), &error)
-                .next("name another with --port, or none for a free one")
+            Failure::io(format_args!("cannot listen on port {port}"), &error)
+                .next("choose another port with --port, or omit the flag to use a free one")
         };
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(unserved)?;
         let url = format!("http://{}/", listener.local_addr().map_err(unserved)?);
         let hub = Arc::new(Hub::new(About::of(experiment.scenario(), seed), speed));
         let page = axum::serve(listener, serve::router(Arc::clone(&hub)));
         let page = task::spawn(page.into_future());
-        at.say.step(format!("{} with seed {seed}; it begins when the page is opened", experiment.scenario().name));
+        at.say.step(format!("{} with seed {seed}; open the page to start the run", experiment.scenario().name));
         at.say.result(&Served { url }, |served| format!("{}\n", served.url));
         let mut onlooker = Onlooker::new(Arc::clone(&hub));
         let mut run = task::spawn_blocking(move || {
@@ -98,12 +99,12 @@ impl Live {
         };
         let measured = ended.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
         let Some(measured) = measured else {
-            return Err(Failure::new(Exit::Interrupted, "interrupted", "the run was left before its end"));
+            return Err(Failure::new(Exit::Interrupted, "interrupted", "the run was interrupted"));
         };
         let report = measured.report;
         hub.end(&report);
         say::to_stdout(&if at.say.is_json() { report.to_json() + "\n" } else { report.to_text() });
-        at.say.step("the run is over; the page stays until Ctrl-C");
+        at.say.step("run finished; serving the page until Ctrl-C");
         interrupted.recv().await;
         page.abort();
         Ok(ExitCode::from(report.exit_code()))

@@ -25,7 +25,7 @@ impl TryFrom<Option<f64>> for Speed {
     fn try_from(speed: Option<f64>) -> Result<Self, String> {
         match speed {
             Some(speed) if !(Self::LEAST..=Self::MOST).contains(&speed) => {
-                Err(format!("simulated seconds in one second, from {} to {}, or max", Self::LEAST, Self::MOST))
+                Err(format!("expected simulated seconds per second, from {} to {}, or max", Self::LEAST, Self::MOST))
             }
             _ => Ok(Self(speed)),
         }

@@ -39,7 +39,7 @@ async fn only_us(request: Request, next: Next) -> Response {
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
     if !["127.0.0.1", "localhost"].contains(&name) {
-        let what = "this page is for this machine only: open it as http://127.0.0.1:PORT/\n";
+        let what = "this page is only available locally: open http://127.0.0.1:PORT/\n";
         return (StatusCode::MISDIRECTED_REQUEST, what).into_response();
     }
     next.run(request).await
@@ -78,7 +78,7 @@ impl Page {
 
 async fn events(State(hub): State<Arc<Hub>>) -> Response {
     let Some(reader) = Reader::new(Arc::clone(&hub)) else {
-        let what = format!("{PAGES_MAX} pages show this run already: close one\n");
+        let what = format!("the limit of {PAGES_MAX} viewers is reached: close another page\n");
         return (StatusCode::SERVICE_UNAVAILABLE, what).into_response();
     };
     hub.view();

@@ -20,7 +20,7 @@ pub(super) struct Asker {
 
 impl Asker {
     pub(super) async fn new(target: &Target) -> Result<Self, Failure> {
-        let Target::Unix(path) = target else { return Err(lost("it has no socket")) };
+        let Target::Unix(path) = target else { return Err(lost("no control socket")) };
         let (fitting, _folder) = bocage_node::control::fitting(path).map_err(lost)?;
         let stream = UnixStream::connect(fitting).await.map_err(lost)?;
         let (connection, driver) = handshake(TokioIo::new(stream)).await.map_err(lost)?;
@@ -59,6 +59,6 @@ impl Asker {
 }
 
 fn lost(why: impl std::fmt::Display) -> Failure {
-    Failure::new(Exit::Usage, "processes", format!("a process does not answer as it should: {why}"))
-        .next("what each process said last: -v")
+    Failure::new(Exit::Usage, "processes", format!("request to a node process failed: {why}"))
+        .next("add -v to see the last log lines of each process")
 }

@@ -38,7 +38,7 @@ pub(super) fn ask(nodes: &Nodes, layout: &Layout, app: &App, run: u32, mut rng: 
     let instances = layout.app.as_ref().map_or(1, |app| app.min as usize);
     let Served { leader, voters } = nodes.until_served(app, instances)?;
     let edge = other_than(leader, layout.seats.len(), &mut rng);
-    nodes.say.detail(format!("  node {leader} leads, nodes {voters:?} vote, the client is at node {edge}"));
+    nodes.say.detail(format!("  leader: node {leader}, voters: {voters:?}, client: node {edge}"));
     let before = WRITES_BEFORE + rng.duration_below(PHASE);
     let (over, told) = (AtomicBool::new(false), Mutex::new(Vec::new()));
     let client = Client { app: &app.host, think: layout.think, attempt_max: layout.attempt_max, run };
@@ -102,7 +102,7 @@ impl Client<'_> {
             Ok::<(), std::io::Error>(())
         });
         let done = inside.map_err(|error| Failure::new(Exit::Usage, "links", error.to_string()))?;
-        done.map_err(|error| Failure::io("a client", &error))
+        done.map_err(|error| Failure::io("cannot start the client", &error))
     }
 
     async fn is_acknowledged(&self, edge: &Target, key: &str) -> bool {

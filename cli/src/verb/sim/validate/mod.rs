@@ -25,30 +25,30 @@ use crate::{
 /// So many meshes are simulated for each of real processes, unless the person says otherwise: they cost little.
 const SEEDS_A_MESH: u32 = 10;
 
-/// Asks the question of the scenario's [validate] of real processes, each on an emulated host of its own, and of the
-/// simulator: both medians, their ratio, and its 95 % interval. Needs root (or `CAP_NET_ADMIN` and `CAP_SYS_ADMIN`),
-/// /dev/net/tun and iproute2. Nothing else should run on the machine meanwhile.
+/// Takes the measurement in the scenario's `[validate]` table on real processes, each on an emulated host, and in the
+/// simulator. Reports both medians, their ratio and its 95 % confidence interval. Requires root (or `CAP_NET_ADMIN` and
+/// `CAP_SYS_ADMIN`), /dev/net/tun, iproute2 and an otherwise idle machine.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   bocage sim validate simulator/scenarios/validate-failover.toml
   bocage sim validate simulator/scenarios/validate-offer.toml --runs 60 --out results/offer
 
-Exit codes: 0 the interval lies within 0.9 to 1.1, 1 it does not, 2 the scenario cannot be run as real processes or its
-results not kept.")]
+Exit codes: 0 the confidence interval of the ratio is within 0.9 to 1.1, 1 it is not,
+2 the scenario cannot run as real processes or the results were not saved.")]
 pub(crate) struct Validate {
-    /// What to ask; its [validate] says which question
+    /// Scenario file, with the measurement in its `[validate]` table
     #[arg(value_name = "SCENARIO.toml")]
     scenario: PathBuf,
-    /// So many answers of real processes; one mesh gives five of them, then another one is raised; of fewer than twelve meshes nobody is sure
+    /// Number of real-process samples, five per mesh; fewer than twelve meshes are inconclusive
     #[arg(long, default_value_t = NonZero::new(60).expect("60 is not 0"), value_name = "N")]
     runs: NonZero<u32>,
-    /// So many simulated meshes, each with a seed and five answers [default: ten for each mesh of real processes]
+    /// Number of simulated meshes, each with its own seed and five samples [default: ten per real mesh]
     #[arg(long, value_name = "N")]
     seeds: Option<NonZero<u32>>,
-    /// The first of these seeds; the links' draws and moments of real runs come from it, too
+    /// First seed; also seeds link emulation and timing in the real runs
     #[arg(long, default_value_t = 1, value_name = "N")]
     seed: u64,
-    /// Keep all answers in this folder, which must be new or empty
+    /// Save all samples in this new or empty directory
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }

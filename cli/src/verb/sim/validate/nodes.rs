@@ -60,9 +60,10 @@ pub(super) struct Served {
 impl Nodes {
     /// Founds the mesh, starts its processes, and waits until all know each other.
     pub(super) fn raise(layout: &Layout, seed: u64, say: Say) -> Result<Self, Failure> {
-        let io = |error: std::io::Error| Failure::io("a folder for the processes", &error);
+        let io = |error: std::io::Error| Failure::io("cannot create a temporary directory", &error);
         let home = tempfile::Builder::new().prefix("bocage-validate-").tempdir().map_err(io)?;
-        let bocage = std::env::current_exe().map_err(|error| Failure::io("this program's own file", &error))?;
+        let bocage =
+            std::env::current_exe().map_err(|error| Failure::io("cannot locate the bocage executable", &error))?;
         let names: Vec<String> = (0..layout.seats.len()).map(|number| format!("node-{number}")).collect();
         let seats = names.iter().zip(&layout.seats).map(|(name, seat)| Seat {
             name: name.clone(),
@@ -86,7 +87,7 @@ impl Nodes {
         let key = home.path().join("tenant.key");
         let (tenant, _) = Tenant::load_or_make(Some(&key), None, Recovery::default())?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Failure::io("a runtime", &error))?;
+        let runtime = runtime.map_err(|error| Failure::io("cannot start the async runtime", &error))?;
         (0..layout.seats.len()).try_for_each(|node| mesh.start(node)).map_err(|error| unfounded(&error))?;
         let this = Self { mesh, controls, tenant, runtime, say, _home: home };
         this.until_whole().inspect_err(|_| say.detail(this.mesh.last_words()))?;
@@ -100,7 +101,7 @@ impl Nodes {
 
     /// Lets the mesh come to rest, as long as the simulator's does.
     pub(super) fn rest(&self) {
-        self.say.step(format!("  all are there; {} s of rest", QUIET.as_secs()));
+        self.say.step(format!("  all nodes are up; settling for {} s", QUIET.as_secs()));
         thread::sleep(QUIET);
     }
 
@@ -143,7 +144,7 @@ impl Nodes {
     /// Until the app has all its voters, a leader, and so many instances that run.
     pub(super) fn until_served(&self, app: &App, instances: usize) -> Result<Served, Failure> {
         let (mut served, mut asked) = (None, 0);
-        until("the app is whole", || {
+        until("the app is fully replicated", || {
             // Whoever is asked may be the one that is just back.
             asked += 1;
             let control = &self.controls[asked % self.controls.len()];
@@ -165,7 +166,7 @@ impl Nodes {
 
     fn until_whole(&self) -> Result<(), Failure> {
         let seats = self.mesh.seats();
-        until("all nodes know each other", || {
+        until("all nodes have discovered each other", || {
             for (seat, control) in seats.iter().zip(&self.controls) {
                 let Ok(status) = self.wait(control.status()) else { return Ok(false) };
                 let alike = seats.iter().filter(|other| other.jurisdiction == seat.jurisdiction).count();
@@ -182,8 +183,10 @@ fn until(what: &str, mut so: impl FnMut() -> Result<bool, Failure>) -> Result<()
     let began = Instant::now();
     while !so()? {
         if began.elapsed() > PATIENCE {
-            let what = format!("{what}: not within {} s", PATIENCE.as_secs());
-            return Err(Failure::new(Exit::Usage, "processes", what).next("what each process said last: -v"));
+            let what = format!("timed out after {} s waiting until {what}", PATIENCE.as_secs());
+            return Err(
+                Failure::new(Exit::Usage, "processes", what).next("add -v to see the last log lines of each process")
+            );
         }
         thread::sleep(LOOK_EVERY);
     }

@@ -62,7 +62,11 @@ async fn changed(nodes: &Nodes, layout: &Layout, rng: &mut Rng) -> Result<f64, F
                     return Ok((other, before, at));
                 }
                 if *over.borrow() {
-                    return Err(Failure::new(Exit::Usage, "no-answer", "a node never knew of the other price"));
+                    return Err(Failure::new(
+                        Exit::Usage,
+                        "no-answer",
+                        "the new price did not propagate to every node",
+                    ));
                 }
             }
         }));
@@ -85,7 +89,11 @@ async fn changed(nodes: &Nodes, layout: &Layout, rng: &mut Rng) -> Result<f64, F
         while other.price(&policy).await?.0 != before {
             sleep(layout.look_every).await;
             if last.elapsed() > GIVE_UP {
-                return Err(Failure::new(Exit::Usage, "no-answer", "a node never knew of the old price again"));
+                return Err(Failure::new(
+                    Exit::Usage,
+                    "no-answer",
+                    "the restored price did not propagate to every node",
+                ));
             }
         }
     }
