@@ -18,7 +18,7 @@ use crate::common::{
 };
 use serde_json::Value;
 
-/// A write that is not acknowledged so long after the leader's death fails the test; `docs/benchmarks.md` has the figure.
+/// A write that is not acknowledged so long after the leader's death fails the test; see `docs/benchmarks.md`.
 const OUTAGE_MAX: Duration = Duration::from_secs(20);
 
 impl Demo {

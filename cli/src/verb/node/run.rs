@@ -241,7 +241,7 @@ fn log(format: LogFormat, verbose: u8) {
         LogFormat::Json => log.with(layer.json().flatten_event(true)).init(),
     }
     if let Some(Err(error)) = said {
-        tracing::warn!(%error, "ignoring invalid BOCAGE_LOG; expected a filter like \"info,bocage_node::transport=debug\"");
+        tracing::warn!(%error, "ignoring invalid BOCAGE_LOG; example: \"info,bocage_node::transport=debug\"");
     }
 }
 
