@@ -5,7 +5,7 @@
 //! repository. Set `BOCAGE_COMMIT` to override it.
 use std::{path::Path, process::Command};
 
-const SOURCES: [&str; 5] = ["src", "data", "templates", "../protocol/src", "../Cargo.lock"];
+const SOURCES: [&str; 5] = ["src", "data", "templates", "../protocol", "../Cargo.lock"];
 
 fn main() {
     let commit = std::env::var("BOCAGE_COMMIT").ok().filter(|commit| !commit.is_empty()).or_else(checked_out);

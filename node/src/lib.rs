@@ -5,12 +5,12 @@
 //! they end (`sockets`, `leaving`, `edge`, `control`); a node's folder (`settings`, `keyfile`, `sealing`); and the whole of it (`daemon`).
 //! `ports` is for those who run many nodes on one machine.
 
-pub mod clock;
-pub mod handle;
+pub use bocage_edge as edge;
+use bocage_node_core::idle;
+pub use bocage_node_core::{clock, handle, leaving, sources};
+
 pub mod effects;
 pub mod inbox;
-pub mod sources;
-mod idle;
 mod vigils;
 pub mod driver;
 pub mod tape;
@@ -20,8 +20,6 @@ pub mod disk;
 pub mod content;
 pub mod runtime;
 pub mod sockets;
-pub mod leaving;
-pub mod edge;
 pub mod control;
 pub mod keyfile;
 pub mod sealing;

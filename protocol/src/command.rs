@@ -3,6 +3,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use minicbor::{Decode, Encode};
 
+pub use crate::capacity::Terms;
 use crate::{
     away::AwayShown,
     cell::{self, Answered, Applied, Barrier, CellGenesis, Description, Query, RecoveryPapers, TenantCommand, Write},
@@ -171,17 +172,6 @@ pub enum Command {
     /// again once it needs it.
     #[n(22)]
     Needed,
-}
-
-/// What an operator offers on a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Terms {
-    /// All of it.
-    #[n(0)]
-    pub total: Resources,
-    /// What it asks.
-    #[n(1)]
-    pub price: Price,
 }
 
 /// The answer to a [`Command`].

@@ -4,22 +4,20 @@
 //! then calls [`Frame::decode`] and [`Frame::check`] in its bounded pool; only a `Verified<Frame>` enters a machine.
 use minicbor::{Decode, Decoder, Encode, decode};
 
+pub use crate::wire::{FRAME_BYTES_MAX, Urgency};
 use crate::{
     birth, cell,
     cells::Mark,
     codec::{self, Blob, DecodeError},
     converge,
     id::{CellId, DiskId, MeshId},
-    identity::{BadSignature, Envelope, Envelopes, Presented, Signed, Verified},
+    identity::{BadSignature, Envelope, Envelopes, Presented, Signed, Verified, Verify},
     membership,
     reach::{self, Alive, Twin},
     route,
     time::Timestamp,
     wire::{Versioned, WIRE_HELLO, Wire, WireRange},
 };
-
-/// No frame is longer: larger things go by transfer.
-pub const FRAME_BYTES_MAX: usize = 2 << 20;
 
 /// What the question where somebody is counts for in a peer's quota of records: it reads all of a full address book.
 const FIND_WORTH_RECORDS: usize = 16;
@@ -126,17 +124,6 @@ pub struct Hello {
     pub asks_the_time: Option<bool>,
 }
 
-/// How much a frame's delay hurts. The driver keeps a queue each and empties them in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Urgency {
-    /// Introductions, raft, liveness.
-    Control,
-    /// Requests of people and guests.
-    Request,
-    /// Records, repair.
-    Bulk,
-}
-
 impl Frame {
     /// The bytes that go on a link of this version, without a length.
     #[must_use]
@@ -238,12 +225,9 @@ impl Frame {
 }
 
 /// A frame on a tape: its signatures were checked when it came, and are again by whoever reads it.
-impl<'b, C: Versioned> Decode<'b, C> for Verified<Frame> {
-    fn decode(d: &mut Decoder<'b>, ctx: &mut C) -> Result<Self, decode::Error> {
-        let at = d.position();
-        <Frame as Decode<'b, C>>::decode(d, ctx)?
-            .check(|_| false)
-            .map_err(|error| decode::Error::message(error.to_string()).at(at))
+impl Verify for Frame {
+    fn verify(self) -> Result<Verified<Self>, BadSignature> {
+        self.check(|_| false)
     }
 }
 

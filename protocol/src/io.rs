@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use minicbor::{Decode, Encode};
 
+pub use crate::status::Over;
 use crate::{
     cell::{Care, DataKey, Secrets, Workload, Wrapping},
     codec::Blob,
@@ -277,28 +278,6 @@ impl Path {
         match self {
             Self::Direct(addresses) | Self::Relayed(addresses) => addresses,
         }
-    }
-}
-
-/// What a link goes over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub enum Over {
-    /// UDP, from node to node.
-    #[n(0)]
-    Quic,
-    /// TCP, from node to node: what QUIC does not get through.
-    #[n(1)]
-    Tcp,
-    /// This node carries it, and reads nothing of it.
-    #[n(2)]
-    Relay(#[n(0)] NodeId),
-}
-
-impl Over {
-    /// Whether another node carries it.
-    #[must_use]
-    pub const fn is_relayed(self) -> bool {
-        matches!(self, Self::Relay(_))
     }
 }
 

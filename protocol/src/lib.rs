@@ -1,40 +1,25 @@
-//! What the mesh *is*: deterministic state machines that open nothing, read no clock and draw no random number of their
-//! own. A daemon (`bocage-node`) and a simulator (`bocage-simulator`) drive the same [`machine::Machine`].
+//! The protocol: deterministic state machines without I/O, clocks or randomness of their own. The daemon
+//! (`bocage-node`) and the simulator (`bocage-simulator`) drive the same [`node::Node`].
 //!
-//! Read the ground first, then upwards; no arrow runs back up.
+//! This crate composes the layers below it with connections, provisioning, leases and routing, and re-exports them:
+//!
+//! ```text
+//! cell → scheduling → membership → base
+//! cell → store → base
+//! ```
 #![forbid(unsafe_code)]
 
-pub mod time;
-pub mod machine;
-pub mod agenda;
-pub mod random;
-pub mod prefetch;
-mod flat;
-mod kept;
-pub mod interned;
-pub mod id;
-pub mod codec;
-pub mod wire;
-pub mod context;
-pub mod refusal;
-pub mod resources;
-pub mod outbound;
-pub mod ties;
-pub mod property;
-pub mod planted;
+pub use bocage_base::{
+    agenda, codec, context, id, interned, machine, notice, outbound, planted, prefetch, property, random, refusal,
+    resources, ties, time, wire,
+};
+use bocage_base::{flat, kept, status};
+pub use bocage_cell::{caller, cell, manifest};
+pub use bocage_membership::{charter, identity, membership, record, vigil};
+pub use bocage_scheduling::{capacity, placement, policies};
+pub use bocage_store::store;
 
-pub mod identity;
-pub mod record;
-pub mod store;
-pub mod membership;
 pub mod reach;
-pub mod vigil;
-pub mod charter;
-pub mod capacity;
-pub mod placement;
-pub mod manifest;
-pub mod cell;
-pub mod caller;
 pub mod lease;
 pub mod birth;
 pub mod route;
@@ -50,8 +35,6 @@ pub mod writes;
 pub mod frame;
 pub mod command;
 pub mod io;
-pub mod notice;
-pub mod policies;
 pub mod config;
 pub mod node;
 pub mod tape;

@@ -54,6 +54,7 @@ mod quota;
 mod pulse;
 mod peer;
 mod metrics;
+mod edge;
 #[cfg(test)]
 mod tests;
 

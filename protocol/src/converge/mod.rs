@@ -43,6 +43,7 @@ use slots::Slots;
 pub use stores::{BYTES_MAX, MERGED_BYTES_MAX};
 pub use wire::Message;
 
+pub use crate::placement::STORES_MAX;
 use crate::{
     agenda::Agenda,
     cell::{self, Description, Query, TenantAction, Write},
@@ -57,9 +58,6 @@ use crate::{
     store::Rot,
     time::Now,
 };
-
-/// Stores of one app that converge.
-pub const STORES_MAX: usize = 16;
 
 /// See the module.
 #[derive(Debug)]

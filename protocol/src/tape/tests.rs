@@ -179,7 +179,8 @@ const fn place_of_change(change: &LinkChange) -> usize {
 
 /// Every frame of the vectors, in both versions.
 fn frames() -> Vec<Frame> {
-    let vectors: Value = serde_json::from_str(include_str!("../../../docs/vectors/frames.json")).unwrap();
+    let vectors: Value =
+        serde_json::from_str(include_str!("../../../docs/reference/generated/vectors/frames.json")).unwrap();
     let valid = vectors["frames"].as_array().unwrap().iter().filter(|it| it["verdict"] == "valid");
     let read = valid.map(|it| {
         let bytes = HEXLOWER.decode(it["bytes"].as_str().unwrap().as_bytes()).unwrap();

@@ -1,4 +1,4 @@
-//! The test vectors in `docs/vectors/`: made here, and read here as a stranger would read them, by the public readers alone.
+//! The test vectors in `docs/reference/generated/vectors/`: made here, and read here as a stranger would read them, by the public readers alone.
 //!
 //! ```sh
 //! cargo test --release --workspace --lib vectors -- --ignored      # writes them
@@ -14,7 +14,7 @@ use std::{fs, path::PathBuf};
 use serde_json::Value;
 
 fn path(name: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/vectors").join(name)
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/generated/vectors").join(name)
 }
 
 fn written(value: &Value) -> String {
@@ -28,7 +28,7 @@ fn stored(name: &str) -> Value {
 }
 
 #[test]
-#[ignore = "writes docs/vectors"]
+#[ignore = "writes docs/reference/generated/vectors"]
 fn write() {
     for (name, value) in made::all() {
         fs::write(path(name), written(&value)).unwrap();
@@ -41,7 +41,7 @@ fn the_vectors_are_what_this_code_makes() {
         let stored = fs::read_to_string(path(name)).unwrap_or_default();
         assert!(
             stored == written(&value),
-            "docs/vectors/{name} is not what this code makes. If that is meant: cargo test --release --workspace --lib \
+            "docs/reference/generated/vectors/{name} is not what this code makes. If that is meant: cargo test --release --workspace --lib \
              vectors -- --ignored"
         );
     }

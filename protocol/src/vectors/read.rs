@@ -283,9 +283,9 @@ fn guests_are_let_out_as_the_vectors_say() {
     }
 }
 
-/// The names of an enum's variants, or the domains of statements, as `docs/encodings.md` has them from the code.
+/// The names of an enum's variants, or the domains of statements, as `docs/reference/generated/encodings.md` has them from the code.
 fn encodings() -> String {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/encodings.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/generated/encodings.md");
     std::fs::read_to_string(path).unwrap()
 }
 
@@ -301,13 +301,13 @@ fn every_frame_and_every_statement_has_a_vector() {
         })
     };
     for (kind, file) in [
-        ("Gossip", "membership/wire"),
-        ("Cell", "cell/wire"),
-        ("Birth", "birth/wire"),
-        ("Route", "route/wire"),
-        ("Reach", "reach/find"),
+        ("Gossip", "membership/src/membership/wire"),
+        ("Cell", "cell/src/cell/wire"),
+        ("Birth", "src/birth/wire"),
+        ("Route", "src/route/wire"),
+        ("Reach", "src/reach/find"),
     ] {
-        let section = page.split_once(&format!("## protocol/src/{file}.rs\n")).unwrap().1;
+        let section = page.split_once(&format!("## protocol/{file}.rs\n")).unwrap().1;
         let section = section.split("\n## ").next().unwrap().split_once("### Message\n").unwrap().1;
         let rows = section.split("\n### ").next().unwrap().lines().filter(|line| line.starts_with("| "));
         let mut count = 0;

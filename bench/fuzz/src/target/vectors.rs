@@ -1,21 +1,21 @@
-//! Inputs to start from out of `docs/vectors`: one of all that another implementation may say, by the normative description.
+//! Inputs to start from out of `docs/reference/generated/vectors`: one of all that another implementation may say, by the normative description.
 use bocage_protocol::record::Record;
 use data_encoding::HEXLOWER;
 use serde_json::Value;
 
 /// What is signed, each kind as it is valid.
 pub(super) fn statements() -> Vec<(String, Vec<u8>)> {
-    valid(include_str!("../../../../docs/vectors/statements.json"), "statements", "valid")
+    valid(include_str!("../../../../docs/reference/generated/vectors/statements.json"), "statements", "valid")
 }
 
 /// Parties' keys, from the first to the current ones.
 pub(super) fn lineages() -> Vec<(String, Vec<u8>)> {
-    valid(include_str!("../../../../docs/vectors/lineages.json"), "lineages", "valid")
+    valid(include_str!("../../../../docs/reference/generated/vectors/lineages.json"), "lineages", "valid")
 }
 
 /// Records that a reader takes, those about keys and admissions too.
 pub(super) fn records() -> Vec<(String, Record)> {
-    let records = valid(include_str!("../../../../docs/vectors/records.json"), "each", "fresh");
+    let records = valid(include_str!("../../../../docs/reference/generated/vectors/records.json"), "each", "fresh");
     let read = |bytes: Vec<u8>| bocage_protocol::codec::decode("record", &bytes).expect("a vector is a record");
     records.into_iter().map(|(name, bytes)| (name, read(bytes))).collect()
 }

@@ -1,0 +1,36 @@
+//! A cell: the raft group that holds an app's agreed state. It knows nothing of its node but inputs and outputs.
+//!
+//! Read in this order: what enters the log and what it answers (`command`), how a cell is born (`genesis`), what it says
+//! of itself (`description`), who reads an app's secrets (`secrets`), how it goes on after its majority is lost (`recovery`), what replicas and callers say to each
+//! other (`wire`).
+mod command;
+mod genesis;
+mod description;
+mod told;
+mod secrets;
+mod capture;
+mod recovery;
+mod wire;
+mod io;
+pub mod state;
+mod replica;
+
+pub use capture::{CAPTURE_FORMAT, Capture, CapturedStore};
+pub use command::{
+    Answer, Barrier, Command, DataBatch, Entry, Evidence, InstanceState, Missed, Outcome, Query, Release, Relief,
+    Renewal, Repair, Served, SetBack, Support, TenantAction, TenantCommand, Versioned, Workload, Write,
+};
+pub use description::{Description, LeaseInfo, Member, ReleaseInfo};
+pub use genesis::{Candidate, CellGenesis, Founder, Grant, Receipt, Role};
+pub use io::{Brief, CellConfig, Input, Need, Output, Seeking};
+pub use recovery::{
+    Base, Carried, Holding, KeptLine, Line, RECOVERERS_MAX, RECOVERY_VALID_MAX, Recovered, Recovery, RecoveryPapers,
+    Report,
+};
+pub use replica::{Dormant, Kept, PIECE_BYTES_MAX, Replica, Slumber, Standing};
+pub use replica::{MEMBER_ASKED, asks_who_leads, declined};
+pub use secrets::{Care, Custody, DataKey, Rewrap, Secrets, Wrapping};
+pub use state::fixture;
+pub use state::{Effects, Membership, REMOVAL_GRACE, State};
+pub use told::{Folder, Told};
+pub use wire::{Answered, Applied, Message, RaftMessage, Reached, SnapshotOffer};

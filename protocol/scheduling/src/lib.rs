@@ -1,0 +1,6 @@
+//! Where work runs: offers, the capacity inventory and placement.
+#![forbid(unsafe_code)]
+
+pub mod capacity;
+pub mod placement;
+pub mod policies;
