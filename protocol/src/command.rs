@@ -15,7 +15,7 @@ use crate::{
     placement::{Grade, Policy},
     reach::ReachShown,
     record::KeyWord,
-    resources::{Jurisdiction, Price, Resources, Site},
+    resources::{Jurisdiction, Resources, Site},
     store::DiskFault,
     survey::Findings,
     time::Timestamp,

@@ -2,7 +2,7 @@
 //!
 //! A frame is `[version, body]` in CBOR, at most [`FRAME_BYTES_MAX`] long. The driver reads the length, then the bytes,
 //! then calls [`Frame::decode`] and [`Frame::check`] in its bounded pool; only a `Verified<Frame>` enters a machine.
-use minicbor::{Decode, Decoder, Encode, decode};
+use minicbor::{Decode, Decoder, Encode};
 
 pub use crate::wire::{FRAME_BYTES_MAX, Urgency};
 use crate::{

@@ -8,11 +8,7 @@ use bocage_base::{
     resources::Resources,
     time::Timestamp,
 };
-use bocage_membership::{
-    charter::Credentials,
-    identity::{Endorsed, Envelope, Envelopes, Genesis, Lineage, NodeCertificate, Signed, Statement, Succession},
-    record::RecordBody,
-};
+use bocage_membership::identity::{Endorsed, Envelope, Envelopes, Genesis, Lineage, Signed, Statement, Succession};
 use minicbor::{Decode, Encode};
 
 use super::command::TenantCommand;

@@ -9,7 +9,7 @@ use std::{
 };
 
 use bocage_base::{
-    flat::{FlatMap, FlatSet, Spread},
+    flat::{FlatMap, FlatSet},
     id::NodeId,
     machine::Deadline,
     time::{Instant, Now, Timestamp},

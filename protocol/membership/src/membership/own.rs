@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bocage_base::{
     codec::{self, Blob},
-    flat::{FlatMap, Spread},
+    flat::FlatMap,
     id::NodeId,
     machine::Deadline,
     notice::Notice,

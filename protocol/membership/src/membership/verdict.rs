@@ -1,5 +1,5 @@
 //! What an observer says of the node that it watches.
-use bocage_base::{id::NodeId, resources::Jurisdiction};
+use bocage_base::id::NodeId;
 use minicbor::{Decode, Encode};
 
 use crate::{

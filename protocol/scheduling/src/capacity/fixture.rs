@@ -3,12 +3,12 @@ use std::sync::Arc;
 
 use bocage_base::{
     codec::{self, Blob},
-    id::{DiskId, MeshId, NodeId},
-    resources::{Jurisdiction, Price, Resources, Site},
+    id::{DiskId, NodeId},
+    resources::{Jurisdiction, Price, Resources},
     time::Timestamp,
 };
 use bocage_membership::{
-    identity::{Genesis, Keypair, NodeCertificate, NodeIdentity, Party, PublicKey, Signed},
+    identity::NodeIdentity,
     membership::{Draft, Presence},
     record::{Kind, Known, Record, RecordBody, Scope, Shared, Subject},
 };

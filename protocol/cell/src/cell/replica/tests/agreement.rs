@@ -1,7 +1,6 @@
 //! Whatever crashes, is lost or cut: all replicas apply the same, and no caller is lied to.
 use std::time::Duration;
 
-
 use super::world::{Knobs, World};
 use crate::cell::CellConfig;
 
