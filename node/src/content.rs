@@ -161,9 +161,9 @@ pub(crate) async fn sweep_hourly(contents: Arc<Contents>, node: NodeHandle) {
         let contents = Arc::clone(&contents);
         match tokio::task::spawn_blocking(move || contents.sweep(&needed, SystemTime::now())).await {
             Ok(Ok(0)) => {}
-            Ok(Ok(deleted)) => tracing::info!(deleted, "contents that no app here needs any more"),
-            Ok(Err(error)) => tracing::warn!(%error, "contents that no app here needs could not be deleted"),
-            Err(error) => tracing::error!(%error, "the content store broke"),
+            Ok(Ok(deleted)) => tracing::info!(deleted, "deleted unused content"),
+            Ok(Err(error)) => tracing::warn!(%error, "cannot delete unused content"),
+            Err(error) => tracing::error!(%error, "the content store failed"),
         }
     }
 }

@@ -67,7 +67,8 @@ pub enum StartError {
     Transport(#[from] TransportError),
     /// A port.
     #[error(
-        "{what} cannot listen on {addr}: {source}. Another process has the port? Change listen.{what} in bocage.toml"
+        "{what} cannot listen on {addr}: {source}. If another process has the port, change listen.{what} in \
+         bocage.toml"
     )]
     Port {
         /// `edge` or `control`.
@@ -127,7 +128,7 @@ impl Daemon {
     /// # Errors
     /// When anything is in the way: says what, and what to do.
     pub async fn start(path: &Path, compiler: Compiler, tape: Option<&TapeSettings>) -> Result<Self, StartError> {
-        clock::fault::begin(path).map_err(|source| StartError::Io { what: "the faults of its clock", source })?;
+        clock::fault::begin(path).map_err(|source| StartError::Io { what: "the clock fault file", source })?;
         // A node that was off for long may hold the key that makes it a member again.
         Folder::renew(path, wall())?;
         let folder = Folder::open(path, wall())?;
@@ -137,7 +138,7 @@ impl Daemon {
         let (edge_port, edge_kept) = listen("edge", settings.listen.edge, &mut kept).await?;
         let (control_port, _) = listen("control", settings.listen.control, &mut kept).await?;
         for addr in kept.left() {
-            tracing::warn!(%addr, "a socket was handed over that is neither listen.edge nor listen.control of bocage.toml");
+            tracing::warn!(%addr, "an inherited socket matches neither listen.edge nor listen.control in bocage.toml");
         }
         let io = |what| move |source| StartError::Io { what, source };
         let (edge_addr, control_addr) = (
@@ -288,7 +289,7 @@ impl Daemon {
             tokio::time::sleep_until(began + LINGER).await;
         }
         if !self.leave.close(FINISH_MAX).await {
-            tracing::warn!("requests are broken off that took longer than {} s to end", FINISH_MAX.as_secs());
+            tracing::warn!("aborting requests that did not finish within {} s", FINISH_MAX.as_secs());
         }
     }
 }
@@ -363,7 +364,7 @@ impl State for GuestState {
                     self.metrics.read(age.is_some(), stale);
                     Ok(Read { answered, age })
                 }
-                _ => Err(Refusal::definite(Code::Unsupported, "the node answered another question: this is a bug")),
+                _ => Err(Refusal::definite(Code::Unsupported, "unexpected response type from the node: this is a bug")),
             }
         })
     }
@@ -374,7 +375,9 @@ impl State for GuestState {
             let ask = Ask { op: Some(op), ..Ask::within(STATE_MAX) };
             match self.node.ask(ask, command).await? {
                 Reply::Applied(applied) => Ok(applied),
-                _ => Err(Refusal::indefinite(Code::Unsupported, "the node answered another question: this is a bug")),
+                _ => {
+                    Err(Refusal::indefinite(Code::Unsupported, "unexpected response type from the node: this is a bug"))
+                }
             }
         })
     }
@@ -406,8 +409,8 @@ impl Instances {
     fn start(&self, mut start: Start) {
         let (instance, generation, release) = (start.instance, start.generation, start.release);
         let Ok(secrets) = sealing::open_all(&start.secrets, &self.keys) else {
-            let why = "its secrets cannot be opened here: if this lasts, set all of them again, beginning with bocage secrets set \
-                       --anew";
+            let why = "cannot decrypt the app's secrets: if this persists, set all of them again, starting with \
+                bocage secrets set --anew";
             return self.report(instance, generation, InstanceChange::Failed { release, why: why.into() });
         };
         let text = |value: Vec<u8>| String::from_utf8_lossy(&value).into_owned();
@@ -440,9 +443,9 @@ impl Instances {
                     let _ = inlet.input(Urgency::Request, Input::Sealed { cell, key, wrapping }).await;
                 }
                 Ok(Err(_)) => {
-                    tracing::warn!(%cell, "the app's secrets cannot be opened here, so not for others either");
+                    tracing::warn!(%cell, "cannot decrypt the app's data key to rewrap it for other nodes");
                 }
-                Err(_) => tracing::error!(%cell, "sealing secrets broke: this is a bug"),
+                Err(_) => tracing::error!(%cell, "sealing secrets failed: this is a bug"),
             }
         });
     }
@@ -483,12 +486,14 @@ async fn renew_certificate(node: NodeHandle, path: PathBuf) {
                 }
             }
             Ok(Ok(None)) => tracing::warn!(
-                "this node's certificate ends in {days} days, and its operator's key is not in its folder: run bocage node \
-                 renew --dir {} --operator-key FILE",
+                "this node's certificate expires in {days} days, and its operator's key is not in its directory: run \
+                 bocage node renew --dir {} --operator-key FILE",
                 path.display()
             ),
-            Ok(Err(error)) => tracing::error!(%error, "this node's certificate ends in {days} days and is not renewed"),
-            Err(_) => tracing::error!("the renewal of this node's certificate broke: this is a bug"),
+            Ok(Err(error)) => {
+                tracing::error!(%error, "this node's certificate expires in {days} days and could not be renewed")
+            }
+            Err(_) => tracing::error!("the renewal of this node's certificate failed: this is a bug"),
         }
     }
 }

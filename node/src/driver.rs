@@ -49,16 +49,19 @@ pub struct Driver {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DriverError {
     /// A bug. What was durable is whole.
-    #[error("the machine of this node broke: this is a bug. Restart the node; the log says where it broke")]
+    #[error("the node's state machine panicked: this is a bug. Restart the node; see the log for details")]
     Broken,
     /// The node never opened.
     #[error("the store of this node cannot be opened: {0}")]
     Unopened(DiskFault),
     /// A write did not become durable. Nothing was acknowledged since.
-    #[error("nothing was acknowledged since its disk failed ({0}): mend it or make room. What was synced is whole")]
+    #[error(
+        "the disk failed ({0}): repair it or free space. Synced data is intact, and nothing was acknowledged \
+        after the failure"
+    )]
     DiskFailed(DiskFault),
     /// The disk's reports ended before its contents were read.
-    #[error("the disk of this node reports no more: this is a bug. Restart the node")]
+    #[error("the disk thread stopped responding: this is a bug. Restart the node")]
     Unread,
 }
 
@@ -196,7 +199,7 @@ where
         let now = world.clock.now();
         world.record(now, Step::Store(&input));
         if let store::Input::Failed { fault, .. } = &input {
-            tracing::warn!(%fault, "the disk did not do what the store asked for");
+            tracing::warn!(%fault, "a disk operation failed");
         }
         self.store.handle_input(now, input);
     }
@@ -224,7 +227,7 @@ where
                 store::Output::Persisted(write) => self.follows.push_back(Input::Persisted(write)),
                 store::Output::PersistFailed(write, fault) => {
                     if self.failed.is_none() {
-                        tracing::error!(%fault, "the disk failed: this node acknowledges nothing any more, and ends");
+                        tracing::error!(%fault, "the disk failed: shutting down without acknowledging further writes");
                         self.failed = Some(fault.clone());
                     }
                     self.follows.push_back(Input::PersistFailed(write, fault));
@@ -302,7 +305,7 @@ where
         self.drain_node();
         let took = self.world.clock.instant().since(now.instant);
         if took > STEP_SLOW {
-            tracing::warn!(?took, "a step of the machine was slow");
+            tracing::warn!(?took, "slow state machine step");
         }
     }
 
@@ -458,7 +461,7 @@ fn log(notice: &Notice) {
         Notice::Doubled { addresses } => {
             tracing::error!(
                 ?addresses,
-                "another process runs with this node's key: stop one of the two, and make it anew with bocage node init"
+                "another process runs with this node's key: stop one of them and recreate it with bocage node init"
             );
         }
         Notice::CellQuarantined { .. } | Notice::DiskFailed(_) => tracing::error!(?notice),

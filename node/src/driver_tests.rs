@@ -363,7 +363,7 @@ async fn a_disk_that_fails_ends_the_driver_once_whoever_waited_was_told() {
     rig.handle.stopped().await;
     let ended = rig.driver.join().unwrap_err();
     assert_eq!(ended, DriverError::DiskFailed(DiskFault::Full));
-    assert!(ended.to_string().contains("the disk is full") && ended.to_string().contains("make room"), "{ended}");
+    assert!(ended.to_string().contains("the disk is full") && ended.to_string().contains("free space"), "{ended}");
 }
 
 #[tokio::test]

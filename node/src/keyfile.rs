@@ -173,7 +173,7 @@ impl KeyFile {
             fs::create_dir_all(folder).map_err(io)?;
         }
         let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(io)?;
-        let head = "# A secret key of Bocage. Whoever has it is you: keep it private, keep a copy.\n";
+        let head = "# Bocage secret key. Anyone with this file can act as you: keep it private and back it up.\n";
         file.write_all(head.as_bytes()).and_then(|()| file.write_all(body.as_bytes())).map_err(io)?;
         file.sync_all().map_err(io)
     }
@@ -250,7 +250,7 @@ impl KeyFile {
         let key = self.keys.public();
         let its_own =
             if self.kind == Kind::Recovery { lineage.genesis.recovery.contains(&key) } else { descent.key() == key };
-        if its_own { Ok(()) } else { Err("its secret is not the key that its genesis and successions name".to_owned()) }
+        if its_own { Ok(()) } else { Err("its secret key does not match its key history".to_owned()) }
     }
 
     /// The party's genesis, if this is an operator's or tenant's key.
@@ -345,7 +345,7 @@ mod tests {
         assert_eq!(KeyFile::load(&path("tenant.key"), Kind::Tenant).unwrap().lineage(), Some(lineage));
         assert!(retired.exists());
         let text = KeyFile { keys: Keypair::from_secret(&[8; 32]), ..next }.text();
-        assert!(KeyFile::parse(&text).unwrap_err().contains("not the key"));
+        assert!(KeyFile::parse(&text).unwrap_err().contains("does not match its key history"));
     }
 
     #[test]

@@ -16,7 +16,7 @@ use crypto_box::{SecretKey, aead::OsRng};
 
 /// Sealed bytes do not open with this key, or were changed.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("these secrets are not sealed for this key")]
+#[error("these secrets are not encrypted for this key")]
 pub struct NotForUs;
 
 /// The pair that secrets are sealed to, derived from a signing key so that there is one file to keep.

@@ -164,7 +164,7 @@ pub struct OfferSettings {
 #[derive(Debug, thiserror::Error)]
 pub enum SettingsError {
     /// There is no settings file.
-    #[error("{0} is not the folder of a node: it has no bocage.toml. Make one: bocage node init --dir {0}")]
+    #[error("{0} is not a node directory: it has no bocage.toml. Create one: bocage node init --dir {0}")]
     Missing(PathBuf),
     /// It does not read.
     #[error("{path}:{line}:{column}: {why}")]
@@ -193,7 +193,7 @@ pub enum SettingsError {
         why: String,
     },
     /// The folder is in use already.
-    #[error("{0} holds a node already; choose another folder")]
+    #[error("{0} already contains a node; choose another directory")]
     Exists(PathBuf),
     /// The disk said no.
     #[error("{path}: {source}")]
@@ -209,7 +209,8 @@ fn spoken<'de, D: Deserializer<'de>>(d: D) -> Result<Option<u16>, D::Error> {
     let newest = u16::deserialize(d)?;
     WireRange::up_to(newest).map(|_| Some(newest)).ok_or_else(|| {
         serde::de::Error::custom(format!(
-            "wire_newest = {newest}: this version speaks wire versions {WIRE_OLDEST} to {WIRE_NEWEST}; leave it out for all"
+            "wire_newest = {newest}: this version supports wire versions {WIRE_OLDEST} to {WIRE_NEWEST}; omit it to \
+             enable all"
         ))
     })
 }
@@ -228,7 +229,7 @@ fn apart<'de, D: Deserializer<'de>>(d: D) -> Result<ListenSettings, D::Error> {
         if let Some((other, _)) = all[number + 1..].iter().find(|(_, other)| meets(*at, *other)) {
             let port = at.port();
             return Err(serde::de::Error::custom(format!(
-                "listen.{name} and listen.{other} both ask for TCP port {port}: give each a port of its own"
+                "listen.{name} and listen.{other} both use TCP port {port}: give each a port of its own"
             )));
         }
     }
@@ -240,13 +241,13 @@ fn addresses<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<Address>, D::Error> 
 }
 
 fn of_peers<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<Address>, D::Error> {
-    checked(d, |address| node_of_address(address).is_some(), ", and ends in /p2p/PEER")
+    checked(d, |address| node_of_address(address).is_some(), ", and ending in /p2p/PEER")
 }
 
 fn checked<'de, D: Deserializer<'de>>(d: D, fits: fn(&str) -> bool, more: &str) -> Result<Vec<Address>, D::Error> {
     let addresses = Vec::<Address>::deserialize(d)?;
     match addresses.iter().find(|address| !fits(address)) {
-        Some(wrong) => Err(serde::de::Error::custom(format!("{wrong:?} does not fit here: {ADDRESS_HELP}{more}"))),
+        Some(wrong) => Err(serde::de::Error::custom(format!("invalid address {wrong:?}: {ADDRESS_HELP}{more}"))),
         None => Ok(addresses),
     }
 }
@@ -471,7 +472,7 @@ impl Folder {
             NodeIdentity::new(node_key.keys.clone(), signed, mesh, now).map_err(|error| refuse(error.to_string()))?;
         let founding: Option<Founding> = read_text(&path.join(FOUNDING), "founding statement")?;
         if founding.as_ref().is_some_and(|founding| founding.mesh() != mesh) {
-            let why = "it is another mesh's than mesh.id in bocage.toml names".to_owned();
+            let why = "it does not match mesh.id in bocage.toml".to_owned();
             return Err(SettingsError::Certificate { path: path.join(FOUNDING), why });
         }
         let request = read_text(&path.join(REQUEST), "request to be admitted")?;
@@ -532,13 +533,13 @@ fn certify(
 }
 
 const HEAD: &str = "\
-# A node of a Bocage mesh. After a change: restart the node (bocage node run).
-# mesh.bootstrap   whom to dial first; once the node knows its mesh, none of them need be alive
-# node.site        the place that fails together: building, power feed, uplink
+# Bocage node settings. Restart the node after a change (bocage node run).
+# mesh.bootstrap   peers to dial first; only needed until the node has discovered the mesh
+# node.site        failure domain: building, power feed, uplink
 # listen.mesh      for other nodes: UDP for QUIC, TCP as fallback; both must be reachable
-# listen.announce  where others reach it, if a router forwards a port to it
-# relay            offer = true: carry bytes, within bounds, for members that nobody can dial
-# offer            what the mesh may use of this machine, and prices in cents for a month of 730 hours
+# listen.announce  public addresses, if a router forwards a port to this node
+# relay            offer = true: relay limited traffic for members that cannot accept connections
+# offer            resources available to the mesh, and prices in cents per month (730 hours)
 
 ";
 
@@ -561,6 +562,6 @@ mod tests {
         assert_eq!(read("").unwrap().wire(), WireRange::default());
         assert_eq!(read("wire_newest = 1").unwrap().wire().newest(), 1);
         let error = read("wire_newest = 9").unwrap_err().to_string();
-        assert!(error.contains("this version speaks wire versions 1 to 2; leave it out for all"), "{error}");
+        assert!(error.contains("this version supports wire versions 1 to 2; omit it to enable all"), "{error}");
     }
 }

@@ -14,7 +14,7 @@ impl Kept {
         let sockets = (0..handed.len()).filter_map(|number| match handed.take_tcp_listener(number) {
             Ok(socket) => socket,
             Err(error) => {
-                tracing::warn!(number, %error, "a socket that was handed over is no listening TCP socket");
+                tracing::warn!(number, %error, "an inherited socket is not a listening TCP socket");
                 None
             }
         });

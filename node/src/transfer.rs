@@ -84,10 +84,10 @@ pub trait ContentStore: Send + Sync + 'static {
 #[derive(Debug, thiserror::Error)]
 pub enum PutError {
     /// Their hash is another.
-    #[error("the bytes are not what their hash says")]
+    #[error("content hash mismatch")]
     OtherBytes,
     /// They did not come to an end.
-    #[error("the bytes ended early")]
+    #[error("the content is truncated")]
     Read(#[source] io::Error),
     /// The disk failed.
     #[error(transparent)]
@@ -149,7 +149,7 @@ impl Contents for Transfers {
         self.0.tasks.spawn(async move {
             let result = match waits {
                 Some(waits) => this.fetch_in_turn(from, what, waits).await,
-                None => Err(TransferFault::Broken("too many transfers wait".into())),
+                None => Err(TransferFault::Broken("too many pending transfers".into())),
             };
             // An error says that the driver has stopped.
             let _ = this.inlet.input(Urgency::Request, Input::Transferred { id, result }).await;
@@ -176,7 +176,7 @@ impl Inner {
         let _turn = Arc::clone(&self.fetches).acquire_owned().await;
         drop(waits);
         let fetch = timeout(WITHIN, self.fetch(from, what));
-        fetch.await.unwrap_or_else(|_| Err(TransferFault::Broken("it took too long".into())))
+        fetch.await.unwrap_or_else(|_| Err(TransferFault::Broken("the transfer timed out".into())))
     }
 
     async fn fetch(self: &Arc<Self>, from: NodeId, what: Content) -> Fetched {
@@ -190,7 +190,7 @@ impl Inner {
         let this = Arc::clone(self);
         let put = self.tasks.spawn_blocking(move || this.store.put(what.hash, &mut { pipe }));
         let received = receive(&mut stream, len, pieces).await;
-        let kept = put.await.map_err(|_| DiskFault::Failed("the content store broke".into()))?;
+        let kept = put.await.map_err(|_| DiskFault::Failed("the content store failed".into()))?;
         received?;
         match kept {
             Ok(()) => self.here(what).await,
@@ -204,7 +204,7 @@ impl Inner {
     async fn here(self: &Arc<Self>, what: Content) -> Fetched {
         let this = Arc::clone(self);
         let looked = self.tasks.spawn_blocking(move || this.look(what)).await;
-        looked.map_err(|_| DiskFault::Failed("the content store broke".into()))?
+        looked.map_err(|_| DiskFault::Failed("the content store failed".into()))?
     }
 
     fn look(&self, what: Content) -> Fetched {
@@ -301,7 +301,7 @@ async fn receive(
         let want = usize::try_from(left).unwrap_or(PIECE_BYTES).min(PIECE_BYTES);
         let mut piece = vec![0; want];
         let read = match in_time(stream.read(&mut piece)).await.and_then(|read| read.map_err(broken)) {
-            Ok(0) => Err(TransferFault::Broken("the bytes ended early".into())),
+            Ok(0) => Err(TransferFault::Broken("the content is truncated".into())),
             other => other,
         };
         let read = match read {
@@ -360,8 +360,8 @@ async fn keep(inner: std::sync::Weak<Inner>, mut changes: mpsc::UnboundedReceive
         });
         match done.await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "content could not be kept or removed"),
-            Err(error) => tracing::error!(%error, "the content store broke"),
+            Ok(Err(error)) => tracing::warn!(%error, "cannot store or remove content"),
+            Err(error) => tracing::error!(%error, "the content store failed"),
         }
     }
 }
@@ -388,7 +388,7 @@ async fn serve_all(inner: std::sync::Weak<Inner>, mut incoming: mpsc::Receiver<I
 }
 
 async fn in_time<T>(what: impl Future<Output = T>) -> Result<T, TransferFault> {
-    timeout(SILENT_MAX, what).await.map_err(|_| TransferFault::Broken("the peer is silent".into()))
+    timeout(SILENT_MAX, what).await.map_err(|_| TransferFault::Broken("the peer stopped responding".into()))
 }
 
 fn broken(error: impl std::fmt::Display) -> TransferFault {

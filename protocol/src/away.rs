@@ -182,8 +182,8 @@ pub fn decide(
     let policy = &view.description.policy;
     let cut = !linked || unanswered;
     if cut && policy.cut.away == AwayInCut::Stop {
-        let detail =
-            "home cannot be reached from here, and the app's policy stops reads away in a cut ([cut] away = \"stop\")";
+        let detail = "the app's home is unreachable, and its policy disables remote reads during a partition \
+             ([cut] away = \"stop\")";
         return Decision::Refuse(Refusal::definite(Code::Unreachable, detail));
     }
     let copy = view.copy.filter(|copy| copy.applied >= seen.unwrap_or(0));
@@ -198,13 +198,15 @@ pub fn decide(
         _ if linked && !unanswered => Decision::Home,
         _ => {
             let detail = match (copy, age) {
-                (None, _) => "home cannot be reached from here, and there is no copy here that could answer".to_owned(),
+                (None, _) => "the app's home is unreachable, and this node has no usable read replica".to_owned(),
                 (Some(_), None) => {
-                    "home cannot be reached from here, and the copy here may be of any age: this node's clock is behind it".to_owned()
+                    "the app's home is unreachable, and the read replica's age is unknown because this node's clock \
+                     is behind"
+                        .to_owned()
                 }
                 (Some(_), Some(age)) => format!(
-                    "home cannot be reached from here, and the copy here may be {} s old: the app's policy lets it answer for {} s \
-                     ([cut] stale_for_max)",
+                    "the app's home is unreachable, and the read replica may be {} s old: the limit is {} s ([cut] \
+                     stale_for_max)",
                     age.as_secs(),
                     policy.cut.stale_for_max.as_secs()
                 ),
@@ -314,7 +316,7 @@ impl Away {
 
     fn ask(&mut self, context: Context, read: Read) {
         if self.asked.len() >= READS_MAX {
-            let detail = format!("{READS_MAX} reads of instances wait on this node; try again in a moment");
+            let detail = format!("{READS_MAX} instance reads are pending on this node; try again in a moment");
             let (request, refusal) = (read.context.request, Refusal::definite(Code::Full, detail));
             return self.outbox.push(Output::Refuse { request, refusal });
         }
@@ -334,7 +336,7 @@ impl Away {
                 self.outbox.push(Output::Answered { request, answered });
             }
             Ok(Answer::Applied(_)) => {
-                let refusal = Refusal::definite(Code::Invalid, "the cell answered a question as if it were a command");
+                let refusal = Refusal::definite(Code::Invalid, "the cell returned a command result for a query");
                 self.outbox.push(Output::Refuse { request, refusal });
             }
             Err(refusal) => self.read(now, read, Some(refusal)),
@@ -350,8 +352,8 @@ impl Away {
             let home = view.map(|view| view.description.policy.home.clone()).unwrap_or_default();
             let home: Vec<&str> = home.iter().map(Jurisdiction::as_str).collect();
             let detail = format!(
-                "writes go to home{}, which cannot be reached from here: nothing was written; repeat it when the cut has healed, or \
-                 at home",
+                "the app's home{} is unreachable, so nothing was written; retry after the partition heals, or \
+                 through a home node",
                 if home.is_empty() { String::new() } else { format!(" ({})", home.join(", ")) }
             );
             let refusal = Refusal::definite(Code::Unreachable, detail);

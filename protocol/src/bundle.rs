@@ -65,15 +65,15 @@ impl BundleHead {
     pub fn open(signed: &Signed<Self>) -> Result<Self, String> {
         let head = signed.verify().map_err(|error| error.to_string())?.into_inner();
         if head.format != BUNDLE_FORMAT {
-            return Err(format!("it has format {}, and only {BUNDLE_FORMAT} is known here", head.format));
+            return Err(format!("unsupported format {}, expected {BUNDLE_FORMAT}", head.format));
         }
         if head.components.len() > COMPONENTS_MAX {
-            return Err(format!("it names {} components, at most {COMPONENTS_MAX} may be", head.components.len()));
+            return Err(format!("it lists {} components, the limit is {COMPONENTS_MAX}", head.components.len()));
         }
         let genesis = head.tenant.verify().map_err(|error| error.to_string())?.into_inner();
         let lineage = Lineage { genesis, successions: head.successions.clone() };
         if lineage.verify()?.key() != signed.key() {
-            return Err("it is not signed by the tenant whom it names".to_owned());
+            return Err("it is not signed by its tenant".to_owned());
         }
         Ok(head)
     }

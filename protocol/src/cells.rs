@@ -502,7 +502,7 @@ impl Cells {
             | CellInput::Stillborn
             | CellInput::Found { .. } => return,
             CellInput::Recover { ticket, .. } => {
-                let detail = "there is no replica of this cell here: look again";
+                let detail = "this node has no replica of the cell: run bocage recover again";
                 let result = Err(Refusal::definite(Code::NotFound, detail));
                 CellOutput::Carried { ticket, result }
             }
@@ -549,8 +549,7 @@ impl Cells {
     /// One that is being founded is answered for when it is durable.
     fn confirm(&mut self, cell: CellId) {
         if !self.founding.contains(&cell) {
-            let detail =
-                "this host's grant for this cell is used up or void, or it has started anew since: deploy again";
+            let detail = "this node's grant for the cell was used, is invalid, or was lost in a restart: deploy again";
             let result = if self.has(cell) { Ok(()) } else { Err(Refusal::definite(Code::Expired, detail)) };
             self.outbox.push(Output::Opened { cell, result });
         }

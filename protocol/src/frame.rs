@@ -143,13 +143,13 @@ impl Frame {
         let (Ok(Some(2..)), Ok(version)) = (fields, version) else { return Err(failed("it has no version".into())) };
         if !spoken.reads(version) && version != WIRE_HELLO {
             let (oldest, newest) = (spoken.oldest(), spoken.newest());
-            return Err(failed(format!("wire version {version} is not spoken here, only {oldest} to {newest}")));
+            return Err(failed(format!("unsupported wire version {version}, expected {oldest} to {newest}")));
         }
         let (_, frame): (u16, Self) = codec::decode_in("frame", bytes, &mut Wire(version))?;
         if spoken.reads(version) || matches!(frame, Self::Hello(_)) {
             return Ok(frame);
         }
-        Err(failed(format!("wire version {version} is spoken here for a Hello only")))
+        Err(failed(format!("wire version {version} is supported for a Hello only")))
     }
 
     /// Checks every signature in it, asking `known` first: a memo of envelopes that were checked before.

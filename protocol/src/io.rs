@@ -306,7 +306,7 @@ pub enum InstanceChange {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Encode, Decode)]
 pub enum TransferFault {
     /// The peer does not have them, or they were other bytes.
-    #[error("the peer does not have these bytes")]
+    #[error("the peer does not have this content")]
     #[n(0)]
     NotThere,
     /// The link broke.

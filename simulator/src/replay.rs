@@ -121,9 +121,9 @@ impl Replayed {
         let mut text = format!("stopped at {:.6} s, trace {}\n", self.stopped_at_s, self.trace_hash);
         let mut line = |shown: std::fmt::Arguments| writeln!(text, "{shown}").expect("a String takes every line");
         match self.same {
-            Some(true) => line(format_args!("the same as in the capsule")),
-            Some(false) => line(format_args!("NOT the same as in the capsule: another build of the program made it")),
-            None if self.of_a_capsule => line(format_args!("before what the capsule is about")),
+            Some(true) => line(format_args!("matches the reproducer")),
+            Some(false) => line(format_args!("does NOT match the reproducer: it was made by another build")),
+            None if self.of_a_capsule => line(format_args!("before the reproducer's violation")),
             None => {}
         }
         for Violation { property, at_s, node, what } in &self.violations {
@@ -158,7 +158,7 @@ impl Replayed {
             for cell in cells {
                 line(format_args!("{cell}"));
             }
-            line(format_args!("\nthe last frames by which it could know anything:"));
+            line(format_args!("\nlast frames received:"));
         }
         for Delivery { sent_s, at_s, from, to, frame } in &self.frames {
             line(format_args!("{at_s:>14.6} s  {from} → {to}, sent {:.3} ms before  {frame}", (at_s - sent_s) * 1e3));
@@ -171,7 +171,7 @@ impl Replayed {
             line(format_args!("{at_s:>14.6} s  {node:10} {what}"));
         }
         if !self.steps.is_empty() {
-            line(format_args!("\nits steps, and below each what it asked for:"));
+            line(format_args!("\nits steps, each followed by its outputs:"));
         }
         for Entry { at_s, input, outputs } in &self.steps {
             line(format_args!("{at_s:>14.6} s  {input}"));

@@ -177,7 +177,7 @@ impl Report {
     pub(crate) fn when(&self, violation: &Violation) -> String {
         let at_s = violation.at_s;
         let since = self.stood_s.filter(|stood_s| *stood_s < at_s).map(|stood_s| at_s - stood_s);
-        let since = since.map(|since| format!(" ({since:.3} s after the mesh stood)"));
+        let since = since.map(|since| format!(" ({since:.3} s after mesh startup)"));
         format!("{at_s:.3} s{}", since.unwrap_or_default())
     }
 
@@ -262,7 +262,7 @@ mod tests {
         let violation = |property| Violation { property, at_s: 1.0, node: None, what: "seen".into() };
         report.violations.push(violation(Property::Agreement));
         assert_eq!(report.exit_code(), 1);
-        assert!(report.to_text().contains("at 1.000 s (0.750 s after the mesh stood): seen"), "{}", report.to_text());
+        assert!(report.to_text().contains("at 1.000 s (0.750 s after mesh startup): seen"), "{}", report.to_text());
         report.violations.push(violation(Property::Crash));
         assert_eq!(report.exit_code(), 3);
         assert!(report.to_json().contains("\"exactly-once\"") || report.to_json().contains("\"crash\""));

@@ -168,7 +168,7 @@ impl Sweep {
     pub fn to_text(&self) -> String {
         let last = self.first_seed + self.seeds.saturating_sub(1);
         let mut lines = vec![format!(
-            "{} with seeds {} to {last}: {} of {} violated something, {} crashed, in {:.0} s",
+            "{} with seeds {} to {last}: {} of {} with violations, {} crashed, in {:.0} s",
             self.scenario, self.first_seed, self.violated, self.seeds, self.crashed, self.wall_s
         )];
         let heads = ["least", "seed", "mean", "most", "seed"];

@@ -46,7 +46,7 @@ fn visits_are_counted_at_every_node_and_a_killed_node_loses_none() {
     let at = ["--store", "visits", "--node", hosts[0]["control"].as_str().unwrap()];
     let types = |words: &[&str]| demo.person.types(&[words, &at[..]].concat());
     let swapped = types(&["kv", "cas", "visits", "count", "--expect", "1", "7"]);
-    assert!(swapped.err.contains("one order for all"), "{}", swapped.err);
+    assert!(swapped.err.contains("does not support compare-and-swap"), "{}", swapped.err);
     types(&["kv", "delete", "visits", "here/bob"]);
     nodes::within(SOON, "what was deleted at one is gone at another", || {
         through(second, &host, "GET", "/").is_some_and(|it| it.contains("[\"ann\"]"))

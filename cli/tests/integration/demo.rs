@@ -209,7 +209,7 @@ fn every_verb_does_what_it_says(demo: &Demo) {
     // With both flags the folder says whose key signs, and another operator's node refuses that, whatever the environment names.
     let mut typed = person.command(&["node", "status", "--dir", folder, "--node", hedge::control(&demo.nodes()[2])]);
     let refused = typed.env("BOCAGE_NODE", control).output().expect("the binary runs");
-    crate::common::said(refused).failed(5, &["another operator's"]);
+    crate::common::said(refused).failed(5, &["belongs to another operator"]);
     person.asks(&["offer", "set", "--dir", folder, "--memory", "2GiB"]);
     assert_eq!(person.asks(&["offer", "show", "--dir", folder])["memory_bytes"], 2u64 << 30);
     person.asks(&["offer", "set", "--dir", folder, "--nothing"]);

@@ -139,7 +139,7 @@ fn disks_fail_under_clients_and_nothing_acknowledged_is_lost() {
     // Syncs fail: the node that led acknowledges nothing more, says why, and ends; started again it goes on from what was synced.
     suffers(leader, r#""power", "fail-sync""#, 6);
     eventually("a node whose disk fails ends", || !runs(leader["pid"].as_u64().unwrap()));
-    assert!(said(leader, 0, "the disk failed") && said(leader, 0, "What was synced is whole"));
+    assert!(said(leader, 0, "the disk failed") && said(leader, 0, "Synced data is intact"));
     client.goes_on();
     suffers(leader, r#""power""#, 7);
     let _leader_again = demo.start_again(leader);

@@ -28,7 +28,7 @@ fn up(person: &Person) -> Running {
 fn named(person: &Person) -> bool {
     let said = person.types(&["doctor", "--node", "n", "--output", "json"]);
     let names = said.out.contains("another process runs with this node's key");
-    assert!(!names || said.out.contains("make it anew with bocage node init"), "{}", said.out);
+    assert!(!names || said.out.contains("recreate it with bocage node init"), "{}", said.out);
     names
 }
 

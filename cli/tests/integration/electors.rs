@@ -234,7 +234,7 @@ fn an_elector_who_has_lost_the_key_of_his_seat_votes_again_after_an_amendment() 
     for hoster in [alder, cornel] {
         eventually("both know the newest", || is_stale(&hoster.asks(&["charter", "show"])["motions"][0]["charter"]));
     }
-    cornel.fails(4, &["charter", "vote", &outdated], &["the vote of birch to a key that is not his", "--no"]);
+    cornel.fails(4, &["charter", "vote", &outdated], &["the vote of birch to a key that is not theirs", "--no"]);
     cornel.reads(&["charter", "vote", &outdated, "--no"]);
 
     std::fs::remove_file(birch.person.path("n/keys/operator.key.retired-0")).expect("the first key was kept");

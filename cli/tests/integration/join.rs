@@ -136,7 +136,7 @@ fn whatever_is_wrong_before_anybody_is_asked_is_named_and_leaves_nothing_behind(
     let swapped = long.replacen('A', "B", 1);
     for (invite, flags, code, words) in [
         (short, flags.clone(), 4, vec!["expired on 2", "synchronise the system clock", "ask for a new one"]),
-        (damaged, flags.clone(), 2, vec!["no invite", "bocage mesh invite"]),
+        (damaged, flags.clone(), 2, vec!["invalid invite", "bocage mesh invite"]),
         (swapped.as_str(), flags.clone(), 0, vec![]),
         (long, changed("--jurisdiction", "XX"), 2, vec!["unknown jurisdiction XX", "ISO 3166-1"]),
         (long, changed("--jurisdiction", "UK"), 2, vec!["GB"]),

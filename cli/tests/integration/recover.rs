@@ -182,7 +182,7 @@ fn an_app_that_names_operators_goes_on_only_with_their_signatures() {
         person.types(&["kv", "get", "ledger", "kept", at[0], at[1]]).out.trim_end() == "word"
     });
     assert_eq!(demo.app_status("ledger", survivor)["cells"][0]["line"], 2);
-    carry_out(file).failed(4, &["ends line 1", "on line 2"]);
+    carry_out(file).failed(4, &["applies to epoch 1", "in recovery epoch 2"]);
 
     let metrics = format!("http://{}/metrics", control(survivor));
     let shown = std::process::Command::new("curl").args(["--silent", &metrics]).output().unwrap();

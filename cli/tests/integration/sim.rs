@@ -24,7 +24,7 @@ fn results_of_a_run_are_kept_once_and_change_nothing() {
         assert!(fs::metadata(person.path("results").join(file)).unwrap().len() > 100, "{file}");
     }
     let again = person.types(&["sim", "run", "lab.toml", "--out", "results"]);
-    again.failed(2, &["error[results]", "already holds something", "--out"]);
+    again.failed(2, &["error[results]", "is not empty", "--out"]);
     let page = person.asks(&["sim", "report", "results"]);
     assert_eq!(page["report"], "results/report.html");
     assert!(fs::read_to_string(person.path("results/report.html")).unwrap().contains("</svg>"));
@@ -87,7 +87,7 @@ fn a_run_that_violates_nothing_is_looked_into_by_its_scenario_and_seed() {
     assert_eq!(whole["trace_hash"], person.asks(&["sim", "run", &three, "--seed", "7"])["trace_hash"]);
     let said = person.types(&["sim", "replay", &three, "--seed", "7", "--until", "20", "--node", "2"]);
     let is_shown = said.out.contains("stopped at 20.0") && said.out.contains("node 2 of");
-    assert!(said.code == 0 && is_shown && !said.out.contains("capsule"), "{}{}", said.out, said.err);
+    assert!(said.code == 0 && is_shown && !said.out.contains("reproducer"), "{}{}", said.out, said.err);
     let steps = ["sim", "replay", &three, "--seed", "7", "--since", "0", "--until", "2", "--node", "2"];
     assert!(person.types(&steps).out.contains("→ Dial { peer: #0,"));
     let dials = person.types(&[&steps[..], &["--about", "Dial { peer: #0"]].concat()).out;
@@ -114,11 +114,11 @@ fn a_hunt_answers_in_numbers_and_its_capsule_plays_back() {
     let capsule = hunted["failed"][0]["capsule_file"].as_str().unwrap();
     let replayed = person.types(&["sim", "replay", capsule]);
     assert_eq!(replayed.code, 1);
-    for words in ["the same as in the capsule", "VIOLATED", "the chain of causes", "peers:"] {
+    for words in ["matches the reproducer", "VIOLATED", "the chain of causes", "peers:"] {
         assert!(replayed.out.contains(words), "no {words:?} in:\n{}", replayed.out);
     }
     let before = person.types(&["sim", "replay", capsule, "--until", "5", "--node", "0"]);
-    assert!(before.code == 0 && before.out.contains("before what the capsule is about"), "{}", before.out);
+    assert!(before.code == 0 && before.out.contains("before the reproducer's violation"), "{}", before.out);
     person.types(&["sim", "replay", capsule, "--node", "99"]).failed(2, &["node 99 does not exist"]);
     let measured = person.asks(&["sim", "bench", "--pending", "1000", "--events", "10000", "--runs", "1"]);
     assert!(measured["events_per_s"].as_f64().unwrap() > 0.0);

@@ -89,7 +89,7 @@ fn an_operator_changes_its_key_and_stays_a_member(demo: &Demo) {
         (&rotated["serial"], &rotated["certified"], &rotated["told_running"]),
         (&1.into(), &1.into(), &1.into())
     );
-    set(stolen.to_str().unwrap()).failed(5, &["replaced since"]);
+    set(stolen.to_str().unwrap()).failed(5, &["a key that was replaced"]);
     assert_eq!(set(&key).code, 0, "the new key is the operator's");
     let took = until("every node knows the operator's new key", || {
         (0..5).all(|number| demo.node_status(number)["keys"]["words"].as_u64().unwrap() >= 1)
@@ -112,7 +112,7 @@ fn a_tenant_changes_its_key_and_the_old_one_opens_nothing(demo: &Demo) {
     assert_eq!(by(stolen, &["scale", "guestbook", "--min", "1", "--max", "4"]).code, 0);
     let rotated = demo.person.asks(&["keys", "rotate", "--node", control]);
     assert_eq!(rotated["serial"], 1);
-    by(stolen, &["status", "guestbook"]).failed(5, &["replaced since"]);
+    by(stolen, &["status", "guestbook"]).failed(5, &["a key that was replaced"]);
     // The app is the same tenant's as before, and takes the new key's commands as soon as its cell knows it.
     let took = until("the app obeys its tenant's new key", || {
         by(own, &["scale", "guestbook", "--min", "1", "--max", "5"]).code == 0

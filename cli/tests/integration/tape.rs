@@ -73,7 +73,7 @@ fn a_node_that_was_killed_does_on_its_tape_what_it_did() {
     bytes[at] ^= 1;
     fs::write(&file, &bytes).unwrap();
     let damaged = person.types(&["sim", "tape", "tape"]);
-    damaged.failed(2, &["error[tape]", "00001.tape, byte ", "its bytes are not what was written", "--until "]);
+    damaged.failed(2, &["error[tape]", "00001.tape, byte ", "checksum mismatch", "--until "]);
     let until = damaged.err.rsplit_once("--until ").unwrap().1.trim();
     assert_eq!(person.asks(&["sim", "tape", "tape", "--until", until])["steps"].to_string(), until);
 
@@ -84,5 +84,5 @@ fn a_node_that_was_killed_does_on_its_tape_what_it_did() {
     running.stop();
     let played = person.asks(&["sim", "tape", "another"]);
     assert_eq!((&played["ended"], &played["torn_bytes"]), (&"the node stopped".into(), &0.into()), "{played:#}");
-    person.types(&["sim", "tape", "nowhere"]).failed(2, &["holds no tape"]);
+    person.types(&["sim", "tape", "nowhere"]).failed(2, &["is not a recording"]);
 }

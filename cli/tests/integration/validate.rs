@@ -23,14 +23,14 @@ fn real_processes_and_the_simulator_answer_one_question_and_all_answers_are_kept
     let csv = fs::read_to_string(person.path("kept/answers.csv")).expect("answers are kept");
     assert_eq!((csv.lines().next(), csv.lines().count()), (Some("world,run,question,ms"), 9));
     assert!(fs::metadata(person.path("kept/validation.json")).is_ok_and(|file| file.len() > 100));
-    person.types(&words).failed(2, &["error[results]", "already holds something"]);
+    person.types(&words).failed(2, &["error[results]", "is not empty"]);
 }
 
 #[test]
 fn what_real_processes_cannot_do_is_drawn_where_it_stands() {
     let person = Person::new();
     person.has("lab.toml", LAB);
-    person.types(&["sim", "validate", "lab.toml"]).failed(2, &["lab.toml:2:8", "nothing is asked", "[validate]"]);
+    person.types(&["sim", "validate", "lab.toml"]).failed(2, &["lab.toml:2:8", "no [validate] table", "[validate]"]);
     person.has("lab.toml", format!("{LAB}[validate]\nquestion = \"failover\"\n"));
-    person.types(&["sim", "validate", "lab.toml"]).failed(2, &["lab.toml", "one client that only writes"]);
+    person.types(&["sim", "validate", "lab.toml"]).failed(2, &["lab.toml", "one write-only client"]);
 }

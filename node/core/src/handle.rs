@@ -142,7 +142,7 @@ impl NodeHandle {
         let permit = tokio::select! {
             permit = self.inputs.reserve() => permit.map_err(|_| stopped())?,
             () = &mut late => {
-                let detail = "this node is too busy to take the request in; nothing was done, try again";
+                let detail = "this node is overloaded; the request was not applied, try again";
                 return Err(Refusal::definite(Code::Timeout, detail));
             }
         };
@@ -296,12 +296,15 @@ impl Waiting {
         }
         let full = |detail| Err(Refusal::definite(Code::Full, detail));
         if requests.replies.len() >= REQUESTS_MAX {
-            return full("this node answers too many requests at once; nothing was done, try again");
+            return full("this node has too many concurrent requests; the request was not applied, try again");
         }
         if let Some(tenant) = tenant {
             let share = requests.of_tenant.entry(tenant).or_default();
             if *share >= REQUESTS_PER_TENANT_MAX {
-                return full("this tenant has too many requests at this node at once; nothing was done, try again");
+                return full(
+                    "this tenant has too many concurrent requests on this node; the request was not applied, \
+                    try again",
+                );
             }
             *share += 1;
         }
@@ -350,7 +353,7 @@ impl Drop for Place {
 }
 
 fn stopped() -> Refusal {
-    Refusal::definite(Code::Unreachable, "this node is stopping; nothing was done, ask another")
+    Refusal::definite(Code::Unreachable, "this node is stopping; the request was not applied, use another node")
 }
 
 #[cfg(test)]

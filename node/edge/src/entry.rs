@@ -68,18 +68,18 @@ impl Entry {
         let started = Instant::now();
         let (mut parts, body) = request.into_parts();
         let Some(host) = headers::host(&parts.uri, &parts.headers) else {
-            return problem(&Refusal::definite(Code::Invalid, "the request names no host"));
+            return problem(&Refusal::definite(Code::Invalid, "the request has no hostname"));
         };
         headers::admit(&mut parts.headers, client, &host);
         let trace = headers::trace(&mut parts.headers);
         let key = parts.headers.get(headers::IDEMPOTENCY_KEY).and_then(|key| key.to_str().ok().map(str::to_owned));
         if key.as_ref().is_some_and(|key| key.is_empty() || key.len() > KEY_BYTES_MAX) {
-            let detail = format!("an Idempotency-Key has 1 to {KEY_BYTES_MAX} bytes");
+            let detail = format!("an Idempotency-Key must be 1 to {KEY_BYTES_MAX} bytes");
             return problem(&Refusal::definite(Code::Invalid, detail));
         }
         let repeatable = key.is_some() || is_idempotent(&parts.method);
         let Ok(Ok(mut body)) = tokio::time::timeout(REQUEST_MAX, Replay::of(body, &self.kept)).await else {
-            return problem(&Refusal::definite(Code::Invalid, "the request broke off, or took too long"));
+            return problem(&Refusal::definite(Code::Invalid, "the request was interrupted or timed out"));
         };
 
         let mut attempt = Attempt::default();
@@ -94,7 +94,7 @@ impl Entry {
             match decision {
                 Decision::Go(target) => {
                     let Some(sent) = body.take() else {
-                        let detail = "the instance failed, and the request was too long to keep for another";
+                        let detail = "the instance failed, and the request was too large to retry on another";
                         return last.unwrap_or_else(|| problem(&Refusal::indefinite(Code::Unreachable, detail)));
                     };
                     let session = key.as_ref().map(|key| session_of_key(target.instance.cell, key));

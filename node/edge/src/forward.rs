@@ -45,7 +45,7 @@ pub(super) async fn send(
     let stream = match opened {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => return untouched(&error.to_string()),
-        Err(_) => return untouched("the peer did not take the request in time"),
+        Err(_) => return untouched("the peer did not accept the request in time"),
     };
     let Ok((mut sender, connection)) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await else {
         return untouched("the peer closed the stream");
@@ -65,7 +65,7 @@ pub(super) async fn send(
             Forwarded::Answered(strip(response).map(spooled))
         }
         Ok(Err(error)) => {
-            let detail = format!("the instance stopped answering ({error}); whether the request was done is unknown");
+            let detail = format!("the instance stopped responding ({error}); the outcome is unknown");
             Forwarded::Failed { perhaps_done: true, why: problem(&Refusal::indefinite(Code::Unreachable, detail)) }
         }
         Err(_) => {

@@ -60,7 +60,7 @@ pub async fn serve(listener: TcpListener, kept: bool, entry: Arc<Entry>, leaving
             Ok(accepted) => accepted,
             Err(error) => {
                 // Out of file descriptors, or a client that gave up: neither ends the edge.
-                tracing::debug!(%error, "a client could not be accepted");
+                tracing::debug!(%error, "cannot accept a client connection");
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 continue;
             }

@@ -69,7 +69,7 @@ impl Porch {
 
     async fn answer(&self, mut request: Request<Incoming>) -> Response<Body> {
         let Some((instance, left)) = headers::addressed(request.headers_mut()) else {
-            return problem(&Refusal::definite(Code::Invalid, "a forwarded request names its instance"));
+            return problem(&Refusal::definite(Code::Invalid, "a forwarded request must specify its instance"));
         };
         let trace = headers::trace(request.headers_mut());
         let key = request.headers().get(headers::IDEMPOTENCY_KEY).and_then(|key| key.to_str().ok());

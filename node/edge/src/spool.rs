@@ -157,7 +157,7 @@ impl Pump {
             }
             let turn = Arc::clone(&self.turn).try_acquire_owned();
             self.has_turn =
-                Some(turn.map_err(|_| "the client reads slowly, and this edge has no room for more of its answer")?);
+                Some(turn.map_err(|_| "the client reads too slowly, and this edge's response buffer is full")?);
         }
         Ok(vec![Arc::clone(&self.hand).acquire_owned().await?])
     }

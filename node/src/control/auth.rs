@@ -110,7 +110,7 @@ pub fn sign(by: &KeyFile, method: &str, path: &str, body: &[u8], at: Timestamp) 
     HeaderValue::from_str(&BASE64.encode(&codec::encode(&signed))).expect("base64 is a header value")
 }
 
-const OTHER_REQUEST: &str = "the signature is of another request";
+const OTHER_REQUEST: &str = "the signature does not match the request";
 
 /// A caller whose signature holds, and the hash of the body that was signed with it.
 #[derive(Clone, Copy, Debug)]
@@ -171,7 +171,10 @@ impl Door {
         keyring: &Keyring,
     ) -> Result<Announced, Refusal> {
         let header = headers.get(AUTHORIZATION).ok_or_else(|| {
-            refuse("requests over TCP are signed with a tenant's or operator's key: run bocage login, or use the node's unix socket")
+            refuse(
+                "requests over TCP must be signed with a tenant's or operator's key: run bocage login, or use the \
+                node's unix socket",
+            )
         })?;
         let bytes = BASE64.decode(header.as_bytes()).map_err(|_| refuse("the signature is not base64"))?;
         let signed: SignedRequest =
@@ -186,24 +189,24 @@ impl Door {
         }
         if !keyring.speaks_for(&descent, descent.key()) {
             return Err(refuse(
-                "the request is signed by a key that was replaced since: use the new key file; if it was not you who \
-                 replaced the key, bocage keys recover takes it back",
+                "the request is signed by a key that was replaced: use the new key file; if you did not rotate the \
+                 key, run bocage keys recover",
             ));
         }
         if request.method != method || request.path != path {
             return Err(refuse(OTHER_REQUEST));
         }
         if request.at.since(wall).max(wall.since(request.at)) > AGE_MAX {
-            return Err(refuse("the request was signed more than two minutes from now: check this machine's clock"));
+            return Err(refuse("the request's timestamp is off by more than two minutes: check this machine's clock"));
         }
         let caller = match party.party {
             Party::Operator if party.operator() == self.operator => Caller::Operator,
-            Party::Operator => return Err(refuse("this node is another operator's")),
+            Party::Operator => return Err(refuse("this node belongs to another operator")),
             Party::Tenant => Caller::Tenant(party.tenant()),
         };
         let seen = if caller == Caller::Operator { &self.of_operator } else { &self.of_tenants };
         if !seen.lock().unwrap_or_else(PoisonError::into_inner).first_time(request.nonce) {
-            return Err(refuse("the request came before: sign a new one"));
+            return Err(refuse("replayed request: sign a new one"));
         }
         Ok(Announced { caller, body: request.body })
     }

@@ -45,9 +45,9 @@ impl Bodies {
         let mut whole = Vec::new();
         loop {
             let frame = tokio::time::timeout(SILENT_MAX, body.frame()).await;
-            let frame = frame.map_err(|_| invalid(format!("nothing of the body came for {SILENT_MAX:?}")))?;
+            let frame = frame.map_err(|_| invalid(format!("no body data was received for {SILENT_MAX:?}")))?;
             let Some(frame) = frame else { return Ok((whole.into(), memory)) };
-            let frame = frame.map_err(|error| invalid(format!("the body broke off: {error}")))?;
+            let frame = frame.map_err(|error| invalid(format!("the body was interrupted: {error}")))?;
             let Ok(piece) = frame.into_data() else { continue };
             if whole.len() + piece.len() > BODY_BYTES_MAX {
                 return Err(invalid(format!("the body is longer than {BODY_BYTES_MAX} bytes")));
@@ -59,7 +59,10 @@ impl Bodies {
 
     fn room(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {
         let full = || {
-            Refusal::definite(Code::Full, "this node reads too many long requests at once; nothing was done, try again")
+            Refusal::definite(
+                Code::Full,
+                "this node is receiving too many large requests; the request was not applied, try again",
+            )
         };
         let permits = u32::try_from(bytes).map_err(|_| full())?;
         Arc::clone(&self.memory).try_acquire_many_owned(permits).map_err(|_| full())

@@ -176,66 +176,70 @@ fn findings(status: &NodeStatus, reach: &ReachShown, around: &Around) -> Vec<Fin
     let mut found = Vec::new();
     let mut find = |wrong: bool, what: String, advice: &str| found.push(Finding { wrong, what, advice: advice.into() });
     if let Some(fault) = &status.disk {
-        find(true, format!("the disk failed: {fault}"), "mend or replace it, then restart the node");
+        find(true, format!("the disk failed: {fault}"), "repair or replace it, then restart the node");
     }
     if around.certificate_expires <= around.now {
         find(
             true,
-            "the certificate has expired: no peer talks to this node".into(),
-            "have its operator certify it anew",
+            "the certificate has expired: peers reject this node".into(),
+            "ask its operator to run bocage node renew",
         );
     } else if around.certificate_expires <= around.now + EXPIRES_SOON {
         let days = around.certificate_expires.since(around.now).as_secs() / (24 * 3_600);
-        find(false, format!("the certificate ends in {days} days"), "have its operator certify it anew in time");
+        find(
+            false,
+            format!("the certificate expires in {days} days"),
+            "ask its operator to run bocage node renew before then",
+        );
     }
     let off = Duration::from_millis(status.clock_off_ms.unsigned_abs());
     if off > CLOCK_OFF {
         let way = if status.clock_off_ms > 0 { "ahead of" } else { "behind" };
         let what = format!("the clock is {} ms {way} its peers'", off.as_millis());
-        find(off > CLOCK_WRONG, what, "set it, and keep it by NTP: timedatectl set-ntp true");
+        find(off > CLOCK_WRONG, what, "enable NTP: timedatectl set-ntp true");
     }
     if let Some(free) = around.disk_free_bytes.filter(|free| *free < DISK_LOW_BYTES) {
         let what = format!("{} MiB are free on its disk", free >> 20);
-        find(free < DISK_LOW_BYTES / 16, what, "make room, or lower what it offers: bocage offer set");
+        find(free < DISK_LOW_BYTES / 16, what, "free disk space, or lower the offer: bocage offer set");
     }
     if !reach.links.iter().any(|link| link.over.is_some()) {
         find(
             true,
-            "no peer is linked".into(),
-            "let UDP and TCP out, and name a member that runs in mesh.bootstrap; a node that is alone in its mesh waits \
-             for its first peer",
+            "no peer is connected".into(),
+            "allow outbound UDP and TCP, and list a running member in mesh.bootstrap; this is expected in a \
+             single-node mesh",
         );
     }
     if let Some(addresses) = &status.keys.double {
         find(
             true,
             format!("another process runs with this node's key, at {}", addresses.join(", ")),
-            "stop one of the two, and make it anew with bocage node init: one folder is one node, never copy it",
+            "stop one of them and recreate it with bocage node init; never copy a node's directory",
         );
     }
     if status.keys.contradicted.iter().any(|one| one.barred && one.node == status.node) {
         find(
             true,
-            "this node has contradicted itself: it gets no new votes and leases".into(),
-            "if its folder was copied or set back, stop one of the two and make it anew with bocage node init; then explain \
-             it: bocage keys resolve",
+            "this node signed conflicting statements: it gets no new voters or leases".into(),
+            "if its directory was copied or rolled back, stop the duplicate and recreate it with bocage node init; \
+             then run bocage keys resolve",
         );
     }
     if let Some(why) = &status.keys.void {
-        find(true, format!("the certificate counts no more: {why}"), "have its operator certify it: bocage node renew");
+        find(true, format!("the certificate is no longer valid: {why}"), "ask its operator to run bocage node renew");
     }
     for Odd { peer, says, usual } in &reach.odd {
         find(
             false,
-            format!("node {} says that this node is at {says}; the others see it at {usual}", peer.short()),
-            "nothing follows from its word: it lies about addresses, or reaches this node another way; ask its operator",
+            format!("node {} reports this node's address as {says}; other peers report {usual}", peer.short()),
+            "the report is ignored: that node is faulty or uses another route; ask its operator",
         );
     }
     if let Some(advice) = &reach.advice {
         let what = match reach.openness {
-            Openness::Closed => "peers cannot dial this node: it is reached through relays or by punched holes only",
+            Openness::Closed => "peers cannot dial this node: it is only reachable through relays or hole punching",
             Openness::Announced | Openness::Tested(_) | Openness::Unknown | Openness::Local => {
-                "nobody has dialled this node from outside yet"
+                "no inbound connection from another network yet"
             }
         };
         find(false, what.into(), advice);
@@ -342,7 +346,7 @@ mod tests {
         let odd = vec![Odd { peer: NodeId([4; 32]), says, usual }];
         let findings = Health::of(&NodeStatus { keys, ..status() }, ReachShown { odd, ..reach() }, around()).findings;
         assert!(findings[0].wrong && findings[0].what.contains("192.0.2.7"), "{findings:?}");
-        assert!(findings[0].advice.contains("stop one of the two"), "{findings:?}");
+        assert!(findings[0].advice.contains("stop one of them"), "{findings:?}");
         assert!(!findings[1].wrong && findings[1].what.contains("192.0.2.9"), "{findings:?}");
     }
 

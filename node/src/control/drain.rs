@@ -147,13 +147,13 @@ async fn progress(control: &Control) -> Result<Drain, No> {
     Ok(Drain::of(*shown))
 }
 
-/// How far the drain of this node is.
+/// Get this node's drain progress.
 #[utoipa::path(get, path = "/v1/drain", responses((status = 200, body = Drain)))]
 pub(super) async fn drained(State(control): State<Shared>) -> Said<Drain> {
     Ok(Json(progress(&control).await?))
 }
 
-/// Empties this node; `null` ends that.
+/// Drain this node; `null` cancels the drain.
 #[utoipa::path(put, path = "/v1/drain", request_body = Option<NewDrain>, responses((status = 204)))]
 pub(super) async fn drain(
     State(control): State<Shared>,
@@ -171,16 +171,16 @@ fn must_be_operator(known: Known) -> Result<(), No> {
     if known.0.is_operator() {
         return Ok(());
     }
-    Err(no(Code::Unauthorised, "only this node's operator empties it"))
+    Err(no(Code::Unauthorised, "only this node's operator can drain it"))
 }
 
-/// Ends a drained node for good: writes down who holds what it held, and stops its process.
+/// Permanently retire a drained node: record its successors and stop its process.
 #[utoipa::path(put, path = "/v1/leave", request_body = Leave, responses((status = 200, body = Left), (status = 409)))]
 pub(super) async fn leave(State(control): State<Shared>, known: Known, Json(leave): Json<Leave>) -> Said<Left> {
     must_be_operator(known)?;
     let drain = progress(&control).await?;
     if !drain.may_stop {
-        let detail = format!("the node still holds parts of {} apps: drain it first", drain.held.len());
+        let detail = format!("the node still hosts replicas or instances of {} apps: drain it first", drain.held.len());
         return Err(no(Code::Conflict, detail));
     }
     let mut handed_over = Vec::new();
@@ -195,7 +195,7 @@ pub(super) async fn leave(State(control): State<Shared>, known: Known, Json(leav
     match written {
         Ok(Ok(())) => {}
         Ok(Err(error)) => return Err(no(Code::DiskFailed, format!("{LEFT} cannot be written: {error}"))),
-        Err(_) => return Err(no(Code::DiskFailed, "the write broke: this is a bug")),
+        Err(_) => return Err(no(Code::DiskFailed, "the write failed: this is a bug")),
     }
     control.leaves.send_replace(true);
     Ok(Json(left))
@@ -222,12 +222,12 @@ async fn proof(control: &Control, cell: CellId) -> HandedOver {
     };
     let answered = match ask(control, COMMAND_MAX, command).await {
         Ok(Reply::Answered(answered)) => answered,
-        Ok(_) => return problem("the node answered another question: this is a bug".to_owned()),
+        Ok(_) => return problem("unexpected response type from the node: this is a bug".to_owned()),
         Err(No(refusal)) => return problem(refusal.detail),
     };
     match answered.answers.into_iter().next() {
         Some(Answer::Description(description)) => without(control, &description),
-        _ => problem("the cell answered another question: this is a bug".to_owned()),
+        _ => problem("unexpected response type from the cell: this is a bug".to_owned()),
     }
 }
 
@@ -242,6 +242,6 @@ fn without(control: &Control, description: &Description) -> HandedOver {
         applied: description.applied,
         voters: voters.iter().map(ToString::to_string).collect(),
         instances: instances.iter().map(ToString::to_string).collect(),
-        problem: named.then(|| "the cell still names this node".to_owned()),
+        problem: named.then(|| "the cell still lists this node".to_owned()),
     }
 }

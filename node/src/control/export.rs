@@ -31,14 +31,14 @@ pub struct Captured {
     pub size_bytes: u64,
 }
 
-/// Has the cell make a capture of the app as of now.
+/// Take an export snapshot of the app.
 #[utoipa::path(post, path = "/v1/cells/{cell}/capture", params(("cell" = String, Path)),
     responses((status = 200, body = Captured), (status = 503, body = super::api::Problem)))]
 pub(super) async fn capture(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<Captured> {
     let description = describe(&control, known, cell).await?;
     if description.rules < RULES_OF_CAPTURES {
         let detail = format!(
-            "this cell is on rules {}, captures come with {RULES_OF_CAPTURES}: its voters run an earlier version",
+            "export requires state machine version {RULES_OF_CAPTURES}, but the cell is on {}: upgrade its voters",
             description.rules
         );
         return Err(no(Code::Unsupported, detail));
@@ -47,7 +47,7 @@ pub(super) async fn capture(State(control): State<Shared>, known: Known, Path(ce
         Answer::Captured(Some((content, size_bytes))) => {
             Ok(Json(Captured { content: content.to_string(), size_bytes }))
         }
-        Answer::Captured(None) => Err(no(Code::Full, "another capture was made just now: ask again in a second")),
+        Answer::Captured(None) => Err(no(Code::Full, "another export snapshot was just taken: try again in a second")),
         Answer::Value(_) | Answer::Keys { .. } | Answer::Description(_) | Answer::Piece(_) => Err(unexpected()),
     }
 }
@@ -58,7 +58,7 @@ pub(super) struct From {
     offset: u64,
 }
 
-/// A piece of a capture: at most 512 KiB, none at its end.
+/// Read up to 512 KiB of an export snapshot; empty at the end.
 #[utoipa::path(get, path = "/v1/cells/{cell}/capture/{content}",
     params(("cell" = String, Path), ("content" = String, Path), ("offset" = Option<u64>, Query)),
     responses((status = 200, body = Vec<u8>), (status = 404, body = super::api::Problem)))]
@@ -71,12 +71,14 @@ pub(super) async fn piece(
     let query = bocage_protocol::cell::Query::Piece { content, offset };
     match read(&control, known, cell, query).await? {
         Answer::Piece(Some(bytes)) => Ok(octets(bytes.to_vec())),
-        Answer::Piece(None) => Err(no(Code::NotFound, "the cell holds this capture no more: begin again")),
+        Answer::Piece(None) => {
+            Err(no(Code::NotFound, "the export snapshot is no longer available: restart the export"))
+        }
         Answer::Value(_) | Answer::Keys { .. } | Answer::Description(_) | Answer::Captured(_) => Err(unexpected()),
     }
 }
 
-/// A piece of a component that the cell retains: at most 512 KiB, none at its end.
+/// Read up to 512 KiB of a retained component; empty at the end.
 #[utoipa::path(get, path = "/v1/cells/{cell}/components/{content}",
     params(("cell" = String, Path), ("content" = String, Path), ("offset" = Option<u64>, Query)),
     responses((status = 200, body = Vec<u8>), (status = 404, body = super::api::Problem)))]
@@ -100,7 +102,7 @@ pub(super) async fn component(
     match read {
         Ok(Ok(bytes)) => Ok(octets(bytes)),
         Ok(Err(error)) => Err(no(Code::DiskFailed, error.to_string())),
-        Err(_) => Err(no(Code::DiskFailed, "the content store broke: this is a bug")),
+        Err(_) => Err(no(Code::DiskFailed, "the content store failed: this is a bug")),
     }
 }
 

@@ -20,7 +20,7 @@ use super::{
     routes::{COMMAND_MAX, Known, No, Said, Shared, ask, decode, no},
 };
 
-/// Takes a word about keys in and spreads it. The body is its CBOR.
+/// Publish a key statement. The body is its CBOR.
 #[utoipa::path(put, path = "/v1/keys", request_body = Vec<u8>,
     responses((status = 204), (status = 409, body = api::Problem)))]
 pub(super) async fn tell(State(control): State<Shared>, body: Bytes) -> Result<StatusCode, No> {
@@ -30,24 +30,24 @@ pub(super) async fn tell(State(control): State<Shared>, body: Bytes) -> Result<S
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// How a party came to its current key, if it has ever changed it and this node knows.
+/// Get a party's key history, if this node knows of a rotation.
 #[utoipa::path(get, path = "/v1/keys/{party}", params(("party" = String, Path)),
     responses((status = 200, body = api::Lineage), (status = 404, body = api::Problem)))]
 pub(super) async fn lineage(State(control): State<Shared>, Path(party): Path<PartyId>) -> Said<api::Lineage> {
     let keyring = control.node.keyring();
     let Some(lineage) = keyring.lineage(party) else {
-        return Err(no(Code::NotFound, "this node knows of no change of this party's key"));
+        return Err(no(Code::NotFound, "this node has no key history for this party"));
     };
     let lineage = data_encoding::BASE64.encode(&codec::encode(lineage));
     Ok(Json(api::Lineage { serial: keyring.serial(party), lineage }))
 }
 
-/// Gives this node its next certificate. The body is the CBOR of `Signed<NodeCertificate>`.
+/// Install this node's renewed certificate. The body is the CBOR of `Signed<NodeCertificate>`.
 #[utoipa::path(put, path = "/v1/certificate", request_body = Vec<u8>,
     responses((status = 204), (status = 403, body = api::Problem)))]
 pub(super) async fn certificate(State(control): State<Shared>, known: Known, body: Bytes) -> Result<StatusCode, No> {
     if !known.0.is_operator() {
-        return Err(no(Code::Unauthorised, "only this node's operator renews its certificate"));
+        return Err(no(Code::Unauthorised, "only this node's operator can renew its certificate"));
     }
     let signed: Signed<NodeCertificate> = decode("node certificate", &body)?;
     signed.verify().map_err(|error| no(Code::Unauthorised, error.to_string()))?;
@@ -55,7 +55,7 @@ pub(super) async fn certificate(State(control): State<Shared>, known: Known, bod
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// What an operator has ruled about a node, as far as this node knows.
+/// Get an operator's revocation statement for a node, if known.
 #[utoipa::path(get, path = "/v1/rulings/{operator}/{node}",
     params(("operator" = String, Path), ("node" = String, Path)), responses((status = 200, body = api::Ruling)))]
 pub(super) async fn ruling(

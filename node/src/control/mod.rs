@@ -140,7 +140,7 @@ async fn serve_tcp(router: axum::Router, listener: TcpListener) {
         let (socket, client) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::debug!(%error, "a caller could not be accepted");
+                tracing::debug!(%error, "cannot accept a control API connection");
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 continue;
             }

@@ -132,7 +132,7 @@ pub struct Recovered {
     pub line: u64,
 }
 
-/// Asks all that may hold something of a cell. For the app's tenant, and for operators, who may have to sign.
+/// Assess a cell's quorum loss. Available to the app's tenant and to operators, who may need to sign.
 #[utoipa::path(get, path = "/v1/cells/{cell}/survey", params(("cell" = String, Path)),
     responses((status = 200, body = Survey), (status = 404, body = api::Problem)))]
 pub(super) async fn survey(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<Survey> {
@@ -140,16 +140,16 @@ pub(super) async fn survey(State(control): State<Shared>, known: Known, Path(cel
         return Err(unexpected());
     };
     let Some((tenant, app)) = found.of.clone() else {
-        let detail = "nobody who could be asked holds anything of this cell; ask a node that was one of its members";
+        let detail = "no reachable node has state for this cell; try a node that was one of its members";
         return Err(no(Code::NotFound, detail));
     };
     if !known.0.is_tenant(tenant) && !known.0.is_operator() {
-        return Err(no(Code::Unauthorised, "this is another tenant's"));
+        return Err(no(Code::Unauthorised, "this app belongs to another tenant"));
     }
     Ok(Json(Survey::of(*found, app)))
 }
 
-/// Has a recovery carried out. The body is the CBOR of `RecoveryPapers`.
+/// Recover a cell. The body is the CBOR of `RecoveryPapers`.
 #[utoipa::path(post, path = "/v1/recoveries", request_body = Vec<u8>,
     responses((status = 200, body = Recovered), (status = 409, body = api::Problem)))]
 pub(super) async fn recover(State(control): State<Shared>, body: Bytes) -> Said<Recovered> {
@@ -157,7 +157,7 @@ pub(super) async fn recover(State(control): State<Shared>, body: Bytes) -> Said<
         Verified::check(papers, |_| false).map_err(|error| no(Code::Unauthorised, error.to_string()))
     });
     let papers = read.inspect_err(|No(refusal)| {
-        tracing::warn!(%refusal, "a recovery is none");
+        tracing::warn!(%refusal, "rejected an invalid recovery");
         control.node.recoveries_refused().inc();
     })?;
     let command = Command::Recover(Box::new(papers.into_inner()));

@@ -281,14 +281,14 @@ impl Roll {
     }
 }
 
-/// The charter, members and motions of the mesh.
+/// Get the mesh's charter, members and proposals.
 #[utoipa::path(get, path = "/v1/roll", responses((status = 200, body = Roll)))]
 pub(super) async fn roll(State(control): State<Shared>) -> Said<Roll> {
     let Reply::Roll(shown) = ask(&control, COMMAND_MAX, Command::Roll).await? else { return Err(unexpected()) };
     Ok(Json(Roll::of(&shown)))
 }
 
-/// Brings a motion, ballots, an invite: whatever proves itself. The body is the CBOR of `Papers`.
+/// Submit a signed proposal, ballots or an invite. The body is the CBOR of `Papers`.
 #[utoipa::path(post, path = "/v1/papers", request_body = Vec<u8>,
     responses((status = 204), (status = 400, body = super::api::Problem)))]
 pub(super) async fn papers(State(control): State<Shared>, body: Bytes) -> Result<StatusCode, No> {

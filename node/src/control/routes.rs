@@ -64,7 +64,7 @@ pub(super) type Said<T> = Result<Json<T>, No>;
 
 #[derive(OpenApi)]
 #[openapi(
-    info(title = "Bocage control API", description = "What the CLI and the dashboard ask of a node."),
+    info(title = "Bocage control API", description = "The node API used by the CLI and the dashboard."),
     paths(
         status,
         health,
@@ -170,7 +170,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Known {
     type Rejection = No;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, No> {
-        parts.extensions.get().copied().ok_or_else(|| no(Code::Unauthorised, "nobody was let in"))
+        parts.extensions.get().copied().ok_or_else(|| no(Code::Unauthorised, "the request is not authenticated"))
     }
 }
 
@@ -179,10 +179,10 @@ pub(super) async fn ask(control: &Control, timeout: Duration, command: Command) 
 }
 
 pub(super) fn unexpected() -> No {
-    No(Refusal::indefinite(Code::Unsupported, "the node answered another question: this is a bug"))
+    No(Refusal::indefinite(Code::Unsupported, "unexpected response type from the node: this is a bug"))
 }
 
-/// What this node knows of itself and its mesh.
+/// Get the status of this node and its mesh.
 #[utoipa::path(get, path = "/v1/status", responses((status = 200, body = api::Node)))]
 async fn status(State(control): State<Shared>) -> Said<api::Node> {
     let Reply::Status(status) = ask(&control, COMMAND_MAX, Command::Status).await? else { return Err(unexpected()) };
@@ -190,7 +190,7 @@ async fn status(State(control): State<Shared>) -> Said<api::Node> {
     Ok(Json(api::Node { edge: Some(control.edge.to_string()), ..node }))
 }
 
-/// How this node is, how it reaches its peers, and what to do.
+/// Diagnose this node's health and connectivity.
 #[utoipa::path(get, path = "/v1/doctor", responses((status = 200, body = Health)))]
 async fn health(State(control): State<Shared>) -> Said<Health> {
     let Reply::Status(status) = ask(&control, COMMAND_MAX, Command::Status).await? else { return Err(unexpected()) };
@@ -213,7 +213,7 @@ struct WhichApps {
     app: Option<String>,
 }
 
-/// A tenant's apps, or one of them.
+/// List a tenant's apps, or look up one.
 #[utoipa::path(get, path = "/v1/apps", params(("tenant" = String, Query), ("app" = Option<String>, Query)),
     responses((status = 200, body = Vec<api::App>)))]
 async fn apps(State(control): State<Shared>, known: Known, Query(which): Query<WhichApps>) -> Said<Vec<api::App>> {
@@ -231,7 +231,7 @@ fn must_be_tenant(known: Known, tenant: TenantId) -> Result<(), No> {
     if known.0.is_tenant(tenant) {
         return Ok(());
     }
-    Err(no(Code::Unauthorised, "this is another tenant's"))
+    Err(no(Code::Unauthorised, "this app belongs to another tenant"))
 }
 
 /// A cell, as of its leader, if it is the caller's.
@@ -244,13 +244,13 @@ pub(super) async fn describe(control: &Control, known: Known, cell: CellId) -> R
     Ok(*description)
 }
 
-/// All about one app: replicas, instances, releases.
+/// Get an app's replicas, instances and releases.
 #[utoipa::path(get, path = "/v1/cells/{cell}", params(("cell" = String, Path)), responses((status = 200, body = api::AppStatus)))]
 async fn cell_status(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<AppStatus> {
     Ok(Json(AppStatus::of(&describe(&control, known, cell).await?)))
 }
 
-/// Brings a tenant's signed command to a cell. The body is the CBOR of `Signed<TenantCommand>`.
+/// Submit a tenant's signed command to a cell. The body is the CBOR of `Signed<TenantCommand>`.
 #[utoipa::path(post, path = "/v1/cells/{cell}/commands", params(("cell" = String, Path)), request_body = Vec<u8>,
     responses((status = 200, body = api::Applied), (status = 409, body = api::Problem)))]
 async fn submit(
@@ -308,7 +308,7 @@ struct WhichKey {
     key: String,
 }
 
-/// The value and version of a key, as of now.
+/// Get a key's current value and version.
 #[utoipa::path(get, path = "/v1/cells/{cell}/stores/{store}/value",
     params(("cell" = String, Path), ("store" = String, Path), ("key" = String, Query)),
     responses((status = 200, body = api::Value), (status = 404, body = api::Problem)))]
@@ -348,7 +348,7 @@ struct WhichKeys {
     limit: Option<u32>,
 }
 
-/// Keys of a store in order.
+/// List a store's keys in order.
 #[utoipa::path(get, path = "/v1/cells/{cell}/stores/{store}/keys",
     params(("cell" = String, Path), ("store" = String, Path), ("prefix" = Option<String>, Query),
         ("after" = Option<String>, Query), ("limit" = Option<u32>, Query)),
@@ -367,7 +367,7 @@ async fn list_keys(
     }
 }
 
-/// The app's secrets as they are sealed, for its tenant, with the certificates' sealing keys of those who hold it.
+/// Get the app's encrypted secrets and the public sealing keys of its nodes. For the app's tenant.
 #[utoipa::path(get, path = "/v1/cells/{cell}/secrets", params(("cell" = String, Path)), responses((status = 200, body = api::Sealed)))]
 async fn secrets(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<api::Sealed> {
     let description = describe(&control, known, cell).await?;
@@ -377,18 +377,18 @@ async fn secrets(State(control): State<Shared>, known: Known, Path(cell): Path<C
     Ok(Json(api::Sealed { secrets, holders: holders.collect() }))
 }
 
-/// Puts bytes where this node's peers can fetch them by hash.
+/// Upload content for peers to fetch by hash.
 #[utoipa::path(put, path = "/v1/content/{hash}", params(("hash" = String, Path)), request_body = Vec<u8>,
     responses((status = 204), (status = 400, body = api::Problem)))]
 async fn upload(State(control): State<Shared>, Path(hash): Path<ContentHash>, body: Bytes) -> Result<StatusCode, No> {
     if ContentHash::of(&body) != hash {
-        return Err(no(Code::Invalid, "these bytes have another hash: the upload was damaged"));
+        return Err(no(Code::Invalid, "content hash mismatch: upload it again"));
     }
     let left = doctor::disk_free_bytes(&control.folder).map(|free| free.saturating_sub(body.len() as u64));
     if left.is_some_and(|left| left < UPLOADS_LEAVE_BYTES) {
         return Err(no(
             Code::Full,
-            "this node's disk is nearly full: deploy through another node, or have its hoster make room",
+            "this node's disk is nearly full: deploy through another node, or ask its operator to free space",
         ));
     }
     let contents = Arc::clone(&control.content);
@@ -396,12 +396,12 @@ async fn upload(State(control): State<Shared>, Path(hash): Path<ContentHash>, bo
     match kept {
         Ok(Ok(())) => {}
         Ok(Err(error)) => return Err(no(Code::DiskFailed, error.to_string())),
-        Err(_) => return Err(no(Code::DiskFailed, "the content store broke: this is a bug")),
+        Err(_) => return Err(no(Code::DiskFailed, "the content store failed: this is a bug")),
     }
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Founds a cell for a signed release. The body is the CBOR of an [`api::Founding`].
+/// Create a cell for a signed release. The body is the CBOR of an [`api::Founding`].
 #[utoipa::path(post, path = "/v1/apps", request_body = Vec<u8>,
     responses((status = 200, body = api::Deployed), (status = 422, body = api::Problem)))]
 async fn deploy(State(control): State<Shared>, body: Bytes) -> Said<api::Deployed> {
@@ -414,7 +414,7 @@ async fn deploy(State(control): State<Shared>, body: Bytes) -> Said<api::Deploye
     tenant.verify().map_err(|error| no(Code::Unauthorised, error.to_string()))?;
     let command = verify(&release)?;
     let TenantAction::Release(wanted) = command.action else {
-        return Err(no(Code::Invalid, "only a release founds a cell"));
+        return Err(no(Code::Invalid, "creating a cell requires a release"));
     };
     let ask = Ask { op: Some(command.op), tenant: Some(command.tenant), ..Ask::within(DEPLOY_MAX) };
     let reply = control.node.ask(ask, Command::Deploy { tenant, successions, release }).await?;
@@ -422,7 +422,7 @@ async fn deploy(State(control): State<Shared>, body: Bytes) -> Said<api::Deploye
     Ok(Json(api::Deployed { app: wanted.app, cell: cell.to_string(), release: 1, host }))
 }
 
-/// The plan that a deploy would make. The body is the CBOR of a `Policy`.
+/// Preview a deploy's placement plan. The body is the CBOR of a `Policy`.
 #[utoipa::path(post, path = "/v1/plan", request_body = Vec<u8>, responses((status = 200, body = api::Plan)))]
 async fn plan(State(control): State<Shared>, body: Bytes) -> Said<api::Plan> {
     let policy: Policy = decode("policy", &body)?;
@@ -444,7 +444,7 @@ struct NewOffer {
     disk_gib_hour_micro: u64,
 }
 
-/// Changes what this node offers; `null` withdraws it.
+/// Set this node's offer; `null` withdraws it.
 #[utoipa::path(put, path = "/v1/offer", request_body = Option<NewOffer>, responses((status = 204)))]
 async fn set_offer(
     State(control): State<Shared>,
@@ -452,7 +452,7 @@ async fn set_offer(
     Json(offer): Json<Option<NewOffer>>,
 ) -> Result<StatusCode, No> {
     if !known.0.is_operator() {
-        return Err(no(Code::Unauthorised, "only this node's operator changes what it offers"));
+        return Err(no(Code::Unauthorised, "only this node's operator can change its offer"));
     }
     let terms = offer.map(|offer| {
         let currency = offer.currency.parse().map_err(|error| no(Code::Invalid, format!("{error}")))?;
@@ -479,12 +479,12 @@ async fn ready(State(control): State<Shared>) -> Response {
     let status = control.node.ask(Ask::within(Duration::from_secs(2)), Command::Status).await;
     let reasons = match status {
         Ok(Reply::Status(status)) => {
-            let disk = status.disk.map(|fault| format!("{fault}: restart the node once it is mended"));
+            let disk = status.disk.map(|fault| format!("{fault}: restart the node once it is repaired"));
             let off = status.clock_off_ms.unsigned_abs() > 30_000;
             let clock = off.then(|| format!("this clock is {} ms off its peers' median", status.clock_off_ms));
             disk.into_iter().chain(clock).collect::<Vec<_>>()
         }
-        Ok(_) => vec!["the machine answered another question".to_owned()],
+        Ok(_) => vec!["unexpected response type from the state machine".to_owned()],
         Err(refusal) => vec![refusal.detail],
     };
     if reasons.is_empty() {

@@ -105,7 +105,7 @@ impl FaultFile {
         }
         tracing::warn!(
             file = %this.path.display(),
-            "{VARIABLE} is set: the disk of this node fails on purpose whenever that file says so. Never run it so with what matters"
+            "{VARIABLE} is set: disk faults are injected from this file. Do not use in production"
         );
         Ok(this)
     }
@@ -136,7 +136,7 @@ impl FaultFile {
         if faults == self.now {
             return;
         }
-        tracing::warn!(faults = ?faults.faults, seed = faults.seed, "from here on the disk fails on purpose so");
+        tracing::warn!(faults = ?faults.faults, seed = faults.seed, "injecting disk faults");
         self.rots |= faults.faults.contains(&Fault::Rot) && !self.now.faults.contains(&Fault::Rot);
         let mut seed = [0; 32];
         seed[..8].copy_from_slice(&faults.seed.to_le_bytes());
@@ -150,7 +150,7 @@ impl FaultFile {
             Ok(Some((look, faults))) => self.take(look, faults),
             Ok(None) => {}
             Err(why) => {
-                tracing::error!(file = %self.path.display(), why, "this file does not read: the faults before stay");
+                tracing::error!(file = %self.path.display(), why, "invalid fault file; keeping the previous faults");
             }
         }
         if std::mem::take(&mut self.rots) {

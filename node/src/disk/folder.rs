@@ -36,7 +36,8 @@ pub struct Marker {
 #[derive(Debug, thiserror::Error)]
 pub enum DirError {
     /// Another daemon runs on it.
-    #[error("the folder {} is in use by another bocage node ({}): stop that one, or give this one a folder of its own",
+    #[error("the directory {} is in use by another bocage node ({}): stop that one, or give this one a directory of \
+        its own",
         path.display(), pid.map_or("pid unknown".into(), |pid| format!("pid {pid}")))]
     InUse {
         /// Which folder.
@@ -45,7 +46,7 @@ pub enum DirError {
         pid: Option<u32>,
     },
     /// It is not this node's.
-    #[error("the folder {} is not the data folder of this node ({why}): choose its own folder, or an empty one", path.display())]
+    #[error("{} is not this node's data directory ({why}): choose its own, or an empty one", path.display())]
     Foreign {
         /// Which folder.
         path: PathBuf,
@@ -53,7 +54,8 @@ pub enum DirError {
         why: String,
     },
     /// A newer version wrote it.
-    #[error("the folder {} was written by a newer bocage (layout {format}, this one knows {FORMAT}): run that version", path.display())]
+    #[error("the directory {} was written by a newer bocage (layout {format}, this one supports {FORMAT}): run that \
+        version", path.display())]
     Newer {
         /// Which folder.
         path: PathBuf,
@@ -61,19 +63,19 @@ pub enum DirError {
         format: u32,
     },
     /// It does not exist.
-    #[error("there is no folder {}: make one with `bocage node init --dir {}`", path.display(), path.display())]
+    #[error("directory {} does not exist: create it with `bocage node init --dir {}`", path.display(), path.display())]
     Missing {
         /// Which folder.
         path: PathBuf,
     },
     /// Something else bears the name.
-    #[error("{} is not a folder: choose another path", path.display())]
+    #[error("{} is not a directory: choose another path", path.display())]
     NotAFolder {
         /// Which path.
         path: PathBuf,
     },
     /// Not allowed to.
-    #[error("the folder {} cannot be read and written by this user ({source}): change its owner or its permissions", path.display())]
+    #[error("the directory {} cannot be read and written by this user ({source}): change its owner or its permissions", path.display())]
     Permissions {
         /// Which folder.
         path: PathBuf,
@@ -81,7 +83,7 @@ pub enum DirError {
         source: io::Error,
     },
     /// The file of faults that a test asks for.
-    #[error("{} names {}, which does not read ({why}): mend that file, or unset the variable", super::faults::VARIABLE, path.display())]
+    #[error("{} points to {}, which cannot be read ({why}): fix that file, or unset the variable", super::faults::VARIABLE, path.display())]
     Faults {
         /// Which file.
         path: PathBuf,
@@ -89,7 +91,7 @@ pub enum DirError {
         why: String,
     },
     /// Anything else.
-    #[error("the folder {} cannot be used: {source}", path.display())]
+    #[error("the directory {} cannot be used: {source}", path.display())]
     Io {
         /// Which folder.
         path: PathBuf,
@@ -140,7 +142,7 @@ pub(super) fn is_marked(dir: &Path, node: NodeId) -> Result<bool, DirError> {
     // Half a marker is of a start that was cut short, or found no room.
     let mut others = names.filter(|name| !name.as_ref().is_ok_and(|name| name == HALF_MARKER));
     let Some(name) = others.next() else { return Ok(false) };
-    let why = format!("it holds {} and no {MARKER}", name.map_err(io)?.display());
+    let why = format!("it contains {} but no {MARKER}", name.map_err(io)?.display());
     Err(DirError::Foreign { path: dir.to_owned(), why })
 }
 
@@ -163,7 +165,7 @@ pub(super) fn read_marker(dir: &Path) -> Result<Marker, DirError> {
     if let Some(Layout { format }) = newer {
         return Err(DirError::Newer { path: dir.to_owned(), format });
     }
-    toml::from_str(&text).map_err(|error| foreign(format!("its {MARKER} does not read: {}", error.message())))
+    toml::from_str(&text).map_err(|error| foreign(format!("its {MARKER} is invalid: {}", error.message())))
 }
 
 /// Takes the folder of `node` for this process.
@@ -197,7 +199,10 @@ fn check(dir: &Path, node: NodeId) -> Result<(), DirError> {
 
 fn write_marker(dir: &Path, marker: &Marker) -> io::Result<()> {
     let fields = toml::to_string(marker).map_err(io::Error::other)?;
-    let text = format!("# The data folder of a bocage node. Do not edit or copy it: a node exists once.\n{fields}");
+    let text = format!(
+        "# The data directory of a bocage node. Do not edit or copy it: a copy would duplicate the \
+        node's identity.\n{fields}"
+    );
     let (path, half) = (dir.join(MARKER), dir.join(HALF_MARKER));
     let mut file = File::create(&half)?;
     file.write_all(text.as_bytes())?;

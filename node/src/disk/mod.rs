@@ -122,8 +122,8 @@ impl Disk {
         let Some(verbs) = &self.verbs else { return Ok(()) };
         verbs.try_send(verb).or_else(|refused| {
             let (verb, why) = match refused {
-                TrySendError::Full(verb) => (verb, "more verbs wait than it can take"),
-                TrySendError::Disconnected(verb) => (verb, "its thread has ended"),
+                TrySendError::Full(verb) => (verb, "the disk queue is full"),
+                TrySendError::Disconnected(verb) => (verb, "the disk thread has exited"),
             };
             answer(&verb, Err(DiskFault::Failed(why.into()))).map_or(Ok(()), Err)
         })

@@ -55,19 +55,22 @@ pub struct TapeSettings {
 #[derive(Debug, thiserror::Error)]
 pub enum TapeError {
     /// Something is there.
-    #[error("{} is not empty: a tape needs a folder of its own. Name a new one with --tape", path.display())]
+    #[error("{} is not empty: pass a new directory to --tape", path.display())]
     NotEmpty {
         /// Where.
         path: PathBuf,
     },
     /// Too little for anything.
-    #[error("a tape of {given} bytes holds nothing: --tape-limit must be at least {} bytes", reel::TAPE_BYTES_MIN)]
+    #[error(
+        "a recording limit of {given} bytes is too small: --tape-limit must be at least {} bytes",
+        reel::TAPE_BYTES_MIN
+    )]
     Short {
         /// What was asked for.
         given: u64,
     },
     /// The disk.
-    #[error("a tape cannot be recorded in {}: {source}", path.display())]
+    #[error("cannot record to {}: {source}", path.display())]
     Io {
         /// Where.
         path: PathBuf,
@@ -117,7 +120,7 @@ impl FileTape {
         config.identity = identity;
         tracing::warn!(
             folder = %settings.folder.display(),
-            "this node is recorded: its tape holds what its apps hold, and is as private as they are"
+            "recording this node: the recording contains app data, so keep it private"
         );
         let (program, config) = (settings.program.clone(), config.clone());
         Ok(Self { program, config, seed, signatures, state: State::Empty(reel), outputs: Vec::new() })
@@ -138,7 +141,7 @@ impl Tape for FileTape {
         match self.begin(&mut reel, boot, now) {
             Ok(()) => match Queue::start(reel) {
                 Ok(queue) => self.state = State::Turning(queue),
-                Err(error) => tracing::warn!(%error, "nothing is recorded: the system gives no thread"),
+                Err(error) => tracing::warn!(%error, "recording disabled: cannot start a thread"),
             },
             Err(full) => reel.end(full),
         }

@@ -103,16 +103,16 @@ impl Reel {
         let why = match full {
             Full::End(why) => why,
             Full::Disk(error) => {
-                tracing::error!(%error, %folder, "the tape ends here: its disk failed. The node goes on");
+                tracing::error!(%error, %folder, "recording stopped: its disk failed. The node keeps running");
                 return;
             }
         };
         let written = self.put(&Record::End(why).encode()).and_then(|()| self.file.flush());
         match (written, why) {
-            (Err(error), _) => tracing::error!(%error, %folder, "the tape has no end: its disk failed"),
-            (Ok(()), End::Stopped | End::Broke) => tracing::info!(%folder, bytes = self.in_all, "the tape is whole"),
+            (Err(error), _) => tracing::error!(%error, %folder, "cannot finish the recording: its disk failed"),
+            (Ok(()), End::Stopped | End::Broke) => tracing::info!(%folder, bytes = self.in_all, "recording complete"),
             (Ok(()), End::Limit | End::Behind | End::Large) => {
-                tracing::warn!(%folder, bytes = self.in_all, "the tape ends here: {why}. The node goes on");
+                tracing::warn!(%folder, bytes = self.in_all, "recording stopped: {why}. The node keeps running");
             }
         }
     }

@@ -77,7 +77,7 @@ impl Gate {
         if !self.known.sources.contains(&source) {
             let strangers = self.pending.values().filter(|source| !self.known.sources.contains(source));
             if strangers.count() >= PENDING_STRANGERS_MAX {
-                return Err(NoRoom("too many handshakes with strangers at once"));
+                return Err(NoRoom("too many handshakes with non-members at once"));
             }
             if of(&self.pending, source) >= PENDING_PER_SOURCE_MAX {
                 return Err(NoRoom("too many handshakes with this network at once"));

@@ -140,10 +140,10 @@ pub enum TransportError {
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// There is no link to the peer.
-    #[error("there is no link to node {0:?}")]
+    #[error("not connected to node {0:?}")]
     NoLink(NodeId),
     /// The link does not open it.
-    #[error("the link to node {0:?} opens no stream")]
+    #[error("cannot open a stream to node {0:?}")]
     Link(NodeId, #[source] io::Error),
 }
 
@@ -218,7 +218,7 @@ impl Mesh {
         let incoming = swarm::IncomingSenders { http: http_sender, content: content_sender, logs: logs_sender };
         // A thread of its own: no guest, however busy, delays a heartbeat, and what arrives at an idle node wakes one thread,
         // where a pool of them would wake a second one to look for more.
-        let thread = |error: io::Error| TransportError::Setup(format!("a thread for it: {error}"));
+        let thread = |error: io::Error| TransportError::Setup(format!("cannot start a thread: {error}"));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(thread)?;
         let swarm = {
             let _inside = runtime.enter();
@@ -266,7 +266,7 @@ impl Mesh {
             .map(|text| text.parse::<Multiaddr>())
             .partition(Result::is_ok);
         if !bad.is_empty() {
-            tracing::debug!(?peer, bad = bad.len(), "addresses that cannot be read are not dialled");
+            tracing::debug!(?peer, bad = bad.len(), "skipping invalid addresses");
         }
         let addresses = good.into_iter().filter_map(Result::ok).collect();
         self.0.orders.try_send(Order::Dial { peer, path: via.kind(), addresses }).map_err(|_| Busy)
@@ -364,7 +364,7 @@ impl Mesh {
         self.0.stop.cancel();
         let thread = self.0.thread().take();
         if thread.is_some_and(|thread| thread.join().is_err()) {
-            tracing::error!("the transport had panicked");
+            tracing::error!("the transport panicked");
         }
     }
 

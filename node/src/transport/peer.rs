@@ -22,7 +22,8 @@ pub fn peer_of(node: NodeId) -> Option<PeerId> {
 }
 
 /// What to write instead of a wrong address.
-pub const ADDRESS_HELP: &str = "it looks like /ip4/203.0.113.7/udp/4001/quic-v1 or /ip4/203.0.113.7/tcp/4001";
+pub const ADDRESS_HELP: &str =
+    "expected an address like /ip4/203.0.113.7/udp/4001/quic-v1 or /ip4/203.0.113.7/tcp/4001";
 
 /// Whether a node may listen at it, or be dialled there.
 #[must_use]

@@ -167,7 +167,7 @@ impl Behaviour {
 
 /// A peer whose key is not Ed25519.
 #[derive(Debug, thiserror::Error)]
-#[error("the key of {0} is not Ed25519: it is no node of any mesh")]
+#[error("the key of {0} is not Ed25519: the peer is not a Bocage node")]
 struct NotANode(PeerId);
 
 impl NetworkBehaviour for Behaviour {

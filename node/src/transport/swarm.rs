@@ -198,7 +198,7 @@ impl Task {
             return;
         }
         if peer == self.shared.node {
-            return self.unreachable(peer, path, "this is this node itself").await;
+            return self.unreachable(peer, path, "cannot dial this node's own id").await;
         }
         match self.dialing.begin(peer, path, &addresses, now) {
             Some(attempt) => self.attempt(attempt).await,
@@ -246,7 +246,7 @@ impl Task {
             let (peer, path) = (attempt.peer, attempt.path);
             let Some(name) = peer_of(peer) else {
                 self.dialing.reached(peer, PathKind::Direct);
-                return self.unreachable(peer, path, "its id is no key").await;
+                return self.unreachable(peer, path, "its id is not a valid public key").await;
             };
             let options = DialOpts::peer_id(name).condition(PeerCondition::Always).addresses(attempt.addresses);
             // QUIC dials from the port it listens on, which opens the way back through a NAT; TCP from a fresh one, for
@@ -323,9 +323,9 @@ impl Task {
                 if self.unreserved(listener_id, why).await || addresses.iter().all(is_relayed) {
                     return;
                 }
-                tracing::error!(?addresses, ?reason, "this node does not listen there any more");
+                tracing::error!(?addresses, ?reason, "listener closed");
             }
-            SwarmEvent::ListenerError { error, .. } => tracing::warn!(%error, "listening failed for a moment"),
+            SwarmEvent::ListenerError { error, .. } => tracing::warn!(%error, "transient listener error"),
             _ => {}
         }
     }
@@ -360,7 +360,7 @@ impl Task {
         tokio::spawn(async move {
             let felt = pulse::feel(Arc::clone(&link), Arc::clone(&shared));
             if link.closed.run_until_cancelled(felt).await.is_some() {
-                tracing::info!(peer = ?link.peer, "the peer does not answer: the link is given up");
+                tracing::info!(peer = ?link.peer, "the peer is not responding: closing the connection");
                 shared.metrics.silent.inc();
                 shared.order(Order::Drop { link });
             }
@@ -557,7 +557,7 @@ impl Task {
         tokio::spawn(async move {
             let reading = checker.read_frames(Arc::clone(&link), lane, stream);
             if let Some(Err(refused)) = link.closed.run_until_cancelled(reading).await {
-                tracing::warn!(peer = ?link.peer, ?refused, "a peer broke the protocol: its link is closed");
+                tracing::warn!(peer = ?link.peer, ?refused, "protocol violation by a peer: closing the connection");
                 shared.metrics.refuse(refused);
                 shared.order(Order::Drop { link });
             }

@@ -208,7 +208,7 @@ async fn a_dial_that_nobody_answers_is_reported() {
     one.mesh.dial(other, &Path::Direct(vec![format!("/ip4/127.0.0.1/tcp/{free}")])).unwrap();
     assert!(one.unreachable().await.contains("refused"));
     one.mesh.dial(one.node(), &Path::Direct(vec![format!("/ip4/127.0.0.1/tcp/{free}")])).unwrap();
-    assert!(one.unreachable().await.contains("itself"));
+    assert!(one.unreachable().await.contains("own id"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -91,7 +91,7 @@ async fn an_answer_that_breaks_off_does_not_look_whole() {
     world.start(EXERCISER).await.unwrap();
     let response = world.runtime.handle(INSTANCE, request("GET", "/break", ""), context(None)).await.unwrap();
     let broken = response.into_body().collect().await.unwrap_err();
-    assert!(broken.to_string().contains("the answer broke off: the app failed"), "{broken}");
+    assert!(broken.to_string().contains("the response was interrupted: the app failed"), "{broken}");
 }
 
 #[tokio::test]

@@ -60,7 +60,7 @@ async fn a_no_says_whether_the_write_may_have_happened() {
     world.start(EXERCISER).await.unwrap();
     let (_, said) = world.get("/errors").await.unwrap();
     let said: Vec<_> = said.lines().collect();
-    assert_eq!(said[..2], ["no such store", "definite: a key has 1 to 1,024 bytes"]);
+    assert_eq!(said[..2], ["no such store", "definite: a key must be 1 to 1,024 bytes"]);
     assert_eq!(said[2..4], ["access denied", "indefinite: who knows"]);
     assert!(said[4].starts_with("definite: a request holds at most 16"), "{said:?}");
 }

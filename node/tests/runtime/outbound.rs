@@ -196,8 +196,8 @@ async fn a_host_that_the_manifest_does_not_name_is_denied_and_the_log_says_what_
         assert!(said(&world, &format!("/fetch?{url}")).await.contains("HttpRequestDenied"), "{url}");
     }
     let log = logged(&world);
-    let help = "refused the request to http://api.example.org: the manifest does not allow this host. If it should, write \
-                under [component] allowed_outbound_hosts = [\"http://api.example.org\"] and deploy again";
+    let help = "refused the request to http://api.example.org: the manifest does not allow this host. To allow it, \
+                set [component] allowed_outbound_hosts = [\"http://api.example.org\"] and deploy again";
     assert!(log.contains(help), "{log}");
     assert!(log.contains("[\"https://api.example.org:8443\"]"), "{log}");
     assert_eq!((internet.resolved.load(SeqCst), internet.connected().len(), server.asked()), (0, 0, 0));
@@ -242,9 +242,9 @@ async fn a_name_that_stands_for_an_address_inside_the_house_is_denied_and_no_pac
     assert!(said(&world, "/fetch?http://api.example.org/").await.contains("HttpRequestDenied"));
     let log = logged(&world);
     for why in [
-        "it would go to 169.254.169.254, a link-local address, where clouds keep their metadata",
-        "it would go to 93.184.216.77, this machine itself",
-        "no manifest can allow this",
+        "the destination is 169.254.169.254, a link-local address, used by cloud metadata services",
+        "the destination is 93.184.216.77, this machine itself",
+        "apps can only connect to public addresses",
     ] {
         assert!(log.contains(why), "{why}: {log}");
     }
@@ -336,7 +336,7 @@ async fn a_host_proves_who_it_is_or_hears_nothing() {
     let (world, _) = guest_of(&server, &allowed, None).await;
     let unknown = said(&world, "/fetch?https://api.example.org/").await;
     assert!(unknown.contains("TlsCertificateError"), "{unknown}");
-    assert!(logged(&world).contains("did not prove who it is"), "{}", logged(&world));
+    assert!(logged(&world).contains("the TLS handshake failed"), "{}", logged(&world));
     assert_eq!(server.asked(), 1);
 }
 

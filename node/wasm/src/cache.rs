@@ -72,7 +72,7 @@ impl Cache {
             unsafe { Component::deserialize_file(engine, &file.path) }.ok()
         });
         if component.is_none() {
-            tracing::warn!(%content, path = %file.path.display(), "compiled code was spoilt: removed, compiling anew");
+            tracing::warn!(%content, path = %file.path.display(), "cached code is corrupt: recompiling");
             remove(&file.path);
             self.lock().remove(&content);
         }
@@ -88,7 +88,7 @@ impl Cache {
                 }
             }
             // A full disk is no reason not to run.
-            Err(error) => tracing::warn!(%content, %error, "compiled code could not be kept on disk"),
+            Err(error) => tracing::warn!(%content, %error, "cannot cache compiled code on disk"),
         }
         // SAFETY: these bytes come from this engine's own compiler, a moment ago.
         unsafe { Component::deserialize(engine, compiled) }

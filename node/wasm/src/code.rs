@@ -129,7 +129,7 @@ fn read(content: ContentHash, source: Source) -> Result<Bytes, StartError> {
     };
     imports::check_bytes(&bytes)?;
     if ContentHash::of(&bytes) != content {
-        return Err(StartError::Bytes(format!("what lies under {content} is something else")));
+        return Err(StartError::Bytes(format!("stored content does not match hash {content}")));
     }
     Ok(bytes)
 }

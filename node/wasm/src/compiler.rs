@@ -130,7 +130,7 @@ pub fn compile(mut from: impl Read, mut to: impl Write) -> Result<(), String> {
     let most = |most| Rlimit { current: Some(most), maximum: Some(most) };
     let bounded = setrlimit(Resource::Data, most(COMPILER_BYTES_MAX))
         .and_then(|()| setrlimit(Resource::Cpu, most(COMPILE_MAX.as_secs())));
-    bounded.map_err(|error| format!("the compiler cannot be bounded: {error}"))?;
+    bounded.map_err(|error| format!("cannot set the compiler's resource limits: {error}"))?;
     // Some systems forbid it; then the kernel chooses by itself.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     let mut component = Vec::new();

@@ -441,7 +441,7 @@ impl Session {
                 let value = bytes(value);
                 room = room
                     .checked_sub(value.as_ref().map_or(0, Vec::len))
-                    .ok_or_else(|| definite("get-many gives at most 16 MiB; ask for fewer keys"))?;
+                    .ok_or_else(|| definite("get-many returns at most 16 MiB; ask for fewer keys"))?;
                 pairs.push((key.clone(), value));
             }
         }
@@ -451,7 +451,7 @@ impl Session {
     async fn put_many(&mut self, writes: Result<Vec<Write>, Error>) -> Result<(), Error> {
         let writes = writes?;
         if writes.len() > BATCH_MAX {
-            return Err(definite("a batch that is all or none has at most 64 keys"));
+            return Err(definite("an atomic batch is limited to 64 keys"));
         }
         self.put(writes).await
     }
@@ -468,13 +468,13 @@ fn set(store: String, key: String, value: Vec<u8>) -> Result<Write, Error> {
 
 fn checked(key: String) -> Result<String, Error> {
     if key.is_empty() || key.len() > KEY_BYTES_MAX {
-        return Err(definite("a key has 1 to 1,024 bytes"));
+        return Err(definite("a key must be 1 to 1,024 bytes"));
     }
     Ok(key)
 }
 
 fn fits(value: &[u8]) -> Result<(), Error> {
-    if value.len() > VALUE_BYTES_MAX { Err(definite("a value has at most 1 MiB")) } else { Ok(()) }
+    if value.len() > VALUE_BYTES_MAX { Err(definite("a value is limited to 1 MiB")) } else { Ok(()) }
 }
 
 fn definite(why: &str) -> Error {
@@ -483,7 +483,7 @@ fn definite(why: &str) -> Error {
 
 /// The cell answered something else than was asked. Whether a write was made is then unknown.
 fn strange() -> Error {
-    Error::Other("indefinite: the cell's answer does not fit the question".to_owned())
+    Error::Other("indefinite: unexpected response type from the cell".to_owned())
 }
 
 impl From<Refusal> for Error {

@@ -81,7 +81,7 @@ pub struct WasmRuntime {
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Its folder cannot be used.
-    #[error("the folder for compiled code, {}, cannot be used", path.display())]
+    #[error("cannot use the code cache directory {}", path.display())]
     Cache {
         /// Which.
         path: PathBuf,
@@ -92,7 +92,7 @@ pub enum OpenError {
     #[error("wasmtime cannot be set up: {0}")]
     Engine(String),
     /// No thread.
-    #[error("no thread can be started")]
+    #[error("cannot start a thread")]
     Thread(#[source] std::io::Error),
 }
 

@@ -35,7 +35,7 @@ type Head = Result<http::Response<HyperOutgoingBody>, ErrorCode>;
 
 /// Why a body broke off: the guest failed after it had begun to answer.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("the answer broke off: {0}")]
+#[error("the response was interrupted: {0}")]
 pub struct BodyFault(String);
 
 /// The body of a guest's answer, as it writes it.

@@ -68,7 +68,7 @@ pub enum DiskFault {
     #[n(1)]
     Failed(#[n(0)] String),
     /// What was read is not what was written.
-    #[error("the disk returned other bytes than were written: {0}")]
+    #[error("disk corruption: {0}")]
     #[n(2)]
     Corrupt(#[n(0)] String),
 }

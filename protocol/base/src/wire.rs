@@ -94,7 +94,10 @@ impl WireRange {
     pub fn common(self, theirs: Self) -> Result<u16, String> {
         let version = self.newest.min(theirs.newest);
         if theirs.oldest == 0 || theirs.oldest > theirs.newest {
-            return Err(format!("it says that it speaks wire versions {} to {}", theirs.oldest, theirs.newest));
+            return Err(format!(
+                "the peer announced an invalid wire version range, {} to {}",
+                theirs.oldest, theirs.newest
+            ));
         }
         if version >= self.oldest.max(theirs.oldest) {
             return Ok(version);
@@ -102,10 +105,10 @@ impl WireRange {
         let who = if self.newest < theirs.oldest {
             "this node is too old: upgrade it"
         } else {
-            "it is too old: it must be upgraded"
+            "the peer is too old and must be upgraded"
         };
         Err(format!(
-            "it speaks wire versions {} to {}, this node {} to {}; {who}",
+            "the peer supports wire versions {} to {}, this node {} to {}; {who}",
             theirs.oldest, theirs.newest, self.oldest, self.newest
         ))
     }
@@ -146,11 +149,11 @@ mod tests {
         let (old, new) = (speaks(1, 2), speaks(3, 4));
         assert_eq!(
             old.common(new).unwrap_err(),
-            "it speaks wire versions 3 to 4, this node 1 to 2; this node is too old: upgrade it"
+            "the peer supports wire versions 3 to 4, this node 1 to 2; this node is too old: upgrade it"
         );
         assert_eq!(
             new.common(old).unwrap_err(),
-            "it speaks wire versions 1 to 2, this node 3 to 4; it is too old: it must be upgraded"
+            "the peer supports wire versions 1 to 2, this node 3 to 4; the peer is too old and must be upgraded"
         );
         assert!(old.common(speaks(2, 1)).is_err() && old.common(speaks(0, 0)).is_err());
     }

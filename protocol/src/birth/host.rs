@@ -213,11 +213,11 @@ impl Host {
             self.granted.retain(|granted| granted.by != by || granted.founds != founds || granted.purpose == purpose);
         }
         if self.granted.len() >= GRANTS_MAX {
-            let detail = format!("this host has {GRANTS_MAX} grants out; ask another");
+            let detail = format!("this node has {GRANTS_MAX} outstanding grants; use another node");
             return Err(Refusal::definite(Code::Full, detail));
         }
         if self.behind.contains(&CellId(purpose.0)) {
-            let detail = "this host holds an old replica of that cell, which nobody has dismissed; ask another";
+            let detail = "this node still has an old replica of the cell; use another node";
             return Err(Refusal::definite(Code::Conflict, detail));
         }
         let is_same = |granted: &Granted| (granted.by, granted.purpose, &granted.roles[..]) == (by, purpose, roles);
@@ -262,8 +262,8 @@ impl Host {
         };
         if !has_room {
             let detail = format!(
-                "a host stores {STORES_MAX} contents of at most {CONTENT_BYTES_MAX} bytes at a time, each for {ASKERS_MAX} \
-                 who ask; this one has {} bytes",
+                "cannot store {} bytes: a node accepts {STORES_MAX} concurrent uploads of at most \
+                 {CONTENT_BYTES_MAX} bytes, each with at most {ASKERS_MAX} requesters",
                 what.size_bytes
             );
             return self.answer(from, Message::Stored { request, result: Err(Refusal::definite(Code::Full, detail)) });
@@ -285,7 +285,7 @@ impl Host {
         let Some(storing) = self.storing.remove(&what) else { return };
         let receipt = here.then(|| self.identity.seal(&Receipt { content, size_bytes, node: me, stored: now.wall }));
         for (to, request) in storing.askers {
-            let why = || Refusal::definite(Code::NotFound, "the bytes could not be fetched from their holder");
+            let why = || Refusal::definite(Code::NotFound, "cannot fetch the content from its source node");
             let result = receipt.clone().ok_or_else(why);
             self.answer(to, Message::Stored { request, result });
         }
@@ -296,19 +296,19 @@ impl Host {
     fn heed(&self, genesis: &CellGenesis) -> Result<(), Refusal> {
         let descent = genesis.lineage().and_then(|lineage| lineage.descent().ok());
         if descent.is_none_or(|descent| !self.keyring.speaks_for(&descent, genesis.release.key())) {
-            let why = "the release is not signed by the tenant's current key: a key that was replaced deploys nothing";
+            let why = "the release is not signed by the tenant's current key: deploy with the current key file";
             return Err(Refusal::definite(Code::Unauthorised, why));
         }
         for founder in genesis.voters.iter().chain(&genesis.instances) {
             let signed = &founder.candidate.certificate;
             let Ok(certificate) = signed.open() else { continue };
             let refuse = |why: String| {
-                Refusal::definite(Code::Unplaceable, format!("node {:?} takes part, and {why}", certificate.node))
+                Refusal::definite(Code::Unplaceable, format!("node {:?} cannot host the app: {why}", certificate.node))
             };
             let counts = self.keyring.counts(&certificate, signed.key());
-            counts.map_err(|why| refuse(format!("its certificate counts no more: {why}")))?;
+            counts.map_err(|why| refuse(format!("its certificate is no longer valid: {why}")))?;
             if self.keyring.barred(certificate.operator_id(), certificate.node).is_some() {
-                return Err(refuse("it has contradicted itself".to_owned()));
+                return Err(refuse("it signed conflicting statements".to_owned()));
             }
         }
         Ok(())
@@ -325,13 +325,13 @@ impl Host {
         let all_know = founders().all(|founder| founder.grant.open().is_ok_and(|grant| knows(grant.rules)));
         let shown = state.asks_for_credentials();
         if all_know && !shown {
-            let why = "its founders know how to show that they belong to the mesh, and it was founded without";
+            let why = "the cell was created without membership credentials, although its initial members support them";
             return Err(Refusal::definite(Code::Unauthorised, why));
         }
         for certificate in founders().filter_map(|founder| founder.candidate.certificate.open().ok()) {
             let operator = certificate.operator_id();
             if self.admitted.excluded(&operator) || !(shown || self.admitted.counts(&operator)) {
-                let why = format!("operator {} takes part, and is no member of the mesh", certificate.operator.name);
+                let why = format!("operator {} is not a member of the mesh", certificate.operator.name);
                 return Err(Refusal::definite(Code::Unauthorised, why));
             }
         }
@@ -354,7 +354,7 @@ impl Host {
         let state = match State::found(&genesis) {
             Ok(state) if genesis.mesh == self.mesh => state,
             Ok(_) => {
-                let refusal = Refusal::definite(Code::Invalid, "this genesis is of another mesh");
+                let refusal = Refusal::definite(Code::Invalid, "this genesis belongs to another mesh");
                 return self.answer(from, Message::Founded { request, result: Err(refusal) });
             }
             Err(refusal) => return self.answer(from, Message::Founded { request, result: Err(refusal) }),

@@ -213,7 +213,8 @@ impl Sponsor {
 
     fn start(&mut self, now: Now, context: Context, goal: Goal) {
         if self.projects.len() >= PROJECTS_MAX {
-            let refusal = Refusal::definite(Code::Full, "this node places too much at once; try again in a moment");
+            let refusal =
+                Refusal::definite(Code::Full, "too many deploys are in progress on this node; try again in a moment");
             return self.answer(&context, &goal, Err(refusal));
         }
         self.last += 1;
@@ -374,7 +375,7 @@ impl Sponsor {
                 }
                 return;
             }
-            Ok(_) => format!("node {} granted something else than it offered and was asked for", from.short()),
+            Ok(_) => format!("the grant from node {} does not match its offer and the request", from.short()),
             Err(refusal) => project.said_no(refusal),
         };
         project.exclude.insert(from, why);
@@ -387,7 +388,7 @@ impl Sponsor {
             return self.plan(now, id);
         }
         let reasons: Vec<&str> = project.exclude.values().map(String::as_str).collect();
-        let detail = format!("the hosts that fit said no: {}", reasons.join("; "));
+        let detail = format!("all eligible nodes declined: {}", reasons.join("; "));
         self.end(id, Err(Refusal::definite(Code::Unplaceable, detail)));
     }
 
@@ -565,7 +566,7 @@ impl Sponsor {
                 }
             }
             Stage::Founding { .. } => self.tell_founded(now, id),
-            _ if over => self.end(id, Err(Refusal::definite(Code::Timeout, "placing took too long; try again"))),
+            _ if over => self.end(id, Err(Refusal::definite(Code::Timeout, "placement timed out; try again"))),
             Stage::Gathering { pending } => {
                 pending.clear();
                 self.plan(now, id);
@@ -578,7 +579,7 @@ impl Sponsor {
             }
             Stage::Storing { pending, .. } => {
                 let silent = std::mem::take(pending);
-                let reason = |node: NodeId| (node, format!("node {} did not store the bytes in time", node.short()));
+                let reason = |node: NodeId| (node, format!("node {} did not store the content in time", node.short()));
                 project.exclude.extend(silent.into_iter().map(reason));
                 match project.goal {
                     Goal::Deploy { .. } => self.plan_anew(now, id),
@@ -587,7 +588,7 @@ impl Sponsor {
                 }
             }
             Stage::Describing => {
-                let refusal = Refusal::definite(Code::Unreachable, "the cell could not be asked where it is");
+                let refusal = Refusal::definite(Code::Unreachable, "cannot query the cell for its members");
                 self.end(id, Err(refusal));
             }
         }

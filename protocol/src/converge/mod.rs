@@ -158,11 +158,11 @@ impl Converge {
         let request = context.request;
         let refuse = |code, detail: &str| Output::Refuse { request, refusal: Refusal::definite(code, detail) };
         if !stores.iter().all(converges) {
-            let detail = "one request names strong and converging stores: no batch is made in both at once";
+            let detail = "a request cannot mix strong and CRDT stores: use separate requests";
             return self.outbox.push(refuse(Code::Invalid, detail));
         }
         if description.removed.is_some() {
-            return self.outbox.push(refuse(Code::Expired, "its tenant has ended this app"));
+            return self.outbox.push(refuse(Code::Expired, "this app was deleted by its tenant"));
         }
         let op = context.op;
         let cell = description.cell;
@@ -170,7 +170,7 @@ impl Converge {
             Command::Write { instance, generation, writes } => {
                 let mine = |lease: &&cell::LeaseInfo| lease.instance == instance && lease.node == self.me;
                 if description.leases.iter().find(mine).is_none_or(|lease| lease.generation != generation) {
-                    return self.outbox.push(refuse(Code::Fenced, "this instance has no lease here any more"));
+                    return self.outbox.push(refuse(Code::Fenced, "this instance no longer has a lease on this node"));
                 }
                 Work::Write { request, op, writes }
             }
@@ -185,7 +185,7 @@ impl Converge {
             _ => return,
         };
         let Some(sharing) = self.shared.get_mut(&cell) else {
-            let detail = "this node has just come to this app and does not hold its stores yet; try again in a moment";
+            let detail = "this node is still fetching the app's CRDT stores; try again in a moment";
             return self.outbox.push(refuse(Code::Unreachable, detail));
         };
         sharing.ask(work, &mut self.outbox);

@@ -269,8 +269,9 @@ impl Sharing {
             return outbox.push(Output::Refuse { request, refusal: no(Code::DiskFailed, fault.clone()) });
         }
         if !self.push_work(work) {
-            let detail =
-                format!("{WORK_MAX} requests to this app's converging stores wait on this node; try again in a moment");
+            let detail = format!(
+                "{WORK_MAX} requests to this app's CRDT stores are pending on this node; try again in a moment"
+            );
             outbox.push(Output::Refuse { request, refusal: no(Code::Full, detail) });
         }
     }

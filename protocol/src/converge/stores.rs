@@ -135,7 +135,7 @@ impl Stores {
                 Ok(Answer::Keys { keys, more: there.next().is_some() })
             }
             Query::Describe | Query::Capture | Query::Piece { .. } => {
-                Err(no(Code::Invalid, "a converging store is asked for keys only"))
+                Err(no(Code::Invalid, "a CRDT store supports only key queries"))
             }
         }
     }
@@ -157,7 +157,7 @@ impl Stores {
         if self.head.seen.of(self.head.slot) == 0 && self.head.seen.len() >= SLOTS_MAX {
             return Err(no(
                 Code::Full,
-                format!("{SLOTS_MAX} disks have written to this app's converging stores: no other can"),
+                format!("this app's CRDT stores have reached the limit of {SLOTS_MAX} writing disks"),
             ));
         }
         let slot = self.head.slot;
@@ -184,7 +184,7 @@ impl Stores {
                 Write::Increment { delta, .. } => {
                     let value = held.value();
                     if value.is_some_and(|value| integer(&value).is_none()) {
-                        let detail = "a key to increment does not hold a decimal integer of 64 bits";
+                        let detail = "cannot increment: the value is not a 64-bit decimal integer";
                         return Err(no(Code::Invalid, detail));
                     }
                     number += 1;
@@ -194,7 +194,7 @@ impl Stores {
                     count.sum = count.sum.saturating_add(*delta);
                 }
                 Write::Swap { .. } => {
-                    let detail = "compare-and-swap needs one order for all, which a converging store has not: use a strong store";
+                    let detail = "a CRDT store does not support compare-and-swap: use a strong store";
                     return Err(no(Code::Unsupported, detail));
                 }
             }
@@ -210,7 +210,7 @@ impl Stores {
         let bytes = (self.bytes + added).saturating_sub(taken);
         if added > taken && bytes > BYTES_MAX {
             let detail =
-                format!("the app's converging stores would count {bytes} bytes of at most {BYTES_MAX}: delete keys");
+                format!("the app's CRDT stores would use {bytes} bytes, the limit is {BYTES_MAX}: delete keys");
             return Err(no(Code::Full, detail));
         }
         self.head.seen.see(slot, number);
@@ -423,15 +423,15 @@ fn named(write: &Write) -> Result<Name, Refusal> {
         | Write::Increment { store, key, .. } => (store, key),
     };
     if !(1..=STORE_BYTES_MAX).contains(&store.len()) {
-        return Err(no(Code::Invalid, format!("the name of a store has 1 to {STORE_BYTES_MAX} bytes")));
+        return Err(no(Code::Invalid, format!("a store name must be 1 to {STORE_BYTES_MAX} bytes")));
     }
     if !(1..=KEY_BYTES_MAX).contains(&key.len()) {
-        return Err(no(Code::Invalid, format!("a key has 1 to {KEY_BYTES_MAX} bytes")));
+        return Err(no(Code::Invalid, format!("a key must be 1 to {KEY_BYTES_MAX} bytes")));
     }
     if let Write::Set { value, .. } = write
         && value.len() > VALUE_BYTES_MAX
     {
-        let detail = format!("a value of a converging store has at most {VALUE_BYTES_MAX} bytes");
+        let detail = format!("a CRDT store value is limited to {VALUE_BYTES_MAX} bytes");
         return Err(no(Code::Invalid, detail));
     }
     Ok(Name { store: store.clone(), key: key.clone() })

@@ -108,7 +108,7 @@ impl Leases {
             return self.agenda.set(Due::Key(instance), None);
         }
         if held.wait.is_none() {
-            let what = "waits until a node that can open the app's secrets has wrapped their key for this one";
+            let what = "waiting for another node to wrap the app's data key for this node";
             self.outbox.push(Output::Notice(Notice::Instance { instance, what: what.to_owned() }));
         }
         let wait =
@@ -129,8 +129,8 @@ impl Leases {
         held.wait = None;
         let seconds = KEY_WAIT.as_secs();
         let why = format!(
-            "nobody wrapped the key of the app's secrets for this node within {seconds} s: if no other host can start it \
-             either, set all of them again, beginning with bocage secrets set --anew"
+            "this node did not receive the data key for the app's secrets within {seconds} s: if no other node can \
+             start the app, set all secrets again, starting with bocage secrets set --anew"
         );
         self.fail(now, instance, why);
     }

@@ -451,7 +451,7 @@ impl Leases {
         if held.serving.is_some() {
             self.outbox.push(Output::Serving { instance, running: false });
         }
-        let what = "its lease is over".to_owned();
+        let what = "its lease has ended".to_owned();
         self.outbox.push(Output::Notice(Notice::Instance { instance, what }));
     }
 
@@ -645,7 +645,7 @@ impl Leases {
                 let command = Box::new(Command::Data(self.identity.seal(&batch)));
                 Output::Submit { context, cell: instance.cell, command }
             }
-            (Some(_), Some(_)) | (None, _) => refuse(Code::Fenced, "this instance has no lease here any more"),
+            (Some(_), Some(_)) | (None, _) => refuse(Code::Fenced, "this instance no longer has a lease on this node"),
             (Some(_), None) => refuse(Code::Invalid, "a write needs an op"),
         };
         let _ = now;

@@ -70,7 +70,7 @@ impl Node {
     /// Bytes shall be brought here from one of these nodes.
     pub(super) fn bring(&mut self, request: RequestId, content: ContentHash, size_bytes_max: u64, from: Vec<NodeId>) {
         if self.fetches.brought.len() >= BROUGHT_MAX {
-            let detail = format!("{BROUGHT_MAX} requests for bytes are under way already: try again in a moment");
+            let detail = format!("{BROUGHT_MAX} content fetches are in progress; try again in a moment");
             return self.reply(request, Err(Refusal::definite(Code::Full, detail)));
         }
         let from = from.into_iter().take(HOLDERS_MAX).rev().collect();
@@ -86,7 +86,7 @@ impl Node {
             return self.fetch(Fetcher::Person(request), from, content, size_bytes_max);
         }
         self.fetches.brought.remove(&request);
-        let detail = format!("nobody who should have it gave {content}");
+        let detail = format!("cannot fetch {content} from any node");
         self.reply(request, Err(Refusal::definite(Code::NotFound, detail)));
     }
 

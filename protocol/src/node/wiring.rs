@@ -96,7 +96,8 @@ impl Node {
                 Part::Surveyor
             }
             HandOver::Look { request, cell, queries, age, stale } => {
-                let gone = || Refusal::definite(Code::Unreachable, "the copy here has just left its cell; try again");
+                let gone =
+                    || Refusal::definite(Code::Unreachable, "the local read replica was just removed; try again");
                 let answered = self.cells.look(cell, &queries).ok_or_else(gone);
                 self.reply(request, answered.map(|answered| Reply::GuestRead { answered, age: Some(age), stale }));
                 return None;

@@ -54,7 +54,7 @@ impl Node {
                 }
                 Writer::Stores(cell) => HandOver::Converge(converge::Input::PersistFailed { cell, fault }),
                 Writer::Request(request) => {
-                    let lost = format!("this holds only until the node stops, for its disk failed: {fault}");
+                    let lost = format!("the change will be lost when the node stops, because its disk failed: {fault}");
                     self.reply(request, Err(Refusal::indefinite(Code::DiskFailed, lost)));
                     continue;
                 }

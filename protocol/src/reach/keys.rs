@@ -44,7 +44,7 @@ impl Reach {
                     self.arm(id);
                 }
                 (Void::Superseded { .. }, _) => {}
-                (Void::Revoked, _) => self.turn_away(now, id, format!("its certificate counts no more: {why}")),
+                (Void::Revoked, _) => self.turn_away(now, id, format!("its certificate is no longer valid: {why}")),
             }
         }
     }
@@ -56,7 +56,7 @@ impl Reach {
             peer.void_at = None;
             let counts = peer.certificate.as_ref().map(|by| self.keyring.counts(&by.certificate, by.signed.key()));
             if let Some(Err(why)) = counts {
-                self.turn_away(now, id, format!("its certificate counts no more: {why}"));
+                self.turn_away(now, id, format!("its certificate is no longer valid: {why}"));
             }
         }
     }

@@ -564,30 +564,30 @@ impl Reach {
     /// What its certificate says and what its link speaks, or why this peer is turned away.
     fn judge(&self, now: Now, from: NodeId, hello: &Hello) -> Result<(Arc<Certified>, u16), String> {
         if hello.mesh != self.mesh {
-            return Err(format!("it is of another mesh, {}; this is {}", hello.mesh.short(), self.mesh.short()));
+            return Err(format!("the peer belongs to mesh {}, this node to {}", hello.mesh.short(), self.mesh.short()));
         }
         let wire = self.wire.common(WireRange::claimed(hello.wire_min, hello.wire))?;
         let by = hello.certificate.accept(self.mesh, now.wall).map_err(|error| error.to_string())?;
         let (certificate, operator) = (&by.certificate, by.operator);
         if certificate.node != from {
-            return Err("it shows another node's certificate".into());
+            return Err("the peer presented another node's certificate".into());
         }
         let counts = self.keyring.counts(certificate, by.signed.key());
-        counts.map_err(|why| format!("its certificate counts no more: {why}"))?;
+        counts.map_err(|why| format!("its certificate is no longer valid: {why}"))?;
         if self.admitted.excluded(&operator) {
             return Err(format!("its operator, {}, was excluded from this mesh", certificate.operator.name));
         }
         if !self.admitted.counts(&operator) && !self.admits(from) && self.outsiders() >= OUTSIDERS_MAX {
-            return Err(format!(
-                "{OUTSIDERS_MAX} peers that are not admitted are linked already: it may try another node"
-            ));
+            return Err(format!("the limit of {OUTSIDERS_MAX} non-member connections is reached: try another node"));
         }
         let is_needed = self.peers.get(&from).is_some_and(|peer| peer.is_needed()) || self.admits(from);
         let is_own = operator == self.identity.certificate().operator_id();
         let of_operator = || self.introduced().filter(|it| it.operator == operator).count();
         if !is_needed && !is_own && self.peers.len() > OPERATOR_PEERS_MAX && of_operator() >= OPERATOR_PEERS_MAX {
             let name = &certificate.operator.name;
-            return Err(format!("{OPERATOR_PEERS_MAX} nodes of {name} are linked already: it may try another node"));
+            return Err(format!(
+                "the limit of {OPERATOR_PEERS_MAX} connections from nodes of {name} is reached: try another node"
+            ));
         }
         Ok((by, wire))
     }
@@ -734,9 +734,7 @@ impl Machine for Reach {
             match peer.state {
                 State::Greeting if peer.turned_away_at() <= now.instant => {
                     let reason =
-                        "it did not introduce itself in time; does another process run with this node's key? A peer \
-                                  answers only one of the two"
-                            .to_owned();
+                        "the peer's handshake timed out; check whether another process uses this node's key".to_owned();
                     self.outbox.push(Output::Notice(Notice::PeerRefused { peer: id, reason }));
                     self.outbox.push(Output::Hangup { peer: id });
                     peer.state = State::Idle { dial_at: now.instant + BACK_OFF_MAX };

@@ -95,32 +95,30 @@ impl Reach {
         match (peer.over, &peer.state) {
             (Some(Over::Quic), _) => None,
             (Some(Over::Tcp), _) => Some((
-                "QUIC did not get through: UDP is blocked somewhere on the way".into(),
-                format!("let UDP pass out of both networks, and in to the ports that the nodes listen on ({open})"),
+                "QUIC failed: UDP is blocked on the path".into(),
+                format!("allow outbound UDP on both networks, and inbound UDP to the nodes' listening ports ({open})"),
             )),
             (Some(Over::Relay(_)), _) => {
                 let why = match (self.own.nat(), &peer.punch_failed, &peer.direct_failed) {
                     (Nat::Shifting, _, _) => {
-                        "this node's NAT gives each peer another port, so that no hole can be punched".to_owned()
+                        "this node is behind a symmetric NAT, which prevents hole punching".to_owned()
                     }
-                    (_, Some(why), _) => format!("both sides dialled at one moment and did not meet: {why}"),
-                    (_, None, Some(why)) => format!("its own addresses do not answer: {why}"),
-                    (_, None, None) => "it is only just linked: it is tried directly in a moment".to_owned(),
+                    (_, Some(why), _) => format!("hole punching failed: {why}"),
+                    (_, None, Some(why)) => format!("its direct addresses are unreachable: {why}"),
+                    (_, None, None) => "just connected: a direct connection will be tried shortly".to_owned(),
                 };
-                Some((why, format!("one of the two must be open: {open}; or IPv6 on both")))
+                Some((why, format!("make one of the two nodes reachable: {open}; or enable IPv6 on both")))
             }
             (None, State::Dialling { .. }) => Some(("it is being dialled".into(), "wait a moment".into())),
             (None, _) if !self.book.knows(node) => Some((
-                "nobody has said where it is".into(),
-                "name an address of a member in mesh.bootstrap; others then say where it is".into(),
+                "its address is unknown".into(),
+                "add a member's address to mesh.bootstrap to discover other peers".into(),
             )),
             (None, _) => {
                 let why = peer.direct_failed.clone().unwrap_or_else(|| "it was not dialled yet".into());
                 Some((
-                    format!("no address of it answers: {why}"),
-                    "ask its operator whether it runs and whether its ports are open, and look at this node's own \
-                     network"
-                        .into(),
+                    format!("all its addresses are unreachable: {why}"),
+                    "ask its operator whether it is running with its ports open, and check this node's network".into(),
                 ))
             }
         }
@@ -130,9 +128,7 @@ impl Reach {
     fn advice(&self) -> Option<String> {
         match self.own.openness() {
             Openness::Announced | Openness::Tested(_) | Openness::Local => None,
-            Openness::Unknown => {
-                Some(format!("nobody has tried to dial this node yet; to be sure: {}", self.to_open()))
-            }
+            Openness::Unknown => Some(format!("inbound connectivity is untested; to ensure it: {}", self.to_open())),
             Openness::Closed => Some(format!("peers cannot dial this node: {}", self.to_open())),
         }
     }

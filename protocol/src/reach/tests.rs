@@ -219,7 +219,7 @@ fn a_node_of_another_mesh_or_with_a_borrowed_certificate_is_turned_away_with_the
     let hello = hello_of(&other, MeshId::of(b"another"), WALL);
     let outputs = step(&mut reach, at(1), Input::Hello { from: other.node(), hello });
     let Output::Notice(Notice::PeerRefused { reason, .. }) = &outputs[0] else { panic!("{outputs:?}") };
-    assert!(reason.contains("another mesh"), "{reason}");
+    assert!(reason.contains("the peer belongs to mesh"), "{reason}");
     assert!(outputs.contains(&Output::Hangup { peer: other.node() }));
 
     let hello = hello_of(&identity(2, mesh()), mesh(), WALL);
@@ -620,14 +620,14 @@ fn two_nodes_without_a_common_version_both_say_who_has_to_upgrade() {
         (
             WireRange::default(),
             (3, 4),
-            "it speaks wire versions 3 to 4, this node 1 to 2; this node is too old: upgrade it",
+            "the peer supports wire versions 3 to 4, this node 1 to 2; this node is too old: upgrade it",
         ),
         (
             WireRange::claimed(3, 4),
             (1, 2),
-            "it speaks wire versions 1 to 2, this node 3 to 4; it is too old: it must be upgraded",
+            "the peer supports wire versions 1 to 2, this node 3 to 4; the peer is too old and must be upgraded",
         ),
-        (WireRange::default(), (2, 1), "it says that it speaks wire versions 2 to 1"),
+        (WireRange::default(), (2, 1), "the peer announced an invalid wire version range, 2 to 1"),
     ] {
         let outputs = said_to(mine, theirs);
         let [Output::Notice(Notice::PeerRefused { reason, .. }), Output::Hangup { .. }] = &outputs[..] else {

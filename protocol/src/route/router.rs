@@ -368,7 +368,7 @@ impl Router {
             return self.outbox.push(Output::Resolved { request, result: Ok(()) });
         }
         if self.waiting.len() >= WAITING_MAX {
-            let detail = format!("{WAITING_MAX} requests for unknown hosts wait already; try again in a moment");
+            let detail = format!("{WAITING_MAX} requests for unknown hostnames are pending; try again in a moment");
             let result = Err(Refusal::definite(Code::Full, detail));
             return self.outbox.push(Output::Resolved { request, result });
         }
@@ -399,11 +399,10 @@ impl Router {
             |cell| self.apps.get(&cell).is_some_and(|known| known.local.is_some() || known.heard.is_some());
         match self.bindings.of_host(host).filter(|binding| !has_answered(binding.cell)) {
             Some(binding) => {
-                let detail =
-                    format!("no node of {} can be reached from here; try again, or at another edge", binding.app);
+                let detail = format!("no node of {} is reachable; try again, or use another edge", binding.app);
                 Refusal::definite(Code::Unreachable, detail)
             }
-            None => Refusal::definite(Code::NotFound, format!("no app answers for {host} in this mesh")),
+            None => Refusal::definite(Code::NotFound, format!("no app serves {host} in this mesh")),
         }
     }
 

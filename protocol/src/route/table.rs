@@ -183,15 +183,14 @@ impl Table {
     #[must_use]
     pub fn decide(&self, request: &RequestFacts<'_>, attempt: &Attempt) -> Decision {
         if attempt.perhaps_done && !request.repeatable {
-            let detail = "the instance stopped answering; whether the request was done is unknown. Repeat it with an \
-                          Idempotency-Key to find out.";
+            let detail = "the instance stopped responding; the outcome is unknown. Retry with an Idempotency-Key.";
             return Decision::Refuse(Refusal::indefinite(Code::Unreachable, detail));
         }
         let Some(route) = self.route(request.host) else {
             if !attempt.resolved {
                 return Decision::Resolve;
             }
-            let detail = format!("no app answers for {} in this mesh", request.host);
+            let detail = format!("no app serves {} in this mesh", request.host);
             return Decision::Refuse(attempt.ends_with(Refusal::definite(Code::NotFound, detail)));
         };
         let untried = |target: &&Target| target.up && !attempt.tried.contains(&target.instance);
@@ -207,7 +206,7 @@ impl Table {
         let left = if route.is_stopped { STOPPED_HOLD_MAX } else { HOLD_MAX }.saturating_sub(request.waited);
         if left.is_zero() || is_spent {
             let detail = if route.is_stopped {
-                format!("{} is stopped: its tenant has scaled it to no instances", route.app)
+                format!("{} is stopped: its tenant has scaled it to zero instances", route.app)
             } else {
                 format!("no instance of {} answered in time; try again", route.app)
             };

@@ -142,32 +142,36 @@ impl Findings {
     pub fn allows(&self, recovery: &Recovery) -> Result<(), Refusal> {
         let no = |code, detail: String| Err(Refusal::definite(code, detail));
         let Some(best) = self.best() else {
-            return no(Code::NotFound, "nobody who could be asked holds anything of this cell".to_owned());
+            return no(Code::NotFound, "no reachable node has state for this cell".to_owned());
         };
         if recovery.line != self.line {
-            let detail = format!("this recovery ends line {}, and the cell is on line {}", recovery.line, self.line);
+            let detail = format!(
+                "the recovery applies to epoch {}, but the cell is in recovery epoch {}",
+                recovery.line, self.line
+            );
             return no(Code::Fenced, detail);
         }
         if self.has_majority() {
             let (all, there) = self.voters;
-            let detail = format!("{there} of {all} voters are there: nothing is lost, and the cell goes on by itself");
+            let detail = format!("{there} of {all} voters are reachable: the cell has a quorum and needs no recovery");
             return no(Code::Conflict, detail);
         }
         let own = self.held.iter().find(|(node, _)| *node == recovery.base.node).map(|(_, holding)| holding);
         if own.is_none_or(|own| own.base != recovery.base) {
-            let detail = "the survivor holds something else than when the recovery was made: look again";
+            let detail = "the surviving replica changed after the recovery was prepared: run bocage recover again";
             return no(Code::Conflict, detail.to_owned());
         }
         if own.is_some_and(|own| rank(own) < rank(best)) {
             let (node, index) = (best.base.node.short(), best.base.index);
-            let detail = format!("node {node} holds more, up to index {index}: look again");
+            let detail = format!("node {node} has newer state, up to index {index}: run bocage recover again");
             return no(Code::Conflict, detail);
         }
         if !self.cut_off.is_empty() && !recovery.fork {
             let laws: Vec<String> = self.cut_off.iter().map(ToString::to_string).collect();
             let detail = format!(
-                "nobody answers from {}, where this app is at home: it may go on there. Wait until the cut heals; or accept \
-                 a fork, then both go on, and of the other only an export is kept",
+                "no node in home jurisdiction {} is reachable, and the app may still be running there. Wait for the \
+                 partition to heal, or accept a fork: both sides then run, and the other side is kept only as an \
+                 export",
                 laws.join(", ")
             );
             return no(Code::Conflict, detail);
@@ -183,8 +187,8 @@ fn rank(holding: &Holding) -> (u64, bool, u64, u64) {
 
 fn why_empty(report: &Report, line: u64) -> String {
     match &report.holding {
-        None => "it holds nothing".to_owned(),
+        None => "it has no state".to_owned(),
         Some(Holding { stopped: Some(why), .. }) => why.chars().take(200).collect(),
-        Some(holding) => format!("it is on line {}, and line {line} has begun", holding.line),
+        Some(holding) => format!("it is in recovery epoch {}, but epoch {line} has started", holding.line),
     }
 }

@@ -273,7 +273,10 @@ impl Surveyor {
     fn recover_here(&mut self, now: Now, asker: Asker, cell: CellId, deadline: Instant, papers: Box<RecoveryPapers>) {
         let View { report, members, weighed } = self.view.take().unwrap_or_default();
         let weighed = weighed.unwrap_or_else(|| {
-            Err(Refusal::definite(Code::NotFound, "the survivor's node holds no replica of this cell: look again"))
+            Err(Refusal::definite(
+                Code::NotFound,
+                "the surviving node has no replica of this cell: run bocage recover again",
+            ))
         });
         if let Err(refusal) = weighed {
             let reason = refusal.to_string();
@@ -303,7 +306,8 @@ impl Surveyor {
 
     fn begin(&mut self, now: Now, asker: Asker, cell: CellId, deadline: Instant, goal: Goal) -> Option<u64> {
         if self.inquiries.len() >= INQUIRIES_MAX {
-            let detail = format!("this node makes {INQUIRIES_MAX} such inquiries already; try again in a moment");
+            let detail =
+                format!("{INQUIRIES_MAX} quorum-loss assessments are in progress on this node; try again in a moment");
             self.refuse(asker, cell, Refusal::definite(Code::Full, detail));
             return None;
         }
@@ -427,15 +431,16 @@ impl Surveyor {
         let refusal = match inquiry.goal {
             // The deadline is the asker's: by a short one he would have those taken for lost who hold more.
             Goal::Carry(_) if inquiry.ends == inquiry.deadline => {
-                Refusal::definite(Code::Timeout, "too little time was left to ask the others; try again")
+                Refusal::definite(Code::Timeout, "not enough time was left to query the other nodes; try again")
             }
             Goal::Show | Goal::Carry(_) => return self.judge(now, id),
             Goal::Bring(_, node, false) => {
-                let detail = format!("the survivor's node {} cannot be reached from here", node.short());
+                let detail = format!("the surviving node {} is unreachable", node.short());
                 Refusal::definite(Code::Unreachable, detail)
             }
             Goal::Bring(..) | Goal::Carried => {
-                let detail = "the survivor did not answer in time; whether the line has begun is unknown: look again";
+                let detail = "the surviving node timed out, and the recovery may or may not have been applied: check \
+                    with bocage recover APP --look";
                 Refusal::indefinite(Code::Timeout, detail)
             }
         };

@@ -74,7 +74,7 @@ fn what_is_lost_at_worst_is_what_others_have_heard_of_and_since_when_the_survivo
     assert_eq!((found.loss.entries, found.loss.window_ms), (7, Some(30_000)));
     assert_eq!((found.voters, found.has_majority()), ((3, 1), false));
     assert_eq!(found.missing.len(), 2);
-    assert_eq!(found.missing[0].empty.as_deref(), Some("it holds nothing"), "it answered");
+    assert_eq!(found.missing[0].empty.as_deref(), Some("it has no state"), "it answered");
     assert_eq!(found.missing[1].empty, None);
     of.kept = vec![KeptLine { line: 1, index: 9, time: FOUNDED, cell: state.cell().of_line(1) }];
     assert_eq!(judge(&state, &[(hosts[0].node(), of)], &[]).kept[0].0, hosts[0].node());
@@ -93,13 +93,13 @@ fn a_recovery_waits_for_nobody_and_passes_nobody_over() {
     };
     judge(&state, &[of(0, (3, 50))], &["FR", "DE"]).allows(&recovery).unwrap();
     let majority = refused(&[of(0, (3, 50)), of(1, (3, 50))], &["FR", "DE"]);
-    assert!(majority.0 == Code::Conflict && majority.1.contains("nothing is lost"), "{majority:?}");
+    assert!(majority.0 == Code::Conflict && majority.1.contains("needs no recovery"), "{majority:?}");
     let learner = Holding { votes: false, ..holding(&hosts, &state, 1, (3, 51)) };
     let more = refused(&[of(0, (3, 50)), (hosts[1].node(), report(learner))], &["FR", "DE"]);
-    assert!(more.0 == Code::Conflict && more.1.contains("holds more"), "{more:?}");
+    assert!(more.0 == Code::Conflict && more.1.contains("has newer state"), "{more:?}");
     let cut = refused(&[of(0, (3, 50))], &["FR"]);
     assert!(cut.0 == Code::Conflict && cut.1.contains("DE"), "{cut:?}");
-    assert!(refused(&[of(0, (3, 51))], &["FR", "DE"]).1.contains("something else"));
+    assert!(refused(&[of(0, (3, 51))], &["FR", "DE"]).1.contains("changed after the recovery was prepared"));
     assert_eq!(refused(&[], &["FR", "DE"]).0, Code::NotFound);
     let later = Holding { line: 2, ..holding(&hosts, &state, 2, (1, 5)) };
     assert_eq!(refused(&[of(0, (3, 50)), (hosts[2].node(), report(later))], &["FR", "DE"]).0, Code::Fenced);

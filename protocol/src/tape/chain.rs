@@ -23,21 +23,19 @@ pub struct Chain([u8; 32]);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
     /// They begin otherwise.
-    #[error("it is no segment of a tape")]
+    #[error("not a recording file")]
     Foreign,
     /// Another version wrote it.
-    #[error(
-        "it has form {0} of tapes, and this program reads form {FORMAT}: play it with the program that recorded it"
-    )]
+    #[error("unsupported recording format {0}, expected {FORMAT}: replay it with the version that recorded it")]
     Format(u16),
     /// Another segment of it, or one of another tape.
-    #[error("it does not follow what is before it: a segment is missing, or is another tape's")]
+    #[error("a segment is missing or belongs to another recording")]
     Order,
     /// A changed byte.
-    #[error("its bytes are not what was written")]
+    #[error("checksum mismatch")]
     Changed,
     /// A length that nobody writes.
-    #[error("a record of {0} bytes: none is longer than {RECORD_BYTES_MAX}")]
+    #[error("a record of {0} bytes exceeds the limit of {RECORD_BYTES_MAX}")]
     Long(usize),
 }
 

@@ -78,19 +78,19 @@ pub enum End {
     Stopped,
     /// The machine of the node panicked, in the step that has begun and is not done.
     #[n(1)]
-    #[error("the machine of the node broke")]
+    #[error("the node's state machine panicked")]
     Broke,
     /// The tape is as long as it may be.
     #[n(2)]
-    #[error("the tape has reached its limit: --tape-limit of bocage node run")]
+    #[error("the recording reached its size limit (bocage node run --tape-limit)")]
     Limit,
     /// The disk of the tape was slower than the node, which does not wait for it.
     #[n(3)]
-    #[error("the tape's disk was slower than the node, which does not wait for it")]
+    #[error("the recording's disk could not keep up with the node")]
     Behind,
     /// Something does not fit into a record.
     #[n(4)]
-    #[error("the node was told more at once than a record of a tape holds")]
+    #[error("an input exceeded the recording's record size limit")]
     Large,
 }
 

@@ -68,9 +68,9 @@ fn run_text<'py>(
 /// Tables in JSON as TOML.
 #[pyfunction]
 fn toml_of_json(json: &str) -> PyResult<String> {
-    let tables: toml::Table =
-        serde_json::from_str(json).map_err(|error| PyValueError::new_err(format!("TOML cannot say this: {error}")))?;
-    toml::to_string(&tables).map_err(|error| PyValueError::new_err(format!("TOML cannot say this: {error}")))
+    let tables: toml::Table = serde_json::from_str(json)
+        .map_err(|error| PyValueError::new_err(format!("cannot convert to TOML: {error}")))?;
+    toml::to_string(&tables).map_err(|error| PyValueError::new_err(format!("cannot convert to TOML: {error}")))
 }
 
 /// The JSON schema of scenario files.
@@ -96,7 +96,7 @@ fn run<'py>(
     out: Option<PathBuf>,
 ) -> PyResult<Answer<'py>> {
     let end = seed.checked_add(seeds.get()).filter(|_| seeds.get() <= SEEDS_MAX);
-    let too_many = || PyValueError::new_err(format!("at most {SEEDS_MAX} seeds, all below 2**64 - 1, please"));
+    let too_many = || PyValueError::new_err(format!("at most {SEEDS_MAX} seeds, all below 2**64 - 1"));
     let range = seed..end.ok_or_else(too_many)?;
     for warning in experiment.warnings() {
         py.import("warnings")?.call_method1("warn", (warning.to_string(),))?;

@@ -122,7 +122,7 @@ def test_a_mistake_is_shown_with_file_line_and_column(tmp_path: pathlib.Path) ->
         bocage.simulate(path.read_text())
     with pytest.raises(bocage.ScenarioError, match='unknown key "operatrs"'):
         bocage.simulate({"name": "x", "duration_s": 1, "population": [{"jurisdiction": "FR", "operatrs": 3}]})
-    with pytest.raises(ValueError, match="TOML cannot say this"):
+    with pytest.raises(ValueError, match="cannot convert to TOML"):
         bocage.simulate({"name": None})
 
 
@@ -135,7 +135,7 @@ def test_a_folder_keeps_what_sim_run_keeps_and_is_not_written_over(file: pathlib
     kept = json.loads((out / "manifest.json").read_text())
     assert kept["trace_hash"] == run.manifest["trace_hash"] and kept["program"]["commit"] == bocage.commit()
     assert pq.read_table(out / "measures.parquet").equals(run.table)
-    with pytest.raises(OSError, match="already holds something"):
+    with pytest.raises(OSError, match="is not empty"):
         bocage.run(file, out=out)
     with pytest.raises(ValueError, match="bocage sim sweep"):
         bocage.run(file, seeds=2, out=tmp_path / "many")

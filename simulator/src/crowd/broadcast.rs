@@ -130,7 +130,7 @@ impl Programme for Broadcasts {
         for (broadcast, at) in crowd.roster.said.values() {
             let reached = crowd.members().filter(|member| member.heard & (1 << broadcast) != 0).count();
             if reached < left && self.must_reach_all {
-                let what = format!("what was said to all came to {reached} of {left} nodes");
+                let what = format!("the broadcast reached {reached} of {left} nodes");
                 found.violated(Property::Convergence, *at, None, what);
             }
         }

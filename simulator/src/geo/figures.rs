@@ -65,7 +65,7 @@ impl Figures {
             return Err("fixed_us and each of jitter_us must be at most 1000000, which is a second".into());
         }
         if !self.jitter_us.is_sorted() {
-            return Err("jitter_us goes from the calmest tenth to the worst: put them in order".into());
+            return Err("jitter_us must list its deciles in ascending order".into());
         }
         Ok(())
     }

@@ -291,7 +291,7 @@ fn cloudping(text: &str) -> Result<Matrix, Spoilt> {
     }
     let answer: Answer = serde_json::from_str(text).map_err(|error| {
         let line = u64::try_from(error.line()).unwrap_or(1);
-        Spoilt { line, cell: error.column(), what: format!("is not as cloudping.co has it: {error}") }
+        Spoilt { line, cell: error.column(), what: format!("is not in cloudping.co format: {error}") }
     })?;
     let names: Vec<&str> = answer.data.keys().map(String::as_str).collect();
     let mut square = format!("from,{}\n", names.join(","));
@@ -321,7 +321,8 @@ fn read_places(path: &Path) -> Result<BTreeMap<String, Spot>, FitError> {
         if cell(latitude).is_empty() {
             continue;
         }
-        let degrees = |text: &str| Spot::degrees(text).ok_or_else(|| wrong(line, format!("{text:?} is no degree")));
+        let degrees =
+            |text: &str| Spot::degrees(text).ok_or_else(|| wrong(line, format!("{text:?} is not a valid coordinate")));
         let spot = Spot { latitude: degrees(cell(latitude))?, longitude: degrees(cell(longitude))? };
         places.insert(cell(name).to_owned(), spot);
     }

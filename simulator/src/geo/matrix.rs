@@ -42,7 +42,7 @@ impl Matrix {
             let mut values = Vec::with_capacity(names.len());
             for (cell, text) in (2..).zip(cells) {
                 let value = if text.is_empty() { None } else { Some(micros(text)) };
-                let wrong = || spoilt(number, cell, &format!("{text:?} is no number of milliseconds"));
+                let wrong = || spoilt(number, cell, &format!("{text:?} is not a number of milliseconds"));
                 let value = value.map(|value| value.ok_or_else(wrong)).transpose()?;
                 // Between two places nothing takes no time: so tools write what they have not measured.
                 values.push(value.filter(|micros| *micros > 0 || names.get(values.len()) == Some(&name)));

@@ -289,12 +289,12 @@ impl Hunted {
     pub fn to_text(&self) -> String {
         let Self { seeds, seeds_per_s, busy_seeds, busy_seeds_per_s, violations, .. } = self;
         let mut lines = vec![format!(
-            "{seeds} seeds, {seeds_per_s:.1} a second; {busy_seeds} busy ones, {busy_seeds_per_s:.1} a second; {violations} \
-             violated something"
+            "{seeds} seeds, {seeds_per_s:.1} a second; {busy_seeds} busy ones, {busy_seeds_per_s:.1} a second; \
+             {violations} with violations"
         )];
         lines.extend(self.sights.iter().map(|(sight, seen)| format!("  {sight:36} {seen:>12}")));
         if !self.never_seen.is_empty() {
-            lines.push(format!("never seen, so nothing is known of it: {}", self.never_seen.join(", ")));
+            lines.push(format!("never seen, so untested: {}", self.never_seen.join(", ")));
         }
         if self.is_blind() {
             lines.push(format!("FAILED: {ALL_SEEN_WITHIN} seeds are enough to see everything"));

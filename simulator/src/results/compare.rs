@@ -87,7 +87,7 @@ pub fn compare(a: &Path, b: &Path) -> Result<Comparison, ResultsError> {
     }
     unpaired += of_b.len() as u64;
     if pairs.is_empty() {
-        let what = format!("no seed is both in it and in {}: run both with the same seeds", a.display());
+        let what = format!("it shares no seed with {}: run both with the same seeds", a.display());
         return Err(ResultsError::Unreadable { path: b.to_owned(), what });
     }
     let measured: Vec<_> =
@@ -184,7 +184,7 @@ impl Comparison {
         if let [a, b] = self.violated
             && a + b > 0
         {
-            write!(text, "\nVIOLATED in {a} runs of A and {b} of B: what these measured counts below")
+            write!(text, "\nVIOLATED in {a} runs of A and {b} of B: their measurements are included below")
                 .expect("a String takes every line");
         }
         let heads = ["A", "B", "B − A", "95 % interval of it", "effect"];

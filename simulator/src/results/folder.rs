@@ -15,19 +15,19 @@ pub(crate) const MANIFEST: &str = "manifest.json";
 #[derive(Debug, thiserror::Error)]
 pub enum ResultsError {
     /// Nothing was changed.
-    #[error("{} already holds something; results go into a folder that is new or empty", path.display())]
+    #[error("{} is not empty; choose a new or empty directory", path.display())]
     Exists {
         /// Which folder.
         path: PathBuf,
     },
     /// Nothing was run.
-    #[error("{} would keep one run, and several seeds are asked for; bocage sim sweep keeps what each of them measured", path.display())]
+    #[error("{} can store only one run; use bocage sim sweep for several seeds", path.display())]
     Many {
         /// Which folder.
         path: PathBuf,
     },
     /// What was written before lies there and is whole; this file is not there.
-    #[error("the disk is full: {} could not be written. Free some space, then do it again", path.display())]
+    #[error("the disk is full: {} could not be written. Free some space, then retry", path.display())]
     Full {
         /// Which file.
         path: PathBuf,
@@ -51,7 +51,7 @@ pub enum ResultsError {
         what: String,
     },
     /// The file of a run is not what was written.
-    #[error("{}: {what}. If it is of a sweep, delete it and do the sweep again: that repeats this run alone", path.display())]
+    #[error("{}: {what}. If it belongs to a sweep, delete it and rerun the sweep to repeat only this run", path.display())]
     Damaged {
         /// Which.
         path: PathBuf,
@@ -59,7 +59,7 @@ pub enum ResultsError {
         what: String,
     },
     /// The folder is of a sweep that was begun otherwise.
-    #[error("{} is of a sweep that differs from this one: {what}. Take another folder", path.display())]
+    #[error("{} belongs to a different sweep: {what}. Choose another directory", path.display())]
     Differs {
         /// Which folder.
         path: PathBuf,

@@ -65,7 +65,7 @@ pub fn kept(path: &Path) -> Result<Vec<Kept>, ResultsError> {
         all.insert((in_order(&kept.manifest.variant), kept.manifest.seed), kept);
     }
     if all.is_empty() {
-        let what = "there are no results in it: name a folder that sim run --out or sim sweep --out made".to_owned();
+        let what = "no results found: pass a directory written by sim run --out or sim sweep --out".to_owned();
         return Err(ResultsError::Unreadable { path: path.to_owned(), what });
     }
     Ok(all.into_values().collect())

@@ -150,7 +150,7 @@ pub fn sweep_into(
     if let Some(stray) = runs.iter().find(|run| !begun.variants.contains_key(&run.manifest.variant)) {
         let variant = &stray.manifest.variant;
         let what = format!(
-            "it is a run of {variant}, which is no variant of this sweep: move it elsewhere, then do the sweep again"
+            "it is a run of {variant}, which is not a variant of this sweep: move it elsewhere, then rerun the sweep"
         );
         return Err(ResultsError::Unreadable { path: stray.path.clone(), what });
     }
@@ -170,7 +170,7 @@ fn lock(folder: &Folder) -> Result<fs::File, ResultsError> {
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(fs::TryLockError::WouldBlock) => {
-            let why = io::Error::new(io::ErrorKind::ResourceBusy, "another sweep is at work in this folder");
+            let why = io::Error::new(io::ErrorKind::ResourceBusy, "another sweep is running in this directory");
             Err(ResultsError::io("locked", &path, why))
         }
         Err(fs::TryLockError::Error(why)) => Err(ResultsError::io("locked", &path, why)),

@@ -34,7 +34,7 @@ pub(crate) const COLUMNS: [&str; 10] =
 
 /// A table that cannot be read.
 #[derive(Debug, thiserror::Error)]
-#[error("it is no table of measures: {0}")]
+#[error("invalid results table: {0}")]
 pub(crate) struct TableError(String);
 
 impl From<parquet::errors::ParquetError> for TableError {
@@ -145,7 +145,7 @@ fn hash_of(bytes: &[u8], seal: Range<usize>) -> String {
 
 fn opened(bytes: Vec<u8>) -> Result<ParquetRecordBatchReaderBuilder<bytes::Bytes>, TableError> {
     if seal_of(&bytes).is_some_and(|seal| hash_of(&bytes, seal.clone()).as_bytes() != &bytes[seal]) {
-        return Err(TableError("what it holds is not what was written".into()));
+        return Err(TableError("checksum mismatch".into()));
     }
     Ok(ParquetRecordBatchReaderBuilder::try_new(bytes.into())?)
 }

@@ -29,11 +29,15 @@ impl Scenario {
         self.validate_between(places)?;
         if self.population.iter().all(|group| group.at_home) {
             let what = "all nodes are behind NATs, and none can dial another".into();
-            return Err(places.wrong("population.0.at_home", what, Some("add a group that is not: it relays")));
+            return Err(places.wrong(
+                "population.0.at_home",
+                what,
+                Some("add a publicly reachable group to act as relays"),
+            ));
         }
         let behind_strangers = self.population.windows(2).position(|pair| !pair[0].admitted && pair[1].admitted);
         if let Some(number) = behind_strangers.filter(|_| !self.liar.is_empty()) {
-            let what = "the run that liars are held against leaves this group out, and later nodes would have other numbers there";
+            let what = "the baseline run omits this Byzantine group, which would renumber later nodes";
             return Err(places.wrong(
                 &format!("population.{number}.admitted"),
                 what.into(),
@@ -77,17 +81,17 @@ impl Scenario {
                 return Ok(0);
             }
             let what = format!("there is no node {last} among {}", self.nodes());
-            return Err((what, "nodes have numbers from 0 up, in the order of the population"));
+            return Err((what, "nodes are numbered from 0 in population order"));
         }
         let matching = (0..).zip(&seating.places).filter(|(node, place)| seating.matches(select, *node, place)).count();
         match select.any {
             _ if matching == 0 => Err((
-                "no node of the population is all that".into(),
+                "no node matches this selector".into(),
                 "operators are called FR-1, FR-2 and so on, their sites FR-1/1; every key that is given must match",
             )),
             Some(any) if !(1..=matching).contains(&(any as usize)) => Err((
                 format!("any = {any}, of {matching} nodes that match"),
-                "ask for one at least, and no more than there are",
+                "use at least 1 and at most the number of matching nodes",
             )),
             any => Ok(any.map_or(matching, |any| any as usize)),
         }
@@ -115,12 +119,12 @@ impl Scenario {
         let in_cities = self.population.iter().all(|group| group.cities().next().is_some());
         let (said, default) = (&self.network, Network::default());
         let by_law = [
-            ("jitter_percent", said.jitter_percent != default.jitter_percent, "say it by network.figures.jitter_us"),
-            ("delay_ms", said.delay_ms != default.delay_ms, "say it by [[network.route]]"),
-            ("inside_ms", said.inside_ms != default.inside_ms, "say it by [[network.route]]"),
+            ("jitter_percent", said.jitter_percent != default.jitter_percent, "use network.figures.jitter_us"),
+            ("delay_ms", said.delay_ms != default.delay_ms, "use [[network.route]]"),
+            ("inside_ms", said.inside_ms != default.inside_ms, "use [[network.route]]"),
         ];
         if let Some((key, _, help)) = by_law.into_iter().find(|(_, is_said, _)| in_cities && *is_said) {
-            let what = "all nodes stand in cities, between which this does not count".into();
+            let what = "this has no effect when all nodes are in cities".into();
             return Err(places.wrong(&format!("network.{key}"), what, Some(help)));
         }
         let groups = |law| self.population.iter().filter(move |group| group.jurisdiction == law);
@@ -128,13 +132,16 @@ impl Scenario {
         for (number, between) in self.network.between.iter().enumerate() {
             let [a, b] = between.jurisdictions;
             let (what, help) = if let Some(law) = [a, b].into_iter().find(|law| groups(*law).next().is_none()) {
-                (format!("the population has no node in {law}"), "mend the name, or take this out")
+                (format!("the population has no node in {law}"), "correct the name, or remove this entry")
             } else if a == b {
-                (format!("{a} is named twice"), "within a jurisdiction inside_ms counts")
+                (format!("{a} is listed twice"), "use inside_ms within a jurisdiction")
             } else if !said.insert((a.min(b), a.max(b))) {
-                (format!("the delay between {a} and {b} was said before"), "take one of the two out")
+                (format!("the delay between {a} and {b} is already set"), "remove one of them")
             } else if groups(a).chain(groups(b)).all(|group| group.cities().next().is_some()) {
-                (format!("all nodes of {a} and {b} stand in cities, and these count"), "say it by [[network.route]]")
+                (
+                    format!("all nodes of {a} and {b} are in cities, whose delays take precedence"),
+                    "use [[network.route]]",
+                )
             } else {
                 continue;
             };
@@ -163,21 +170,21 @@ population = [
         let between = |laws: &str| format!("{{ jurisdictions = [{laws}], delay_ms = 470 }}");
         let route = |cities: &str| format!("{{ cities = [{cities}], delay_us = 5 }}");
         for (more, expected) in [
-            (crash("operator = \"FR-4\""), "no node of the population is all that"),
-            (crash("jurisdiction = \"DE\", node = 0"), "no node of the population is all that"),
+            (crash("operator = \"FR-4\""), "no node matches this selector"),
+            (crash("jurisdiction = \"DE\", node = 0"), "no node matches this selector"),
             (crash("nodes = [0, 5]"), "there is no node 5 among 5"),
             (crash("city = \"Lyon\", any = 4"), "any = 4, of 3 nodes that match"),
-            ("liar = [{ what = \"replay\", who = { site = \"FR-1/2\" } }]".into(), "no node of the population"),
+            ("liar = [{ what = \"replay\", who = { site = \"FR-1/2\" } }]".into(), "no node matches"),
             (
                 "liar = [{ what = \"eclipse\", who = { node = 4 }, target = { city = \"Lyon\" } }]".into(),
                 "one node, not 3",
             ),
             ("churn.crashed_per_mille = 1_000".into(), "of 5 nodes for 10 s, is not one"),
             (format!("network.between = [{}]", between(r#""FR", "ED""#)), "no node in ED"),
-            (format!("network.between = [{}]", between(r#""FR", "DE""#)), "stand in cities"),
-            (format!("network.between = [{}, {}]", between(r#""FR", "BE""#), between(r#""BE", "FR""#)), "said before"),
-            (format!("network.route = [{}]", route(r#""Lyon", "Paris""#)), "no node stands in Paris"),
-            (format!("network.route = [{0}, {0}]", route(r#""Lyon", "Berlin""#)), "said before"),
+            (format!("network.between = [{}]", between(r#""FR", "DE""#)), "are in cities"),
+            (format!("network.between = [{}, {}]", between(r#""FR", "BE""#), between(r#""BE", "FR""#)), "already set"),
+            (format!("network.route = [{}]", route(r#""Lyon", "Paris""#)), "no node is in Paris"),
+            (format!("network.route = [{0}, {0}]", route(r#""Lyon", "Berlin""#)), "already set"),
         ] {
             let text = Scenario::parse(&format!("{MESH}{more}")).expect_err(&more).to_string();
             assert!(text.contains("line 8") && text.contains(expected), "{more}\n{text}");

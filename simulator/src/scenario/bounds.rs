@@ -58,7 +58,7 @@ impl Scenario {
         self.validate_population(places)?;
         self.validate_crowd(places)?;
         if let Some(what) = self.starts_cold().filter(|_| self.start == Start::Warm) {
-            let help = "a warm start is for members who tell the truth: leave start out";
+            let help = "a warm start requires honest, admitted members: omit start";
             return Err(places.wrong("start", what.into(), Some(help)));
         }
         self.validate_numbers(places)?;
@@ -83,11 +83,11 @@ impl Scenario {
     /// Why the mesh cannot have stood long before, if it cannot.
     fn starts_cold(&self) -> Option<&'static str> {
         let reasons = [
-            ("with [broadcast] nodes say nothing of themselves", self.broadcast.is_some()),
-            ("what liars say is told by nobody else", !self.liar.is_empty()),
-            ("who is no member yet is not heard", self.population.iter().any(|group| !group.admitted)),
-            ("members show by what they were admitted when they first meet", self.absent_founders > 0),
-            ("what electors decide is told by gossip", self.faults_of(&OF_THE_CHARTER).next().is_some()),
+            ("with [broadcast] nodes publish no records about themselves", self.broadcast.is_some()),
+            ("records of Byzantine nodes cannot be preloaded", !self.liar.is_empty()),
+            ("records of non-members cannot be preloaded", self.population.iter().any(|group| !group.admitted)),
+            ("members exchange admission credentials when they first connect", self.absent_founders > 0),
+            ("governance decisions spread by gossip", self.faults_of(&OF_THE_CHARTER).next().is_some()),
         ];
         reasons.into_iter().find(|(_, applies)| *applies).map(|(reason, _)| reason)
     }
@@ -100,8 +100,8 @@ impl Scenario {
                 return Err(places.wrong(&format!("population.{number}"), what, None));
             }
             if *nodes > 0 && sites > nodes {
-                let what = format!("{sites} sites of each operator, and {nodes} nodes to stand in them");
-                let help = "nodes are those of an operator, dealt out to its sites: raise them, or leave sites out";
+                let what = format!("{sites} sites per operator, but only {nodes} nodes");
+                let help = "each operator's nodes are spread over its sites: raise nodes, or omit sites";
                 return Err(places.wrong(&format!("population.{number}.sites"), what, Some(help)));
             }
         }
@@ -136,7 +136,8 @@ impl Scenario {
         let has_no_charter = self.absent_founders == 0 && founders > ELECTORS_MAX as u64 && !self.is_a_crowd();
         let Some(key) = key.filter(|_| has_no_charter) else { return Ok(()) };
         let what = format!(
-            "{founders} operators are more than the {ELECTORS_MAX} that can found a mesh, so nobody is kept out"
+            "{founders} operators are more than the {ELECTORS_MAX} that can create a mesh, so admission is not \
+             enforced"
         );
         Err(places.wrong(&key, what, Some("have a few admit them all: absent_founders = 3")))
     }
@@ -261,8 +262,8 @@ impl Scenario {
                 Err(places.wrong(&format!("app.{number}.{key}"), what, help))
             };
             if let Some(name) = app.names().find(|name| !named.insert(name.clone())) {
-                let help = "results are told by an app's name: give each its own";
-                return wrong("name", format!("a second app is called \"{name}\""), Some(help));
+                let help = "results are keyed by app name: use unique names";
+                return wrong("name", format!("duplicate app name \"{name}\""), Some(help));
             }
             if let Some((key, what, help)) = self.cannot_place(app) {
                 return wrong(key, what, help);
@@ -295,7 +296,7 @@ impl Scenario {
         }
         let name = app.names().next().unwrap_or_else(|| app.name.clone());
         let refusal = app.release(&name, ContentHash::of(&[])).check().err()?;
-        Some(("", format!("nobody can deploy app \"{}\": {}", app.name, refusal.detail), None))
+        Some(("", format!("cannot deploy app \"{}\": {}", app.name, refusal.detail), None))
     }
 
     /// Why a population cannot give an app the voters that it asks for, if it cannot: they are of as many operators.
@@ -350,13 +351,13 @@ name = "a"
             ),
             ("[sweep.grid]\nsettle_s = [60, 10]\n", "line 15, column 17: settle_s = 10: it must be 45 to"),
             ("[[app]]\nname = \"b\"\nhome = [\"DE\"]\n", "line 16, column 8: app \"b\" has its home in DE"),
-            ("[[app]]\nname = \"a\"\n", "line 15, column 8: a second app is called \"a\""),
-            ("[[app]]\nname = \"My App\"\n", "line 14, column 1: nobody can deploy app \"My App\": an app's name is"),
+            ("[[app]]\nname = \"a\"\n", "line 15, column 8: duplicate app name \"a\""),
+            ("[[app]]\nname = \"My App\"\n", "line 14, column 1: cannot deploy app \"My App\": an app's name is"),
             ("[[app]]\nname = \"b\"\nvoters = 2\n", "must ask for 1, 3 or 5 voters"),
             ("[[app]]\nname = \"b\"\nmin = 4\nmax = 2\n", "at least min, at most max"),
             (
                 "[[population]]\njurisdiction = \"DE\"\nsites = 2\n",
-                "line 16, column 9: 2 sites of each operator, and 1 nodes",
+                "line 16, column 9: 2 sites per operator, but only 1 nodes",
             ),
             ("[sweep.grid]\nduration_s = [5, 5]\n", "two variants of the grid are called duration_s=5"),
             (
@@ -405,8 +406,8 @@ name = "a"
         let warm = SMALL.replacen("settle_s = 45", "settle_s = 45\nstart = \"warm\"", 1);
         Scenario::parse(&warm).expect("it is a scenario");
         for (more, expected) in [
-            ("[[population]]\njurisdiction = \"DE\"\nadmitted = false\n", "who is no member yet"),
-            ("[[liar]]\nwho = { any = 1 }\nwhat = \"silence\"\n", "what liars say"),
+            ("[[population]]\njurisdiction = \"DE\"\nadmitted = false\n", "records of non-members"),
+            ("[[liar]]\nwho = { any = 1 }\nwhat = \"silence\"\n", "records of Byzantine nodes"),
         ] {
             let text = Scenario::parse(&format!("{warm}\n{more}")).expect_err(more).to_string();
             assert!(text.contains("line 6, column 9") && text.contains(expected), "{more}{text}");

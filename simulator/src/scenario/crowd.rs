@@ -52,8 +52,8 @@ impl Scenario {
         let Some((key, _)) = keys.iter().chain(&of_all).find(|(_, is_there)| *is_there) else { return Ok(()) };
         let is_table = !key.contains(['.', '_']);
         let shown = if is_table { format!("[{key}]") } else { (*key).to_owned() };
-        let what = format!("a scenario with {by} has no whole nodes, so it can have no {shown}");
-        Err(places.wrong(key, what, Some("leave one of the two out")))
+        let what = format!("a scenario with {by} has no full nodes, so it can have no {shown}");
+        Err(places.wrong(key, what, Some("remove one of them")))
     }
 
     fn validate_broadcast(&self, broadcast: &Broadcast, places: &Places<'_>) -> Result<(), ScenarioError> {
@@ -79,8 +79,8 @@ impl Scenario {
     fn validate_placement(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
         const BY: &str = "parts = \"gossip-and-placement\"";
         if self.broadcast.is_some() {
-            let what = "[broadcast] says already which parts run: overlay and broadcast".into();
-            return Err(places.wrong("parts", what, Some("leave one of the two out")));
+            let what = "[broadcast] already selects which parts run: overlay and broadcast".into();
+            return Err(places.wrong("parts", what, Some("remove one of them")));
         }
         let keys = [
             ("absent_founders", self.absent_founders > 0),
@@ -107,7 +107,7 @@ impl Scenario {
         }
         let befalls = |what| matches!(what, What::Crash | What::Power | What::Leave | What::Replace | What::Fire);
         let Some(fault) = self.fault.iter().find(|fault| !befalls(fault.get_ref().what)) else { return Ok(()) };
-        let what = format!("the fault \"{}\" needs whole nodes", fault.get_ref().what.name());
+        let what = format!("the fault \"{}\" needs full nodes", fault.get_ref().what.name());
         let help = format!("with {BY} there are crash, power, leave, replace and fire");
         Err(places.source.mistake(fault.span(), what, Some(help)))
     }

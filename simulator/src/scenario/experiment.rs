@@ -180,8 +180,9 @@ impl Experiment {
         names.reverse();
         let name = if names.is_empty() { "base".to_owned() } else { names.join(",") };
         if name.len() > NAME_MAX {
-            let what = format!("the variant {name} cannot be a folder: its name has more than {NAME_MAX} letters");
-            let help = "say what takes only one value outside of the grid, or vary whole tables";
+            let what =
+                format!("the variant {name} cannot be a directory: its name has more than {NAME_MAX} characters");
+            let help = "move constant values out of the grid, or vary whole tables";
             return Err(Places::new(&self.source, merged.get_ref()).wrong("sweep.grid", what, Some(help)));
         }
         let (scenario, hashes) = read(&self.source, &tables)?;
@@ -203,12 +204,12 @@ impl Experiment {
             at.extend(key.get_ref().split('.').map(str::to_owned));
             match value.get_ref() {
                 _ if at[0] == "sweep" => {
-                    let help = Some("all variants have the same seeds: say them in [sweep]".to_owned());
-                    return Err(self.source.mistake(key.span(), "a sweep does not vary itself".into(), help));
+                    let help = Some("all variants have the same seeds: set them in [sweep]".to_owned());
+                    return Err(self.source.mistake(key.span(), "the grid cannot vary [sweep]".into(), help));
                 }
                 DeValue::Table(inner) => self.add_axes(inner, at, axes)?,
                 _ if axes.iter().any(|(path, _)| path == at) => {
-                    let help = Some("spell its key alike wherever it stands, with quotes or without".to_owned());
+                    let help = Some("quote the key consistently".to_owned());
                     return Err(self.source.mistake(
                         key.span(),
                         format!("the grid varies {} twice", at.join(".")),
@@ -273,10 +274,10 @@ fn set<'a>(table: &mut DeTable<'a>, path: &[String], value: Spanned<DeValue<'a>>
             let Some(number) = number else { return Err(format!("{first} has {count} entries, from 0 up")) };
             match (items.get_mut(number).map(Spanned::get_mut), rest.len()) {
                 (Some(DeValue::Table(inner)), 2..) => set(inner, &rest[1..], value),
-                _ => Err(format!("{first}.{number} is no table")),
+                _ => Err(format!("{first}.{number} is not a table")),
             }
         }
-        _ => Err(format!("{first} is no table")),
+        _ => Err(format!("{first} is not a table")),
     }
 }
 

@@ -318,7 +318,7 @@ impl Fault {
             let fits = kinds.contains(&self.what);
             if said && !fits {
                 let names: Vec<&str> = kinds.iter().map(|kind| kind.name()).collect();
-                return Err(format!("{key} belongs to {}", names.join(" or ")));
+                return Err(format!("{key} only applies to {}", names.join(" or ")));
             }
             if fits && needed && !said {
                 return Err(format!("{key} is missing: {} needs it, and not 0", self.what.name()));
@@ -358,15 +358,15 @@ impl Fault {
     /// What is wrong with it, if anything.
     pub(super) fn validate(&self, scenario: &Scenario) -> Result<(), String> {
         if self.at_s >= scenario.duration_s {
-            return Err(format!("at_s = {} lies behind duration_s = {}", self.at_s, scenario.duration_s));
+            return Err(format!("at_s = {} is after duration_s = {}", self.at_s, scenario.duration_s));
         }
         if self.for_s == Some(0) {
-            return Err("for_s = 0 touches nothing: leave it out or raise it".into());
+            return Err("for_s = 0 has no effect: omit it or raise it".into());
         }
         self.validate_numbers()?;
         let between = matches!(self.what, What::Cut | What::Delay);
         if !between && self.from.is_some() {
-            return Err("from belongs to a cut or a delay".into());
+            return Err("from only applies to a cut or a delay".into());
         }
         if between && self.who == Select::default() && self.from.is_none() {
             return Err(format!("a {} needs who, from, or both", self.what.name()));
@@ -378,33 +378,35 @@ impl Fault {
             return Err(format!("a {what} needs for_s, and all power back (at_s + for_s + back_s) before duration_s"));
         }
         if self.what == What::Crowd && self.who != Select::default() {
-            return Err("a crowd befalls all clients: who does not fit".into());
+            return Err("a crowd affects all clients: remove who".into());
         }
         self.who.validate()?;
         self.from.as_ref().map_or(Ok(()), Select::validate)?;
         if self.what.is_a_wish() && (self.who != Select::default() || self.for_s.is_some()) {
-            return Err(format!("{} befalls all apps, at once: who and for_s do not fit", self.what.name()));
+            return Err(format!("{} affects all apps at once: remove who and for_s", self.what.name()));
         }
         if matches!(self.what, What::RecoverApps | What::Redeploy) && (self.who.any.is_some() || self.for_s.is_some()) {
             let what = self.what.name();
             return Err(format!(
-                "{what} befalls all apps, at once, by way of the nodes that who names: any and for_s do not fit"
+                "{what} affects all apps at once, through the nodes selected by who: remove any and for_s"
             ));
         }
         if self.what == What::Launch && self.for_s.is_some() {
-            return Err("the tenants of a launch come within a second, and stay: for_s does not fit".into());
+            return Err("a launch is permanent: remove for_s".into());
         }
         if self.what == What::Join && (self.who.any.is_some() || self.for_s.is_some()) {
-            return Err("by a join one hoster comes, beside one of the nodes that who names, and stays: any and for_s do not fit".into());
+            return Err(
+                "a join permanently adds one operator next to a node selected by who: remove any and for_s".into()
+            );
         }
         if self.fork && self.what != What::RecoverApps {
-            return Err("fork belongs to recover-apps".into());
+            return Err("fork only applies to recover-apps".into());
         }
         if self.to.is_some() != (self.what == What::Move) {
-            return Err("a move, and nothing else, says where to: to = { home = [\"DE\"] }".into());
+            return Err("a move requires a destination, and other faults take none: to = { home = [\"DE\"] }".into());
         }
         if !self.what.heals() && self.for_s.is_some() {
-            return Err("who leaves, or whose key is dead, is gone for ever: for_s does not fit".into());
+            return Err("leaving or losing a key is permanent: remove for_s".into());
         }
         Ok(())
     }

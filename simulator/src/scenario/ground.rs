@@ -50,7 +50,7 @@ impl Scenario {
             }
             for b in names.iter().skip(number + 1).filter(|b| !said.contains(&pair(a, b))) {
                 let help = format!(
-                    "fill it in, or say it in the scenario: [[network.route]] with cities = [\"{a}\", \"{b}\"]"
+                    "fill it in, or set it in the scenario: [[network.route]] with cities = [\"{a}\", \"{b}\"]"
                 );
                 let round_trip = read.round_trip_us(a, b).map_err(|spoilt| in_matrix(&path, &spoilt, Some(help)))?;
                 let route = Route { cities: [(*a).clone(), (*b).clone()], delay_us: round_trip / 2 };
@@ -75,16 +75,19 @@ impl Scenario {
                 geo::find(city).map_err(|help| unknown(source, route.span(), city, help))?;
                 if !used.contains_key(city) {
                     return wrong(
-                        format!("no node stands in {city}"),
-                        "name a city of the population, or take this out",
+                        format!("no node is in {city}"),
+                        "use a city of the population, or remove this entry",
                     );
                 }
             }
             if !said.insert(pair(a, b)) {
-                return wrong(format!("the delay between {a} and {b} was said before"), "take one of the two out");
+                return wrong(format!("the delay between {a} and {b} is already set"), "remove one of them");
             }
             if *delay_us > DELAY_MS_MAX * 1_000 {
-                return wrong(format!("delay_us = {delay_us} is more than a minute"), "so long a delay is a cut");
+                return wrong(
+                    format!("delay_us = {delay_us} is more than a minute"),
+                    "model longer delays as a partition",
+                );
             }
         }
         Ok(said)
@@ -95,7 +98,7 @@ impl Scenario {
         let mut used = BTreeMap::new();
         for group in &self.population {
             if let (Some(city), Some(_)) = (&group.city, group.cities.first()) {
-                let help = Some("take one of the two keys out".to_owned());
+                let help = Some("remove one of the two keys".to_owned());
                 return Err(source.mistake(city.span(), "a group has a city or cities, not both".into(), help));
             }
             if let Some(city) = group.cities.get(group.sites.max(1) as usize) {
@@ -119,7 +122,7 @@ impl Scenario {
         }
         for (number, line) in network.access.iter().enumerate() {
             let again = network.access[..number].iter().any(|other| other.get_ref().class == line.get_ref().class);
-            let again = if again { Err("this class has a line already".into()) } else { Ok(()) };
+            let again = if again { Err("this access class is already defined".into()) } else { Ok(()) };
             again.and(line.get_ref().validate()).map_err(|what| places.source.mistake(line.span(), what, None))?;
         }
         Ok(())

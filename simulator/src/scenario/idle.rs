@@ -26,7 +26,7 @@ pub(super) fn cut_short(scenarios: &[&Scenario]) -> BTreeMap<String, String> {
         for (number, fault) in scenario.fault.iter().map(toml::Spanned::get_ref).enumerate() {
             let left_s = scenario.duration_s - fault.at_s;
             if let Some(for_s) = fault.for_s.filter(|for_s| *for_s > left_s) {
-                let why = format!("= {for_s} lasts for {left_s} s only: all heals when duration_s is over");
+                let why = format!("= {for_s} lasts for {left_s} s only: all faults heal at duration_s");
                 found.entry(format!("fault.{number}.for_s")).or_insert(why);
             }
         }
@@ -53,8 +53,8 @@ impl Scenario {
         let rules: [(bool, &'static str, &[&str]); 8] = [
             (churn.crashed_per_mille == 0, "churn.crashed_per_mille is 0", &["churn.down_ms"]),
             (churn.model.is_none(), "churn has no model", &["churn.family churn.faster churn.whole_site_per_mille"]),
-            (!in_cities, "no node stands in a city", &["network.figures"]),
-            (one_law, "all nodes are of one jurisdiction, within which inside_ms counts", &["network.delay_ms"]),
+            (!in_cities, "no node is in a city", &["network.figures"]),
+            (one_law, "all nodes are in one jurisdiction, where inside_ms applies", &["network.delay_ms"]),
             (self.is_a_crowd(), "the nodes of a crowd have no disks, cells or clients", &[clients, cells, "disk"]),
             (
                 broadcasts,
@@ -75,19 +75,22 @@ impl Scenario {
             rules.into_iter().filter(|rule| rule.0).map(|(_, why, of)| (why, keys(of))).collect();
         for (number, line) in self.network.access.iter().enumerate() {
             if population.iter().all(|group| group.access != Some(line.get_ref().class)) {
-                all.push(("no node has such a line", vec![format!("network.access.{number}.class")]));
+                all.push(("no node uses this access class", vec![format!("network.access.{number}.class")]));
             }
         }
         for (number, app) in self.app.iter().enumerate() {
             let keys = |keys: &[&str]| keys.iter().map(|key| format!("app.{number}.{key}")).collect();
             if self.is_a_crowd() {
-                all.push(("a crowd plans apps and founds none", keys(&["converging", "secrets", "component_bytes"])));
+                all.push((
+                    "the reduced model plans apps but does not create them",
+                    keys(&["converging", "secrets", "component_bytes"]),
+                ));
             }
             let later = self.fault.iter().filter_map(|fault| fault.get_ref().to.as_ref()).flat_map(|to| &to.away);
             let mut away = app.away.iter().chain(later);
             if away.all(|law| population.iter().all(|group| group.jurisdiction != *law)) {
                 all.push((
-                    "no node stands where this app is away",
+                    "no node is in this app's remote jurisdictions",
                     keys(&["away", "cut_away", "stale_for_max_s", "max_staleness_s"]),
                 ));
             }
@@ -115,8 +118,8 @@ mod tests {
         for (more, expected) in [
             ("churn.down_ms = [1, 2]", "churn.down_ms has no effect: churn.crashed_per_mille is 0"),
             ("churn.faster = 10", "churn has no model"),
-            ("network.delay_ms = 470", "inside_ms counts"),
-            ("network.figures.fixed_us = 1", "no node stands in a city"),
+            ("network.delay_ms = 470", "inside_ms applies"),
+            ("network.figures.fixed_us = 1", "no node is in a city"),
             ("workload.clients = 8", "there is no app"),
             ("sweep.grid.churn.faster = [2, 10]", "churn has no model"),
             ("app = [{ name = \"a\", away = [\"CN\"] }]", "app.0.away has no effect"),

@@ -59,13 +59,13 @@ impl Liar {
     /// What is wrong with it, if anything.
     pub(super) fn validate(&self, scenario: &Scenario) -> Result<(), String> {
         if self.from_s >= scenario.duration_s {
-            return Err(format!("from_s = {} lies behind duration_s = {}", self.from_s, scenario.duration_s));
+            return Err(format!("from_s = {} is after duration_s = {}", self.from_s, scenario.duration_s));
         }
         if self.until_s.is_some_and(|until| until <= self.from_s || until > DURATION_S_MAX) {
-            return Err(format!("until_s must lie behind from_s, and be at most {DURATION_S_MAX}"));
+            return Err(format!("until_s must be after from_s, and be at most {DURATION_S_MAX}"));
         }
         if self.who == Select::default() {
-            return Err("who names everybody: somebody honest must be left, so name fewer".into());
+            return Err("who selects every node: leave at least one honest node".into());
         }
         if (self.what == Lie::Eclipse) != self.target.is_some() {
             return Err("target belongs to an eclipse, and an eclipse needs it".into());

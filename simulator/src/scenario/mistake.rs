@@ -72,6 +72,6 @@ pub(crate) fn nearest(key: &str, known: &[&str]) -> String {
     let best = known.iter().max_by(|a, b| likeness(a).total_cmp(&likeness(b)));
     match best.filter(|best| likeness(best) >= LIKENESS_MIN) {
         Some(best) => format!("did you mean \"{best}\"?"),
-        None => format!("known here: {}", known.join(", ")),
+        None => format!("expected one of: {}", known.join(", ")),
     }
 }

@@ -314,7 +314,7 @@ operators = 3
         let text = liar("what = \"fibbing\"\nwho = { any = 1 }");
         assert!(text.contains("line 10") && text.contains("equivocation"), "{text}");
         let text = liar("what = \"replay\"\nwho = {}");
-        assert!(text.contains("line 9") && text.contains("somebody honest"), "{text}");
+        assert!(text.contains("line 9") && text.contains("one honest node"), "{text}");
         let text = liar("what = \"eclipse\"\nwho = { any = 1 }");
         assert!(text.contains("line 9") && text.contains("target"), "{text}");
         let text = liar("what = \"replay\"\nwho = { any = 1 }\nfrom_s = 10");

@@ -64,14 +64,14 @@ impl Source {
             let Ok(canonical) = other.canonicalize() else {
                 return Err(wrong(
                     format!("there is no file {}", other.display()),
-                    "a path starts at this file's folder",
+                    "paths are relative to this file's directory",
                 ));
             };
             if within.contains(&canonical) {
-                return Err(wrong(format!("{named} includes this file itself"), "take one of the two includes out"));
+                return Err(wrong(format!("{named} includes this file itself"), "remove one of the two includes"));
             }
             if self.files.len() == FILES_MAX {
-                return Err(wrong(format!("a scenario has at most {FILES_MAX} files"), "put some of them together"));
+                return Err(wrong(format!("a scenario has at most {FILES_MAX} files"), "merge some of them"));
             }
             let included = self.load_one(&other, within)?;
             self.files[number].includes.push(included);
@@ -113,10 +113,10 @@ impl Source {
         };
         if named.is_empty() {
             let help = Some("include = \"other.toml\", or a list of such".into());
-            return Err(self.mistake(span, "include names files".into(), help));
+            return Err(self.mistake(span, "include must be a path or a list of paths".into(), help));
         }
         if self.files[number].path.is_none() {
-            return Err(self.mistake(span, "only a file includes others".into(), None));
+            return Err(self.mistake(span, "include requires a scenario loaded from a file".into(), None));
         }
         Ok(named)
     }
@@ -164,13 +164,13 @@ impl Source {
         let span = named.span();
         let file = self.files.iter().rev().find(|file| file.start <= span.start).unwrap_or(&self.files[0]);
         let Some(path) = &file.path else {
-            return Err(self.mistake(span, "only a file names another file".into(), None));
+            return Err(self.mistake(span, "file references require a scenario loaded from a file".into(), None));
         };
         let path = path.parent().unwrap_or_else(|| Path::new("")).join(named.get_ref());
         if path.is_file() {
             return Ok(path);
         }
-        let help = Some("a path starts at this file's folder".to_owned());
+        let help = Some("paths are relative to this file's directory".to_owned());
         Err(self.mistake(span, format!("there is no file {}", path.display()), help))
     }
 

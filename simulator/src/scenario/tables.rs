@@ -470,7 +470,7 @@ impl Expect {
             return Err("at_most, at_least, mean_at_most or mean_at_least is missing".into());
         }
         if bounds.iter().flatten().any(|bound| bound.is_nan()) {
-            return Err("nan is no bound: say a number".into());
+            return Err("nan is not a valid bound: use a number".into());
         }
         Ok(())
     }

@@ -153,8 +153,8 @@ fn unlike(key: &'static str, what: impl Into<String>, help: &'static str) -> Unl
 impl Scenario {
     fn asked(&self) -> Result<Validate, Unlike> {
         let Some(asked) = self.validate else {
-            let help = "say it in a table: [validate] with question = \"failover\" or \"offer\"";
-            return Err(unlike("name", "nothing is asked of real processes here", help));
+            let help = "add [validate] with question = \"failover\" or \"offer\"";
+            return Err(unlike("name", "the scenario has no [validate] table", help));
         };
         if asked.look_every_ms < LOOK_EVERY_MS_MIN {
             let what = format!("look_every_ms = {}: nodes would do little but answer", asked.look_every_ms);
@@ -162,21 +162,25 @@ impl Scenario {
         }
         let workload = &self.workload;
         if workload.offer_changes_per_minute > 0 {
-            let help = "leave it out: the question itself changes offers";
-            return Err(unlike("workload.offer_changes_per_minute", "offers change beside the question", help));
+            let help = "omit it: the validation changes offers itself";
+            return Err(unlike(
+                "workload.offer_changes_per_minute",
+                "background offer changes are not supported in validation",
+                help,
+            ));
         }
         match asked.question {
             Question::Failover if workload.clients != 1 || workload.reads_per_mille > 0 => {
                 let help = "write clients = 1 and reads_per_mille = 0";
-                Err(unlike("workload", "failover is asked by one client that only writes", help))
+                Err(unlike("workload", "failover validation requires one write-only client", help))
             }
             Question::Offer if !self.app.is_empty() => {
-                Err(unlike("app", "offers are asked about in a mesh without apps", "take the app out"))
+                Err(unlike("app", "offer validation requires a mesh without apps", "remove the app"))
             }
             Question::Offer
                 if self.population.iter().any(|group| group.jurisdiction != self.population[0].jurisdiction) =>
             {
-                let help = "put all of the population under one law; cities may lie anywhere";
+                let help = "put all nodes in one jurisdiction; cities may be anywhere";
                 Err(unlike("population", "an offer is known within its jurisdiction only", help))
             }
             Question::Failover | Question::Offer => Ok(asked),
@@ -187,27 +191,26 @@ impl Scenario {
         let word = "population";
         let nodes = self.nodes();
         if !NODES.contains(&nodes) {
-            let what =
-                format!("{nodes} nodes: real processes are asked in meshes of {} to {}", NODES.start(), NODES.end());
+            let what = format!("{nodes} nodes: validation supports meshes of {} to {}", NODES.start(), NODES.end());
             return Some(unlike(word, what, "change operators or nodes"));
         }
         let at_home = self.population.iter().any(|group| group.at_home);
         if at_home {
-            return Some(unlike("population", "emulated links have no NAT", "take at_home out"));
+            return Some(unlike("population", "emulated links have no NAT", "remove at_home"));
         }
         if self.population.iter().any(|group| group.access.is_some()) {
-            return Some(unlike("population", "emulated links have no width and no queue", "take access out"));
+            return Some(unlike("population", "emulated links have no bandwidth limit and no queue", "remove access"));
         }
         if self.population.iter().any(|group| !group.admitted) || self.absent_founders > 0 {
-            let help = "take admitted and absent_founders out";
-            return Some(unlike(word, "the operators found their mesh together", help));
+            let help = "remove admitted and absent_founders";
+            return Some(unlike(word, "validation requires all operators to create the mesh together", help));
         }
         None
     }
 
     fn unlike_network(&self) -> Option<Unlike> {
         let Network { loss_per_mille, burst, duplicates_per_mille, bandwidth_mbit, .. } = &self.network;
-        let help = "take it out";
+        let help = "remove it";
         match () {
             () if *loss_per_mille > 0 => Some(unlike(
                 "network.loss_per_mille",
@@ -216,10 +219,10 @@ impl Scenario {
             )),
             () if burst.is_some() => Some(unlike("network.burst", "emulated links have no bursts", help)),
             () if *duplicates_per_mille > 0 => {
-                Some(unlike("network.duplicates_per_mille", "streams of real processes bring no frame twice", help))
+                Some(unlike("network.duplicates_per_mille", "streams of real processes never duplicate frames", help))
             }
             () if *bandwidth_mbit != Network::default().bandwidth_mbit => {
-                Some(unlike("network.bandwidth_mbit", "emulated links have no width", help))
+                Some(unlike("network.bandwidth_mbit", "emulated links have no bandwidth limit", help))
             }
             () => None,
         }
@@ -227,45 +230,41 @@ impl Scenario {
 
     fn unlike_rest(&self) -> Option<Unlike> {
         if let Some(fault) = self.fault.first() {
-            let what = format!("{} cannot befall real processes beside the question", fault.get_ref().what.name());
+            let what = format!("{} cannot be injected into real processes", fault.get_ref().what.name());
             return Some(Unlike {
                 at: Place::Span(fault.span()),
                 what,
-                help: "take the fault out: failover kills by itself",
+                help: "remove the fault: failover validation injects its own crash",
             });
         }
         if let Some(liar) = self.liar.first() {
-            let what = "real processes do not lie".to_owned();
-            return Some(Unlike { at: Place::Span(liar.span()), what, help: "take the liar out" });
+            let what = "real processes cannot be Byzantine".to_owned();
+            return Some(Unlike { at: Place::Span(liar.span()), what, help: "remove the liar table" });
         }
         let Churn { replaced_per_mille, crashed_per_mille, model, .. } = &self.churn;
         if *replaced_per_mille > 0 || *crashed_per_mille > 0 || model.is_some() {
-            return Some(unlike("churn", "nothing befalls real processes beside the question", "take the table out"));
+            return Some(unlike("churn", "churn cannot be injected into real processes", "remove the table"));
         }
         if self.clock.offset_ms_max > 0 || self.clock.drift_ppm_max > 0 {
             let help = "write [clock] with offset_ms_max = 0 and drift_ppm_max = 0";
             return Some(unlike("clock", "real processes here share one clock", help));
         }
         if self.knobs != Knobs::default() {
-            return Some(unlike("knobs", "real processes run by the protocol's defaults", "take the table out"));
+            return Some(unlike("knobs", "real processes run by the protocol's defaults", "remove the table"));
         }
         None
     }
 
     fn unlike_app(&self) -> Result<App, Unlike> {
         let [app] = &self.app[..] else {
-            return Err(unlike("app", "failover is asked of one app", "leave one [[app]]"));
+            return Err(unlike("app", "failover validation requires exactly one app", "leave one [[app]]"));
         };
         if app.count != 1 {
-            return Err(unlike("app.0.count", "failover is asked of one app", "take count out"));
+            return Err(unlike("app.0.count", "failover validation requires exactly one app", "remove count"));
         }
         if !app.away.is_empty() || app.converging || app.home_cut.is_some() {
-            let help = "take away, converging and home_cut out";
-            return Err(unlike(
-                "app",
-                "failover is asked of an app that is at home only, and agrees on each write",
-                help,
-            ));
+            let help = "remove away, converging and home_cut";
+            return Err(unlike("app", "failover validation requires a home-only app with strong stores", help));
         }
         Ok(app.clone())
     }

@@ -105,7 +105,7 @@ pub struct Unplayed {
 }
 
 /// Of a tape that ends so.
-const BROKE: &str = "the machine of the node broke, and does so again";
+const BROKE: &str = "the node's state machine panicked, as recorded";
 
 /// How a step went when it was recorded.
 enum Once {
@@ -133,8 +133,8 @@ fn play_into(
     let short = |why: String| TapeFault::Short { path: folder.to_owned(), why };
     let opening = match reel.next()? {
         Some(Record::Opening(opening)) => opening,
-        Some(_) => return Err(reel.out_of_place("it does not begin with what the node opened with")),
-        None => return Err(short("it was cut".to_owned())),
+        Some(_) => return Err(reel.out_of_place("the initial state record is missing")),
+        None => return Err(short("it is truncated".to_owned())),
     };
     let boot = match boot(&mut reel, &opening)? {
         Ok(boot) => boot,
@@ -169,7 +169,7 @@ fn play_into(
                 played.ended = why.to_string();
                 return Ok(played);
             }
-            Some(_) => return Err(reel.out_of_place("it is no step, and one should begin here")),
+            Some(_) => return Err(reel.out_of_place("expected a step")),
             None => {
                 played.cut(&reel, false);
                 return Ok(played);
@@ -236,9 +236,9 @@ fn boot(reel: &mut Reel, opening: &Opening) -> Result<Result<Boot, String>, Tape
     }
     match last {
         None => Ok(Ok(boot)),
-        Some(None) => Ok(Err("it was cut".to_owned())),
+        Some(None) => Ok(Err("it is truncated".to_owned())),
         Some(Some(Record::End(why))) => Ok(Err(why.to_string())),
-        Some(Some(_)) => Err(reel.out_of_place("it is not what was on the node's disk, and that is not all here yet")),
+        Some(Some(_)) => Err(reel.out_of_place("expected the rest of the node's disk contents")),
     }
 }
 
@@ -248,7 +248,7 @@ fn how_it_went(reel: &mut Reel, signatures: &Signatures) -> Result<Result<Once, 
         Some(Record::Done { signatures: made, outputs }) => {
             signatures.put(made);
             let (digests, []) = outputs.as_chunks::<DIGEST_BYTES>() else {
-                return Err(reel.out_of_place("the hash of an output is cut"));
+                return Err(reel.out_of_place("the hash of an output is truncated"));
             };
             Ok(Ok(Once::Done(digests.to_vec())))
         }
@@ -256,7 +256,7 @@ fn how_it_went(reel: &mut Reel, signatures: &Signatures) -> Result<Result<Once, 
             ends(reel)?;
             Ok(if why == End::Broke { Ok(Once::Broke) } else { Err(why.to_string()) })
         }
-        Some(_) => Err(reel.out_of_place("it is not the outputs of the step before it")),
+        Some(_) => Err(reel.out_of_place("expected the outputs of the previous step")),
         None => Ok(Err(String::new())),
     }
 }
@@ -264,7 +264,7 @@ fn how_it_went(reel: &mut Reel, signatures: &Signatures) -> Result<Result<Once, 
 /// Nothing comes after an end.
 fn ends(reel: &mut Reel) -> Result<(), TapeFault> {
     let more = reel.next()?.is_some() || reel.torn() > 0;
-    if more { Err(reel.out_of_place("something follows the end of the tape")) } else { Ok(()) }
+    if more { Err(reel.out_of_place("unexpected data after the end of the recording")) } else { Ok(()) }
 }
 
 fn difference(
@@ -278,18 +278,18 @@ fn difference(
     match (made, once) {
         (Err(_), Once::Broke) => None,
         (Err(panic), Once::Done(_)) => {
-            differs(None, format!("the node panics now, and did not then: {}", panic.said()))
+            differs(None, format!("the node panics in the replay but not in the recording: {}", panic.said()))
         }
-        (Ok(_), Once::Broke) => differs(None, "the node broke then, and does not now".to_owned()),
+        (Ok(_), Once::Broke) => differs(None, "the node panicked in the recording but not in the replay".to_owned()),
         (Ok(made), Once::Done(once)) => {
             let again: Vec<Digest> = made.iter().map(digest).collect();
             match first_difference(&again, once) {
                 Some(at) => {
                     let (then, now) = (once.len(), made.len());
                     let what = made.get(at).map_or_else(|| "there is none".to_owned(), shown);
-                    differs(Some(at + 1), format!("{then} outputs then, {now} now; it is now: {what}"))
+                    differs(Some(at + 1), format!("{then} outputs recorded, {now} replayed; replayed output: {what}"))
                 }
-                None if unsigned > 0 => differs(None, format!("the node signed {unsigned} statements more then")),
+                None if unsigned > 0 => differs(None, format!("the recording has {unsigned} more signed statements")),
                 None => None,
             }
         }
@@ -333,7 +333,7 @@ impl Played {
     fn cut(&mut self, reel: &Reel, within: bool) {
         self.torn_bytes = reel.torn();
         let within = if within { ", within a step, which was not played" } else { "" };
-        self.ended = format!("the process was killed, or the tape cut{within}");
+        self.ended = format!("the process was killed, or the recording truncated{within}");
     }
 
     /// Everything was the same.
@@ -374,7 +374,7 @@ impl Played {
             line(format_args!("{}", kinds.join(", ")));
         }
         if self.differs.is_none() {
-            line(format_args!("the tape ends there: {ended}"));
+            line(format_args!("the recording ends there: {ended}"));
         }
         text
     }

@@ -25,7 +25,7 @@ impl Panic {
     /// What it said.
     pub(super) fn said(&self) -> String {
         let said = self.0.downcast_ref::<&str>().copied().map(str::to_owned);
-        said.or_else(|| self.0.downcast_ref::<String>().cloned()).unwrap_or_else(|| "without a word".into())
+        said.or_else(|| self.0.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no panic message".into())
     }
 }
 

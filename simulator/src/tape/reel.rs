@@ -11,13 +11,13 @@ use bocage_protocol::tape::{Chain, Flaw, HEAD_BYTES, PREFIX_BYTES, Record};
 #[derive(Debug, thiserror::Error)]
 pub enum TapeFault {
     /// Another folder, or none.
-    #[error("{} holds no tape: there is no 00001.tape in it", path.display())]
+    #[error("{} is not a recording: 00001.tape is missing", path.display())]
     NoTape {
         /// Which.
         path: PathBuf,
     },
     /// A file between others.
-    #[error("{} is missing, and later files of the tape are there", path.display())]
+    #[error("{} is missing, but later recording files exist", path.display())]
     Missing {
         /// Which.
         path: PathBuf,
@@ -43,7 +43,7 @@ pub enum TapeFault {
         why: String,
     },
     /// It does not even hold what the node opened with.
-    #[error("{} ends before its node has opened ({why}): there is nothing to play", path.display())]
+    #[error("{} ends before node startup completed ({why}): there is nothing to play", path.display())]
     Short {
         /// Which.
         path: PathBuf,
@@ -157,7 +157,7 @@ impl Reel {
     /// The file ends within something: whoever wrote it was killed there, if nothing follows.
     fn tear(&mut self, part: usize) -> Result<(), TapeFault> {
         if self.number < self.last {
-            let why = "it was cut there, and later files of the tape are there".to_owned();
+            let why = "it is truncated, but later recording files exist".to_owned();
             return Err(self.unreadable(self.at, why));
         }
         self.torn = part as u64;

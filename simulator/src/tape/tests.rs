@@ -241,15 +241,15 @@ fn what_is_no_tape_is_told_from_a_tape() {
     assert!(matches!(read(&home.path().join("nowhere")).2, Some(TapeFault::NoTape { .. })));
     fs::write(file(home.path(), 1), "some text that is longer than a head is").unwrap();
     let fault = read(home.path()).2.unwrap().to_string();
-    assert!(fault.contains("it is no segment of a tape"), "{fault}");
+    assert!(fault.contains("not a recording file"), "{fault}");
     // What is behind the end, or in the place of something else.
     let end = Record::End(End::Stopped).encode();
     let [first, rest @ ..] = records() else { unreachable!() };
     for (records, words) in [
-        (vec![end.clone()], "does not begin with what the node opened with"),
-        (vec![first.clone(), rest[opening_records()].clone()], "it is not"),
-        ([&records()[..opening_records()], &[end.clone(), end.clone()]].concat(), "something follows the end"),
-        ([&records()[..opening_records()], std::slice::from_ref(first)].concat(), "it is no step"),
+        (vec![end.clone()], "the initial state record is missing"),
+        (vec![first.clone(), rest[opening_records()].clone()], "expected the"),
+        ([&records()[..opening_records()], &[end.clone(), end.clone()]].concat(), "unexpected data after the end"),
+        ([&records()[..opening_records()], std::slice::from_ref(first)].concat(), "expected a step"),
     ] {
         let home = self::home();
         write(home.path(), &records, usize::MAX);

@@ -96,7 +96,7 @@ fn who_hears_nothing_and_what_is_expected_in_vain_are_violations() {
 fn a_crowd_hosts_nothing_and_has_its_bounds() {
     let complaint = |more: &str| Scenario::parse(&format!("{FOUR_HUNDRED}{more}")).unwrap_err().to_string();
     let text = complaint("[[app]]\nname = \"guestbook\"\n");
-    assert!(text.contains("line 17") && text.contains("no whole nodes"), "{text}");
+    assert!(text.contains("line 17") && text.contains("no full nodes"), "{text}");
     let text = complaint("[churn]\nreplaced_per_mille = 50\n");
     assert!(text.contains("line 17") && text.contains("[churn]"), "{text}");
     let text = complaint("size_bytes = 20_000\n");

@@ -38,7 +38,7 @@ fn a_file_says_over_again_what_the_one_it_includes_says() {
     let text = complaint(&Experiment::load(&folder.path().join("lost.toml")).unwrap_err());
     assert!(text.contains("lost.toml: line 1") && text.contains("nowhere.toml"), "{text}");
     let text = complaint(&Experiment::parse(&format!("include = \"base.toml\"\n{SMALL}")).unwrap_err());
-    assert!(text.contains("only a file includes others"), "{text}");
+    assert!(text.contains("include requires a scenario loaded from a file"), "{text}");
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn a_variant_is_what_its_name_says_and_that_fits_a_folder() {
         network.duplicates_per_mille network.bandwidth_mbit network.handshake_round_trips workload.clients workload.think_ms workload.reads_per_mille";
     let grid: Vec<String> = many.split(' ').map(|key| format!("{key} = [1]")).collect();
     let text = complaint(&with(&grid.join("\n")).expect_err("it is too long"));
-    assert!(text.contains("cannot be a folder") && text.contains("line "), "{text}");
+    assert!(text.contains("cannot be a directory") && text.contains("line "), "{text}");
 }
 
 #[test]

@@ -112,7 +112,7 @@ fn a_matrix_says_the_delays_and_what_it_lacks_is_shown_in_it() {
     let text = complaint();
     assert!(text.contains("ms.csv: line 2, column 6") && text.contains("near"), "{text}");
     let text = Scenario::parse(&format!("{CITIES}[network]\nmatrix = \"ms.csv\"\n")).unwrap_err().to_string();
-    assert!(text.contains("line 22") && text.contains("only a file"), "{text}");
+    assert!(text.contains("line 22") && text.contains("loaded from a file"), "{text}");
     assert!(!Path::new("ms.csv").exists());
 }
 
@@ -120,14 +120,14 @@ fn a_matrix_says_the_delays_and_what_it_lacks_is_shown_in_it() {
 fn a_fault_with_a_number_that_is_not_its_own_is_shown() {
     let fault = |rest: &str| complaint(&format!("{CITIES}[[fault]]\nat_s = 1\n{rest}\n"));
     let text = fault("what = \"crash\"\nmbit = 3");
-    assert!(text.contains("line 21") && text.contains("mbit belongs to throttle"), "{text}");
+    assert!(text.contains("line 21") && text.contains("mbit only applies to throttle"), "{text}");
     assert!(fault("what = \"throttle\"").contains("mbit is missing"));
     assert!(fault("what = \"delay\"\ndelay_ms = 5").contains("needs who, from, or both"));
     assert!(fault("what = \"cut\"\nwho = { node = 1 }\nflaps_ms = [1, 500]").contains("at least 10"));
     assert!(fault("what = \"cut\"\nwho = { node = 1 }\npart_per_mille = 1_001").contains("at most 1000"));
     assert!(fault("what = \"blackout\"\nbattery_s = [1, 2]\nfor_s = 20\nback_s = 60").contains("before duration_s"));
     assert!(fault("what = \"fire\"\nwho = { node = 1 }").contains("needs for_s"));
-    assert!(fault("what = \"crowd\"\ntimes = 3\nwho = { node = 1 }").contains("befalls all clients"));
+    assert!(fault("what = \"crowd\"\ntimes = 3\nwho = { node = 1 }").contains("affects all clients"));
     let text = fault("what = \"stall\"\nwho = { city = \"Lyons\" }");
     assert!(text.contains("line 21") && text.contains("did you mean \"Lyon\""), "{text}");
     assert!(fault("what = \"stall\"\nwho = { country = \"fr\" }").contains("two capital letters"));

@@ -99,8 +99,8 @@ fn joins_that_cannot_be_are_refused_where_they_stand() {
     for (text, expected) in [
         (format!("{FOUR}fault = [{}]", join.repeat(25)), "admits 24 operators a day"),
         (format!("{}fault = [{join}]", FOUR.replace("= 4 ", "= 49 ")), "absent_founders"),
-        (format!("{FOUR}start = \"warm\"\nfault = [{join}]"), "leave start out"),
-        (format!("{FOUR}fault = [{{ at_s = 1, what = \"join\", who = {{ any = 2 }} }}]"), "one hoster comes"),
+        (format!("{FOUR}start = \"warm\"\nfault = [{join}]"), "omit start"),
+        (format!("{FOUR}fault = [{{ at_s = 1, what = \"join\", who = {{ any = 2 }} }}]"), "adds one operator"),
     ] {
         let said = Scenario::parse(&text).expect_err(&text).to_string();
         assert!(said.contains("line 4") && said.contains(expected), "{said}");

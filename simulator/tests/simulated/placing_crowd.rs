@@ -147,7 +147,7 @@ fn who_joins_a_large_jurisdiction_counts_on_none_of_its_dead() {
 #[test]
 fn what_needs_whole_nodes_is_refused_where_it_stands() {
     for (text, expected) in [
-        (format!("{MESH}[[fault]]\nat_s = 1\nwhat = \"stall\"\n"), ["line 10", "needs whole nodes"]),
+        (format!("{MESH}[[fault]]\nat_s = 1\nwhat = \"stall\"\n"), ["line 10", "needs full nodes"]),
         (format!("{MESH}[knobs]\ndetector = \"swim\"\n"), ["line 11", "knobs.detector"]),
         (format!("{MESH}[broadcast]\n"), ["line 2", "which parts run"]),
         (MESH.replace("operators = 15", "at_home = true"), ["line 8", "at_home"]),

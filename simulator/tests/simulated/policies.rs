@@ -150,7 +150,7 @@ fn a_policy_of_ones_own_is_chosen_by_its_name_and_kept_to_the_rules() {
     let lawless = ran(&small("[knobs]\nplacement = \"lawless\""));
     assert!(violates(&lawless, Property::Founding), "{:?}", lawless.violations);
     let said = format!("{:?} {:?}", lawless.violations, lawless.remarks);
-    assert!(said.contains("breaks the app's policy") && said.contains("mend that placement"), "{said}");
+    assert!(said.contains("violates the app's policy") && said.contains("fix that placement"), "{said}");
 }
 
 /// Every variant of `detectors.toml` with its seeds, in a table.

@@ -115,7 +115,7 @@ fn a_deploy_through_a_node_that_knows_no_app_yet_founds_none_anew() {
         let report = run(&shipped("redeploy"), seed);
         assert!(report.violations.is_empty(), "seed {seed}: {}", report.to_text());
         assert_eq!(report.counts["releases"], 6, "seed {seed}: {}", report.to_text());
-        assert!(report.to_text().contains("has an app of that name"), "seed {seed}: {}", report.to_text());
+        assert!(report.to_text().contains("has an app with that name"), "seed {seed}: {}", report.to_text());
     }
 }
 
@@ -140,17 +140,17 @@ fn a_move_says_where_to_and_there_is_room() {
     let mesh = "name = \"a\"\nduration_s = 9\napp = [{ name = \"a\" }]\n\
         population = [{ jurisdiction = \"FR\", operators = 3 }, { jurisdiction = \"DE\", operators = 2 }]";
     for (keys, expected) in [
-        ("what = \"move\"", "says where to"),
-        ("what = \"crash\", to = {}", "says where to"),
-        ("what = \"move\", to = {}, for_s = 1", "who and for_s do not fit"),
+        ("what = \"move\"", "requires a destination"),
+        ("what = \"crash\", to = {}", "requires a destination"),
+        ("what = \"move\", to = {}, for_s = 1", "remove who and for_s"),
         ("what = \"move\", to = { home = [\"BE\"] }", "where the population has no node"),
         ("what = \"move\", to = { away = [\"FR\"] }", "its home has 2"),
         ("what = \"move\", to = { home = [\"FR\"], home_cut = \"DE\" }", "not at home"),
         ("what = \"launch\"", "tenants is missing"),
-        ("what = \"launch\", tenants = 1, for_s = 1", "for_s does not fit"),
+        ("what = \"launch\", tenants = 1, for_s = 1", "remove for_s"),
         ("what = \"scale\"", "instances is missing"),
         ("what = \"scale\", instances = [2, 1]", "must not be greater"),
-        ("what = \"remove\", who = { node = 0 }", "who and for_s do not fit"),
+        ("what = \"remove\", who = { node = 0 }", "remove who and for_s"),
     ] {
         let error = Scenario::parse(&format!("{mesh}\nfault = [{{ at_s = 1, {keys} }}]")).unwrap_err().to_string();
         assert!(error.contains(expected) && error.starts_with("line 5,"), "{error}");

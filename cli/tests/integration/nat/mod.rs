@@ -102,7 +102,9 @@ fn behind_nats_that_cannot_be_punched_the_cell_stands_through_the_relay_and_doct
             peer.path == "relay"
                 && peer.relay.as_deref() == Some(hosters[0].id.as_str())
                 && peer.why.is_some_and(|why| {
-                    ["did not meet", "do not answer", "another port"].iter().any(|it| why.contains(it))
+                    ["hole punching failed", "direct addresses are unreachable", "symmetric NAT"]
+                        .iter()
+                        .any(|it| why.contains(it))
                 })
                 && peer.advice.is_some_and(|advice| advice.contains("forward UDP port 4001"))
         })

@@ -16,7 +16,7 @@ fn a_node_is_made_checked_and_told_whom_to_dial() {
     assert_eq!(joined["added"], 1);
     assert_eq!(person.asks(&["node", "join", &address, "--mesh", mesh, "--dir", "n"])["added"], 0);
     let text = std::fs::read_to_string(person.path("n/bocage.toml")).unwrap();
-    assert!(text.starts_with("# A node of a Bocage mesh"), "the comments stay:\n{text}");
+    assert!(text.starts_with("# Bocage node settings"), "the comments stay:\n{text}");
     assert!(text.contains(&address), "{text}");
     assert_eq!(person.types(&["node", "run", "--dir", "n", "--check-config"]).code, 0);
 }
@@ -25,7 +25,7 @@ fn a_node_is_made_checked_and_told_whom_to_dial() {
 fn a_folder_is_made_once() {
     let person = Person::new();
     person.asks(&FOUND);
-    person.types(&FOUND).failed(4, &["holds a node already", "bocage node run --dir n"]);
+    person.types(&FOUND).failed(4, &["already contains a node", "bocage node run --dir n"]);
 }
 
 #[test]

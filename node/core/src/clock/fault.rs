@@ -57,7 +57,7 @@ pub fn begin(node: &Path) -> io::Result<()> {
     let file = FaultFile::open(node, &name)?;
     tracing::warn!(
         file = %file.path.display(),
-        "{VARIABLE} is set: the clock of this node is wrong on purpose whenever that file says so. Never run it so with what matters"
+        "{VARIABLE} is set: clock faults are injected from this file. Do not use in production"
     );
     // A second node of this process has the same clock.
     let _ = FAULT.set(Mutex::new(file));
@@ -73,7 +73,7 @@ impl FaultFile {
 
     fn ahead_ms(&mut self) -> i64 {
         if let Err(error) = self.look() {
-            tracing::warn!(%error, "the clock stays as it is");
+            tracing::warn!(%error, "cannot apply the clock fault; the clock is unchanged");
         }
         self.now.ahead_ms
     }

@@ -101,7 +101,7 @@ pub enum StartError {
     #[error("this node runs WASM components, and this release is {0}")]
     Unsupported(&'static str),
     /// The bytes are not there, or are others than the release names.
-    #[error("the component's bytes are not here: {0}")]
+    #[error("the component is not available on this node: {0}")]
     Bytes(String),
     /// Not a component.
     #[error("{0}")]
@@ -110,10 +110,10 @@ pub enum StartError {
     #[error("it imports {}, which this node does not provide", names(.0))]
     Imports(Vec<String>),
     /// It wants what this node has, in another shape.
-    #[error("it does not fit this node: {0}")]
+    #[error("it is incompatible with this node: {0}")]
     Mismatch(String),
     /// Nothing can be asked of it.
-    #[error("it does not export wasi:http/incoming-handler 0.2, so no request can be given to it{hint}")]
+    #[error("it does not export wasi:http/incoming-handler 0.2, so it cannot handle requests{hint}")]
     NoHandler {
         /// What it may be instead.
         hint: &'static str,
@@ -122,10 +122,10 @@ pub enum StartError {
     #[error("it does not compile: {0}")]
     Compile(String),
     /// It compiled, but a first instance of it did not come up within its limits.
-    #[error("it does not come up: {0}")]
+    #[error("it failed to start: {0}")]
     First(RunError),
     /// A later order for the same instance was given meanwhile. Nothing is wrong.
-    #[error("a later order replaced this one")]
+    #[error("superseded by a later start or stop")]
     Superseded,
 }
 
@@ -133,7 +133,7 @@ pub enum StartError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RunError {
     /// The instance does not run here (any more). The request was not begun: ask another.
-    #[error("the instance does not run here")]
+    #[error("the instance is not running on this node")]
     NotRunning,
     /// A bound is reached. The request was not begun: ask another.
     #[error("too many requests at once: at most {max} {what}")]
@@ -150,13 +150,13 @@ pub enum RunError {
     #[error("the app failed: {0}")]
     Trapped(String),
     /// The guest wanted more memory than its policy gives it, and failed.
-    #[error("the app failed for want of memory: it may use {max_bytes} bytes")]
+    #[error("the app ran out of memory: the limit is {max_bytes} bytes")]
     Memory {
         /// The bound.
         max_bytes: u64,
     },
     /// The guest computed for too long.
-    #[error("the app was stopped: it computed for more than {max_ms} ms")]
+    #[error("the app was stopped: it exceeded the CPU limit of {max_ms} ms")]
     Cpu {
         /// The bound.
         max_ms: u64,
@@ -165,10 +165,10 @@ pub enum RunError {
     #[error("the app was stopped: it did not answer in time")]
     Deadline,
     /// The guest returned without an answer.
-    #[error("the app returned without an answer")]
+    #[error("the app returned without a response")]
     NoAnswer,
     /// The guest answered with an error of `wasi:http`.
-    #[error("the app answered with the error {0}")]
+    #[error("the app returned the error {0}")]
     Refused(String),
 }
 

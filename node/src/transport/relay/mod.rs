@@ -220,7 +220,7 @@ async fn connect(
         let mut stream = link.primary().open(Kind::Stop).await?;
         messages::write(&mut stream, &stop).await?;
         let answer: Stop = messages::read(&mut stream).await?;
-        let refused = || io::Error::new(io::ErrorKind::ConnectionRefused, "it wants no circuit");
+        let refused = || io::Error::new(io::ErrorKind::ConnectionRefused, "the peer rejected the relay circuit");
         if answer.status == Some(Status::Ok.into()) { Ok(stream) } else { Err(refused()) }
     };
     match timeout(ANSWER_WITHIN, ask).await {

@@ -62,9 +62,9 @@ pub(super) async fn run(
     let between_bytes = options.between_bytes_timeout.unwrap_or(BETWEEN_BYTES_MAX).min(BETWEEN_BYTES_MAX);
     let (mut parts, body) = request.into_parts();
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
-    parts.uri = path.parse().map_err(|_| Refused::Malformed("its path is no path"))?;
+    parts.uri = path.parse().map_err(|_| Refused::Malformed("invalid path"))?;
     // What was judged is what is asked for.
-    let host = authority.parse().map_err(|_| Refused::Malformed("its host is no host"))?;
+    let host = authority.parse().map_err(|_| Refused::Malformed("invalid host"))?;
     parts.headers.insert(http::header::HOST, host);
     let request = http::Request::from_parts(
         parts,

@@ -99,7 +99,7 @@ impl Gate {
             Some(address) => vec![address],
             None => self.network.resolve(&target.host).await.map_err(Refused::Unresolved)?,
         };
-        let mut refused = Refused::Unresolved(std::io::Error::other("it stands for no address"));
+        let mut refused = Refused::Unresolved(std::io::Error::other("no addresses found"));
         for address in addresses.into_iter().take(ADDRESSES_MAX) {
             // What is judged is what is connected to, however it was written.
             let address = address.to_canonical();
@@ -131,8 +131,8 @@ impl Gate {
             Scheme::Http => Ok(Box::new(stream)),
             Scheme::Https => {
                 let bare = target.host.trim_start_matches('[').trim_end_matches(']').to_owned();
-                let name =
-                    ServerName::try_from(bare).map_err(|_| Refused::Malformed("its host cannot have a certificate"))?;
+                let name = ServerName::try_from(bare)
+                    .map_err(|_| Refused::Malformed("the host is not a valid TLS server name"))?;
                 Ok(Box::new(self.tls.connect(name, stream).await.map_err(Refused::Tls)?))
             }
         }
@@ -163,17 +163,17 @@ impl Target {
             Some("https") => Scheme::Https,
             _ => return Err(Refused::Malformed("it is neither http nor https")),
         };
-        let authority = request.authority().ok_or(Refused::Malformed("it names no host"))?;
+        let authority = request.authority().ok_or(Refused::Malformed("the URL has no host"))?;
         if authority.as_str().contains('@') {
-            return Err(Refused::Malformed("it has a user's name before the host"));
+            return Err(Refused::Malformed("the URL contains a username"));
         }
         if authority.host().is_empty() {
-            return Err(Refused::Malformed("it names no host"));
+            return Err(Refused::Malformed("the URL has no host"));
         }
         // After the host stands nothing, or a port that is one.
         let port = match authority.as_str().strip_prefix(authority.host()) {
             Some("") => scheme.port(),
-            _ => authority.port_u16().ok_or(Refused::Malformed("its port is no port"))?,
+            _ => authority.port_u16().ok_or(Refused::Malformed("invalid port"))?,
         };
         Ok(Self { scheme, host: authority.host().to_ascii_lowercase(), port })
     }
@@ -219,7 +219,7 @@ async fn judged(
         return Err(Refused::NotAllowed);
     }
     if request.method() == http::Method::CONNECT {
-        return Err(Refused::Malformed("CONNECT makes a tunnel, and an app has none"));
+        return Err(Refused::Malformed("CONNECT is not supported"));
     }
     let room = |room: &Arc<Semaphore>, max, whose| {
         room.clone().try_acquire_owned().map_err(|_| Refused::Crowded { max, whose })

@@ -9,21 +9,21 @@ pub(super) enum Refused {
     #[error("the manifest does not allow this host")]
     NotAllowed,
     /// No manifest can.
-    #[error("it would go to {address}, {kind}, and an app reaches public hosts only; no manifest can allow this")]
+    #[error("the destination is {address}, {kind}; apps can only connect to public addresses")]
     Prohibited { address: IpAddr, kind: &'static str },
     #[error("it is malformed: {0}")]
     Malformed(&'static str),
-    #[error("{max} requests {whose} are under way, and no more may be: wait for some of them first")]
+    #[error("the limit of {max} concurrent requests {whose} is reached: wait for some to finish")]
     Crowded { max: usize, whose: &'static str },
-    #[error("its host's name cannot be resolved: {0}")]
+    #[error("cannot resolve the hostname: {0}")]
     Unresolved(#[source] io::Error),
-    #[error("its host cannot be reached: {0}")]
+    #[error("the host cannot be reached: {0}")]
     Unreachable(#[source] io::Error),
-    #[error("its host took too long to {0}")]
+    #[error("the host took too long to {0}")]
     TooSlow(&'static str),
-    #[error("its host did not prove who it is: {0}")]
+    #[error("the TLS handshake failed: {0}")]
     Tls(#[source] io::Error),
-    #[error("its host broke off: {0}")]
+    #[error("the connection was interrupted: {0}")]
     Broken(#[source] hyper::Error),
 }
 
@@ -32,7 +32,7 @@ impl Refused {
     pub(super) fn line(&self, target: &str) -> String {
         match self {
             Self::NotAllowed => format!(
-                "bocage: refused the request to {target}: {self}. If it should, write under [component] \
+                "bocage: refused the request to {target}: {self}. To allow it, set [component] \
                  allowed_outbound_hosts = [\"{target}\"] and deploy again"
             ),
             Self::Prohibited { .. } | Self::Malformed(_) | Self::Crowded { .. } => {

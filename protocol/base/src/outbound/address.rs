@@ -4,14 +4,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Of IPv4: where it begins, how many bits count, what it is (IANA's registry of special-purpose addresses).
 const V4: &[(Ipv4Addr, u32, &str)] = &[
-    (Ipv4Addr::UNSPECIFIED, 8, "this host itself (0.0.0.0/8)"),
+    (Ipv4Addr::UNSPECIFIED, 8, "an unspecified address (0.0.0.0/8)"),
     (Ipv4Addr::new(10, 0, 0, 0), 8, "a private address (RFC 1918)"),
-    (Ipv4Addr::new(100, 64, 0, 0), 10, "an address behind a provider's NAT (RFC 6598)"),
+    (Ipv4Addr::new(100, 64, 0, 0), 10, "a carrier-grade NAT address (RFC 6598)"),
     (Ipv4Addr::new(127, 0, 0, 0), 8, "a loopback address"),
     (Ipv4Addr::new(168, 63, 129, 16), 32, "a cloud's metadata service"),
-    (Ipv4Addr::new(169, 254, 0, 0), 16, "a link-local address, where clouds keep their metadata"),
+    (Ipv4Addr::new(169, 254, 0, 0), 16, "a link-local address, used by cloud metadata services"),
     (Ipv4Addr::new(172, 16, 0, 0), 12, "a private address (RFC 1918)"),
-    (Ipv4Addr::new(192, 0, 0, 0), 24, "kept for protocols (RFC 6890)"),
+    (Ipv4Addr::new(192, 0, 0, 0), 24, "reserved for protocols (RFC 6890)"),
     (Ipv4Addr::new(192, 0, 2, 0), 24, "an address for documentation"),
     (Ipv4Addr::new(192, 88, 99, 0), 24, "a relay of 6to4"),
     (Ipv4Addr::new(192, 168, 0, 0), 16, "a private address (RFC 1918)"),
@@ -24,7 +24,7 @@ const V4: &[(Ipv4Addr, u32, &str)] = &[
 
 /// Of IPv6, the same: what stands in `2000::/3` and is not of the open internet.
 const V6: &[(Ipv6Addr, u32, &str)] = &[
-    (Ipv6Addr::new(0x2001, 0, 0, 0, 0, 0, 0, 0), 23, "kept for protocols (Teredo, ORCHID, benchmarks)"),
+    (Ipv6Addr::new(0x2001, 0, 0, 0, 0, 0, 0, 0), 23, "reserved for protocols (Teredo, ORCHID, benchmarks)"),
     (Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 0), 32, "an address for documentation"),
     (Ipv6Addr::new(0x2002, 0, 0, 0, 0, 0, 0, 0), 16, "an address of 6to4"),
     (Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 0), 20, "an address for documentation"),
@@ -72,12 +72,12 @@ fn forbidden_v6(address: Ipv6Addr) -> Option<&'static str> {
     }
     if !begins(Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 0), 3) {
         return Some(match address.segments() {
-            [0, 0, 0, 0, 0, 0, 0, 0] => "this host itself (::)",
+            [0, 0, 0, 0, 0, 0, 0, 0] => "the unspecified address (::)",
             [0, 0, 0, 0, 0, 0, 0, 1] => "a loopback address",
             [first, ..] if first & 0xffc0 == 0xfe80 => "a link-local address",
-            [first, ..] if first & 0xfe00 == 0xfc00 => "a private address (RFC 4193), where a cloud keeps its metadata",
+            [first, ..] if first & 0xfe00 == 0xfc00 => "a private address (RFC 4193), used by cloud metadata services",
             [first, ..] if first & 0xff00 == 0xff00 => "a multicast address",
-            _ => "not an address of the open internet (outside of 2000::/3)",
+            _ => "not a global unicast address (outside 2000::/3)",
         });
     }
     V6.iter().find(|(base, bits, _)| begins(*base, *bits)).map(|(_, _, kind)| *kind)

@@ -118,39 +118,36 @@ impl FromStr for Destination {
 
     fn from_str(text: &str) -> Result<Self, DestinationError> {
         const WHOLE: &str =
-            "write scheme and host, such as \"https://api.example.org\" or \"http://*.example.net:8080\"";
+            "use a scheme and host, such as \"https://api.example.org\" or \"http://*.example.net:8080\"";
         let wrong = |what: String, help| Err(DestinationError { what, help });
         if text.len() > DESTINATION_BYTES_MAX {
-            return wrong(format!("{} bytes are too many for a host", text.len()), WHOLE);
+            return wrong(format!("the host is too long: {} bytes", text.len()), WHOLE);
         }
         let Some((scheme, rest)) = text.split_once("://") else {
-            return wrong(format!("{text:?} does not say how to get there"), WHOLE);
+            return wrong(format!("{text:?} has no scheme"), WHOLE);
         };
         let scheme = match scheme {
             "http" => Scheme::Http,
             "https" => Scheme::Https,
             _ => {
-                return wrong(
-                    format!("{scheme:?} is no way out"),
-                    "an app speaks \"http://\" or \"https://\" to others",
-                );
+                return wrong(format!("unsupported scheme {scheme:?}"), "use \"http://\" or \"https://\"");
             }
         };
         if rest.contains(['/', '?', '#', '@']) {
-            let help = "name scheme, host and port only: what is allowed is the whole host";
-            return wrong(format!("{text:?} is more than a host"), help);
+            let help = "use only scheme, host and port: the whole host is allowed";
+            return wrong(format!("{text:?} contains more than a scheme, host and port"), help);
         }
         let (host, port) = match rest.rsplit_once(':') {
             Some((host, port)) if !port.ends_with(']') => match port.parse() {
                 Ok(port @ 1..) if port.to_string().len() == rest.len() - host.len() - 1 => (host, port),
                 Ok(_) | Err(_) => {
-                    return wrong(format!("{port:?} is no port"), "one from 1 to 65535, without leading zeros");
+                    return wrong(format!("invalid port {port:?}"), "use 1 to 65535, without leading zeros");
                 }
             },
             _ => (rest, scheme.port()),
         };
         if MAIL_PORTS.contains(&port) {
-            return wrong(format!("port {port} is for mail"), "name a port where HTTP is spoken");
+            return wrong(format!("port {port} is reserved for mail"), "use an HTTP port");
         }
         Ok(Self { scheme, host: Host::read(host)?, port })
     }
@@ -158,33 +155,27 @@ impl FromStr for Destination {
 
 impl Host {
     fn read(host: &str) -> Result<Self, DestinationError> {
-        const NAME: &str = "lower case, with a dot, such as \"api.example.org\"; other letters as xn--…";
+        const NAME: &str =
+            "use a lowercase name with a dot, such as \"api.example.org\"; write non-ASCII names in Punycode";
         let wrong = |what: String, help| Err(DestinationError { what, help });
         if let Some(address) = address_in(host) {
             return match forbidden(address) {
                 None => Ok(Self::Address(address)),
-                Some(kind) => wrong(
-                    format!("{address} is {kind}"),
-                    "an app reaches public addresses only: no manifest can allow others",
-                ),
+                Some(kind) => wrong(format!("{address} is {kind}"), "apps can only connect to public addresses"),
             };
         }
         if let Some(name) = host.strip_prefix("*.") {
             return if is_name(name) {
                 Ok(Self::Below(name.to_owned()))
             } else {
-                wrong(format!("{host:?} leaves too much open"), "*. stands before a name with a dot: \"*.example.net\"")
+                wrong(format!("wildcard {host:?} is too broad"), "*. must precede a name with a dot: \"*.example.net\"")
             };
         }
         if host.contains('*') {
-            let help = "name the hosts; *. may stand before a name: \"https://*.example.net\"";
-            return wrong(format!("{host:?} leaves too much open"), help);
+            let help = "list each host, or use a subdomain wildcard: \"https://*.example.net\"";
+            return wrong(format!("wildcard {host:?} is too broad"), help);
         }
-        if is_name(host) {
-            Ok(Self::Name(host.to_owned()))
-        } else {
-            wrong(format!("{host:?} is not a host name"), NAME)
-        }
+        if is_name(host) { Ok(Self::Name(host.to_owned())) } else { wrong(format!("invalid hostname {host:?}"), NAME) }
     }
 }
 

@@ -218,7 +218,7 @@ impl Caller {
 
     fn call(&mut self, now: Now, owner: Owner, context: Context, cell: CellId, what: What) {
         if self.calls.len() >= CALLS_MAX {
-            let detail = format!("this node has {CALLS_MAX} calls under way; try again in a moment");
+            let detail = format!("this node has {CALLS_MAX} calls in progress; try again in a moment");
             self.outbox.push(Output::Done { owner, result: Err(Refusal::definite(Code::Full, detail)) });
             return;
         }
@@ -327,7 +327,7 @@ impl Caller {
         let detail = format!("cell {} did not answer in time", call.cell.short());
         let may_be_done = !call.told.is_empty() && matches!(call.what, What::Submit(_));
         let refusal = if may_be_done {
-            Refusal::indefinite(Code::Timeout, format!("{detail}; whether it was done is unknown: repeat it"))
+            Refusal::indefinite(Code::Timeout, format!("{detail}; the outcome is unknown: retry the request"))
         } else {
             Refusal::definite(Code::Timeout, detail)
         };

@@ -74,7 +74,7 @@ impl Capture {
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let capture: Self = codec::decode("capture", bytes)?;
         if capture.format != CAPTURE_FORMAT {
-            let why = format!("it has format {}, and only {CAPTURE_FORMAT} is known here", capture.format);
+            let why = format!("unsupported format {}, expected {CAPTURE_FORMAT}", capture.format);
             return Err(DecodeError { what: "capture", why });
         }
         Ok(capture)

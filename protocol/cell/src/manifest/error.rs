@@ -52,7 +52,7 @@ impl ManifestError {
             (format!("the key \"{key}\" is missing"), None)
         } else if message.starts_with("duplicate key") {
             let key = span.clone().and_then(|span| text.get(span)).unwrap_or_default();
-            (format!("the key \"{key}\" is there twice"), Some("keep one of them".into()))
+            (format!("duplicate key \"{key}\""), Some("remove one of them".into()))
         } else if let Some((found, expected)) = wrong_type(message) {
             (format!("expected {}, found {found}", in_words(expected)), None)
         } else {
@@ -74,9 +74,9 @@ fn in_words(expected: &str) -> String {
     match expected {
         "a sequence" => "a list such as [\"a\", \"b\"]".into(),
         "a boolean" => "true or false, without quotes".into(),
-        "a string" => "text in quotes".into(),
+        "a string" => "a quoted string".into(),
         "a map" => "a table".into(),
-        _ if expected.starts_with("struct ") => "a table: a line in brackets, and its keys below".into(),
+        _ if expected.starts_with("struct ") => "a table (a [header] followed by keys)".into(),
         _ => expected.into(),
     }
 }
@@ -94,8 +94,8 @@ pub(super) fn nearest(key: &str, known: &[&str]) -> String {
     let best = known.iter().max_by(|a, b| likeness(a).total_cmp(&likeness(b)));
     match best.filter(|best| likeness(best) >= LIKENESS_MIN) {
         Some(best) => format!("did you mean \"{best}\"?"),
-        None if known.is_empty() => "nothing can stand here".into(),
-        None => format!("known here: {}", known.join(", ")),
+        None if known.is_empty() => "no keys are allowed here".into(),
+        None => format!("expected one of: {}", known.join(", ")),
     }
 }
 

@@ -100,8 +100,8 @@ impl Manifest {
     /// The first thing that is wrong, where, and what to write instead.
     pub fn parse(text: &str) -> Result<Self, ManifestError> {
         if text.len() > MANIFEST_BYTES_MAX {
-            let message = format!("a manifest has at most {MANIFEST_BYTES_MAX} bytes, this one has {}", text.len());
-            return Err(ManifestError::missing(message, "put data into the app, not into its manifest"));
+            let message = format!("the manifest is {} bytes, the limit is {MANIFEST_BYTES_MAX}", text.len());
+            return Err(ManifestError::missing(message, "move data from the manifest into the app"));
         }
         let document: Document = toml::from_str(text).map_err(|error| ManifestError::from_toml(text, &error))?;
         Check { text }.manifest(&document)
@@ -118,7 +118,7 @@ impl Manifest {
             Source::Site { .. } => "static sites",
         };
         let detail = format!(
-            "{} cannot be deployed: this version does not run {what} yet, only WASM components. Build one and name it under \
+            "{} cannot be deployed: this version does not run {what} yet, only WASM components. Build one and set \
              [component] path",
             self.app
         );
@@ -145,15 +145,10 @@ impl Check<'_> {
 
     fn app(&self, document: &Document) -> Result<String, ManifestError> {
         let Some(app) = &document.app else {
-            return Err(ManifestError::missing("the key \"app\" is missing", "begin with app = \"a-name\""));
+            return Err(ManifestError::missing("the key \"app\" is missing", "add app = \"a-name\""));
         };
-        let help = "1 to 63 of a-z, 0-9 and -, neither first nor last a -: it becomes a part of the host name";
-        self.ensure(
-            is_label(app.get_ref()),
-            app.span(),
-            || format!("{:?} cannot be an app's name", app.get_ref()),
-            help,
-        )?;
+        let help = "it becomes part of the hostname: use 1 to 63 of a-z, 0-9 and -, with no - at either end";
+        self.ensure(is_label(app.get_ref()), app.span(), || format!("invalid app name {:?}", app.get_ref()), help)?;
         Ok(app.get_ref().clone())
     }
 
@@ -173,14 +168,14 @@ impl Check<'_> {
         let mut named = [component, container, site].into_iter().flatten();
         let Some((_, value, source)) = named.next() else {
             let help = "add [component] with path = \"app.wasm\"";
-            return Err(ManifestError::missing("the manifest does not say what to run", help));
+            return Err(ManifestError::missing("the manifest has no workload", help));
         };
         if let Some((span, ..)) = named.next() {
-            let message = "an app is one of component, container and site, this names two";
-            return Err(ManifestError::at(self.text, span, message, Some("make two apps of them".into())));
+            let message = "only one of [component], [container] and [site] is allowed";
+            return Err(ManifestError::at(self.text, span, message, Some("split them into separate apps".into())));
         }
         let written = !value.get_ref().trim().is_empty();
-        self.ensure(written, value.span(), || "this is empty".into(), "name what to run")?;
+        self.ensure(written, value.span(), || "the value is empty".into(), "specify what to run")?;
         Ok(source)
     }
 
@@ -193,13 +188,13 @@ impl Check<'_> {
                 place.away.iter().flat_map(Spanned::get_ref).find(|law| policy.home.contains(&law.get_ref().0))
             {
                 let message = format!("{} is both home and away", law.get_ref().0);
-                return Err(self.wrong(law.span(), message, "name it in one of them"));
+                return Err(self.wrong(law.span(), message, "remove it from one of the lists"));
             }
             if let Some(voters) = &place.voters {
                 policy.voters = voters.get_ref().0;
                 let odd = matches!(policy.voters, 1 | 3 | 5);
-                let message = || format!("{} voters: it must be 1, 3 or 5", policy.voters);
-                self.ensure(odd, voters.span(), message, "3 survive the loss of one, 5 of two")?;
+                let message = || format!("voters must be 1, 3 or 5, found {}", policy.voters);
+                self.ensure(odd, voters.span(), message, "3 voters tolerate one failure, 5 tolerate two")?;
             }
             policy.max_price = place.max_price.map(|price| price.0.0);
             policy.allow_degraded = place.allow_degraded.unwrap_or(policy.allow_degraded);
@@ -216,12 +211,12 @@ impl Check<'_> {
             if let Some(memory) = &resources.memory {
                 policy.instance.memory_bytes = memory.get_ref().0.0;
                 let some = policy.instance.memory_bytes >= 1 << 20;
-                self.ensure(some, memory.span(), || "an instance needs memory".into(), "at least \"1 MiB\"")?;
+                self.ensure(some, memory.span(), || "memory is too low".into(), "use at least \"1 MiB\"")?;
             }
             if let Some(cpu) = &resources.cpu {
                 policy.instance.cpu_millis = cpu.get_ref().0.0;
                 let some = policy.instance.cpu_millis > 0;
-                self.ensure(some, cpu.span(), || "an instance needs a part of a core".into(), "at least \"0.001\"")?;
+                self.ensure(some, cpu.span(), || "cpu is too low".into(), "use at least \"0.001\"")?;
             }
         }
         Ok(policy)
@@ -234,12 +229,17 @@ impl Check<'_> {
     ) -> Result<Vec<Jurisdiction>, ManifestError> {
         let Some(list) = list else { return Ok(Vec::new()) };
         let few = list.get_ref().len() <= JURISDICTIONS_MAX;
-        let message = || format!("{name} names {} jurisdictions", list.get_ref().len());
-        self.ensure(few, list.span(), message, &format!("at most {JURISDICTIONS_MAX}; leave home out for any"))?;
+        let message = || format!("{name} lists {} jurisdictions", list.get_ref().len());
+        self.ensure(
+            few,
+            list.span(),
+            message,
+            &format!("list at most {JURISDICTIONS_MAX}; omit home to allow any jurisdiction"),
+        )?;
         let mut seen = BTreeSet::new();
         for law in list.get_ref() {
-            let message = || format!("{} is named twice", law.get_ref().0);
-            self.ensure(seen.insert(law.get_ref().0), law.span(), message, "name it once")?;
+            let message = || format!("{} is listed twice", law.get_ref().0);
+            self.ensure(seen.insert(law.get_ref().0), law.span(), message, "remove the duplicate")?;
         }
         Ok(list.get_ref().iter().map(|law| law.get_ref().0).collect())
     }
@@ -250,7 +250,7 @@ impl Check<'_> {
             scale.max = max.get_ref().0;
             let some = (1..=INSTANCES_MAX).contains(&scale.max);
             let message = || format!("max is {}", scale.max);
-            self.ensure(some, max.span(), message, &format!("from 1 to {INSTANCES_MAX} instances"))?;
+            self.ensure(some, max.span(), message, &format!("use 1 to {INSTANCES_MAX} instances"))?;
         }
         if let Some(min) = &written.min {
             scale.min = min.get_ref().0;
@@ -263,7 +263,7 @@ impl Check<'_> {
             scale.target_concurrency = target.get_ref().0;
             let some = (1..=CONCURRENCY_MAX).contains(&scale.target_concurrency);
             let message = || format!("target_concurrency is {}", scale.target_concurrency);
-            self.ensure(some, target.span(), message, &format!("from 1 to {CONCURRENCY_MAX} requests in flight"))?;
+            self.ensure(some, target.span(), message, &format!("use 1 to {CONCURRENCY_MAX} requests in flight"))?;
         }
         Ok(scale)
     }
@@ -276,8 +276,9 @@ impl Check<'_> {
             Some(("stale", _)) => cut.away = AwayInCut::Stale,
             Some(("stop", _)) => cut.away = AwayInCut::Stop,
             Some((other, span)) => {
-                let help = "\"stale\": answer with what is known, and its Age; \"stop\": answer nothing";
-                return Err(self.wrong(span, format!("away in a cut is {other:?}"), help));
+                let help = "use \"stale\" to serve stale reads with an Age header during a partition, or \"stop\" to \
+                    reject them";
+                return Err(self.wrong(span, format!("invalid cut.away value {other:?}"), help));
             }
         }
         if let Some(duration) = &written.stale_for_max {
@@ -292,13 +293,13 @@ impl Check<'_> {
         let later = written.hold_for.as_ref().or(written.lost_after.as_ref());
         if let Some(later) = later {
             let message = || "hold_for is shorter than lost_after".into();
-            let help = "a host keeps an instance at least until it counts as lost";
+            let help = "raise hold_for, or lower lost_after";
             self.ensure(cut.lost_after <= cut.hold_for, later.span(), message, help)?;
         }
         if let Some(side) = &written.home_cut {
             cut.home_cut = Some(side.get_ref().0);
-            let message = || format!("home_cut is {}, which home does not name", side.get_ref().0);
-            let help = "it says which home side keeps the quorum in a cut; leave it out for whichever has the majority";
+            let message = || format!("home_cut is {}, which is not listed in home", side.get_ref().0);
+            let help = "choose the home jurisdiction that keeps quorum during a partition, or omit home_cut";
             self.ensure(policy.home.contains(&side.get_ref().0), side.span(), message, help)?;
         }
         Ok(cut)
@@ -310,19 +311,24 @@ impl Check<'_> {
         let named = written.operators.get_ref();
         let few = (1..=RECOVERERS_MAX).contains(&named.len());
         let message = || format!("{} operators", named.len());
-        let help = format!("from 1 to {RECOVERERS_MAX}; leave [recovery] out, and the tenant's key is enough");
+        let help = format!("list 1 to {RECOVERERS_MAX}, or omit [recovery] to require only the tenant's key");
         self.ensure(few, written.operators.span(), message, &help)?;
         let mut operators = Vec::new();
         for operator in named {
             let id = operator.get_ref().0;
-            self.ensure(!operators.contains(&id), operator.span(), || format!("{id} is named twice"), "name it once")?;
+            self.ensure(
+                !operators.contains(&id),
+                operator.span(),
+                || format!("{id} is listed twice"),
+                "remove the duplicate",
+            )?;
             operators.push(id);
         }
         let all = u32::try_from(operators.len()).unwrap_or(u32::MAX);
         let Some(threshold) = &written.threshold else { return Ok(Recovery { operators, threshold: all / 2 + 1 }) };
         let count = threshold.get_ref().0;
         let message = || format!("threshold is {count}");
-        let help = format!("so many of the operators must sign: from 1 to {all}");
+        let help = format!("set the number of required operator signatures, from 1 to {all}");
         self.ensure((1..=all).contains(&count), threshold.span(), message, &help)?;
         Ok(Recovery { operators, threshold: count })
     }
@@ -331,18 +337,18 @@ impl Check<'_> {
     fn converging(&self, document: &Document) -> Result<Vec<String>, ManifestError> {
         let mut converging = Vec::new();
         for (name, section) in document.state.iter().flatten() {
-            let message = || format!("{name:?} cannot be a store's name");
-            let help = format!("1 to {STORE_BYTES_MAX} bytes: what the component opens");
+            let message = || format!("invalid store name {name:?}");
+            let help = format!("use the name that the component opens, 1 to {STORE_BYTES_MAX} bytes");
             self.ensure((1..=STORE_BYTES_MAX).contains(&name.len()), section.span(), message, &help)?;
             match section.get_ref().mode.as_ref().map(|mode| (mode.get_ref().as_str(), mode.span())) {
                 None | Some(("strong", _)) => {}
                 Some(("converge", _)) => converging.push(name.clone()),
                 Some((other, span)) => {
                     let help = error::nearest(other, &["strong", "converge"]);
-                    return Err(self.wrong(span, format!("the mode of a store is {other:?}"), &help));
+                    return Err(self.wrong(span, format!("invalid store mode {other:?}"), &help));
                 }
             }
-            let message = || format!("{} stores converge", converging.len());
+            let message = || format!("too many CRDT stores: {}", converging.len());
             self.ensure(converging.len() <= STORES_MAX, section.span(), message, &format!("at most {STORES_MAX}"))?;
         }
         Ok(converging)
@@ -350,8 +356,8 @@ impl Check<'_> {
 
     fn duration(&self, written: &document::Period, min: Duration) -> Result<Duration, ManifestError> {
         let duration = written.get_ref().0;
-        let message = || format!("{} s is out of bounds", duration.as_secs_f64());
-        let help = format!("from {} s to 366d", min.as_secs_f64());
+        let message = || format!("{} s is out of range", duration.as_secs_f64());
+        let help = format!("use {} s to 366d", min.as_secs_f64());
         self.ensure((min..=DURATION_MAX).contains(&duration), written.span(), message, &help)?;
         Ok(duration)
     }
@@ -362,10 +368,10 @@ impl Check<'_> {
         for (name, value) in env {
             bytes += name.len() + value.get_ref().len();
             let sound = !name.is_empty() && !name.contains(['=', '\0']) && !value.get_ref().contains('\0');
-            let message = || format!("{name:?} cannot be an environment variable");
-            self.ensure(sound, value.span(), message, "a name without =, and no zero bytes")?;
+            let message = || format!("invalid environment variable {name:?}");
+            self.ensure(sound, value.span(), message, "names cannot contain =, and NUL bytes are not allowed")?;
             let message = || "the environment is too large".into();
-            let help = format!("names and values have at most {ENV_BYTES_MAX} bytes together");
+            let help = format!("names and values are limited to {ENV_BYTES_MAX} bytes in total");
             self.ensure(bytes <= ENV_BYTES_MAX, value.span(), message, &help)?;
         }
         Ok(env.iter().map(|(name, value)| (name.clone(), value.get_ref().clone())).collect())
@@ -378,7 +384,8 @@ impl Check<'_> {
         };
         let message = || format!("{} hosts", hosts.get_ref().len());
         let few = hosts.get_ref().len() <= DESTINATIONS_MAX;
-        let help = format!("at most {DESTINATIONS_MAX}; \"https://*.example.net\" means all below example.net");
+        let help =
+            format!("at most {DESTINATIONS_MAX}; \"https://*.example.net\" matches all subdomains of example.net");
         self.ensure(few, hosts.span(), message, &help)?;
         let mut allowed = Vec::new();
         for written in hosts.get_ref() {
@@ -387,8 +394,8 @@ impl Check<'_> {
                 .parse()
                 .map_err(|error: DestinationError| self.wrong(written.span(), error.what, error.help))?;
             let destination = destination.to_string();
-            let message = || format!("{destination} is named twice");
-            self.ensure(!allowed.contains(&destination), written.span(), message, "name it once")?;
+            let message = || format!("{destination} is listed twice");
+            self.ensure(!allowed.contains(&destination), written.span(), message, "remove the duplicate")?;
             allowed.push(destination);
         }
         Ok(allowed)
@@ -402,11 +409,11 @@ impl Check<'_> {
         self.ensure(few, names.span(), message, &format!("at most {DOMAINS_MAX}"))?;
         let mut seen = BTreeSet::new();
         for name in names.get_ref() {
-            let message = || format!("{:?} is not a host name", name.get_ref());
-            let help = "lower case, with a dot, without scheme, port or path, such as \"www.example.org\"";
+            let message = || format!("invalid hostname {:?}", name.get_ref());
+            let help = "use a lowercase name with a dot and no scheme, port or path, such as \"www.example.org\"";
             self.ensure(is_host(name.get_ref()), name.span(), message, help)?;
-            let message = || format!("{} is named twice", name.get_ref());
-            self.ensure(seen.insert(name.get_ref()), name.span(), message, "name it once")?;
+            let message = || format!("{} is listed twice", name.get_ref());
+            self.ensure(seen.insert(name.get_ref()), name.span(), message, "remove the duplicate")?;
         }
         Ok(names.get_ref().iter().map(|name| name.get_ref().clone()).collect())
     }

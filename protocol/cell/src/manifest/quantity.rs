@@ -77,7 +77,7 @@ impl<Q: Quantity> Visitor<'_> for Reader<Q> {
 }
 
 impl Quantity for u32 {
-    const EXPECTED: &'static str = "a whole number from 0 up, without quotes, such as 3";
+    const EXPECTED: &'static str = "an unquoted non-negative integer such as 3";
 
     fn read(_: &str) -> Option<Self> {
         None
@@ -200,7 +200,7 @@ fn digits(text: &str) -> Option<(u64, &str)> {
 }
 
 impl Quantity for OperatorId {
-    const EXPECTED: &'static str = "an operator's id of 52 characters, as bocage operator list shows it";
+    const EXPECTED: &'static str = "a 52-character operator id, as shown by bocage operator list";
 
     fn read(text: &str) -> Option<Self> {
         text.parse().ok()

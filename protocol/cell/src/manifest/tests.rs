@@ -238,7 +238,7 @@ fn the_position_counts_characters_not_bytes() {
 #[test]
 fn a_huge_manifest_is_refused_before_it_is_read() {
     let text = "#".repeat(MANIFEST_BYTES_MAX + 1);
-    assert!(Manifest::parse(&text).unwrap_err().message.contains("at most"));
+    assert!(Manifest::parse(&text).unwrap_err().message.contains("the limit is"));
 }
 
 proptest::proptest! {

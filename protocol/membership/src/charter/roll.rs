@@ -552,7 +552,7 @@ fn refusal(void: Void) -> Refusal {
         Void::Full | Void::NamesFull | Void::TooManyNames => Refusal::definite(Code::Full, void.to_string()),
         Void::Taken => Refusal::definite(Code::Conflict, void.to_string()),
         Void::Signer => Refusal::definite(Code::Unauthorised, void.to_string()),
-        _ => Refusal::definite(Code::Invalid, format!("these papers do not count: {void}")),
+        _ => Refusal::definite(Code::Invalid, format!("the governance record was rejected: {void}")),
     }
 }
 

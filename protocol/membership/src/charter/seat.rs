@@ -20,10 +20,10 @@ pub struct Seat(#[n(0)] Genesis);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Objection {
     /// Whatever his name is.
-    #[error("it gives a vote to somebody called {0}, who is no member")]
+    #[error("it lists {0} as an elector, but that operator is not a member")]
     NoMember(String),
     /// The mover's own, or a dead one; or this node has not heard of it yet.
-    #[error("it gives the vote of {0} to a key that is not his")]
+    #[error("it assigns the vote of {0} to a key that is not theirs")]
     OtherKey(String),
     /// By two of his keys.
     #[error("it gives {0} two votes")]

@@ -34,20 +34,21 @@ pub struct Token {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadToken {
     /// Not one.
-    #[error("this is no invite: it begins with {PREFIX} and is one line; was a part of it lost?")]
+    #[error("invalid invite: expected one line starting with {PREFIX}; check that it was copied completely")]
     Damaged,
     /// A signature.
-    #[error("this invite was changed after it was signed, or is not signed: ask for a new one")]
+    #[error("the invite's signature is missing or invalid: ask for a new invite")]
     Unsigned,
     /// It contradicts itself.
-    #[error("this invite names another mesh than the founding statement that came with it: ask for a new one")]
+    #[error("the invite and its founding statement are for different meshes: ask for a new invite")]
     OtherMesh,
     /// Its time is over.
     #[error("this invite expired at {0:?}: ask for a new one, or, if that is in the future, set this machine's clock")]
     Expired(Timestamp),
     /// Its time has not come.
     #[error(
-        "this invite was made at {0:?}, which this machine takes for the future: set its clock (timedatectl set-ntp true)"
+        "this invite was created at {0:?}, which is in the future: set this machine's clock (timedatectl set-ntp \
+         true)"
     )]
     NotYet(Timestamp),
 }

@@ -24,10 +24,10 @@ pub type Likeness = fn(&Known, &Known) -> bool;
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     /// No certificate came with it and none is known.
-    #[error("signed by a node whose certificate is not known here")]
+    #[error("the signer's certificate is unknown")]
     UnknownSigner,
     /// The certificate is another node's.
-    #[error("the certificate that came with it is another node's")]
+    #[error("the attached certificate belongs to another node")]
     OtherCertificate,
     /// The certificate does not count.
     #[error(transparent)]
@@ -36,7 +36,7 @@ pub enum Refused {
     #[error("it must carry its signer's certificate")]
     CertificateMissing,
     /// The signer may not speak about this subject.
-    #[error("its signer may not speak about this subject")]
+    #[error("the signer is not authorised for this subject")]
     Subject,
     /// The kind does not spread so far, or the signer may not speak there.
     #[error("its scope is not one that its signer may use for this kind")]
@@ -45,7 +45,7 @@ pub enum Refused {
     #[error("its signer's operator is not admitted to this mesh: {0}")]
     Outsider(&'static str),
     /// [`super::OUTSIDERS_MAX`] records of operators that are not admitted are here already.
-    #[error("too many operators ask to be admitted already")]
+    #[error("too many pending admission requests")]
     OutsidersFull,
     /// Of a jurisdiction or subject that is no concern of this node.
     #[error("it is not meant for this node")]
@@ -57,23 +57,23 @@ pub enum Refused {
     #[error("it has expired")]
     Expired,
     /// It claims to live longer than its kind may.
-    #[error("it would live longer than its kind may")]
+    #[error("its lifetime exceeds the limit for its kind")]
     Lifetime,
     /// More than [`CONTENT_BYTES_MAX`], or [`WORD_BYTES_MAX`].
-    #[error("its content is longer than {CONTENT_BYTES_MAX} bytes, or {WORD_BYTES_MAX} of a word about keys")]
+    #[error("its content is longer than {CONTENT_BYTES_MAX} bytes, or {WORD_BYTES_MAX} for a key statement")]
     TooLong,
     /// The owner of its kind does not accept the content.
     #[error("its content is not acceptable: {0}")]
     Content(&'static str),
     /// The signer has [`super::RECORDS_PER_SIGNER_MAX`] records or [`super::BYTES_PER_SIGNER_MAX`] here already.
-    #[error("its signer has too many records here already")]
+    #[error("the signer's record quota is exhausted")]
     SignerFull,
     /// The operator has [`super::RECORDS_PER_OPERATOR_MAX`] records here already.
-    #[error("its signer's operator has too many records here already")]
+    #[error("the operator's record quota is exhausted")]
     OperatorFull,
     /// The jurisdiction has [`super::RECORDS_PER_JURISDICTION_MAX`] records or [`super::BYTES_PER_JURISDICTION_MAX`] here
     /// already.
-    #[error("its signer's jurisdiction has too many records here already")]
+    #[error("the jurisdiction's record quota is exhausted")]
     JurisdictionFull,
     /// [`super::CERTIFICATES_MAX`] signers are known already.
     #[error("too many signers are known here already")]
@@ -137,7 +137,7 @@ pub(super) fn check(known: &Known, signer: NodeId, by: &NodeCertificate, wall: T
         // Anybody may carry a word that proves itself; what it proves is weighed by the keyring.
         Kind::LINEAGE | Kind::RULING | Kind::CONTRADICTION => match &known.word {
             Some(word) if word.fits(body) => Ok(()),
-            Some(_) | None => Err(Refused::Content("it is not the word about keys that its head promises")),
+            Some(_) | None => Err(Refused::Content("the key statement does not match its header")),
         },
         // A kind of a later version: kept and spread, where its signer lives or to all.
         _ if matches!(body.scope, Scope::Jurisdiction(_)) && !own_law => Err(Refused::Scope),

@@ -86,15 +86,15 @@ impl Keyring {
         match word {
             KeyWord::Lineage(lineage) => match lineage.descent() {
                 Ok(descent) => self.weigh_lineage(&descent),
-                Err(_) => Learned::Not("the lineage does not count"),
+                Err(_) => Learned::Not("the key history is invalid"),
             },
             KeyWord::Ruling(ruled) => match ruled.accept() {
                 Ok((ruling, descent)) => self.weigh_ruling(&ruling, &descent),
-                Err(_) => Learned::Not("the ruling does not count"),
+                Err(_) => Learned::Not("the revocation is invalid"),
             },
             KeyWord::Contradiction(proof) => match proof.accept() {
                 Some((node, version)) => self.weigh_contradiction(node, version),
-                None => Learned::Not("the two statements contradict nothing"),
+                None => Learned::Not("the two statements do not prove equivocation"),
             },
         }
     }
@@ -103,15 +103,17 @@ impl Keyring {
         let Some(held) = self.lineages.get(&descent.party) else {
             return match descent.serial() {
                 0 => Learned::Known,
-                _ if self.lineages.len() >= LINEAGES_MAX => Learned::Not("too many lineages are known here"),
+                _ if self.lineages.len() >= LINEAGES_MAX => Learned::Not("this node stores too many key histories"),
                 _ => Learned::New,
             };
         };
         match descent.against(&held.descent) {
             Standing::Same => Learned::Known,
             Standing::Outranks => Learned::New,
-            Standing::Outranked => Learned::Not("a later lineage of this party is known here"),
-            Standing::Forked => Learned::Not("another succession of this party is known here: it must be recovered"),
+            Standing::Outranked => Learned::Not("this node has a newer key history for this party"),
+            Standing::Forked => {
+                Learned::Not("this node has a conflicting key rotation for this party: run bocage keys recover")
+            }
         }
     }
 
@@ -122,12 +124,10 @@ impl Keyring {
         match self.rulings.get(&(ruling.operator, ruling.node)) {
             Some(known) if known.ruling == *ruling => Learned::Known,
             Some(known) if known.ruling.below > ruling.below || known.ruling.resolved > ruling.resolved => {
-                Learned::Not("it takes back what an earlier ruling on this node said")
+                Learned::Not("it would undo an earlier revocation for this node")
             }
-            Some(known) if known.ruling.made >= ruling.made => {
-                Learned::Not("a later ruling on this node is known here")
-            }
-            None if self.rulings.len() >= RULINGS_MAX => Learned::Not("too many rulings are known here"),
+            Some(known) if known.ruling.made >= ruling.made => Learned::Not("a newer revocation exists for this node"),
+            None if self.rulings.len() >= RULINGS_MAX => Learned::Not("this node stores too many revocations"),
             Some(_) | None => Learned::New,
         }
     }
@@ -136,7 +136,7 @@ impl Keyring {
         match self.contradictions.get(&node) {
             Some(known) if known.version >= version => Learned::Known,
             None if self.contradictions.len() >= CONTRADICTIONS_MAX => {
-                Learned::Not("too many contradictions are known")
+                Learned::Not("this node stores too many equivocation proofs")
             }
             Some(_) | None => Learned::New,
         }

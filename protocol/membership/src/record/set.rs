@@ -412,7 +412,7 @@ impl RecordSet {
 
     fn check_outsider(&self, key: Key, record: &Known, by: &NodeCertificate) -> Result<(), Refused> {
         let rule = self.outsiders.filter(|_| key.kind == Kind::OPERATOR);
-        let rule = rule.ok_or(Refused::Outsider("it may only ask to be, until it is"))?;
+        let rule = rule.ok_or(Refused::Outsider("it can only request admission"))?;
         rule(record, by).map_err(Refused::Outsider)?;
         let is_another = |known: &&Shared| {
             let signer = self.certificates.get(&NodeId(known.signer().0));

@@ -24,17 +24,17 @@ pub fn accept(
     tenant: TenantId,
 ) -> Result<Vec<u64>, Refusal> {
     if roles.is_empty() || roles.len() > ROLES_MAX {
-        let detail = format!("a host is asked for 1 to {ROLES_MAX} roles at once, not for {}", roles.len());
+        let detail = format!("a request must have 1 to {ROLES_MAX} roles, found {}", roles.len());
         return Err(Refusal::definite(Code::Invalid, detail));
     }
     let Some(terms) = terms else {
-        let detail = "this node offers nothing now: ask another";
+        let detail = "this node has no active offer: use another node";
         return Err(Refusal::definite(Code::Full, detail));
     };
     let need = roles.iter().fold(Resources::default(), |sum, (_, need)| sum.plus(need));
     let free = terms.total.less(used);
     if !free.covers(&need) {
-        let detail = format!("too little is free for tenant {}: it needs {need}, {free} is left", tenant.short());
+        let detail = format!("not enough capacity for tenant {}: it needs {need}, {free} is left", tenant.short());
         return Err(Refusal::definite(Code::Full, detail));
     }
     Ok(roles.iter().map(|(_, need)| terms.price.per_hour(need)).collect())

@@ -64,7 +64,7 @@ pub enum Health {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unusable {
     /// The content does not decode, or breaks a bound.
-    #[error("{0} cannot be read or breaks a bound")]
+    #[error("{0} is malformed or exceeds a limit")]
     Malformed(&'static str),
     /// Signed by another than it is about, or spread in another jurisdiction than its node's.
     #[error("{0} is not about its signer, or spread where it does not belong")]
@@ -76,13 +76,13 @@ pub enum Unusable {
     #[error("its operator is not admitted to this mesh")]
     Outsider,
     /// Its operator has taken it back.
-    #[error("its certificate counts no more: {0}")]
+    #[error("its certificate is no longer valid: {0}")]
     Void(#[from] bocage_membership::identity::Void),
     /// It said two things at once, and its operator has not explained it.
-    #[error("it has contradicted itself, and gets no new votes and leases until its operator explains that")]
+    #[error("it equivocated, and gets no new voters or leases until its operator runs bocage keys resolve")]
     Contradicted,
     /// [`NODES_MAX`] nodes are known.
-    #[error("{NODES_MAX} nodes are known, no more are taken in")]
+    #[error("the limit of {NODES_MAX} known nodes is reached")]
     Full,
 }
 

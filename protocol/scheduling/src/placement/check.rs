@@ -22,14 +22,16 @@ pub fn check(request: &Request, plan: &Plan) -> Result<(), String> {
         let offer = check_placed(request, placed, role)?;
         let need = if role == Role::Instance { &policy.instance } else { &policy.replica };
         ensure(placed.price_per_hour == offer.price.per_hour(need), || {
-            format!("{:?} is placed at another price than it asks", placed.node)
+            format!("{:?} is placed at a price that differs from its offer", placed.node)
         })?;
-        ensure(Some(offer.price.currency) == plan.currency, || format!("{:?} asks in another currency", placed.node))?;
+        ensure(Some(offer.price.currency) == plan.currency, || {
+            format!("{:?} is priced in another currency", placed.node)
+        })?;
         let entry = needs.entry(placed.node).or_insert_with(|| (Resources::default(), offer));
         entry.0 = entry.0.plus(need);
     }
     for (node, (need, offer)) in &needs {
-        ensure(offer.free().covers(need), || format!("{node:?} has no room for all that it is to hold"))?;
+        ensure(offer.free().covers(need), || format!("{node:?} lacks capacity for its roles"))?;
     }
     check_voters(request, plan)?;
     check_instances(request, plan)?;
@@ -47,8 +49,12 @@ fn check_placed(request: &Request, placed: &Placed, role: Role) -> Result<Offer,
     let certificate = placed.candidate.certificate.verify().map_err(|error| error.to_string())?;
     let body = placed.candidate.offer.verify().map_err(|error| error.to_string())?;
     let offer: Offer = codec::decode("offer", &body.content).map_err(|error| error.to_string())?;
-    ensure(certificate.node == node && offer.node == node, || format!("{node:?} is not who its papers say"))?;
-    ensure(request.at < certificate.expires && request.at < body.expires, || format!("{node:?} has expired papers"))?;
+    ensure(certificate.node == node && offer.node == node, || {
+        format!("{node:?} does not match its certificate or offer")
+    })?;
+    ensure(request.at < certificate.expires && request.at < body.expires, || {
+        format!("{node:?} has an expired certificate or offer")
+    })?;
     ensure(!request.exclude.contains(&node), || format!("{node:?} was excluded"))?;
     ensure(placed.why.len() <= WHY_BYTES_MAX && !placed.why.is_empty(), || format!("{node:?} lacks a short reason"))?;
     let away_only = |law: &Jurisdiction| policy.away.contains(law);
@@ -63,13 +69,13 @@ fn check_placed(request: &Request, placed: &Placed, role: Role) -> Result<Offer,
     } else {
         home || (role == Role::Instance && away_only(&certificate.jurisdiction))
     };
-    ensure(lawful, || format!("{node:?} stands in {}", certificate.jurisdiction))?;
+    ensure(lawful, || format!("{node:?} is in {}", certificate.jurisdiction))?;
     let standing = VoterPlace {
         operator: certificate.operator_id(),
         site: certificate.site.clone(),
         jurisdiction: certificate.jurisdiction,
     };
-    ensure(placed.standing == standing, || format!("{node:?} stands elsewhere than planned"))?;
+    ensure(placed.standing == standing, || format!("{node:?} is not at its planned location"))?;
     Ok(offer)
 }
 
@@ -91,7 +97,7 @@ fn check_voters(request: &Request, plan: &Plan) -> Result<(), String> {
     if !matches!(request.want, Want::Copy { .. }) {
         all.extend(plan.voters.iter().map(|placed| placed.standing.clone()));
     }
-    ensure(grade(&all) == plan.grade, || "the plan shows another grade than its voters have".into())?;
+    ensure(grade(&all) == plan.grade, || "the plan's fault tolerance level does not match its voters".into())?;
 
     let nodes = stays.iter().map(|current| current.node).chain(plan.voters.iter().map(|placed| placed.node));
     let nodes: Vec<_> = nodes.collect();
@@ -108,7 +114,7 @@ fn check_voters(request: &Request, plan: &Plan) -> Result<(), String> {
             && policy.allow_degraded
             && plan.voters.len() % 2 == 1
             && plan.voters.len() < expected);
-    ensure(right_count, || format!("{} voters are not {expected}", plan.voters.len()))?;
+    ensure(right_count, || format!("{} voters, expected {expected}", plan.voters.len()))?;
     if policy.allow_degraded || matches!(request.want, Want::Copy { .. }) {
         return Ok(());
     }
@@ -117,7 +123,7 @@ fn check_voters(request: &Request, plan: &Plan) -> Result<(), String> {
         for other in others.chain(stays.iter().filter(votes).map(|current| &current.standing)) {
             ensure(other.operator != placed.standing.operator, || "an operator has two votes".into())?;
             let one_site = other.jurisdiction == placed.standing.jurisdiction && other.site == placed.standing.site;
-            ensure(!one_site, || "two votes stand at one site".into())?;
+            ensure(!one_site, || "two voters share a site".into())?;
         }
     }
     if request.want == Want::All && policy.voters > 1 {
@@ -141,7 +147,7 @@ fn check_instances(request: &Request, plan: &Plan) -> Result<(), String> {
             ensure(plan.instances.len() <= max, || "more instances than scale.max".into())
         }
         Want::Replica { .. } | Want::Copy { .. } => {
-            ensure(plan.instances.is_empty(), || "an instance that nobody wanted".into())
+            ensure(plan.instances.is_empty(), || "an instance was not requested".into())
         }
         Want::Instance | Want::InstanceOn(_) => ensure(plan.instances.len() == 1, || "one instance was wanted".into()),
     }
@@ -152,7 +158,7 @@ fn check_price(request: &Request, plan: &Plan) -> Result<(), String> {
     ensure(plan.currency.is_none_or(|currency| currency == limit.currency), || "another currency".into())?;
     let placed: u128 = roles(plan).map(|(placed, _)| u128::from(placed.price_per_hour)).sum();
     let allowed = u128::from(limit.minor) * u128::from(MICRO);
-    ensure(placed * u128::from(HOURS_A_MONTH) <= allowed, || "dearer than max_price".into())?;
+    ensure(placed * u128::from(HOURS_A_MONTH) <= allowed, || "the price exceeds max_price".into())?;
     ensure(placed <= u128::from(plan.price_per_hour), || "the plan hides a part of its price".into())
 }
 

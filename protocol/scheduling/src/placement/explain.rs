@@ -159,11 +159,11 @@ pub(super) fn shortage(policy: &Policy, sifted: &Sifted<'_>, shortage: Shortage,
                 if operators == 1 { "offers" } else { "offer" },
             );
             let mut message = if operators < wanted {
-                format!("{home} needs {needs}, {operators} {offer} enough")
+                format!("{home} needs {needs}, {operators} {offer} enough capacity")
             } else {
                 format!(
-                    "{home} needs {needs} at distinct sites, {of} offer enough, but at most {together} stand apart (sites of \
-                         one name under one law count as one)"
+                    "{home} needs {needs} at distinct sites, {of} offer enough capacity, but at most {together} are \
+                     at distinct sites (sites with the same name and jurisdiction are one site)"
                 )
             };
             message.push_str(&left_out_at_home(policy, sifted));
@@ -171,14 +171,14 @@ pub(super) fn shortage(policy: &Policy, sifted: &Sifted<'_>, shortage: Shortage,
             if !policy.home.is_empty() {
                 message.push_str("add a jurisdiction to home, ");
             }
-            message.push_str("ask for less in [resources], or set allow_degraded");
+            message.push_str("lower [resources], or set allow_degraded");
             Unplaceable { rule: Rule::Voters, message }
         }
         Shortage::HomeCut { side, needed, found } => {
             let operators = counted(needed, "operator");
             let message = format!(
-                "home_cut = \"{side}\" needs {operators} at distinct sites in {side} to keep the quorum there, {found} can be had: \
-                 name another side, leave home_cut out, or set allow_degraded"
+                "home_cut = \"{side}\" needs {operators} at distinct sites in {side} to keep the quorum there, found \
+                 {found}: choose another jurisdiction, omit home_cut, or set allow_degraded"
             );
             Unplaceable { rule: Rule::HomeCut, message }
         }
@@ -191,8 +191,8 @@ pub(super) fn newcomer_shortage(policy: &Policy, sifted: &Sifted<'_>, found: Sho
     }
     let home = home(policy);
     let message = format!(
-        "{home} has no operator with room that has no vote in this app yet, at a site without one{}: add a jurisdiction to \
-         home, or set allow_degraded",
+        "{home} has no operator with capacity that is independent of this app's voters and their sites{}: add a \
+         jurisdiction to home, or set allow_degraded",
         left_out_at_home(policy, sifted)
     );
     Unplaceable { rule: Rule::Voters, message }
@@ -200,7 +200,7 @@ pub(super) fn newcomer_shortage(policy: &Policy, sifted: &Sifted<'_>, found: Sho
 
 pub(super) fn no_room(policy: &Policy, sifted: &Sifted<'_>, wanted: usize, found: usize) -> Unplaceable {
     let message = format!(
-        "{} has room for {found} of {}{}: lower scale.min, ask for less in [resources], or add a jurisdiction to home",
+        "{} has capacity for {found} of {}{}: lower scale.min, lower [resources], or add a jurisdiction to home",
         home(policy),
         counted(wanted, "instance"),
         left_out_at_home(policy, sifted)
@@ -210,7 +210,8 @@ pub(super) fn no_room(policy: &Policy, sifted: &Sifted<'_>, wanted: usize, found
 
 pub(super) fn no_copy(law: Jurisdiction) -> Unplaceable {
     let message = format!(
-        "{law} is away, and nobody there has room for a copy: ask for less in [resources], or name another jurisdiction in away"
+        "no node in remote jurisdiction {law} has capacity for a read replica: lower [resources], or list another \
+         jurisdiction in away"
     );
     Unplaceable { rule: Rule::Copy, message }
 }
@@ -219,8 +220,8 @@ pub(super) fn too_dear(limit: u64, price_per_hour: u64, currency: Currency) -> U
     let month = u128::from(price_per_hour) * u128::from(super::HOURS_A_MONTH);
     let cost = month.div_ceil(u128::from(super::MICRO));
     let message = format!(
-        "the cheapest plan found costs {cost} minor units of {currency} a month, max_price is {limit}: raise max_price, lower \
-         scale.min or voters, or ask for less in [resources]"
+        "the cheapest plan found costs {cost} minor units of {currency} a month, max_price is {limit}: raise \
+         max_price, lower scale.min or voters, or lower [resources]"
     );
     Unplaceable { rule: Rule::Price, message }
 }
@@ -247,12 +248,12 @@ fn left_out_at_home(policy: &Policy, sifted: &Sifted<'_>) -> String {
     for (_, reason) in &sifted.rejected {
         let what = match reason {
             Reason::Down => "down",
-            Reason::TooSmall { .. } => "with too little free",
+            Reason::TooSmall { .. } => "with too little capacity",
             Reason::Expired => "with an expired offer or certificate",
-            Reason::Excluded => "that said no",
-            Reason::OtherCurrency { .. } => "asking in another currency",
+            Reason::Excluded => "that declined",
+            Reason::OtherCurrency { .. } => "priced in another currency",
             Reason::HasReplica => "with a replica already",
-            Reason::Dominant => "of operators that hold the charter's share already",
+            Reason::Dominant => "whose operators have reached the charter's share limit",
             // Of jurisdictions that the policy does not name, or reasons of later stages.
             Reason::Elsewhere(_) | Reason::SameOperator | Reason::SameSite | Reason::NotNeeded => continue,
         };
@@ -263,7 +264,7 @@ fn left_out_at_home(policy: &Policy, sifted: &Sifted<'_>) -> String {
     }
     let parts: Vec<_> = counts.into_iter().map(|(what, count)| format!("{count} {what}")).collect();
     let where_ = if policy.away.is_empty() { "" } else { " at home or away" };
-    format!(" (left out{where_}: {})", parts.join(", "))
+    format!(" (excluded{where_}: {})", parts.join(", "))
 }
 
 fn distance(node: &Ranked<'_>) -> String {

@@ -150,14 +150,14 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Elsewhere(jurisdiction) => write!(f, "{jurisdiction} is neither home nor away"),
-            Self::Excluded => f.write_str("it said no, or shall be left out"),
-            Self::Down => f.write_str("it is down: its observers agree"),
+            Self::Excluded => f.write_str("it declined or was excluded"),
+            Self::Down => f.write_str("its observers report it down"),
             Self::Expired => f.write_str("its offer or certificate has expired"),
-            Self::TooSmall { free } => write!(f, "too little is free: {free}"),
-            Self::OtherCurrency { asks, plan } => write!(f, "it asks {asks}; this plan is made in {plan}"),
+            Self::TooSmall { free } => write!(f, "not enough free capacity: {free}"),
+            Self::OtherCurrency { asks, plan } => write!(f, "its prices are in {asks}, but the plan uses {plan}"),
             Self::HasReplica => f.write_str("it has a replica already"),
-            Self::SameOperator => f.write_str("its operator has a vote already"),
-            Self::SameSite => f.write_str("a voter stands at its site already"),
+            Self::SameOperator => f.write_str("its operator already has a voter"),
+            Self::SameSite => f.write_str("its site already has a voter"),
             Self::Dominant => f.write_str("its operator would hold more than the charter's share: bocage charter show"),
             Self::NotNeeded => f.write_str("not needed: the chosen ones are better placed, cheaper or nearer"),
         }

@@ -27,7 +27,8 @@ pub fn plan_by<'a>(
     let inventory: Vec<&Capacity> = inventory.into_iter().collect();
     let plan = placing.plan(request, &inventory)?;
     let broken = |what: String| {
-        let message = format!("{placing:?} made a plan that breaks the app's policy: {what}; mend that placement");
+        let message =
+            format!("{placing:?} made a plan that violates the app's policy: {what}; fix that placement strategy");
         Unplaceable { rule: Rule::Policy, message }
     };
     check(request, &plan).map_err(broken).map(|()| plan)

@@ -80,7 +80,7 @@ fn contradiction(policy: &Policy) -> Option<String> {
         return Some(format!("scale.min is {}: at most {INSTANCES_MAX} are placed at once", policy.scale.min));
     }
     let both = policy.home.iter().find(|home| policy.away.contains(home))?;
-    Some(format!("{both} is both home and away: name it in one of them"))
+    Some(format!("{both} is both home and away: remove it from one of the lists"))
 }
 
 fn leave_out_members(request: &Request, replaces: Option<u64>, sifted: &mut Sifted<'_>) {

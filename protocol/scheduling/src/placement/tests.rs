@@ -92,7 +92,7 @@ fn another_placement_orders_the_lawful_as_it_likes_and_is_held_to_the_rules() {
     assert_ne!(names(&plan(&request, &mesh).unwrap().voters), names(&dearest.voters));
     let refused = plan_by(Some(&Lawless), &request, &mesh).unwrap_err();
     assert_eq!(refused.rule, Rule::Policy);
-    assert!(refused.message.contains("Lawless made a plan that breaks"), "{}", refused.message);
+    assert!(refused.message.contains("Lawless made a plan that violates"), "{}", refused.message);
 }
 
 #[test]
@@ -185,14 +185,14 @@ fn too_few_operators_are_refused_with_what_would_help() {
     mesh[2].health = Health::Down;
     let refused = planned(&all(policy(&["FR", "DE"], &[])), &mesh).unwrap_err();
     assert_eq!(refused.rule, Rule::Voters);
-    insta::assert_snapshot!(refused, @r#"home FR, DE needs 3 operators, 2 offer enough (left out: 1 down): add a jurisdiction to home, ask for less in [resources], or set allow_degraded"#);
+    insta::assert_snapshot!(refused, @r#"home FR, DE needs 3 operators, 2 offer enough capacity (excluded: 1 down): add a jurisdiction to home, lower [resources], or set allow_degraded"#);
 }
 
 #[test]
 fn operators_in_one_building_are_refused_with_what_would_help() {
     let mesh = mesh(&[("ada", "a", "pa3", "FR", 1), ("bob", "b", "pa3", "FR", 1), ("eve", "e", "pa3", "FR", 1)]);
     let refused = planned(&all(policy(&["FR"], &[])), &mesh).unwrap_err();
-    insta::assert_snapshot!(refused, @"home FR needs 3 operators at distinct sites, 3 operators offer enough, but at most 1 stand apart (sites of one name under one law count as one): add a jurisdiction to home, ask for less in [resources], or set allow_degraded");
+    insta::assert_snapshot!(refused, @"home FR needs 3 operators at distinct sites, 3 operators offer enough capacity, but at most 1 are at distinct sites (sites with the same name and jurisdiction are one site): add a jurisdiction to home, lower [resources], or set allow_degraded");
     let degraded = planned(&all(Policy { allow_degraded: true, ..policy(&["FR"], &[]) }), &mesh).unwrap();
     assert_eq!((degraded.voters.len(), degraded.grade), (3, Grade::Operator));
 }
@@ -244,7 +244,7 @@ fn a_price_that_only_the_cheapest_plan_meets_gives_up_spread_not_safety() {
     assert_eq!(at(4).unwrap().grade, Grade::Jurisdiction);
     let refused = at(1).unwrap_err();
     assert_eq!(refused.rule, Rule::Price);
-    insta::assert_snapshot!(refused, @"the cheapest plan found costs 2 minor units of EUR a month, max_price is 1: raise max_price, lower scale.min or voters, or ask for less in [resources]");
+    insta::assert_snapshot!(refused, @"the cheapest plan found costs 2 minor units of EUR a month, max_price is 1: raise max_price, lower scale.min or voters, or lower [resources]");
 }
 
 #[test]
@@ -257,7 +257,7 @@ fn who_asks_in_another_currency_cannot_serve() {
     let plan = planned(&all(policy(&["FR", "DE", "BE"], &[])), &mesh).unwrap();
     assert_eq!(names(&plan.voters), ["bob", "dan", "bea"]);
     let reason = plan.rejected.iter().find(|(node, _)| *node == mesh[0].offer.node).unwrap().1;
-    assert_eq!(reason.to_string(), "it asks USD; this plan is made in EUR");
+    assert_eq!(reason.to_string(), "its prices are in USD, but the plan uses EUR");
 }
 
 #[test]
@@ -291,7 +291,7 @@ fn instances_spread_over_operators_next_to_voters_first() {
     policy.scale = Scale { min: 5, max: 5, target_concurrency: 50 };
     let refused = planned(&all(policy), &mesh(&DEMO)).unwrap_err();
     assert_eq!(refused.rule, Rule::Instances);
-    assert!(refused.message.starts_with("home FR, DE, BE has room for 4 of 5 instances"), "{refused}");
+    assert!(refused.message.starts_with("home FR, DE, BE has capacity for 4 of 5 instances"), "{refused}");
 }
 
 #[test]
@@ -409,7 +409,7 @@ fn an_excluded_expired_or_withdrawn_offer_does_not_serve() {
     let excluded = Request { exclude: mesh.iter().map(|node| node.offer.node).collect(), ..all(policy(&[], &[])) };
     let refused = planned(&excluded, &mesh).unwrap_err();
     assert!(
-        refused.message.contains("the mesh needs 3 operators, 0 offer enough (left out: 5 that said no)"),
+        refused.message.contains("the mesh needs 3 operators, 0 offer enough capacity (excluded: 5 that declined)"),
         "{refused}"
     );
     let late = Request { at: EXPIRES, ..all(policy(&[], &[])) };
@@ -431,7 +431,7 @@ fn whoever_holds_the_charters_share_already_is_left_out_and_people_are_told() {
     assert_eq!(why, Reason::Dominant);
     assert!(why.to_string().contains("bocage charter show"));
     let refused = planned(&request, &others[..2]).unwrap_err();
-    assert!(refused.message.contains("1 of operators that hold the charter's share already"), "{refused}");
+    assert!(refused.message.contains("1 whose operators have reached the charter's share limit"), "{refused}");
     let named = planned(&request, &mesh).unwrap();
     assert!(named.rejected.iter().all(|(_, why)| *why != Reason::Dominant), "another gate named it: it is asked");
 }

@@ -365,15 +365,15 @@ impl Project {
     pub(super) fn cannot_become(&self, cell: &Description) -> Option<String> {
         if !self.policy.converging.is_empty() && cell.rules < RULES_OF_CONVERGING {
             return Some(format!(
-                "a store of this release converges, and not all voters of the app know of such stores: the cell is on rules {}, \
-                 and {RULES_OF_CONVERGING} are needed; deploy it once their hosters have upgraded",
+                "CRDT stores require state machine version {RULES_OF_CONVERGING}, but the cell is on {}; deploy \
+                 again after all its voters have been upgraded",
                 cell.rules
             ));
         }
         // No repair adds votes or takes any away; and a cell with more than its policy says replaces none that is lost.
         let (before, wanted) = (cell.policy.voters, self.policy.voters);
         (wanted != before && wanted as usize != cell.voters().count()).then(|| {
-            format!("this app was founded with {before} voters and keeps that number: say voters = {before}, or deploy another app")
+            format!("the voter count is fixed at {before} for this app: set voters = {before}, or deploy a new app")
         })
     }
 
@@ -458,7 +458,7 @@ fn speaks(
     if keyring.speaks_for(&descent, release.key()) {
         return Ok(());
     }
-    Err("the release is not signed by the tenant's current key: a key that was replaced deploys nothing".to_owned())
+    Err("the release is not signed by the tenant's current key: deploy with the current key file".to_owned())
 }
 
 /// A copy belongs beside the instance that runs under its law: in a cut that one can read from no other node.

@@ -59,7 +59,7 @@ impl Router {
         // A replica hears of an end before gossip does.
         let lives: BTreeMap<CellId, bool> = bound.into_iter().map(|cell| (cell, true)).chain(here).collect();
         lives.into_iter().find(|(_, lives)| *lives).map_or(Ok(()), |(cell, _)| {
-            let detail = format!("this tenant has an app of that name already, in cell {}", cell.short());
+            let detail = format!("this tenant already has an app with that name, in cell {}", cell.short());
             Err(Refusal::definite(Code::Conflict, detail))
         })
     }

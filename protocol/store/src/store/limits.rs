@@ -24,7 +24,7 @@ pub(super) fn batch_bytes(batch: &WriteBatch) -> u64 {
 
 /// Bounds of one batch by itself.
 pub(super) fn check(batch: &WriteBatch) -> Result<(), DiskFault> {
-    let refuse = |why: String| Err(DiskFault::Failed(format!("asked to keep {why}")));
+    let refuse = |why: String| Err(DiskFault::Failed(format!("cannot persist {why}")));
     let bytes = batch_bytes(batch);
     if bytes > BATCH_BYTES_MAX {
         return refuse(format!("a batch of {bytes} bytes, more than {BATCH_BYTES_MAX}"));
@@ -32,13 +32,13 @@ pub(super) fn check(batch: &WriteBatch) -> Result<(), DiskFault> {
     for op in &batch.ops {
         match op {
             StoreOp::Append { cell, entries } if !are_contiguous(entries) => {
-                return refuse(format!("entries of cell {} that do not follow each other", cell.short()));
+                return refuse(format!("non-consecutive entries of cell {}", cell.short()));
             }
             StoreOp::Put { key, value } if key.len() > KEY_BYTES_MAX || value.len() > VALUE_BYTES_MAX => {
                 return refuse(format!("a key of {} bytes with a value of {}", key.len(), value.len()));
             }
             StoreOp::Snapshot { cell, meta, .. } if meta.index == u64::MAX => {
-                return refuse(format!("a snapshot of cell {} at the end of time", cell.short()));
+                return refuse(format!("a snapshot of cell {} at the maximum index", cell.short()));
             }
             StoreOp::Append { .. }
             | StoreOp::HardState { .. }
@@ -68,7 +68,7 @@ pub(super) fn check_whole(index: &Index, records: &[Record]) -> Result<(), DiskF
         (!whole).then_some(cell)
     });
     match with_gap {
-        Some(cell) => Err(DiskFault::Failed(format!("asked to keep a log with a gap, of cell {}", cell.short()))),
+        Some(cell) => Err(DiskFault::Failed(format!("cannot persist a log with a gap, of cell {}", cell.short()))),
         None => Ok(()),
     }
 }

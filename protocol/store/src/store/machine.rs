@@ -538,7 +538,7 @@ impl Store {
         let bytes = limits::batch_bytes(&batch);
         self.queue_bytes += bytes;
         if self.queue_bytes > self.config.queue_bytes_max.max(bytes) {
-            self.fail(&DiskFault::Failed(format!("it does not keep up: {} bytes wait", self.queue_bytes)));
+            self.fail(&DiskFault::Failed(format!("the disk is too slow: {} bytes are queued", self.queue_bytes)));
             return;
         }
         self.accepted += 1;

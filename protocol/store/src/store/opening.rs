@@ -41,7 +41,7 @@ impl Opening {
     pub(super) fn new(mut segments: Vec<(SegmentId, u64)>) -> Result<Self, DiskFault> {
         segments.sort_unstable();
         if let Some((segment, len)) = segments.iter().find(|(_, len)| *len > SEGMENT_BYTES_MAX) {
-            return Err(DiskFault::Corrupt(format!("segment {} has {len} bytes: this store never made it", segment.0)));
+            return Err(DiskFault::Corrupt(format!("segment {} has an invalid size of {len} bytes", segment.0)));
         }
         let found = segments.into_iter().map(|(segment, len)| Found { segment, len, head_reads: false });
         Ok(Self { segments: found.collect(), identity: None, replay: None, heads: 0, frames: 0 })
@@ -92,7 +92,7 @@ impl Opening {
                 segment.0
             ))),
             Head::Misnamed(number) => {
-                Err(DiskFault::Corrupt(format!("segment {} bears the number {} inside", segment.0, number.0)))
+                Err(DiskFault::Corrupt(format!("segment {} has number {} in its header", segment.0, number.0)))
             }
         }
     }
@@ -103,7 +103,7 @@ impl Opening {
         let Some(identity) = self.identity else {
             // Heads are durable before anything stands behind them.
             let blank = bytes.iter().all(|byte| *byte == 0);
-            let rot = || DiskFault::Corrupt(format!("the head of segment {} is unreadable", found.segment.0));
+            let rot = || DiskFault::Corrupt(format!("the header of segment {} is unreadable", found.segment.0));
             return if blank { Ok(()) } else { Err(rot()) };
         };
         let replay = self.replay.get_or_insert_with(|| Replay::new(identity));

@@ -168,7 +168,7 @@ impl Replay {
         let Some(names) = payload(frame)?.before.touched(first_lost, frame.header.seq) else {
             let last_lost = frame.header.seq.saturating_sub(1);
             return Err(DiskFault::Corrupt(format!(
-                "frames {first_lost} to {last_lost} of the log are unreadable, and nothing says what was in them"
+                "frames {first_lost} to {last_lost} of the log are unreadable, and their contents are unknown"
             )));
         };
         for name in names {
@@ -231,7 +231,7 @@ fn payload(frame: &Frame<'_>) -> Result<Payload, DiskFault> {
     if payload.records.iter().all(Record::is_sound) {
         return Ok(payload);
     }
-    Err(corrupt(&"it holds what no store writes"))
+    Err(corrupt(&"invalid contents"))
 }
 
 /// What the index does not serve, for people and for the node to mend.

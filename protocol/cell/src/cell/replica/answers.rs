@@ -81,7 +81,7 @@ impl Replica {
     pub(super) fn take_proposal(&mut self, asker: Asker, deadline: Instant, command: Box<Command>) {
         let servile = planted::has(Planted::ServileLeader) || planted::has(Planted::OpenDoor);
         if let (Asker::There(..), Command::Repair(_), false) = (&asker, &*command, servile) {
-            let detail = "a cell's leader mends it by itself, and takes no repair from another node";
+            let detail = "only the cell's leader can propose repairs";
             return self.tell_outcome(asker, no(Refusal::definite(Code::Unauthorised, detail)));
         }
         if !self.is_leader() {
@@ -90,11 +90,12 @@ impl Replica {
         }
         let (since, rules) = (command.since(), self.state.as_ref().map_or(0, State::rules));
         if since > rules {
-            let detail = format!("this cell is still on rules {rules}: such a command comes with {since}");
+            let detail = format!("the command requires state machine version {since}, but the cell is on {rules}");
             return self.tell_outcome(asker, no(Refusal::definite(Code::Unsupported, detail)));
         }
         if self.proposals.asks.len() >= self.config.proposals_max {
-            return self.tell_outcome(asker, no(Refusal::definite(Code::Full, "too many proposals wait in this cell")));
+            return self
+                .tell_outcome(asker, no(Refusal::definite(Code::Full, "too many pending proposals in this cell")));
         }
         let serial = self.proposals.asks.add(asker, deadline, Proposed(false));
         self.proposals.queue.push_back((Some(serial), command));
@@ -137,7 +138,7 @@ impl Replica {
         let stamp = self.stamp();
         let data = codec::encode(&cell::Entry { stamp, line: state.line(), rules: state.rules(), command });
         if data.len() > ENTRY_BYTES_MAX {
-            let detail = format!("the command takes {} bytes, at most {ENTRY_BYTES_MAX} fit in an entry", data.len());
+            let detail = format!("the command is {} bytes, the limit is {ENTRY_BYTES_MAX}", data.len());
             self.answer(serial, no(Refusal::definite(Code::Invalid, detail)));
             return None;
         }
@@ -152,7 +153,7 @@ impl Replica {
         let before = self.raw.raft.raft_log.last_index();
         if self.raw.raft.step(message).is_err() {
             for serial in serials {
-                let detail = "the cell has too much to agree on: try again in a moment";
+                let detail = "the cell has too many uncommitted entries; try again in a moment";
                 self.answer(*serial, no(Refusal::definite(Code::Full, detail)));
             }
             return;
@@ -216,7 +217,7 @@ impl Replica {
             return self.tell_answers(asker, Reached::NotLeader(self.leader()));
         }
         if self.reads.asks.len() >= self.config.proposals_max {
-            return self.tell_answers(asker, no(Refusal::definite(Code::Full, "too many reads wait in this cell")));
+            return self.tell_answers(asker, no(Refusal::definite(Code::Full, "too many pending reads in this cell")));
         }
         let serial = self.reads.asks.add(asker, deadline, Read { queries, linear });
         match barrier {
@@ -275,8 +276,8 @@ impl Replica {
         let policy = self.state.as_ref()?.policy();
         let store = queries.iter().filter_map(Query::store).find(|store| policy.converges(store))?;
         let detail = format!(
-            "the store {store:?} converges: only nodes that host the app hold it, and the one that was asked does not. Ask one that \
-             bocage status names: bocage --node NAME kv …"
+            "CRDT store {store:?} is only available on nodes that host the app. Use a node listed by bocage status: \
+             bocage --node NAME kv …"
         );
         Some(Refusal::definite(Code::NotFound, detail))
     }
@@ -318,7 +319,7 @@ impl Replica {
         let now = self.now.instant;
         while let Some(serial) = self.proposals.asks.due(now) {
             let open = self.proposals.asks.get(serial) == Some(&Proposed(true));
-            let detail = "the cell did not agree before the deadline";
+            let detail = "the command was not committed before the deadline";
             let refusal = if open {
                 Refusal::indefinite(Code::Timeout, detail)
             } else {
@@ -404,15 +405,14 @@ impl Replica {
 fn lost_lead() -> Refusal {
     Refusal::indefinite(
         Code::NotLeader,
-        "the leader changed before the cell agreed: repeat with the same op to find out",
+        "the leader changed before the command was committed: retry with the same op to learn the outcome",
     )
 }
 
 /// One answer always fits in a frame; of several no more are made than do.
 pub(super) fn in_one_frame(answers: impl ExactSizeIterator<Item = Answer>) -> Result<Vec<Answer>, Refusal> {
     let (is_bounded, mut bytes) = (answers.len() > 1, 0);
-    let detail =
-        || format!("one read of another node's replica gives at most {ENTRY_BYTES_MAX} bytes: ask for less at once");
+    let detail = || format!("a remote read returns at most {ENTRY_BYTES_MAX} bytes: request less data");
     let fitting = |answer| {
         bytes += if is_bounded { codec::encode(&answer).len() } else { 0 };
         if bytes <= ENTRY_BYTES_MAX { Ok(answer) } else { Err(Refusal::definite(Code::Invalid, detail())) }

@@ -197,7 +197,7 @@ impl Replica {
         this.writes.found_durable(raft.term, raft.vote, raft.raft_log.committed);
         this.contained(now, |_| {});
         if let Some(why) = this.differs_from(dormant) {
-            let detail = format!("the replica of cell {cell:?} on disk is not the one that fell asleep: {why}");
+            let detail = format!("the replica of cell {cell:?} on disk changed while it was unloaded: {why}");
             return Err(Refusal::definite(Code::DiskFailed, detail));
         }
         this.take_role(dormant);
@@ -226,10 +226,10 @@ impl Replica {
         let found = (self.id, raft.term, raft.vote, raft.raft_log.last_index());
         let left = (dormant.id, dormant.term, dormant.vote, dormant.index);
         if found != left {
-            return Some(format!("replica, term, vote and index are {found:?}, and were {left:?}"));
+            return Some(format!("replica, term, vote and index are {found:?}, expected {left:?}"));
         }
         let digest = self.state.as_ref().map(State::digest);
-        (digest != Some(dormant.digest)).then(|| "its state has another digest".to_owned())
+        (digest != Some(dormant.digest)).then(|| "the state digest differs".to_owned())
     }
 
     /// Leads or follows as it did. raft knows only how to start as a follower of nobody; but a leader that never stopped, whose

@@ -286,7 +286,7 @@ impl Replica {
     /// Nobody needs this replica any more.
     pub fn end(&mut self) {
         self.describe();
-        self.stop(Code::NotFound, "it has left its cell".to_owned());
+        self.stop(Code::NotFound, "it was removed from its cell".to_owned());
         self.outbox.push(Output::Left);
     }
 }

@@ -206,32 +206,38 @@ impl Replica {
         let now = self.now.instant;
         let conflict = |detail: &str| Refusal::definite(Code::Conflict, detail);
         if self.contact.is_beginning() {
-            return Err(conflict("another recovery of this cell is being carried out here"));
+            return Err(conflict("another recovery of this cell is in progress on this node"));
         }
-        let Some(state) = &self.state else { return Err(conflict("this replica holds nothing yet")) };
+        let Some(state) = &self.state else { return Err(conflict("this replica has no state yet")) };
         let recovery = state.weigh(&papers)?;
         self.heed(&papers)?;
         if recovery.line != state.line() {
-            let detail = format!("this recovery ends line {}, and the cell is on line {}", recovery.line, state.line());
+            let detail = format!(
+                "the recovery applies to epoch {}, but the cell is in recovery epoch {}",
+                recovery.line,
+                state.line()
+            );
             return Err(Refusal::definite(Code::Fenced, detail));
         }
         if recovery.base != self.base() {
-            return Err(conflict("the survivor holds something else than when the recovery was made: look again"));
+            return Err(conflict(
+                "the surviving replica changed after the recovery was prepared: run bocage recover again",
+            ));
         }
         if self.is_asleep() {
             self.wake();
-            return Err(conflict("the cell sleeps, and nobody is missed: look again in a moment"));
+            return Err(conflict(
+                "the cell is quiescent and no member is reported unreachable: check again in a moment",
+            ));
         }
         if self.in_company(now).is_some_and(|since| now.since(since) < ALONE_AFTER) {
-            return Err(conflict(
-                "the cell has a majority, or had a moment ago: nothing is lost, wait or look at its status",
-            ));
+            return Err(conflict("the cell has a quorum, or had one recently: wait, or check its status"));
         }
         let whole = self.whole(state);
         if !whole.is_understood() {
             return Err(Refusal::definite(
                 Code::Unsupported,
-                "this version does not know the cell's rules: upgrade it",
+                "this node does not support the cell's state machine version: upgrade it",
             ));
         }
         whole.recover(papers, self.now.wall, |carried: &Carried| self.identity.seal(carried))
@@ -390,7 +396,10 @@ impl Replica {
             self.send(fellow, Message::Recovered(Box::new(recovered.clone())));
         }
         self.outbox.push(Output::Notice(Notice::Fenced { cell, line, beyond }));
-        self.stop(Code::Fenced, format!("line {line} has ended: the cell was recovered without this replica"));
+        self.stop(
+            Code::Fenced,
+            format!("recovery epoch {line} has ended: the cell was recovered without this replica"),
+        );
         self.write(ops, None, Vec::new());
         self.outbox.push(Output::Ended { line: ended, survivor: recovery.base.node, kept: bytes });
     }

@@ -123,10 +123,10 @@ impl Replica {
         let snapshot = boot.snapshot.ok_or_else(|| unfit("has no snapshot yet"))?;
         let state = State::decode(&snapshot.state).map_err(|error| unfit(&format!("is damaged: {error}")))?;
         if state.cell() != cell || state.applied() != snapshot.meta.index {
-            return Err(unfit("is of another cell or index"));
+            return Err(unfit("belongs to another cell or index"));
         }
-        let id = place_of(node, &state, &snapshot.meta).ok_or_else(|| unfit("is no member any more"))?;
-        letter::check_meta(&snapshot.meta, id.0).map_err(|_| unfit("is no member of raft's group any more"))?;
+        let id = place_of(node, &state, &snapshot.meta).ok_or_else(|| unfit("is no longer a member"))?;
+        letter::check_meta(&snapshot.meta, id.0).map_err(|_| unfit("is no longer in the Raft group"))?;
         let meta = snapshot.meta;
         let entries = catch_up::read_back(&meta, boot.entries).ok_or_else(|| unfit("has a log with gaps"))?;
         let last = entries.last().map_or((meta.index, meta.term), |entry| (entry.index, entry.term));

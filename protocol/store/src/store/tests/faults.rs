@@ -136,7 +136,7 @@ fn a_disk_that_does_not_keep_up_counts_as_failed_before_memory_runs_out() {
     while bench.failed.is_empty() {
         bench.submit(vec![snapshot(1, 1, 10_000)]);
     }
-    assert!(bench.failed[0].1.to_string().contains("does not keep up"), "{:?}", bench.failed);
+    assert!(bench.failed[0].1.to_string().contains("is too slow"), "{:?}", bench.failed);
     assert_eq!(bench.failed[0].0, WriteId(1));
     assert_eq!(bench.store.status().queue_bytes, 0);
 }

@@ -79,7 +79,7 @@ fn who_asks_a_cell_for_a_converging_store_is_told_where_it_is() {
         world.run(Duration::from_millis(100));
         let Reached::No(refusal) = &world.answers[&asked] else { panic!("{:?}", world.answers[&asked]) };
         assert_eq!(refusal.code, Code::NotFound);
-        assert!(refusal.detail.contains("only nodes that host the app hold it"), "{}", refusal.detail);
+        assert!(refusal.detail.contains("only available on nodes that host the app"), "{}", refusal.detail);
     }
 }
 
