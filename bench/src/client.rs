@@ -10,7 +10,7 @@ use hyper_util::rt::TokioIo;
 use serde::Deserialize;
 use tokio::{net::TcpStream, time::timeout};
 
-/// A client waits so long, as `docs/figures.md` says: a request that takes longer has failed.
+/// A client waits so long, as `docs/benchmarks.md` says: a request that takes longer has failed.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(crate) struct Client {

@@ -1,4 +1,4 @@
-//! Measures what `docs/figures.md` promises, on the demo: real processes, real disks, loopback.
+//! Measures what `docs/benchmarks.md` promises, on the demo: real processes, real disks, loopback.
 //!
 //!     cargo build --release && target/release/bocage-bench all
 //!

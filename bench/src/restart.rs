@@ -36,7 +36,7 @@ const AGREED_MAX: Duration = Duration::from_secs(90);
 const STEP_MAX: Duration = Duration::from_secs(30);
 /// Before the first restart, and between two.
 const PAUSE: Duration = Duration::from_secs(3);
-/// A client's patience, as `docs/figures.md` says.
+/// A client's patience, as `docs/benchmarks.md` says.
 const SLOWEST_AT_MOST: f64 = 10.0;
 /// Failures shown of one run.
 const SHOWN_MAX: usize = 10;

@@ -4,7 +4,7 @@
 //! An app has one *data key*, itself a pair: values are sealed to its public half, its secret half is wrapped for the
 //! tenant and for each node that has a vote, copy or lease. One of these wraps it for whoever comes later, and gives the values
 //! another one when somebody left; the machine says when. A host can read what it runs; who else is kept out, and how far,
-//! stands in `docs/threat-model.md`.
+//! stands in `docs/security.md`.
 use bocage_protocol::{
     cell::{Custody, Secrets, Wrapping},
     codec::Blob,

@@ -63,7 +63,7 @@ fn the_firewall_opens_what_the_settings_listen_on_and_not_the_control_api() {
 
 #[test]
 fn the_unit_runs_the_node_of_the_folder_that_the_walk_through_makes() {
-    let (unit, walk) = (read("packaging/bocage.service"), read("docs/hosting.md"));
+    let (unit, walk) = (read("packaging/bocage.service"), read("docs/operators/install.md"));
     let folder = "--dir /var/lib/bocage/node";
     assert!(unit.lines().any(|line| line.starts_with("ExecStart=") && line.contains(folder)));
     assert!(walk.contains(folder) && walk.contains("examples/three-hosters"));

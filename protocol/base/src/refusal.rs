@@ -16,7 +16,7 @@ pub enum Certainty {
     Indefinite,
 }
 
-/// Why not. Each has a place in `docs/errors.md` and an HTTP status in the control API.
+/// Why not. Each has a place in `docs/reference/errors.md` and an HTTP status in the control API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Code {

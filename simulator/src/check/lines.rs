@@ -2,7 +2,7 @@
 //! not say which gave it, but it names an index; and who applied what when is known. So the checkers that follow one history are
 //! told only of answers that no other can have given.
 //!
-//! Of the other lines one thing is promised (`docs/recovering.md`): what they acknowledged, their members keep for the tenant.
+//! Of the other lines one thing is promised (`docs/apps/recovery.md`): what they acknowledged, their members keep for the tenant.
 use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::cell::Line;

@@ -1,4 +1,4 @@
-//! The figures that turn distance into delay. Those that ship are what `bocage sim calibrate` found (docs/simulator.md).
+//! The figures that turn distance into delay. Those that ship are what `bocage sim calibrate` found (docs/simulator/validity.md).
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

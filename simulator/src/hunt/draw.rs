@@ -299,7 +299,7 @@ fn add_liar(scenario: &mut Scenario, rng: &mut Rng) {
         let who = Select { node: u32::try_from(rng.below(scenario.nodes())).ok(), ..Select::default() };
         let (what, from_s) = (LIES[index(rng, LIES.len())], 1 + rng.below(DURATION_S / 2));
         let liar = Liar { who, what, from_s, until_s: Some(from_s + DURATION_S / 2), target: None };
-        // A converging store believes whoever hosts it (`docs/threat-model.md`), also when he says again what is over.
+        // A converging store believes whoever hosts it (`docs/security.md`), also when he says again what is over.
         if what != Lie::Replay || !scenario.app[0].converging {
             scenario.liar.push(Spanned::new(0..0, liar));
         }

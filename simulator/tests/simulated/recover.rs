@@ -192,7 +192,7 @@ fn where_the_new_line_is_lost_too_the_old_one_ends_all_the_same() {
         ]
         "#,
     );
-    // In seed 3 the old line acknowledges a write before it hears of the new one: `docs/recovering.md` says when it may.
+    // In seed 3 the old line acknowledges a write before it hears of the new one: `docs/apps/recovery.md` says when it may.
     for seed in [2, 5] {
         let report = run(&scenario, seed);
         assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());

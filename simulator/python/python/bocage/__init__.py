@@ -6,7 +6,7 @@
     ['time_s', 'seed', 'variant', 'measure']
 
 The runs are those of ``bocage sim run``: same scenario, seed and commit, same trace hash. What a scenario may say and what
-the measures are: docs/simulator.md in the repository.
+the measures are: docs/simulator/ in the repository.
 """
 
 from ._bocage import commit, schema

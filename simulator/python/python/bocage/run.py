@@ -28,7 +28,7 @@ class Violation:
 
     #: Of the run.
     seed: int
-    #: Which property, as docs/simulator.md names it: ``agreement``, ``exactly-once``, ``fault``, …
+    #: Which property, as docs/simulator/ names it: ``agreement``, ``exactly-once``, ``fault``, …
     property: str
     #: When it was seen, in seconds from the first node's start.
     at_s: float
