@@ -10,6 +10,7 @@ use bocage_protocol::{
     cell::{Release, Workload},
     id::ContentHash,
     manifest::{Manifest, ManifestError},
+    text,
 };
 use bytes::Bytes;
 
@@ -54,7 +55,7 @@ impl Found {
         if file.extension().is_some_and(|ext| ext == "wasm") {
             return Ok(Self { manifest: of_component(&file)?, folder });
         }
-        let text = fs::read_to_string(&file).map_err(|error| unreadable(&file, &error))?;
+        let text = fs::read(&file).and_then(|bytes| text::decode(&bytes)).map_err(|error| unreadable(&file, &error))?;
         let manifest = parse(&file.display().to_string(), &text)?;
         Ok(Self { manifest, folder })
     }
@@ -117,14 +118,18 @@ impl Package {
 
 /// Reads a manifest; a mistake is shown where it stands. `name` is what the person calls the text.
 pub(crate) fn parse(name: &str, text: &str) -> Result<Manifest, Failure> {
-    Manifest::parse(text).map_err(|error| {
+    let (manifest, warnings) = Manifest::parse_with_warnings(text).map_err(|error| {
         let what = format!("{name}: {error}");
         let mut failure = Failure::new(Exit::Usage, "manifest", what);
         if error.span.is_some() {
             failure.drawn = Some(Box::new(drawn(name, text, error)));
         }
         failure
-    })
+    })?;
+    for warning in warnings {
+        say::warning(format!("{name}: {warning}"));
+    }
+    Ok(manifest)
 }
 
 fn in_folder(folder: &Path) -> Result<PathBuf, Failure> {

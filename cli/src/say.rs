@@ -118,6 +118,11 @@ pub(crate) fn to_stderr(text: &str) {
     let _ = anstream::stderr().lock().write_all(text.as_bytes());
 }
 
+/// Prints a warning on stderr, even with `--quiet`.
+pub(crate) fn warning(text: impl std::fmt::Display) {
+    to_stderr(&format!("warning: {text}\n"));
+}
+
 /// One a line.
 pub(crate) fn lines(words: &[String]) -> String {
     words.iter().flat_map(|word| [word.as_str(), "\n"]).collect()

@@ -9,6 +9,8 @@
 //!   FOLDER/cache/               compiled components: may be deleted at any time
 //!   FOLDER/control.sock         the control API, for this machine's own users
 //! ```
+mod quantities;
+
 use std::{
     fs,
     net::SocketAddr,
@@ -23,6 +25,7 @@ use bocage_protocol::{
     identity::{Envelope, Founding, NodeCertificate, NodeIdentity, Signed},
     membership::Address,
     resources::{Currency, Jurisdiction, Price, Resources, Site},
+    text,
     time::{Timestamp, millis},
     wire::{WIRE_NEWEST, WIRE_OLDEST, WireRange},
 };
@@ -70,9 +73,10 @@ pub struct RelaySettings {
     /// Carry bytes between members that cannot dial each other.
     pub offer: bool,
     /// Bytes carried in a second for all of them together, both ways counted.
-    #[serde(default = "RelaySettings::default_bytes")]
+    #[serde(default = "RelaySettings::default_bytes", deserialize_with = "quantities::bandwidth")]
     pub bytes_per_second_max: u64,
     /// Bytes carried in a second for one of them; left out: a quarter of all.
+    #[serde(default, deserialize_with = "quantities::optional_bandwidth")]
     pub peer_bytes_per_second_max: Option<u64>,
 }
 
@@ -113,6 +117,7 @@ pub struct MeshSettings {
 #[serde(deny_unknown_fields)]
 pub struct NodeSettings {
     /// The law it answers to.
+    #[serde(deserialize_with = "quantities::jurisdiction")]
     pub jurisdiction: Jurisdiction,
     /// The place that fails together.
     pub site: Site,
@@ -142,7 +147,7 @@ pub struct ListenSettings {
 
 /// `[offer]`
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(try_from = "quantities::Offer")]
 pub struct OfferSettings {
     /// Thousandths of a core.
     pub cpu_millis: u64,
@@ -267,11 +272,11 @@ impl Settings {
     /// When it is missing or malformed.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
         let file = path.join(FILE);
-        let text = fs::read_to_string(&file).map_err(|source| match source.kind() {
+        let text = fs::read(&file).and_then(|bytes| text::decode(&bytes)).map_err(|source| match source.kind() {
             std::io::ErrorKind::NotFound => SettingsError::Missing(path.to_owned()),
             _ => SettingsError::Io { path: file.clone(), source },
         })?;
-        toml::from_str(&text).map_err(|error| {
+        toml::from_str(&text).map(|settings| quantities::resolve_country(settings, path)).map_err(|error| {
             let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or("");
             SettingsError::Malformed {
                 path: file.clone(),

@@ -14,7 +14,7 @@ pub use bocage_base::{
     resources, ties, time, wire,
 };
 use bocage_base::{flat, kept, status};
-pub use bocage_cell::{caller, cell, manifest};
+pub use bocage_cell::{caller, cell, manifest, quantity, text};
 pub use bocage_membership::{charter, identity, membership, record, vigil};
 pub use bocage_scheduling::{capacity, placement, policies};
 pub use bocage_store::store;

@@ -3,4 +3,6 @@
 
 pub mod cell;
 pub mod caller;
+pub mod text;
+pub mod quantity;
 pub mod manifest;

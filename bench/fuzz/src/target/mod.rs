@@ -9,6 +9,7 @@ mod node;
 mod segment;
 mod blocks;
 mod manifest;
+mod quantity;
 mod sealed;
 mod tape;
 mod control;
@@ -51,7 +52,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 15] = [
+pub const ALL: [Target; 16] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
@@ -62,6 +63,7 @@ pub const ALL: [Target; 15] = [
     segment::TARGET,
     blocks::TARGET,
     manifest::TARGET,
+    quantity::TARGET,
     sealed::TARGET,
     tape::TARGET,
     control::TARGET,

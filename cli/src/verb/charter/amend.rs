@@ -16,7 +16,6 @@ use crate::{
     invocation::Invocation,
     roll::{Elector, ballot, names, read, stands},
     say,
-    verb::mesh::time,
 };
 
 #[derive(Debug, Args)]
@@ -36,7 +35,7 @@ pub(crate) struct Amend {
     #[arg(long, value_name = "PERMILLE")]
     dominance: Option<u32>,
     /// Delay before a passed amendment takes effect, such as 24h
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = bocage_protocol::quantity::duration)]
     notice: Option<Duration>,
 }
 

@@ -29,7 +29,7 @@ pub(crate) struct Invite {
     #[command(flatten)]
     elector: Elector,
     /// Validity period, such as 24h or 7d
-    #[arg(long, default_value = "24h", value_name = "TIME", value_parser = time)]
+    #[arg(long, default_value = "24h", value_name = "TIME", value_parser = bocage_protocol::quantity::duration)]
     expires: Duration,
     /// Number of operators that can use the invite
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
@@ -114,33 +114,9 @@ fn with_peer(address: String, node: NodeId) -> String {
     if address.contains("/p2p/") { address } else { address + &peer_suffix(node) }
 }
 
-/// `90s`, `30m`, `24h`, `7d`.
-pub(crate) fn time(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("invalid duration {text:?}: expected a value such as 90s, 30m, 24h or 7d");
-    let (number, unit) = text.split_at(text.len() - text.chars().last().map_or(0, char::len_utf8));
-    let seconds: u64 = match unit {
-        "s" => 1,
-        "m" => 60,
-        "h" => 3_600,
-        "d" => 24 * 3_600,
-        _ => return Err(wrong()),
-    };
-    let number: u64 = number.parse().map_err(|_| wrong())?;
-    number.checked_mul(seconds).map(Duration::from_secs).ok_or_else(wrong)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_time_has_a_number_and_a_unit() {
-        assert_eq!(time("90s"), Ok(Duration::from_secs(90)));
-        assert_eq!(time("7d"), Ok(Duration::from_hours(7 * 24)));
-        for wrong in ["", "7", "d", "7 days", "-1h", "1.5h", "99999999999999999999d", "1é"] {
-            assert!(time(wrong).is_err(), "{wrong}");
-        }
-    }
 
     #[test]
     fn a_token_names_what_others_can_dial() {

@@ -7,8 +7,6 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 
-pub(crate) use invite::time;
-
 use super::wait;
 use crate::{failure::Failure, invocation::Invocation};
 

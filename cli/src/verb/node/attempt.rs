@@ -9,6 +9,7 @@ use std::{
 };
 
 use bocage_node::settings::{FILE, Folder as NodeFolder};
+use bocage_protocol::text;
 
 use crate::failure::Failure;
 
@@ -45,7 +46,7 @@ impl Attempt {
     pub(super) fn begin(path: &Path) -> Result<Self, Failure> {
         let io = |error: io::Error| Failure::io(path.display(), &error);
         fs::create_dir_all(path).map_err(io)?;
-        let before = match fs::read_to_string(path.join(FILE)) {
+        let before = match fs::read(path.join(FILE)).and_then(|bytes| text::decode(&bytes)) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             Err(error) => return Err(io(error)),

@@ -2,7 +2,7 @@
 use std::{fs, path::Path};
 
 use bocage_node::settings::{FILE, OfferSettings};
-use bocage_protocol::id::MeshId;
+use bocage_protocol::{id::MeshId, text};
 use toml_edit::{Array, DocumentMut, Item, Table, Value, value};
 
 use crate::failure::{Exit, Failure};
@@ -51,7 +51,7 @@ pub(crate) fn offer(folder: &Path, offer: Option<&OfferSettings>) -> Result<(), 
 fn change(folder: &Path, edit: impl FnOnce(&mut DocumentMut)) -> Result<(), Failure> {
     let path = folder.join(FILE);
     let io = |error: std::io::Error| Failure::io(path.display(), &error);
-    let text = fs::read_to_string(&path).map_err(io)?;
+    let text = fs::read(&path).and_then(|bytes| text::decode(&bytes)).map_err(io)?;
     let mut document: DocumentMut = text.parse().map_err(|error: toml_edit::TomlError| {
         Failure::new(Exit::Usage, "node-folder", format!("{}: {error}", path.display()))
     })?;

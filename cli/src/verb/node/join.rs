@@ -64,8 +64,8 @@ pub(crate) struct Join {
     #[arg(long)]
     run: bool,
     /// Seconds to wait for admission
-    #[arg(long, default_value_t = 60, value_name = "SECONDS")]
-    wait: u64,
+    #[arg(long, default_value = "60", value_name = "SECONDS", value_parser = crate::quantity::seconds)]
+    wait: Duration,
     #[command(flatten)]
     make: Make,
 }
@@ -98,7 +98,7 @@ impl Join {
         let entry = Entry { mesh: invite.mesh, founding: Some(token.founding.clone()), request };
         NodeFolder::enter(&path, &entry, &operator, wall()).map_err(|error| refused(&error, &flag))?;
         edit::mesh(&path, invite.mesh, &token.addresses)?;
-        let wait = Duration::from_secs(self.wait);
+        let wait = self.wait;
         let runtime = run::runtime()?;
         let mesh = token.founding.name.clone();
         let came = runtime.block_on(be_admitted(&path, &flag, genesis.operator(), wait, at))?;

@@ -13,7 +13,8 @@ use bocage_node::{
 };
 use bocage_protocol::{
     id::{MeshId, NodeId},
-    resources::{Jurisdiction, Site},
+    quantity::{self, OfferPrice, QuantityError, Region},
+    resources::Site,
 };
 use clap::Args;
 use dialoguer::Input;
@@ -24,7 +25,6 @@ use super::{
 };
 use crate::{
     failure::{Exit, Failure},
-    quantity::{Bytes, Cores},
     verb::{
         keys::make::Recovery,
         offer::set::{Terms, euro},
@@ -47,7 +47,7 @@ pub(crate) struct Make {
     recovery: Recovery,
     /// The node's jurisdiction as an ISO 3166-1 code, such as FR
     #[arg(long, value_name = "CODE")]
-    jurisdiction: Option<Jurisdiction>,
+    jurisdiction: Option<Region>,
     /// Site name, shared by nodes with the same building, power feed or uplink
     #[arg(long, value_name = "NAME")]
     site: Option<String>,
@@ -133,10 +133,16 @@ impl Make {
             None => Some(asks.text("name", "Operator name", None)?),
         };
         let jurisdiction = match self.jurisdiction {
-            Some(code) => code,
-            None => asks.parsed("jurisdiction", "Jurisdiction (ISO 3166-1 code, for example FR)")?,
+            Some(region) => {
+                region.country().map_err(|error| Failure::new(Exit::Usage, "jurisdiction", error.to_string()))?
+            }
+            None => asks.parsed("jurisdiction", "Jurisdiction (ISO 3166-1 code, for example FR)", None, |text| {
+                text.parse::<Region>()?.country()
+            })?,
         };
-        known_to_iso(jurisdiction)?;
+        if let Some(warning) = quantity::country_warning(jurisdiction) {
+            crate::say::warning(warning);
+        }
         let site = match &self.site {
             Some(site) => site.clone(),
             None => asks.text("site", "Site (shared building, power feed or uplink)", None)?,
@@ -176,23 +182,27 @@ impl Make {
     fn offer(&self, asks: &Asks, machine: &Machine) -> Result<OfferSettings, Failure> {
         let usual = machine.at_most_half(modest());
         if !asks.may || !self.terms.is_empty() {
-            return Ok(self.terms.over(&usual));
+            return self.terms.over(&usual);
         }
         let cores = format!("{}.{:03}", usual.cpu_millis / 1_000, usual.cpu_millis % 1_000);
-        let cpu: Cores = asks.with_default("CPU cores to offer", &cores)?;
-        let memory: Bytes = asks.with_default("Memory to offer", &format!("{}MiB", usual.memory_mib))?;
-        let disk: Bytes = asks.with_default("Disk space to offer", &format!("{}GiB", usual.disk_gib))?;
-        let price = |what: &str, cents: u64| asks.with_default::<u64>(what, &cents.to_string());
-        let terms = Terms {
-            cpu: Some(cpu),
-            memory: Some(memory),
-            disk: Some(disk),
-            currency: Some(asks.with_default("Currency (ISO 4217 code)", &euro().to_string())?),
-            cpu_price: Some(price("Monthly price per core, in cents", usual.cpu_core_month)?),
-            memory_price: Some(price("Monthly price per GiB of memory, in cents", usual.memory_gib_month)?),
-            disk_price: Some(price("Monthly price per GiB of disk, in cents", usual.disk_gib_month)?),
+        let cpu_millis = asks.with_default("CPU cores to offer", &cores, quantity::cpu)?;
+        let memory_mib =
+            asks.with_default("Memory to offer", &format!("{}MiB", usual.memory_mib), quantity::mebibytes)?;
+        let disk_gib =
+            asks.with_default("Disk space to offer", &format!("{}GiB", usual.disk_gib), quantity::gibibytes)?;
+        let currency = asks.with_default("Currency (ISO 4217 code)", euro().as_str(), quantity::currency)?;
+        let price = |what: &str, cents: u64| {
+            asks.with_default(what, &cents.to_string(), |text| text.parse::<OfferPrice>()?.minor_units(currency))
         };
-        Ok(terms.over(&usual))
+        Ok(OfferSettings {
+            cpu_millis,
+            memory_mib,
+            disk_gib,
+            currency,
+            cpu_core_month: price("Monthly price per core, in cents", usual.cpu_core_month)?,
+            memory_gib_month: price("Monthly price per GiB of memory, in cents", usual.memory_gib_month)?,
+            disk_gib_month: price("Monthly price per GiB of disk, in cents", usual.disk_gib_month)?,
+        })
     }
 }
 
@@ -212,19 +222,6 @@ pub(crate) fn modest() -> OfferSettings {
         memory_gib_month: 150,
         disk_gib_month: 5,
     }
-}
-
-/// Two capital letters are no country yet.
-pub(super) fn known_to_iso(code: Jurisdiction) -> Result<(), Failure> {
-    if isocountry::CountryCode::for_alpha2(code.as_str()).is_ok() {
-        return Ok(());
-    }
-    let next = match code.as_str() {
-        "UK" => "use GB for the United Kingdom".to_owned(),
-        "EU" => "use the code of a member state, such as FR or DE".to_owned(),
-        _ => "use a two-letter ISO 3166-1 code, such as FR, DE or CN".to_owned(),
-    };
-    Err(Failure::new(Exit::Usage, "jurisdiction", format!("unknown jurisdiction {code}")).next(next))
 }
 
 /// Asks a person, if one is there.
@@ -251,26 +248,29 @@ impl Asks {
         Ok(said.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect())
     }
 
-    fn parsed<T: std::str::FromStr<Err: std::fmt::Display>>(&self, flag: &str, question: &str) -> Result<T, Failure> {
+    /// Repeats the question until `parser` accepts the answer.
+    fn parsed<T>(
+        &self,
+        flag: &str,
+        question: &str,
+        default: Option<&str>,
+        parser: impl Fn(&str) -> Result<T, QuantityError>,
+    ) -> Result<T, Failure> {
         loop {
-            match self.text(flag, question, None)?.trim().parse() {
+            match parser(&self.text(flag, question, default.map(str::to_owned))?) {
                 Ok(value) => return Ok(value),
                 Err(error) => crate::say::to_stderr(&format!("{error}\n")),
             }
         }
     }
 
-    fn with_default<T: std::str::FromStr<Err: std::fmt::Display>>(
+    fn with_default<T>(
         &self,
         question: &str,
         default: &str,
+        parser: impl Fn(&str) -> Result<T, QuantityError>,
     ) -> Result<T, Failure> {
-        loop {
-            match self.text("no-input", question, Some(default.to_owned()))?.trim().parse() {
-                Ok(value) => return Ok(value),
-                Err(error) => crate::say::to_stderr(&format!("{error}\n")),
-            }
-        }
+        self.parsed("no-input", question, Some(default), parser)
     }
 }
 

@@ -11,16 +11,17 @@ use bocage_node::{
     control::drain::{LEFT, Left},
     daemon::{self, Daemon, StartError},
     runtime::Compiler,
-    settings::Folder as NodeFolder,
+    settings::{FILE, Folder as NodeFolder, Settings},
     tape::{TapeError, TapeSettings},
 };
+use bocage_protocol::quantity::country_warning;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::Level;
 use tracing_subscriber::{filter::Targets, fmt, layer::SubscriberExt as _, util::SubscriberInitExt as _};
 
-use super::{Folder, attempt::Attempt, init::refused, make::known_to_iso};
+use super::{Folder, attempt::Attempt, init::refused};
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -84,7 +85,13 @@ impl Run {
         if let Some(failure) = left(&path) {
             return Err(failure);
         }
+        // The check and the daemon both report unreadable settings themselves.
+        let warning = Settings::read(&path).ok().and_then(|settings| country_warning(settings.node.jurisdiction));
+        let warning = warning.map(|warning| format!("{}: node.jurisdiction: {warning}", path.join(FILE).display()));
         if self.check_config {
+            if let Some(warning) = warning {
+                crate::say::warning(warning);
+            }
             let folder = daemon::check(&path).map_err(|error| not_started(&error, &flag))?;
             as_certified(&folder, &flag)?;
             let node = folder.identity.node();
@@ -93,6 +100,9 @@ impl Run {
             return Ok(ExitCode::SUCCESS);
         }
         log(self.log_format, at.say.verbose);
+        if let Some(warning) = warning {
+            tracing::warn!("{warning}");
+        }
         let runtime = runtime()?;
         let tape = self.tape.map(|folder| TapeSettings {
             folder,
@@ -109,7 +119,6 @@ impl Run {
 /// Where a node stands is what its certificate says: another word in its settings does nothing until that is renewed.
 fn as_certified(folder: &NodeFolder, flag: &str) -> Result<(), Failure> {
     let (said, certified) = (&folder.settings.node, folder.identity.certificate());
-    known_to_iso(said.jurisdiction)?;
     let same = said.jurisdiction == certified.jurisdiction && said.site == certified.site;
     if same && said.domains == certified.domains {
         return Ok(());

@@ -2,7 +2,10 @@
 use std::path::Path;
 
 use bocage_node::settings::OfferSettings;
-use bocage_protocol::resources::Currency;
+use bocage_protocol::{
+    quantity::{self, OfferPrice},
+    resources::Currency,
+};
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -10,7 +13,6 @@ use super::Whose;
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
-    quantity::{Bytes, Cores, NotThat},
     target::Target,
     verb::node::{edit, machine::Machine, make::modest},
 };
@@ -19,26 +21,26 @@ use crate::{
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Terms {
     /// CPU cores to offer, such as 2 or 0.5
-    #[arg(long, value_name = "CORES")]
-    pub(crate) cpu: Option<Cores>,
+    #[arg(long, value_name = "CORES", value_parser = quantity::cpu)]
+    pub(crate) cpu: Option<u64>,
     /// Memory to offer, such as 2GiB
-    #[arg(long, value_name = "BYTES", value_parser = whole::<20>)]
-    pub(crate) memory: Option<Bytes>,
+    #[arg(long, value_name = "BYTES", value_parser = quantity::mebibytes)]
+    pub(crate) memory: Option<u64>,
     /// Disk space to offer, such as 20GiB
-    #[arg(long, value_name = "BYTES", value_parser = whole::<30>)]
-    pub(crate) disk: Option<Bytes>,
+    #[arg(long, value_name = "BYTES", value_parser = quantity::gibibytes)]
+    pub(crate) disk: Option<u64>,
     /// Currency of the prices: an ISO 4217 code
-    #[arg(long, value_name = "CODE")]
+    #[arg(long, value_name = "CODE", value_parser = quantity::currency)]
     pub(crate) currency: Option<Currency>,
     /// Monthly price per core, in cents
     #[arg(long, value_name = "CENTS")]
-    pub(crate) cpu_price: Option<u64>,
+    pub(crate) cpu_price: Option<OfferPrice>,
     /// Monthly price per GiB of memory, in cents
     #[arg(long, value_name = "CENTS")]
-    pub(crate) memory_price: Option<u64>,
+    pub(crate) memory_price: Option<OfferPrice>,
     /// Monthly price per GiB of disk, in cents
     #[arg(long, value_name = "CENTS")]
-    pub(crate) disk_price: Option<u64>,
+    pub(crate) disk_price: Option<OfferPrice>,
 }
 
 #[derive(Debug, Args)]
@@ -57,16 +59,23 @@ pub(crate) struct Set {
 
 impl Terms {
     /// These terms, and `before` where nothing is said.
-    pub(crate) fn over(&self, before: &OfferSettings) -> OfferSettings {
-        OfferSettings {
-            cpu_millis: self.cpu.map_or(before.cpu_millis, |cores| cores.0),
-            memory_mib: self.memory.map_or(before.memory_mib, |bytes| bytes.0 >> 20),
-            disk_gib: self.disk.map_or(before.disk_gib, |bytes| bytes.0 >> 30),
-            currency: self.currency.unwrap_or(before.currency),
-            cpu_core_month: self.cpu_price.unwrap_or(before.cpu_core_month),
-            memory_gib_month: self.memory_price.unwrap_or(before.memory_gib_month),
-            disk_gib_month: self.disk_price.unwrap_or(before.disk_gib_month),
-        }
+    pub(crate) fn over(&self, before: &OfferSettings) -> Result<OfferSettings, Failure> {
+        let currency = self.currency.unwrap_or(before.currency);
+        let price = |flag: &str, price: Option<OfferPrice>, before: u64| {
+            price.map_or(Ok(before), |price| price.minor_units(currency)).map_err(|error| {
+                Failure::new(Exit::Usage, "currency", format!("{flag}: {error}"))
+                    .next("to change the offer's currency, pass --currency")
+            })
+        };
+        Ok(OfferSettings {
+            cpu_millis: self.cpu.unwrap_or(before.cpu_millis),
+            memory_mib: self.memory.unwrap_or(before.memory_mib),
+            disk_gib: self.disk.unwrap_or(before.disk_gib),
+            currency,
+            cpu_core_month: price("--cpu-price", self.cpu_price, before.cpu_core_month)?,
+            memory_gib_month: price("--memory-price", self.memory_price, before.memory_gib_month)?,
+            disk_gib_month: price("--disk-price", self.disk_price, before.disk_gib_month)?,
+        })
     }
 
     /// Of an offer by these terms only the quantities that they say: whoever changes a price need not have them all free.
@@ -87,15 +96,6 @@ impl Terms {
     }
 }
 
-/// Bytes in whole units of so many bits, for settings keep no fractions of them.
-fn whole<const BITS: u32>(text: &str) -> Result<Bytes, String> {
-    let bytes: Bytes = text.parse().map_err(|error: NotThat| error.to_string())?;
-    if bytes.0.trailing_zeros() < BITS && bytes.0 > 0 {
-        return Err(format!("expected a whole number of {}", if BITS == 30 { "GiB" } else { "MiB" }));
-    }
-    Ok(bytes)
-}
-
 impl Set {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         if self.terms.is_empty() && !self.nothing {
@@ -104,7 +104,8 @@ impl Set {
         }
         let control = self.whose.control(at)?;
         let before = control.status().await?.offer;
-        let offer = (!self.nothing).then(|| self.terms.over(&before.as_ref().map_or_else(nothing, settings)));
+        let offer =
+            (!self.nothing).then(|| self.terms.over(&before.as_ref().map_or_else(nothing, settings))).transpose()?;
         let folder = match &control.target {
             Target::Unix(socket) => socket.parent().map(Path::to_owned),
             Target::Tcp(address) => self.whose.dir.clone().or_else(|| crate::verb::demo::record::folder_of(address)),

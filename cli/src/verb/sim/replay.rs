@@ -41,6 +41,10 @@ pub(crate) struct Replay {
 }
 
 fn seconds(text: &str) -> Result<f64, String> {
+    if let Ok(duration) = bocage_protocol::quantity::duration(text) {
+        return Ok(duration.as_secs_f64());
+    }
+    // Simulated time is finer than a millisecond.
     let number: f64 = text.trim_end_matches('s').parse().map_err(|_| "expected a number of seconds, such as 12.5")?;
     if number.is_finite() && number >= 0.0 {
         Ok(number)

@@ -82,7 +82,7 @@ fn a_place_that_the_certificate_does_not_name_is_no_place_and_one_that_no_law_ha
         std::fs::write(&file, sound.replace(from, to)).expect("the folder is ours");
         person.types(&["node", "run", "--dir", "n", "--check-config"])
     };
-    check("\"FR\"", "\"XX\"").failed(2, &["unknown jurisdiction XX", "ISO 3166-1"]);
+    check("\"FR\"", "\"XX\"").failed(4, &["unknown jurisdiction XX", "differ from the certificate"]);
     check("\"home\"", "\"barn\"").failed(4, &["barn", "home", "bocage node renew --dir n"]);
 }
 
@@ -120,11 +120,13 @@ fn what_a_node_needs_is_asked_by_its_flag_where_nobody_can_answer() {
     person.types(&["node", "init", "--dir", "n"]).failed(2, &["--name is required", "node init --help"]);
     person
         .types(&["node", "init", "--dir", "n", "--name", "a", "--jurisdiction", "france", "--site", "s"])
-        .failed(2, &["france", "two capital letters"]);
+        .failed(2, &["france", "two-letter"]);
     person
-        .types(&["node", "init", "--dir", "n", "--name", "a", "--jurisdiction", "QQ", "--site", "s"])
-        .failed(2, &["unknown jurisdiction QQ", "ISO 3166-1"]);
+        .types(&["node", "init", "--dir", "n", "--name", "a", "--jurisdiction", "EU", "--site", "s"])
+        .failed(2, &["group of countries", "member state"]);
     assert!(!person.path("n").exists(), "nothing was made");
+    let made = person.types(&["node", "init", "--dir", "n", "--name", "a", "--jurisdiction", "qq", "--site", "s"]);
+    assert!(made.code == 0 && made.err.contains("warning: unknown jurisdiction QQ"), "{}", made.err);
 }
 
 #[test]

@@ -2,17 +2,18 @@
 //! them together is checked in the folder's `mod.rs`.
 use std::{collections::BTreeMap, time::Duration};
 
-use bocage_base::{id::OperatorId, resources::Jurisdiction};
+use bocage_base::id::OperatorId;
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::quantity::{Bytes, Cores, MonthlyPrice, Written};
+use super::quantity::{Bytes, Cores, EnvValue, MonthlyPrice, Written};
+use crate::quantity::Region;
 
 /// A duration and where it stands.
 pub(super) type Period = Spanned<Written<Duration>>;
 
 /// A jurisdiction and where it stands.
-pub(super) type Law = Spanned<Written<Jurisdiction>>;
+pub(super) type Law = Spanned<Written<Region>>;
 
 type Count = Spanned<Written<u32>>;
 
@@ -23,7 +24,7 @@ pub(super) struct Document {
     pub(super) component: Option<Spanned<Component>>,
     pub(super) container: Option<Spanned<Container>>,
     pub(super) site: Option<Spanned<SiteFiles>>,
-    pub(super) env: Option<BTreeMap<String, Spanned<String>>>,
+    pub(super) env: Option<BTreeMap<String, Spanned<EnvValue>>>,
     pub(super) place: Option<Place>,
     pub(super) resources: Option<InstanceResources>,
     pub(super) scale: Option<ScaleSection>,

@@ -16,21 +16,24 @@
 mod error;
 mod quantity;
 mod document;
+mod regions;
+mod warnings;
 
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use bocage_base::{
     outbound::{DESTINATIONS_MAX, Destination, DestinationError},
     refusal::{Code, Refusal},
-    resources::Jurisdiction,
 };
 use bocage_scheduling::placement::{AwayInCut, CutContract, Policy, Recovery, STORES_MAX, Scale};
 use document::Document;
+use quantity::EnvValue;
 use toml::Spanned;
 
 use crate::cell::{RECOVERERS_MAX, state::STORE_BYTES_MAX};
 
 pub use error::ManifestError;
+pub use warnings::REQUEST_MEMORY_BYTES_MAX;
 
 /// A manifest is no longer than this, in bytes.
 pub const MANIFEST_BYTES_MAX: usize = 256 << 10;
@@ -99,12 +102,19 @@ impl Manifest {
     /// # Errors
     /// The first thing that is wrong, where, and what to write instead.
     pub fn parse(text: &str) -> Result<Self, ManifestError> {
+        Self::parse_with_warnings(text).map(|(manifest, _)| manifest)
+    }
+
+    /// Like [`Self::parse`], and also returns a warning for each value that is valid but probably a mistake.
+    pub fn parse_with_warnings(text: &str) -> Result<(Self, Vec<ManifestError>), ManifestError> {
         if text.len() > MANIFEST_BYTES_MAX {
             let message = format!("the manifest is {} bytes, the limit is {MANIFEST_BYTES_MAX}", text.len());
             return Err(ManifestError::missing(message, "move data from the manifest into the app"));
         }
         let document: Document = toml::from_str(text).map_err(|error| ManifestError::from_toml(text, &error))?;
-        Check { text }.manifest(&document)
+        let manifest = Check { text }.manifest(&document)?;
+        let warnings = Check { text }.warnings(&document, &manifest.policy);
+        Ok((manifest, warnings))
     }
 
     /// The path of the component, for whoever deploys.
@@ -182,14 +192,8 @@ impl Check<'_> {
     fn policy(&self, document: &Document) -> Result<Policy, ManifestError> {
         let mut policy = Policy::default();
         if let Some(place) = &document.place {
-            policy.home = self.jurisdictions(place.home.as_ref(), "home")?;
-            policy.away = self.jurisdictions(place.away.as_ref(), "away")?;
-            if let Some(law) =
-                place.away.iter().flat_map(Spanned::get_ref).find(|law| policy.home.contains(&law.get_ref().0))
-            {
-                let message = format!("{} is both home and away", law.get_ref().0);
-                return Err(self.wrong(law.span(), message, "remove it from one of the lists"));
-            }
+            policy.away = self.jurisdictions(place.away.as_ref(), place.home.as_ref(), "away")?;
+            policy.home = self.jurisdictions(place.home.as_ref(), place.away.as_ref(), "home")?;
             if let Some(voters) = &place.voters {
                 policy.voters = voters.get_ref().0;
                 let odd = matches!(policy.voters, 1 | 3 | 5);
@@ -220,28 +224,6 @@ impl Check<'_> {
             }
         }
         Ok(policy)
-    }
-
-    fn jurisdictions(
-        &self,
-        list: Option<&Spanned<Vec<document::Law>>>,
-        name: &str,
-    ) -> Result<Vec<Jurisdiction>, ManifestError> {
-        let Some(list) = list else { return Ok(Vec::new()) };
-        let few = list.get_ref().len() <= JURISDICTIONS_MAX;
-        let message = || format!("{name} lists {} jurisdictions", list.get_ref().len());
-        self.ensure(
-            few,
-            list.span(),
-            message,
-            &format!("list at most {JURISDICTIONS_MAX}; omit home to allow any jurisdiction"),
-        )?;
-        let mut seen = BTreeSet::new();
-        for law in list.get_ref() {
-            let message = || format!("{} is listed twice", law.get_ref().0);
-            self.ensure(seen.insert(law.get_ref().0), law.span(), message, "remove the duplicate")?;
-        }
-        Ok(list.get_ref().iter().map(|law| law.get_ref().0).collect())
     }
 
     fn scale(&self, document: &Document, mut scale: Scale) -> Result<Scale, ManifestError> {
@@ -297,10 +279,7 @@ impl Check<'_> {
             self.ensure(cut.lost_after <= cut.hold_for, later.span(), message, help)?;
         }
         if let Some(side) = &written.home_cut {
-            cut.home_cut = Some(side.get_ref().0);
-            let message = || format!("home_cut is {}, which is not listed in home", side.get_ref().0);
-            let help = "choose the home jurisdiction that keeps quorum during a partition, or omit home_cut";
-            self.ensure(policy.home.contains(&side.get_ref().0), side.span(), message, help)?;
+            cut.home_cut = Some(self.home_cut(side, &policy.home)?);
         }
         Ok(cut)
     }
@@ -366,15 +345,16 @@ impl Check<'_> {
         let Some(env) = &document.env else { return Ok(Vec::new()) };
         let mut bytes = 0;
         for (name, value) in env {
-            bytes += name.len() + value.get_ref().len();
-            let sound = !name.is_empty() && !name.contains(['=', '\0']) && !value.get_ref().contains('\0');
+            let typed = EnvValue::as_typed(value, self.text);
+            bytes += name.len() + typed.len();
+            let sound = !name.is_empty() && !name.contains(['=', '\0']) && !typed.contains('\0');
             let message = || format!("invalid environment variable {name:?}");
             self.ensure(sound, value.span(), message, "names cannot contain =, and NUL bytes are not allowed")?;
             let message = || "the environment is too large".into();
             let help = format!("names and values are limited to {ENV_BYTES_MAX} bytes in total");
             self.ensure(bytes <= ENV_BYTES_MAX, value.span(), message, &help)?;
         }
-        Ok(env.iter().map(|(name, value)| (name.clone(), value.get_ref().clone())).collect())
+        Ok(env.iter().map(|(name, value)| (name.clone(), EnvValue::as_typed(value, self.text).to_owned())).collect())
     }
 
     fn outbound(&self, document: &Document) -> Result<Vec<String>, ManifestError> {
@@ -446,3 +426,5 @@ fn is_host(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod input_tests;

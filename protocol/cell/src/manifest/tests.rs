@@ -135,7 +135,7 @@ fn a_bad_manifest_is_told_where_it_is_wrong_and_what_to_write() {
         "[place]\nvoters = -1",
         "[place]\nvoters = 3.5",
         "[place]\nhome = \"FR\"",
-        "[place]\nhome = [\"fr\"]",
+        "[place]\nhome = [\"France\"]",
         "[place]\nhome = [\"FR\", 7]",
         "[place]\nmax_price = 12",
         "[place]\nmax_price = \"12 euros\"",
@@ -146,7 +146,7 @@ fn a_bad_manifest_is_told_where_it_is_wrong_and_what_to_write() {
         "[cut]\nlost_after = \"ten minutes\"",
         "[cut]\nlost_after = 10",
         "[read]\nmax_staleness = \"1 fortnight\"",
-        "[env]\nDEBUG = true",
+        "[env]\nDEBUG = [true]",
         "[domains]\nnames = \"www.example.org\"",
         "place = 3",
         // Values that are out of bounds, or contradict each other.
