@@ -27,6 +27,8 @@ mod tenant;
 mod roll;
 mod recovery;
 mod confirm;
+mod startup;
+mod dotenv;
 mod verb;
 mod manifest;
 mod mistake;
@@ -34,6 +36,8 @@ mod quantity;
 mod folders;
 mod say;
 mod failure;
+#[cfg(test)]
+mod reference;
 
 use std::process::ExitCode;
 

@@ -12,6 +12,7 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   bocage demo                              run five nodes and a sample app locally
+  bocage init shop                         create a project from a template
   bocage deploy examples/guestbook         deploy an app from its manifest
   bocage status guestbook                  show where it runs
   bocage logs guestbook -f                 follow its logs
@@ -77,10 +78,14 @@ pub(crate) enum Verb {
     Login(verb::login::Login),
     /// Show your tenant identity and the node in use
     Whoami(verb::whoami::Whoami),
+    /// Create a Rust, JavaScript or Python project
+    Init(verb::init::Init),
     /// Deploy an app, or a new release of it
     Deploy(verb::deploy::Deploy),
     /// Preview an app's placement and cost without deploying it
     Plan(verb::plan::Plan),
+    /// Open an app in a browser
+    Open(verb::open::Open),
     /// List your apps
     Apps(verb::apps::Apps),
     /// Show an app's replicas and instances, with the reason for each placement
@@ -89,6 +94,8 @@ pub(crate) enum Verb {
     Logs(verb::logs::Logs),
     /// Change an app's instance count
     Scale(verb::scale::Scale),
+    /// Restart an app's instances
+    Restart(verb::restart::Restart),
     /// List an app's retained releases
     Releases(verb::releases::Releases),
     /// Roll back to an earlier release
@@ -96,7 +103,7 @@ pub(crate) enum Verb {
     /// Read and write an app's key-value stores
     #[command(subcommand)]
     Kv(verb::kv::Kv),
-    /// Set and list an app's secrets
+    /// Set, import, list and delete an app's secrets
     #[command(subcommand)]
     Secrets(verb::secrets::Secrets),
     /// Delete an app

@@ -1,4 +1,4 @@
-//! `bocage deploy PATH`: a manifest's app becomes a cell with instances, or a new release of the cell that it is.
+//! `bocage deploy [PATH]`: a manifest's app becomes a cell with instances, or a new release of the cell that it is.
 //!
 //! ```text
 //!   read → upload bytes → plan ─ found the cell → wait until an instance runs → the edge answers
@@ -6,11 +6,11 @@
 //! ```
 use std::{
     fmt::Write as _,
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
-use bocage_node::control::api::{App, AppStatus, Deployed, Instance};
+use bocage_node::control::api::{App, AppStatus, Deployed, Problem};
 use bocage_protocol::{cell::TenantAction, id::CellId};
 use clap::Args;
 use serde::{Deserialize, Serialize};
@@ -21,13 +21,14 @@ use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
     manifest::{Found, Package},
-    say::{self, Say},
+    say,
+    startup::{self, Goal, Outcome},
     target::Target,
     tenant::Tenant,
 };
 
-/// An app starts within this, compiling included, or the deploy says that it has not.
-pub(super) const START_MAX: Duration = Duration::from_mins(1);
+/// An app's first response may be slow on a node that is busy compiling.
+const FIRST_RESPONSE_MAX: Duration = Duration::from_mins(1);
 /// The edge answers within this after an instance runs.
 const ANSWER_MAX: Duration = Duration::from_secs(15);
 /// Between two looks.
@@ -35,12 +36,14 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
+  bocage deploy
   bocage deploy examples/guestbook
   bocage deploy app.wasm --name my-app
 
 The last line on stdout is the app's URL. Progress goes to stderr.")]
 pub(crate) struct Deploy {
     /// A manifest, a directory that contains one, or a .wasm component
+    #[arg(default_value = ".")]
     path: PathBuf,
     /// App name (overrides the manifest)
     #[arg(long, value_name = "APP")]
@@ -63,7 +66,7 @@ pub(crate) struct Live {
 
 impl Deploy {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let package = Found::at(&self.path)?.named(self.name.as_deref())?.package()?;
+        let package = package(&self.path, self.name.as_deref())?;
         let tenant = at.tenant_at_first_use()?;
         let control = at.control(&tenant)?;
         let deployed = release(&control, &tenant, &package).await?;
@@ -71,7 +74,7 @@ impl Deploy {
         let live = live(&deployed, &edge);
         if !self.no_wait {
             let cell = deployed.cell.parse().expect("release gave a cell's id");
-            until_running(&control, cell, deployed.release, at.say).await?;
+            until_running(&control, cell, deployed.release).await?;
             until_answered(&edge, &deployed.host, "/").await?;
             at.say.step(say::green(&format!("{} is live, release {}", live.app, live.release)));
         }
@@ -81,6 +84,18 @@ impl Deploy {
         }
         has_its_domains(&control, &tenant, &live.app).await
     }
+}
+
+/// Reads the manifest and its component.
+pub(super) fn package(path: &Path, name: Option<&str>) -> Result<Package, Failure> {
+    let found = Found::at(path).map_err(|failure| match failure.code.as_str() {
+        "no-manifest" => failure.next("pass the path of a bocage.toml or .wasm file, or create a project: bocage init"),
+        _ => failure,
+    })?;
+    found.named(name)?.package().map_err(|failure| match failure.exit {
+        Exit::NotFound => failure.next("build the component first, or correct its path"),
+        _ => failure,
+    })
 }
 
 /// Whether no other tenant has a domain of the app's manifest.
@@ -187,40 +202,25 @@ async fn heard_of(control: &Control, tenant: &Tenant, app: &str) -> Result<Optio
 }
 
 /// Waits until an instance runs this release; says what became of those that do not.
-pub(crate) async fn until_running(
+pub(crate) async fn until_running(control: &Control, cell: CellId, release: u64) -> Result<AppStatus, Failure> {
+    until_serving(control, cell, release, Goal::Release(release)).await
+}
+
+/// Waits for `goal`, and reports a miss as a failure of `release`.
+pub(super) async fn until_serving(
     control: &Control,
     cell: CellId,
     release: u64,
-    say: Say,
+    goal: Goal,
 ) -> Result<AppStatus, Failure> {
-    let began = Instant::now();
-    let mut told = 0;
-    loop {
-        let status = control.app_status(cell).await?;
-        let running = || status.instances.iter().filter(|instance| instance.state == "running");
-        let is_new = |instance: &&Instance| instance.release.is_none_or(|serves| serves >= release);
-        let new: Vec<_> = running().filter(is_new).map(|instance| instance.operator.as_str()).collect();
-        if new.len() > told {
-            told = new.len();
-            say.step(format!("running at {}", new.join(", ")));
-        }
-        // An app that may scale to nothing runs once it is asked for.
-        if told > 0 || status.scale_min == 0 {
-            return Ok(status);
-        }
-        let failed: Vec<_> = status.instances.iter().filter_map(|instance| instance.reason.as_deref()).collect();
-        let all_failed = !failed.is_empty() && failed.len() == status.instances.len();
-        if all_failed || began.elapsed() > START_MAX {
-            let why = failed.first().map_or("none has started yet", |why| *why);
-            let mut what = format!("release {release} is committed, but no instance of {} runs it: {why}", status.app);
-            if let Some(before) = running().find_map(|instance| instance.release) {
-                let _ = write!(what, "; release {before} is still serving");
-            }
-            return Err(Failure::new(Exit::Partial, "not-running", what)
-                .next(format!("check `bocage status {0}` and `bocage logs {0}`", status.app)));
-        }
-        tokio::time::sleep(LOOK_EVERY).await;
+    let Outcome { status, failure } = startup::wait(control, cell, goal).await?;
+    let Some(why) = failure else { return Ok(status) };
+    let mut what = format!("release {release} is committed, but no instance of {} runs it: {why}", status.app);
+    if let Some(before) = status.instances.iter().filter(|it| it.state == "running").find_map(|it| it.release) {
+        let _ = write!(what, "; release {before} is still serving");
     }
+    Err(Failure::new(Exit::Partial, "not-running", what)
+        .next(format!("check `bocage status {0}` and `bocage logs {0}`", status.app)))
 }
 
 /// Waits until an edge answers for a host with anything but a refusal of its own.
@@ -229,7 +229,7 @@ pub(crate) async fn until_answered(edge: &str, host: &str, path: &str) -> Result
     let target = Target::Tcp(edge.to_owned());
     loop {
         let asked = Asked { host: Some(host), ..Asked::get(path) };
-        let last = match connection::exchange(&target, asked, ANSWER_MAX).await {
+        let last = match connection::exchange(&target, asked, FIRST_RESPONSE_MAX).await {
             Ok(answer) if !is_refusal(&answer) => return Ok(()),
             Ok(answer) => format!("{}: {}", answer.status(), String::from_utf8_lossy(answer.body())),
             Err(broken) => broken.to_string(),
@@ -243,9 +243,9 @@ pub(crate) async fn until_answered(edge: &str, host: &str, path: &str) -> Result
     }
 }
 
-fn is_refusal<B>(answer: &http::Response<B>) -> bool {
-    let kind = answer.headers().get(http::header::CONTENT_TYPE);
-    kind.is_some_and(|kind| kind == "application/problem+json") || answer.status().as_u16() == 503
+/// An app may send RFC 9457 problems of its own, so the content type alone does not identify the edge's.
+fn is_refusal(answer: &http::Response<bytes::Bytes>) -> bool {
+    serde_json::from_slice::<Problem>(answer.body()).is_ok() || answer.status().as_u16() == 503
 }
 
 fn live(deployed: &Deployed, edge: &str) -> Live {

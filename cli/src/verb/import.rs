@@ -70,7 +70,7 @@ impl Import {
         }
         import.end(cell).await?;
         let edge = deploy::edge_of(&control).await?;
-        let status = deploy::until_running(&control, cell, 1, at.say).await?;
+        let status = deploy::until_running(&control, cell, 1).await?;
         let app = control.apps(tenant.id(), Some(&import.release.app)).await?;
         let host = app.into_iter().find_map(|app| app.hosts.into_iter().next()).unwrap_or_default();
         if status.scale_max > 0 {

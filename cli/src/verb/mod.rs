@@ -2,12 +2,15 @@
 pub(crate) mod demo;
 pub(crate) mod login;
 pub(crate) mod whoami;
+pub(crate) mod init;
 pub(crate) mod deploy;
 pub(crate) mod plan;
+pub(crate) mod open;
 pub(crate) mod apps;
 pub(crate) mod status;
 pub(crate) mod logs;
 pub(crate) mod scale;
+pub(crate) mod restart;
 pub(crate) mod releases;
 pub(crate) mod rollback;
 pub(crate) mod kv;
@@ -54,12 +57,15 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Whoami(whoami::Whoami {}) => whoami::Whoami::run(&at),
         Verb::Login(login) => login.run(&at),
         Verb::Demo(demo) => wait(demo.run(&at)),
+        Verb::Init(init) => init.run(&at),
         Verb::Deploy(deploy) => wait(deploy.run(&at)),
         Verb::Plan(plan) => wait(plan.run(&at)),
+        Verb::Open(open) => wait(open.run(&at)),
         Verb::Apps(apps) => wait(apps.run(&at)),
         Verb::Status(status) => wait(status.run(&at)),
         Verb::Logs(logs) => wait(logs.run(&at)),
         Verb::Scale(scale) => wait(scale.run(&at)),
+        Verb::Restart(restart) => wait(restart.run(&at)),
         Verb::Releases(releases) => wait(releases.run(&at)),
         Verb::Rollback(rollback) => wait(rollback.run(&at)),
         Verb::Kv(kv) => wait(kv.run(&at)),

@@ -1,11 +1,11 @@
-//! `bocage plan PATH`: the plan that a deploy would make, with price, what it survives, and why. Changes nothing.
+//! `bocage plan [PATH]`: the plan that a deploy would make, with price, what it survives, and why. Changes nothing.
 use std::{fmt::Write as _, path::PathBuf};
 
 use bocage_node::control::api::Plan as Shown;
 use clap::Args;
 
 use super::status::survives;
-use crate::{failure::Failure, invocation::Invocation, manifest::Found, say};
+use crate::{failure::Failure, invocation::Invocation, say};
 
 /// Hours of a month, as prices count them.
 const MONTH_HOURS: u128 = 730;
@@ -13,12 +13,13 @@ const MONTH_HOURS: u128 = 730;
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
     /// A manifest, a directory that contains one, or a .wasm component
+    #[arg(default_value = ".")]
     path: PathBuf,
 }
 
 impl Plan {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let manifest = Found::at(&self.path)?.package()?.manifest;
+        let manifest = super::deploy::package(&self.path, None)?.manifest;
         let tenant = at.tenant_at_first_use()?;
         let control = at.control(&tenant)?;
         let plan = control.plan(&manifest.policy).await?;

@@ -18,6 +18,9 @@ pub(crate) struct Rollback {
     /// Allow the app and its data to move if that release uses different jurisdictions
     #[arg(long = "move")]
     may_move: bool,
+    /// Return as soon as the rollback is committed, before an instance runs
+    #[arg(long)]
+    no_wait: bool,
 }
 
 impl Rollback {
@@ -49,6 +52,9 @@ impl Rollback {
         }
         let applied = control.submit(cell, &tenant.command(Some(cell), TenantAction::Rollback { to })).await?;
         super::status::tell_of_a_move(&control, cell).await;
+        if !self.no_wait {
+            super::deploy::until_running(&control, cell, applied.number).await?;
+        }
         at.say.done(&applied, format!("Rolled {} back to release {to}, as release {}.", self.app, applied.number));
         Ok(())
     }

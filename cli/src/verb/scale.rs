@@ -1,20 +1,14 @@
 //! `bocage scale APP`: how many instances run, from now on and without a new release.
-use std::time::{Duration, Instant};
-
 use bocage_protocol::{cell::TenantAction, id::CellId};
 use clap::Args;
 
-use super::{deploy::START_MAX, status};
+use super::status;
 use crate::{
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
+    startup::{self, Goal, Outcome},
 };
-
-/// A cell that finds no host looks again after ten seconds: so it has looked twice by then.
-const FIND_MAX: Duration = Duration::from_secs(15);
-/// Between two looks.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true, id = "bounds")]
@@ -34,7 +28,7 @@ pub(crate) struct Scale {
     #[command(flatten)]
     bounds: Bounds,
     /// Do not wait for the instances to start
-    #[arg(long)]
+    #[arg(long, alias = "no-wait")]
     detach: bool,
 }
 
@@ -67,24 +61,10 @@ impl Scale {
 
 /// Waits until so many run at home, for as long as more come.
 async fn until_grown(control: &Control, cell: CellId, wanted: usize) -> Result<(), Failure> {
-    let (mut most, mut since) = (0, Instant::now());
-    loop {
-        let status = control.app_status(cell).await?;
-        let running = status::running_at_home(&status);
-        if running > most {
-            (most, since) = (running, Instant::now());
-            control.say.step(format!("{running} of {wanted} running"));
-        }
-        if running >= wanted {
-            return Ok(());
-        }
-        let is_any_starting = status.instances.iter().any(|instance| instance.state == "starting");
-        if since.elapsed() > if is_any_starting { START_MAX } else { FIND_MAX } {
-            let why = status::why_too_few(&status);
-            let what = format!("the limits are set, but only {running} of {wanted} home instances are running: {why}");
-            return Err(Failure::new(Exit::Partial, "too-few", what)
-                .next(format!("placement is retried automatically; check progress: bocage status {}", status.app)));
-        }
-        tokio::time::sleep(LOOK_EVERY).await;
-    }
+    let Outcome { status, failure } = startup::wait(control, cell, Goal::AtHome(wanted)).await?;
+    let Some(why) = failure else { return Ok(()) };
+    let running = status::running_at_home(&status);
+    let what = format!("the limits are set, but only {running} of {wanted} home instances are running: {why}");
+    Err(Failure::new(Exit::Partial, "too-few", what)
+        .next(format!("placement is retried automatically; check progress: bocage status {}", status.app)))
 }

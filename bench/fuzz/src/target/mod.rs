@@ -11,6 +11,7 @@ mod blocks;
 mod manifest;
 mod quantity;
 mod sealed;
+mod dotenv;
 mod tape;
 mod control;
 mod door;
@@ -65,6 +66,7 @@ pub const ALL: [Target; 16] = [
     manifest::TARGET,
     quantity::TARGET,
     sealed::TARGET,
+    dotenv::TARGET,
     tape::TARGET,
     control::TARGET,
     door::TARGET,

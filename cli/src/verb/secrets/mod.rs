@@ -1,16 +1,36 @@
 //! `bocage secrets`: what only the app and its tenant may read. Sealed on this machine, to the nodes that hold the app;
 //! the mesh carries bytes that it cannot open.
 pub(crate) mod set;
+mod import;
+mod unset;
 mod list;
 
+use std::collections::BTreeMap;
+
+use bocage_node::{control::api::Applied, sealing};
+use bocage_protocol::{cell::Secrets as Encrypted, id::CellId};
 use clap::Subcommand;
 
-use crate::{failure::Failure, invocation::Invocation};
+use crate::{
+    control::Control,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    tenant::Tenant,
+};
+
+/// Attempts at an update that conflicts with concurrent ones.
+const TRIES_MAX: u32 = 5;
+
+type Values = BTreeMap<String, Vec<u8>>;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Secrets {
     /// Set a secret; its value is read from stdin, never from the command line
     Set(set::Set),
+    /// Set the secrets in a .env file
+    Import(import::Import),
+    /// Delete secrets
+    Unset(unset::Unset),
     /// List the names of an app's secrets
     List(list::List),
 }
@@ -19,7 +39,38 @@ impl Secrets {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         match self {
             Self::Set(set) => set.run(at).await,
+            Self::Import(import) => import.run(at).await,
+            Self::Unset(unset) => unset.run(at).await,
             Self::List(list) => list.run(at).await,
         }
     }
+}
+
+/// Atomically replaces an app's secrets with the result of `change`, which runs again after a conflict. Also returns
+/// the number of nodes that can decrypt them.
+pub(super) async fn update(
+    control: &Control,
+    tenant: &Tenant,
+    cell: CellId,
+    mut change: impl FnMut(&Encrypted) -> Result<Values, Failure>,
+) -> Result<(Applied, usize), Failure> {
+    let mut tries = TRIES_MAX;
+    loop {
+        let sealed = set::sealed(control, cell).await?;
+        let values: Vec<_> = change(&set::before(&sealed)?)?.into_iter().collect();
+        tries -= 1;
+        match set::seal(control, tenant, cell, &sealed, &values).await {
+            Err(failure) if failure.exit == Exit::Conflict && tries > 0 => {}
+            result => return result,
+        }
+    }
+}
+
+/// Tries the tenant's current key, then its retired ones.
+pub(super) fn decrypt(tenant: &Tenant, app: &str, secrets: &Encrypted) -> Result<Values, Failure> {
+    let opened = tenant.keypairs().map(|keys| sealing::open_all(secrets, &keys)).reduce(Result::or);
+    opened.expect("a tenant has a key").map(Values::from_iter).map_err(|error| {
+        Failure::new(Exit::Unauthorised, "sealed", format!("cannot decrypt the existing secrets of {app}: {error}"))
+            .next(format!("discard them and set each one again, starting with: bocage secrets set {app} NAME --anew"))
+    })
 }

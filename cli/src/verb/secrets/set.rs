@@ -28,8 +28,6 @@ use crate::{
 
 /// All secrets of an app have at most so many bytes.
 const SECRET_BYTES_MAX: u64 = 64 << 10;
-/// A secret that others are set beside at the same moment is tried so often.
-const TRIES_MAX: u32 = 5;
 
 #[derive(Debug, Args)]
 pub(crate) struct Set {
@@ -52,46 +50,25 @@ impl Set {
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
         let value = value(&self.name)?;
-        let mut tries = TRIES_MAX;
-        let (dropped, (applied, holders)) = loop {
-            let sealed = sealed(&control, cell).await?;
-            let before = before(&sealed)?;
-            let others = before.values.iter().map(|(name, _)| name.clone()).filter(|name| *name != self.name);
-            let dropped: Vec<String> = others.filter(|_| self.anew).collect();
-            let mut values = if self.anew { Vec::new() } else { self.opened(&tenant, &before)? };
-            values.retain(|(name, _)| *name != self.name);
-            values.push((self.name.clone(), value.clone()));
-            values.sort_unstable();
-            tries -= 1;
-            match seal(&control, &tenant, cell, &sealed, &values).await {
-                // Another one was set at the same moment: it is to stay.
-                Err(failure) if failure.exit == Exit::Conflict && tries > 0 => {}
-                done => break (dropped, done?),
-            }
-        };
+        let mut dropped = Vec::new();
+        let (applied, holders) = super::update(&control, &tenant, cell, |before| {
+            let mut values = if self.anew {
+                dropped =
+                    before.values.iter().map(|(name, _)| name.clone()).filter(|name| *name != self.name).collect();
+                super::Values::new()
+            } else {
+                super::decrypt(&tenant, &self.app, before)?
+            };
+            values.insert(self.name.clone(), value.clone());
+            Ok(values)
+        })
+        .await?;
         let mut done = format!("Set {}, encrypted for {}.", self.name, say::counted(holders, "node"));
         if !dropped.is_empty() {
             let _ = write!(done, " Deleted secrets: {}.", dropped.join(", "));
         }
         at.say.done(&applied, done);
         Ok(())
-    }
-
-    /// The secrets that the app has.
-    fn opened(&self, tenant: &Tenant, before: &Secrets) -> Result<Vec<(String, Vec<u8>)>, Failure> {
-        let mut opened = tenant.keypairs().map(|keys| sealing::open_all(before, &keys));
-        let first = opened.next().expect("a tenant has a key");
-        opened.fold(first, Result::or).map_err(|error| {
-            Failure::new(
-                Exit::Unauthorised,
-                "sealed",
-                format!("cannot decrypt the existing secrets of {}: {error}", self.app),
-            )
-            .next(format!(
-                "discard them and set each one again, starting with: bocage secrets set {} {} --anew",
-                self.app, self.name
-            ))
-        })
     }
 }
 
@@ -116,11 +93,17 @@ pub(crate) async fn seal(
     }
     let generation = before(sealed)?.key_generation + 1;
     let secrets = sealing::seal_all(generation, &tenant.key.keys, &holders, values);
+    let size: usize = secrets.values.iter().map(|(name, value)| name.len() + value.len()).sum();
+    if size as u64 > SECRET_BYTES_MAX {
+        let what = format!("the app's secrets would take {size} bytes encrypted, but the limit is {SECRET_BYTES_MAX}");
+        return Err(Failure::new(Exit::Usage, "too-large", what)
+            .next("shorten the values, or delete unused secrets: bocage secrets unset APP NAME"));
+    }
     let applied = control.submit(cell, &tenant.command(Some(cell), TenantAction::Secrets(secrets))).await?;
     Ok((applied, holders.len()))
 }
 
-fn before(sealed: &Sealed) -> Result<Secrets, Failure> {
+pub(super) fn before(sealed: &Sealed) -> Result<Secrets, Failure> {
     let unreadable =
         |why: String| Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {why}"));
     let bytes =
@@ -161,7 +144,13 @@ fn value(name: &str) -> Result<Vec<u8>, Failure> {
         let what = format!("an app's secrets are limited to {SECRET_BYTES_MAX} bytes in total");
         return Err(Failure::new(Exit::Usage, "too-large", what));
     }
-    Ok(value)
+    let problem = match str::from_utf8(&value) {
+        Err(_) => "is not valid UTF-8",
+        Ok(text) if text.contains('\0') => "contains a NUL character",
+        Ok(_) => return Ok(value),
+    };
+    Err(Failure::new(Exit::Usage, "not-text", format!("the value of {name} {problem}; nothing was set"))
+        .next(format!("encode binary data first: base64 -w0 FILE | bocage secrets set APP {name}")))
 }
 
 /// While it lives, the terminal does not show what is typed.

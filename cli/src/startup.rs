@@ -1,0 +1,252 @@
+//! Waits for an app's instances to start, and reports progress as plain lines that also suit CI logs.
+//!
+//! Nodes report one state for downloading and compiling. During an update they report the old release as running.
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
+
+use bocage_node::control::api::{AppStatus, Instance};
+use bocage_protocol::id::CellId;
+
+use crate::{
+    control::Control,
+    failure::{Exit, Failure},
+};
+
+/// Nodes allow a compilation 15 minutes. The rest covers downloading and queueing.
+const START_MAX: Duration = Duration::from_mins(20);
+/// Time for the cell to place an instance when none is starting. It searches every ten seconds.
+const PLACE_MAX: Duration = Duration::from_secs(15);
+/// A node that is busy compiling may fail status requests for this long.
+const SILENCE_MAX: Duration = Duration::from_mins(2);
+/// Replacements to wait for per required instance. The cell itself never stops replacing failed instances.
+const REPLACEMENTS_MAX: usize = 3;
+/// The delay before the first progress line.
+const REPORT_AFTER: Duration = Duration::from_secs(1);
+/// The longest interval between progress lines.
+const REPORT_EVERY: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Goal {
+    /// One instance serves this release or a later one.
+    Release(u64),
+    /// Like `Release`, but instances may still report failures from before the restart.
+    Restart(u64),
+    /// This many instances run in the home jurisdictions.
+    AtHome(usize),
+}
+
+impl Goal {
+    fn includes(self, instance: &Instance) -> bool {
+        instance.state != "stopping" && !(matches!(self, Self::AtHome(_)) && (instance.away || instance.misplaced))
+    }
+
+    fn is_ready(self, instance: &Instance) -> bool {
+        instance.state == "running"
+            && match self {
+                Self::Release(number) | Self::Restart(number) => instance.release.is_none_or(|it| it >= number),
+                Self::AtHome(_) => true,
+            }
+    }
+}
+
+pub(crate) struct Outcome {
+    pub(crate) status: AppStatus,
+    /// The reason that the goal was not reached.
+    pub(crate) failure: Option<String>,
+}
+
+/// Call this after the change is committed.
+pub(crate) async fn wait(control: &Control, cell: CellId, goal: Goal) -> Result<Outcome, Failure> {
+    let began = Instant::now();
+    let mut watch = Watch::default();
+    loop {
+        let status = poll(control, cell).await?;
+        let elapsed = began.elapsed();
+        if let Some(result) = watch.observe(goal, &status, elapsed, |line| control.say.step(line)) {
+            return Ok(Outcome { status, failure: result.err() });
+        }
+        tokio::time::sleep(Duration::from_millis(if elapsed < REPORT_EVERY { 20 } else { 100 })).await;
+    }
+}
+
+async fn poll(control: &Control, cell: CellId) -> Result<AppStatus, Failure> {
+    let began = Instant::now();
+    loop {
+        match control.app_status(cell).await {
+            Ok(status) => return Ok(status),
+            Err(failure) if failure.is_passing() && began.elapsed() < SILENCE_MAX => {
+                control.say.step(format!("{}; still waiting", failure.what));
+            }
+            Err(failure) => {
+                let what = format!("the change is committed, but its progress is unknown: {}", failure.what);
+                return Err(Failure::new(Exit::Partial, &failure.code, what).next("check with: bocage status APP"));
+            }
+        }
+    }
+}
+
+/// The history of one wait. Times are measured from its start.
+#[derive(Default)]
+struct Watch {
+    most_ready: usize,
+    last_ready: Duration,
+    last_compiling: Duration,
+    last_report: Duration,
+    /// Numbers of the instances that have been seen starting or failed.
+    attempts: BTreeSet<u64>,
+    /// Remembered because the cell removes a failed instance as soon as it has a replacement.
+    last_failure: Option<String>,
+}
+
+impl Watch {
+    /// Returns `None` to keep waiting.
+    fn observe(
+        &mut self,
+        goal: Goal,
+        status: &AppStatus,
+        now: Duration,
+        mut report: impl FnMut(String),
+    ) -> Option<Result<(), String>> {
+        let (ready, unready): (Vec<_>, Vec<_>) =
+            status.instances.iter().filter(|it| goal.includes(it)).partition(|it| goal.is_ready(it));
+        self.attempts.extend(unready.iter().map(|it| it.number));
+        let (failed, compiling): (Vec<_>, Vec<_>) = unready.into_iter().partition(|it| it.reason.is_some());
+        if let Some(instance) = failed.first() {
+            self.last_failure.clone_from(&instance.reason);
+        }
+        if !compiling.is_empty() {
+            self.last_compiling = now;
+        }
+
+        let (wanted, progress) = match goal {
+            Goal::AtHome(wanted) => (wanted, format!("{} of {wanted} running", ready.len())),
+            Goal::Release(_) | Goal::Restart(_) => {
+                (usize::from(status.scale_min > 0), format!("running at {}", operators(&ready)))
+            }
+        };
+        if ready.len() > self.most_ready {
+            (self.most_ready, self.last_ready) = (ready.len(), now);
+            report(progress);
+        }
+        if ready.len() >= wanted {
+            return Some(Ok(()));
+        }
+
+        let (is_rejected, place_max) = match goal {
+            // An instance that still serves the previous release is not replaced, so its failure is final.
+            Goal::Release(_) if !failed.is_empty() => {
+                (compiling.is_empty() && failed.iter().all(|it| it.state == "running"), PLACE_MAX)
+            }
+            // The lease of a lost instance may have to expire first.
+            Goal::Release(_) => (false, PLACE_MAX * 4),
+            Goal::Restart(_) | Goal::AtHome(_) => (false, PLACE_MAX),
+        };
+        let is_idle = now > self.last_compiling.max(self.last_ready) + place_max;
+        let keeps_failing = self.last_failure.is_some()
+            && self.attempts.len() >= status.instances.len() + REPLACEMENTS_MAX * status.scale_min.max(1) as usize;
+        if is_rejected || is_idle || keeps_failing {
+            let unplaced = "each needs a separate node with free capacity, within max_price";
+            return Some(Err(self.last_failure.take().unwrap_or_else(|| unplaced.to_owned())));
+        }
+        if now > self.last_ready + START_MAX {
+            let late = format!("still starting after {} minutes", now.as_secs() / 60);
+            return Some(Err(self.last_failure.take().unwrap_or(late)));
+        }
+
+        if now >= self.last_report + self.last_report.clamp(REPORT_AFTER, REPORT_EVERY) {
+            self.last_report = now;
+            let activity = if compiling.is_empty() {
+                "waiting for a node to start an instance".to_owned()
+            } else {
+                format!("compiling at {}", operators(&compiling))
+            };
+            report(format!("{activity} ({} s elapsed)", now.as_secs()));
+        }
+        None
+    }
+}
+
+fn operators(instances: &[&Instance]) -> String {
+    instances.iter().map(|it| it.operator.as_str()).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn instance(number: u64, state: &str, release: Option<u64>, reason: Option<&str>) -> Value {
+        json!([{"number": number, "state": state, "release": release, "reason": reason,
+            "node_id": "", "operator": "alder", "jurisdiction": "FR", "site": "", "generation": 1, "why": ""}])
+    }
+
+    /// Polls once per simulated second. Returns the last second, the result and the progress lines.
+    fn run(goal: Goal, instances: impl Fn(u64) -> Value) -> (u64, Result<(), String>, Vec<String>) {
+        let (mut watch, mut lines) = (Watch::default(), Vec::new());
+        for second in 0..3_600 {
+            let status = json!({"app": "shop", "cells": [], "instances": instances(second), "releases": [],
+                "secrets": [], "scale_min": 1, "scale_max": 20});
+            let status = serde_json::from_value(status).unwrap();
+            if let Some(result) = watch.observe(goal, &status, Duration::from_secs(second), |line| lines.push(line)) {
+                return (second, result, lines);
+            }
+        }
+        panic!("the wait never ends");
+    }
+
+    #[test]
+    fn a_fifteen_minute_compilation_shows_progress_and_succeeds() {
+        for (goal, state, release) in [
+            (Goal::Release(2), "starting", None),
+            (Goal::Release(2), "running", Some(1)),
+            (Goal::Restart(2), "starting", None),
+            (Goal::AtHome(1), "starting", None),
+        ] {
+            let (end, result, lines) = run(goal, |second| match second {
+                0..900 => instance(1, state, release, None),
+                _ => instance(1, "running", Some(2), None),
+            });
+            assert_eq!((end, result, lines.len()), (900, Ok(()), 94));
+            assert_eq!(lines[0], "compiling at alder (1 s elapsed)");
+        }
+    }
+
+    #[test]
+    fn a_failure_on_one_node_waits_for_the_replacement() {
+        let outcome = run(Goal::Release(1), |second| match second {
+            0..10 => instance(1, "failed", None, Some("disk full")),
+            10..300 => instance(2, "starting", None, None),
+            _ => instance(2, "running", Some(1), None),
+        });
+        assert_eq!(outcome.1, Ok(()));
+    }
+
+    #[test]
+    fn repeated_failures_end_the_wait_with_their_reason() {
+        let (end, result, _) = run(Goal::Release(1), |second| match second {
+            1 => instance(1, "failed", None, Some("trap")),
+            _ => instance(second, "starting", None, None),
+        });
+        assert_eq!((end, result), (3, Err("trap".to_owned())));
+    }
+
+    #[test]
+    fn a_failed_update_is_final_except_just_after_a_restart() {
+        let instances = |second| match second {
+            0..5 => instance(1, "running", Some(1), Some("trap")),
+            _ => instance(1, "running", Some(2), None),
+        };
+        assert_eq!(run(Goal::Release(2), instances).1, Err("trap".to_owned()));
+        assert_eq!(run(Goal::Restart(2), instances).1, Ok(()));
+    }
+
+    #[test]
+    fn every_wait_is_bounded() {
+        assert_eq!(run(Goal::AtHome(1), |_| json!([])).0, 16);
+        let outcome = run(Goal::Release(1), |_| instance(1, "starting", None, None));
+        assert_eq!(outcome.1, Err("still starting after 20 minutes".to_owned()));
+    }
+}

@@ -1,0 +1,53 @@
+//! `bocage restart APP`: reloads every instance in place, and retries those that failed to start.
+//!
+//! Nodes restart an instance whenever the generation of its secrets changes, so this commits the same secrets again.
+//! A rollback to the current release would also restart it, but would reset the scale and evict a retained release.
+use clap::Args;
+
+use super::{deploy, secrets};
+use crate::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    startup::Goal,
+};
+
+#[derive(Debug, Args)]
+#[command(
+    after_help = "The release, scale, data and secrets stay the same. Running instances serve while they reload."
+)]
+pub(crate) struct Restart {
+    /// App name
+    app: String,
+    /// Return as soon as the restart is committed
+    #[arg(long)]
+    no_wait: bool,
+}
+
+impl Restart {
+    pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let app = &self.app;
+        let tenant = at.tenant()?;
+        let control = at.control(&tenant)?;
+        let cell = control.cell_of(tenant.id(), app).await?;
+        let status = control.app_status(cell).await?;
+        if status.scale_max == 0 || (status.scale_min == 0 && status.instances.is_empty()) {
+            return Err(Failure::new(
+                Exit::Conflict,
+                "stopped",
+                format!("{app} is stopped, so it cannot be restarted"),
+            )
+            .next(format!("start it: bocage scale {app} --min 1 --max {}", status.scale_max.max(1))));
+        }
+        let (applied, _) =
+            secrets::update(&control, &tenant, cell, |before| secrets::decrypt(&tenant, app, before)).await?;
+        let release = status.releases.iter().find(|it| it.current).map_or(0, |it| it.number);
+        if !self.no_wait {
+            deploy::until_serving(&control, cell, release, Goal::Restart(release)).await?;
+        }
+        at.say.done(
+            &applied,
+            format!("Committed the restart of {app}: its instances reload release {release} in place."),
+        );
+        Ok(())
+    }
+}

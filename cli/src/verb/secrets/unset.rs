@@ -1,0 +1,38 @@
+//! `bocage secrets unset`: deletes all of the named secrets, or none.
+use clap::Args;
+
+use crate::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
+
+#[derive(Debug, Args)]
+pub(crate) struct Unset {
+    /// App name
+    app: String,
+    /// Secrets to delete
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<String>,
+}
+
+impl Unset {
+    pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let Self { app, names } = self;
+        let tenant = at.tenant()?;
+        let control = at.control(&tenant)?;
+        let cell = control.cell_of(tenant.id(), &app).await?;
+        let (applied, _) = super::update(&control, &tenant, cell, |before| {
+            let mut values = super::decrypt(&tenant, &app, before)?;
+            if let Some(missing) = names.iter().find(|name| !values.contains_key(*name)) {
+                let what = format!("{app} has no secret {missing:?}; nothing was deleted");
+                return Err(Failure::new(Exit::NotFound, "not-found", what)
+                    .next(format!("list its secrets: bocage secrets list {app}")));
+            }
+            values.retain(|name, _| !names.contains(name));
+            Ok(values)
+        })
+        .await?;
+        at.say.done(&applied, format!("Deleted {}.", names.join(", ")));
+        Ok(())
+    }
+}
