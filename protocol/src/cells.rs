@@ -336,6 +336,11 @@ impl Cells {
         self.kept.values().flat_map(Kept::contents)
     }
 
+    /// Whether `peer` may fetch `content` as part of a line that has ended.
+    pub(crate) fn shares_kept(&self, content: ContentHash, peer: NodeId) -> bool {
+        self.kept.values().any(|kept| kept.shares(content, peer))
+    }
+
     /// How many cells this node leads that others could.
     #[must_use]
     pub fn to_hand_over(&self) -> usize {
@@ -590,7 +595,7 @@ impl Cells {
             return self.hand(now, cell, CellInput::Received { from, message });
         }
         if let (Message::Read { context, queries, .. }, Some(kept)) = (&message, self.kept.get_mut(&cell)) {
-            let result = kept.answer(queries, now.instant);
+            let result = kept.answer_peer(self.identity.node(), from, queries, now.instant);
             let message = Message::Answers { request: context.request, result };
             return self.outbox.push(Output::Of { cell, output: CellOutput::Send { to: from, message } });
         }

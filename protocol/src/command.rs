@@ -172,6 +172,16 @@ pub enum Command {
     /// again once it needs it.
     #[n(22)]
     Needed,
+    /// Whether a peer may fetch a component from this node. Answered with `Done`, or `Unauthorised`.
+    #[n(23)]
+    AuthoriseFetch {
+        /// The component's hash.
+        #[n(0)]
+        content: ContentHash,
+        /// The node that asks for it.
+        #[n(1)]
+        peer: NodeId,
+    },
 }
 
 /// The answer to a [`Command`].

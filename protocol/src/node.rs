@@ -361,6 +361,7 @@ impl Node {
             Command::Survey { cell } => self.hand(HandOver::Surveyor(survey::Input::Survey { context, cell })),
             Command::Recover(papers) => self.hand(HandOver::Surveyor(survey::Input::Recover { context, papers })),
             Command::Cells(of) => self.reply(context.request, Ok(Reply::Cells(self.leases.descriptions(of).collect()))),
+            Command::AuthoriseFetch { content, peer } => self.authorise_fetch(context.request, content, peer),
             Command::Needed => self.tell_needed(context.request),
             Command::Word(word) => {
                 self.hand(HandOver::Membership(membership::Input::Word { request: context.request, word }));

@@ -440,7 +440,7 @@ mod tests {
             app: "shop".into(),
             hosts: vec!["shop.example.org".into()],
             targets: vec![],
-            is_stopped: false,
+            ..AppRoute::default()
         };
         driver.serve(RouteDelta::Put(route.into()));
         changed.changed().await.unwrap();

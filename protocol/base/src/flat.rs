@@ -61,10 +61,12 @@ impl<K: Spread, V> FlatMap<K, V> {
         self.0.insert(at, (key, value));
     }
 
+    #[must_use]
     pub const fn len(&self) -> usize {
         self.0.len()
     }
 
+    #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -118,6 +120,7 @@ impl<K: Spread, V> FlatMap<K, V> {
     }
 
     /// The key that has so many before it.
+    #[must_use]
     pub fn nth_key(&self, nth: usize) -> Option<K> {
         self.0.get(nth).map(|(key, _)| *key)
     }
@@ -144,10 +147,12 @@ impl<K: Spread, V> FlatMap<K, V> {
 }
 
 impl<K: Spread> FlatSet<K> {
+    #[must_use]
     pub const fn len(&self) -> usize {
         self.0.len()
     }
 
+    #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -8,6 +8,7 @@ use crate::{
     id::CellId,
 };
 
+#[must_use]
 pub fn key_of(prefix: &[u8], cell: CellId) -> Blob {
     [prefix, &cell.0].concat().into()
 }

@@ -83,6 +83,7 @@ mod chosen {
         }
     }
 
+    #[must_use]
     pub fn has(bug: Planted) -> bool {
         CHOSEN.get() == Some(bug)
     }

@@ -31,7 +31,7 @@ use crate::{
     charter::Credentials,
     command::{PlacedShown, PlanShown, Reply},
     context::Context,
-    id::{CellId, MeshId, NodeId, OperatorId, RequestId},
+    id::{CellId, ContentHash, MeshId, NodeId, OperatorId, RequestId},
     identity::{Admitted, NodeIdentity, Signed},
     machine::{Deadline, Machine, Outbox},
     membership::{Address, GatesOf},
@@ -424,6 +424,14 @@ impl Sponsor {
             self.outbox.push(Output::Send { to, addresses, message });
         }
         self.arm(now, id, patience);
+    }
+
+    /// Whether a deploy in progress has asked `peer` to fetch `content` from this node.
+    pub(crate) fn expects_fetch(&self, content: ContentHash, peer: NodeId) -> bool {
+        self.projects.values().any(|project| {
+            project.content.is_some_and(|(named, _)| named == content)
+                && matches!(&project.stage, Stage::Storing { pending, .. } if pending.contains(&peer))
+        })
     }
 
     fn on_stored(&mut self, now: Now, from: NodeId, id: u64, result: Result<Signed<Receipt>, Refusal>) {

@@ -272,7 +272,7 @@ mod tests {
     fn newcomer() -> (Leases, Vec<fixture::Host>, State) {
         let (hosts, state) = cell();
         let mut leases = Leases::open(hosts[3].identity(), &BTreeMap::new(), at(0));
-        assert_eq!(step(&mut leases, 0, described(&state, hosts[0].node(), false)), ["waits"]);
+        assert_eq!(step(&mut leases, 0, described(&state, hosts[0].node(), false)), ["waiting"]);
         let (content, _) = state.contents().next().unwrap();
         assert_eq!(step(&mut leases, 1, Input::Fetched { content, here: true }), [""; 0], "it does not start without");
         (leases, hosts, state)

@@ -534,6 +534,12 @@ impl Leases {
     /// What was to start does not.
     fn fail(&mut self, now: Now, id: InstanceId, why: String) {
         if let Some(held) = self.held.get_mut(&id) {
+            // The file may be corrupt. The next start checks it, and fetches it again if so.
+            if let Some((content, _)) =
+                self.cells.get(&id.cell).and_then(|seen| seen.told.read().release()?.workload.content())
+            {
+                self.searches.recheck(content);
+            }
             held.phase = Phase::Failed(why.clone());
             self.changed(now, id, why);
         }

@@ -34,6 +34,10 @@ impl Searches {
         self.here.contains(&content)
     }
 
+    pub(super) fn recheck(&mut self, content: ContentHash) {
+        self.here.remove(&content);
+    }
+
     /// Begins to look, unless it is here or looked for already; says whether this node is to be asked now.
     pub(super) fn begin(&mut self, cell: CellId, content: ContentHash, size_bytes: u64) -> bool {
         if self.is_here(content) || self.under_way.contains_key(&content) {

@@ -67,6 +67,16 @@ impl Node {
         self.outbox.push(Output::Transfer { id, from, what: Content { hash, size_bytes_max, kind } });
     }
 
+    /// A component is served to the nodes that host an app which uses it, or that a deploy here has chosen.
+    pub(super) fn authorise_fetch(&mut self, request: RequestId, content: ContentHash, peer: NodeId) {
+        let names = |release: &cell::ReleaseInfo| release.workload.content().is_some_and(|(hash, _)| hash == content);
+        let allowed = self.sponsor.expects_fetch(content, peer)
+            || self.leases.descriptions(None).any(|app| app.is_readable_by(peer) && app.releases.iter().any(names))
+            || self.cells.shares_kept(content, peer);
+        let refusal = || Refusal::definite(Code::Unauthorised, "the peer hosts no app that uses this component");
+        self.reply(request, allowed.then_some(Reply::Done).ok_or_else(refusal));
+    }
+
     /// Bytes shall be brought here from one of these nodes.
     pub(super) fn bring(&mut self, request: RequestId, content: ContentHash, size_bytes_max: u64, from: Vec<NodeId>) {
         if self.fetches.brought.len() >= BROUGHT_MAX {

@@ -252,6 +252,8 @@ impl Router {
 
     fn update_of(&self, description: &Description) -> Update {
         let running = |lease: &&crate::cell::LeaseInfo| lease.state == InstanceState::Running;
+        let remote = description.leases.iter().filter(|lease| !description.policy.is_home(lease.jurisdiction));
+        let remote: Vec<u64> = remote.filter(running).map(|lease| lease.instance.number).collect();
         Update {
             cell: description.cell,
             line: description.line,
@@ -267,6 +269,8 @@ impl Router {
             hosts: self.hosts(description),
             removed: description.removed.is_some(),
             stopped: (description.policy.scale.max == 0).then_some(true),
+            http: description.policy.http,
+            remote: (!remote.is_empty()).then_some(remote),
         }
     }
 

@@ -3,6 +3,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use crate::{
     id::{CellId, InstanceId, NodeId, TenantId},
+    placement::HttpPolicy,
     refusal::{Certainty, Code, Refusal},
 };
 
@@ -14,7 +15,7 @@ pub struct Table {
 }
 
 /// One app's instances.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct AppRoute {
     /// Its cell 0.
     pub cell: CellId,
@@ -28,6 +29,10 @@ pub struct AppRoute {
     pub targets: Vec<Target>,
     /// Its tenant lets no instance run, so none is worth waiting for.
     pub is_stopped: bool,
+    /// Its time-outs and retries.
+    pub http: HttpPolicy,
+    /// Numbers of the instances outside its home, whose reads may be stale.
+    pub remote: Vec<u64>,
 }
 
 /// An instance that may serve.
@@ -61,7 +66,7 @@ pub enum RouteDelta {
 pub struct RequestFacts<'a> {
     /// Lower case, without port.
     pub host: &'a str,
-    /// GET, HEAD, OPTIONS, PUT, DELETE by their definition, or any method with an `Idempotency-Key`.
+    /// GET, HEAD, OPTIONS, PUT, DELETE by their definition, or any method with an `Idempotency-Key` if the app opts in.
     pub repeatable: bool,
     /// Time since the request came in.
     pub waited: Duration,
@@ -120,6 +125,10 @@ const STOPPED_HOLD_MAX: Duration = Duration::from_secs(1);
 
 /// A request goes to at most so many instances.
 const ATTEMPTS_MAX: usize = 4;
+/// An instance counts as near if its round trip exceeds the nearest one's by at most this.
+const DETOUR_MAX: Duration = Duration::from_millis(50);
+/// The nearest instance is preferred until it has this many more requests in flight, because forwarding has a cost.
+const LOAD_MARGIN: usize = 4;
 
 impl Attempt {
     /// The edge does what was decided. After a wait all instances may be tried again.
@@ -182,8 +191,19 @@ impl Table {
     /// instance not tried yet, waits for one, or is refused in the end: *definite* unless an instance may have done it.
     #[must_use]
     pub fn decide(&self, request: &RequestFacts<'_>, attempt: &Attempt) -> Decision {
+        self.decide_by_load(request, attempt, |_| 0)
+    }
+
+    /// As [`Table::decide`], but picks the least loaded of the near instances. `load` counts requests in flight.
+    #[must_use]
+    pub fn decide_by_load(
+        &self,
+        request: &RequestFacts<'_>,
+        attempt: &Attempt,
+        load: impl Fn(InstanceId) -> usize,
+    ) -> Decision {
         if attempt.perhaps_done && !request.repeatable {
-            let detail = "the instance stopped responding; the outcome is unknown. Retry with an Idempotency-Key.";
+            let detail = "the instance stopped responding, and the request may or may not have run";
             return Decision::Refuse(Refusal::indefinite(Code::Unreachable, detail));
         }
         let Some(route) = self.route(request.host) else {
@@ -195,9 +215,15 @@ impl Table {
         };
         let untried = |target: &&Target| target.up && !attempt.tried.contains(&target.instance);
         if attempt.tried.len() < ATTEMPTS_MAX
-            && let Some(target) = route.targets.iter().find(untried)
+            && let Some(nearest) = route.targets.iter().find(untried)
         {
-            return Decision::Go(target.clone());
+            // Load alone never sends a request to a remote instance, which could answer from stale state.
+            let near = |target: &&Target| {
+                target.round_trip <= nearest.round_trip + DETOUR_MAX && !route.remote.contains(&target.instance.number)
+            };
+            let idlest = route.targets.iter().filter(untried).filter(near).min_by_key(|target| load(target.instance));
+            let better = idlest.filter(|target| load(target.instance) + LOAD_MARGIN <= load(nearest.instance));
+            return Decision::Go(better.unwrap_or(nearest).clone());
         }
         let is_spent = attempt.tried.len() >= ATTEMPTS_MAX;
         if !attempt.refreshed && (request.waited >= REFRESH_AFTER || is_spent || route.is_stopped) {
@@ -224,7 +250,8 @@ mod tests {
     /// What becomes of one request for an app without instances, each time that it has waited so long.
     fn decisions(is_stopped: bool, waited: [Duration; 3]) -> [Decision; 3] {
         let (cell, tenant, hosts) = (CellId::of(b"cell"), TenantId::of(b"tenant"), vec!["app".into()]);
-        let route = AppRoute { cell, tenant, app: "app".into(), hosts, targets: vec![], is_stopped };
+        let route =
+            AppRoute { cell, tenant, app: "app".into(), hosts, targets: vec![], is_stopped, ..AppRoute::default() };
         let (mut table, mut attempt) = (Table::default(), Attempt::default());
         table.change(RouteDelta::Put(Arc::new(route)));
         waited.map(|waited| {
@@ -232,6 +259,31 @@ mod tests {
             attempt.follows(&decision);
             decision
         })
+    }
+
+    #[test]
+    fn load_spreads_over_near_home_instances_only() {
+        let target = |(number, millis)| Target {
+            instance: InstanceId { cell: CellId::default(), number },
+            generation: 1,
+            node: NodeId::default(),
+            local: millis == 0,
+            up: true,
+            round_trip: Duration::from_millis(millis),
+        };
+        let targets = (0..).zip([0, 5, 10, 20, 200]).map(target).collect();
+        let route = AppRoute { hosts: vec!["app".into()], targets, remote: vec![1], ..AppRoute::default() };
+        let mut table = Table::default();
+        table.change(RouteDelta::Put(Arc::new(route)));
+        let request = RequestFacts { host: "app", repeatable: true, waited: Duration::ZERO };
+        let index = |instance: InstanceId| usize::try_from(instance.number).unwrap();
+        let mut load = [0; 5];
+        for _ in 0..192 {
+            let decision = table.decide_by_load(&request, &Attempt::default(), |instance| load[index(instance)]);
+            let Decision::Go(target) = decision else { panic!("{decision:?}") };
+            load[index(target.instance)] += 1;
+        }
+        assert_eq!(load, [66, 0, 63, 63, 0]);
     }
 
     #[test]

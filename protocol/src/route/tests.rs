@@ -271,6 +271,8 @@ fn moved(cell: CellId, to: &Keypair) -> Input {
         leader: None,
         hosts: Vec::new(),
         removed: false,
+        http: None,
+        remote: None,
         stopped: None,
     };
     Input::Received { from: to.node(), message: Message::Update(update) }
@@ -439,7 +441,19 @@ fn a_voter_without_news_is_believed_though_it_applied_less() {
     step(&mut router, at(0), Input::Learned(binding(cell, &voter)));
     let update = |rank, host: &str, leader| {
         let (instances, voters, hosts) = (Vec::new(), vec![voter.node(), other], vec![host.to_owned()]);
-        let update = Update { cell, line: 1, rank, instances, voters, leader, hosts, removed: false, stopped: None };
+        let update = Update {
+            cell,
+            line: 1,
+            rank,
+            instances,
+            voters,
+            leader,
+            hosts,
+            removed: false,
+            http: None,
+            remote: None,
+            stopped: None,
+        };
         Input::Received { from: voter.node(), message: Message::Update(update) }
     };
     let asked_again = |router: &mut Router, ms| {
@@ -508,6 +522,8 @@ fn an_edge_wants_links_to_some_of_the_instances_that_it_routes_to_and_gives_them
             leader: Some(voter.node()),
             hosts: vec!["app".into()],
             removed: false,
+            http: None,
+            remote: None,
             stopped: None,
         };
         Input::Received { from: voter.node(), message: Message::Update(update) }
@@ -540,6 +556,8 @@ fn says_hosts(cell: CellId, voter: &Keypair, hosts: &[&str]) -> Input {
         leader: None,
         hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
         removed: false,
+        http: None,
+        remote: None,
         stopped: None,
     };
     Input::Received { from: voter.node(), message: Message::Update(update) }

@@ -5,6 +5,7 @@ use crate::{
     cell::Description,
     id::{CellId, InstanceId, NodeId, TenantId},
     identity::{Envelope, Envelopes},
+    placement::HttpPolicy,
     record::Subject,
     resources::Jurisdiction,
     time::Timestamp,
@@ -109,6 +110,12 @@ pub struct Update {
     /// The tenant lets no instance run: `scale.max` is 0. Said only if so; earlier versions do not say.
     #[n(8)]
     pub stopped: Option<bool>,
+    /// The app's HTTP settings, if it has any.
+    #[n(9)]
+    pub http: Option<HttpPolicy>,
+    /// Numbers of the instances outside the app's home, if there are any.
+    #[n(10)]
+    pub remote: Option<Vec<u64>>,
 }
 
 impl Update {

@@ -99,6 +99,7 @@ fn commands() -> Vec<Command> {
         Command::Apps { tenant: tenant.tenant_id(), app: Some("guestbook".into()) },
         Command::Apps { tenant: tenant.tenant_id(), app: None },
         Command::Needed,
+        Command::AuthoriseFetch { content: ContentHash([8; 32]), peer: PEER },
     ]
 }
 
@@ -127,6 +128,7 @@ const fn place_of_command(command: &Command) -> usize {
         Command::Bring { .. } => 20,
         Command::Apps { .. } => 21,
         Command::Needed => 22,
+        Command::AuthoriseFetch { .. } => 23,
     }
 }
 
@@ -282,7 +284,7 @@ fn every_input_is_read_from_a_tape_as_it_was() {
             Record::decode(&Record::step(now(), Some(&input))).unwrap_or_else(|error| panic!("{input:?}: {error}"));
         assert_eq!(read, Record::Step { now: now(), input: Some(input) });
     }
-    assert_eq!((places.len(), changes.len(), commands.len()), (12, 16, 23), "a variant is not tested");
+    assert_eq!((places.len(), changes.len(), commands.len()), (12, 16, 24), "a variant is not tested");
     assert_eq!(kinds.iter().filter(|kind| kind.starts_with("frame")).count(), 8, "{kinds:?}");
     assert_eq!(Record::decode(&Record::step(now(), None)).unwrap(), Record::Step { now: now(), input: None });
 }

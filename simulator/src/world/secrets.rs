@@ -38,14 +38,25 @@ impl World {
         let running = self.members();
         let Some(cell) = self.apps[app as usize].cell else { return };
         let Some(index) = self.streams.runtime.index(running.len()) else { return self.secret_later(app, AGAIN) };
+        self.read_holders(running[index], app, cell);
+    }
+
+    fn read_holders(&mut self, node: u32, app: u32, cell: CellId) {
         let command = Command::Read { cell, barrier: Barrier::Linear, queries: vec![Query::Describe] };
-        self.ask(running[index], Waiting::Holders { app }, None, command, ASK_MAX);
+        self.ask(node, Waiting::Holders { app }, None, command, ASK_MAX);
     }
 
     /// And seals a new value to them.
     pub(super) fn holders(&mut self, node: u32, app: u32, result: Result<Reply, Refusal>) {
         let Ok(Reply::Answered(Answered { answers, .. })) = result else { return self.secret_later(app, AGAIN) };
         let Some(Answer::Description(description)) = answers.into_iter().next() else { return };
+        if !description.is_readable_by(self.hosts[node as usize].id) {
+            // The daemon forwards the tenant's request to the leader.
+            let leads = |node: &u32| Some(self.hosts[*node as usize].id) == description.leader;
+            let leader = self.members().into_iter().filter(|other| *other != node).find(leads);
+            let Some(leader) = leader else { return self.secret_later(app, AGAIN) };
+            return self.read_holders(leader, app, description.cell);
+        }
         let (this, wall) = (&self.apps[app as usize], self.wall());
         let (cell, generation) = (description.cell, description.secrets.key_generation + 1);
         let value = value(cell, generation);

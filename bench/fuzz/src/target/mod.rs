@@ -53,7 +53,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 16] = [
+pub const ALL: [Target; 17] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,

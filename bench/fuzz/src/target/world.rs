@@ -654,6 +654,8 @@ pub(super) fn all_frames() -> Named<Frame> {
         leader: Some(hosts()[0].node()),
         hosts: vec!["guestbook.example.org".into()],
         removed: false,
+        http: None,
+        remote: None,
         stopped: None,
     };
     let route = named([

@@ -211,6 +211,7 @@ impl Description {
     }
 
     /// The same, by those parts of a description that tell.
+    #[must_use]
     pub const fn shows_a_beginning(leader: Option<NodeId>, rank: u64) -> bool {
         leader.is_some() || rank > Self::GENESIS
     }

@@ -28,6 +28,7 @@ pub(super) struct Document {
     pub(super) place: Option<Place>,
     pub(super) resources: Option<InstanceResources>,
     pub(super) scale: Option<ScaleSection>,
+    pub(super) http: Option<Http>,
     pub(super) read: Option<Read>,
     pub(super) cut: Option<Cut>,
     pub(super) recovery: Option<Recovery>,
@@ -113,4 +114,11 @@ pub(super) struct Recovery {
 #[serde(deny_unknown_fields)]
 pub(super) struct Domains {
     pub(super) names: Option<Spanned<Vec<Spanned<String>>>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Http {
+    pub(super) idle_timeout: Option<Period>,
+    pub(super) retry_keyed: Option<bool>,
 }

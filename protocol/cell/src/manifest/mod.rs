@@ -25,7 +25,7 @@ use bocage_base::{
     outbound::{DESTINATIONS_MAX, Destination, DestinationError},
     refusal::{Code, Refusal},
 };
-use bocage_scheduling::placement::{AwayInCut, CutContract, Policy, Recovery, STORES_MAX, Scale};
+use bocage_scheduling::placement::{AwayInCut, CutContract, HttpPolicy, Policy, Recovery, STORES_MAX, Scale};
 use document::Document;
 use quantity::EnvValue;
 use toml::Spanned;
@@ -204,6 +204,7 @@ impl Check<'_> {
             policy.allow_degraded = place.allow_degraded.unwrap_or(policy.allow_degraded);
         }
         policy.scale = self.scale(document, policy.scale)?;
+        policy.http = document.http.as_ref().map(|http| self.http(http)).transpose()?;
         policy.outbound = self.outbound(document)?;
         policy.cut = self.cut(document, &policy)?;
         policy.recovery = self.recovery(document)?;
@@ -248,6 +249,18 @@ impl Check<'_> {
             self.ensure(some, target.span(), message, &format!("use 1 to {CONCURRENCY_MAX} requests in flight"))?;
         }
         Ok(scale)
+    }
+
+    fn http(&self, written: &document::Http) -> Result<HttpPolicy, ManifestError> {
+        let mut http = HttpPolicy::default();
+        http.retry_keyed = written.retry_keyed.unwrap_or(http.retry_keyed);
+        if let Some(idle) = &written.idle_timeout {
+            http.idle_timeout = idle.get_ref().0;
+            let allowed = (HttpPolicy::IDLE_TIMEOUT_MIN..=HttpPolicy::IDLE_TIMEOUT_MAX).contains(&http.idle_timeout);
+            let message = || format!("an idle_timeout of {} s is out of range", http.idle_timeout.as_secs_f64());
+            self.ensure(allowed, idle.span(), message, "use \"1s\" to \"1h\"")?;
+        }
+        Ok(http)
     }
 
     fn cut(&self, document: &Document, policy: &Policy) -> Result<CutContract, ManifestError> {

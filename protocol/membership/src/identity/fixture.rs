@@ -11,7 +11,7 @@ pub fn mesh() -> MeshId {
     MeshId::of(b"test mesh")
 }
 
-/// The certificate is valid for a year after [`WALL`].
+/// The certificate is valid for a year before and after [`WALL`].
 #[must_use]
 pub fn identity(operator: &str, name: &str, site: &str, jurisdiction: &str) -> NodeIdentity {
     let keys = Keypair::from_secret(blake3::hash(name.as_bytes()).as_bytes());
@@ -23,7 +23,7 @@ pub fn identity(operator: &str, name: &str, site: &str, jurisdiction: &str) -> N
         site: Site(site.into()),
         jurisdiction: jurisdiction.parse().expect("a country code"),
         domains: Vec::new(),
-        not_before: Timestamp(0),
+        not_before: Timestamp(WALL.0 - 365 * 86_400_000),
         expires: Timestamp(WALL.0 + 365 * 86_400_000),
         serial: 1,
         sealing: PublicKey::default(),

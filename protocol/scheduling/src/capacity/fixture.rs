@@ -22,6 +22,7 @@ use crate::capacity::Candidate;
 /// Records of tests expire then.
 pub const EXPIRES: Timestamp = Timestamp(WALL.0 + 120_000);
 
+#[must_use]
 pub fn law(code: &str) -> Jurisdiction {
     code.parse().unwrap()
 }
@@ -37,6 +38,7 @@ pub struct TestNode {
 impl TestNode {
     /// `operator` owns it; it stands at `site` under the law of `jurisdiction`, and offers four cores for 1,000
     /// micro-units each.
+    #[must_use]
     pub fn new(operator: &str, name: &str, site: &str, jurisdiction: &str) -> Self {
         let identity = identity(operator, name, site, jurisdiction);
         let node = identity.node();
@@ -45,19 +47,23 @@ impl TestNode {
         Self { name: name.into(), identity, offer }
     }
 
+    #[must_use]
     pub fn asking(mut self, per_core: u64) -> Self {
         self.offer.price.cpu_core_hour = per_core;
         self
     }
 
+    #[must_use]
     pub fn id(&self) -> NodeId {
         self.identity.node()
     }
 
+    #[must_use]
     pub fn address(&self) -> String {
         format!("/dns/{}/udp/1/quic-v1", self.name)
     }
 
+    #[must_use]
     pub fn presence(&self) -> Shared {
         let presence = Presence {
             incarnation: 1,
@@ -71,11 +77,13 @@ impl TestNode {
         self.record(Kind::PRESENCE, scope, Subject(self.id().0), codec::encode(&presence), 1)
     }
 
+    #[must_use]
     pub fn offer_body(&self, version: u64) -> RecordBody {
         let scope = Scope::Jurisdiction(self.identity.certificate().jurisdiction);
         body(Kind::OFFER, scope, Subject(self.id().0), codec::encode(&self.offer), version)
     }
 
+    #[must_use]
     pub fn offered(&self, version: u64) -> Shared {
         self.sealed(&self.offer_body(version))
     }
@@ -94,6 +102,7 @@ impl TestNode {
         Arc::new(Known::read(Record { signed: self.identity.seal(body), certificate }).unwrap())
     }
 
+    #[must_use]
     pub fn candidate(&self) -> Candidate {
         let certificate = self.identity.signed_certificate().clone();
         Candidate { certificate, offer: self.identity.seal(&self.offer_body(1)), credentials: None }
@@ -105,11 +114,13 @@ fn body(kind: Kind, scope: Scope, subject: Subject, content: Blob, version: u64)
     RecordBody { kind, scope, subject, order, expires: EXPIRES, content }
 }
 
+#[must_use]
 pub fn price(currency: &str, per_core: u64) -> Price {
     Price { currency: currency.parse().unwrap(), cpu_core_hour: per_core, memory_gib_hour: 0, disk_gib_hour: 0 }
 }
 
 /// An inventory that has heard of all of them.
+#[must_use]
 pub fn inventory(nodes: &[TestNode]) -> Inventory {
     let mut inventory = Inventory::new(mesh(), std::sync::Arc::default());
     for node in nodes {
@@ -120,6 +131,7 @@ pub fn inventory(nodes: &[TestNode]) -> Inventory {
 }
 
 /// What the inventory would hold of a node.
+#[must_use]
 pub fn capacity(node: &TestNode) -> Capacity {
     inventory(std::slice::from_ref(node)).capacity(node.id()).unwrap().clone()
 }

@@ -9,6 +9,7 @@
 //!
 //! `check` re-reads a finished plan from what was signed, and says whether it keeps its policy.
 mod policy;
+mod http;
 mod grade;
 mod request;
 mod plan;
@@ -26,6 +27,7 @@ pub use check::check;
 pub use explain::{Rule, Unplaceable};
 pub use feasible::Reason;
 pub use grade::{grade, grade_of};
+pub use http::HttpPolicy;
 pub use placing::{Placing, plan_by};
 pub use plan::{HOURS_A_MONTH, MICRO, plan, plan_ranked};
 pub use policy::{AwayInCut, CutContract, Grade, Policy, Recovery, STORES_MAX, Scale};

@@ -10,6 +10,8 @@ use bocage_base::{
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
+use super::HttpPolicy;
+
 /// A tenant's policy for one app.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
 pub struct Policy {
@@ -55,6 +57,10 @@ pub struct Policy {
     #[cbor(n(12), skip_if = "Vec::is_empty")]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub converging: Vec<String>,
+    /// `None`: the defaults. Cells below rules 18 drop it.
+    #[n(13)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http: Option<HttpPolicy>,
 }
 
 /// How many instances run.
@@ -181,6 +187,7 @@ impl Default for Policy {
             recovery: Recovery::default(),
             outbound: Vec::new(),
             converging: Vec::new(),
+            http: None,
         }
     }
 }

@@ -334,7 +334,20 @@ impl Project {
             let may_serve = |node| rejoins.is_none_or(|it| it == node) && Some(node) != goes && !tried.contains(&node);
             placement::plan_by(placing, &request, self.shortlist.candidates().filter(|it| may_serve(it.offer.node)))
         };
-        without(tried).or_else(|nobody| if tried.is_empty() { Err(nobody) } else { without(&BTreeSet::new()) })
+        let plan =
+            without(tried).or_else(|nobody| if tried.is_empty() { Err(nobody) } else { without(&BTreeSet::new()) })?;
+        if self.needs_two_voters() {
+            without(&plan.voters.iter().map(|voter| voter.node).collect())?;
+        }
+        Ok(plan)
+    }
+
+    /// An even number of voters is less available than one fewer, so a cell starts to grow only if it can gain two.
+    /// A recovered cell takes a second voter anyway, to get its data onto a second disk.
+    fn needs_two_voters(&self) -> bool {
+        let Goal::Seek { description, need, .. } = &self.goal else { return false };
+        let voters = description.voters().count();
+        *need == Need::vote(None) && voters % 2 == 1 && (description.recovered.is_none() || voters > 1)
     }
 
     /// How many candidates are asked for in each jurisdiction: gates name the cheapest, also such as the app has already.

@@ -37,7 +37,8 @@ impl Router {
         });
         let targets = self.nearest_first(update.instances.iter().copied());
         let (tenant, app, is_stopped) = (known.tenant, known.app.clone(), update.stopped == Some(true));
-        self.put(AppRoute { cell, tenant, app, hosts: hosts.clone(), targets, is_stopped });
+        let (http, remote) = (update.http.unwrap_or_default(), update.remote.clone().unwrap_or_default());
+        self.put(AppRoute { cell, tenant, app, hosts: hosts.clone(), targets, is_stopped, http, remote });
         self.answer_waiting(&hosts);
     }
 

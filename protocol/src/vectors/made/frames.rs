@@ -386,6 +386,8 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
                 leader: Some(host.node()),
                 hosts: vec!["guestbook.example.org".into()],
                 removed: false,
+                http: None,
+                remote: None,
                 stopped: None,
             })),
         ),

@@ -267,6 +267,11 @@ impl Replica {
     }
 
     fn look_up_all(&mut self, asker: Asker, queries: &[Query]) -> Result<Vec<Answer>, Refusal> {
+        if let Asker::There(node, _) = asker
+            && self.state.as_ref().is_some_and(|state| !state.is_readable_by(node))
+        {
+            return self.described().expect("there is a state").answer_non_member(queries);
+        }
         let answers = queries.iter().map(|query| self.look_up(query));
         if matches!(asker, Asker::There(..)) { in_one_frame(answers) } else { Ok(answers.collect()) }
     }

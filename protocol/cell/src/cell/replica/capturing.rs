@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use bocage_base::{
     codec::{self, Blob},
-    id::{CellId, ContentHash},
+    id::{CellId, ContentHash, NodeId},
     time::Instant,
 };
 
 use super::{Replica, answers::in_one_frame, reads::QUERIES_MAX};
-use crate::cell::{Answer, Answered, KeptLine, Query, Reached, State};
+use crate::cell::{Answer, Answered, Description, KeptLine, Query, Reached, State};
 
 /// A capture is kept so long after it was last read.
 const KEPT: Duration = Duration::from_secs(30);
@@ -105,6 +105,23 @@ impl Kept {
     /// The bytes that its releases name, and how many.
     pub fn contents(&self) -> impl Iterator<Item = (ContentHash, u64)> {
         self.state.contents()
+    }
+
+    /// Answers another node. A non-member is told that `me` leads, so that it forwards its tenant's requests here.
+    pub fn answer_peer(&mut self, me: NodeId, peer: NodeId, queries: &[Query], now: Instant) -> Reached<Answered> {
+        if self.state.is_readable_by(peer) {
+            return self.answer(queries, now);
+        }
+        match (Description { leader: Some(me), ..self.state.description() }).answer_non_member(queries) {
+            Ok(answers) => Reached::Yes(Answered { index: self.state.applied(), answers }),
+            Err(refusal) => Reached::No(refusal),
+        }
+    }
+
+    /// Whether a release of this line names `content`, and `peer` may read it.
+    #[must_use]
+    pub fn shares(&self, content: ContentHash, peer: NodeId) -> bool {
+        self.state.is_readable_by(peer) && self.contents().any(|(named, _)| named == content)
     }
 
     /// Answers from it, with no more than fits in a frame.

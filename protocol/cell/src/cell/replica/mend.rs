@@ -133,7 +133,7 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>) -> Vec<Step> {
             steps.push(step);
         } else if state.joining().is_none() {
             // There may be nobody to move to, for long: copies do not wait for that.
-            steps.extend(votes.bring_home());
+            steps.extend(votes.bring_home().or_else(|| votes.grow()));
             abroad::mend(state, seen, &mut steps);
         }
     }

@@ -43,6 +43,11 @@ impl Votes<'_> {
         first.map(|voter| search(Some(voter.replica)))
     }
 
+    /// Seeks a voter that the policy asks for and the mesh could not provide before.
+    pub(super) fn grow(&self) -> Option<Step> {
+        self.state.is_short_of_voters().then(|| search(None))
+    }
+
     /// Somebody joins, to take over a vote.
     fn bring_in(&self, replica: ReplicaId, replaces: Option<ReplicaId>) -> Option<Step> {
         let learner = self.member(replica)?;

@@ -12,7 +12,7 @@ use bocage_membership::{
 };
 
 use super::{
-    RULES_MAX, RULES_OF_CONVERGING, Refusal, State, TENANT_SKEW_MAX,
+    RULES_MAX, RULES_OF_CONVERGING, RULES_OF_HTTP, Refusal, State, TENANT_SKEW_MAX,
     keys::Keys,
     leases::Leases,
     members::Members,
@@ -57,6 +57,7 @@ impl State {
             // Founded as by whoever cannot read that part of a policy.
             release.policy.converging = Vec::new();
         }
+        release.policy.http.take_if(|_| genesis.rules < RULES_OF_HTTP);
         let mut charter = None;
         let voters = accept_all(genesis, &genesis.voters, Role::Vote, &tenant, &release, &mut charter)?;
         let instances = accept_all(genesis, &genesis.instances, Role::Instance, &tenant, &release, &mut charter)?;
@@ -99,6 +100,7 @@ impl State {
             recovered: None,
             set_backs: None,
             leap: None,
+            responses: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
         })

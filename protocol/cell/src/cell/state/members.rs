@@ -307,6 +307,13 @@ impl State {
         self.recovered.is_some() && voters < 3 && voters < self.policy.voters as usize
     }
 
+    /// Whether the app was created with fewer voters than it asked for, and still lacks some.
+    pub(in crate::cell) fn is_short_of_voters(&self) -> bool {
+        let voters = self.members.voters().count();
+        // Only `allow_degraded` permits the step through four.
+        voters < self.policy.voters as usize && (voters < 3 || self.policy.allow_degraded)
+    }
+
     fn may_replace_voter(
         &self,
         replaces: Option<ReplicaId>,

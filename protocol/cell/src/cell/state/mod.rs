@@ -15,6 +15,8 @@ mod release;
 mod secrets;
 mod keys;
 mod sessions;
+mod responses;
+mod access;
 mod members;
 mod misses;
 mod set_back;
@@ -49,6 +51,7 @@ use self::{
     members::Members,
     place::{Cost, Place, Wanted},
     release::Releases,
+    responses::Responses,
     sessions::Sessions,
     set_back::{Leap, SetBacks},
 };
@@ -63,6 +66,7 @@ pub use keys::{BATCH_WRITES_MAX, KEY_BYTES_MAX, LIST_KEYS_MAX, STATE_BYTES_MAX, 
 pub use leases::{FAILURE_BYTES_MAX, LEASE, SILENCE_MARGIN, VERDICTS_MAX};
 pub use members::{JOIN_MAX, LEFT_MAX};
 pub use release::{COMPONENT_BYTES_MAX, DOMAINS_MAX, ENV_BYTES_MAX, INSTANCES_MAX, RELEASES_MAX};
+pub use responses::{RESPONSE_AGE_MAX, RESPONSES_BYTES_MAX, RESPONSES_STORE};
 pub use secrets::{SECRETS_BYTES_MAX, SECRETS_WRAPS_MAX};
 pub use sessions::{SESSION_KEPT, SESSION_RESULTS_MAX, SESSIONS_BYTES_MAX, SESSIONS_MAX};
 
@@ -74,7 +78,8 @@ pub use sessions::{SESSION_KEPT, SESSION_RESULTS_MAX, SESSIONS_BYTES_MAX, SESSIO
 /// also where home is anywhere, and a release with the bytes of the current one needs no receipts. 12: a rollback hides no keys.
 /// 13: a copy away that has lost its disk rejoins. 14: a copy away that most voters miss may be replaced. 15: an instance elsewhere takes no room
 /// from one at home. 16: instances are retired. 17: also those that are stuck, and the last ones.
-pub const RULES_MAX: u32 = 17;
+/// 18: reads are authorised, responses are recorded, and a policy has HTTP settings.
+pub const RULES_MAX: u32 = 18;
 /// From these rules on there are `Command::Succeed` and `Evidence::Revoked`: replicas of an earlier version cannot read them.
 pub const RULES_OF_KEYS: u32 = 2;
 /// From these rules on there are `Evidence::Drain` and a relief in `Repair::GrantLease`, and all voters let their leader hand
@@ -120,6 +125,10 @@ pub const RULES_OF_HOME_FIRST: u32 = 15;
 pub const RULES_OF_RETIREMENT: u32 = 16;
 /// From these rules on an instance may be retired though too few others serve, if it is stuck on an earlier release or `scale.max` is 0.
 pub const RULES_OF_RETIRING_ALL: u32 = 17;
+/// From these rules on only members and lease holders can read an app's data.
+pub const RULES_OF_PRIVATE_READS: u32 = 18;
+/// From these rules on the state has [`RESPONSES_STORE`] and keeps [`Policy::http`].
+pub const RULES_OF_HTTP: u32 = 18;
 /// A follower takes no new entry stamped further ahead of its own wall clock: one fast clock must not move cell time. Where that is
 /// further ahead all the same, voters set it back.
 pub const STAMP_AHEAD_MAX: Duration = Duration::from_secs(30);
@@ -196,6 +205,9 @@ pub struct State {
     /// The last long step of its time, while sessions from before it are kept.
     #[n(25)]
     leap: Option<Leap>,
+    /// `None` until the first response is recorded.
+    #[n(26)]
+    responses: Option<Box<Responses>>,
 }
 
 /// What applying an entry did.
@@ -377,6 +389,9 @@ impl State {
     #[must_use]
     pub fn answer(&self, query: &Query) -> Answer {
         match query {
+            Query::Get { store, key } if store == RESPONSES_STORE => {
+                Answer::Value(self.responses.as_ref().and_then(|responses| responses.get(key)).cloned())
+            }
             Query::Get { store, key } => Answer::Value(self.keys.get(store, key).cloned()),
             Query::List { store, prefix, after, limit } => {
                 let (keys, more) = self.keys.list(store, prefix, after.as_deref(), *limit);
@@ -660,6 +675,9 @@ impl State {
         state.tenant_sessions.settle();
         state.data_sessions.settle();
         state.keys.settle();
+        if let Some(responses) = &mut state.responses {
+            responses.reindex();
+        }
         Ok(state)
     }
 }

@@ -46,7 +46,11 @@ impl State {
         self.time = self.time.max(stamp);
         self.leap = self.leap.filter(|leap| self.time <= leap.to + SESSION_KEPT);
         self.tenant_sessions.expire(self.time);
-        self.data_sessions.expire(self.leap.map_or(self.time, |leap| leap.from + self.time.since(leap.to)));
+        let steady = self.leap.map_or(self.time, |leap| leap.from + self.time.since(leap.to));
+        self.data_sessions.expire(steady);
+        if let Some(responses) = &mut self.responses {
+            responses.evict(steady);
+        }
     }
 
     /// What a voter whose clock reads `wall` has yet to say: nothing, unless cell time is more than [`STAMP_AHEAD_MAX`] ahead.

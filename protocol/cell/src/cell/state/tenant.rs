@@ -7,8 +7,8 @@ use bocage_base::{
 use bocage_membership::identity::Signed;
 
 use super::{
-    Effects, RULES_OF_CHECKED_ROLLBACKS, RULES_OF_CONVERGING, RULES_OF_FRESH_STARTS, RULES_OF_MOVES, Refusal, State,
-    TENANT_SKEW_MAX, found, no,
+    Effects, RESPONSES_STORE, RULES_OF_CHECKED_ROLLBACKS, RULES_OF_CONVERGING, RULES_OF_FRESH_STARTS, RULES_OF_HTTP,
+    RULES_OF_MOVES, Refusal, State, TENANT_SKEW_MAX, found, no,
     place::{self, Keeper},
     release,
 };
@@ -66,6 +66,7 @@ impl State {
     /// Makes a release current. What it changes of placement is only recorded here; repair brings it about.
     fn release(&mut self, mut release: Release, receipts: &[Signed<Receipt>]) -> Result<Effects, Refusal> {
         release.policy.converging = self.known_to_converge(release.policy.converging);
+        release.policy.http.take_if(|_| self.rules < RULES_OF_HTTP);
         release.check()?;
         if release.app != self.releases.current().release.app {
             return Err(no(Code::Conflict, "a release never changes its app's name: deploy another app"));
@@ -161,7 +162,15 @@ impl State {
             return Err(no(Code::Fenced, detail));
         }
         self.leases.may_write(batch.instance, batch.generation, signed.key())?;
-        let effects = self.write(index, &batch.writes).map_or_else(Effects::refused, Effects::quiet);
+        let outcome = match &batch.writes[..] {
+            [Write::Swap { store, key, expected, value }]
+                if store == RESPONSES_STORE && self.rules >= RULES_OF_HTTP =>
+            {
+                self.responses.get_or_insert_default().swap(key, *expected, value.clone(), index, self.time)
+            }
+            writes => self.write(index, writes),
+        };
+        let effects = outcome.map_or_else(Effects::refused, Effects::quiet);
         self.data_sessions.remember(batch.op, None, effects.outcome.clone(), self.time);
         Ok(effects)
     }
