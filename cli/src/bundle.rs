@@ -1,7 +1,7 @@
 //! An app in one file: read whole and believed only where its tenant's signature says so, see `bocage_protocol::bundle`.
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
+    fs::File,
     io::{self, Read as _},
     path::Path,
 };
@@ -114,7 +114,7 @@ impl Parts<'_> {
             append(&mut archive, STATE, self.state)?;
             append(&mut archive, &component_name(component), bytes)?;
             archive.into_inner()?.sync_all()?;
-            fs::rename(new, to)
+            bocage_node::durable::rename(new, to)
         };
         write().map_err(|error| Failure::io(to.display(), &error))
     }

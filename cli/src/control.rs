@@ -1,4 +1,4 @@
-//! A node's control API, as verbs use it: signs what goes over TCP, repeats what may be repeated, and reads answers.
+//! A node's control API, as verbs use it: signs requests, repeats what may be repeated, and reads answers.
 use std::time::{Duration, Instant};
 
 use bocage_node::{
@@ -240,7 +240,7 @@ impl Control {
     fn asked<'a>(&self, method: Method, path: &'a str, body: Bytes) -> Asked<'a> {
         self.say.detail(format!("{method} {path}"));
         let mut headers = Vec::new();
-        if let (Target::Tcp(_), Some(Signer(key))) = (&self.target, &self.signer) {
+        if let Some(Signer(key)) = &self.signer {
             headers.push((auth::AUTHORIZATION, auth::sign(key, method.as_str(), path, &body, wall())));
         }
         headers.push((http::header::CONTENT_TYPE, http::HeaderValue::from_static(content_type(path))));

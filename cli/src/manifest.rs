@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use bocage_node::runtime::swaps;
+use bocage_node::runtime::{swaps, wasm};
 use bocage_protocol::{
     cell::{Release, Workload},
     id::ContentHash,
@@ -182,7 +182,7 @@ fn minimal(app: &str, path: &str) -> String {
 
 fn check(path: &Path, component: &[u8]) -> Result<(), Failure> {
     if component.starts_with(&COMPONENT_HEAD) {
-        return Ok(());
+        return check_interfaces(path, component);
     }
     let (what, next) = if component.starts_with(&MODULE_HEAD) {
         ("is a core WASM module, not a component", "build it for wasm32-wasip2, or wrap it: wasm-tools component new")
@@ -190,6 +190,17 @@ fn check(path: &Path, component: &[u8]) -> Result<(), Failure> {
         ("is not a WASM component", "set [component] path to the built .wasm file")
     };
     Err(Failure::new(Exit::Usage, "not-a-component", format!("{} {what}", path.display())).next(next))
+}
+
+fn check_interfaces(path: &Path, component: &[u8]) -> Result<(), Failure> {
+    let needs = wasm::check(component).map_err(|error| {
+        Failure::new(Exit::Usage, "unsupported-component", format!("cannot deploy {}: {error}", path.display()))
+            .next("rebuild it with the interfaces that docs/apps/deploy.md lists")
+    })?;
+    if needs.wasi_0_3 {
+        say::warning(format!("{} uses WASI 0.3, so it starts only on nodes whose hosters enable that", path.display()));
+    }
+    Ok(())
 }
 
 /// An app of which all stores converge has none to compare and swap in: better said now than by its first request.
@@ -242,6 +253,6 @@ mod tests {
         let failure = check(Path::new("a.wasm"), &MODULE_HEAD).unwrap_err();
         assert!(failure.next.unwrap().contains("wasm32-wasip2"));
         assert!(check(Path::new("a.wasm"), b"#!/bin/sh").is_err());
-        assert!(check(Path::new("a.wasm"), &COMPONENT_HEAD).is_ok());
+        assert!(check(Path::new("a.wasm"), include_bytes!("../../examples/visits/visits.wasm")).is_ok());
     }
 }

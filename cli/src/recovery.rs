@@ -37,8 +37,5 @@ pub(crate) fn read(path: &Path) -> Result<(RecoveryPapers, Recovery), Failure> {
 /// Writes one, in the place of what was there.
 pub(crate) fn write(path: &Path, papers: &RecoveryPapers) -> Result<(), Failure> {
     let text = format!("{PREFIX}{}\n", BASE64URL_NOPAD.encode(&codec::encode(papers)));
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".new");
-    let written = fs::write(&beside, text).and_then(|()| fs::rename(&beside, path));
-    written.map_err(|error| Failure::io(path.display(), &error))
+    bocage_node::durable::write(path, text).map_err(|error| Failure::io(path.display(), &error))
 }

@@ -9,7 +9,7 @@
 use std::{
     collections::BTreeSet,
     fs::{self, File},
-    io::{self, Read, Write as _},
+    io::{self, Read, Seek as _, Write as _},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -120,11 +120,17 @@ impl Contents {
 
 impl ContentStore for Contents {
     fn open(&self, content: ContentHash) -> io::Result<Option<(u64, Box<dyn Read + Send>)>> {
-        let file = match File::open(self.path(content)) {
+        let mut file = match File::open(self.path(content)) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
+        if !blake3::Hasher::new().update_reader(&file).is_ok_and(|hasher| hasher.finalize() == content.0) {
+            // Reported as absent, so that the next fetch or upload replaces it.
+            tracing::warn!(%content, "stored content is corrupt or unreadable");
+            return Ok(None);
+        }
+        file.rewind()?;
         // Another user's file, as a restored backup may have it, is read all the same.
         let _ = file.set_modified(SystemTime::now());
         let len = file.metadata()?.len();
@@ -184,6 +190,18 @@ mod tests {
         let mut text = String::new();
         bytes.read_to_string(&mut text).unwrap();
         Some(text)
+    }
+
+    #[test]
+    fn a_corrupt_file_is_not_served_and_the_next_upload_replaces_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let contents = Contents::open(folder.path()).unwrap();
+        let content = ContentHash::of(b"hello");
+        contents.put(content, &mut &b"hello"[..]).unwrap();
+        fs::write(contents.path(content), "hullo").unwrap();
+        assert_eq!(text(&contents, content), None);
+        contents.put(content, &mut &b"hello"[..]).unwrap();
+        assert_eq!(text(&contents, content).as_deref(), Some("hello"));
     }
 
     #[test]

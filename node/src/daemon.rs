@@ -35,7 +35,7 @@ use crate::{
     leaving::{self, Leave},
     runtime::{Compiler, Eventually, Logs, Read, Source, State, WasmConfig, WasmRuntime},
     sealing,
-    settings::{Folder, RelaySettings, SettingsError, wall},
+    settings::{Folder, Hosting, RelaySettings, SettingsError, wall},
     sockets::Kept,
     tape::{FileTape, TapeError, TapeSettings},
     transfer::Transfers,
@@ -106,6 +106,7 @@ pub struct Daemon {
     pub control: SocketAddr,
     driver: Driver,
     mesh: Mesh,
+    runtime: Arc<WasmRuntime>,
     leave: Leave,
     left: watch::Receiver<bool>,
     tasks: Vec<tokio::task::JoinHandle<()>>,
@@ -133,6 +134,7 @@ impl Daemon {
         Folder::renew(path, wall())?;
         let folder = Folder::open(path, wall())?;
         let settings = &folder.settings;
+        let hosting = Hosting::read(path)?;
         let me = folder.identity.node();
         let mut kept = Kept::from_environment();
         let (edge_port, edge_kept) = listen("edge", settings.listen.edge, &mut kept).await?;
@@ -172,14 +174,19 @@ impl Daemon {
             ..transport::Config::default()
         };
         let mesh = Mesh::start(&config, &folder.node_key.keys, inlet.clone(), metrics.clone())?;
-        let transfers = Transfers::start(mesh.clone(), contents.clone(), inlet.clone());
+        let transfers = Transfers::start_with(mesh.clone(), contents.clone(), inlet.clone(), Some(node.clone()));
         let sweeping = content::sweep_hourly(contents.clone(), node.clone());
 
         let logs = Arc::new(Logs::new());
         let guest_state = Arc::new(GuestState { node: node.clone(), metrics: metrics.clone() });
-        let bounds = WasmConfig { compiler, ..WasmConfig::new(path.join("cache")) };
+        let mut bounds =
+            WasmConfig { compiler, wasi_0_3: hosting.wasm.wasi_0_3, ..WasmConfig::new(path.join("cache")) };
+        if let Some(offer) = settings.offer {
+            bounds = bounds.sized_for(&offer.terms().total);
+        }
         let runtime = Arc::new(WasmRuntime::new(bounds, guest_state, logs.clone())?);
         let instances = Instances {
+            node: node.clone(),
             runtime: runtime.clone(),
             contents: contents.clone(),
             inlet: inlet.clone(),
@@ -204,9 +211,11 @@ impl Daemon {
         let open = move |boot, now| Node::open(machine, seed, boot, now);
         let driver = Driver::start(Parts { store, open, effects, inbox, handles, clock }).map_err(io("a thread"))?;
 
-        let entry = Arc::new(edge::Entry::new(me, node.clone(), mesh.clone(), runtime.clone()));
+        let components = Arc::new(edge::Idempotent::new(node.clone(), runtime.clone()));
+        let entry = edge::Entry::new(me, node.clone(), mesh.clone(), components.clone());
+        let entry = Arc::new(entry.trusting(hosting.edge.trusted_proxies));
         let (leave, leaving) = leaving::begin();
-        let porch = Arc::new(edge::Porch::new(me, runtime.clone(), leaving.clone()));
+        let porch = Arc::new(edge::Porch::new(me, components, leaving.clone()));
         let (leaves, left) = watch::channel(false);
         let control = Arc::new(Control {
             me,
@@ -231,11 +240,11 @@ impl Daemon {
             tokio::spawn(porch.serve(mesh.clone())),
             tokio::spawn(control::serve(control, socket, control_port)),
             tokio::spawn(control::serve_peers(peers_control)),
-            tokio::spawn(tell_readings(runtime, inlet)),
+            tokio::spawn(tell_readings(runtime.clone(), node.clone(), inlet)),
             tokio::spawn(renew_certificate(node.clone(), path.to_owned())),
             tokio::spawn(sweeping),
         ];
-        Ok(Self { node, id: me, edge: edge_addr, control: control_addr, driver, mesh, leave, left, tasks })
+        Ok(Self { node, id: me, edge: edge_addr, control: control_addr, driver, mesh, runtime, leave, left, tasks })
     }
 
     /// Runs until told to stop, until it has left its mesh, or until the machine breaks or its disk fails. It lets others lead its cells and
@@ -288,7 +297,10 @@ impl Daemon {
         if !idle {
             tokio::time::sleep_until(began + LINGER).await;
         }
-        if !self.leave.close(FINISH_MAX).await {
+        let deadline = tokio::time::Instant::now() + FINISH_MAX;
+        if !self.leave.close(FINISH_MAX).await
+            || tokio::time::timeout_at(deadline, self.runtime.finished()).await.is_err()
+        {
             tracing::warn!("aborting requests that did not finish within {} s", FINISH_MAX.as_secs());
         }
     }
@@ -385,6 +397,7 @@ impl State for GuestState {
 
 /// Carries the machine's orders to the runtime and reports what becomes of them.
 struct Instances {
+    node: NodeHandle,
     runtime: Arc<WasmRuntime>,
     contents: Arc<Contents>,
     inlet: Inlet,
@@ -420,8 +433,9 @@ impl Instances {
             None => Source::Bytes(bytes::Bytes::new()),
         };
         let started = self.runtime.start(start, source);
-        let inlet = self.inlet.clone();
+        let (inlet, runtime, node) = (self.inlet.clone(), self.runtime.clone(), self.node.clone());
         self.tasks.spawn(async move {
+            follow_offer(&runtime, &node).await;
             let change = match started.await {
                 Ok(()) => InstanceChange::Started(release),
                 Err(crate::runtime::StartError::Superseded) => return,
@@ -458,10 +472,23 @@ impl Instances {
     }
 }
 
-async fn tell_readings(runtime: Arc<WasmRuntime>, inlet: Inlet) {
+/// Applies an offer that was changed while the node runs. A withdrawn offer leaves the last limit in place.
+async fn follow_offer(runtime: &WasmRuntime, node: &NodeHandle) {
+    if let Ok(Reply::Status(status)) = node.ask(Ask::within(STATE_MAX), Command::Status).await
+        && let Some((terms, _)) = status.offer
+    {
+        runtime.set_total_memory(terms.total.memory_bytes);
+    }
+}
+
+async fn tell_readings(runtime: Arc<WasmRuntime>, node: NodeHandle, inlet: Inlet) {
     loop {
         tokio::time::sleep(READINGS_EVERY).await;
-        for reading in runtime.take_readings() {
+        let readings = runtime.take_readings();
+        if !readings.is_empty() {
+            follow_offer(&runtime, &node).await;
+        }
+        for reading in readings {
             if inlet.input(Urgency::Bulk, Input::Reading(reading)).await.is_err() {
                 return;
             }
@@ -491,7 +518,7 @@ async fn renew_certificate(node: NodeHandle, path: PathBuf) {
                 path.display()
             ),
             Ok(Err(error)) => {
-                tracing::error!(%error, "this node's certificate expires in {days} days and could not be renewed")
+                tracing::error!(%error, "this node's certificate expires in {days} days and could not be renewed");
             }
             Err(_) => tracing::error!("the renewal of this node's certificate failed: this is a bug"),
         }

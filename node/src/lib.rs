@@ -21,6 +21,7 @@ pub mod content;
 pub mod runtime;
 pub mod sockets;
 pub mod control;
+pub mod durable;
 pub mod keyfile;
 pub mod sealing;
 pub mod settings;

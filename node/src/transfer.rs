@@ -3,10 +3,10 @@
 //!
 //! On the wire, one stream each (`/bocage/content/1`): the asker sends the 32 bytes of the hash and the most it takes
 //! (eight bytes, big-endian); the other answers [`HERE`], the length (eight bytes) and the bytes, or [`NOT_HERE`], or
-//! [`TOO_LONG`]. **Knowing a hash is the capability:** whichever member links to this node and names a hash gets its bytes. Hashes
-//! of what is private (snapshots) are told to the voters of their cell only, and 32 bytes are not guessed.
+//! [`TOO_LONG`]. The state machine authorises each fetch of a component. A snapshot's hash is its capability: only
+//! the cell's replicas are told it.
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io::{self, Read},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -14,6 +14,7 @@ use std::{
 
 use bocage_protocol::{
     codec::Blob,
+    command::Command,
     frame::Urgency,
     id::{ContentHash, NodeId, TransferId},
     io::{Content, ContentKind, Input, TransferFault},
@@ -28,6 +29,7 @@ use tokio::{
 
 use crate::{
     effects::Contents,
+    handle::{Ask, NodeHandle},
     inbox::Inlet,
     transport::{Incoming, Mesh, MeshStream, Purpose},
 };
@@ -102,6 +104,10 @@ struct Inner {
     mesh: Mesh,
     store: Arc<dyn ContentStore>,
     inlet: Inlet,
+    /// `None`: every peer may fetch everything.
+    authority: Option<NodeHandle>,
+    /// The snapshots that the machine offers now.
+    snapshots: Mutex<BTreeSet<ContentHash>>,
     fetches: Arc<Semaphore>,
     waiting: Arc<Semaphore>,
     /// Provided, not on disk yet: served from here meanwhile.
@@ -122,12 +128,24 @@ impl Transfers {
     /// Serves what `store` has to every peer from now on. On a tokio runtime.
     #[must_use]
     pub fn start(mesh: Mesh, store: Arc<dyn ContentStore>, inlet: Inlet) -> Self {
+        Self::start_with(mesh, store, inlet, None)
+    }
+
+    /// As [`Transfers::start`], but serves a component only to the peers that `authority` allows.
+    pub(crate) fn start_with(
+        mesh: Mesh,
+        store: Arc<dyn ContentStore>,
+        inlet: Inlet,
+        authority: Option<NodeHandle>,
+    ) -> Self {
         let (changes, change_receiver) = mpsc::unbounded_channel();
         let incoming = mesh.incoming(Purpose::Content);
         let this = Self(Arc::new(Inner {
             mesh,
             store,
             inlet,
+            authority,
+            snapshots: Mutex::default(),
             fetches: Arc::new(Semaphore::new(FETCHES_MAX)),
             waiting: Arc::new(Semaphore::new(WAITING_MAX)),
             fresh: Mutex::default(),
@@ -157,11 +175,13 @@ impl Contents for Transfers {
     }
 
     fn provide(&self, content: ContentHash, bytes: Blob) {
+        self.0.snapshots().insert(content);
         self.0.fresh().insert(content, bytes.clone());
         let _ = self.0.changes.send(Change::Provide(content, bytes));
     }
 
     fn withdraw(&self, content: ContentHash) {
+        self.0.snapshots().remove(&content);
         self.0.fresh().remove(&content);
         let _ = self.0.changes.send(Change::Withdraw(content));
     }
@@ -234,12 +254,25 @@ impl Inner {
         }
     }
 
-    async fn serve(self: Arc<Self>, mut stream: MeshStream) -> io::Result<()> {
+    fn snapshots(&self) -> MutexGuard<'_, BTreeSet<ContentHash>> {
+        self.snapshots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn authorises(&self, content: ContentHash, peer: NodeId) -> bool {
+        let Some(node) = self.authority.as_ref().filter(|_| !self.snapshots().contains(&content)) else { return true };
+        node.ask(Ask::within(SILENT_MAX), Command::AuthoriseFetch { content, peer }).await.is_ok()
+    }
+
+    async fn serve(self: Arc<Self>, peer: NodeId, mut stream: MeshStream) -> io::Result<()> {
         let mut hash = [0; 32];
         in_time(stream.read_exact(&mut hash)).await.map_err(io::Error::other)??;
         let max = in_time(stream.read_u64()).await.map_err(io::Error::other)??;
         let (hash, this) = (ContentHash(hash), Arc::clone(&self));
-        let opened = self.tasks.spawn_blocking(move || this.open(hash)).await??;
+        let opened = if self.authorises(hash, peer).await {
+            self.tasks.spawn_blocking(move || this.open(hash)).await??
+        } else {
+            None
+        };
         match opened {
             Some((len, bytes)) if len <= max => {
                 stream.write_u8(HERE).await?;
@@ -377,7 +410,7 @@ async fn serve_all(inner: std::sync::Weak<Inner>, mut incoming: mpsc::Receiver<I
         tokio::spawn(async move {
             let turn = (share.acquire().await, serves.acquire().await);
             let Some(this) = inner.upgrade() else { return };
-            match timeout(WITHIN, this.serve(stream)).await {
+            match timeout(WITHIN, this.serve(peer, stream)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => tracing::debug!(?peer, %error, "content was not served"),
                 Err(_) => tracing::debug!(?peer, "serving content took too long"),

@@ -11,7 +11,10 @@ use std::{
 };
 
 use bocage_node::control::api::{App, AppStatus, Deployed, Problem};
-use bocage_protocol::{cell::TenantAction, id::CellId};
+use bocage_protocol::{
+    cell::{TenantAction, state::RULES_OF_HTTP},
+    id::CellId,
+};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
@@ -70,6 +73,9 @@ impl Deploy {
         let tenant = at.tenant_at_first_use()?;
         let control = at.control(&tenant)?;
         let deployed = release(&control, &tenant, &package).await?;
+        if package.manifest.policy.http.is_some() {
+            warn_of_old_nodes(&control, &deployed).await;
+        }
         let edge = edge_of(&control).await?;
         let live = live(&deployed, &edge);
         if !self.no_wait {
@@ -83,6 +89,13 @@ impl Deploy {
             return Ok(());
         }
         has_its_domains(&control, &tenant, &live.app).await
+    }
+}
+
+async fn warn_of_old_nodes(control: &Control, deployed: &Deployed) {
+    let cell = deployed.cell.parse().expect("a node names cells by their ids");
+    if control.app_status(cell).await.is_ok_and(|status| status.cells.iter().any(|cell| cell.rules < RULES_OF_HTTP)) {
+        say::warning("[http] is ignored because some of the app's nodes are too old: deploy again after they upgrade");
     }
 }
 

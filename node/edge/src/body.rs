@@ -7,8 +7,8 @@ use std::{
 
 use bytes::Bytes;
 use http_body::{Body as _, Frame, SizeHint};
-use http_body_util::{BodyExt as _, Full};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use http_body_util::{BodyExt as _, Full, StreamBody};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 pub use bocage_node_core::runtime::Body;
 pub(super) use bocage_node_core::runtime::BoxError;
@@ -75,12 +75,12 @@ impl Replay {
     ///
     /// # Errors
     /// When the client breaks off.
-    pub(super) async fn of(body: hyper::body::Incoming, memory: &Arc<Semaphore>) -> Result<Self, hyper::Error> {
+    pub(super) async fn of(body: Body, memory: &Arc<Semaphore>) -> Result<Self, BoxError> {
         let short = body.size_hint().upper().filter(|upper| *upper <= KEPT_MAX as u64);
         let room = short.and_then(|upper| Arc::clone(memory).try_acquire_many_owned(u32::try_from(upper).ok()?).ok());
         match room {
             Some(room) => Ok(Self::Whole { bytes: body.collect().await?.to_bytes(), _memory: room }),
-            None => Ok(Self::Once(Some(boxed(body)))),
+            None => Ok(Self::Once(Some(body))),
         }
     }
 
@@ -96,4 +96,16 @@ impl Replay {
     pub(super) fn can_repeat(&self) -> bool {
         matches!(self, Self::Whole { .. } | Self::Once(Some(_)))
     }
+}
+
+/// What polling a body yields. `None` is its end.
+pub(super) type Polled = Option<Result<Frame<Bytes>, BoxError>>;
+
+/// A body fed by a task. Dropping the sender before it has sent the end is an error, so a cut body never looks whole.
+pub(super) fn channel(frames: usize) -> (mpsc::Sender<Polled>, Body) {
+    let (sender, mut receiver) = mpsc::channel::<Polled>(frames);
+    let next = move |cx: &mut Context<'_>| {
+        receiver.poll_recv(cx).map(|sent| sent.unwrap_or_else(|| Some(Err("the body was interrupted".into()))))
+    };
+    (sender, Body::new(StreamBody::new(futures::StreamExt::fuse(futures::stream::poll_fn(next)))))
 }

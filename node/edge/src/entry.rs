@@ -7,46 +7,45 @@ use std::{
 
 use bocage_node_core::{
     handle::{Ask, NodeHandle},
-    runtime::{RequestContext, RunError, Runtime},
+    runtime::{Activity, Runtime},
 };
 use bocage_protocol::{
     command::Command,
-    id::NodeId,
-    lease::session_of_key,
+    id::{NodeId, TraceId},
     refusal::{Code, Refusal},
-    route::{Attempt, Decision, RequestFacts, Target},
+    route::{Attempt, Decision, RequestFacts, Table, Target},
 };
-use http::{Method, Request, Response, request::Parts};
+use http::{Request, Response, StatusCode, request::Parts};
 use hyper::body::Incoming;
 use tokio::sync::Semaphore;
 
-use super::{
-    body::{Body, KEPT_BYTES_MAX, Replay},
-    forward::{self, Forwarded},
+use crate::{
+    Peers, TrustedProxy, admission,
+    body::{Body, KEPT_BYTES_MAX, Keeping, Replay, boxed},
+    forward::Forwarder,
     headers,
+    load::Load,
+    local,
     problem::{problem, with_status},
-    spool::Spool,
 };
-use crate::Peers;
 
-/// A request is answered within this, or refused.
-const REQUEST_MAX: Duration = Duration::from_mins(1);
-/// The longest `Idempotency-Key`.
-const KEY_BYTES_MAX: usize = 255;
+/// A hostname is resolved to its app within this, or the request fails.
+const RESOLVE_MAX: Duration = Duration::from_secs(5);
 
 /// Where clients' requests come in.
 pub struct Entry {
     me: NodeId,
     node: NodeHandle,
-    mesh: Box<dyn Peers>,
+    forwarder: Forwarder,
     runtime: Arc<dyn Runtime>,
     /// Memory for bodies that are kept for a repetition.
     kept: Arc<Semaphore>,
-    spool: Spool,
+    load: Load,
+    trusted: Vec<TrustedProxy>,
 }
 
 /// What became of one attempt.
-enum Tried {
+pub(super) enum Tried {
     Answered(Response<Body>),
     /// The instance did not answer. `perhaps_done`: the guest may have seen the request.
     Failed {
@@ -59,37 +58,56 @@ impl Entry {
     /// An entry on node `me`.
     #[must_use]
     pub fn new(me: NodeId, node: NodeHandle, mesh: impl Peers, runtime: Arc<impl Runtime>) -> Self {
-        let mesh = Box::new(mesh);
-        Self { me, node, mesh, runtime, kept: Arc::new(Semaphore::new(KEPT_BYTES_MAX)), spool: Spool::default() }
+        let kept = Arc::new(Semaphore::new(KEPT_BYTES_MAX));
+        Self { me, node, forwarder: Forwarder::new(mesh), runtime, kept, load: Load::default(), trusted: Vec::new() }
+    }
+
+    /// Accepts the client's address and scheme from these proxies.
+    #[must_use]
+    pub fn trusting(self, trusted: Vec<TrustedProxy>) -> Self {
+        Self { trusted, ..self }
     }
 
     /// Answers one request.
     pub async fn answer(&self, request: Request<Incoming>, client: IpAddr) -> Response<Body> {
-        let started = Instant::now();
         let (mut parts, body) = request.into_parts();
-        let Some(host) = headers::host(&parts.uri, &parts.headers) else {
-            return problem(&Refusal::definite(Code::Invalid, "the request has no hostname"));
+        let host = match admission::admit(&mut parts, client, &self.trusted) {
+            Ok(host) => host,
+            Err(rejected) => return rejected.response(),
         };
-        headers::admit(&mut parts.headers, client, &host);
         let trace = headers::trace(&mut parts.headers);
-        let key = parts.headers.get(headers::IDEMPOTENCY_KEY).and_then(|key| key.to_str().ok().map(str::to_owned));
-        if key.as_ref().is_some_and(|key| key.is_empty() || key.len() > KEY_BYTES_MAX) {
-            let detail = format!("an Idempotency-Key must be 1 to {KEY_BYTES_MAX} bytes");
-            return problem(&Refusal::definite(Code::Invalid, detail));
-        }
-        let repeatable = key.is_some() || is_idempotent(&parts.method);
-        let Ok(Ok(mut body)) = tokio::time::timeout(REQUEST_MAX, Replay::of(body, &self.kept)).await else {
-            return problem(&Refusal::definite(Code::Invalid, "the request was interrupted or timed out"));
-        };
-
+        let policy = |table: &Table| table.route(&host).map(|route| route.http).unwrap_or_default();
         let mut attempt = Attempt::default();
+        // Resolved before the body is read, because the route says how long to wait for it.
+        if self.node.table().route(&host).is_none() {
+            attempt.resolved = true;
+            if let Err(refusal) = self.resolve(&host, trace, RESOLVE_MAX).await {
+                return problem(&refusal);
+            }
+        }
+        let upload = Activity::new(policy(&self.node.table()).idle_timeout);
+        let mut body = match upload.bound(Replay::of(upload.watch(boxed(body)), &self.kept)).await {
+            Some(Ok(body)) => body,
+            Some(Err(_)) => return problem(&Refusal::definite(Code::Invalid, "the request body was interrupted")),
+            None => {
+                return with_status(
+                    StatusCode::REQUEST_TIMEOUT,
+                    &Refusal::definite(Code::Timeout, "the request body stalled"),
+                );
+            }
+        };
+        let is_keyed = parts.headers.contains_key(headers::IDEMPOTENCY_KEY);
+
+        let started = Instant::now();
         let mut last: Option<Response<Body>> = None;
         let mut changed = self.node.table_changed();
         loop {
             let table = Arc::clone(&changed.borrow_and_update());
+            let http = policy(&table);
+            let repeatable = parts.method.is_idempotent() || (is_keyed && http.retry_keyed);
             let facts =
                 RequestFacts { host: &host, repeatable: repeatable && body.can_repeat(), waited: started.elapsed() };
-            let decision = table.decide(&facts, &attempt);
+            let decision = table.decide_by_load(&facts, &attempt, |instance| self.load.of(instance));
             attempt.follows(&decision);
             match decision {
                 Decision::Go(target) => {
@@ -97,11 +115,11 @@ impl Entry {
                         let detail = "the instance failed, and the request was too large to retry on another";
                         return last.unwrap_or_else(|| problem(&Refusal::indefinite(Code::Unreachable, detail)));
                     };
-                    let session = key.as_ref().map(|key| session_of_key(target.instance.cell, key));
-                    let deadline = started + REQUEST_MAX;
-                    let context = RequestContext { session, trace, deadline };
-                    match self.attempt(&parts, sent, &target, context).await {
-                        Tried::Answered(response) => return response,
+                    let in_flight = self.load.begin(target.instance);
+                    match self.attempt(&parts, sent, &target, http.idle_timeout).await {
+                        Tried::Answered(response) => {
+                            return response.map(|body| Body::new(Keeping::new(body, in_flight)));
+                        }
                         Tried::Failed { perhaps_done, why } => {
                             attempt.tried.push(target.instance);
                             // That a later instance has not done it says nothing of an earlier one.
@@ -113,14 +131,12 @@ impl Entry {
                     }
                 }
                 Decision::Resolve => {
-                    let ask = Ask { trace, ..Ask::within(Duration::from_secs(5)) };
-                    if let Err(refusal) = self.node.ask(ask, Command::Resolve { host: host.clone() }).await {
+                    if let Err(refusal) = self.resolve(&host, trace, RESOLVE_MAX).await {
                         return problem(&attempt.ends_with(refusal));
                     }
                 }
                 Decision::Refresh => {
-                    let ask = Ask { trace, ..Ask::within(Duration::from_millis(100)) };
-                    let _ = self.node.ask(ask, Command::Resolve { host: host.clone() }).await;
+                    let _ = self.resolve(&host, trace, Duration::from_millis(100)).await;
                 }
                 Decision::Hold { at_most, .. } => {
                     let _ = tokio::time::timeout(at_most, changed.changed()).await;
@@ -130,59 +146,25 @@ impl Entry {
         }
     }
 
-    async fn attempt(&self, parts: &Parts, body: Body, target: &Target, context: RequestContext) -> Tried {
+    async fn resolve(&self, host: &str, trace: TraceId, within: Duration) -> Result<(), Refusal> {
+        self.node.ask(Ask { trace, ..Ask::within(within) }, Command::Resolve { host: host.to_owned() }).await.map(drop)
+    }
+
+    async fn attempt(&self, parts: &Parts, body: Body, target: &Target, idle: Duration) -> Tried {
         let mut request = Request::new(body);
         *request.method_mut() = parts.method.clone();
         *request.uri_mut() = parts.uri.clone();
         *request.headers_mut() = parts.headers.clone();
         if !target.local {
-            return match forward::send(&*self.mesh, &self.spool, target, request, context).await {
-                Forwarded::Answered(response) => Tried::Answered(response),
-                Forwarded::Failed { perhaps_done, why } => Tried::Failed { perhaps_done, why },
-            };
+            return self.forwarder.send(target, request, idle).await;
         }
-        match self.runtime.serve(target.instance, request, context).await {
-            Ok(mut response) => {
-                headers::answered_by(&mut response, self.me);
-                Tried::Answered(response)
+        match local::serve(self.me, &*self.runtime, target.instance, request, idle).await {
+            Ok(response) => Tried::Answered(response),
+            Err(error) if local::may_go_elsewhere(&error) => {
+                Tried::Failed { perhaps_done: false, why: local::failure(&error) }
             }
-            Err(error) => failed(&error),
+            // A guest that fails by itself would fail elsewhere too.
+            Err(error) => Tried::Answered(local::failure(&error)),
         }
     }
-}
-
-/// What an instance's failure means for a request: one that the guest never saw goes elsewhere, and so may one that can
-/// be repeated; a guest that fails by itself would fail elsewhere too, so its failure is the answer.
-fn failed(error: &RunError) -> Tried {
-    let response = refused(error);
-    match error {
-        RunError::NotRunning | RunError::Busy { .. } => Tried::Failed { perhaps_done: false, why: response },
-        RunError::Malformed(_)
-        | RunError::Trapped(_)
-        | RunError::Memory { .. }
-        | RunError::Cpu { .. }
-        | RunError::Deadline
-        | RunError::NoAnswer
-        | RunError::Refused(_) => Tried::Answered(response),
-    }
-}
-
-/// The answer that an instance's failure is.
-pub(super) fn refused(error: &RunError) -> Response<Body> {
-    let refusal = match error {
-        RunError::NotRunning | RunError::Busy { .. } => Refusal::definite(Code::Unreachable, error.to_string()),
-        RunError::Malformed(_) => Refusal::definite(Code::Invalid, error.to_string()),
-        RunError::Trapped(_)
-        | RunError::Memory { .. }
-        | RunError::Cpu { .. }
-        | RunError::Deadline
-        | RunError::NoAnswer
-        | RunError::Refused(_) => Refusal::indefinite(Code::InstanceFailed, error.to_string()),
-    };
-    with_status(error.status(), &refusal)
-}
-
-fn is_idempotent(method: &Method) -> bool {
-    // RFC 9110, 9.2.2.
-    method.is_idempotent()
 }

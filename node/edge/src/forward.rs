@@ -1,112 +1,110 @@
-//! A request to an instance on a peer: one stream of the mesh, one HTTP exchange on it.
-use std::time::{Duration, Instant};
+//! Sends a request to an instance on another node.
+use std::time::Duration;
 
-use bocage_node_core::runtime::RequestContext;
+use bocage_node_core::runtime::Activity;
 use bocage_protocol::{
     refusal::{Code, Refusal},
     route::Target,
 };
-use http::{Request, Response};
+use http::{Request, header};
+use http_body::Body as _;
 use http_body_util::BodyExt as _;
-use hyper_util::rt::TokioIo;
 
-use super::{
-    body::{Body, Keeping, boxed},
+use crate::{
+    Peers,
+    body::{self, Body, Keeping, boxed},
+    entry::Tried,
     headers,
+    pool::{Pool, SendError, Sender},
     problem::problem,
     spool::Spool,
 };
-use crate::Peers;
 
-/// A stream that does not open so long counts as failed: the link is dead or the peer drowns.
-const OPEN_MAX: Duration = Duration::from_millis(1_200);
+/// A connection that takes longer to open counts as failed: the link is dead or the peer is overloaded.
+const OPEN_MAX: Duration = Duration::from_secs(2);
+/// The instance's node enforces the idle time-out. This edge waits this much longer, in case that node does not.
+const IDLE_MARGIN: Duration = Duration::from_secs(30);
 
-/// What became of it.
-pub(super) enum Forwarded {
-    Answered(Response<Body>),
-    Failed { perhaps_done: bool, why: Response<Body> },
+pub(super) struct Forwarder {
+    peers: Box<dyn Peers>,
+    pool: Pool,
+    spool: Spool,
 }
 
-/// Sends `request` to the target's node and waits for the head of the answer.
-pub(super) async fn send(
-    mesh: &dyn Peers,
-    spool: &Spool,
-    target: &Target,
-    mut request: Request<Body>,
-    context: RequestContext,
-) -> Forwarded {
-    // While a request is under way the link is pinged often, so that a dead peer is noticed in time.
-    let watch = mesh.probe(target.node);
-    let left = context.deadline.saturating_duration_since(Instant::now());
-    headers::address(request.headers_mut(), target.instance, left);
-    make_absolute_path(&mut request);
+impl Forwarder {
+    pub(super) fn new(peers: impl Peers) -> Self {
+        Self { peers: Box::new(peers), pool: Pool::default(), spool: Spool::default() }
+    }
 
-    let opened = tokio::time::timeout(OPEN_MAX, mesh.connect(target.node)).await;
-    let stream = match opened {
-        Ok(Ok(stream)) => stream,
-        Ok(Err(error)) => return untouched(&error.to_string()),
-        Err(_) => return untouched("the peer did not accept the request in time"),
+    /// Resolves with the response head.
+    pub(super) async fn send(&self, target: &Target, mut request: Request<Body>, idle: Duration) -> Tried {
+        let probing = self.peers.probe(target.node);
+        let sender = match tokio::time::timeout(OPEN_MAX, self.pool.sender(&*self.peers, target.node)).await {
+            Ok(Ok(sender)) => sender,
+            Ok(Err(error)) => return untouched(&error.to_string()),
+            Err(_) => return untouched("the peer did not accept the request in time"),
+        };
+        let has_flow_control = matches!(sender, Sender::Http2(_));
+        headers::address(request.headers_mut(), target.instance, idle);
+        let activity = Activity::new(idle + IDLE_MARGIN);
+        let timer = activity.clone();
+        // In a task, so that a client's hang-up does not reset the stream before the guest has read the body.
+        let sent = tokio::spawn(async move { timer.bound(sender.send(request.map(|body| timer.watch(body)))).await });
+        let mut response = match sent.await {
+            Ok(Some(Ok(response))) => response.map(boxed),
+            Ok(Some(Err(SendError { cause, untouched: true }))) => return untouched(&cause.to_string()),
+            Ok(Some(Err(SendError { cause, untouched: false }))) => {
+                let detail = format!("the instance stopped responding ({cause}); the outcome is unknown");
+                return Tried::Failed {
+                    perhaps_done: true,
+                    why: problem(&Refusal::indefinite(Code::Unreachable, detail)),
+                };
+            }
+            Ok(None) | Err(_) => {
+                return Tried::Answered(problem(&Refusal::indefinite(
+                    Code::Timeout,
+                    "the instance did not answer in time",
+                )));
+            }
+        };
+        response.headers_mut().remove(header::CONNECTION);
+        *response.version_mut() = http::Version::default();
+        // Nodes of release 0.1.0 pass on a guest's copy of this header, but they name themselves in a guest's response.
+        if let Some(refused) = response.headers_mut().remove(headers::REFUSED)
+            && !response.headers().contains_key(headers::NODE)
+        {
+            return Tried::Failed { perhaps_done: refused != "untouched", why: response };
+        }
+        Tried::Answered(response.map(|body| {
+            let body = Body::new(Keeping::new(body, probing));
+            if has_flow_control { relay(body, activity) } else { self.spool.take(target.node, body) }
+        }))
+    }
+}
+
+fn untouched(why: &str) -> Tried {
+    Tried::Failed { perhaps_done: false, why: problem(&Refusal::definite(Code::Unreachable, why)) }
+}
+
+/// Frees the peer's stream when the body becomes idle, even if the client never polls it again.
+fn relay(body: Body, activity: Activity) -> Body {
+    if body.is_end_stream() {
+        return body;
+    }
+    let (sender, relayed) = body::channel(2);
+    let mut body = activity.watch(body);
+    let copy = async move {
+        loop {
+            let frame = tokio::select! {
+                frame = body.frame() => frame,
+                () = sender.closed() => return,
+            };
+            let is_last = !matches!(frame, Some(Ok(_)));
+            if sender.send(frame).await.is_err() || is_last {
+                return;
+            }
+        }
     };
-    let Ok((mut sender, connection)) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await else {
-        return untouched("the peer closed the stream");
-    };
-    let driver = tokio::spawn(async move {
-        let _ = connection.await;
-    });
-    let answered = tokio::time::timeout(left, sender.send_request(request)).await;
-    match answered {
-        Ok(Ok(response)) if response.headers().contains_key(headers::REFUSED) => {
-            let perhaps_done = response.headers().get(headers::REFUSED).is_none_or(|value| value != "untouched");
-            Forwarded::Failed { perhaps_done, why: strip(response).map(boxed) }
-        }
-        Ok(Ok(response)) => {
-            let kept = (watch, sender, AbortOnDrop(driver));
-            let spooled = |body| spool.take(target.node, Keeping::new(boxed(body), kept).boxed_unsync());
-            Forwarded::Answered(strip(response).map(spooled))
-        }
-        Ok(Err(error)) => {
-            let detail = format!("the instance stopped responding ({error}); the outcome is unknown");
-            Forwarded::Failed { perhaps_done: true, why: problem(&Refusal::indefinite(Code::Unreachable, detail)) }
-        }
-        Err(_) => {
-            let refusal = Refusal::indefinite(Code::Timeout, "the instance did not answer in time");
-            Forwarded::Answered(problem(&refusal))
-        }
-    }
-}
-
-fn untouched(why: &str) -> Forwarded {
-    Forwarded::Failed { perhaps_done: false, why: problem(&Refusal::definite(Code::Unreachable, why)) }
-}
-
-/// Without what is between the two nodes only. That the porch closes its stream is no reason for a client to close its connection.
-fn strip<B>(mut response: Response<B>) -> Response<B> {
-    response.headers_mut().remove(http::header::CONNECTION);
-    response.headers_mut().remove(headers::REFUSED);
-    response
-}
-
-/// HTTP/1.1 on the stream wants a path in the request line and the host in a header; HTTP/2 clients give a whole URI.
-fn make_absolute_path(request: &mut Request<Body>) {
-    let host = request.uri().authority().map(ToString::to_string);
-    if let Some(host) = host
-        && !request.headers().contains_key(http::header::HOST)
-        && let Ok(value) = http::HeaderValue::from_str(&host)
-    {
-        request.headers_mut().insert(http::header::HOST, value);
-    }
-    let path = request.uri().path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
-    if let Ok(uri) = path.parse() {
-        *request.uri_mut() = uri;
-    }
-    *request.version_mut() = http::Version::HTTP_11;
-}
-
-/// The exchange ends with its body.
-struct AbortOnDrop(tokio::task::JoinHandle<()>);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
+    tokio::spawn(async move { activity.bound(copy).await });
+    relayed
 }

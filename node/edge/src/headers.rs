@@ -1,5 +1,5 @@
 //! Headers that an edge reads, sets and takes away.
-use std::{net::IpAddr, time::Duration};
+use std::time::Duration;
 
 use bocage_node_core::runtime::Rested;
 use bocage_protocol::id::{CellId, InstanceId, NodeId, TraceId};
@@ -13,37 +13,10 @@ const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 pub(super) const NODE: HeaderName = HeaderName::from_static("x-bocage-node");
 /// From edge to edge: which instance is meant.
 const INSTANCE: HeaderName = HeaderName::from_static("x-bocage-instance");
-/// From edge to edge: milliseconds until nobody waits any more.
+/// From edge to edge: the idle time-out in milliseconds.
 const LEFT: HeaderName = HeaderName::from_static("x-bocage-left-ms");
 /// From edge to edge: the instance did not answer; whether the guest saw anything.
 pub(super) const REFUSED: HeaderName = HeaderName::from_static("x-bocage-refused");
-const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
-const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
-const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
-
-/// Headers of one connection, not of the message (RFC 9110, 7.6.1).
-const HOP_BY_HOP: [HeaderName; 6] = [
-    header::CONNECTION,
-    header::TE,
-    header::TRAILER,
-    header::TRANSFER_ENCODING,
-    header::UPGRADE,
-    HeaderName::from_static("keep-alive"),
-];
-
-/// The host of a request: lower case, without port; from the URI in HTTP/2, from the header in HTTP/1.1.
-pub(super) fn host(uri: &http::Uri, headers: &HeaderMap) -> Option<String> {
-    let named = headers.get(header::HOST).and_then(|host| host.to_str().ok());
-    let host = uri.host().or_else(|| named.map(without_port))?;
-    (!host.is_empty() && host.len() <= 253).then(|| host.trim_end_matches('.').to_ascii_lowercase())
-}
-
-fn without_port(authority: &str) -> &str {
-    match authority.rsplit_once(':') {
-        Some((host, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) && !host.ends_with(':') => host,
-        Some(_) | None => authority,
-    }
-}
 
 /// The client's trace, or a new one; the header is set for whoever comes next.
 pub(super) fn trace(headers: &mut HeaderMap) -> TraceId {
@@ -73,22 +46,6 @@ fn parse_traceparent(text: &str) -> Option<TraceId> {
     (bytes != [0; 16]).then_some(TraceId(bytes))
 }
 
-/// What a request from outside may not carry, and what it shall.
-pub(super) fn admit(headers: &mut HeaderMap, client: IpAddr, host: &str) {
-    for name in HOP_BY_HOP.iter().chain([&INSTANCE, &LEFT, &REFUSED, &NODE]) {
-        headers.remove(name);
-    }
-    // A client can write what it likes there: the only hop that we know is the one that we see.
-    let set = |headers: &mut HeaderMap, name, value: &str| {
-        if let Ok(value) = HeaderValue::from_str(value) {
-            headers.insert(name, value);
-        }
-    };
-    set(headers, FORWARDED_FOR, &client.to_string());
-    set(headers, FORWARDED_HOST, host);
-    set(headers, FORWARDED_PROTO, "http");
-}
-
 /// Addresses a request to an instance on a peer.
 pub(super) fn address(headers: &mut HeaderMap, instance: InstanceId, left: Duration) {
     let named = format!("{}/{}", instance.cell, instance.number);
@@ -115,40 +72,37 @@ pub(super) fn answered_by<B>(response: &mut http::Response<B>, node: NodeId) {
     if let Some(Rested(age)) = rested {
         headers.insert(header::AGE, HeaderValue::from(age.as_secs() + u64::from(age.subsec_nanos() > 0)));
     }
-    for name in &HOP_BY_HOP {
-        headers.remove(name);
-    }
+    sanitise(headers);
     if let Ok(value) = HeaderValue::from_str(&node.short()) {
         headers.insert(NODE, value);
     }
 }
 
+/// Removes the fields of one connection (RFC 9110, 7.6.1) and those that only edges may set.
+pub(super) fn sanitise(headers: &mut HeaderMap) {
+    const HOP_BY_HOP: [&str; 7] =
+        ["connection", "keep-alive", "proxy-connection", "te", "transfer-encoding", "upgrade", "http2-settings"];
+    let listed: Vec<String> = list(headers, "connection").map(str::to_ascii_lowercase).collect();
+    remove_if(headers, |name| {
+        name.starts_with("x-bocage-") || HOP_BY_HOP.contains(&name) || listed.iter().any(|it| it == name)
+    });
+}
+
+pub(super) fn remove_if(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool) {
+    let names: Vec<HeaderName> = headers.keys().filter(|name| unwanted(name.as_str())).cloned().collect();
+    for name in names {
+        headers.remove(name);
+    }
+}
+
+/// The elements of a comma-separated field, over all its lines. An element that is not UTF-8 is empty.
+pub(super) fn list<'a>(headers: &'a HeaderMap, name: &'static str) -> impl DoubleEndedIterator<Item = &'a str> {
+    let elements = headers.get_all(name).into_iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b','));
+    elements.map(|element| str::from_utf8(element).unwrap_or_default().trim())
+}
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn host_of(header: &str) -> Option<String> {
-        let mut headers = HeaderMap::new();
-        headers.insert(header::HOST, HeaderValue::from_str(header).unwrap());
-        host(&"/path".parse().unwrap(), &headers)
-    }
-
-    #[test]
-    fn a_host_is_compared_without_case_port_and_final_dot() {
-        assert_eq!(host_of("Guestbook.Example.ORG:8080").as_deref(), Some("guestbook.example.org"));
-        assert_eq!(host_of("example.org.").as_deref(), Some("example.org"));
-        assert_eq!(host_of(""), None);
-    }
-
-    #[test]
-    fn a_client_cannot_forge_what_edges_say_to_each_other() {
-        let mut headers = HeaderMap::new();
-        address(&mut headers, InstanceId { cell: CellId::of(b"c"), number: 3 }, Duration::from_secs(1));
-        headers.insert(FORWARDED_FOR, HeaderValue::from_static("203.0.113.9"));
-        admit(&mut headers, IpAddr::from([127, 0, 0, 1]), "a.example");
-        assert!(addressed(&mut headers).is_none());
-        assert_eq!(headers[FORWARDED_FOR], "127.0.0.1");
-    }
 
     #[test]
     fn an_instance_is_addressed_and_read_back() {

@@ -7,14 +7,20 @@
 //! ```
 //!
 //! The edge executes what `bocage_protocol::route` decides; a retry, a wait, a refusal is never its own idea.
-mod body;
 mod entry;
+mod admission;
+mod proxy;
+mod load;
 mod forward;
-mod headers;
+mod pool;
+mod spool;
 mod peers;
 mod porch;
+mod local;
+mod idempotency;
+mod headers;
+mod body;
 mod problem;
-mod spool;
 
 use std::{sync::Arc, time::Duration};
 
@@ -29,9 +35,11 @@ use tokio::net::TcpListener;
 
 pub use body::{Body, full};
 pub use entry::Entry;
+pub use idempotency::Idempotent;
 pub use peers::{PeerStream, Peers};
 pub use porch::Porch;
 pub use problem::problem;
+pub use proxy::TrustedProxy;
 
 /// Connections of clients at once; a further one is closed.
 const CONNECTIONS_MAX: usize = 4_096;
@@ -40,8 +48,12 @@ const CONNECTIONS_MAX: usize = 4_096;
 const CONNECTIONS_PER_SOURCE_MAX: usize = 3_072;
 /// A client that does not finish its headers so long is closed on.
 const HEADERS_MAX: Duration = Duration::from_secs(10);
-/// Bytes of headers of one request.
-const HEADER_BYTES_MAX: u32 = 64 << 10;
+/// What the HTTP parsers accept. They count differently, so they get room and `admission` applies the real limit.
+const PARSED_BYTES_MAX: u32 = 128 << 10;
+/// Header lines that the HTTP/1.1 parser accepts, before cookies are joined.
+const PARSED_FIELDS_MAX: usize = 1_024;
+/// Unread bytes of one HTTP/2 upload. The connection's window covers all its streams, so none can stall another.
+const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 /// Requests of one HTTP/2 connection at once.
 const STREAMS_MAX: u32 = 128;
 
@@ -112,11 +124,14 @@ fn server() -> auto::Builder<TokioExecutor> {
         .http1()
         .timer(TokioTimer::new())
         .header_read_timeout(HEADERS_MAX)
-        .max_buf_size(HEADER_BYTES_MAX as usize)
+        .max_buf_size(PARSED_BYTES_MAX as usize)
+        .max_headers(PARSED_FIELDS_MAX)
         .http2()
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(STREAM_WINDOW_BYTES * STREAMS_MAX)
         .timer(TokioTimer::new())
         .max_concurrent_streams(STREAMS_MAX)
-        .max_header_list_size(HEADER_BYTES_MAX)
+        .max_header_list_size(PARSED_BYTES_MAX)
         .keep_alive_interval(Duration::from_secs(30));
     server
 }

@@ -13,6 +13,9 @@ pub trait Peers: Send + Sync + 'static {
     /// The streams that peers open. Only the first call yields any.
     fn accept(&self) -> BoxStream<'static, Box<dyn PeerStream>>;
 
+    /// Whether a new stream to the peer would go through a relay.
+    fn is_relayed(&self, peer: NodeId) -> bool;
+
     /// Probes the link often while the guard lives, so that a dead peer is detected quickly.
     fn probe(&self, peer: NodeId) -> Box<dyn Send>;
 }

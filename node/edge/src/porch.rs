@@ -1,35 +1,35 @@
 //! The other end of a forward: a peer's edge hands over a request for an instance on this node. It is never passed on.
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use bocage_node_core::{
+    idle::Requests,
     leaving::Leaving,
-    runtime::{RequestContext, RunError, Runtime},
+    runtime::{RunError, Runtime},
 };
 use bocage_protocol::{
     id::NodeId,
-    lease::session_of_key,
+    placement::HttpPolicy,
     refusal::{Code, Refusal},
 };
 use futures::StreamExt as _;
-use http::{HeaderValue, Request, Response};
+use http::{HeaderValue, Request, Response, uri::Scheme};
 use hyper::body::Incoming;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::{
+    rt::{TokioExecutor, TokioIo, TokioTimer},
+    server::conn::auto,
+};
 
-use super::{
+use crate::{
+    PARSED_FIELDS_MAX, PeerStream, Peers, admission,
     body::{Body, boxed},
-    entry::refused,
-    headers,
+    headers, local, pool,
     problem::problem,
 };
-use crate::{PeerStream, Peers};
 
-/// A peer's edge cannot have us wait longer.
-const LEFT_MAX: Duration = Duration::from_mins(2);
 /// A peer that does not finish its headers so long is closed on.
 const HEADERS_MAX: Duration = Duration::from_secs(5);
+/// Between the node's shutdown and the GOAWAY on a peer's connection.
+const CLOSE_AFTER: Duration = Duration::from_millis(100);
 
 /// Where peers' edges hand requests over.
 pub struct Porch {
@@ -56,44 +56,77 @@ impl Porch {
     }
 
     async fn exchange(self: Arc<Self>, stream: Box<dyn PeerStream>) {
+        let mut leaving = self.leaving.clone();
+        let requests = Requests::default();
+        let ceased = requests.cease(HEADERS_MAX);
         let service = hyper::service::service_fn(move |request| {
+            requests.note();
             let porch = Arc::clone(&self);
-            async move { Ok::<_, std::convert::Infallible>(porch.answer(request).await) }
+            async move { Ok::<_, Infallible>(porch.answer(request).await) }
         });
-        let mut server = hyper::server::conn::http1::Builder::new();
-        server.timer(TokioTimer::new()).header_read_timeout(HEADERS_MAX).keep_alive(false);
-        if let Err(error) = server.serve_connection(TokioIo::new(stream), service).await {
-            tracing::trace!(%error, "a forwarded request broke off");
+        let server = server();
+        let mut connection = std::pin::pin!(server.serve_connection(TokioIo::new(stream), service));
+        let closing = async {
+            leaving.closing().await;
+            // A request that is already on its way gets a definite refusal, not a closed stream.
+            tokio::time::sleep(CLOSE_AFTER).await;
+        };
+        tokio::select! {
+            _ = connection.as_mut() => return,
+            any = ceased => if !any { return },
+            () = closing => {}
+        }
+        connection.as_mut().graceful_shutdown();
+        if let Err(error) = connection.await {
+            tracing::trace!(%error, "a peer's connection failed");
         }
     }
 
-    async fn answer(&self, mut request: Request<Incoming>) -> Response<Body> {
-        let Some((instance, left)) = headers::addressed(request.headers_mut()) else {
+    async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
+        let (mut parts, body) = request.into_parts();
+        let Some((instance, idle)) = headers::addressed(&mut parts.headers) else {
             return problem(&Refusal::definite(Code::Invalid, "a forwarded request must specify its instance"));
         };
-        let trace = headers::trace(request.headers_mut());
-        let key = request.headers().get(headers::IDEMPOTENCY_KEY).and_then(|key| key.to_str().ok());
-        let session = key.map(|key| session_of_key(instance.cell, key));
-        let deadline = Instant::now() + left.min(LEFT_MAX);
-        let context = RequestContext { session, trace, deadline };
+        let secure = parts.headers.get("x-forwarded-proto").is_some_and(|proto| proto == "https");
+        let scheme = if secure { Scheme::HTTPS } else { Scheme::HTTP };
+        if let Err(rejected) =
+            admission::authority(&parts).and_then(|host| admission::make_absolute(&mut parts, scheme, host))
+        {
+            return rejected.response();
+        }
         // A node that stops begins nothing: another instance is asked, or this one after its restart.
-        let handled = if self.leaving.is_closing() {
+        let served = if self.leaving.is_closing() {
             Err(RunError::NotRunning)
         } else {
-            self.runtime.serve(instance, request.map(boxed), context).await
+            let request = Request::from_parts(parts, boxed(body));
+            local::serve(self.me, &*self.runtime, instance, request, idle.min(HttpPolicy::IDLE_TIMEOUT_MAX)).await
         };
-        match handled {
-            Ok(mut response) => {
-                headers::answered_by(&mut response, self.me);
-                response
+        served.unwrap_or_else(|error| {
+            let mut response = local::failure(&error);
+            if local::may_go_elsewhere(&error) {
+                response.headers_mut().insert(headers::REFUSED, HeaderValue::from_static("untouched"));
             }
-            Err(error) => {
-                let mut response = refused(&error);
-                if error.is_untouched() {
-                    response.headers_mut().insert(headers::REFUSED, HeaderValue::from_static("untouched"));
-                }
-                response
-            }
-        }
+            response
+        })
     }
+}
+
+fn server() -> auto::Builder<TokioExecutor> {
+    let mut server = auto::Builder::new(TokioExecutor::new());
+    server
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEADERS_MAX)
+        .max_headers(PARSED_FIELDS_MAX)
+        .keep_alive(false);
+    server
+        .http2()
+        .max_concurrent_streams(pool::STREAMS_MAX)
+        .initial_stream_window_size(pool::STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(pool::CONNECTION_WINDOW_BYTES)
+        .max_header_list_size(pool::HEAD_BYTES_MAX)
+        // Many clients share the connection, so their hang-ups must not close it.
+        .max_pending_accept_reset_streams(pool::STREAMS_MAX as usize)
+        .max_local_error_reset_streams(None);
+    server
 }

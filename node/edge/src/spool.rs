@@ -1,3 +1,5 @@
+//! Only for peers that forward over HTTP/1.1, which has no flow control of its own: see `pool`.
+//!
 //! Answers of other nodes, on their way to clients that may be slow. What lies unread in a stream counts against its connection's window,
 //! which raft's frames and the pulse need too: two clients that stopped reading would silence a link.
 //!

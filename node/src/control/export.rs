@@ -92,9 +92,11 @@ pub(super) async fn component(
     let Some(size_bytes_max) = size_of(&description, content) else {
         return Err(no(Code::NotFound, format!("no release that this cell retains has the component {content}")));
     };
-    if !control.content.path(content).exists() {
+    // Bringing verifies the local copy, and fetches another if that is missing or corrupt.
+    if offset == 0 || !control.content.path(content).exists() {
         let from = description.members.iter().filter(|member| member.node != control.me).map(|member| member.node);
-        let command = Command::Bring { content, size_bytes_max, from: from.collect() };
+        let command =
+            Command::Bring { content, size_bytes_max, from: std::iter::once(control.me).chain(from).collect() };
         let Reply::Done = ask(&control, DEPLOY_MAX, command).await? else { return Err(unexpected()) };
     }
     let contents = Arc::clone(&control.content);

@@ -208,12 +208,15 @@ async fn may_read(from: NodeId, asked: &Asked, control: &Control) -> bool {
     let reply = control.node.ask(Ask::within(PEER_MAX), Command::Cells(Some(asked.cell))).await;
     let Ok(Reply::Cells(cells)) = reply else { return false };
     let Some(description) = cells.first() else { return false };
-    let Some(authorization) = &asked.authorization else {
-        return description.members.iter().any(|member| member.node == from)
-            || description.leases.iter().any(|lease| lease.node == from);
-    };
+    if description.is_hosted_by(from) {
+        return true;
+    }
+    let Some(authorization) = &asked.authorization else { return false };
     let Ok(value) = HeaderValue::from_str(authorization) else { return false };
     let headers = HeaderMap::from_iter([(AUTHORIZATION, value)]);
     let caller = control.door.check(&headers, "GET", &asked.path, b"", wall(), &control.node.keyring());
-    asked.path.contains(&asked.cell.to_string()) && caller.is_ok_and(|caller| caller.is_tenant(description.tenant))
+    let (path, query) = asked.path.split_once('?').unwrap_or((&asked.path, ""));
+    let signed_for_this = path == format!("/v1/cells/{}/logs", asked.cell)
+        && (!asked.follow || query.split('&').any(|pair| pair == "follow=true"));
+    signed_for_this && caller.is_ok_and(|caller| caller.is_tenant(description.tenant))
 }

@@ -7,6 +7,7 @@ mod bodies;
 pub mod doctor;
 pub mod drain;
 pub mod export;
+mod forward;
 mod keys;
 mod logs;
 pub mod recover;
@@ -130,7 +131,8 @@ pub async fn serve(control: Arc<Control>, unix: UnixListener, tcp: TcpListener) 
             tracing::error!(%error, "the control socket stopped listening");
         }
     };
-    tokio::join!(local, serve_tcp(routes::router(Arc::clone(&control), false), tcp));
+    let forwarded = forward::serve(routes::peer_router(Arc::clone(&control)), &control.mesh);
+    tokio::join!(local, forwarded, serve_tcp(routes::router(Arc::clone(&control), false), tcp));
 }
 
 /// The door to the network: connections are shared out by where they come from, and none is waited for long.

@@ -28,6 +28,7 @@ use super::{
     api::{self, AppStatus},
     auth::Caller,
     doctor::{self, Around, Health, Relaying},
+    forward,
 };
 use crate::{edge::problem, handle::Ask, settings::wall, transfer::ContentStore as _};
 
@@ -113,17 +114,10 @@ pub(super) fn router(control: Shared, local: bool) -> Router {
         .route("/v1/rulings/{operator}/{node}", get(super::keys::ruling))
         .route("/v1/certificate", put(super::keys::certificate))
         .route("/v1/content/{hash}", put(upload))
-        .route("/v1/cells/{cell}", get(cell_status))
         .route("/v1/cells/{cell}/commands", post(submit))
-        .route("/v1/cells/{cell}/stores/{store}/keys", get(list_keys))
-        .route("/v1/cells/{cell}/stores/{store}/value", get(read_key))
-        .route("/v1/cells/{cell}/secrets", get(secrets))
-        .route("/v1/cells/{cell}/capture", post(super::export::capture))
-        .route("/v1/cells/{cell}/capture/{content}", get(super::export::piece))
-        .route("/v1/cells/{cell}/components/{content}", get(super::export::component))
         .route("/v1/cells/{cell}/survey", get(super::recover::survey))
         .route("/v1/recoveries", post(super::recover::recover))
-        .route("/v1/cells/{cell}/logs", get(super::logs::logs))
+        .merge(private_reads().route_layer(middleware::from_fn_with_state(Arc::clone(&control), forward::to_member)))
         .route_layer(middleware::from_fn_with_state((Arc::clone(&control), local), enter))
         // `enter` has read the body within its own bounds.
         .layer(DefaultBodyLimit::disable());
@@ -134,6 +128,26 @@ pub(super) fn router(control: Shared, local: bool) -> Router {
         .route("/metrics", get(metrics))
         .route("/version", get(|| async { concat!(env!("CARGO_PKG_VERSION"), "\n") }))
         .route("/v1/openapi.json", get(|| async { Json(Api::openapi()) }))
+        .with_state(control)
+}
+
+/// The paths that return an app's private data. Only a node that hosts the app can answer them.
+fn private_reads() -> Router<Shared> {
+    Router::new()
+        .route("/v1/cells/{cell}", get(cell_status))
+        .route("/v1/cells/{cell}/stores/{store}/keys", get(list_keys))
+        .route("/v1/cells/{cell}/stores/{store}/value", get(read_key))
+        .route("/v1/cells/{cell}/secrets", get(secrets))
+        .route("/v1/cells/{cell}/capture", post(super::export::capture))
+        .route("/v1/cells/{cell}/capture/{content}", get(super::export::piece))
+        .route("/v1/cells/{cell}/components/{content}", get(super::export::component))
+        .route("/v1/cells/{cell}/logs", get(super::logs::logs))
+}
+
+/// The paths that peers may forward. Requests must be signed, and are not forwarded again.
+pub(super) fn peer_router(control: Shared) -> Router {
+    private_reads()
+        .route_layer(middleware::from_fn_with_state((Arc::clone(&control), false), enter))
         .with_state(control)
 }
 
@@ -287,7 +301,7 @@ async fn submit(
 }
 
 /// What this node knows of a cell that it has a replica or a lease of.
-async fn hosted(control: &Control, cell: CellId) -> Result<Option<Arc<Description>>, No> {
+pub(super) async fn hosted(control: &Control, cell: CellId) -> Result<Option<Arc<Description>>, No> {
     let reply = ask(control, COMMAND_MAX, Command::Cells(Some(cell))).await?;
     let Reply::Cells(cells) = reply else { return Err(unexpected()) };
     Ok(cells.into_iter().next())

@@ -2,7 +2,7 @@
 use std::io;
 
 use bocage_edge::{PeerStream, Peers};
-use bocage_protocol::id::NodeId;
+use bocage_protocol::{id::NodeId, io::Over};
 use futures::{
     StreamExt as _,
     future::BoxFuture,
@@ -19,6 +19,10 @@ impl Peers for Mesh {
     fn accept(&self) -> BoxStream<'static, Box<dyn PeerStream>> {
         let Some(mut incoming) = self.incoming(Purpose::Http) else { return stream::empty().boxed() };
         stream::poll_fn(move |cx| incoming.poll_recv(cx)).map(|(_, stream)| Box::new(stream) as _).boxed()
+    }
+
+    fn is_relayed(&self, peer: NodeId) -> bool {
+        self.over(peer).is_some_and(Over::is_relayed)
     }
 
     fn probe(&self, peer: NodeId) -> Box<dyn Send> {

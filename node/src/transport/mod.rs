@@ -156,6 +156,8 @@ pub enum Purpose {
     Content,
     /// What an app prints on the peer.
     Logs,
+    /// A signed control request, forwarded to a node that hosts the app.
+    Control,
 }
 
 /// A stream from a peer that it opened.
@@ -185,6 +187,7 @@ struct IncomingReceivers {
     http: Option<mpsc::Receiver<Incoming>>,
     content: Option<mpsc::Receiver<Incoming>>,
     logs: Option<mpsc::Receiver<Incoming>>,
+    control: Option<mpsc::Receiver<Incoming>>,
 }
 
 /// The transport has more dials and hangups to do than it may.
@@ -202,20 +205,31 @@ impl Mesh {
         let (http_sender, http) = mpsc::channel(INCOMING_MAX);
         let (content_sender, content) = mpsc::channel(INCOMING_MAX);
         let (logs_sender, logs) = mpsc::channel(INCOMING_MAX);
+        let (control_sender, control) = mpsc::channel(INCOMING_MAX);
         let shared = Arc::new(Shared {
             node: keys.node(),
             links: Links::default(),
             members: members::Members::default(),
             orders,
             metrics,
-            incoming: Mutex::new(IncomingReceivers { http: Some(http), content: Some(content), logs: Some(logs) }),
+            incoming: Mutex::new(IncomingReceivers {
+                http: Some(http),
+                content: Some(content),
+                logs: Some(logs),
+                control: Some(control),
+            }),
             listening: Mutex::default(),
             relay: config.relay.map(relay::Relay::new),
             stop: CancellationToken::new(),
             thread: Mutex::default(),
             tasks: tokio::runtime::Handle::current(),
         });
-        let incoming = swarm::IncomingSenders { http: http_sender, content: content_sender, logs: logs_sender };
+        let incoming = swarm::IncomingSenders {
+            http: http_sender,
+            content: content_sender,
+            logs: logs_sender,
+            control: control_sender,
+        };
         // A thread of its own: no guest, however busy, delays a heartbeat, and what arrives at an idle node wakes one thread,
         // where a pool of them would wake a second one to look for more.
         let thread = |error: io::Error| TransportError::Setup(format!("cannot start a thread: {error}"));
@@ -326,6 +340,7 @@ impl Mesh {
             Purpose::Http => incoming.http.take(),
             Purpose::Content => incoming.content.take(),
             Purpose::Logs => incoming.logs.take(),
+            Purpose::Control => incoming.control.take(),
         }
     }
 

@@ -52,7 +52,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Frames(Urgency::Control),
         Self::Frames(Urgency::Request),
         Self::Frames(Urgency::Bulk),
@@ -60,6 +60,7 @@ impl Kind {
         Self::For(Purpose::Http),
         Self::For(Purpose::Content),
         Self::For(Purpose::Logs),
+        Self::For(Purpose::Control),
     ];
 
     /// What peers may open.
@@ -76,6 +77,7 @@ impl Kind {
             Self::For(Purpose::Http) => "/bocage/http/1",
             Self::For(Purpose::Content) => "/bocage/content/1",
             Self::For(Purpose::Logs) => "/bocage/logs/1",
+            Self::For(Purpose::Control) => "/bocage/control/1",
             Self::Hop => "/libp2p/circuit/relay/0.2.0/hop",
             Self::Stop => "/libp2p/circuit/relay/0.2.0/stop",
         })

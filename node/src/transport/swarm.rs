@@ -79,6 +79,7 @@ pub(super) struct IncomingSenders {
     pub(super) http: mpsc::Sender<IncomingStream>,
     pub(super) content: mpsc::Sender<IncomingStream>,
     pub(super) logs: mpsc::Sender<IncomingStream>,
+    pub(super) control: mpsc::Sender<IncomingStream>,
 }
 
 /// The swarm and what belongs to it.
@@ -528,6 +529,7 @@ impl Task {
                     Purpose::Http => &self.incoming.http,
                     Purpose::Content => &self.incoming.content,
                     Purpose::Logs => &self.incoming.logs,
+                    Purpose::Control => &self.incoming.control,
                 };
                 let Some(opener) = self.swarm.behaviour().streams.opener(connection) else { return };
                 let stream = MeshStream::new(stream, &link, opener.hold(), Some(share));

@@ -99,10 +99,11 @@ async fn http(edge: SocketAddr, host: &str, method: &str, path: &str, key: Optio
     (status, body.to_owned())
 }
 
-async fn deploy(daemon: &Daemon, folder: &Path, tenant: &KeyFile) -> (CellId, String) {
+async fn deploy(daemon: &Daemon, folder: &Path, tenant: &KeyFile, change: fn(&mut Manifest)) -> (CellId, String) {
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/guestbook");
     let wasm = std::fs::read(examples.join("guestbook.wasm")).unwrap();
-    let manifest = Manifest::parse(&std::fs::read_to_string(examples.join("guestbook.toml")).unwrap()).unwrap();
+    let mut manifest = Manifest::parse(&std::fs::read_to_string(examples.join("guestbook.toml")).unwrap()).unwrap();
+    change(&mut manifest);
     let hash = ContentHash::of(&wasm);
     let contents = bocage_node::content::Contents::open(&folder.join("alder/content")).unwrap();
     bocage_node::transfer::ContentStore::put(&contents, hash, &mut &wasm[..]).unwrap();
@@ -145,7 +146,7 @@ async fn an_app_outlives_the_node_of_its_leader() {
     let mut daemons = start_all(folder.path()).await;
     eprintln!("started after {:?}", started.elapsed());
     let tenant = KeyFile::generate(Kind::Tenant, "tenant", wall());
-    let (cell, host) = deploy(&daemons[0], folder.path(), &tenant).await;
+    let (cell, host) = deploy(&daemons[0], folder.path(), &tenant, |_| {}).await;
     eprintln!("deployed after {:?}", started.elapsed());
 
     let mut answer = (0, String::new());
@@ -190,4 +191,37 @@ async fn an_app_outlives_the_node_of_its_leader() {
     for daemon in daemons {
         daemon.run_until(async {}).await.unwrap();
     }
+}
+
+/// Asks the state machine directly, as a hoster could who had removed the control API's checks.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn replicas_refuse_a_node_outside_the_app() {
+    let folder = tempfile::tempdir().unwrap();
+    let daemons = start_all(folder.path()).await;
+    let tenant = KeyFile::generate(Kind::Tenant, "tenant", wall());
+    let (cell, _) = deploy(&daemons[0], folder.path(), &tenant, |manifest| {
+        manifest.policy.away.clear();
+        manifest.env.push(("NAME".into(), "private".into()));
+    })
+    .await;
+    let ask = |command| daemons[4].node.ask(Ask::within(Duration::from_secs(30)), command);
+    let read = |barrier, query| ask(Command::Read { cell, barrier, queries: vec![query] });
+
+    let Reply::Answered(answered) = read(Barrier::Linear, Query::Describe).await.unwrap() else { panic!() };
+    let [Answer::Description(app)] = &answered.answers[..] else { panic!() };
+    assert!(app.env.is_empty() && app.members.len() == 3, "{app:?}");
+    let (content, size_bytes_max) = app.release().unwrap().workload.content().unwrap();
+    for barrier in [Barrier::Linear, Barrier::AtLeast(0)] {
+        for query in [
+            Query::Get { store: "default".into(), key: "k".into() },
+            Query::List { store: "default".into(), prefix: String::new(), after: None, limit: 1 },
+            Query::Capture,
+            Query::Piece { content, offset: 0 },
+        ] {
+            assert_eq!(read(barrier, query).await.unwrap_err().code, Code::Unauthorised);
+        }
+    }
+    let from = daemons.iter().map(|daemon| daemon.id).collect();
+    assert_eq!(ask(Command::Bring { content, size_bytes_max, from }).await.unwrap_err().code, Code::NotFound);
+    futures::future::try_join_all(daemons.into_iter().map(|daemon| daemon.run_until(async {}))).await.unwrap();
 }

@@ -95,11 +95,13 @@ async fn an_answer_that_breaks_off_does_not_look_whole() {
 }
 
 #[tokio::test]
-async fn a_client_that_goes_away_frees_its_instance() {
+async fn a_guest_whose_client_has_gone_ends_at_a_failed_write_or_at_its_limit() {
     let world = World::with(|config| config.requests_per_instance_max = 1);
     world.start(EXERCISER).await.unwrap();
-    for path in ["/stall", "/stream"] {
-        let response = world.runtime.handle(INSTANCE, request("GET", path, ""), context(None)).await.unwrap();
+    for (path, limit) in [("/stall", Duration::from_secs(1)), ("/stream", Duration::from_mins(1))] {
+        let mut limited = context(None);
+        limited.deadline = Instant::now() + limit;
+        let response = world.runtime.handle(INSTANCE, request("GET", path, ""), limited).await.unwrap();
         drop(response);
         assert_eq!(world.get("/hello").await, Ok((200, "hello".into())));
     }
@@ -164,4 +166,13 @@ async fn a_guest_gets_its_settings() {
     let world = World::new();
     world.start(EXERCISER).await.unwrap();
     assert_eq!(world.get("/setting").await, Ok((200, "good evening".into())));
+}
+
+#[tokio::test]
+async fn requests_wait_for_memory_that_the_offer_cannot_give_at_once() {
+    let world = World::with(|config| config.total_memory_bytes = 48 << 20);
+    world.start(include_bytes!("../../../examples/fixtures/probe/probe.wasm")).await.unwrap();
+    for held in futures::future::join_all((0..6).map(|_| world.get("/hold/20"))).await {
+        assert_eq!(held, Ok((200, (20 << 20).to_string())));
+    }
 }

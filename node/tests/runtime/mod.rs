@@ -4,4 +4,5 @@ mod guestbook;
 mod keyvalue;
 mod outbound;
 mod starting;
+mod toolchains;
 mod world;

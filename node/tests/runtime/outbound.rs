@@ -68,6 +68,7 @@ impl Network for Internet {
         self.connected.lock().unwrap().push(to);
         // What is let through by mistake gets there: then the server sees it, and the test fails.
         let server = self.servers.lock().unwrap().get(&to.ip()).copied().unwrap_or(to);
+        assert!(server.ip().is_loopback(), "the guard let {to} through");
         Box::pin(TcpStream::connect(server))
     }
 }
@@ -126,6 +127,10 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, ask
                 "/to-a-stranger" => {
                     response = response.status(302).header("location", "http://stranger.example.com/");
                     String::new()
+                }
+                "/close" => {
+                    response = response.header("connection", "close");
+                    "closed".to_owned()
                 }
                 "/huge" => "h".repeat(80 << 20),
                 "/body" => {
@@ -260,7 +265,7 @@ async fn a_name_that_is_rebound_is_asked_once_and_reached_where_it_was_judged() 
     internet.servers.lock().unwrap().insert(loopback, secret.at);
     internet.name("api.example.org", &[&[PUBLIC.into()], &[loopback]]);
 
-    assert_eq!(said(&world, "/fetch?http://api.example.org/").await, "200 api.example.org has /");
+    assert_eq!(said(&world, "/fetch?http://api.example.org/close").await, "200 closed");
     assert_eq!(internet.resolved.load(SeqCst), 1, "asked once for a request");
     assert_eq!(internet.connected(), [IpAddr::from(PUBLIC)]);
     assert!(said(&world, "/fetch?http://api.example.org/").await.contains("HttpRequestDenied"));
@@ -355,4 +360,14 @@ async fn what_is_no_request_is_malformed() {
 /// An address at which nobody listens.
 async fn unused() -> SocketAddr {
     TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap()
+}
+
+#[tokio::test]
+async fn an_instance_reuses_its_outbound_connections() {
+    let (world, internet, server) = guest(&["http://api.example.org"]).await;
+    for _ in 0..10 {
+        assert_eq!(said(&world, "/fetch?http://api.example.org/").await, "200 api.example.org has /");
+    }
+    // A request can start just before the last one's connection is back in the pool.
+    assert!(server.asked() == 10 && internet.connected().len() <= 3, "{:?}", internet.connected());
 }

@@ -30,10 +30,10 @@ async fn what_cannot_run_is_refused_with_its_reason() {
     assert!(said.starts_with("it is a core module, not a component:"), "{said}");
 
     let said = refusal(importing("acme:weather/forecast@1.0.0")).await;
-    assert!(said.contains("imports acme:weather/forecast@1.0.0, which this node does not provide"), "{said}");
+    assert!(said.contains("imports acme:weather/forecast@1.0.0, which Bocage does not provide"), "{said}");
 
-    let said = refusal(importing("wasi:http/types@0.3.0")).await;
-    assert!(said.contains("imports wasi:http/types@0.3.0"), "{said}");
+    let said = refusal(importing("wasi:http/types@0.4.0")).await;
+    assert!(said.contains("imports wasi:http/types@0.4.0"), "{said}");
 
     let said = refusal(b"\0asm\x0d\0\x01\0".to_vec()).await;
     assert!(said.contains("does not export wasi:http/incoming-handler"), "{said}");

@@ -1,6 +1,7 @@
 //! An instance as this runtime runs it: nothing but its compiled code, its settings and its share, for each request gets
 //! a fresh WASM instance.
 use std::{
+    collections::BTreeMap,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -14,11 +15,13 @@ use bocage_protocol::{
     io::{Reading, Start},
     time::Timestamp,
 };
-use tokio::sync::Semaphore;
-use wasmtime_wasi_config::WasiConfigVariables;
-use wasmtime_wasi_http::p2::bindings::ProxyPre;
 
-use super::{guest::Guest, outbound::Leave, output::Output};
+use super::{
+    budget::{Account, Budget},
+    handler::Handler,
+    outbound::Leave,
+    output::Output,
+};
 
 /// A running instance.
 pub(super) struct App {
@@ -28,16 +31,15 @@ pub(super) struct App {
     release: u64,
     pub(super) content: ContentHash,
     /// Ready to be instantiated. Shared with all instances of the same component.
-    pub(super) code: ProxyPre<Guest>,
+    pub(super) code: Handler,
     pub(super) memory_bytes_max: u64,
-    /// What `wasi:config` gives.
-    pub(super) settings: WasiConfigVariables,
+    /// `[env]` and secrets, sorted by name. A secret replaces a variable of the same name.
+    pub(super) env: Vec<(String, String)>,
     /// Where its requests may go, and how many.
     pub(super) outbound: Leave,
     pub(super) state: Arc<dyn State>,
     logs: Arc<dyn LogSink>,
-    /// Requests that it may run at once.
-    pub(super) room: Arc<Semaphore>,
+    pub(super) account: Arc<Account>,
     pub(super) usage: Usage,
 }
 
@@ -53,29 +55,40 @@ impl App {
     pub(super) fn new(
         order: &Start,
         content: ContentHash,
-        code: ProxyPre<Guest>,
+        code: Handler,
         state: Arc<dyn State>,
         logs: Arc<dyn LogSink>,
         bounds: &super::WasmConfig,
+        budget: &Arc<Budget>,
     ) -> Self {
+        let memory_bytes_max = order.resources.memory_bytes.min(bounds.memory_bytes_max);
         Self {
             instance: order.instance,
             generation: order.generation,
             release: order.release,
             content,
             code,
-            memory_bytes_max: order.resources.memory_bytes.min(bounds.memory_bytes_max),
-            settings: order.env.iter().cloned().collect(),
+            memory_bytes_max,
+            env: order.env.iter().cloned().collect::<BTreeMap<_, _>>().into_iter().collect(),
             outbound: Leave::new(&order.outbound),
             state,
             logs,
-            room: Arc::new(Semaphore::new(bounds.requests_per_instance_max)),
+            account: budget.account(memory_bytes_max),
             usage: Usage::default(),
         }
     }
 
     pub(super) fn output(self: &Arc<Self>, stream: Stream) -> Output {
         Output::new(self.clone(), stream)
+    }
+
+    pub(super) fn variable(&self, name: &str) -> Option<&String> {
+        self.env.iter().find(|(key, _)| key == name).map(|(_, value)| value)
+    }
+
+    /// Adds text to the app's log, split into lines as its stderr is.
+    pub(super) fn report(self: &Arc<Self>, text: &str) {
+        self.output(Stream::Stderr).print(text);
     }
 
     /// Keeps a line that the guest printed.

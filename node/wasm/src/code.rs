@@ -17,7 +17,6 @@ use wasmtime::{
     Engine,
     component::{Component, Linker},
 };
-use wasmtime_wasi_http::p2::bindings::ProxyPre;
 
 use super::{
     OpenError, WasmConfig,
@@ -25,19 +24,21 @@ use super::{
     compiler::{Compiler, blocking, words},
     engine,
     guest::Guest,
+    handler::Handler,
     imports,
 };
 
-type Ready = ProxyPre<Guest>;
+/// Components up to this size compile in seconds. They have their own queue, so they do not wait minutes for others.
+const SMALL_BYTES_MAX: u64 = 2 << 20;
 
 /// Compiled code of this daemon.
 pub(super) struct Code {
     shared: Arc<Shared>,
     /// Each at most once at a time, however many instances want it. Entries without an instance are dropped by `prune`.
-    ready: Mutex<BTreeMap<ContentHash, Arc<OnceCell<Ready>>>>,
+    ready: Mutex<BTreeMap<ContentHash, Arc<OnceCell<Handler>>>>,
     compiler: Compiler,
-    /// Components that may compile at once.
-    compiling: Semaphore,
+    /// Components that may compile at once: small ones, then large ones.
+    compiling: [Semaphore; 2],
 }
 
 struct Shared {
@@ -48,9 +49,9 @@ struct Shared {
 }
 
 impl Code {
-    pub(super) fn open(config: &WasmConfig) -> Result<Self, OpenError> {
+    pub(super) fn open(config: &mut WasmConfig) -> Result<Self, OpenError> {
         let unusable = |error: wasmtime::Error| OpenError::Engine(format!("{error:#}"));
-        let engine = engine::engine(config).map_err(unusable)?;
+        let engine = engine::fitting(config).map_err(unusable)?;
         let linker = engine::linker(&engine).map_err(unusable)?;
         let cache = Cache::open(&config.cache_dir, config.cache_bytes_max, &engine)
             .map_err(|source| OpenError::Cache { path: config.cache_dir.clone(), source })?;
@@ -58,7 +59,7 @@ impl Code {
             shared: Arc::new(Shared { engine, linker, cache, compiled: AtomicU64::new(0) }),
             ready: Mutex::default(),
             compiler: config.compiler.clone(),
-            compiling: Semaphore::new(config.compile_threads),
+            compiling: [(); 2].map(|()| Semaphore::new(config.compile_threads)),
         })
     }
 
@@ -72,9 +73,14 @@ impl Code {
     }
 
     /// The code of a component. Its bytes are read only if they were not compiled before.
-    pub(super) async fn ready(&self, content: ContentHash, source: Source) -> Result<Ready, StartError> {
+    pub(super) async fn ready(
+        &self,
+        content: ContentHash,
+        size_bytes: u64,
+        source: Source,
+    ) -> Result<Handler, StartError> {
         let cell = self.lock().entry(content).or_default().clone();
-        cell.get_or_try_init(|| self.prepare(content, source)).await.cloned()
+        cell.get_or_try_init(|| self.prepare(content, size_bytes, source)).await.cloned()
     }
 
     /// Forgets code that none of `used` needs; it stays on disk.
@@ -82,13 +88,17 @@ impl Code {
         self.lock().retain(|content, cell| used(content) || Arc::strong_count(cell) > 1);
     }
 
-    async fn prepare(&self, content: ContentHash, source: Source) -> Result<Ready, StartError> {
-        let _turn = self.compiling.acquire().await.expect("this semaphore is never closed");
+    async fn prepare(&self, content: ContentHash, size_bytes: u64, source: Source) -> Result<Handler, StartError> {
         let shared = self.shared.clone();
         if let Some(ready) = blocking(move || shared.load(content)).await? {
             return Ok(ready);
         }
-        let component = blocking(move || read(content, source)).await?;
+        let _turn = self.compiling[usize::from(size_bytes > SMALL_BYTES_MAX)]
+            .acquire()
+            .await
+            .expect("this semaphore is never closed");
+        let wasi_0_3 = self.engine().get_concurrency_support();
+        let component = blocking(move || read(content, source, wasi_0_3)).await?;
         self.shared.compiled.fetch_add(1, Relaxed);
         let began = Instant::now();
         let code = self.compiler.compile(self.engine(), component).await?;
@@ -97,32 +107,31 @@ impl Code {
         blocking(move || shared.keep(content, &code)).await
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<ContentHash, Arc<OnceCell<Ready>>>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<ContentHash, Arc<OnceCell<Handler>>>> {
         self.ready.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Shared {
     /// What was compiled before.
-    fn load(&self, content: ContentHash) -> Result<Option<Ready>, StartError> {
+    fn load(&self, content: ContentHash) -> Result<Option<Handler>, StartError> {
         let component = self.cache.load(&self.engine, content);
         component.map(|component| self.link(&component)).transpose()
     }
 
-    fn keep(&self, content: ContentHash, code: &[u8]) -> Result<Ready, StartError> {
+    fn keep(&self, content: ContentHash, code: &[u8]) -> Result<Handler, StartError> {
         let component = self.cache.keep(&self.engine, content, code).map_err(|error| words(&error))?;
         self.link(&component)
     }
 
-    fn link(&self, component: &Component) -> Result<Ready, StartError> {
-        imports::check_type(&self.engine, &component.component_type())?;
+    fn link(&self, component: &Component) -> Result<Handler, StartError> {
         let linked = self.linker.instantiate_pre(component).map_err(|error| mismatch(&error))?;
-        ProxyPre::new(linked).map_err(|error| mismatch(&error))
+        Handler::new(linked).map_err(|error| mismatch(&error))
     }
 }
 
 /// The bytes of a component, if they are what they should be.
-fn read(content: ContentHash, source: Source) -> Result<Bytes, StartError> {
+fn read(content: ContentHash, source: Source, wasi_0_3: bool) -> Result<Bytes, StartError> {
     let bytes = match source {
         Source::Bytes(bytes) => bytes,
         Source::Path(path) => Bytes::from(std::fs::read(&path).map_err(|error| StartError::Bytes(error.to_string()))?),
@@ -130,6 +139,10 @@ fn read(content: ContentHash, source: Source) -> Result<Bytes, StartError> {
     imports::check_bytes(&bytes)?;
     if ContentHash::of(&bytes) != content {
         return Err(StartError::Bytes(format!("stored content does not match hash {content}")));
+    }
+    if imports::check(&bytes)?.wasi_0_3 && !wasi_0_3 {
+        let why = "it uses WASI 0.3, which this hoster has not enabled (wasi_0_3 = true under [wasm] in bocage.toml)";
+        return Err(StartError::Mismatch(why.into()));
     }
     Ok(bytes)
 }

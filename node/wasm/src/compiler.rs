@@ -24,7 +24,11 @@ use wasmtime::Engine;
 use super::{WasmConfig, engine};
 
 /// A component that compiles for longer is refused.
-const COMPILE_MAX: Duration = Duration::from_mins(2);
+const COMPILE_MAX: Duration = Duration::from_mins(15);
+/// CPU time of one compilation.
+const COMPILE_CPU_MAX: Duration = Duration::from_mins(5);
+/// Set in the environment of a compiler whose node runs WASI 0.3, because the generated code differs.
+const WASI_0_3: &str = "BOCAGE_WASI_0_3";
 /// Memory that a compiler's process may take. The allocator reserves one of these at its start.
 const COMPILER_BYTES_MAX: u64 = 4 << 30;
 /// Compiled code that is taken from it; of its complaint, so much.
@@ -56,7 +60,11 @@ impl Compiler {
             }
             Self::Process { program, arguments } => {
                 let mut command = Command::new(program);
-                command.args(arguments).env_clear().kill_on_drop(true);
+                command
+                    .args(arguments)
+                    .env_clear()
+                    .envs(engine.get_concurrency_support().then_some((WASI_0_3, "1")))
+                    .kill_on_drop(true);
                 run(command, &component, COMPILE_MAX).await
             }
         }
@@ -129,13 +137,15 @@ fn complained(status: ExitStatus, complaint: &[u8]) -> StartError {
 pub fn compile(mut from: impl Read, mut to: impl Write) -> Result<(), String> {
     let most = |most| Rlimit { current: Some(most), maximum: Some(most) };
     let bounded = setrlimit(Resource::Data, most(COMPILER_BYTES_MAX))
-        .and_then(|()| setrlimit(Resource::Cpu, most(COMPILE_MAX.as_secs())));
+        .and_then(|()| setrlimit(Resource::Cpu, most(COMPILE_CPU_MAX.as_secs())));
     bounded.map_err(|error| format!("cannot set the compiler's resource limits: {error}"))?;
     // Some systems forbid it; then the kernel chooses by itself.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     let mut component = Vec::new();
     from.read_to_end(&mut component).map_err(|error| format!("the component cannot be read: {error}"))?;
-    let engine = engine::engine(&WasmConfig::new("")).map_err(|error| format!("{error:#}"))?;
+    let wasi_0_3 = std::env::var_os(WASI_0_3).is_some();
+    let config = WasmConfig { requests_max: engine::SLOTS_MIN, wasi_0_3, ..WasmConfig::new("") };
+    let engine = engine::engine(&config).map_err(|error| format!("{error:#}"))?;
     let code = engine.precompile_component(&component).map_err(|error| format!("{error:#}"))?;
     to.write_all(&code).and_then(|()| to.flush()).map_err(|error| format!("the code cannot be written: {error}"))
 }

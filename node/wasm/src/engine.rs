@@ -2,13 +2,13 @@
 use wasmtime::{
     Config, Enabled, Engine, InstanceAllocationStrategy, OptLevel, PoolingAllocationConfig, component::Linker,
 };
-use wasmtime_wasi_config::WasiConfig;
 
 use super::{
     WasmConfig,
     guest::Guest,
     keyvalue::{self, KeyValue},
     limits::{CORE_INSTANCES_MAX, MEMORIES_MAX, POOLED_TABLE_ELEMENTS, TABLES_MAX},
+    logging, variables,
 };
 
 /// Bytes of a slot's memory that are zeroed by hand instead of given back to the system after a request: what a small
@@ -22,6 +22,23 @@ const WARM_SLOTS_MAX: u32 = 8;
 const WASM_STACK_BYTES: usize = 512 << 10;
 const STACK_BYTES: usize = 1 << 20;
 
+/// The fewest request slots that a node starts with.
+pub(super) const SLOTS_MIN: usize = 4;
+
+/// Lowers `bounds` until the pool fits. Each slot reserves 4 GiB of address space, and a small ARM board has 512.
+pub(super) fn fitting(bounds: &mut WasmConfig) -> wasmtime::Result<Engine> {
+    loop {
+        match engine(bounds) {
+            Err(error) if bounds.requests_max / 2 >= SLOTS_MIN => {
+                bounds.requests_max /= 2;
+                bounds.requests_per_instance_max = bounds.requests_per_instance_max.div_ceil(2);
+                tracing::info!(%error, slots = bounds.requests_max, "retrying with fewer request slots");
+            }
+            result => return result,
+        }
+    }
+}
+
 pub(super) fn engine(bounds: &WasmConfig) -> wasmtime::Result<Engine> {
     let mut config = Config::new();
     config
@@ -34,8 +51,7 @@ pub(super) fn engine(bounds: &WasmConfig) -> wasmtime::Result<Engine> {
         .epoch_interruption(true)
         .max_wasm_stack(WASM_STACK_BYTES)
         .async_stack_size(STACK_BYTES)
-        // Guests of this version speak WASI 0.2, which has no async functions of its own.
-        .concurrency_support(false)
+        .concurrency_support(bounds.wasi_0_3)
         // One component compiles on one thread, so that a deploy never takes all cores from the requests beside it, and
         // no pool of compiler threads stays behind.
         .parallel_compilation(false)
@@ -51,11 +67,12 @@ fn pool(bounds: &WasmConfig) -> PoolingAllocationConfig {
     let slots = u32::try_from(bounds.requests_max).unwrap_or(u32::MAX);
     let mut pool = PoolingAllocationConfig::default();
     pool.total_component_instances(slots)
-        // A component of a compiler of today has one to four core instances, one memory and one table.
-        .total_core_instances(slots.saturating_mul(4))
+        // Only a counter, so the worst case costs nothing.
+        .total_core_instances(slots.saturating_mul(CORE_INSTANCES_MAX))
         .total_memories(slots)
-        .total_tables(slots.saturating_mul(2))
-        .total_stacks(slots)
+        .total_tables(slots.saturating_mul(4))
+        // An async guest can have a second call suspended.
+        .total_stacks(slots.saturating_mul(if bounds.wasi_0_3 { 2 } else { 1 }))
         .max_core_instances_per_component(CORE_INSTANCES_MAX)
         .max_memories_per_component(MEMORIES_MAX)
         .max_tables_per_component(TABLES_MAX)
@@ -74,7 +91,13 @@ pub(super) fn linker(engine: &Engine) -> wasmtime::Result<Linker<Guest>> {
     let mut linker = Linker::new(engine);
     wasmtime_wasi::p2::add_to_linker_async(&mut linker)?;
     wasmtime_wasi_http::p2::add_only_http_to_linker_async(&mut linker)?;
-    wasmtime_wasi_config::add_to_linker(&mut linker, |guest: &mut Guest| WasiConfig::from(&guest.app.settings))?;
+    if engine.get_concurrency_support() {
+        wasmtime_wasi::p3::add_to_linker(&mut linker)?;
+        wasmtime_wasi_http::p3::add_to_linker(&mut linker)?;
+    }
+    variables::link(&mut linker)?;
+    logging::link(&mut linker)?;
+    keyvalue::link_dialects(&mut linker)?;
     keyvalue::link(&mut linker, |guest: &mut Guest| KeyValue {
         table: &mut guest.table,
         session: &mut guest.keyvalue,

@@ -8,6 +8,7 @@ use wasmtime_wasi_http::{WasiHttpCtx, WasiHttpCtxView, WasiHttpView};
 
 use super::{
     app::App,
+    budget::Claim,
     keyvalue::Session,
     limits::Limits,
     outbound::{Gate, Outbound},
@@ -15,8 +16,8 @@ use super::{
 
 /// Things that a guest may hold on the host at once: streams, headers, buckets. Each is small; together bounded.
 const HANDLES_MAX: usize = 4_096;
-/// Bytes that a guest may hand over in one call: a batch of sixteen values of the greatest size.
-const CALL_BYTES_MAX: usize = 16 << 20;
+/// Bytes that a guest may hand over in one call: a batch of sixteen values of the greatest size, with their keys.
+const CALL_BYTES_MAX: usize = 17 << 20;
 
 /// The data of a request's store.
 pub(super) struct Guest {
@@ -27,24 +28,18 @@ pub(super) struct Guest {
     wasi: WasiCtx,
     http: WasiHttpCtx,
     outbound: Outbound,
-    /// Ticks that it may still compute.
-    ticks_left: u64,
-    cpu_max_ms: u64,
+    /// The handler was called, so the request may have had effects.
+    pub(super) has_request: bool,
 }
 
 impl Guest {
     /// A store for one request.
-    pub(super) fn store(
-        app: &Arc<App>,
-        gate: &Arc<Gate>,
-        keyvalue: Session,
-        ticks_max: u64,
-        cpu_max_ms: u64,
-    ) -> Store<Self> {
+    pub(super) fn store(app: &Arc<App>, gate: &Arc<Gate>, keyvalue: Session, claim: Arc<Claim>) -> Store<Self> {
         let mut wasi = WasiCtx::builder();
-        // Nothing of the machine: no folder, no variable, no argument, no socket, no name. The one way out is `outbound`.
+        // Nothing of the machine: no folder, no argument, no socket, no name. The one way out is `outbound`.
         wasi.stdout(app.output(Stream::Stdout))
             .stderr(app.output(Stream::Stderr))
+            .envs(&app.env)
             .allow_tcp(false)
             .allow_udp(false)
             .allow_ip_name_lookup(false);
@@ -52,38 +47,34 @@ impl Guest {
         table.set_max_capacity(HANDLES_MAX);
         let guest = Self {
             app: app.clone(),
-            limits: Limits::new(app.memory_bytes_max),
+            limits: Limits::new(app.memory_bytes_max, claim),
             table,
             keyvalue,
             wasi: wasi.build(),
             http: WasiHttpCtx::new(),
             outbound: Outbound::new(app.clone(), gate.clone()),
-            ticks_left: ticks_max,
-            cpu_max_ms,
+            has_request: false,
         };
-        let mut store = Store::new(app.code.engine(), guest);
-        store.limiter(|guest| &mut guest.limits);
+        let mut store = Store::new(app.code.linked().engine(), guest);
+        store.limiter_async(|guest| &mut guest.limits);
         store.set_hostcall_fuel(CALL_BYTES_MAX);
         store.set_max_component_handles(HANDLES_MAX);
         store.set_epoch_deadline(1);
-        store.epoch_deadline_callback(|mut store| Ok(store.data_mut().turn_over()));
+        store.epoch_deadline_callback(|_| Ok(UpdateDeadline::YieldCustom(1, Box::pin(tokio::task::yield_now()))));
         store
-    }
-
-    /// Called at a tick that finds the guest computing: gives others a turn, and counts.
-    fn turn_over(&mut self) -> UpdateDeadline {
-        self.ticks_left = self.ticks_left.saturating_sub(1);
-        if self.ticks_left == 0 { UpdateDeadline::Interrupt } else { UpdateDeadline::Yield(1) }
     }
 
     /// Why a guest failed, in words for its author.
     pub(super) fn reason(&self, error: &wasmtime::Error) -> RunError {
-        if self.ticks_left == 0 {
-            return RunError::Cpu { max_ms: self.cpu_max_ms };
-        }
-        match self.limits.refused_at() {
-            Some(max_bytes) => RunError::Memory { max_bytes },
-            None => RunError::Trapped(failure(error)),
+        let is_pool_full = error.is::<wasmtime::PoolConcurrencyLimitError>();
+        match (
+            error.downcast_ref::<RunError>().or(is_pool_full.then_some(&RunError::Overloaded)),
+            self.limits.refused_at(),
+        ) {
+            (Some(RunError::Overloaded), _) if !self.has_request => self.app.account.busy(),
+            (Some(error), _) => error.clone(),
+            (None, Some(max_bytes)) => RunError::Memory { max_bytes },
+            (None, None) => RunError::Trapped(failure(error)),
         }
     }
 }
@@ -92,9 +83,9 @@ impl Guest {
 fn failure(error: &wasmtime::Error) -> String {
     let mut text = error.root_cause().to_string();
     if let Some(trace) = error.downcast_ref::<wasmtime::WasmBacktrace>() {
-        for name in trace.frames().iter().filter_map(|frame| frame.func_name()).take(8) {
+        for frame in trace.frames().iter().take(16) {
             text.push_str("\n  in ");
-            text.push_str(name);
+            text.push_str(&frame.func_name().map_or_else(|| format!("function {}", frame.func_index()), str::to_owned));
         }
     }
     text

@@ -11,11 +11,16 @@ mod code;
 mod cache;
 mod app;
 mod request;
+mod handler;
+mod scheduler;
+mod budget;
 mod guest;
 mod limits;
 mod ticker;
 mod keyvalue;
 mod swaps;
+mod variables;
+mod logging;
 mod output;
 mod outbound;
 
@@ -24,12 +29,14 @@ use std::{
     path::PathBuf,
     sync::{
         Arc, PoisonError, RwLock,
-        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::{Duration, Instant},
 };
 
-use bocage_node_core::runtime::{self, LogSink, RequestContext, Rested, RunError, Runtime, Source, StartError, State};
+use bocage_node_core::runtime::{
+    self, Activity, LogSink, RequestContext, Rested, RunError, Runtime, Source, StartError, State,
+};
 use bocage_protocol::{
     cell::Workload,
     id::{ContentHash, InstanceId},
@@ -39,15 +46,15 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body::Body;
 use http_body_util::BodyExt as _;
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::timeout_at,
-};
 
-use self::{app::App, code::Code, guest::Guest, keyvalue::Session, outbound::Gate, request::Held, ticker::Ticker};
+use self::{
+    app::App, budget::Budget, code::Code, guest::Guest, keyvalue::Session, outbound::Gate, request::Run,
+    scheduler::Scheduler, ticker::Ticker,
+};
 
 pub use compiler::{Compiler, compile};
 pub use config::WasmConfig;
+pub use imports::{Needs, check};
 pub use outbound::{
     Addresses, Connecting, Network, OUTBOUND_MAX, OUTBOUND_PER_INSTANCE_MAX, OwnAddress, SystemNetwork,
 };
@@ -58,7 +65,7 @@ pub use swaps::swaps;
 /// first. An order that is later than that would have to overtake so many others.
 const STOPPED_MAX: usize = 4_096;
 /// How long a first instance may take to come up.
-const FIRST_MAX: Duration = Duration::from_secs(10);
+const FIRST_MAX: Duration = Duration::from_mins(1);
 
 /// Runs instances whose workload is a component.
 pub struct WasmRuntime {
@@ -71,9 +78,8 @@ pub struct WasmRuntime {
     slots: RwLock<Slots>,
     /// Orders so far: tells which of two is the later one.
     orders: AtomicU64,
-    /// Requests that may run at once, over all instances.
-    room: Arc<Semaphore>,
-    waiting: AtomicUsize,
+    budget: Arc<Budget>,
+    scheduler: Arc<Scheduler>,
     read_last: std::sync::Mutex<Instant>,
 }
 
@@ -125,13 +131,13 @@ impl WasmRuntime {
     /// # Errors
     /// As [`WasmRuntime::new`].
     pub fn within(
-        config: WasmConfig,
+        mut config: WasmConfig,
         state: Arc<dyn State>,
         logs: Arc<dyn LogSink>,
         network: Arc<dyn Network>,
         roots: Option<rustls::RootCertStore>,
     ) -> Result<Self, OpenError> {
-        let code = Code::open(&config)?;
+        let code = Code::open(&mut config)?;
         let engine = code.engine().weak();
         let tick = move || engine.upgrade().iter().for_each(wasmtime::Engine::increment_epoch);
         Ok(Self {
@@ -142,8 +148,8 @@ impl WasmRuntime {
             gate: Arc::new(Gate::new(network, roots)),
             slots: RwLock::default(),
             orders: AtomicU64::new(0),
-            room: Arc::new(Semaphore::new(config.requests_max)),
-            waiting: AtomicUsize::new(0),
+            budget: Budget::new(&config),
+            scheduler: Scheduler::new(config.threads),
             read_last: std::sync::Mutex::new(Instant::now()),
             config,
         })
@@ -162,17 +168,17 @@ impl WasmRuntime {
     }
 
     async fn bring_up(&self, order: Start, source: Source, number: u64) -> Result<(), StartError> {
-        let content = match order.workload {
-            Workload::Component { hash, .. } => hash,
+        let (content, size_bytes) = match order.workload {
+            Workload::Component { hash, size_bytes } => (hash, size_bytes),
             Workload::Container { .. } => return Err(StartError::Unsupported("a container")),
             Workload::Site { .. } => return Err(StartError::Unsupported("a static site")),
         };
         if self.read_slots(|slots| slots.is_past(order.instance, order.generation, number)) {
             return Err(StartError::Superseded);
         }
-        let code = self.code.ready(content, source).await?;
+        let code = self.code.ready(content, size_bytes, source).await?;
         let (state, logs) = (self.state.clone(), self.logs.clone());
-        let app = Arc::new(App::new(&order, content, code, state, logs, &self.config));
+        let app = Arc::new(App::new(&order, content, code, state, logs, &self.config, &self.budget));
         self.try_first(&app).await.map_err(StartError::First)?;
         self.write_slots(|slots| slots.put(order.instance, order.generation, number, Some(app)))?;
         self.forget_code();
@@ -194,7 +200,7 @@ impl WasmRuntime {
     }
 
     /// Hands a request to an instance. The answer's body comes as the guest writes it; dropping the future or the body
-    /// ends the guest.
+    /// does not stop the guest.
     ///
     /// # Errors
     /// Before the answer has begun; later ones come out of the body.
@@ -209,12 +215,15 @@ impl WasmRuntime {
         B::Error: std::fmt::Display,
     {
         let app = self.read_slots(|slots| slots.app(instance)).ok_or(RunError::NotRunning)?;
-        let deadline = context.deadline.min(Instant::now() + self.config.wall_max);
-        let room = self.admit(&app, deadline).await?;
+        let fixed =
+            || Activity::new(context.deadline.saturating_duration_since(Instant::now()).min(self.config.wall_max));
+        let activity = request.extensions().get().cloned().unwrap_or_else(fixed);
         let session = Session::new(app.clone(), context.session);
         let rested = session.rested();
-        let store = self.store(&app, session);
-        let mut answer = request::run(app, store, request, deadline, Held((self.ticker.start(), room))).await?;
+        let request = request.map(|body| {
+            body.map_err(|error| wasmtime_wasi_http::Error::InternalError(Some(error.to_string()))).boxed_unsync()
+        });
+        let mut answer = self.admit(&app, session, activity).await?.start(&self.scheduler, request).await?;
         // What is read after the head cannot be told in it.
         if let Some(age) = rested.age() {
             answer.extensions_mut().insert(Rested(age));
@@ -241,41 +250,35 @@ impl WasmRuntime {
         self.code.compiled()
     }
 
-    fn store(&self, app: &Arc<App>, session: Session) -> wasmtime::Store<Guest> {
-        let cpu_max_ms = u64::try_from(self.config.cpu_max.as_millis()).unwrap_or(u64::MAX);
-        let tick_ms = u64::try_from(ticker::TICK.as_millis()).unwrap_or(1);
-        Guest::store(app, &self.gate, session, cpu_max_ms.div_ceil(tick_ms).max(1), cpu_max_ms)
+    /// Changes [`WasmConfig::total_memory_bytes`]. Running requests keep what they hold.
+    pub fn set_total_memory(&self, bytes: u64) {
+        self.budget.set_capacity(bytes);
+    }
+
+    /// Resolves when no guest runs, including those that work on after their response.
+    pub async fn finished(&self) {
+        self.budget.unused().await;
     }
 
     /// Brings up an instance and throws it away: what fails for all requests shall fail once, here.
     async fn try_first(&self, app: &Arc<App>) -> Result<(), RunError> {
-        let deadline = Instant::now() + FIRST_MAX;
-        let _room = self.admit(app, deadline).await?;
-        let _ticking = self.ticker.start();
-        let mut store = self.store(app, Session::new(app.clone(), None));
-        match timeout_at(deadline.into(), app.code.instantiate_async(&mut store)).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(store.data().reason(&error)),
-            Err(_) => Err(RunError::Deadline),
-        }
+        let mut run = self.admit(app, Session::new(app.clone(), None), Activity::new(FIRST_MAX)).await?;
+        let (code, (tell, told)) = (app.code.clone(), futures::channel::oneshot::channel());
+        self.scheduler.spawn(Box::pin(async move {
+            let started = run.activity.bound(code.linked().instantiate_async(&mut run.store)).await;
+            let started = started.map_or(Err(RunError::Deadline), |started| {
+                started.map(drop).map_err(|error| run.store.data().reason(&error))
+            });
+            drop(run);
+            let _ = tell.send(started);
+        }));
+        told.await.unwrap_or(Err(RunError::NotRunning))
     }
 
-    /// Room for one request, in its instance's share first, so that a full instance does not hold up the others.
-    async fn admit(&self, app: &App, deadline: Instant) -> Result<[OwnedSemaphorePermit; 2], RunError> {
-        if let (Ok(own), Ok(all)) = (app.room.clone().try_acquire_owned(), self.room.clone().try_acquire_owned()) {
-            return Ok([own, all]);
-        }
-        let Some(_waiting) = Waiting::begin(&self.waiting, self.config.waiting_max) else {
-            return Err(RunError::Busy { max: self.config.waiting_max, what: "requests waiting on this node" });
-        };
-        let both = async {
-            let own = app.room.clone().acquire_owned().await.expect("this semaphore is never closed");
-            [own, self.room.clone().acquire_owned().await.expect("this semaphore is never closed")]
-        };
-        let max = self.config.requests_per_instance_max;
-        timeout_at(deadline.into(), both)
-            .await
-            .map_err(|_| RunError::Busy { max, what: "requests of one instance on one node" })
+    async fn admit(&self, app: &Arc<App>, session: Session, activity: Activity) -> Result<Run, RunError> {
+        let claim = Arc::new(activity.bound(app.account.admit()).await.ok_or_else(|| app.account.busy())??);
+        let store = Guest::store(app, &self.gate, session, Arc::clone(&claim));
+        Ok(Run { store, claim, activity, cpu_max: self.config.cpu_max, _ticking: self.ticker.start() })
     }
 
     fn forget_code(&self) {
@@ -341,22 +344,6 @@ impl Slots {
             self.by_instance.remove(&forgotten);
         }
         Ok(())
-    }
-}
-
-/// A request that waits for room.
-struct Waiting<'a>(&'a AtomicUsize);
-
-impl<'a> Waiting<'a> {
-    fn begin(waiting: &'a AtomicUsize, max: usize) -> Option<Self> {
-        let mine = Self(waiting);
-        (waiting.fetch_add(1, Relaxed) < max).then_some(mine)
-    }
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Relaxed);
     }
 }
 

@@ -36,6 +36,10 @@ impl Output {
     pub(super) fn new(app: Arc<App>, stream: Stream) -> Self {
         Self(Arc::new(Lines { app, stream, unfinished: Mutex::new(Vec::new()) }))
     }
+
+    pub(super) fn print(self, text: &str) {
+        self.0.take(text.as_bytes());
+    }
 }
 
 impl Lines {

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-/// How long a guest computes before others get a turn, and how finely its computing time is counted.
+/// How long a guest computes before others get a turn.
 pub(super) const TICK: Duration = Duration::from_millis(5);
 /// Ticks without a request before the thread goes to sleep: falling asleep after each of many short requests would cost
 /// more than it saves.

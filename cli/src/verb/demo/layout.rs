@@ -54,6 +54,7 @@ pub(super) fn lay_out(dir: &Path, count: usize, mixed_wire: bool) -> Result<Vec<
     }
     for (number, (folder, ..)) in nodes.iter().enumerate() {
         let others = (1..=BOOTSTRAP).map(|step| nodes[(number + step) % count].3.clone());
+        edit::enable_wasi_0_3(folder)?;
         edit::bootstrap(folder, &others.collect::<Vec<_>>())?;
     }
     let record = |((folder, listen, node, _), plant): ((PathBuf, ListenSettings, NodeId, String), &Plant)| NodeRecord {

@@ -67,10 +67,8 @@ impl Record {
 
     pub(super) fn save(&self) -> Result<(), Failure> {
         let text = serde_json::to_string_pretty(self).expect("a record is plain JSON");
-        let (path, beside) = (self.dir.join(FILE), self.dir.join("demo.json.new"));
-        fs::write(&beside, text)
-            .and_then(|()| fs::rename(&beside, &path))
-            .map_err(|error| Failure::io(path.display(), &error))
+        let path = self.dir.join(FILE);
+        bocage_node::durable::write(&path, text).map_err(|error| Failure::io(path.display(), &error))
     }
 
     pub(super) fn is_running(&self) -> bool {

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeSet,
     ffi::OsStr,
     fs,
-    io::{self, Write as _},
+    io::{self},
     path::{Path, PathBuf},
 };
 
@@ -77,11 +77,7 @@ impl Drop for Attempt {
 
 /// A file that is there whole or not at all, whatever happens to the machine.
 fn keep(path: &Path, name: &str, text: &str) -> io::Result<()> {
-    let next = path.join(format!("{name}.next"));
-    let mut file = fs::File::create(&next)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(next, path.join(name))
+    bocage_node::durable::write(&path.join(name), text)
 }
 
 /// The operator's key in this folder, with what lies beside it: recovery keys, retired keys.

@@ -48,6 +48,11 @@ pub(crate) fn offer(folder: &Path, offer: Option<&OfferSettings>) -> Result<(), 
     })
 }
 
+/// Sets `wasm.wasi_0_3`.
+pub(crate) fn enable_wasi_0_3(folder: &Path) -> Result<(), Failure> {
+    change(folder, |document| document.entry("wasm").or_insert(Item::Table(Table::new()))["wasi_0_3"] = value(true))
+}
+
 fn change(folder: &Path, edit: impl FnOnce(&mut DocumentMut)) -> Result<(), Failure> {
     let path = folder.join(FILE);
     let io = |error: std::io::Error| Failure::io(path.display(), &error);
@@ -56,9 +61,7 @@ fn change(folder: &Path, edit: impl FnOnce(&mut DocumentMut)) -> Result<(), Fail
         Failure::new(Exit::Usage, "node-folder", format!("{}: {error}", path.display()))
     })?;
     edit(&mut document);
-    // Beside it first: a crash leaves the old settings or the new ones.
-    let beside = path.with_extension("toml.new");
-    fs::write(&beside, document.to_string()).and_then(|()| fs::rename(&beside, &path)).map_err(io)
+    bocage_node::durable::write(&path, document.to_string()).map_err(io)
 }
 
 #[cfg(test)]

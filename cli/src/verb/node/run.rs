@@ -29,7 +29,7 @@ use crate::{
     verb::compile::COMPILE,
 };
 
-/// The node waits much and computes little; guests are compiled on threads of their own.
+/// The node waits much and computes little; guests that compute move to threads of their own.
 const WORKERS: usize = 2;
 /// Blocking work is short: files of the control API, answers of the disk.
 const BLOCKING_THREADS_MAX: usize = 8;

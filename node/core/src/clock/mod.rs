@@ -40,6 +40,7 @@ impl Clock {
 }
 
 /// Time since the Unix epoch; zero when the wall clock stands before it.
+#[must_use]
 pub fn wall() -> Duration {
     let right = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let ahead_ms = fault::ahead_ms();

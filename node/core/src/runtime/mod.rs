@@ -5,6 +5,7 @@
 //! generation, and who may write is the machine's to say.
 //!
 //! Read on in `bocage-wasm`, the only runtime so far; `logs` keeps what apps print.
+mod activity;
 mod logs;
 
 use std::{
@@ -24,6 +25,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body_util::combinators::UnsyncBoxBody;
 
+pub use activity::Activity;
 pub use logs::{LogLine, LogSink, Logs, Stream};
 
 /// A request or response body.
@@ -81,7 +83,7 @@ pub struct RequestContext {
     pub session: Option<SessionId>,
     /// For people.
     pub trace: TraceId,
-    /// After it nobody waits for the answer.
+    /// When the request ends, unless it carries an [`Activity`].
     pub deadline: Instant,
 }
 
@@ -107,7 +109,7 @@ pub enum StartError {
     #[error("{0}")]
     NotAComponent(String),
     /// It wants what this node does not have.
-    #[error("it imports {}, which this node does not provide", names(.0))]
+    #[error("it imports {}, which Bocage does not provide", names(.0))]
     Imports(Vec<String>),
     /// It wants what this node has, in another shape.
     #[error("it is incompatible with this node: {0}")]
@@ -170,6 +172,9 @@ pub enum RunError {
     /// The guest answered with an error of `wasi:http`.
     #[error("the app returned the error {0}")]
     Refused(String),
+    /// The guest was within its own limit, but the node had no memory for it in time.
+    #[error("the app was stopped: its concurrent requests need more memory than this node can give it")]
+    Overloaded,
 }
 
 impl RunError {
@@ -177,7 +182,7 @@ impl RunError {
     #[must_use]
     pub fn status(&self) -> http::StatusCode {
         match self {
-            Self::NotRunning | Self::Busy { .. } => http::StatusCode::SERVICE_UNAVAILABLE,
+            Self::NotRunning | Self::Busy { .. } | Self::Overloaded => http::StatusCode::SERVICE_UNAVAILABLE,
             Self::Malformed(_) => http::StatusCode::BAD_REQUEST,
             Self::Cpu { .. } | Self::Deadline => http::StatusCode::GATEWAY_TIMEOUT,
             Self::Trapped(_) | Self::Memory { .. } | Self::NoAnswer | Self::Refused(_) => {
@@ -196,7 +201,8 @@ impl RunError {
             | Self::Cpu { .. }
             | Self::Deadline
             | Self::NoAnswer
-            | Self::Refused(_) => false,
+            | Self::Refused(_)
+            | Self::Overloaded => false,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! One request over a connection of its own, and its answer. Both bodies stream, counted.
+//! One request and its answer. Both bodies stream, counted.
 use std::{
     pin::Pin,
     sync::Arc,
@@ -13,7 +13,6 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    sync::OwnedSemaphorePermit,
     time::{Sleep, sleep, timeout},
 };
 use wasmtime_wasi_http::{Error as HttpError, RequestOptions, WasiBody};
@@ -39,26 +38,27 @@ pub(super) trait Wire: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Wire for T {}
 
-type Answer = (http::Response<WasiBody>, Box<dyn Future<Output = Result<(), HttpError>> + Send>);
+pub(super) type Sender = http1::SendRequest<WasiBody>;
 
-/// Sends `request` and waits for the head of its answer. `held` is given back when the connection ends, at the latest when
-/// the guest does.
-pub(super) async fn run(
-    connection: Connection,
-    authority: &str,
-    request: http::Request<WasiBody>,
-    options: RequestOptions,
-    budget: Arc<Budget>,
-    held: [OwnedSemaphorePermit; 2],
-) -> Result<Answer, Refused> {
-    let (mut sender, driven) = http1::Builder::new()
+/// The connection closes when its sender and its last response are dropped.
+pub(super) async fn handshake(connection: Connection) -> Result<Sender, Refused> {
+    let (sender, driven) = http1::Builder::new()
         .max_buf_size(HEAD_BYTES_MAX)
         .handshake(TokioIo::new(connection))
         .await
         .map_err(Refused::Broken)?;
-    // Ends with its handle, so with the guest.
-    let driven = wasmtime_wasi::runtime::spawn(driven);
+    tokio::spawn(driven);
+    Ok(sender)
+}
 
+/// Sends `request` and waits for the response head.
+pub(super) async fn run(
+    mut sender: Sender,
+    authority: &str,
+    request: http::Request<WasiBody>,
+    options: RequestOptions,
+    budget: Arc<Budget>,
+) -> Result<(http::Response<WasiBody>, Sender), Refused> {
     let between_bytes = options.between_bytes_timeout.unwrap_or(BETWEEN_BYTES_MAX).min(BETWEEN_BYTES_MAX);
     let (mut parts, body) = request.into_parts();
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
@@ -68,7 +68,7 @@ pub(super) async fn run(
     parts.headers.insert(http::header::HOST, host);
     let request = http::Request::from_parts(
         parts,
-        Counted::new(body, REQUEST_BYTES_MAX, between_bytes, budget.clone(), Side::Request),
+        Counted::new(body, REQUEST_BYTES_MAX, between_bytes, budget.clone(), Side::Request).boxed_unsync(),
     );
 
     let first_byte = options.first_byte_timeout.unwrap_or(FIRST_BYTE_MAX).min(FIRST_BYTE_MAX);
@@ -78,12 +78,7 @@ pub(super) async fn run(
         Counted::new(body.map_err(HttpError::Hyper), ANSWER_BYTES_MAX, between_bytes, budget, Side::Answer)
             .boxed_unsync()
     });
-    let rest = async move {
-        let ended = driven.await.map_err(HttpError::Hyper);
-        drop(held);
-        ended
-    };
-    Ok((answer, Box::new(rest)))
+    Ok((answer, sender))
 }
 
 #[derive(Clone, Copy)]

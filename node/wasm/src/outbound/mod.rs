@@ -14,6 +14,7 @@
 //! `refused` (what can go wrong, in words and as `wasi:http` says it).
 mod budget;
 mod exchange;
+mod idle;
 mod network;
 mod refused;
 
@@ -30,7 +31,7 @@ use tokio::{net::TcpStream, sync::Semaphore, time::timeout};
 use tokio_rustls::TlsConnector;
 use wasmtime_wasi_http::{DEFAULT_FORBIDDEN_HEADERS, Error as HttpError, RequestOptions, WasiBody, WasiHttpHooks};
 
-use self::{budget::Budget, refused::Refused};
+use self::{budget::Budget, idle::Idle, refused::Refused};
 use super::app::App;
 
 pub use network::{Addresses, Connecting, Network, OwnAddress, SystemNetwork};
@@ -39,6 +40,8 @@ pub use network::{Addresses, Connecting, Network, OwnAddress, SystemNetwork};
 pub const OUTBOUND_MAX: usize = 256;
 /// Requests that one instance has under way at once; one more fails with `connection-limit-reached`.
 pub const OUTBOUND_PER_INSTANCE_MAX: usize = 32;
+/// DNS lookups of one instance at once, abandoned ones included; further ones wait.
+const LOOKUPS_PER_INSTANCE_MAX: usize = 8;
 /// Finding and reaching a host, TLS included, takes no longer; past it the request fails.
 const CONNECT_MAX: Duration = Duration::from_secs(10);
 /// Trying one of a host's addresses takes no longer; the next one is tried.
@@ -62,6 +65,8 @@ pub(super) struct Leave {
     allowed: Vec<Destination>,
     room: Arc<Semaphore>,
     budget: Arc<Budget>,
+    lookups: Arc<Semaphore>,
+    idle: Arc<Idle>,
 }
 
 /// The same for one request's guest: what wasmtime asks.
@@ -94,10 +99,10 @@ impl Gate {
     }
 
     /// A connection to the first of the target's addresses that may be reached and answers.
-    async fn connect(&self, target: &Target) -> Result<TcpStream, Refused> {
+    async fn connect(&self, leave: &Leave, target: &Target) -> Result<TcpStream, Refused> {
         let addresses = match outbound::address_in(&target.host) {
             Some(address) => vec![address],
-            None => self.network.resolve(&target.host).await.map_err(Refused::Unresolved)?,
+            None => self.resolve(leave, target.host.clone()).await.map_err(Refused::Unresolved)?,
         };
         let mut refused = Refused::Unresolved(std::io::Error::other("no addresses found"));
         for address in addresses.into_iter().take(ADDRESSES_MAX) {
@@ -114,6 +119,17 @@ impl Gate {
             }
         }
         Err(refused)
+    }
+
+    async fn resolve(&self, leave: &Leave, name: String) -> std::io::Result<Vec<IpAddr>> {
+        let permit = Arc::clone(&leave.lookups).acquire_owned().await.map_err(std::io::Error::other)?;
+        let network = Arc::clone(&self.network);
+        // In a task, because a lookup holds its thread even after the guest has given up.
+        tokio::spawn(async move {
+            let _permit = permit;
+            network.resolve(&name).await
+        })
+        .await?
     }
 
     async fn out_of_bounds(&self, address: IpAddr, port: u16) -> Option<&'static str> {
@@ -146,6 +162,8 @@ impl Leave {
             allowed: allowed.iter().filter_map(|text| text.parse().ok()).collect(),
             room: Arc::new(Semaphore::new(OUTBOUND_PER_INSTANCE_MAX)),
             budget: Arc::default(),
+            lookups: Arc::new(Semaphore::new(LOOKUPS_PER_INSTANCE_MAX)),
+            idle: Arc::default(),
         }
     }
 }
@@ -229,9 +247,25 @@ async fn judged(
         room(&gate.room, OUTBOUND_MAX, "of all apps on this node")?,
     ];
     let connect_max = options.connect_timeout.unwrap_or(CONNECT_MAX).min(CONNECT_MAX);
-    let reach = async { gate.secure(target, gate.connect(target).await?).await };
-    let connection = timeout(connect_max, reach).await.map_err(|_| Refused::TooSlow("be reached"))??;
-    exchange::run(connection, &target.authority(), request, options, leave.budget.clone(), held).await
+    let origin = target.spelled();
+    let sender = if let Some(sender) = leave.idle.take(&origin) {
+        sender
+    } else {
+        let reach = async { exchange::handshake(gate.secure(target, gate.connect(leave, target).await?).await?).await };
+        timeout(connect_max, reach).await.map_err(|_| Refused::TooSlow("be reached"))??
+    };
+    let (response, mut sender) =
+        exchange::run(sender, &target.authority(), request, options, leave.budget.clone()).await?;
+    let idle = Arc::clone(&leave.idle);
+    tokio::spawn(async move {
+        // Ready once both bodies are complete. If the guest abandons one, the connection closes instead.
+        let reusable = sender.ready().await.is_ok();
+        drop(held);
+        if reusable {
+            idle.keep(origin, sender).await;
+        }
+    });
+    Ok((response, Box::new(async { Ok(()) })))
 }
 
 impl WasiHttpHooks for Outbound {

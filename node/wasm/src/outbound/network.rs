@@ -7,10 +7,13 @@ use std::{
     sync::Arc,
 };
 
-use tokio::{net::TcpStream, sync::Semaphore};
+use tokio::{
+    net::TcpStream,
+    sync::{Semaphore, oneshot},
+};
 
 /// Names looked up at once. The system's resolver holds a thread each; further ones wait, within their request's time.
-const LOOKUPS_MAX: usize = 32;
+const LOOKUPS_MAX: usize = 128;
 
 /// The addresses of a name, some time.
 pub type Addresses<'a> = Pin<Box<dyn Future<Output = io::Result<Vec<IpAddr>>> + Send + 'a>>;
@@ -48,12 +51,14 @@ impl Network for SystemNetwork {
             let permit = self.lookups.clone().acquire_owned().await.map_err(io::Error::other)?;
             // A lookup cannot be called off: the thread holds its permit until the resolver gives up.
             let name = name.to_owned();
-            let lookup = tokio::task::spawn_blocking(move || {
+            let (tell, lookup) = oneshot::channel();
+            // Not on tokio's blocking pool, which the disk and the control API need.
+            std::thread::Builder::new().name("lookup".into()).spawn(move || {
                 let found =
                     (name.as_str(), 0).to_socket_addrs().map(|found| found.map(|address| address.ip()).collect());
                 drop(permit);
-                found
-            });
+                let _ = tell.send(found);
+            })?;
             lookup.await.map_err(io::Error::other)?
         })
     }

@@ -13,10 +13,13 @@
 //!
 //! **Converging stores** go the same way: the machine knows by their names that it answers for them here, at no index of the cell.
 //! Compare-and-swap is refused there by the machine; nothing else differs.
+mod batches;
+mod dialects;
+
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -32,6 +35,8 @@ use bocage_protocol::{
 use wasmtime::component::{HasData, Resource, ResourceTable};
 
 use super::app::App;
+
+pub(super) use dialects::link as link_dialects;
 
 // Generated: its visibilities and lints are not ours.
 #[allow(unreachable_pub, clippy::pedantic)]
@@ -53,12 +58,6 @@ use wit::wasi::keyvalue::{
     store::{self, Error, KeyResponse},
 };
 
-/// Queries or writes that a cell takes at once.
-const BATCH_MAX: usize = 64;
-/// Keys of one `get-many`.
-const GET_MANY_MAX: usize = 256;
-/// Bytes of values that one `get-many` gives.
-const GET_MANY_BYTES_MAX: usize = 16 << 20;
 /// Keys of one page of `list-keys`.
 const PAGE_KEYS: u32 = 1_000;
 /// Bytes of a store's name, of a key, of a value: what the cell takes.
@@ -84,12 +83,13 @@ pub struct Cas {
     was: Option<Versioned>,
 }
 
-/// What one request has read and written so far.
+/// What one request has read and written so far. Clones share it, for calls that outlive a borrow of the store.
+#[derive(Clone)]
 pub(super) struct Session {
     app: Arc<App>,
-    ops: Ops,
-    /// The highest index that this request depends on; `None` before its first read or write.
-    seen: Option<u64>,
+    ops: Arc<Mutex<Ops>>,
+    /// The highest index that this request depends on; 0 before its first read or write.
+    seen: Arc<AtomicU64>,
     /// What its reads rested on.
     rested: Arc<OldestRead>,
     cas_held: usize,
@@ -126,7 +126,7 @@ impl Session {
             Some(key) => Ops::Repeatable { key, written: 0, repetitions: BTreeMap::new() },
             None => Ops::Once { session: SessionId(rand_session()), written: 0 },
         };
-        Self { app, ops, seen: None, rested: Arc::default(), cas_held: 0 }
+        Self { app, ops: Arc::new(Mutex::new(ops)), seen: Arc::default(), rested: Arc::default(), cas_held: 0 }
     }
 
     /// What its reads rest on, while it runs and after.
@@ -134,23 +134,20 @@ impl Session {
         self.rested.clone()
     }
 
-    async fn read(&mut self, queries: Vec<Query>) -> Result<Vec<Answer>, Error> {
-        let asked = queries.len();
-        let Read { answered, age } =
-            self.app.state.read(self.app.instance, self.app.generation, self.seen, queries).await?;
+    async fn read(&mut self, queries: Vec<Query>) -> Result<Vec<Answer>, Refusal> {
+        let (asked, seen) = (queries.len(), Some(self.seen.load(Relaxed)).filter(|index| *index > 0));
+        let Read { answered, age } = self.app.state.read(self.app.instance, self.app.generation, seen, queries).await?;
         self.rested.note(age);
         self.depend(answered.index);
         if answered.answers.len() != asked {
-            return Err(strange());
+            return Err(Refusal::indefinite(Code::Unsupported, "unexpected response type from the cell"));
         }
         Ok(answered.answers)
     }
 
     /// What was read or written rests on this index of the cell; 0: on none, for it was of a converging store.
     fn depend(&mut self, index: u64) {
-        if index > 0 {
-            self.seen = self.seen.max(Some(index));
-        }
+        self.seen.fetch_max(index, Relaxed);
     }
 
     async fn value(&mut self, store: &str, key: String) -> Result<Option<Versioned>, Error> {
@@ -163,7 +160,7 @@ impl Session {
 
     /// Ends well only if the writes were made or a `Swap` found another version.
     async fn write(&mut self, writes: Vec<Write>) -> Result<Outcome, Error> {
-        let op = self.ops.of(&writes)?;
+        let op = self.ops.lock().unwrap_or_else(PoisonError::into_inner).of(&writes)?;
         let applied = self.app.state.write(self.app.instance, self.app.generation, op, writes).await?;
         self.depend(applied.index);
         match applied.outcome {
@@ -171,6 +168,22 @@ impl Session {
             outcome @ (Outcome::Written { .. } | Outcome::Conflict { .. }) => Ok(outcome),
             Outcome::Released(_) | Outcome::Done => Err(strange()),
         }
+    }
+
+    async fn page(&mut self, store: String, cursor: Option<String>) -> Result<KeyResponse, Error> {
+        let query =
+            Query::List { store, prefix: String::new(), after: cursor.map(checked).transpose()?, limit: PAGE_KEYS };
+        let Some(Answer::Keys { keys, more }) = self.read(vec![query]).await?.pop() else { return Err(strange()) };
+        Ok(KeyResponse { cursor: keys.last().filter(|_| more).cloned(), keys })
+    }
+
+    async fn increment(&mut self, store: String, key: String, delta: i64) -> Result<i64, Error> {
+        let Outcome::Written { counters, .. } =
+            self.write(vec![Write::Increment { store, key: checked(key)?, delta }]).await?
+        else {
+            return Err(strange());
+        };
+        counters.first().copied().ok_or_else(strange)
     }
 
     /// For writes that nothing can conflict with.
@@ -267,10 +280,7 @@ impl KeyValue<'_> {
 
 impl store::Host for KeyValue<'_> {
     async fn open(&mut self, identifier: String) -> wasmtime::Result<Result<Resource<Bucket>, Error>> {
-        if identifier.is_empty() || identifier.len() > STORE_BYTES_MAX {
-            return Ok(Err(Error::NoSuchStore));
-        }
-        Ok(Ok(self.table.push(Bucket { store: identifier })?))
+        open(self.table, identifier)
     }
 }
 
@@ -312,19 +322,7 @@ impl store::HostBucket for KeyValue<'_> {
         cursor: Option<String>,
     ) -> wasmtime::Result<Result<KeyResponse, Error>> {
         let store = self.store(&bucket)?;
-        let after = match cursor.map(checked).transpose() {
-            Ok(after) => after,
-            Err(error) => return Ok(Err(error)),
-        };
-        let query = Query::List { store, prefix: String::new(), after, limit: PAGE_KEYS };
-        Ok(match self.session.read(vec![query]).await.map(|mut answers| answers.pop()) {
-            Ok(Some(Answer::Keys { keys, more })) => {
-                let cursor = more.then(|| keys.last().cloned()).flatten();
-                Ok(KeyResponse { keys, cursor })
-            }
-            Ok(Some(_) | None) => Err(strange()),
-            Err(error) => Err(error),
-        })
+        Ok(self.session.page(store, cursor).await)
     }
 
     async fn drop(&mut self, bucket: Resource<Bucket>) -> wasmtime::Result<()> {
@@ -341,15 +339,7 @@ impl atomics::Host for KeyValue<'_> {
         delta: i64,
     ) -> wasmtime::Result<Result<i64, Error>> {
         let store = self.store(&bucket)?;
-        let key = match checked(key) {
-            Ok(key) => key,
-            Err(error) => return Ok(Err(error)),
-        };
-        Ok(match self.session.write(vec![Write::Increment { store, key, delta }]).await {
-            Ok(Outcome::Written { counters, .. }) => counters.first().copied().ok_or_else(strange),
-            Ok(Outcome::Conflict { .. } | Outcome::Released(_) | Outcome::Done | Outcome::Refused(_)) => Err(strange()),
-            Err(error) => Err(error),
-        })
+        Ok(self.session.increment(store, key, delta).await)
     }
 
     async fn swap(&mut self, cas: Resource<Cas>, value: Vec<u8>) -> wasmtime::Result<Result<(), CasError>> {
@@ -420,41 +410,20 @@ impl batch::Host for KeyValue<'_> {
         keys: Vec<String>,
     ) -> wasmtime::Result<Result<(), Error>> {
         let store = self.store(&bucket)?;
-        let delete = |key| Ok(Write::Delete { store: store.clone(), key: checked(key)? });
-        let writes = keys.into_iter().map(delete).collect();
+        let writes = keys.into_iter().map(|key| delete(store.clone(), key)).collect();
         Ok(self.session.put_many(writes).await)
     }
 }
 
-impl Session {
-    async fn get_many(&mut self, store: &str, keys: Vec<String>) -> Result<Vec<(String, Option<Vec<u8>>)>, Error> {
-        if keys.len() > GET_MANY_MAX {
-            return Err(definite("get-many takes at most 256 keys"));
-        }
-        let mut pairs = Vec::with_capacity(keys.len());
-        let mut room = GET_MANY_BYTES_MAX;
-        for keys in keys.chunks(BATCH_MAX) {
-            let get = |key: &String| Ok(Query::Get { store: store.to_owned(), key: checked(key.clone())? });
-            let queries = keys.iter().map(get).collect::<Result<_, Error>>()?;
-            for (key, answer) in keys.iter().zip(self.read(queries).await?) {
-                let Answer::Value(value) = answer else { return Err(strange()) };
-                let value = bytes(value);
-                room = room
-                    .checked_sub(value.as_ref().map_or(0, Vec::len))
-                    .ok_or_else(|| definite("get-many returns at most 16 MiB; ask for fewer keys"))?;
-                pairs.push((key.clone(), value));
-            }
-        }
-        Ok(pairs)
+fn open(table: &mut ResourceTable, store: String) -> wasmtime::Result<Result<Resource<Bucket>, Error>> {
+    if store.is_empty() || store.len() > STORE_BYTES_MAX {
+        return Ok(Err(Error::NoSuchStore));
     }
+    Ok(Ok(table.push(Bucket { store })?))
+}
 
-    async fn put_many(&mut self, writes: Result<Vec<Write>, Error>) -> Result<(), Error> {
-        let writes = writes?;
-        if writes.len() > BATCH_MAX {
-            return Err(definite("an atomic batch is limited to 64 keys"));
-        }
-        self.put(writes).await
-    }
+fn delete(store: String, key: String) -> Result<Write, Error> {
+    Ok(Write::Delete { store, key: checked(key)? })
 }
 
 fn bytes(value: Option<Versioned>) -> Option<Vec<u8>> {

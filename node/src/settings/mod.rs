@@ -10,6 +10,7 @@
 //!   FOLDER/control.sock         the control API, for this machine's own users
 //! ```
 mod quantities;
+mod hosting;
 
 use std::{
     fs,
@@ -32,11 +33,13 @@ use bocage_protocol::{
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{
-    clock,
+    clock, durable,
     keyfile::{KeyFile, KeyFileError, Kind},
     sealing::sealing_public,
     transport::{ADDRESS_HELP, RelayConfig, is_address, node_of_address, tcp_socket},
 };
+
+pub use hosting::{EdgeSettings, Hosting, WasmSettings};
 
 /// The name of the file.
 pub const FILE: &str = "bocage.toml";
@@ -51,19 +54,40 @@ const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(365 * 24);
 
 /// The file, as people write it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "Document")]
 pub struct Settings {
     /// Which mesh, and whom to dial first.
     pub mesh: MeshSettings,
     /// Where this node stands.
     pub node: NodeSettings,
     /// Where it listens.
-    #[serde(deserialize_with = "apart")]
     pub listen: ListenSettings,
     /// What it offers; left out: nothing.
     pub offer: Option<OfferSettings>,
     /// Whether it relays for others; left out: no.
     pub relay: Option<RelaySettings>,
+}
+
+/// Every section of the file. [`Settings`] and [`Hosting`] each take their part.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Document {
+    mesh: MeshSettings,
+    node: NodeSettings,
+    #[serde(deserialize_with = "apart")]
+    listen: ListenSettings,
+    offer: Option<OfferSettings>,
+    relay: Option<RelaySettings>,
+    #[serde(default)]
+    edge: EdgeSettings,
+    #[serde(default)]
+    wasm: WasmSettings,
+}
+
+impl From<Document> for Settings {
+    fn from(Document { mesh, node, listen, offer, relay, .. }: Document) -> Self {
+        Self { mesh, node, listen, offer, relay }
+    }
 }
 
 /// `[relay]`
@@ -271,12 +295,18 @@ impl Settings {
     /// # Errors
     /// When it is missing or malformed.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
+        Document::read(path).map(|document| quantities::resolve_country(document.into(), path))
+    }
+}
+
+impl Document {
+    fn read(path: &Path) -> Result<Self, SettingsError> {
         let file = path.join(FILE);
         let text = fs::read(&file).and_then(|bytes| text::decode(&bytes)).map_err(|source| match source.kind() {
             std::io::ErrorKind::NotFound => SettingsError::Missing(path.to_owned()),
             _ => SettingsError::Io { path: file.clone(), source },
         })?;
-        toml::from_str(&text).map(|settings| quantities::resolve_country(settings, path)).map_err(|error| {
+        toml::from_str(&text).map_err(|error| {
             let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or("");
             SettingsError::Malformed {
                 path: file.clone(),
@@ -369,7 +399,7 @@ impl Folder {
         };
         let written = certified.and_then(|()| {
             let body = format!("{HEAD}{}", toml::to_string(settings).expect("settings are plain TOML"));
-            fs::write(&file, body).map_err(io(&file))
+            durable::write(&file, body).map_err(io(&file))
         });
         if let Err(error) = written {
             let _ = fs::remove_file(&node_key);
@@ -414,9 +444,9 @@ impl Folder {
         let key = KeyFile::load(&path.join("keys/node.key"), Kind::Node)?;
         let mesh = settings.mesh.id.ok_or_else(|| SettingsError::NoMesh(path.to_owned()))?;
         let certificate = certify(&settings, mesh, operator, &key, now);
-        let (certified, next) = (path.join(CERTIFICATE), path.join("keys/certificate.next"));
+        let certified = path.join(CERTIFICATE);
         let text = data_encoding::BASE64.encode(&codec::encode(&certificate));
-        let written = fs::write(&next, text).and_then(|()| fs::rename(&next, &certified));
+        let written = durable::write(&certified, text);
         written.map_err(|source| SettingsError::Io { path: certified, source })?;
         Ok(certificate)
     }
@@ -498,7 +528,7 @@ fn write_certificate(
 
 fn write_text(path: &Path, bytes: &[u8]) -> Result<(), SettingsError> {
     let io = |source| SettingsError::Io { path: path.to_owned(), source };
-    fs::write(path, data_encoding::BASE64.encode(bytes)).map_err(io)
+    durable::write(path, data_encoding::BASE64.encode(bytes)).map_err(io)
 }
 
 fn read_text<T: for<'b> minicbor::Decode<'b, ()>>(path: &Path, what: &'static str) -> Result<Option<T>, SettingsError> {
@@ -543,6 +573,8 @@ const HEAD: &str = "\
 # node.site        failure domain: building, power feed, uplink
 # listen.mesh      for other nodes: UDP for QUIC, TCP as fallback; both must be reachable
 # listen.announce  public addresses, if a router forwards a port to this node
+# edge             trusted_proxies = [\"127.0.0.1\"]: accept X-Forwarded-* headers from these addresses
+# wasm             wasi_0_3 = true: also run WASI 0.3 components (experimental)
 # relay            offer = true: relay limited traffic for members that cannot accept connections
 # offer            resources available to the mesh, and prices in cents per month (730 hours)
 

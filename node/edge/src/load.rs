@@ -1,0 +1,37 @@
+//! Requests that this edge has in flight, by instance.
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use bocage_protocol::id::InstanceId;
+
+#[derive(Clone, Default)]
+pub(super) struct Load(Arc<Mutex<BTreeMap<InstanceId, usize>>>);
+
+/// Counts one request until it is dropped.
+pub(super) struct InFlight(Load, InstanceId);
+
+impl Load {
+    pub(super) fn of(&self, instance: InstanceId) -> usize {
+        self.lock().get(&instance).copied().unwrap_or(0)
+    }
+
+    pub(super) fn begin(&self, instance: InstanceId) -> InFlight {
+        *self.lock().entry(instance).or_default() += 1;
+        InFlight(self.clone(), instance)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<InstanceId, usize>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        let mut counts = self.0.lock();
+        if let Some(count @ 2..) = counts.remove(&self.1) {
+            counts.insert(self.1, count - 1);
+        }
+    }
+}
