@@ -14,6 +14,7 @@ mod serving;
 mod restart;
 mod deploy;
 mod idle;
+mod neighbours;
 mod fire;
 mod machines;
 mod cut;
@@ -65,6 +66,8 @@ enum What {
     Deploy,
     /// Memory and CPU 60 s after 1,000 requests
     Idle,
+    /// Latency of the guestbook beside two looping guests on its node
+    Neighbours,
     /// Two commands that make an empty machine a member that hosts
     Join,
     /// A site burns: `kill -9` three of nine nodes, which lead the cells of all apps
@@ -169,6 +172,9 @@ async fn main() -> anyhow::Result<ExitCode> {
     }
     if wants(What::Idle) {
         figures.extend(idle::measure(&bocage).await?);
+    }
+    if wants(What::Neighbours) {
+        figures.extend(neighbours::measure(&bocage, args.runs).await?);
     }
     if wants(What::Join) {
         figures.extend(join::measure(&bocage, args.runs)?);

@@ -179,3 +179,22 @@ fn a_second_process_in_a_nodes_folder_is_refused_and_told_what_to_do() {
     eventually("it runs", || birch.types(&["node", "status", "--dir", "n"]).code == 0);
     birch.types(&["node", "run", "--dir", "n"]).failed(1, &["in use by another bocage node", "stop that one"]);
 }
+
+#[test]
+fn an_app_deployed_on_one_node_grows_to_three_voters() {
+    let (alder, _running) = founder();
+    eventually("alder's node offers capacity", || !candidates(&alder).is_empty());
+    alder.has("bocage.toml", "app = 'a'\ncomponent.path = 'app.wasm'\nplace.allow_degraded = true\n");
+    alder.asks(&["deploy", "bocage.toml", "--node", "n"]);
+    let voters = || {
+        let status = alder.asks(&["status", "a", "--node", "n"]);
+        status["cells"][0]["replicas"].as_array().unwrap().iter().filter(|it| it["role"] == "voter").count()
+    };
+    assert_eq!(voters(), 1);
+    let _joined = ["birch", "cornel"].map(|name| {
+        let (hoster, made) = (Person::new(), alder.asks(&["mesh", "invite", "--dir", "n"]));
+        hoster.asks(&with(&["node", "join", made["invite"].as_str().unwrap()], &node(name)));
+        (run(&hoster), hoster)
+    });
+    eventually("it has three voters", || voters() == 3);
+}

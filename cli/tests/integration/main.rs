@@ -23,3 +23,4 @@ mod tape;
 mod typed;
 mod validate;
 mod workflow;
+mod web;

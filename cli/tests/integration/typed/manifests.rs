@@ -14,7 +14,7 @@ fn a_typo_is_shown_where_it_stands_with_the_nearest_key() {
 fn a_wrong_value_is_told_what_was_expected() {
     let person = Person::new();
     person.has("x.toml", "app = \"x\"\n[component]\npath = \"x.wasm\"\n[read]\nmax_staleness = \"soon\"\n");
-    person.types(&["deploy", "x.toml"]).failed(2, &["x.toml:5", "\"soon\"", "a duration such as"]);
+    person.types(&["deploy", "x.toml"]).failed(2, &["x.toml:5", "\"soon\"", "invalid duration", "a value such as"]);
 }
 
 #[test]
@@ -64,4 +64,18 @@ fn the_example_is_sound_as_it_lies_in_the_repository() {
     let guestbook = root().join("examples/guestbook");
     // It gets as far as looking for a node.
     person.types(&["deploy", guestbook.to_str().unwrap(), "--node", "127.0.0.1:1"]).failed(1, &["127.0.0.1:1"]);
+}
+
+#[test]
+fn an_unsupported_import_is_rejected_before_any_node_is_asked() {
+    let mut component = std::fs::read(crate::common::root().join("examples/fixtures/toolchains/spin5.wasm")).unwrap();
+    let (provided, unknown) = (b"spin/variables", b"spin/telepathy");
+    while let Some(at) = component.windows(provided.len()).position(|window| window == provided) {
+        component[at..][..unknown.len()].copy_from_slice(unknown);
+    }
+    let person = Person::new();
+    person.has("app.wasm", component);
+    for command in ["plan", "deploy"] {
+        person.types(&[command, "app.wasm"]).failed(2, &["app.wasm", "fermyon:spin/telepathy@2.0.0"]);
+    }
 }
