@@ -40,6 +40,9 @@ pub(super) fn admit(parts: &mut Parts, peer: IpAddr, trusted: &[TrustedProxy]) -
     if parts.method == Method::CONNECT {
         return Err(Rejected(StatusCode::NOT_IMPLEMENTED, "CONNECT is not supported".into()));
     }
+    if headers::list(&parts.headers, "transfer-encoding").any(|coding| !coding.eq_ignore_ascii_case("chunked")) {
+        return Err(Rejected(StatusCode::NOT_IMPLEMENTED, "the only supported transfer coding is chunked".into()));
+    }
     let authority = authority(parts)?;
     join_cookies(&mut parts.headers);
     check_sizes(parts)?;

@@ -109,3 +109,8 @@ pub(super) fn channel(frames: usize) -> (mpsc::Sender<Polled>, Body) {
     };
     (sender, Body::new(StreamBody::new(futures::StreamExt::fuse(futures::stream::poll_fn(next)))))
 }
+
+/// Drops the body of a response to HEAD, which hyper would send over HTTP/2.
+pub(super) fn for_method(method: &http::Method, response: http::Response<Body>) -> http::Response<Body> {
+    response.map(|body| if method == http::Method::HEAD { full("") } else { body })
+}

@@ -21,12 +21,13 @@ use tokio::sync::Semaphore;
 
 use crate::{
     Peers, TrustedProxy, admission,
-    body::{Body, KEPT_BYTES_MAX, Keeping, Replay, boxed},
+    body::{self, Body, KEPT_BYTES_MAX, Keeping, Replay},
     forward::Forwarder,
     headers,
     load::Load,
     local,
     problem::{problem, with_status},
+    upload::Upload,
 };
 
 /// A hostname is resolved to its app within this, or the request fails.
@@ -70,6 +71,11 @@ impl Entry {
 
     /// Answers one request.
     pub async fn answer(&self, request: Request<Incoming>, client: IpAddr) -> Response<Body> {
+        let (method, version) = (request.method().clone(), request.version());
+        body::for_method(&method, self.route(request.map(|body| Body::new(Upload::new(body, version))), client).await)
+    }
+
+    async fn route(&self, request: Request<Body>, client: IpAddr) -> Response<Body> {
         let (mut parts, body) = request.into_parts();
         let host = match admission::admit(&mut parts, client, &self.trusted) {
             Ok(host) => host,
@@ -86,7 +92,7 @@ impl Entry {
             }
         }
         let upload = Activity::new(policy(&self.node.table()).idle_timeout);
-        let mut body = match upload.bound(Replay::of(upload.watch(boxed(body)), &self.kept)).await {
+        let mut body = match upload.bound(Replay::of(upload.watch(body), &self.kept)).await {
             Some(Ok(body)) => body,
             Some(Err(_)) => return problem(&Refusal::definite(Code::Invalid, "the request body was interrupted")),
             None => {

@@ -9,6 +9,7 @@
 //! The edge executes what `bocage_protocol::route` decides; a retry, a wait, a refusal is never its own idea.
 mod entry;
 mod admission;
+mod upload;
 mod proxy;
 mod load;
 mod forward;

@@ -6,7 +6,7 @@ use bocage_protocol::{
     id::{InstanceId, NodeId},
     refusal::{Code, Refusal},
 };
-use http::{Method, Request, Response, StatusCode, header};
+use http::{Request, Response, StatusCode, header};
 
 use crate::{Body, full, headers, idempotency, problem::with_status};
 
@@ -24,7 +24,6 @@ pub(super) async fn serve(
     };
     let activity = Activity::new(idle);
     request.extensions_mut().insert(activity.clone());
-    let is_head = request.method() == Method::HEAD;
     let mut response = runtime.serve(instance, request.map(|body| activity.watch(body)), context).await?;
     if response.status().is_informational() {
         return Err(RunError::NoAnswer);
@@ -34,7 +33,7 @@ pub(super) async fn serve(
     if no_content {
         response.headers_mut().remove(header::CONTENT_LENGTH);
     }
-    Ok(response.map(|body| if no_content || is_head { full("") } else { activity.watch(body) }))
+    Ok(response.map(|body| if no_content { full("") } else { activity.watch(body) }))
 }
 
 /// What the visitor is told. Backtraces and the guest's own error texts go only to the app's log.

@@ -21,7 +21,7 @@ use hyper_util::{
 
 use crate::{
     PARSED_FIELDS_MAX, PeerStream, Peers, admission,
-    body::{Body, boxed},
+    body::{Body, boxed, for_method},
     headers, local, pool,
     problem::problem,
 };
@@ -59,10 +59,10 @@ impl Porch {
         let mut leaving = self.leaving.clone();
         let requests = Requests::default();
         let ceased = requests.cease(HEADERS_MAX);
-        let service = hyper::service::service_fn(move |request| {
+        let service = hyper::service::service_fn(move |request: Request<Incoming>| {
             requests.note();
-            let porch = Arc::clone(&self);
-            async move { Ok::<_, Infallible>(porch.answer(request).await) }
+            let (porch, method) = (Arc::clone(&self), request.method().clone());
+            async move { Ok::<_, Infallible>(for_method(&method, porch.answer(request).await)) }
         });
         let server = server();
         let mut connection = std::pin::pin!(server.serve_connection(TokioIo::new(stream), service));

@@ -1,4 +1,6 @@
 //! `Idempotency-Key`, and when the edge may send a request twice.
+use std::io::Write as _;
+
 use super::{Client, Probe, Response, outsider};
 use crate::common::{
     hedge::{Demo, kill},
@@ -44,6 +46,12 @@ fn a_keyed_request_runs_once() {
     assert_eq!([&first, &first, &other].map(|body| post(&client, "/add/0/long", &[body]).status), [200, 200, 422]);
     assert_eq!(client.get("/get/0/long").body, "1");
     assert_eq!([(); 2].map(|()| post(&client, "/large/1", &[]).status), [200, 409]);
+
+    let mut partial = client.start("/add/0/partial", &[&KEYED[..], &["-T-", "-HExpect:"]].concat());
+    partial.0.stdin.as_mut().unwrap().write_all(&vec![0; 128 << 10]).unwrap();
+    client.await_value("partial", "1");
+    partial.hang_up();
+    assert_eq!(post(&client, "/add/0/partial", &["-dwhole"]).status, 409);
 
     let request = client.start("/gated/0/gone", &KEYED);
     client.await_value("gone", "1");

@@ -27,6 +27,9 @@ fn every_path_gives_the_same_results() {
         guests_finish(client, index);
         back_pressure(client, &format!("upload-{index}"), &upload);
 
+        assert_eq!(client.send("/trap", &["--head"]).status, 500);
+        assert_eq!(client.send("/unread", &[&upload, "-HExpect:"]).body, "ok");
+
         let trapped = client.get(&format!("/trap/{index}"));
         assert!(trapped.status == 500 && !trapped.body.contains("unreachable"), "{trapped:?}");
         let log = demo.person.types(&["logs", "probe"]).out;

@@ -73,6 +73,10 @@ pub(super) async fn record(
         let body_hash = hashing.await;
         let should_retry = matches!(status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS)
             || (body_hash.is_none() && status.as_u16() >= 400);
+        if body_hash.is_none() && !should_retry {
+            // The app accepted part of an upload. Its response does not answer a repeat with the whole body.
+            return;
+        }
         let body = (bytes.len() <= RECORDED_BYTES_MAX).then(|| bytes.into());
         let reply = Some(Recorded { status: status.as_u16(), headers, body });
         slot.finish(version, (!should_retry).then_some(Record { body_hash, reply })).await;
