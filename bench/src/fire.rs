@@ -37,6 +37,9 @@ app = "guestbook"
 [component]
 path = "guestbook.wasm"
 
+[http]
+retry_keyed = true
+
 [place]
 home = ["NL", "FR", "DE", "BE", "ES"]
 voters = 3

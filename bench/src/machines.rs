@@ -65,7 +65,7 @@ impl<'a> Machines<'a> {
         std::fs::write(folder.join("guestbook.wasm"), COMPONENT)?;
         let manifest = format!(
             "app = \"{name}\"\n[component]\npath = \"guestbook.wasm\"\n[scale]\nmin = 2\nmax = 4\n[resources]\n\
-             cpu = \"0.05\"\nmemory = \"16MiB\"\n[place]\nvoters = 3\n{more}"
+             cpu = \"0.05\"\nmemory = \"16MiB\"\n[http]\nretry_keyed = true\n[place]\nvoters = 3\n{more}"
         );
         std::fs::write(folder.join("bocage.toml"), manifest)?;
         let began = Instant::now();

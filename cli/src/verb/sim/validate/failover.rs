@@ -15,7 +15,7 @@ use bocage_simulator::{
     Layout,
     validate::{PHASE, REST, WATCH, WRITES_BEFORE, pause},
 };
-use http::{HeaderValue, Method, header::HeaderName};
+use http::Method;
 use tokio::time::sleep;
 
 use super::{
@@ -87,8 +87,8 @@ impl Client<'_> {
             let target = Target::Tcp(EDGE.to_owned());
             runtime.block_on(async {
                 for number in 0_u64.. {
-                    let key = format!("run {} write {number}", self.run);
-                    while !over.load(Relaxed) && !self.is_acknowledged(&target, &key).await {
+                    let path = format!("/here/run{}write{number}", self.run);
+                    while !over.load(Relaxed) && !self.is_acknowledged(&target, &path).await {
                         let [least, most] = REPEAT_MS;
                         sleep(Duration::from_millis(least + rng.below(most - least))).await;
                     }
@@ -105,10 +105,9 @@ impl Client<'_> {
         done.map_err(|error| Failure::io("cannot start the client", &error))
     }
 
-    async fn is_acknowledged(&self, edge: &Target, key: &str) -> bool {
-        let key = HeaderValue::from_str(key).expect("a key is made of words and numbers");
-        let headers = vec![(HeaderName::from_static("idempotency-key"), key)];
-        let asked = Asked { method: Method::POST, host: Some(self.app), headers, ..Asked::get("/visits") };
+    /// A PUT is one commit and may be resent by the edge, as the simulated clients' writes are.
+    async fn is_acknowledged(&self, edge: &Target, path: &str) -> bool {
+        let asked = Asked { method: Method::PUT, host: Some(self.app), ..Asked::get(path) };
         let answer = connection::exchange(edge, asked, self.attempt_max).await;
         answer.is_ok_and(|answer| answer.status().is_success())
     }
