@@ -11,7 +11,7 @@ use serde_json::Value;
 /// Whatever a mesh of five on one machine does by itself, it does within this.
 const SOON: Duration = Duration::from_mins(2);
 
-/// What the tenant reads of the counter through a node; `None`: that node does not host the app.
+/// What the tenant reads of the counter through a node; `None`: the node does not answer.
 fn count(demo: &Demo, node: &Value) -> Option<u64> {
     let get = ["kv", "get", "visits", "count", "--store", "visits", "--output", "json", "--node"];
     let said = demo.person.types(&[&get[..], &[node["control"].as_str().unwrap()]].concat());
@@ -40,8 +40,13 @@ fn visits_are_counted_at_every_node_and_a_killed_node_loses_none() {
         demo.nodes().iter().all(|node| through(node, &host, "GET", "/").is_some_and(|it| it == expected))
     });
 
-    // The tenant reads through whoever hosts the app, and is told why nothing is swapped there.
-    let hosts: Vec<&Value> = demo.nodes().iter().filter(|node| count(&demo, node) == Some(visits)).collect();
+    // The tenant reads through any node, and writes through one that hosts the app.
+    nodes::within(SOON, "every node gives the count", || {
+        demo.nodes().iter().all(|node| count(&demo, node) == Some(visits))
+    });
+    let status = demo.person.asks(&["status", "visits"]);
+    let hosts: Vec<&Value> =
+        status["instances"].as_array().unwrap().iter().map(|it| demo.node(it["node_id"].as_str().unwrap())).collect();
     assert!(hosts.len() >= 3, "three voters and three instances, on three nodes at least");
     let at = ["--store", "visits", "--node", hosts[0]["control"].as_str().unwrap()];
     let types = |words: &[&str]| demo.person.types(&[words, &at[..]].concat());

@@ -297,6 +297,6 @@ mod tests {
     #[test]
     fn an_instance_that_nobody_gives_the_data_key_fails_in_time_and_says_why() {
         let (mut leases, _, _) = newcomer();
-        assert_eq!(until(&mut leases, 1, 120_000), [(KEY_WAIT.as_secs(), "nobody".to_owned())]);
+        assert_eq!(until(&mut leases, 1, 120_000), [(KEY_WAIT.as_secs(), "this".to_owned())]);
     }
 }
