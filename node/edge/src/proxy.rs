@@ -47,8 +47,8 @@ pub(super) fn identify(headers: &mut HeaderMap, peer: IpAddr, host: &Authority, 
     }
     remove_if(headers, |name| {
         // CGI-style servers do not tell `_` from `-`.
-        let name = name.replace('_', "-");
-        name.starts_with("x-forwarded") || IDENTIFYING.contains(&name.as_str())
+        let name = if name.contains('_') { &name.replace('_', "-") } else { name };
+        name.starts_with("x-forwarded") || IDENTIFYING.contains(&name)
     });
     let scheme = if secure { Scheme::HTTPS } else { Scheme::HTTP };
     let client = client.to_string();
