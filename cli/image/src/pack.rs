@@ -1,0 +1,94 @@
+//! Archives for [`bocage_workload::MountSource::Files`]. Only names, content and executable bits affect their digests.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufWriter, Write},
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+};
+
+use bocage_workload::Layer;
+use tar::{EntryType, Header};
+use walkdir::{DirEntry, WalkDir};
+
+use crate::{
+    Error,
+    cache::{self, Cache},
+    layer::{BUFFER_BYTES, Region},
+};
+
+/// The files of one mount.
+const FILES_BYTES_MAX: u64 = 8 << 30;
+const TOP: &str = "data";
+/// 2000-01-01. Some programs take zero for a missing file, and zip rejects times before 1980.
+const MODIFIED: u64 = 946_684_800;
+
+type Builder<'a> = tar::Builder<BufWriter<&'a File>>;
+
+/// Packs a file or directory, without `.git`, sockets, pipes and devices. Only `path` itself is followed if it is a
+/// link. This blocks.
+pub fn pack_files(path: &Path, cache: &Path) -> Result<(Layer, PathBuf), Error> {
+    let (root, cache) = (path.canonicalize().map_err(Error::io(path))?, Cache::open(cache)?);
+    if !root.is_dir() && !root.is_file() {
+        return Err(Error::io(path)(io::Error::other("not a regular file or directory")));
+    }
+    let is_shipped = |it: &DirEntry| (it.depth() == 0 || it.file_name() != ".git") && it.path() != cache.directory;
+    pack(&cache, |builder| {
+        let mut total = 0;
+        for entry in WalkDir::new(&root).sort_by_file_name().into_iter().filter_entry(is_shipped) {
+            let entry = entry.map_err(|error| Error::io(path)(error.into()))?;
+            let metadata = fs::symlink_metadata(entry.path()).map_err(Error::io(entry.path()))?;
+            total += metadata.len();
+            if total > FILES_BYTES_MAX {
+                return Err(Error::too_large(format!("{} holds over {} GiB", path.display(), FILES_BYTES_MAX >> 30)));
+            }
+            let mut name = PathBuf::from(TOP);
+            name.extend(entry.path().strip_prefix(&root).expect("the walk stays below its root"));
+            append(builder, &name, entry.path(), &metadata)?;
+        }
+        Ok(())
+    })
+}
+
+/// Packs one file with this content. This blocks.
+pub fn pack_bytes(bytes: &[u8], cache: &Path) -> Result<(Layer, PathBuf), Error> {
+    let mut header = header(EntryType::Regular, 0o644, bytes.len() as u64);
+    pack(&Cache::open(cache)?, |builder| builder.append_data(&mut header, TOP, bytes).map_err(Error::io(cache)))
+}
+
+fn pack(cache: &Cache, fill: impl FnOnce(&mut Builder<'_>) -> Result<(), Error>) -> Result<(Layer, PathBuf), Error> {
+    let file = cache.temporary()?;
+    let mut builder = Builder::new(BufWriter::with_capacity(BUFFER_BYTES, file.as_file()));
+    fill(&mut builder)?;
+    builder.into_inner().and_then(|mut writer| writer.flush()).map_err(Error::io(file.path()))?;
+    let layer = Region::open(file.path())?.check(None, cache)?.layer;
+    let path = cache::persist(file, cache.blob(&layer.digest))?;
+    Ok((layer, path))
+}
+
+fn append(builder: &mut Builder<'_>, name: &Path, path: &Path, metadata: &fs::Metadata) -> Result<(), Error> {
+    let result = if metadata.is_dir() {
+        builder.append_data(&mut header(EntryType::Directory, 0o755, 0), name, io::empty())
+    } else if metadata.is_symlink() {
+        fs::read_link(path)
+            .and_then(|target| builder.append_link(&mut header(EntryType::Symlink, 0o777, 0), name, target))
+    } else if metadata.is_file() {
+        let mode = if metadata.permissions().mode() & 0o111 == 0 { 0o644 } else { 0o755 };
+        let content = Region::open(path)?;
+        builder.append_data(&mut header(EntryType::Regular, mode, content.length), name, content)
+    } else {
+        Ok(())
+    };
+    result.map_err(Error::io(path))
+}
+
+fn header(kind: EntryType, mode: u32, size: u64) -> Header {
+    let mut header = Header::new_gnu();
+    header.set_entry_type(kind);
+    header.set_mode(mode);
+    header.set_size(size);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_mtime(MODIFIED);
+    header
+}

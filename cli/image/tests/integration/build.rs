@@ -1,0 +1,51 @@
+use bocage_image::{Build, Event, Source};
+use bocage_workload::Probe;
+
+use crate::{Home, fails};
+
+const DOCKERFILE: &str = r#"FROM scratch AS app
+COPY busybox /bin/sh
+RUN echo $RANDOM$RANDOM > /stamp
+COPY page /page
+ARG GREETING
+ENV GREETING=$GREETING
+HEALTHCHECK --interval=5s CMD ["/bin/sh", "-c", "true"]
+FROM app
+COPY missing /
+"#;
+
+#[test]
+fn a_rebuild_changes_only_the_changed_layer() {
+    let mut home = Home::new();
+    home.sh(r#"printf '[storage]\ndriver="vfs"\ngraphroot="%s/graph"\nrunroot="%s/run"' $PWD $PWD > storage.conf
+        mkdir app; cp /bin/busybox app; echo one > app/page"#);
+    home.set("CONTAINERS_STORAGE_CONF", home.path("storage.conf").to_str().unwrap());
+    home.set("BUILDAH_ISOLATION", "chroot");
+    let args = vec![("GREETING".into(), "a, b".into())];
+    let build = Build { context: home.path("app"), dockerfile: None, target: Some("app".into()), args };
+    let source = || Source::Build(build.clone());
+    fails(home.resolve(source()), "build_failed", "Dockerfile does not exist");
+
+    home.write("app/Dockerfile", DOCKERFILE);
+    let first = home.resolve(source()).unwrap().image;
+    assert!(matches!(&home.events.lock().unwrap()[0], Event::Building { tool } if tool != "docker"));
+    assert!(first.config.env.contains(&build.args[0]));
+    let check = first.config.healthcheck.unwrap();
+    assert_eq!(
+        (check.probe, check.interval_ms),
+        (Probe::Command(["/bin/sh", "-c", "true"].map(Into::into).into()), 5_000)
+    );
+
+    home.write("app/page", "two");
+    let second = home.resolve(source()).unwrap().image;
+    assert_eq!(first.layers[..2], second.layers[..2]);
+    assert_ne!(first.layers[2], second.layers[2]);
+    let id = second.digest.trim_start_matches("sha256:");
+    assert_eq!(home.pull(&format!("containers-storage:{id}")).unwrap().image.layers, second.layers);
+    fails(home.pull("containers-storage:localhost/absent"), "image_not_found", "could not export");
+
+    fails(home.resolve(Source::Build(Build { target: None, ..build.clone() })), "build_failed", "could not build");
+    home.set("BOCAGE_BUILDER", "docker");
+    fails(home.resolve(source()), "no_builder", "docker: ");
+    fails(home.pull("docker-daemon:shop"), "no_builder", "Install or start docker");
+}
