@@ -1,0 +1,122 @@
+//! The decisions that need the images, and the final validation.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
+
+use bocage_workload::{App, Condition, Healthcheck, Mount, MountSource, Probe, Service};
+
+use crate::{Error, Location, Project, ingress::Public, ports::Port, service::inherit};
+
+/// More than a valid project's mounts can cause.
+const WARNINGS_MAX: usize = 20_000;
+
+/// What the file said, for [`Project::finish`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Pending {
+    /// By service.
+    pub(crate) locations: BTreeMap<String, Location>,
+    /// By service, with zero for the fields to inherit.
+    pub(crate) healthchecks: BTreeMap<String, Healthcheck>,
+    /// The services without a restart policy.
+    pub(crate) default_restart: BTreeSet<String>,
+    pub(crate) ports: Vec<Port>,
+    pub(crate) exposed: Vec<Port>,
+    pub(crate) public: Public,
+    pub(crate) http2: bool,
+    /// One that names no service.
+    pub(crate) release_command: Option<(Vec<String>, Location)>,
+    /// Replaced when the public port is chosen again.
+    pub(crate) port_warnings: Vec<String>,
+}
+
+impl Project {
+    /// Call this after filling in the images. It may change the public port, health checks and warnings.
+    pub fn finish(&mut self) -> Result<(), Error> {
+        self.choose_ingress()?;
+        if let (Public::Service { name, at, .. }, None) = (&self.pending.public, &self.app.ingress) {
+            return Err(at.error(
+                format!("service `{name}` does not expose exactly one port"),
+                format!("Write \"{name}:PORT\"."),
+            ));
+        }
+        for service in &mut self.app.services {
+            if let (Some(written), Some(base)) =
+                (self.pending.healthchecks.get(&service.name), &service.image.config.healthcheck)
+            {
+                service.healthcheck = Some(inherit(written, base));
+            }
+        }
+        self.app.services.iter().try_for_each(|service| self.check_conditions(service))?;
+        let warnings: Vec<_> = self.app.services.iter().flat_map(|service| self.volume_warnings(service)).collect();
+        for warning in warnings {
+            self.warn(warning);
+        }
+        self.check(&self.app)
+    }
+
+    pub(crate) fn warn(&mut self, warning: String) {
+        if self.warnings.len() < WARNINGS_MAX && !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
+
+    fn check_conditions(&self, service: &Service) -> Result<(), Error> {
+        let awaited = service.depends_on.iter().filter(|it| it.condition == Condition::Healthy);
+        for other in awaited.filter_map(|it| self.app.service(&it.service)) {
+            let check = other.healthcheck.as_ref().or(other.image.config.healthcheck.as_ref());
+            if check.is_none_or(|it| matches!(it.probe, Probe::Inherit | Probe::Disabled)) {
+                let message =
+                    format!("`{}` waits for `{}` to be healthy, but it has no health check", service.name, other.name);
+                let help = format!("Add `healthcheck` to `{}`, or use `condition: service_started`.", other.name);
+                return Err(self.location(|name| name == service.name).error(message, help));
+            }
+        }
+        Ok(())
+    }
+
+    fn volume_warnings(&self, service: &Service) -> Vec<String> {
+        let shipped = self.files.iter().filter(|it| it.service == service.name).map(|it| &it.target);
+        let targets: Vec<_> = service.mounts.iter().map(|it| &it.target).chain(shipped).collect();
+        let bare = service
+            .image
+            .config
+            .volumes
+            .iter()
+            .filter(|path| !targets.iter().any(|it| Path::new(path).starts_with(it)));
+        let name = &service.name;
+        bare.map(|path| format!("Service {name}: writes to its image's VOLUME {path} are not kept. To keep them, mount a named volume there.")).collect()
+    }
+
+    /// Finds cycles, bad targets and the like before anything is pulled, with placeholders for what is still unknown.
+    pub(crate) fn check_without_images(&self) -> Result<(), Error> {
+        let mut app = self.app.clone();
+        for service in &mut app.services {
+            service.image.config.command = vec![String::new()];
+            let shipped = self.files.iter().filter(|it| it.service == service.name);
+            service.mounts.extend(shipped.map(|it| Mount {
+                source: MountSource::Scratch,
+                target: it.target.clone(),
+                read_only: true,
+            }));
+        }
+        self.check(&app)
+    }
+
+    fn check(&self, app: &App) -> Result<(), Error> {
+        app.check().map_err(|invalid| {
+            let (message, fix) = invalid.0.rsplit_once(": ").unwrap_or((&invalid.0, "correct the file"));
+            let is_subject = |name: &str| {
+                message.starts_with(&format!("service {name:?}")) || message.ends_with(&format!(" {name}"))
+            };
+            self.location(is_subject).error(message, format!("To fix this, {fix}."))
+        })
+    }
+
+    /// Of the matching service, or else of any.
+    fn location(&self, matches: impl Fn(&str) -> bool) -> Location {
+        let found = self.pending.locations.iter().min_by_key(|(name, _)| !matches(name));
+        found.map_or_else(|| Location::start(Path::new("")), |(_, at)| at.clone())
+    }
+}

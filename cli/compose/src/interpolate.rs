@@ -1,0 +1,117 @@
+//! `$VAR`, `${VAR}`, `$$`, and the `-`, `?` and `+` forms with and without a colon.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
+
+use crate::{
+    Location,
+    error::Result,
+    node::{Node, Value},
+    yaml::{Budget, check_depth},
+};
+
+pub(crate) type Environment = BTreeMap<String, String>;
+
+#[derive(Default)]
+pub(crate) struct Variables {
+    /// The shell's variables over those of `.env`.
+    pub(crate) values: Environment,
+    /// Those that were used without a value or default.
+    pub(crate) unset: BTreeSet<String>,
+    pub(crate) budget: Budget,
+}
+
+impl Variables {
+    /// Expands values, never keys.
+    pub(crate) fn apply(&mut self, node: &mut Node) -> Result {
+        match &mut node.value {
+            Value::Null => Ok(()),
+            Value::Text(text) => self.expand(text, &Environment::new(), &node.at, 0).map(|it| *text = it),
+            Value::List(items) => items.iter_mut().try_for_each(|item| self.apply(item)),
+            Value::Map(map) => map.values_mut().try_for_each(|value| self.apply(value)),
+        }
+    }
+
+    /// A local path, which may start with `~/`.
+    pub(crate) fn path(&self, node: &Node) -> Result<PathBuf> {
+        Ok(match (node.text()?.strip_prefix("~/"), self.values.get("HOME")) {
+            (Some(rest), Some(home)) => PathBuf::from(home).join(rest),
+            _ => node.resolve(node.text()?),
+        })
+    }
+
+    /// `earlier` holds the preceding lines of an environment file.
+    pub(crate) fn expand(
+        &mut self,
+        mut text: &str,
+        earlier: &Environment,
+        at: &Location,
+        depth: usize,
+    ) -> Result<String> {
+        check_depth(depth, at)?;
+        let mut result = String::new();
+        while let Some((before, after)) = text.split_once('$') {
+            result += before;
+            let expression;
+            (expression, text) = match after.strip_prefix('{') {
+                Some(inner) => braced(inner).ok_or_else(|| malformed(at))?,
+                None => split_name(after),
+            };
+            if text.len() == after.len() {
+                result.push('$');
+                text = after.strip_prefix('$').unwrap_or(after);
+            } else {
+                let value = self.evaluate(expression, earlier, at, depth)?;
+                self.budget.spend(value.len(), at)?;
+                result += &value;
+            }
+        }
+        Ok(result + text)
+    }
+
+    fn evaluate(&mut self, expression: &str, earlier: &Environment, at: &Location, depth: usize) -> Result<String> {
+        let (name, rest) = split_name(expression);
+        let value =
+            self.values.get(name).or_else(|| earlier.get(name)).filter(|it| !(it.is_empty() && rest.starts_with(':')));
+        let mut argument = rest.strip_prefix(':').unwrap_or(rest).chars();
+        match (argument.next(), value) {
+            _ if name.is_empty() || rest == ":" => Err(malformed(at)),
+            (None | Some('-' | '?'), Some(value)) => Ok(value.clone()),
+            (Some('-'), None) | (Some('+'), Some(_)) => self.expand(argument.as_str(), earlier, at, depth + 1),
+            (Some('+'), None) => Ok(String::new()),
+            (None, None) => {
+                self.unset.insert(name.into());
+                Ok(String::new())
+            }
+            (Some('?'), None) => {
+                let reason = self.expand(argument.as_str(), earlier, at, depth + 1)?;
+                let message = format!("required variable {name} has no value: {reason}");
+                Err(at.error(message.trim_end_matches(": "), format!("Set {name} in your shell or in .env.")))
+            }
+            _ => Err(malformed(at)),
+        }
+    }
+}
+
+fn split_name(text: &str) -> (&str, &str) {
+    if text.starts_with(|it: char| it.is_ascii_digit()) {
+        return ("", text);
+    }
+    text.split_at(text.find(|it: char| !it.is_ascii_alphanumeric() && it != '_').unwrap_or(text.len()))
+}
+
+/// Splits at the matching closing brace.
+fn braced(text: &str) -> Option<(&str, &str)> {
+    let mut open = 1;
+    text.split_once(|it| {
+        open += i32::from(it == '{') - i32::from(it == '}');
+        open == 0
+    })
+    .or_else(|| text.rsplit_once('}'))
+}
+
+fn malformed(at: &Location) -> crate::Error {
+    at.error("invalid ${...} expression", "Write ${NAME}, ${NAME:-default} or ${NAME:?message}, or $$ for a literal $.")
+}
