@@ -1,0 +1,143 @@
+//! Garbage collection: mark and sweep, one owner and one pack at a time.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use super::layout::PackId;
+use super::{Store, lock};
+use crate::{Chunk, Hash, Owner, Result, batch};
+
+/// A pack with less garbage is not worth rewriting.
+const GARBAGE_PERCENT_MIN: u64 = 20;
+
+#[derive(Default)]
+pub(super) struct Collector {
+    /// Owners without new garbage since their last sweep, and the packs' epoch then. Locked for a whole collection.
+    swept: Mutex<BTreeMap<Owner, u64>>,
+    /// The pins of each writer. The entry of a dropped writer stays until a collection has seen it.
+    writers: Mutex<Vec<(Owner, Weak<Mutex<Marks>>)>>,
+}
+
+impl Collector {
+    pub(super) fn pins(&self, owner: Owner) -> Arc<Mutex<Marks>> {
+        let pins = Arc::default();
+        let mut writers = lock(&self.writers);
+        // The new entry triggers the sweep that the owner's dropped writers would have triggered.
+        writers.retain(|(other, pins)| *other != owner || pins.strong_count() > 0);
+        writers.push((owner, Arc::downgrade(&pins)));
+        pins
+    }
+
+    fn active_pins(&self, owner: Owner) -> Vec<Arc<Mutex<Marks>>> {
+        lock(&self.writers).iter().filter(|(other, _)| *other == owner).filter_map(|(_, pins)| pins.upgrade()).collect()
+    }
+}
+
+/// A set of chunks, by 8 bytes of their hashes. A collision only delays freeing a chunk.
+#[derive(Default)]
+pub(super) struct Marks(HashSet<[u8; 8]>);
+
+impl Marks {
+    pub(super) fn insert(&mut self, chunk: &Chunk) {
+        self.0.insert(chunk.hash.0.as_chunks().0[0]);
+    }
+
+    fn contains(&self, chunk: &Chunk) -> bool {
+        self.0.contains(&chunk.hash.0.as_chunks::<8>().0[0])
+    }
+}
+
+impl Store {
+    /// Deletes unneeded trees and chunks, and returns the bytes freed.
+    ///
+    /// A tree or open upload stays if it is in `live_roots`, if its `Arc` is held, or if it was live, used or uploaded
+    /// to within `grace`. Opening the store restarts every grace period.
+    pub fn collect(&self, live_roots: &[Hash], grace: Duration) -> Result<u64> {
+        let mut swept = lock(&self.0.collector.swept);
+        let mut freed = 0;
+        for root in self.0.catalog.idle(&live_roots.iter().copied().collect(), grace) {
+            let _changes = lock(&self.0.changes);
+            if let Some((owner, bytes)) = self.0.catalog.remove_if_idle(root, grace)? {
+                swept.remove(&owner);
+                freed += bytes;
+            }
+        }
+        lock(&self.0.collector.writers).retain(|(owner, pins)| {
+            swept.remove(owner);
+            pins.strong_count() > 0
+        });
+        // One owner's failure must not keep the others' garbage on a full disk.
+        let mut failure = None;
+        let epoch = self.0.packs.epoch();
+        for owner in self.0.packs.usage.owners() {
+            if swept.get(&owner) == Some(&epoch) {
+                continue;
+            }
+            let mut sweep = Sweep { store: self, owner, roots: HashSet::new(), marks: Marks::default() };
+            match sweep.run(&mut freed) {
+                Ok(true) if self.usage(owner) > 0 => _ = swept.insert(owner, epoch),
+                Ok(_) => {}
+                Err(error) => failure = Some(error),
+            }
+        }
+        failure.map_or(Ok(freed), Err)
+    }
+}
+
+struct Sweep<'a> {
+    store: &'a Store,
+    owner: Owner,
+    /// The trees whose chunks are in `marks`.
+    roots: HashSet<Hash>,
+    marks: Marks,
+}
+
+impl Sweep<'_> {
+    /// Returns whether the sweep finished.
+    fn run(&mut self, freed: &mut u64) -> Result<bool> {
+        let shared = &self.store.0;
+        if !self.mark()? {
+            return Ok(false);
+        }
+        let mut candidates = Vec::new();
+        for pack in shared.packs.list(self.owner)? {
+            candidates.extend(self.survivors(pack)?.map(|live| (batch::size_bytes(&live), pack)));
+        }
+        // The emptiest packs go first, to make room for rewriting the others.
+        candidates.sort_unstable();
+        for (_, pack) in candidates {
+            // The mutex is unfair: without a pause, a waiting upload might not get it until the sweep ends.
+            std::thread::sleep(Duration::from_millis(1));
+            let _changes = lock(&shared.changes);
+            // An upload that began meanwhile may rely on chunks that were garbage a moment ago.
+            if !self.mark()? {
+                return Ok(false);
+            }
+            if let Some(live) = self.survivors(pack)? {
+                *freed += shared.packs.compact(pack, &live)?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Marks the trees that are not marked yet. False if a manifest is corrupt: it might list any chunk.
+    fn mark(&mut self) -> Result<bool> {
+        for root in self.store.0.catalog.roots(self.owner) {
+            if self.roots.insert(root) {
+                let Some(tree) = self.store.0.catalog.load(root)? else { return Ok(false) };
+                tree.chunks().for_each(|chunk| self.marks.insert(&chunk));
+            }
+        }
+        Ok(true)
+    }
+
+    /// The pack's live chunks, if it is worth compacting.
+    fn survivors(&self, pack: PackId) -> Result<Option<Vec<Chunk>>> {
+        let (bytes, mut live) = self.store.0.packs.contents(pack)?;
+        let pins = self.store.0.collector.active_pins(self.owner);
+        live.retain(|chunk| self.marks.contains(chunk) || pins.iter().any(|pins| lock(pins).contains(chunk)));
+        let garbage = bytes.saturating_sub(batch::size_bytes(&live) as u64);
+        Ok((live.is_empty() || garbage * 100 >= bytes * GARBAGE_PERCENT_MIN).then_some(live))
+    }
+}

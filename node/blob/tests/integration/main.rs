@@ -1,0 +1,8 @@
+//! Tests of the public API, on real directories and streams.
+
+mod common;
+mod tree;
+mod store;
+mod collect;
+mod transfer;
+mod slow;
