@@ -1,0 +1,160 @@
+//! What the daemon and the runner exchange.
+
+use std::{fmt, io};
+
+use bocage_workload::App;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Info {
+    /// As OCI spells it: `amd64`, `arm64`.
+    pub architecture: String,
+    pub rootless: bool,
+    pub volumes: bool,
+    pub warnings: Vec<String>,
+}
+
+/// A pod to start. It holds secrets, so it is not `Debug`.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Launch {
+    /// Up to 100 of `a-z`, `0-9` and `-`.
+    pub pod: String,
+    /// Opaque to the runner, and returned in [`PodStatus`].
+    pub label: String,
+    /// Selects the layer cache.
+    pub owner: String,
+    pub app: App,
+    /// For every service.
+    pub env: Vec<(String, String)>,
+    pub secrets: Vec<(String, Vec<u8>)>,
+    pub run_release_command: bool,
+    /// The key for [`Volumes::attach`](crate::Volumes::attach).
+    pub volumes: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PodStatus {
+    pub pod: String,
+    pub label: String,
+    /// Its start succeeded and it is not stopping. This stays true while a service restarts.
+    pub ready: bool,
+    pub services: Vec<ServiceStatus>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceStatus {
+    pub name: String,
+    pub state: ServiceState,
+    pub restarts: u32,
+    /// Such as "exited with status 1".
+    pub last_exit: Option<String>,
+    /// Without inactive page cache. 0 on a rootless runner.
+    pub memory_bytes: u64,
+    /// Over all restarts. 0 on a rootless runner.
+    pub cpu_micros: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ServiceState {
+    /// For its dependencies or the release command.
+    #[default]
+    Waiting,
+    /// Running, but not yet healthy.
+    Starting,
+    Running,
+    Restarting,
+    /// It exited with status 0 and is not restarted.
+    Completed,
+    /// It failed and is not restarted.
+    Failed,
+    Stopped,
+}
+
+impl fmt::Display for ServiceState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&format!("{self:?}").to_lowercase())
+    }
+}
+
+/// A line of a service's output. The runner's own lines start with `bocage: `.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Line {
+    /// Unix time.
+    pub at_ms: u64,
+    pub service: String,
+    pub stderr: bool,
+    pub text: String,
+}
+
+/// A command to run in a running service.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Exec {
+    /// `None`: the ingress service, or else the only one.
+    pub service: Option<String>,
+    pub command: Vec<String>,
+    /// `None`: the service's.
+    pub user: Option<String>,
+    /// Allocates a terminal with these columns and rows.
+    pub tty: Option<(u16, u16)>,
+}
+
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{message}")]
+pub struct Error {
+    pub kind: ErrorKind,
+    pub message: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ErrorKind {
+    /// The runner is down, shutting down or of another protocol version. The request may have taken effect.
+    Unreachable,
+    /// There is no such pod, or it was stopped before it became ready.
+    NotFound,
+    /// Nothing accepts connections on that port.
+    Refused,
+    /// The app or the request is at fault, and would fail on another node too.
+    App,
+    /// This machine is at fault.
+    Host,
+}
+
+impl Error {
+    #[must_use]
+    pub fn is_unreachable(&self) -> bool {
+        self.kind == ErrorKind::Unreachable
+    }
+
+    pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
+        Self { kind, message: message.into() }
+    }
+
+    pub(crate) fn app(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::App, message)
+    }
+
+    pub(crate) fn host(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::Host, message)
+    }
+
+    pub(crate) fn in_service(self, name: &str) -> Self {
+        Self::new(self.kind, format!("service {name:?}: {self}"))
+    }
+}
+
+/// Turns a system error into "cannot ACTION: cause".
+pub(crate) trait Context<T> {
+    fn or_cannot(self, action: impl fmt::Display) -> Result<T>;
+}
+
+impl<T, E: Into<io::Error>> Context<T> for Result<T, E> {
+    fn or_cannot(self, action: impl fmt::Display) -> Result<T> {
+        self.map_err(|error| Error::host(format!("cannot {action}: {}", error.into())))
+    }
+}

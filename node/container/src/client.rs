@@ -1,0 +1,145 @@
+//! The daemon's side. Each call is one connection, so a restarted runner needs no reconnection.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bocage_workload::{Digest, Layer};
+use futures::stream::{self, BoxStream, StreamExt};
+use serde::de::DeserializeOwned;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, UnixStream};
+
+use crate::api::Context;
+use crate::wire::{self, Request, ShortPath};
+use crate::{Error, ErrorKind, Exec, Info, Launch, Line, PodStatus, Result};
+
+/// Dropping a client or one of its futures stops no pod.
+#[derive(Clone, Debug)]
+pub struct Client {
+    socket: Arc<Path>,
+}
+
+impl Client {
+    pub fn new(socket: impl Into<PathBuf>) -> Self {
+        Self { socket: socket.into().into() }
+    }
+
+    pub async fn info(&self) -> Result<Info> {
+        self.call(Request::Info).await
+    }
+
+    /// The layers to import before a start. The others now count as recently used.
+    pub async fn missing_layers(&self, owner: &str, layers: &[Layer]) -> Result<Vec<Digest>> {
+        let digests = layers.iter().map(|layer| layer.digest.clone()).collect();
+        self.call(Request::MissingLayers { owner: owner.into(), digests }).await
+    }
+
+    /// Verifies and unpacks a layer into its owner's cache. A failure leaves nothing behind.
+    pub async fn import_layer(
+        &self,
+        owner: &str,
+        layer: &Layer,
+        mut data: impl AsyncRead + Unpin + Send,
+    ) -> Result<()> {
+        let mut stream = self.open(Request::ImportLayer { owner: owner.into(), layer: layer.clone() }).await?;
+        let mut buffer = vec![0; 128 << 10];
+        loop {
+            let length = data.read(&mut buffer).await.or_cannot(format_args!("read layer {}", layer.digest))?;
+            // If the runner stops reading, its reply says why.
+            if length == 0 || stream.write_all(&buffer[..length]).await.is_err() {
+                break;
+            }
+        }
+        let _ = stream.shutdown().await;
+        self.reply::<()>(&stream).await.map(drop)
+    }
+
+    /// Deletes the layers that are neither listed with their owner, nor in use, nor used within the last hour.
+    pub async fn retain_layers(&self, keep: Vec<(String, Digest)>) -> Result<()> {
+        self.call(Request::RetainLayers { keep }).await
+    }
+
+    /// Resolves when the pod is healthy. An existing pod of that name is adopted. A pod that fails is removed.
+    pub async fn start(&self, launch: Launch) -> Result<()> {
+        self.call(Request::Start(launch)).await
+    }
+
+    /// Stops the services gracefully, dependents first. Resolves when the pod is gone, at once if there is none.
+    pub async fn stop(&self, pod: &str) -> Result<()> {
+        self.call(Request::Stop { pod: pod.into() }).await
+    }
+
+    /// Like [`Self::stop`], without grace. It also cuts a stop short.
+    pub async fn kill(&self, pod: &str) -> Result<()> {
+        self.call(Request::Kill { pod: pod.into() }).await
+    }
+
+    pub async fn list(&self) -> Result<Vec<PodStatus>> {
+        self.call(Request::List).await
+    }
+
+    /// Connects to a service, or with `None` to the first that listens on the port.
+    pub async fn connect(&self, pod: &str, service: Option<&str>, port: u16) -> Result<TcpStream> {
+        let stream = self.open(Request::Connect { pod: pod.into(), service: service.map(Into::into), port }).await?;
+        let ((), mut fds) = self.reply(&stream).await?;
+        let socket = fds.pop().ok_or_else(|| Error::host("cannot receive a socket: too many open files"))?;
+        TcpStream::from_std(socket.into()).or_cannot("register a socket")
+    }
+
+    /// The backlog, then live lines until the pod or the runner is gone. Waits a few seconds for the pod to appear.
+    pub async fn logs(&self, pod: &str) -> Result<BoxStream<'static, Line>> {
+        let stream = self.open(Request::Logs { pod: pod.into() }).await?;
+        self.reply::<()>(&stream).await?;
+        let batches = stream::unfold(stream, |stream| async {
+            let (lines, _) = wire::receive::<Vec<Line>>(&stream).await.ok()?;
+            Some((stream::iter(lines), stream))
+        });
+        Ok(batches.flatten().fuse().boxed())
+    }
+
+    /// Starts a command. The stream carries [`Frame`](crate::exec::Frame)s.
+    pub async fn exec(&self, pod: &str, exec: Exec) -> Result<UnixStream> {
+        let stream = self.open(Request::Exec { pod: pod.into(), exec }).await?;
+        self.reply::<()>(&stream).await?;
+        Ok(stream)
+    }
+
+    async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<T> {
+        Ok(self.reply(&self.open(request).await?).await?.0)
+    }
+
+    async fn open(&self, request: Request) -> Result<UnixStream> {
+        let stream = self.dial().await.map_err(|error| self.unreachable(&error))?;
+        wire::send(&stream, &request, &[]).await.map_err(|error| self.unreachable(&error))?;
+        Ok(stream)
+    }
+
+    async fn dial(&self) -> io::Result<UnixStream> {
+        let path = ShortPath::new(&self.socket)?;
+        // A unix socket with a full backlog fails at once, where TCP would retry.
+        for _ in 0..100 {
+            match UnixStream::connect(&path).await {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                result => return result,
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        Err(io::ErrorKind::TimedOut.into())
+    }
+
+    async fn reply<T: DeserializeOwned>(&self, stream: &UnixStream) -> Result<(T, Vec<OwnedFd>)> {
+        let (reply, fds) = wire::receive::<Result<T>>(stream).await.map_err(|error| self.unreachable(&error))?;
+        Ok((reply?, fds))
+    }
+
+    fn unreachable(&self, error: &io::Error) -> Error {
+        let message = format!(
+            "cannot reach the container runner at {}: {error}\nCheck that `bocage runner` is running.",
+            self.socket.display()
+        );
+        Error::new(ErrorKind::Unreachable, message)
+    }
+}

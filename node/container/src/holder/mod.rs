@@ -1,0 +1,194 @@
+//! A child role: the process that holds one pod's namespaces and runs the OCI runtime in them.
+//!
+//! It is the first process of a PID namespace and exits when its socket to the runner closes. The kernel then removes
+//! the pod's processes, mounts, interfaces and loop device, however the runner ended. It decides nothing itself.
+//!
+//! The runner sends a [`Plan`], and then a new socket for each [`Call`]. [`handle`] is the runner's side.
+
+pub(crate) mod handle;
+mod network;
+mod scratch;
+mod filesystem;
+pub(crate) mod seed;
+mod process;
+mod spec;
+mod seccomp;
+pub(crate) mod user;
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{io, thread};
+
+use bocage_workload::Service;
+use nix::mount::MsFlags;
+use nix::sched::{CloneFlags, unshare};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use rustix::event::{PollFd, PollFlags, poll};
+use serde::{Deserialize, Serialize};
+
+use crate::api::Context;
+use crate::host::cgroup::Cgroups;
+use crate::host::privilege::Mode;
+use crate::host::sys;
+use crate::{Exec, Launch, Result, wire};
+
+/// The holder covers this directory with a private tmpfs and assembles the pod there. The runtime must reach it as the
+/// pod's root user, which cannot enter the runner's directory, and 127 layer paths must fit in one page.
+pub(crate) const STAGE: &str = "/dev/shm";
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Plan {
+    pub(crate) launch: Launch,
+    /// One per service, in their order, then the release command's.
+    pub(crate) containers: Vec<Container>,
+    pub(crate) mode: Mode,
+    pub(crate) id_base: u32,
+    pub(crate) runtime: PathBuf,
+    pub(crate) cgroups: Cgroups,
+    /// The owner's cache.
+    pub(crate) layers: PathBuf,
+    /// An unused path on the runner's disk.
+    pub(crate) scratch: PathBuf,
+    pub(crate) volumes: BTreeMap<String, Volume>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Container {
+    /// Also names its cgroup.
+    pub(crate) id: String,
+    pub(crate) service: usize,
+    pub(crate) arguments: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Volume {
+    pub(crate) path: PathBuf,
+    pub(crate) is_new: bool,
+}
+
+impl Plan {
+    pub(crate) fn services(&self) -> &[Service] {
+        &self.launch.app.services
+    }
+
+    fn service_of(&self, container: usize) -> &Service {
+        &self.services()[self.containers[container].service]
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+enum Call {
+    /// Starts a container, or a command in it. After the reply each byte from the runner is a signal, and the holder's
+    /// one byte is the exit status.
+    Run {
+        container: usize,
+        exec: Option<Exec>,
+    },
+    Listeners {
+        service: usize,
+    },
+    Sockets,
+    Listening {
+        service: usize,
+    },
+}
+
+pub(crate) fn main() -> Result<()> {
+    let control = UnixStream::from(io::stdin().as_fd().try_clone_to_owned().or_cannot("open the control socket")?);
+    let Ok(plan) = wire::receive_blocking::<Plan>(&control).map(Arc::new) else { return Ok(()) };
+    let _ = wire::send_blocking(&control, &prepare(&plan), &[]);
+    let mut calls = Vec::new();
+    while wire::receive_some(control.as_fd(), &mut [0], &mut calls).is_ok() {
+        for call in calls.drain(..) {
+            let plan = plan.clone();
+            // On failure the call's socket closes, which the runner reports.
+            let _ = thread::Builder::new().spawn(move || answer(&plan, &call.into()));
+        }
+    }
+    Ok(())
+}
+
+fn prepare(plan: &Plan) -> Result<()> {
+    enter().or_cannot("create the pod's namespaces")?;
+    create_service_namespaces(plan).or_cannot("create the services' namespaces")?;
+    // Seeding a volume can take long, and must not outlive the runner.
+    thread::spawn(|| {
+        let _ = rustix::io::retry_on_intr(|| poll(&mut [PollFd::new(&io::stdin(), PollFlags::RDHUP)], None));
+        std::process::exit(0);
+    });
+    thread::scope(|scope| {
+        let others = [scope.spawn(|| network::link(plan)), scope.spawn(|| network::filter(plan))];
+        filesystem::assemble(plan)?;
+        others.into_iter().try_for_each(|it| it.join().expect("network setup does not panic"))
+    })
+}
+
+/// The new network namespace is the pod's gateway.
+fn enter() -> io::Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET)?;
+    sys::propagate(MsFlags::MS_SLAVE)?;
+    sys::mount("proc", "proc", "/proc".as_ref(), "")?;
+    // The stage holds secrets. `noswap` needs root and Linux 6.4.
+    let mount = |options| sys::mount("tmpfs", "stage", STAGE.as_ref(), options);
+    mount("mode=755,noswap").or_else(|_| mount("mode=755"))
+}
+
+/// The pod's user namespace must own the services' network namespaces, or they could not mount `/sys`.
+fn create_service_namespaces(plan: &Plan) -> io::Result<()> {
+    let child = sys::fork_namespaces()?;
+    let keep = |kind: &str, path: PathBuf| {
+        File::create(&path)?;
+        sys::bind(format!("/proc/{child}/ns/{kind}").as_ref(), &path)
+    };
+    for service in 0..plan.services().len() {
+        if service > 0 {
+            sys::kill(child.as_raw(), libc::SIGCONT);
+        }
+        if let WaitStatus::Exited(_, errno) = waitpid(child, Some(WaitPidFlag::WUNTRACED))? {
+            return Err(io::Error::from_raw_os_error(errno));
+        }
+        keep("net", network::namespace(service))?;
+    }
+    let map: Vec<_> = plan.mode.id_map(plan.id_base).iter().map(|[a, b, count]| format!("{a} {b} {count}")).collect();
+    fs::write(format!("/proc/{child}/uid_map"), map.join("\n"))?;
+    fs::write(format!("/proc/{child}/gid_map"), map.join("\n"))?;
+    keep("user", user_namespace())?;
+    sys::kill(child.as_raw(), libc::SIGKILL);
+    Ok(waitpid(child, None).map(drop)?)
+}
+
+/// Runs on a thread of its own, which it may move to another network namespace.
+fn answer(plan: &Plan, caller: &UnixStream) -> io::Result<()> {
+    match wire::receive_blocking(caller)? {
+        Call::Run { container, exec } => process::run(plan, container, exec.as_ref(), caller),
+        Call::Listeners { service } => reply(caller, network::listeners(service).or_cannot("listen in the pod")),
+        Call::Sockets => reply(caller, network::sockets().or_cannot("create sockets in the pod")),
+        Call::Listening { service } => {
+            wire::send_blocking(caller, &network::listening(service).or_cannot("list open ports"), &[])
+        }
+    }
+}
+
+fn reply(caller: &UnixStream, fds: Result<Vec<OwnedFd>>) -> io::Result<()> {
+    match fds {
+        Ok(fds) => wire::send_blocking(caller, &Result::<()>::Ok(()), &fds),
+        Err(error) => wire::send_blocking(caller, &Result::<()>::Err(error), &[]),
+    }
+}
+
+fn staged(name: impl AsRef<Path>) -> PathBuf {
+    Path::new(STAGE).join(name)
+}
+
+fn created(directory: PathBuf) -> io::Result<PathBuf> {
+    fs::create_dir_all(&directory)?;
+    Ok(directory)
+}
+
+fn user_namespace() -> PathBuf {
+    staged("user")
+}

@@ -1,0 +1,137 @@
+//! The runtime creates a cgroup per container and sets its limits. The runner names, reads and removes them.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use super::read;
+
+const ROOT: &str = "/sys/fs/cgroup";
+/// For killed processes to leave their cgroups.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Cgroups {
+    /// Starts the name of each cgroup of this runner process.
+    prefix: String,
+    /// Where they are, in each hierarchy.
+    parents: Vec<PathBuf>,
+    /// Their parent as the runtime is told. On v1 it is empty, which means the runner's own cgroup in each hierarchy.
+    base: PathBuf,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Usage {
+    pub(crate) memory_bytes: u64,
+    pub(crate) cpu_micros: u64,
+    pub(crate) oom_kills: u64,
+}
+
+impl Cgroups {
+    pub(crate) fn discover() -> Self {
+        Self::from_memberships(&read("/proc/self/cgroup"), is_unified())
+    }
+
+    fn from_memberships(text: &str, unified: bool) -> Self {
+        let prefix = format!("bocage-{:08x}-", super::random());
+        let mut own = text.lines().filter_map(|line| line.split_once(':')?.1.split_once(":/"));
+        if unified {
+            // On v2 a cgroup with processes cannot limit its children, so containers are the runner's siblings.
+            let parent =
+                own.find(|it| it.0.is_empty()).and_then(|it| Path::new(it.1).parent()).unwrap_or(Path::new(""));
+            return Self { prefix, parents: vec![Path::new(ROOT).join(parent)], base: Path::new("/").join(parent) };
+        }
+        let directory = |(controllers, path): (&str, &str)| {
+            let mount = if controllers.is_empty() { "unified" } else { controllers.trim_start_matches("name=") };
+            Path::new(ROOT).join(mount).join(path)
+        };
+        Self { prefix, parents: own.map(directory).collect(), base: PathBuf::new() }
+    }
+
+    pub(crate) fn prefix(&self) -> &str {
+        &self.prefix
+    }
+
+    /// The OCI `cgroupsPath`.
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.base.join(name)
+    }
+
+    pub(crate) fn is_v1(&self) -> bool {
+        self.base.is_relative()
+    }
+
+    /// On v1 without swap accounting, the runtime fails if it is given a swap limit.
+    pub(crate) fn can_limit_swap(&self) -> bool {
+        !self.is_v1() || self.parents.iter().any(|parent| parent.join("memory.memsw.limit_in_bytes").exists())
+    }
+
+    pub(crate) fn usage(&self, name: &str) -> Usage {
+        let value = |file: &str, key: &str| {
+            let find = |text: String| text.lines().find_map(|line| line.strip_prefix(key)?.parse::<u64>().ok());
+            self.parents.iter().find_map(|parent| find(read(parent.join(name).join(file)))).unwrap_or(0)
+        };
+        let (memory, cpu_micros, events) = if self.is_v1() {
+            ("memory.usage_in_bytes", value("cpuacct.usage", "") / 1_000, "memory.oom_control")
+        } else {
+            ("memory.current", value("cpu.stat", "usage_usec "), "memory.events")
+        };
+        let memory_bytes = value(memory, "").saturating_sub(value("memory.stat", "inactive_file "));
+        Usage { memory_bytes, cpu_micros, oom_kills: value(events, "oom_kill ") }
+    }
+
+    /// Removes the cgroups whose names start with `prefix`. Blocks while their processes exit.
+    pub(crate) fn remove(&self, prefix: &str) {
+        let started = Instant::now();
+        let entries = self.parents.iter().flat_map(fs::read_dir).flatten().flatten();
+        for entry in entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix)) {
+            while fs::remove_dir(entry.path()).is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy) {
+                if started.elapsed() > REMOVAL_TIMEOUT {
+                    tracing::warn!(cgroup = %entry.path().display(), "cannot remove a cgroup that still has processes");
+                    break;
+                }
+                std::thread::sleep(Duration::from_millis(10));
+            }
+        }
+    }
+}
+
+fn is_unified() -> bool {
+    Path::new(ROOT).join("cgroup.controllers").exists()
+}
+
+/// In a systemd service of its own on v2, moves the runner into a leaf, so that its containers stay within the unit.
+pub(crate) fn vacate_delegated() -> io::Result<()> {
+    let memberships = read("/proc/self/cgroup");
+    let own = memberships.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
+    let (own, pid) = (Path::new(ROOT).join(own), std::process::id().to_string());
+    if !is_unified() || own.extension().is_none_or(|it| it != "service") || read(own.join("cgroup.procs")) != pid {
+        return Ok(());
+    }
+    let leaf = own.join("runner");
+    fs::create_dir_all(&leaf)?;
+    fs::write(leaf.join("cgroup.procs"), pid)?;
+    // The runner carries every pod's traffic, so busy containers must not starve it.
+    if fs::write(own.join("cgroup.subtree_control"), "+cpu").is_ok() {
+        fs::write(leaf.join("cpu.weight"), "1000")?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn containers_are_children_on_v1_and_siblings_on_v2() {
+        let v2 = Cgroups::from_memberships("0::/system.slice/r.service/runner", true);
+        assert_eq!(v2.path("c"), Path::new("/system.slice/r.service/c"));
+        assert_eq!(v2.parents, [Path::new("/sys/fs/cgroup/system.slice/r.service")]);
+        assert_eq!(Cgroups::from_memberships("0::/", true).path("c"), Path::new("/c"));
+        let v1 = Cgroups::from_memberships("2:cpu,cpuacct:/a\n1:name=systemd:/\n0::/b", false);
+        assert_eq!(v1.path("c"), Path::new("c"));
+        assert_eq!(v1.parents, ["cpu,cpuacct/a", "systemd", "unified/b"].map(|it| Path::new(ROOT).join(it)));
+    }
+}

@@ -1,0 +1,29 @@
+//! The container runner and its client. `docs/design/containers.md` explains the design.
+//!
+//! The runner holds the privileges. Its `main` calls [`dispatch`], then [`enter`] before it starts any thread, then
+//! [`serve`]. The unprivileged daemon drives it through a [`Client`]. A *pod* is one instance of an app at one release.
+
+mod api;
+mod client;
+mod config;
+pub mod exec;
+mod volumes;
+mod wire;
+
+mod server;
+mod pod;
+mod net;
+mod layers;
+mod holder;
+mod host;
+
+pub use api::{Error, ErrorKind, Exec, Info, Launch, Line, PodStatus, Result, ServiceState, ServiceStatus};
+pub use client::Client;
+pub use config::{Config, Outbound};
+pub use holder::user::{User, resolve_user};
+pub use host::child::dispatch;
+pub use host::directory::clean;
+pub use host::privilege::enter;
+pub use host::probe::{Report, probe};
+pub use server::serve;
+pub use volumes::{Attached, Volumes};

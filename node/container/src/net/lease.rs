@@ -1,0 +1,99 @@
+//! Holds a pod's traffic and timers while its volumes' lease has lapsed, so that a replaced writer serves nothing.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use socket2::SockRef;
+use tokio::net::TcpStream;
+use tokio::time::sleep;
+
+use crate::Attached;
+
+const TICK: Duration = Duration::from_millis(50);
+
+/// A pod without volumes always holds its lease.
+#[derive(Clone)]
+pub(crate) struct Lease(pub(crate) Option<Arc<dyn Attached>>);
+
+impl Lease {
+    pub(crate) fn can_lapse(&self) -> bool {
+        self.0.is_some()
+    }
+
+    pub(crate) fn is_held(&self) -> bool {
+        self.0.as_ref().is_none_or(|volumes| volumes.is_leased())
+    }
+
+    pub(crate) async fn held(&self) {
+        while !self.is_held() {
+            sleep(TICK).await;
+        }
+    }
+
+    /// Counts only the time under the lease.
+    pub(crate) async fn sleep(&self, mut left: Duration) {
+        while !left.is_zero() {
+            let step = if self.can_lapse() { left.min(TICK) } else { left };
+            sleep(step).await;
+            self.held().await;
+            left = left.saturating_sub(step);
+        }
+    }
+
+    pub(crate) async fn timeout<T>(&self, limit: Duration, future: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            output = future => Some(output),
+            () = self.sleep(limit) => None,
+        }
+    }
+
+    /// Copies both ways. If it fails or is dropped, both peers see a reset rather than a clean end.
+    pub(crate) async fn relay(&self, a: TcpStream, b: TcpStream) {
+        for stream in [&a, &b] {
+            let _ = stream.set_nodelay(true);
+            reset_on_close(stream, true);
+        }
+        if let Ok((true, true)) = tokio::try_join!(self.copy(&a, &b), self.copy(&b, &a)) {
+            reset_on_close(&a, false);
+            reset_on_close(&b, false);
+        }
+    }
+
+    /// Whether all was delivered. A failed write is no error, because its peer may have sent an early answer.
+    async fn copy(&self, from: &TcpStream, to: &TcpStream) -> io::Result<bool> {
+        loop {
+            from.readable().await?;
+            // An idle connection holds no buffer.
+            let mut buffer = Vec::with_capacity(32 << 10);
+            match from.try_read_buf(&mut buffer) {
+                Ok(0) => break,
+                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+                _ => {}
+            }
+            if self.write(to, &buffer).await.is_err() {
+                return Ok(false);
+            }
+            tokio::task::consume_budget().await;
+        }
+        self.held().await;
+        Ok(SockRef::from(to).shutdown(std::net::Shutdown::Write).is_ok())
+    }
+
+    async fn write(&self, to: &TcpStream, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            to.writable().await?;
+            self.held().await;
+            match to.try_write(bytes) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                written => bytes = &bytes[written?..],
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn reset_on_close(stream: &TcpStream, reset: bool) {
+    let _ = SockRef::from(stream).set_linger(reset.then_some(Duration::ZERO));
+}

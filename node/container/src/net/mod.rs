@@ -1,0 +1,8 @@
+//! A pod's traffic. Its network has no route out, so everything passes through sockets that the runner opens.
+
+pub(crate) mod topology;
+pub(crate) mod ingress;
+pub(crate) mod outbound;
+mod policy;
+mod dns;
+pub(crate) mod lease;

@@ -1,0 +1,133 @@
+//! Where a pod may connect. The check is on the address that is dialled, so DNS rebinding gains nothing.
+
+use std::collections::VecDeque;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4, UdpSocket};
+use std::sync::Mutex;
+
+use bocage_base::outbound::{forbidden, too_near};
+use bocage_workload::Service;
+
+use crate::host::{self, lock};
+use crate::{Error, Outbound, Result};
+
+/// Addresses that listed names have resolved to. The least recently resolved is forgotten first.
+const RESOLVED_MAX: usize = 4_096;
+const UNLISTED: &str = "it is not in the app's `outbound` list";
+
+pub(super) struct Policy {
+    operator: Outbound,
+    /// `None` allows any public address.
+    rules: Option<Vec<Rule>>,
+    /// With the port of the rule that listed the name. They outlast the TTL, because apps cache longer.
+    resolved: Mutex<VecDeque<(Ipv4Addr, Option<u16>)>>,
+}
+
+struct Rule {
+    host: String,
+    port: Option<u16>,
+}
+
+impl Rule {
+    fn new(text: &str) -> Result<Self> {
+        let invalid = |_| Error::app(format!("invalid outbound host {text:?}\nUse a name or IPv4 address, and :PORT."));
+        let (host, port) = text.trim().split_once(':').map_or((text.trim(), None), |it| (it.0, Some(it.1)));
+        let port = port.map(str::parse).transpose().map_err(invalid)?;
+        Ok(Self { host: host.trim_end_matches('.').to_ascii_lowercase(), port })
+    }
+
+    fn covers(&self, name: &str) -> bool {
+        self.host == name || (self.host.starts_with("*.") && name.ends_with(&self.host[1..]))
+    }
+}
+
+impl Policy {
+    pub(super) fn new(operator: &Outbound, hosts: Option<&[String]>) -> Result<Self> {
+        let rules = hosts.map(|hosts| hosts.iter().map(|host| Rule::new(host)).collect()).transpose()?;
+        Ok(Self { operator: operator.clone(), rules, resolved: Mutex::default() })
+    }
+
+    fn check_service(&self, service: &Service) -> Result<(), &'static str> {
+        deny_if(!self.operator.enabled, "this node's operator allows no outbound traffic")?;
+        deny_if(service.internal, "the service is on internal networks only")
+    }
+
+    /// Queries carry data too, so unlisted names are not looked up. `name` is lowercase, without a final dot.
+    pub(super) fn check_name(&self, service: &Service, name: &str) -> Result<(), &'static str> {
+        self.check_service(service)?;
+        deny_if(self.rules.as_ref().is_some_and(|rules| !rules.iter().any(|rule| rule.covers(name))), UNLISTED)
+    }
+
+    pub(super) fn learn(&self, name: &str, address: Ipv4Addr) {
+        let mut resolved = lock(&self.resolved);
+        for rule in self.rules.iter().flatten().filter(|rule| rule.covers(name)) {
+            resolved.retain(|known| *known != (address, rule.port));
+            resolved.push_front((address, rule.port));
+        }
+        resolved.truncate(RESOLVED_MAX);
+    }
+
+    pub(super) fn check(&self, service: &Service, target: SocketAddrV4) -> Result<(), String> {
+        let ip = IpAddr::V4(*target.ip());
+        self.check_service(service)?;
+        if let Some(kind) = forbidden(ip) {
+            return Err(format!("it is {kind}"));
+        }
+        deny_if(self.operator.denied_ports.contains(&target.port()), "this node's operator blocks that port")?;
+        let denied = self.operator.denied_networks.iter().any(|network| network.contains(&ip));
+        deny_if(denied, "this node's operator blocks that network")?;
+        deny_if(!self.lists(target), UNLISTED)?;
+        let local = is_local(target).map_err(|error| format!("the node cannot route to it: {error}"))?;
+        Ok(deny_if(local, "it is the node itself or on the node's own network")?)
+    }
+
+    fn lists(&self, target: SocketAddrV4) -> bool {
+        let Some(rules) = &self.rules else { return true };
+        let fits =
+            |(ip, port): (Ipv4Addr, Option<u16>)| ip == *target.ip() && port.is_none_or(|it| it == target.port());
+        rules.iter().filter_map(|rule| Some((rule.host.parse().ok()?, rule.port))).any(fits)
+            || lock(&self.resolved).iter().copied().any(fits)
+    }
+}
+
+fn deny_if(denied: bool, reason: &'static str) -> Result<(), &'static str> {
+    if denied { Err(reason) } else { Ok(()) }
+}
+
+/// Read for each connection, since addresses and routes change.
+fn is_local(target: SocketAddrV4) -> io::Result<bool> {
+    // Connecting a UDP socket sends nothing, and shows the source address that the kernel would use.
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
+    socket.connect(target)?;
+    let ip = *target.ip();
+    let assigned = nix::ifaddrs::getifaddrs()?
+        .filter_map(|it| Some((it.address?.as_sockaddr_in()?.ip(), it.netmask?.as_sockaddr_in()?.ip())));
+    let routes = host::read("/proc/self/net/route");
+    let mut networks = assigned.chain(routes.lines().filter_map(on_link));
+    Ok(too_near(socket.local_addr()?.ip(), ip.into()).is_some() || networks.any(|(net, mask)| net & mask == ip & mask))
+}
+
+/// The network and mask that a route shows to be on-link: its router, or without one its destination.
+fn on_link(route: &str) -> Option<(Ipv4Addr, Ipv4Addr)> {
+    let field = |at| Some(Ipv4Addr::from(u32::from_str_radix(route.split('\t').nth(at)?, 16).ok()?.to_ne_bytes()));
+    let (network, router, mask) = (field(1)?, field(2)?, field(7)?);
+    if !router.is_unspecified() {
+        return Some((router, Ipv4Addr::BROADCAST));
+    }
+    // A route wider than /8 is a tunnel's way to the internet.
+    (mask.octets()[0] == 255).then_some((network, mask))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wildcards_cover_subdomains_only() {
+        let policy = Policy::new(&Outbound::default(), Some(&["*.Shop.test:443".into(), "api.test.".into()])).unwrap();
+        let allowed = |name: &&str| policy.check_name(&Service::default(), name).is_ok();
+        assert!(["a.shop.test", "a.b.shop.test", "api.test"].iter().all(allowed));
+        assert!(!["shop.test", "myshop.test", "a.api.test"].iter().any(allowed));
+        assert!(Rule::new("api.test:https").is_err());
+    }
+}

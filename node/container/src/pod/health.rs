@@ -1,0 +1,211 @@
+//! When a service becomes healthy, and when it no longer is. A problem is a line of cause and a line of advice.
+
+use std::future::pending;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bocage_workload::{App, Healthcheck, Probe, Service};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::unix::pipe;
+use tokio::time::{Instant, sleep};
+
+use super::service::Supervisor;
+use crate::{Exec, ServiceState};
+
+/// A service with neither port nor check is healthy once it has run for this long.
+const SETTLE: Duration = Duration::from_secs(1);
+/// How long a service may listen only on other addresses than the ingress port.
+const WRONG_PORT_TIMEOUT: Duration = Duration::from_secs(20);
+const LISTENING_INTERVAL: Duration = Duration::from_millis(500);
+/// The runtime's work for a check is not charged to the pod.
+const INTERVAL_MIN: Duration = Duration::from_millis(500);
+/// Of a check's output, in an error.
+const OUTPUT_BYTES_MAX: u64 = 400;
+/// Of the rest of that output, before the pipe or connection is closed.
+const DISCARDED_BYTES_MAX: u64 = 16 << 20;
+
+/// The check that applies to a service.
+fn check_of(service: &Service) -> Option<Healthcheck> {
+    let image = service.image.config.healthcheck.as_ref();
+    let mut check = service.healthcheck.as_ref().or(image)?.clone();
+    if check.probe == Probe::Inherit {
+        check.probe = image?.probe.clone();
+    }
+    matches!(check.probe, Probe::Command(_) | Probe::Http { .. }).then_some(check)
+}
+
+pub(super) fn start_timeout(app: &App) -> Duration {
+    let allowance =
+        |it: Healthcheck| it.interval_ms.saturating_mul(it.retries.into()).saturating_add(it.start_period_ms);
+    Duration::from_millis(app.services.iter().filter_map(check_of).map(allowance).fold(app.start_timeout_ms, u64::max))
+}
+
+/// Polls so that the delay stays a small part of the time that the service has already taken.
+async fn pause(since: Instant, shortest_ms: u64) {
+    sleep((since.elapsed() / 8).clamp(Duration::from_millis(shortest_ms), Duration::from_secs(1))).await;
+}
+
+impl Supervisor<'_> {
+    /// Marks the service as running once it is healthy, and returns the problem that should end this run.
+    pub(super) async fn until_unhealthy(&self) -> String {
+        if self.is_job() {
+            self.blocked_by("it has not completed\nMake it exit, or change the condition in `depends_on`.".into());
+            return pending().await;
+        }
+        let (check, lease) = (check_of(self.service), &self.sandbox.lease);
+        // While the pod starts, its own timeout applies.
+        let limit = if self.pod.is_ready() { start_timeout(&self.sandbox.plan.launch.app) } else { Duration::MAX };
+        match lease.timeout(limit, self.become_healthy(check.as_ref())).await {
+            Some(Ok(())) => self.update(|it| it.state = ServiceState::Running),
+            Some(Err(problem)) => return problem,
+            None => return self.pod.progress(self.index).obstacle.unwrap_or_default(),
+        }
+        let Some(check) = check else { return pending().await };
+        let mut failures = 0;
+        loop {
+            sleep(Duration::from_millis(check.interval_ms).max(INTERVAL_MIN)).await;
+            lease.held().await;
+            match self.probe(&check).await {
+                Err(problem) if lease.is_held() => {
+                    failures += 1;
+                    if failures >= check.retries {
+                        return problem;
+                    }
+                }
+                _ => failures = 0,
+            }
+        }
+    }
+
+    fn blocked_by(&self, problem: String) {
+        self.update(|it| it.obstacle = Some(problem));
+    }
+
+    async fn become_healthy(&self, check: Option<&Healthcheck>) -> Result<(), String> {
+        if let Some(port) = self.sandbox.ingress_port(self.index) {
+            let patience = Duration::from_millis(check.map_or(0, |it| it.start_period_ms)).max(WRONG_PORT_TIMEOUT);
+            tokio::select! {
+                () = self.until_accepting(port) => {}
+                problem = self.until_wrong_port(port, patience) => return Err(problem),
+            }
+        } else if check.is_none() {
+            sleep(SETTLE).await;
+        }
+        let Some(check) = check else { return Ok(()) };
+        self.blocked_by("its health check has not answered\nCorrect the app or its health check.".into());
+        let started = Instant::now();
+        while let Err(problem) = self.probe(check).await {
+            self.blocked_by(problem);
+            pause(started, 100).await;
+        }
+        Ok(())
+    }
+
+    async fn until_accepting(&self, port: u16) {
+        let started = Instant::now();
+        while self.sandbox.dial(self.index, port).await.is_err() {
+            pause(started, 1).await;
+        }
+    }
+
+    async fn until_wrong_port(&self, port: u16, patience: Duration) -> String {
+        let mut elsewhere = Duration::ZERO;
+        loop {
+            self.sandbox.lease.sleep(LISTENING_INTERVAL).await;
+            let listening = self.sandbox.holder.listening(self.index).await.unwrap_or_default();
+            // Other ports on loopback are typical of an embedded database or debugger, not of a mistake.
+            let suspect = listening.iter().any(|it| it.port() == port || !it.ip().is_loopback());
+            elsewhere = if suspect { elsewhere + LISTENING_INTERVAL } else { Duration::ZERO };
+            if elsewhere >= patience {
+                return port_problem(port, &listening);
+            }
+            self.blocked_by(port_problem(port, &listening));
+        }
+    }
+
+    async fn probe(&self, check: &Healthcheck) -> Result<(), String> {
+        let limit = if check.timeout_ms == 0 { Healthcheck::default().timeout_ms } else { check.timeout_ms };
+        let limit = Duration::from_millis(limit);
+        let outcome = match &check.probe {
+            Probe::Command(command) => self.probe_command(command, limit).await,
+            Probe::Http { port, path } => self.sandbox.lease.timeout(limit, self.probe_http(*port, path)).await,
+            Probe::Inherit | Probe::Disabled => Some(Ok(())),
+        };
+        outcome.unwrap_or_else(|| Err(format!("no result within {} s", limit.as_secs_f32()))).map_err(|cause| {
+            let cause = cause.lines().next().unwrap_or_default();
+            format!("its health check failed: {cause}\nCorrect the app or its health check.")
+        })
+    }
+
+    /// The time limit starts with the command, so that a busy node does not fail a healthy app.
+    async fn probe_command(&self, command: &[String], limit: Duration) -> Option<Result<(), String>> {
+        let exec = Exec { command: command.into(), ..Exec::default() };
+        let (process, pipes) = match self.sandbox.holder.run(self.index, Some(exec)).await {
+            Ok(started) => started,
+            Err(error) => return Some(Err(error.message)),
+        };
+        drop(pipes.stdin);
+        let mut output = std::pin::pin!(futures::future::maybe_done(futures::future::join(
+            excerpt(pipes.stdout),
+            excerpt(pipes.stderr)
+        )));
+        // A background child may keep the pipes open, so the exit status decides.
+        let exited = async {
+            tokio::select! {
+                status = process.wait() => status,
+                () = &mut output => process.wait().await,
+            }
+        };
+        let status = self.sandbox.lease.timeout(limit, exited).await?;
+        if status == 0 {
+            return Some(Ok(()));
+        }
+        let _ = tokio::time::timeout(SETTLE, &mut output).await;
+        let (stdout, stderr) = output.take_output().unwrap_or_default();
+        Some(Err(format!("exit status {status}, output {:?}", (stdout + &stderr).trim())))
+    }
+
+    async fn probe_http(&self, port: u16, path: &str) -> Result<(), String> {
+        let failed = |error: std::io::Error| format!("GET {path}: {error}");
+        let mut stream = self.sandbox.dial(self.index, port).await.map_err(|error| error.message)?;
+        let headers = "User-Agent: bocage-health\r\nAccept: */*\r\nConnection: close";
+        let request = format!("GET {path} HTTP/1.1\r\nHost: localhost:{port}\r\n{headers}\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.map_err(failed)?;
+        let (mut response, mut line) = (BufReader::new(stream.take(DISCARDED_BYTES_MAX)), Vec::new());
+        (&mut response).take(OUTPUT_BYTES_MAX).read_until(b'\n', &mut line).await.map_err(failed)?;
+        // Closing with unread data resets the connection, which servers log as an error.
+        self.pod.spawn(async move {
+            let _ = tokio::time::timeout(SETTLE, tokio::io::copy(&mut response, &mut tokio::io::sink())).await;
+        });
+        let line = String::from_utf8_lossy(&line);
+        match line.strip_prefix("HTTP/").and_then(|rest| rest.split_whitespace().nth(1)?.parse::<u16>().ok()) {
+            Some(..400) => Ok(()),
+            Some(status) => Err(format!("GET {path} returned status {status}")),
+            None => Err(format!("GET {path} got no HTTP/1 response")),
+        }
+    }
+}
+
+async fn excerpt(mut pipe: pipe::Receiver) -> String {
+    let mut start = Vec::new();
+    let _ = (&mut pipe).take(OUTPUT_BYTES_MAX).read_to_end(&mut start).await;
+    let _ = tokio::io::copy(&mut pipe.take(DISCARDED_BYTES_MAX), &mut tokio::io::sink()).await;
+    String::from_utf8_lossy(&start).into_owned()
+}
+
+fn port_problem(port: u16, listening: &[SocketAddr]) -> String {
+    if let Some(address) = listening.iter().find(|address| address.port() == port) {
+        return format!("it listens on {address} only\nMake it listen on 0.0.0.0:{port}.");
+    }
+    let all = listening.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    match listening.iter().find(|address| !address.ip().is_loopback()) {
+        Some(other) => format!(
+            "it does not listen on port {port}, but on {all}\nSet the app's port to {}, or make it listen on {port}.",
+            other.port()
+        ),
+        None if all.is_empty() => {
+            format!("it does not listen on any port\nMake it listen on 0.0.0.0:{port}, or raise the start timeout.")
+        }
+        None => format!("it does not listen on port {port}, but on {all}\nMake it listen on 0.0.0.0:{port}."),
+    }
+}

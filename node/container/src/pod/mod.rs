@@ -1,0 +1,175 @@
+//! A pod as the runner sees it. One task per pod runs its [`lifecycle`], and requests only observe or signal it.
+
+pub(crate) mod admission;
+pub(crate) mod lifecycle;
+mod service;
+mod health;
+pub(crate) mod session;
+mod log;
+
+use std::sync::{Arc, OnceLock, Weak};
+
+use tokio::sync::{Semaphore, watch};
+use tokio_util::sync::CancellationToken;
+
+use crate::holder::Plan;
+use crate::holder::handle::Holder;
+use crate::host::cgroup::Cgroups;
+use crate::net::ingress::Ingress;
+use crate::net::lease::Lease;
+use crate::{Error, ErrorKind, Launch, PodStatus, Result, ServiceState, ServiceStatus};
+
+pub(crate) struct Pod {
+    pub(crate) name: String,
+    pub(crate) owner: String,
+    label: String,
+    /// Starts the ids of its containers, and no other pod's.
+    prefix: String,
+    pub(crate) log: log::Log,
+    state: watch::Sender<State>,
+    sandbox: OnceLock<Weak<Sandbox>>,
+    pub(crate) stop: CancellationToken,
+    /// Implies `stop` and `disconnect`.
+    pub(crate) kill: CancellationToken,
+    /// Ends its traffic and background tasks.
+    pub(crate) disconnect: CancellationToken,
+    /// All its resources are released, and its name is free.
+    pub(crate) gone: CancellationToken,
+}
+
+#[derive(Default)]
+struct State {
+    ready: bool,
+    failure: Option<Error>,
+    services: Vec<Progress>,
+}
+
+#[derive(Clone, Default)]
+struct Progress {
+    name: String,
+    state: ServiceState,
+    restarts: u32,
+    last_exit: Option<String>,
+    earlier_cpu_micros: u64,
+    /// Why it is not healthy yet, and the fix.
+    obstacle: Option<String>,
+}
+
+/// A pod whose namespaces and mounts exist.
+pub(crate) struct Sandbox {
+    pub(crate) pod: Arc<Pod>,
+    pub(crate) plan: Plan,
+    pub(crate) holder: Holder,
+    pub(crate) lease: Lease,
+    pub(crate) ingress: Ingress,
+    sessions: Semaphore,
+}
+
+impl Pod {
+    pub(crate) fn new(launch: &Launch, prefix: String) -> Self {
+        let names = launch.app.services.iter().map(|service| service.name.clone());
+        let services = names.clone().map(|name| Progress { name, ..Progress::default() }).collect();
+        let kill = CancellationToken::new();
+        Self {
+            name: launch.pod.clone(),
+            owner: launch.owner.clone(),
+            label: launch.label.clone(),
+            prefix,
+            log: log::Log::new(names.collect()),
+            state: watch::Sender::new(State { services, ..State::default() }),
+            sandbox: OnceLock::new(),
+            stop: kill.child_token(),
+            disconnect: kill.child_token(),
+            kill,
+            gone: CancellationToken::new(),
+        }
+    }
+
+    /// The outcome of its start. A failure is reported only once the pod is gone.
+    pub(crate) async fn started(&self) -> Result<()> {
+        if self.gone.run_until_cancelled(self.until(|state| state.ready)).await.is_some() {
+            return Ok(());
+        }
+        Err(self.state.borrow().failure.clone().unwrap_or_else(|| self.stopped()))
+    }
+
+    pub(crate) fn stopped(&self) -> Error {
+        Error::new(ErrorKind::NotFound, format!("pod {} was stopped", self.name))
+    }
+
+    pub(crate) fn sandbox(&self) -> Result<Arc<Sandbox>> {
+        let starting = || Error::new(ErrorKind::Refused, "the app is still starting\nTry again in a moment.");
+        self.sandbox.get().ok_or_else(starting)?.upgrade().ok_or_else(|| self.stopped())
+    }
+
+    pub(crate) fn status(&self, cgroups: &Cgroups) -> PodStatus {
+        let service = |(index, it): (usize, Progress)| {
+            let runs = matches!(it.state, ServiceState::Starting | ServiceState::Running);
+            let usage = runs.then(|| cgroups.usage(&self.container_id(index)));
+            ServiceStatus {
+                name: it.name,
+                state: it.state,
+                restarts: it.restarts,
+                last_exit: it.last_exit,
+                memory_bytes: usage.map_or(0, |usage| usage.memory_bytes),
+                cpu_micros: it.earlier_cpu_micros + usage.map_or(0, |usage| usage.cpu_micros),
+            }
+        };
+        let ready = self.is_ready() && !self.stop.is_cancelled();
+        let services = self.state.borrow().services.clone();
+        let services = services.into_iter().enumerate().map(service).collect();
+        PodStatus { pod: self.name.clone(), label: self.label.clone(), ready, services }
+    }
+
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        tokio::spawn(self.disconnect.clone().run_until_cancelled_owned(task));
+    }
+
+    fn container_id(&self, container: usize) -> String {
+        format!("{}{container}", self.prefix)
+    }
+
+    fn is_ready(&self) -> bool {
+        self.state.borrow().ready
+    }
+
+    fn progress(&self, service: usize) -> Progress {
+        self.state.borrow().services[service].clone()
+    }
+
+    async fn until(&self, condition: impl FnMut(&State) -> bool) {
+        let _ = self.state.subscribe().wait_for(condition).await;
+    }
+
+    /// Stops the pod. The first failure is the one reported.
+    fn fail(&self, error: Error) {
+        self.state.send_modify(|state| _ = state.failure.get_or_insert(error));
+        self.stop.cancel();
+    }
+
+    /// Adds a service's name and last output to an error.
+    fn blame(&self, service: usize, error: Error) -> Error {
+        let error = error.in_service(&self.progress(service).name);
+        match &self.log.tail(service)[..] {
+            [] => error,
+            lines => Error::new(error.kind, format!("{error}\nIts last log lines:\n  {}", lines.join("\n  "))),
+        }
+    }
+}
+
+impl Sandbox {
+    pub(crate) fn index_of(&self, name: &str) -> Result<usize> {
+        let index = self.plan.services().iter().position(|service| service.name == name);
+        index.ok_or_else(|| self.choose_service(&format!("the app has no service {name:?}")))
+    }
+
+    pub(crate) fn ingress_port(&self, service: usize) -> Option<u16> {
+        let ingress = self.plan.launch.app.ingress.as_ref()?;
+        (ingress.service == self.plan.services()[service].name).then_some(ingress.port)
+    }
+
+    fn choose_service(&self, problem: &str) -> Error {
+        let names: Vec<_> = self.plan.services().iter().map(|service| service.name.as_str()).collect();
+        Error::app(format!("{problem}\nChoose one of: {}.", names.join(", ")))
+    }
+}

@@ -1,0 +1,304 @@
+//! Supervises one service: its dependencies, release command, restarts and stop.
+
+use std::time::Duration;
+
+use bocage_workload::{Condition, Restart, Service};
+use nix::sys::signal::Signal;
+use tokio::net::unix::pipe;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{Pod, Progress, Sandbox, admission};
+use crate::ServiceState::{Completed, Failed, Restarting, Running, Starting, Stopped, Waiting};
+use crate::holder::handle::{Process, SIGKILL};
+use crate::host::probe::architecture;
+use crate::{Error, Result};
+
+/// A process that survives `SIGKILL` for this long is waiting for a volume.
+pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(3);
+const GRACE_DEFAULT: Duration = Duration::from_secs(10);
+const GRACE_MAX: Duration = Duration::from_mins(5);
+const BACKOFF_MIN: Duration = Duration::from_millis(200);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
+/// Someone is waiting for a deploy.
+const STARTING_BACKOFF_MAX: Duration = Duration::from_secs(2);
+/// A run of this length resets the back-off.
+const STABLE: Duration = Duration::from_secs(10);
+/// Crashes that fail a start, for an app's only service and for one of several.
+const CRASHES_MAX: (u32, u32) = (3, 6);
+/// How long another service that is still coming up excuses crashes and delays the release command.
+const WARM_UP_MAX: Duration = Duration::from_mins(1);
+
+pub(super) struct Supervisor<'a> {
+    pub(super) sandbox: &'a Sandbox,
+    pub(super) pod: &'a Pod,
+    pub(super) index: usize,
+    pub(super) service: &'a Service,
+    created: Instant,
+}
+
+/// One run of a container.
+struct Run {
+    container: usize,
+    process: Process,
+    output: JoinSet<()>,
+    _stdin: Option<pipe::Sender>,
+}
+
+struct Exit {
+    success: bool,
+    /// Completes "it ...".
+    cause: String,
+    /// Set if trying again would not help.
+    fix: Option<String>,
+}
+
+impl<'a> Supervisor<'a> {
+    pub(super) fn new(sandbox: &'a Sandbox, index: usize) -> Self {
+        Self { sandbox, pod: &sandbox.pod, index, service: &sandbox.plan.services()[index], created: Instant::now() }
+    }
+
+    /// Returns when the pod is stopping and this service has stopped.
+    pub(super) async fn run(self) {
+        let mut current = None;
+        if let Some(Err(error)) = self.pod.stop.run_until_cancelled(self.keep_running(&mut current)).await {
+            self.pod.fail(self.pod.blame(self.index, error));
+        }
+        self.pod.stop.cancelled().await;
+        for (dependent, _) in self.dependents() {
+            self.pod.until(|state| state.services[dependent].state == Stopped).await;
+        }
+        if let Some(run) = &mut current {
+            self.terminate(run).await;
+        }
+        self.update(|it| it.state = Stopped);
+    }
+
+    pub(super) fn update(&self, change: impl FnOnce(&mut Progress)) {
+        self.pod.state.send_modify(|state| change(&mut state.services[self.index]));
+    }
+
+    fn dependents(&self) -> Vec<(usize, Condition)> {
+        let services = self.sandbox.plan.services().iter().enumerate();
+        let edges = services.flat_map(|(index, service)| service.depends_on.iter().map(move |it| (index, it)));
+        edges.filter(|it| it.1.service == self.service.name).map(|(index, it)| (index, it.condition)).collect()
+    }
+
+    /// Whether another service waits for it to complete.
+    pub(super) fn is_job(&self) -> bool {
+        self.dependents().iter().any(|it| it.1 == Condition::Completed)
+    }
+
+    /// Fails only while the pod is starting.
+    async fn keep_running(&self, current: &mut Option<Run>) -> Result<()> {
+        self.await_dependencies().await?;
+        self.run_release_command(current).await?;
+        let (mut backoff, mut crashes) = (BACKOFF_MIN, 0);
+        loop {
+            let started = Instant::now();
+            let exit = match self.run_once(current).await {
+                Err(error) if !self.pod.is_ready() => return Err(error),
+                Err(error) => Exit::failure("could not start", &error.message),
+                Ok(exit) => exit,
+            };
+            *current = None;
+            let again = self.record(&exit);
+            if !self.pod.is_ready() {
+                self.check_start(&exit, again, &mut crashes).await?;
+                backoff = backoff.min(STARTING_BACKOFF_MAX);
+            }
+            if !again {
+                self.update(|it| it.state = if exit.success { Completed } else { Failed });
+                self.pod.log.note(self.index, &format!("{}; not restarting", exit.cause));
+                return Ok(());
+            }
+            if started.elapsed() >= STABLE {
+                backoff = BACKOFF_MIN;
+            }
+            self.pod.log.note(self.index, &format!("{}; restarting in {} s", exit.cause, backoff.as_secs_f32()));
+            sleep(backoff).await;
+            backoff = (backoff * 2).min(BACKOFF_MAX);
+            self.update(|it| it.restarts = it.restarts.saturating_add(1));
+        }
+    }
+
+    /// Returns whether the restart policy asks for another run.
+    fn record(&self, exit: &Exit) -> bool {
+        let usage = self.sandbox.plan.cgroups.usage(&self.pod.container_id(self.index));
+        self.update(|it| {
+            it.state = Restarting;
+            it.earlier_cpu_micros += usage.cpu_micros;
+            it.last_exit = Some(exit.cause.clone());
+            it.obstacle = Some(format!("it {}\n{}", exit.cause, exit.advice()));
+        });
+        match self.service.restart {
+            Restart::Always => !(exit.success && self.is_job()),
+            Restart::OnFailure(most) => {
+                !exit.success && most.is_none_or(|it| self.pod.progress(self.index).restarts < it)
+            }
+            Restart::Never => false,
+        }
+    }
+
+    /// Decides whether an exit fails the pod's start.
+    async fn check_start(&self, exit: &Exit, again: bool, crashes: &mut u32) -> Result<()> {
+        let completed = exit.success && self.sandbox.ingress_port(self.index).is_none();
+        if exit.fix.is_some() || !(again || completed) {
+            return Err(Error::app(format!("it {}\n{}", exit.cause, exit.advice())));
+        }
+        let services = self.sandbox.plan.services().len();
+        let mut excused = !again || !self.sandbox.lease.is_held();
+        for other in 0..services {
+            excused = excused || self.is_warming_up(other).await;
+        }
+        *crashes += u32::from(!excused);
+        if *crashes >= if services == 1 { CRASHES_MAX.0 } else { CRASHES_MAX.1 } {
+            let runs = self.pod.progress(self.index).restarts + 1;
+            return Err(Error::app(format!("it {} (crash loop, {runs} attempts)\n{}", exit.cause, exit.advice())));
+        }
+        Ok(())
+    }
+
+    /// Many apps crash until their database is up, which without a health check shows only by its exposed port.
+    async fn is_warming_up(&self, other: usize) -> bool {
+        let Progress { state, restarts, .. } = self.pod.progress(other);
+        let needs_this = self.dependents().iter().any(|it| it.0 == other);
+        if needs_this || restarts > 0 || !matches!(state, Starting | Running) || self.created.elapsed() > WARM_UP_MAX {
+            return false;
+        }
+        let exposes = !self.sandbox.plan.services()[other].image.config.exposed_ports.is_empty();
+        let is_closed = |open: Vec<std::net::SocketAddr>| open.iter().all(|it| it.ip().is_loopback());
+        state == Starting || (exposes && self.sandbox.holder.listening(other).await.is_ok_and(is_closed))
+    }
+
+    async fn await_dependencies(&self) -> Result<()> {
+        for dependency in &self.service.depends_on {
+            let other = self.sandbox.index_of(&dependency.service)?;
+            let is_met = |state| match dependency.condition {
+                Condition::Started => state != Waiting,
+                Condition::Healthy => matches!(state, Running | Completed),
+                Condition::Completed => state == Completed,
+            };
+            self.pod.until(|state| is_met(state.services[other].state)).await;
+        }
+        Ok(())
+    }
+
+    async fn run_release_command(&self, current: &mut Option<Run>) -> Result<()> {
+        let container = self.sandbox.plan.services().len();
+        if self.sandbox.plan.containers.get(container).is_none_or(|it| it.service != self.index) {
+            return Ok(());
+        }
+        // It gets one attempt, so a database that has merely started is not enough.
+        for dependency in self.service.depends_on.iter().filter(|it| it.condition == Condition::Started) {
+            while self.is_warming_up(self.sandbox.index_of(&dependency.service)?).await {
+                sleep(BACKOFF_MIN).await;
+            }
+        }
+        self.pod.log.note(self.index, "running the release command");
+        self.update(|it| it.obstacle = Some("the release command is still running\nRaise the start timeout.".into()));
+        let run = self.start(container).await.map_err(|it| Error::new(it.kind, format!("release command: {it}")))?;
+        let run = current.insert(run);
+        let status = run.process.wait().await;
+        let exit = self.explain(run, status).await;
+        *current = None;
+        if !exit.success {
+            return Err(Error::app(format!("the release command {}\n{}", exit.cause, exit.advice())));
+        }
+        self.update(|it| it.obstacle = None);
+        Ok(())
+    }
+
+    async fn run_once(&self, current: &mut Option<Run>) -> Result<Exit> {
+        let run = current.insert(self.start(self.index).await?);
+        self.update(|it| it.state = Starting);
+        tokio::select! {
+            biased;
+            status = run.process.wait() => Ok(self.explain(run, status).await),
+            problem = self.until_unhealthy() => {
+                if !self.pod.is_ready() && self.pod.progress(self.index).state == Starting {
+                    return Err(Error::app(problem));
+                }
+                self.terminate(run).await;
+                Ok(Exit::failure("was unhealthy", &problem))
+            }
+        }
+    }
+
+    async fn start(&self, container: usize) -> Result<Run> {
+        self.sandbox.lease.held().await;
+        let (process, pipes) = self.sandbox.holder.run(container, None).await?;
+        let mut output = JoinSet::new();
+        for (pipe, stderr) in [(pipes.stdout, false), (pipes.stderr, true)] {
+            let (pod, index) = (self.sandbox.pod.clone(), self.index);
+            output.spawn(async move { pod.log.capture(index, stderr, pipe).await });
+        }
+        let keep_open = self.service.stdin_open && container == self.index;
+        Ok(Run { container, process, output, _stdin: keep_open.then_some(pipes.stdin) })
+    }
+
+    async fn terminate(&self, run: &mut Run) {
+        // After a failed start without volumes there is nothing to save, and the error should not wait.
+        if self.pod.state.borrow().failure.is_none() || self.sandbox.lease.can_lapse() {
+            let grace = self.service.stop_grace_ms.map_or(GRACE_DEFAULT, Duration::from_millis).min(GRACE_MAX);
+            run.process.signal(admission::stop_signal(self.service).unwrap_or(SIGKILL));
+            if timeout(grace, run.process.wait()).await.is_err() {
+                let seconds = grace.as_secs_f32();
+                self.pod.log.note(self.index, &format!("still running {seconds} s after the stop signal; killing it"));
+            }
+        }
+        run.process.signal(SIGKILL);
+        if timeout(KILL_TIMEOUT, run.process.wait()).await.is_ok() {
+            run.drain().await;
+        }
+    }
+
+    async fn explain(&self, run: &mut Run, status: u8) -> Exit {
+        run.drain().await;
+        let cause = match Signal::try_from(i32::from(status) - 128) {
+            Ok(signal) => format!("exited with status {status} ({signal})"),
+            Err(_) => format!("exited with status {status}"),
+        };
+        // The runtime reports a failed `execve` only on the container's standard error.
+        let last = self.pod.log.tail(self.index).pop().filter(|line| line.starts_with("exec ")).unwrap_or_default();
+        let (cause, fix) = if status == 0 {
+            (cause, None)
+        } else if self.sandbox.plan.cgroups.usage(&self.pod.container_id(run.container)).oom_kills > 0 {
+            let limit = self.service.limits.memory_bytes >> 20;
+            (format!("ran out of memory at its limit of {limit} MiB"), Some("Raise its memory limit.".into()))
+        } else if last.ends_with("exec format error") {
+            let fix = format!("Build it for linux/{}, or start the script with #!/bin/sh.", architecture());
+            ("has a program of the wrong architecture or format".into(), Some(fix))
+        } else if last.ends_with("no such file or directory") {
+            let fix =
+                "Check a script's #! line and Windows line endings, or that a binary's C library is in the image.";
+            ("has a program whose interpreter is missing".into(), Some(fix.into()))
+        } else {
+            (cause, None)
+        };
+        Exit { success: status == 0, cause, fix }
+    }
+}
+
+impl Run {
+    /// Waits for its last lines. Another service could have been passed the pipes, so not for ever.
+    async fn drain(&mut self) {
+        let _ = timeout(KILL_TIMEOUT, async { while self.output.join_next().await.is_some() {} }).await;
+    }
+}
+
+impl Exit {
+    fn failure(cause: &str, detail: &str) -> Self {
+        Self { success: false, cause: format!("{cause}: {}", detail.lines().next().unwrap_or_default()), fix: None }
+    }
+
+    fn advice(&self) -> &str {
+        match &self.fix {
+            Some(fix) => fix,
+            None if self.success => {
+                "Keep its program in the foreground, or set `restart` to \"no\" for a one-off task."
+            }
+            None => "Check its command, variables and log, then deploy again.",
+        }
+    }
+}

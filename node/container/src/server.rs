@@ -1,0 +1,271 @@
+//! The runner: its socket, its table of pods, and its shutdown.
+
+use std::collections::BTreeMap;
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::{FileTypeExt, PermissionsExt, chown};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures::future::join_all;
+use serde::Serialize;
+use tokio::net::{UnixListener, UnixSocket, UnixStream};
+use tokio::sync::{OnceCell, watch};
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::api::Context;
+use crate::host::cgroup::Cgroups;
+use crate::host::directory::Directory;
+use crate::host::privilege::Mode;
+use crate::host::probe;
+use crate::layers::Layers;
+use crate::pod::session::Session;
+use crate::pod::{Pod, admission, lifecycle};
+use crate::wire::{self, Request, ShortPath};
+use crate::{Config, Error, ErrorKind, Exec, Info, Launch, Result, Volumes};
+
+/// Pods that have not stopped by then are killed. The systemd unit allows longer.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_mins(1);
+/// How long `logs` waits for a concurrent `start`.
+const POD_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) struct Runner {
+    pub(crate) config: Config,
+    pub(crate) mode: Mode,
+    pub(crate) directory: Directory,
+    pub(crate) cgroups: Cgroups,
+    pub(crate) layers: Layers,
+    pub(crate) volumes: Option<Arc<dyn Volumes>>,
+    pods: watch::Sender<BTreeMap<String, Arc<Pod>>>,
+    pods_created: AtomicU64,
+    warnings: OnceCell<Vec<String>>,
+    closing: CancellationToken,
+}
+
+/// Serves until `shutdown` resolves, then stops every pod. [`enter`](crate::enter) must have been called.
+pub async fn serve(config: Config, volumes: Option<Arc<dyn Volumes>>, shutdown: impl Future) -> Result<()> {
+    let (mode, cgroups) = (Mode::entered()?, Cgroups::discover());
+    // First, so that a parent which it shares with the directory stays open to the group.
+    config.socket.parent().map_or(Ok(()), fs::create_dir_all).or_cannot("create the socket's directory")?;
+    let directory = Directory::open(&config.dir, &cgroups)?;
+    let layers = Layers::open(&directory)?;
+    let listener = listen(&config).or_cannot(format_args!("listen on {}", config.socket.display()))?;
+    let (pods, pods_created, warnings, closing) = Default::default();
+    let runner = Runner { config, mode, directory, cgroups, layers, volumes, pods, pods_created, warnings, closing };
+    let (runner, mut connections) = (Arc::new(runner), JoinSet::new());
+    let mut stopped = std::pin::pin!(async {
+        shutdown.await;
+        runner.stop_all().await;
+    });
+    loop {
+        tokio::select! {
+            () = &mut stopped => break,
+            Some(_) = connections.join_next() => {}
+            accepted = listener.accept() => match accepted {
+                Ok((stream, _)) => _ = connections.spawn(runner.clone().answer(stream)),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept a connection");
+                    sleep(Duration::from_millis(100)).await;
+                }
+            },
+        }
+    }
+    drop(listener);
+    let _ = fs::remove_file(&runner.config.socket);
+    // Lets the last replies and log lines out.
+    let _ = timeout(Duration::from_secs(1), async { while connections.join_next().await.is_some() {} }).await;
+    connections.shutdown().await;
+    runner.directory.sweep()
+}
+
+fn listen(config: &Config) -> io::Result<UnixListener> {
+    let group = config.group.as_deref().map(|name| {
+        let unknown = || io::Error::other(format!("there is no group {name:?}: create it or name another"));
+        nix::unistd::Group::from_name(name)?.ok_or_else(unknown)
+    });
+    let group = group.transpose()?.map(|group| group.gid.as_raw());
+    let path = ShortPath::new(&config.socket)?;
+    let is_socket = fs::symlink_metadata(&path).is_ok_and(|it| it.file_type().is_socket());
+    if is_socket && std::os::unix::net::UnixStream::connect(&path).is_err() {
+        fs::remove_file(&path)?;
+    }
+    // Nobody can connect before `listen`, so the permissions are set without a race.
+    let socket = UnixSocket::new_stream()?;
+    socket.bind(&path)?;
+    chown(&path, None, group)?;
+    fs::set_permissions(&path, Permissions::from_mode(if group.is_some() { 0o660 } else { 0o600 }))?;
+    socket.listen(4_096)
+}
+
+async fn reply(client: &UnixStream, result: Result<impl Serialize>) -> io::Result<()> {
+    wire::send(client, &result, &[]).await
+}
+
+async fn refuse(client: &UnixStream, error: Error) -> io::Result<()> {
+    reply(client, Result::<()>::Err(error)).await
+}
+
+/// Abandons a wait when the client, which has nothing more to send, hangs up.
+async fn while_connected<T>(client: &UnixStream, future: impl Future<Output = T>) -> io::Result<T> {
+    tokio::select! {
+        biased;
+        output = future => Ok(output),
+        _ = wire::receive::<()>(client) => Err(io::ErrorKind::ConnectionAborted.into()),
+    }
+}
+
+fn no_pod(name: &str) -> Error {
+    Error::new(ErrorKind::NotFound, format!("there is no pod {name:?}"))
+}
+
+impl Runner {
+    async fn answer(self: Arc<Self>, mut client: UnixStream) -> io::Result<()> {
+        let request = match wire::receive(&client).await {
+            Ok((request, _)) => request,
+            Err(error) => {
+                let message = format!("the runner cannot read the request: {error}\nRestart it to finish an upgrade.");
+                return refuse(&client, Error::host(message)).await;
+            }
+        };
+        match request {
+            Request::Info => reply(&client, Ok(self.info().await)).await,
+            Request::MissingLayers { owner, digests } => {
+                reply(&client, self.blocking(move |it| Ok(it.layers.missing(&owner, digests))).await).await
+            }
+            Request::ImportLayer { owner, layer } => {
+                let imported = self.layers.import(&owner, &layer, &mut client).await;
+                reply(&client, imported).await
+            }
+            Request::RetainLayers { keep } => {
+                reply(&client, self.blocking(move |it| it.layers.retain(&keep)).await).await
+            }
+            Request::Start(launch) => reply(&client, self.start(launch, &client).await).await,
+            Request::Stop { pod } => self.remove(&pod, |pod| pod.stop.cancel(), &client).await,
+            Request::Kill { pod } => self.remove(&pod, |pod| pod.kill.cancel(), &client).await,
+            Request::List => {
+                let list = |it: &Self| Ok(it.all().iter().map(|pod| pod.status(&it.cgroups)).collect::<Vec<_>>());
+                reply(&client, self.blocking(list).await).await
+            }
+            Request::Connect { pod, service, port } => {
+                match while_connected(&client, self.connect(&pod, service.as_deref(), port)).await? {
+                    Ok(socket) => wire::send(&client, &Result::<()>::Ok(()), &[socket]).await,
+                    Err(error) => refuse(&client, error).await,
+                }
+            }
+            Request::Logs { pod } => while_connected(&client, self.logs(&pod, &client)).await?,
+            Request::Exec { pod, exec } => self.exec(&pod, exec, &mut client).await,
+        }
+    }
+
+    async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let runner = self.clone();
+        spawn_blocking(move || work(&runner)).await.or_cannot("finish the request")?
+    }
+
+    fn find(&self, name: &str) -> Result<Arc<Pod>> {
+        self.pods.borrow().get(name).cloned().ok_or_else(|| no_pod(name))
+    }
+
+    fn all(&self) -> Vec<Arc<Pod>> {
+        self.pods.borrow().values().cloned().collect()
+    }
+
+    async fn info(self: &Arc<Self>) -> Info {
+        let warnings = self.warnings.get_or_try_init(|| self.blocking(|it| Ok(probe::warnings(&it.config)))).await;
+        Info {
+            architecture: probe::architecture().into(),
+            rootless: self.mode != Mode::Root,
+            volumes: self.volumes.is_some(),
+            warnings: warnings.cloned().unwrap_or_default(),
+        }
+    }
+
+    async fn start(self: &Arc<Self>, launch: Launch, client: &UnixStream) -> Result<()> {
+        if let Ok(old) = self.find(&launch.pod)
+            && old.stop.is_cancelled()
+        {
+            while_connected(client, old.gone.cancelled()).await.or_cannot("reach the client")?;
+        }
+        let closing = || Error::new(ErrorKind::Unreachable, "the container runner is shutting down");
+        let mut pod = Err(closing());
+        // Under the table's lock, so that a shutdown sees every pod.
+        self.pods.send_modify(|pods| match pods.get(&launch.pod) {
+            _ if self.closing.is_cancelled() => {}
+            Some(existing) if existing.owner == launch.owner => pod = Ok(existing.clone()),
+            Some(existing) => pod = Err(Error::app(format!("pod {} belongs to another owner", existing.name))),
+            None => {
+                pod = admission::admit(launch).map(|launch| self.create(launch));
+                pods.extend(pod.iter().map(|pod| (pod.name.clone(), pod.clone())));
+            }
+        });
+        let started = while_connected(client, pod?.started()).await.or_cannot("reach the client")?;
+        started.map_err(|error| if self.closing.is_cancelled() { closing() } else { error })
+    }
+
+    fn create(self: &Arc<Self>, launch: Launch) -> Arc<Pod> {
+        let prefix = format!("{}{}-", self.cgroups.prefix(), self.pods_created.fetch_add(1, Ordering::Relaxed));
+        let created = Arc::new(Pod::new(&launch, prefix));
+        let (runner, pod) = (self.clone(), created.clone());
+        tokio::spawn(async move {
+            lifecycle::run(&runner, &pod, launch).await;
+            runner.pods.send_modify(|pods| _ = pods.remove(&pod.name));
+            pod.log.close();
+            pod.gone.cancel();
+        });
+        created
+    }
+
+    async fn remove(&self, name: &str, signal: fn(&Pod), client: &UnixStream) -> io::Result<()> {
+        if let Ok(pod) = self.find(name) {
+            signal(&pod);
+            pod.gone.cancelled().await;
+        }
+        reply(client, Ok(())).await
+    }
+
+    async fn connect(&self, name: &str, service: Option<&str>, port: u16) -> Result<std::os::fd::OwnedFd> {
+        let pod = self.find(name)?;
+        pod.disconnect.run_until_cancelled(pod.sandbox()?.connect(service, port)).await.ok_or_else(|| pod.stopped())?
+    }
+
+    async fn logs(&self, name: &str, client: &UnixStream) -> io::Result<()> {
+        let _ = timeout(POD_TIMEOUT, self.pods.subscribe().wait_for(|pods| pods.contains_key(name))).await;
+        let Ok(pod) = self.find(name) else { return refuse(client, no_pod(name)).await };
+        reply(client, Ok(())).await?;
+        pod.log.follow(client).await
+    }
+
+    async fn exec(&self, name: &str, exec: Exec, client: &mut UnixStream) -> io::Result<()> {
+        let sandbox = match self.find(name).and_then(|pod| pod.sandbox()) {
+            Ok(sandbox) => sandbox,
+            Err(error) => return refuse(client, error).await,
+        };
+        let pod = &sandbox.pod;
+        match pod.disconnect.run_until_cancelled(Session::open(&sandbox, exec)).await {
+            Some(Ok(session)) => {
+                reply(client, Ok(())).await?;
+                pod.disconnect.run_until_cancelled(session.serve(client)).await.unwrap_or(Ok(()))
+            }
+            Some(Err(error)) => refuse(client, error).await,
+            None => refuse(client, pod.stopped()).await,
+        }
+    }
+
+    async fn stop_all(&self) {
+        self.closing.cancel();
+        let stop = |pod: Arc<Pod>| async move {
+            pod.stop.cancel();
+            if timeout(SHUTDOWN_TIMEOUT, pod.gone.cancelled()).await.is_err() {
+                pod.kill.cancel();
+                pod.gone.cancelled().await;
+            }
+        };
+        join_all(self.all().into_iter().map(stop)).await;
+    }
+}

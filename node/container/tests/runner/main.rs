@@ -1,0 +1,15 @@
+//! The runner with real runc. These tests need root, runc, iproute2, nftables, e2fsprogs, uidmap and busybox-static.
+//!
+//! Each test runs its runner in a new network namespace, so no packet can leave the test.
+
+mod harness;
+
+mod pods;
+mod failures;
+mod layers;
+mod exec;
+mod isolation;
+mod network;
+mod volumes;
+mod shutdown;
+mod benchmark;
