@@ -21,7 +21,7 @@ impl Translator<'_> {
                         'n' => '\n',
                         't' => '\t',
                         other => other,
-                    })
+                    });
                 }
                 ('"' | '\'', None) => {
                     quote = Some(character);
@@ -32,7 +32,10 @@ impl Translator<'_> {
                 (_, None) if OPERATORS.contains(&character) => {
                     word.take_if(|descriptor| character == '>' && descriptor.parse::<u8>().is_ok());
                     let line = node.at.line;
-                    self.warn(format!("The command on line {line} ends at `{character}`, as in Docker. To run the rest, use sh -c '...'."));
+                    self.warn(format!(
+                        "The command on line {line} ends at `{character}`, as in Docker. \
+                         To run the rest, use sh -c '...'."
+                    ));
                     break;
                 }
                 _ => word.get_or_insert_default().push(character),

@@ -41,7 +41,7 @@ impl Translator<'_> {
             "http2" => self.project.pending.http2 = node.boolean()?,
             "release_command" => self.release_command(node)?,
             "allowed_outbound_hosts" => {
-                self.project.app.outbound = Some(node.items().iter().map(outbound_host).collect::<Result<_>>()?)
+                self.project.app.outbound = Some(node.items().iter().map(outbound_host).collect::<Result<_>>()?);
             }
             "scratch" if node.bytes()? < 1 << 20 => {
                 return Err(node.expected("at least 1 MiB", "a size with a unit, such as 2g"));

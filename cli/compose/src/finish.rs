@@ -86,7 +86,13 @@ impl Project {
             .iter()
             .filter(|path| !targets.iter().any(|it| Path::new(path).starts_with(it)));
         let name = &service.name;
-        bare.map(|path| format!("Service {name}: writes to its image's VOLUME {path} are not kept. To keep them, mount a named volume there.")).collect()
+        bare.map(|path| {
+            format!(
+                "Service {name}: writes to its image's VOLUME {path} are not kept. \
+             To keep them, mount a named volume there."
+            )
+        })
+        .collect()
     }
 
     /// Finds cycles, bad targets and the like before anything is pulled, with placeholders for what is still unknown.

@@ -17,7 +17,7 @@ pub(crate) fn normalize(service: &mut Node) -> Result {
                 node.value = Value::Map(items.iter().map(pair).collect::<Result<_>>()?);
             }
             ("build", Value::Text(_)) => {
-                node.value = Value::Map([("context".into(), node.with(node.value.clone()))].into())
+                node.value = Value::Map([("context".into(), node.with(node.value.clone()))].into());
             }
             ("build", Value::Map(_)) => normalize(node)?,
             ("env_file" | "tmpfs", Value::Text(_)) => node.value = Value::List(vec![node.with(node.value.clone())]),

@@ -95,7 +95,10 @@ impl Translator<'_> {
             Kind::Bind(source) => return self.bind(name, source, spec),
             Kind::Named(volume) => self.volume(volume, spec.node)?,
             Kind::Anonymous => {
-                self.warn(format!("Service {name}: writes to the anonymous volume {target} are not kept. To keep them, use a named volume."));
+                self.warn(format!(
+                    "Service {name}: writes to the anonymous volume {target} are not kept. \
+                     To keep them, use a named volume."
+                ));
                 MountSource::Scratch
             }
             Kind::Tmpfs => MountSource::Tmpfs,
@@ -154,7 +157,10 @@ impl Translator<'_> {
                 let message = format!("{source} looks like a place for data, and writes to a bind mount are not kept");
                 return Err(node.error(message, format!("To keep them, {named}. To only ship the files, add `:ro`.")));
             }
-            self.warn(format!("Service {service}: {source} ships with the release, and writes to {target} are not kept. Add `:ro`, or use a named volume."));
+            self.warn(format!(
+                "Service {service}: {source} ships with the release, and writes to {target} are not kept. \
+                 Add `:ro`, or use a named volume."
+            ));
         }
         if path.join(".env").is_file() {
             self.warn(format!("{source} contains .env, which ships with the release unencrypted."));

@@ -1,9 +1,10 @@
 //! An image's configuration. Go tools write `null`, `""` and `0` for unset fields, so all of these mean "unset".
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bocage_workload::{Digest, Healthcheck, ImageConfig, Probe};
-use serde::{Deserialize, de::IgnoredAny};
+use serde::Deserialize;
+use serde_json::{Map, Value};
 
 use crate::{
     Error,
@@ -39,8 +40,8 @@ struct Config {
     stop_signal: Option<String>,
     shell: Option<Vec<String>>,
     healthcheck: Option<Health>,
-    exposed_ports: Option<BTreeMap<String, IgnoredAny>>,
-    volumes: Option<BTreeMap<String, IgnoredAny>>,
+    exposed_ports: Option<Map<String, Value>>,
+    volumes: Option<Map<String, Value>>,
 }
 
 /// Durations are in nanoseconds.
@@ -64,7 +65,7 @@ impl ConfigFile {
         let Some(config) = &self.config else { return ImageConfig::default() };
         let text = |value: &Option<String>| value.clone().filter(|value| !value.is_empty());
         let variables = config.env.iter().flatten().filter_map(|pair| pair.split_once('='));
-        let ports = config.exposed_ports.iter().flat_map(BTreeMap::keys);
+        let ports = config.exposed_ports.iter().flat_map(Map::keys);
         let ports: BTreeSet<u16> =
             ports.filter_map(|port| port.to_lowercase().trim_end_matches("/tcp").parse().ok()).collect();
         ImageConfig {
@@ -76,7 +77,7 @@ impl ConfigFile {
             stop_signal: text(&config.stop_signal),
             healthcheck: config.healthcheck(),
             exposed_ports: ports.into_iter().filter(|port| *port != 0).collect(),
-            volumes: config.volumes.iter().flat_map(BTreeMap::keys).cloned().collect(),
+            volumes: config.volumes.iter().flat_map(Map::keys).cloned().collect(),
         }
     }
 }

@@ -12,8 +12,8 @@ use std::{
 };
 
 use bocage_workload::{Compression, Digest, Layer};
+use rustls::crypto::{hash, ring::cipher_suite::TLS13_AES_128_GCM_SHA256};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 
 use crate::{Error, cache::Cache, scan};
 
@@ -119,12 +119,18 @@ impl Read for Region {
     }
 }
 
-#[derive(Default)]
-pub(crate) struct Hasher(Sha256);
+/// SHA-256 from ring, by way of rustls. Its assembly is faster than `sha2` on CPUs without SHA instructions.
+pub(crate) struct Hasher(Box<dyn hash::Context>);
+
+impl Default for Hasher {
+    fn default() -> Self {
+        Self(TLS13_AES_128_GCM_SHA256.tls13().expect("it is a TLS 1.3 suite").common.hash_provider.start())
+    }
+}
 
 impl Hasher {
     pub(crate) fn finish(self) -> Digest {
-        self.0.finalize().0.into()
+        <[u8; 32]>::try_from(self.0.finish().as_ref()).expect("SHA-256 has 32 bytes").into()
     }
 }
 

@@ -45,7 +45,8 @@ fn services_translate() {
 #[test]
 fn the_extension_becomes_manifest_sections() {
     let project = load(SHOP, &[]).unwrap();
-    let expected = "place = {home = ['FR', 'NO'], voters = 3, allow_degraded = true}\ndomains.names = ['shop.example.com']\nenv.PIN = '010'";
+    let expected = "place = {home = ['FR', 'NO'], voters = 3, allow_degraded = true}\n\
+         domains.names = ['shop.example.com']\nenv.PIN = '010'";
     assert_eq!(project.settings, expected.parse().unwrap());
     assert_eq!(SHOP.lines().nth(project.locate("place.home.1").unwrap().line - 1), Some("  home: [FR, NO]"));
     assert_eq!((project.app.scratch_bytes, project.app.start_timeout_ms), (2 << 30, 300_000));

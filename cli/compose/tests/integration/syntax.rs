@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use proptest::{
+    collection::vec,
     prelude::*,
     sample::{Index, select},
     test_runner::RngSeed,
@@ -66,9 +67,9 @@ fn environment_files_follow_composes_rules() {
 fn extends_and_the_override_file_merge() {
     let base = "services: {base: {environment: [A=1, B=1], command: [a], cap_drop: [KILL], env_file: vars, user: x}}";
     let over = "services: {web: {environment: [C=3], ports: !override [81], user: !reset null, volumes: [/v]}}";
-    let yaml = web(
-        "extends: {file: lib/base.yml, service: base}\nenvironment: {B: 2}\ncommand: [b]\ncap_drop: [CHOWN]\nports: [80]\nvolumes: ['./missing:/v']",
-    );
+    let yaml =
+        web("extends: {file: lib/base.yml, service: base}\nenvironment: {B: 2}\ncommand: [b]\ncap_drop: [CHOWN]\n\
+             ports: [80]\nvolumes: ['./missing:/v']");
     let project = load(yaml, &[("lib/base.yml", base), ("lib/vars", "D=4"), ("compose.override.yml", over)]).unwrap();
     let service = &project.app.services[0];
     assert_eq!(env(service), ["A=1", "B=2", "C=3", "D=4"]);
@@ -91,11 +92,13 @@ fn expansion_is_bounded() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default()
+    })]
 
     #[test]
     fn a_damaged_file_gives_an_app_or_a_located_error(
-        edits in prop::collection::vec((any::<Index>(), select("\n\t :-'\"[]{}$*&!#\\é09".chars().collect::<Vec<_>>())), 1..4),
+        edits in vec((any::<Index>(), select("\n\t :-'\"[]{}$*&!#\\é09".chars().collect::<Vec<_>>())), 1..4),
     ) {
         let mut text: Vec<char> = SHOP.chars().collect();
         for (index, character) in edits {

@@ -10,7 +10,8 @@ fn every_format_gives_the_same_image() {
         skopeo copy docker-archive:old.tar --dest-compress-format zstd oci:zstd:v1; gzip -1k old.tar
         cp -r shop new; echo [] > new/manifest.json; tar czf new.tgz -C new .
         mkdir old; tar xf old.tar -C old; chmod -R u+w old; cd old
-        for link in */layer.tar; do sed -i s,$(basename $(readlink $link)),$link, manifest.json; done; tar cf ../links.tar .");
+        for link in */layer.tar; do sed -i s,$(basename $(readlink $link)),$link, manifest.json; done
+        tar cf ../links.tar .");
     let config = ImageConfig {
         command: vec!["httpd".into()],
         env: vec![("A".into(), "b=c".into())],
