@@ -1,6 +1,6 @@
 //! The top-level `x-bocage`. Keys that are not about containers pass through to the manifest parser.
 
-use bocage_workload::ReleaseCommand;
+use bocage_workload::{ReleaseCommand, app_name};
 
 use crate::{
     command,
@@ -17,7 +17,7 @@ const LISTS: [&str; 4] = ["place.home", "place.away", "domains.names", "recovery
 
 impl Translator<'_> {
     pub(crate) fn extension(&mut self) {
-        self.project.name = label(&self.variables.values[PROJECT_NAME]);
+        self.project.name = app_name(&self.variables.values[PROJECT_NAME]);
         self.attempt(|this| {
             for (key, node) in this.root.optional("x-bocage", Node::map)?.into_iter().flatten() {
                 this.project.setting_locations.insert(key.clone(), node.at.clone());
@@ -35,7 +35,7 @@ impl Translator<'_> {
 
     fn option(&mut self, key: &str, node: &Node) -> Result {
         match key {
-            "app" if label(node.text()?) == node.text()? => self.project.name = node.string()?,
+            "app" if app_name(node.text()?) == node.text()? => self.project.name = node.string()?,
             "app" => return Err(node.expected("an app name", "up to 63 of a-z, 0-9 and interior -")),
             "public" => self.project.pending.public = self.public(node)?,
             "http2" => self.project.pending.http2 = node.boolean()?,
@@ -127,25 +127,7 @@ impl Translator<'_> {
     }
 }
 
-/// `HOST[:PORT]`, also from the URL form that component manifests use.
 fn outbound_host(node: &Node) -> Result<String> {
-    let text = node.text()?.trim().trim_end_matches('/').to_lowercase();
-    let host = match text.split_once("://") {
-        Some(("http" | "https", host)) if host.contains(':') && !host.ends_with(']') => host.into(),
-        Some(("https", host)) => format!("{host}:443"),
-        Some(("http", host)) => format!("{host}:80"),
-        _ => text,
-    };
-    let (name, port) = host.split_once(':').unwrap_or((&host, "1"));
-    let is_name = name.trim_start_matches("*.").split('.').all(bocage_workload::is_name) && port.parse::<u16>().is_ok();
-    if is_name || host.parse::<std::net::SocketAddr>().is_ok() || host.parse::<std::net::IpAddr>().is_ok() {
-        return Ok(host);
-    }
-    Err(node.expected("a host", "HOST or HOST:PORT, such as \"*.example.com:443\""))
-}
-
-fn label(name: &str) -> String {
-    let label = name.to_lowercase().replace(|it: char| !it.is_ascii_alphanumeric(), "-");
-    let label = label.trim_start_matches('-');
-    label[..label.len().min(63)].trim_end_matches('-').into()
+    bocage_workload::outbound_host(node.text()?)
+        .ok_or_else(|| node.expected("a host", "HOST or HOST:PORT, such as \"*.example.com:443\""))
 }
