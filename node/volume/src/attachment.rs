@@ -1,0 +1,131 @@
+//! The writer's hold on a group, and its mounts.
+use std::{
+    collections::BTreeMap,
+    fmt,
+    path::PathBuf,
+    sync::{
+        Arc, Mutex, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    Epoch, Error, Result,
+    fs::Fs,
+    fuse::mount::Mount,
+    group::{Group, Session},
+    host::{blocking, lock},
+    replica::command::Action,
+};
+
+const FLUSH_MAX: Duration = Duration::from_secs(8);
+const RELEASE_MAX: Duration = Duration::from_secs(2);
+
+/// A group's volumes, mounted on this node. Dropping it is the same as [`Attachment::abort`].
+pub struct Attachment {
+    group: Weak<Group>,
+    session: Session,
+    volumes: BTreeMap<String, Mounted>,
+    unmounted: CancellationToken,
+}
+
+struct Mounted {
+    path: PathBuf,
+    fs: Arc<Mutex<Fs>>,
+    /// A copy, because `fs` can stay locked while there is no quorum.
+    seeded: AtomicBool,
+}
+
+impl Attachment {
+    pub(crate) async fn new(group: &Arc<Group>, epoch: Epoch, id_base: u32, directory: PathBuf) -> Result<Self> {
+        let (session, trees) = group.attach(epoch).await?;
+        let overlay = session.overlay.clone();
+        let mount_all = blocking(move || {
+            let (mut volumes, mut mounts) = (BTreeMap::new(), Vec::new());
+            for (name, volume) in trees {
+                let fs = Fs::open(overlay.clone(), volume.tree)
+                    .map_err(|error| Error::Io(format!("cannot open volume {name:?}: {error}")))?;
+                let path = directory.join(format!("{:x}-{}", overlay.stream, volume.tree));
+                let mounted = Mounted { path, seeded: fs.is_seeded().into(), fs: Arc::new(Mutex::new(fs)) };
+                mounts.push(Mount::new(mounted.path.clone(), mounted.fs.clone(), overlay.clone(), id_base)?);
+                volumes.insert(name, mounted);
+            }
+            Ok((volumes, mounts))
+        });
+        let (volumes, mounts) = mount_all.await?;
+        let (closed, unmounted) = (session.closed.clone(), CancellationToken::new());
+        let mounts = (mounts, unmounted.clone().drop_guard());
+        tokio::spawn(async move {
+            closed.cancelled().await;
+            tokio::task::spawn_blocking(|| drop(mounts));
+        });
+        Ok(Self { group: Arc::downgrade(group), session, volumes, unmounted })
+    }
+
+    /// The mount point of a volume that was listed at the time of the attach.
+    #[must_use]
+    pub fn path(&self, volume: &str) -> Option<PathBuf> {
+        self.volumes.get(volume).map(|volume| volume.path.clone())
+    }
+
+    /// True until the volume is marked as seeded or imported. It may hold the files of an interrupted seeding.
+    #[must_use]
+    pub fn is_new(&self, volume: &str) -> bool {
+        self.volumes.get(volume).is_some_and(|volume| !volume.seeded.load(Ordering::Relaxed))
+    }
+
+    /// Returns when the mark, and everything written before it, is committed.
+    pub async fn mark_seeded(&self, volume: &str) -> Result<()> {
+        let mounted = self.volumes.get(volume).ok_or_else(|| Error::no_volume(volume))?;
+        let (fs, overlay) = (mounted.fs.clone(), self.session.overlay.clone());
+        blocking(move || {
+            lock(&fs).mark_seeded().or(Err(Error::Fenced))?;
+            overlay.sync()
+        })
+        .await?;
+        mounted.seeded.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// While this is true, no other node has the volumes mounted under a lease. It can become true again.
+    #[must_use]
+    pub fn is_leased(&self) -> bool {
+        self.session.overlay.is_leased()
+    }
+
+    /// Resolves once the attachment has ended permanently, for any reason.
+    pub async fn fenced(&self) {
+        self.session.closed.cancelled().await;
+    }
+
+    /// Fails all waiting and later file operations at once, and unmounts in the background. Unsynced writes may be lost.
+    pub fn abort(&self) {
+        self.session.close();
+    }
+
+    /// Commits all writes, releases the lease and unmounts, within 10 s. After an error it has ended all the same,
+    /// but unsynced writes may be lost.
+    pub async fn detach(&self) -> Result<()> {
+        let overlay = self.session.overlay.clone();
+        let flushed = timeout(FLUSH_MAX, blocking(move || overlay.sync())).await.unwrap_or(Err(Error::no_quorum()));
+        self.abort();
+        if flushed.is_ok()
+            && let Some(group) = self.group.upgrade()
+        {
+            // The barrier follows the release in the log. If it fails, the successor waits for the lease.
+            let _ = timeout(RELEASE_MAX, group.request(Action::Barrier)).await;
+        }
+        self.unmounted.cancelled().await;
+        flushed
+    }
+}
+
+impl fmt::Debug for Attachment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.volumes.iter().map(|(name, volume)| (name, &volume.path))).finish()
+    }
+}

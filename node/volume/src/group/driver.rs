@@ -1,0 +1,197 @@
+//! The group's thread. It opens the replica, feeds it, and reopens or rebuilds it after a failure.
+use std::{
+    io,
+    panic::{AssertUnwindSafe, catch_unwind},
+    path::Path,
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Group, Input, home::Home, running::Running};
+use crate::{
+    Error, Node, Result, Status,
+    host::{boot_time, sync_directory},
+    replica::{Event, Identity, TICK, command::Plan, control::Control},
+    service::Shared,
+    store::wal::Wal,
+};
+
+const REOPEN_AFTER: Duration = Duration::from_secs(2);
+const REFETCH_AFTER: Duration = Duration::from_secs(1);
+/// Inputs that share one sync of the log.
+const INPUTS_MAX: usize = 64;
+
+pub(super) struct Driver {
+    service: Arc<Shared>,
+    group: Arc<Group>,
+    home: Home,
+    running: Option<Running>,
+    /// When to tick or, without a running replica, to open it.
+    due: Duration,
+    fetch: Option<AbortOnDropHandle<()>>,
+    /// The last failure, until the replica is back in service.
+    problem: Option<String>,
+}
+
+impl Driver {
+    pub(super) fn new(service: Arc<Shared>, group: Arc<Group>, home: Home) -> Self {
+        Self { service, group, home, running: None, due: Duration::ZERO, fetch: None, problem: None }
+    }
+
+    pub(super) fn run(mut self, inputs: &mpsc::Receiver<Input>) {
+        while !self.group.stop.is_cancelled() {
+            // A panic, such as Raft's on a message that validation let through, affects this group only.
+            let turn = catch_unwind(AssertUnwindSafe(|| self.turn(inputs)));
+            if let Err(error) = turn.unwrap_or_else(|_| Err(io::Error::other("the replica panicked"))) {
+                self.fail(error);
+            }
+        }
+    }
+
+    fn turn(&mut self, inputs: &mpsc::Receiver<Input>) -> io::Result<()> {
+        if self.running.is_none() && boot_time() >= self.due {
+            self.open()?;
+        }
+        let wake = self.running.as_ref().and_then(Running::next_seal).map_or(self.due, |seal| seal.min(self.due));
+        let first = inputs.recv_timeout(wake.saturating_sub(boot_time()));
+        for input in first.into_iter().chain(inputs.try_iter().take(INPUTS_MAX)) {
+            input(self)?;
+        }
+        let (Some(running), now) = (&mut self.running, boot_time()) else { return Ok(()) };
+        if now >= self.due {
+            running.tick(now)?;
+            // Missed ticks are not made up for: a pause of this node says nothing about its peers.
+            self.due = boot_time() + TICK;
+        }
+        for event in running.advance()? {
+            self.handle(event);
+        }
+        Ok(())
+    }
+
+    fn handle(&mut self, event: Event) {
+        let Some(running) = &mut self.running else { return };
+        match event {
+            Event::Leased { stream, until } => running.leased(stream, until),
+            Event::Committed { stream, sequence } => running.committed(stream, sequence),
+            Event::Closed { stream } => running.close(stream),
+            Event::Done { request, result } => running.done(request, result),
+            Event::Fetch(node) => self.fetch(node),
+            Event::Reopen => self.close(),
+            Event::Removed => {
+                tracing::info!(group = ?self.group.id, "deleting a volume replica that its group has removed");
+                self.close();
+                self.group.stop.cancel();
+                let (service, id) = (self.service.clone(), self.group.id);
+                self.group.runtime.spawn(async move { service.destroy(id).await });
+            }
+        }
+    }
+
+    fn open(&mut self) -> io::Result<()> {
+        // The last change of the identity may have failed at its final sync.
+        sync_directory(&self.home.directory)?;
+        let running = Running::open(self.group.clone(), &self.home)?;
+        if !running.replica.is_dormant() {
+            self.problem = None;
+            if self.home.me.may_found {
+                self.home.update(Identity { may_found: false, ..self.home.me.clone() })?;
+            }
+        }
+        self.running = Some(running);
+        Ok(())
+    }
+
+    /// Fences all local streams. The next turn opens the replica again.
+    fn close(&mut self) {
+        (self.running, self.fetch, self.due) = (None, None, Duration::ZERO);
+    }
+
+    fn fail(&mut self, error: io::Error) {
+        // After its first failure the index reports only that there was one.
+        let error = self.running.as_ref().and_then(|running| running.store().check().err()).unwrap_or(error);
+        self.close();
+        self.due = boot_time() + REOPEN_AFTER;
+        let mut problem = error.to_string();
+        if error.kind() == io::ErrorKind::InvalidData {
+            let damaged = self.home.path();
+            problem = match self.home.reset() {
+                Ok(()) => {
+                    format!("{problem}; {} is set aside until another replica supplies a copy", damaged.display())
+                }
+                Err(error) => format!("{problem}; cannot start a new replica: {error}"),
+            };
+        }
+        if self.problem.as_ref() != Some(&problem) {
+            tracing::error!(group = ?self.group.id, problem, "a volume replica failed");
+        }
+        self.problem = Some(problem);
+    }
+
+    pub(super) fn running(&mut self) -> Result<&mut Running> {
+        self.running.as_mut().ok_or_else(|| self.problem.clone().map_or_else(Error::stopped, Error::Unavailable))
+    }
+
+    pub(super) fn configure(&mut self, node: Node, plan: Plan) -> Result<()> {
+        let me = self.home.me.clone();
+        if node != me.node {
+            let path = self.home.directory.display();
+            return Err(Error::Invalid(format!(
+                "the replica in {path} belongs to another node\nGive each node its own runner."
+            )));
+        }
+        if plan.version() <= me.plan.version() {
+            return Ok(());
+        }
+        let saved = self.home.update(Identity { plan, ..me });
+        if self.home.me.plan.recovery > me.plan.recovery {
+            self.close();
+        } else if let Some(running) = &mut self.running {
+            running.replica.configure(self.home.me.plan.clone());
+        }
+        Ok(saved?)
+    }
+
+    fn fetch(&mut self, from: Node) {
+        if self.fetch.as_ref().is_some_and(|fetch| !fetch.is_finished()) {
+            return;
+        }
+        let group = self.group.clone();
+        self.fetch = Some(AbortOnDropHandle::new(self.group.runtime.spawn(async move {
+            if let Err(error) = group.fetch_image(from).await {
+                tracing::warn!(group = ?group.id, ?from, %error, "cannot copy volumes from a replica");
+            }
+            tokio::time::sleep(REFETCH_AFTER).await;
+        })));
+    }
+
+    /// Replaces the replica with the store in `built`, if that is still an improvement.
+    pub(super) fn install(&mut self, built: &Path, image: &Control) -> Result<()> {
+        let Some(state) = self.running()?.replica.adopt(image) else { return Ok(()) };
+        Wal::create(built, image.applied, image.term, &state)?;
+        // The fetch stays, to report the result.
+        (self.running, self.due) = (None, Duration::ZERO);
+        Ok(self.home.install(built)?)
+    }
+
+    pub(super) fn status(&self) -> Status {
+        let me = &self.home.me;
+        let mut status = Status {
+            group: self.group.id,
+            leader: None,
+            writer: None,
+            replicas: Vec::new(),
+            caught_up: false,
+            peers: me.plan.nodes().filter(|node| *node != me.node).collect(),
+            volumes: Vec::new(),
+            snapshots: Vec::new(),
+            problem: self.problem.clone(),
+        };
+        if let Some(running) = &self.running {
+            running.describe(&mut status);
+        }
+        status
+    }
+}

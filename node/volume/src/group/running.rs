@@ -1,0 +1,239 @@
+//! An open replica, connected to its overlays, its peers and the callers that wait for it.
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
+
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+use super::{Group, Session, Volumes, files::Files, home::Home};
+use crate::{
+    Epoch, Error, Node, ReplicaStatus, Result, Status, VolumeStatus,
+    batch::Key,
+    codec::{Sum, decode},
+    host::{boot_time, random_id},
+    links::Packet,
+    overlay::Overlay,
+    replica::{Event, Replica, command::Action},
+    store::{Store, View},
+};
+
+/// A node outside the group can only ask whether it has been removed.
+const STRANGER_BYTES_MAX: usize = 256;
+
+type Reply<T> = oneshot::Sender<Result<T>>;
+
+pub(super) struct Running {
+    group: Arc<Group>,
+    /// Before `replica`, so that they close first.
+    sessions: BTreeMap<u64, Session>,
+    pub replica: Replica<Files>,
+    /// The Raft id.
+    pub member: u64,
+    writer: Option<Writer>,
+    requests: BTreeMap<u64, Reply<u64>>,
+}
+
+struct Writer {
+    stream: u64,
+    epoch: Epoch,
+    /// Until the first lease.
+    waiting: Option<Reply<Volumes>>,
+}
+
+impl Running {
+    pub(super) fn open(group: Arc<Group>, home: &Home) -> io::Result<Self> {
+        let inbox = group.inbox.clone();
+        let repair = move |key, sum| {
+            let _ = inbox.send(Box::new(move |driver| {
+                let _ = driver.running().map(|running| running.ask_for_block(key, sum));
+                Ok(())
+            }));
+        };
+        let (files, control) = Files::open(&home.path(), Box::new(repair))?;
+        let replica = Replica::open(home.me.clone(), files, control, boot_time())?;
+        Ok(Self {
+            group,
+            sessions: BTreeMap::new(),
+            replica,
+            member: home.me.id,
+            writer: None,
+            requests: BTreeMap::new(),
+        })
+    }
+
+    pub(super) fn store(&self) -> &Arc<Store> {
+        &self.replica.disk().store
+    }
+
+    pub(super) fn view(&self) -> View {
+        self.store().view(self.replica.control().clone())
+    }
+
+    pub(super) fn tick(&mut self, now: Duration) -> io::Result<()> {
+        self.replica.tick(now);
+        for (id, _) in self.requests.extract_if(.., |_, reply| reply.is_closed()) {
+            self.replica.cancel(id);
+        }
+        let (applied, floor) = (self.replica.control().applied, self.replica.floor());
+        if self.replica.disk_mut().tick(now, applied, floor)? {
+            let control = self.replica.control().clone();
+            self.replica.disk_mut().save(&control)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn next_seal(&self) -> Option<Duration> {
+        self.sessions.values().filter_map(|session| session.overlay.next_seal()).min()
+    }
+
+    pub(super) fn advance(&mut self) -> io::Result<Vec<Event>> {
+        while let Some((&stream, _)) = self.sessions.iter().find(|(_, session)| session.overlay.is_closed()) {
+            self.close(stream);
+        }
+        let now = boot_time();
+        self.seal(now);
+        let group = &self.group;
+        let events = self
+            .replica
+            .advance(now, &mut |node, envelope| group.links.send(node, group.id, &Packet::Replica(envelope)))?;
+        let applied = self.replica.control().applied;
+        self.replica.disk_mut().wal.evict(applied);
+        if std::mem::take(&mut self.replica.disk_mut().changed) {
+            for session in self.sessions.values() {
+                session.overlay.resize(self.replica.control().trees());
+            }
+            group.control.send_replace(Arc::new(self.replica.control().clone()));
+        }
+        Ok(events)
+    }
+
+    fn seal(&mut self, due_by: Duration) {
+        for (stream, session) in &self.sessions {
+            if let Some((sequence, batch)) = session.overlay.seal(due_by) {
+                self.replica.write(*stream, sequence, batch);
+            }
+        }
+    }
+
+    pub(super) fn receive(&mut self, from: Node, packet: &[u8]) -> io::Result<()> {
+        let is_trusted = self.replica.trusts(from);
+        if !is_trusted && packet.len() > STRANGER_BYTES_MAX {
+            return Ok(());
+        }
+        match decode(packet) {
+            Ok(Packet::Replica(envelope)) => self.replica.receive(boot_time(), from, envelope),
+            Ok(Packet::Want(key, sum)) if is_trusted => {
+                if let Some(data) = self.store().spare(key, sum)? {
+                    self.group.links.send(from, self.group.id, &Packet::Block(key, data));
+                }
+            }
+            Ok(Packet::Block(key, data)) if is_trusted && self.store().heal(key, &data.0)? => {
+                tracing::warn!(group = ?self.group.id, key.inode, block = key.index, ?from, "repaired a corrupt block");
+            }
+            Ok(Packet::Want(..) | Packet::Block(..)) | Err(_) => {}
+        }
+        Ok(())
+    }
+
+    fn ask_for_block(&self, key: Key, sum: Sum) {
+        for node in self.replica.contacts() {
+            self.group.links.send(node, self.group.id, &Packet::Want(key, sum));
+        }
+    }
+
+    pub(super) fn open_session(&mut self) -> Session {
+        let (stream, inbox) = (random_id(), self.group.inbox.clone());
+        let wake = Box::new(move || drop(inbox.send(Box::new(|_| Ok(())))));
+        let session = Session {
+            overlay: Arc::new(Overlay::new(stream, self.store().clone(), wake)),
+            closed: CancellationToken::new(),
+        };
+        self.sessions.insert(stream, session.clone());
+        session
+    }
+
+    /// Fences this node's previous attachment, unless that has a higher epoch.
+    pub(super) fn attach(&mut self, epoch: Epoch, reply: Reply<Volumes>) -> Result<Session> {
+        match &self.writer {
+            Some(writer) if writer.epoch > epoch => return Err(Error::Fenced),
+            Some(writer) => self.close(writer.stream),
+            None => {}
+        }
+        let session = self.open_session();
+        self.writer = Some(Writer { stream: session.overlay.stream, epoch, waiting: Some(reply) });
+        self.replica.attach(session.overlay.stream, epoch);
+        Ok(session)
+    }
+
+    pub(super) fn leased(&mut self, stream: u64, until: Duration) {
+        let (Some(session), Some(state)) = (self.sessions.get(&stream), self.replica.control().stream(stream)) else {
+            return;
+        };
+        session.overlay.extend_lease(until);
+        if let Some(reply) = self.writer.as_mut().and_then(|writer| writer.waiting.take()) {
+            let _ = reply.send(Ok(state.volumes.clone()));
+        }
+    }
+
+    pub(super) fn committed(&self, stream: u64, sequence: u64) {
+        if let Some(session) = self.sessions.get(&stream) {
+            session.overlay.commit(sequence);
+        }
+    }
+
+    pub(super) fn close(&mut self, stream: u64) {
+        // The lease ends here before the group is told.
+        self.sessions.remove(&stream);
+        self.replica.close(stream);
+        if let Some(reply) = self.writer.take_if(|writer| writer.stream == stream).and_then(|writer| writer.waiting) {
+            let _ = reply.send(Err(Error::Fenced));
+        }
+    }
+
+    pub(super) fn request(&mut self, action: Action, reply: Reply<u64>) {
+        self.seal(Duration::MAX);
+        let id = random_id();
+        self.requests.insert(id, reply);
+        self.replica.request(id, action);
+    }
+
+    pub(super) fn done(&mut self, request: u64, result: Result<u64>) {
+        if let Some(reply) = self.requests.remove(&request) {
+            let _ = reply.send(result);
+        }
+    }
+
+    pub(super) fn is_caught_up(&self) -> bool {
+        self.replica.is_caught_up(self.member) && self.replica.control().plan.is_some()
+    }
+
+    pub(super) fn describe(&self, status: &mut Status) {
+        let (replica, control) = (&self.replica, self.replica.control());
+        status.peers = replica.contacts().into_iter().collect();
+        if replica.is_dormant() {
+            status.problem.get_or_insert_with(|| "waiting for the other replicas to supply the latest copy".into());
+            return;
+        }
+        status.leader = replica.leader();
+        status.writer = control.writer.as_ref().and_then(|writer| control.node_of(writer.member));
+        status.caught_up = self.is_caught_up();
+        for (id, member) in &control.members {
+            status.replicas.push(ReplicaStatus {
+                node: member.node,
+                voter: member.voter,
+                caught_up: replica.is_caught_up(*id),
+            });
+        }
+        for (name, volume) in &control.volumes {
+            // The next tick reports a failure of the store.
+            let used = self.store().used(volume.tree).unwrap_or(0);
+            status.volumes.push(VolumeStatus {
+                name: name.clone(),
+                size: volume.size,
+                used,
+                listed: control.is_listed(name),
+            });
+        }
+        let available = control.snapshots.iter().filter(|(_, record)| record.is_available());
+        status.snapshots = available.map(|(id, record)| record.describe(*id)).collect();
+    }
+}

@@ -1,0 +1,31 @@
+//! Replicated volumes: a FUSE file system whose changes are committed by one Raft group per app.
+//!
+//! The runner opens a [`Service`] and mounts through an [`Attachment`]. The daemon configures groups and carries their
+//! traffic through a [`Client`]. `docs/design/volumes.md` explains the design and the stored formats.
+mod types;
+mod service;
+mod attachment;
+mod client;
+mod calls;
+mod socket;
+mod links;
+mod group;
+mod replica;
+mod batch;
+mod store;
+mod overlay;
+mod fs;
+mod fuse;
+mod archive;
+mod codec;
+mod host;
+
+pub use attachment::Attachment;
+pub use client::{Client, Dials, Export};
+#[doc(hidden)]
+pub use replica::memory::fuzz;
+pub use service::Service;
+pub use types::{
+    Desired, Epoch, Error, GroupId, MEMBERS_MAX, NAME_BYTES_MAX, Node, ReplicaStatus, Result, SNAPSHOTS_MAX, Snapshot,
+    Status, VOLUMES_MAX, VolumeStatus,
+};

@@ -1,0 +1,201 @@
+//! Streams to other nodes, which the daemon carries.
+//!
+//! All groups share one message stream per peer and direction. It may lose messages, because the protocol resends.
+//! The receiver never waits for a group, and returns a byte now and then. A stream without such receipts, whether
+//! dead or idle, is closed, and the next message dials again. Each blob transfer has a stream of its own.
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use bytes::{Buf, Bytes, BytesMut};
+use minicbor::{Decode, Encode};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::UnixStream,
+    runtime::Handle,
+    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
+    time::{Instant, sleep, timeout},
+};
+
+use crate::{
+    GroupId, Node,
+    batch::Key,
+    codec::{self, Data, Sum, corrupt, decode, encode},
+    host::lock,
+    replica::{command::Content, message::Envelope},
+    socket::{read_frame, write_frame},
+};
+
+/// Covers log entries too: a replica skips an entry that it cannot decode, so a new command needs a new version.
+const VERSION: u64 = 1;
+const RECEIPT_EVERY: Duration = Duration::from_millis(500);
+const SILENCE_MAX: Duration = Duration::from_secs(4);
+const REDIAL_AFTER: Duration = Duration::from_millis(100);
+/// Queued for one peer, or for one group.
+const QUEUE_BYTES_MAX: usize = 48 << 20;
+
+#[derive(Encode, Decode)]
+pub(crate) enum Purpose {
+    #[n(0)]
+    Messages,
+    #[n(1)]
+    Image(#[n(0)] GroupId),
+    #[n(2)]
+    Snapshot(#[n(0)] GroupId, #[n(1)] Content),
+}
+
+#[derive(Encode, Decode)]
+pub(crate) enum Packet {
+    #[n(0)]
+    Replica(#[n(0)] Envelope),
+    /// Asks for a good copy of a damaged block.
+    #[n(1)]
+    Want(#[n(0)] Key, #[cbor(n(1), with = "minicbor::bytes")] Sum),
+    #[n(2)]
+    Block(#[n(0)] Key, #[n(1)] Data),
+}
+
+/// Bounds a queue by bytes.
+pub(crate) struct Budget(Arc<Semaphore>);
+
+impl Budget {
+    pub(crate) fn new() -> Self {
+        Self(Arc::new(Semaphore::new(QUEUE_BYTES_MAX)))
+    }
+
+    pub(crate) fn take(&self, message: &[u8]) -> Option<OwnedSemaphorePermit> {
+        self.0.clone().try_acquire_many_owned((message.len() + 256).try_into().ok()?).ok()
+    }
+}
+
+type Queued = (Vec<u8>, OwnedSemaphorePermit);
+
+pub(crate) struct Links {
+    runtime: Handle,
+    /// The daemon's connections that are waiting to become streams.
+    parking: mpsc::Sender<UnixStream>,
+    parked: tokio::sync::Mutex<mpsc::Receiver<UnixStream>>,
+    outgoing: Mutex<BTreeMap<Node, (mpsc::UnboundedSender<Queued>, Budget)>>,
+    /// Dropping an entry ends that node's stream.
+    incoming: Mutex<BTreeMap<Node, oneshot::Sender<()>>>,
+}
+
+impl Links {
+    pub(crate) fn new(runtime: Handle) -> Self {
+        let (parking, parked) = mpsc::channel(1);
+        Self { runtime, parking, parked: parked.into(), outgoing: Mutex::default(), incoming: Mutex::default() }
+    }
+
+    pub(crate) async fn park(&self, stream: UnixStream) {
+        let _ = self.parking.send(stream).await;
+    }
+
+    /// Hangs up on the daemon, once the service's tasks have ended.
+    pub(crate) fn close(&self) {
+        while self.parked.blocking_lock().try_recv().is_ok() {}
+    }
+
+    pub(crate) async fn dial(&self, node: Node, purpose: Purpose) -> io::Result<UnixStream> {
+        let dial = async {
+            loop {
+                let mut stream = self.parked.lock().await.recv().await.ok_or(io::ErrorKind::NotConnected)?;
+                // This fails for a connection of a daemon that has since exited.
+                if stream.write_all(&node.0).await.is_ok() {
+                    stream.write_u64_le(VERSION).await?;
+                    return write_frame(&mut stream, &encode(&purpose)).await.map(|()| stream);
+                }
+            }
+        };
+        timeout(SILENCE_MAX, dial).await?
+    }
+
+    /// Never blocks. Drops the packet if the peer's queue is full.
+    pub(crate) fn send(self: &Arc<Self>, node: Node, group: GroupId, packet: &Packet) {
+        let mut frame = group.0.to_vec();
+        minicbor::encode(packet, &mut frame).expect("encoding to memory cannot fail");
+        let mut outgoing = lock(&self.outgoing);
+        let (queue, budget) = outgoing.entry(node).or_insert_with(|| {
+            let (links, (queue, frames)) = (self.clone(), mpsc::unbounded_channel());
+            self.runtime.spawn(async move {
+                if let Err(error) = links.transmit(node, frames).await {
+                    tracing::trace!(?node, %error, "a volume stream ended");
+                }
+                sleep(REDIAL_AFTER).await;
+                lock(&links.outgoing).remove(&node);
+            });
+            (queue, Budget::new())
+        });
+        if let Some(permit) = budget.take(&frame) {
+            let _ = queue.send((frame, permit));
+        }
+    }
+
+    async fn transmit(&self, node: Node, mut frames: mpsc::UnboundedReceiver<Queued>) -> io::Result<()> {
+        let mut stream = self.dial(node, Purpose::Messages).await?;
+        let (mut reader, mut writer) = stream.split();
+        let write = async {
+            while let Some((frame, _permit)) = frames.recv().await {
+                write_frame(&mut writer, &frame).await?;
+            }
+            Ok(())
+        };
+        let watch = async {
+            loop {
+                timeout(SILENCE_MAX, reader.read_u8()).await??;
+            }
+        };
+        tokio::select! {
+            result = write => result,
+            result = watch => result,
+        }
+    }
+
+    /// Reads a node's messages until its stream ends or it opens another.
+    pub(crate) async fn receive(
+        &self,
+        from: Node,
+        stream: UnixStream,
+        deliver: impl Fn(GroupId, Bytes),
+    ) -> io::Result<()> {
+        let (current, replaced) = oneshot::channel();
+        lock(&self.incoming).insert(from, current);
+        let result = tokio::select! {
+            result = drain(stream, deliver) => result,
+            _ = replaced => Ok(()),
+        };
+        lock(&self.incoming).retain(|_, stream| !stream.is_closed());
+        result
+    }
+}
+
+pub(crate) async fn read_purpose(stream: &mut UnixStream) -> io::Result<Purpose> {
+    let read = async {
+        codec::check_version("the peer's volume stream", stream.read_u64_le().await?, VERSION)?;
+        decode(&read_frame(stream).await?)
+    };
+    timeout(2 * SILENCE_MAX, read).await?
+}
+
+async fn drain(mut stream: UnixStream, deliver: impl Fn(GroupId, Bytes)) -> io::Result<()> {
+    let (mut buffer, mut receipt_due) = (BytesMut::new(), Instant::now());
+    loop {
+        buffer.reserve(32 << 10);
+        if timeout(2 * SILENCE_MAX, stream.read_buf(&mut buffer)).await?? == 0 {
+            return Ok(());
+        }
+        // Part of a frame counts too, so that a slow link is not taken for a dead one.
+        if Instant::now() >= receipt_due && stream.try_write(&[0]).is_ok() {
+            receipt_due = Instant::now() + RECEIPT_EVERY;
+        }
+        while let Some((prefix, rest)) = buffer.split_first_chunk()
+            && let Some(frame) = rest.get(..codec::frame_length(*prefix)?)
+        {
+            let (group, packet) = frame.split_first_chunk().ok_or_else(|| corrupt("a message names no group"))?;
+            deliver(GroupId(*group), Bytes::copy_from_slice(packet));
+            buffer.advance(prefix.len() + frame.len());
+        }
+    }
+}

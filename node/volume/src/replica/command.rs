@@ -1,0 +1,206 @@
+//! The payloads of log entries.
+use std::collections::{BTreeMap, BTreeSet};
+
+use minicbor::{Decode, Encode};
+
+use crate::{Desired, Epoch, Error, MEMBERS_MAX, NAME_BYTES_MAX, Node, Result, VOLUMES_MAX, batch::Batch};
+
+#[derive(Clone, Debug, Encode, Decode)]
+pub(crate) enum Command {
+    /// Applies only if the stream is open and this is its next batch, so resending is harmless.
+    #[n(0)]
+    Write {
+        #[n(0)]
+        stream: u64,
+        #[n(1)]
+        sequence: u64,
+        #[n(2)]
+        batch: Batch,
+    },
+    /// Opens the writer's stream and thereby closes its predecessor's.
+    #[n(1)]
+    Attach {
+        #[n(0)]
+        stream: u64,
+        #[n(1)]
+        member: u64,
+        #[n(2)]
+        epoch: Epoch,
+    },
+    /// States that all earlier leases have expired, and lets the writer renew its own during this entry's term.
+    #[n(2)]
+    Lease {
+        #[n(0)]
+        stream: u64,
+    },
+    /// Ends a stream and its lease.
+    #[n(3)]
+    Close {
+        #[n(0)]
+        stream: u64,
+    },
+    #[n(4)]
+    Configure(#[n(0)] Plan),
+    /// Applies at most once. `after` is the index that its sender had applied when it first sent it.
+    #[n(5)]
+    Request {
+        #[n(0)]
+        id: u64,
+        #[n(1)]
+        after: u64,
+        #[n(2)]
+        action: Action,
+    },
+}
+
+#[derive(Clone, Debug, Encode, Decode)]
+pub(crate) enum Action {
+    /// Once the sender has applied this, it has applied everything that was acknowledged earlier.
+    #[n(0)]
+    Barrier,
+    #[n(1)]
+    DeleteVolume(#[n(0)] String),
+    /// Opens a stream that fills new trees for the volumes, which have at least the given sizes.
+    #[n(2)]
+    Stage {
+        #[n(0)]
+        stream: u64,
+        #[n(1)]
+        member: u64,
+        #[n(2)]
+        volumes: BTreeMap<String, u64>,
+    },
+    /// Puts the staged trees in place and fences the writer.
+    #[n(3)]
+    Swap {
+        #[n(0)]
+        stream: u64,
+    },
+    #[n(4)]
+    AddSnapshot {
+        #[n(0)]
+        member: u64,
+        #[n(1)]
+        content: Content,
+    },
+    /// The member has the whole snapshot on its disk.
+    #[n(5)]
+    Hold {
+        #[n(0)]
+        member: u64,
+        #[n(1)]
+        snapshot: u64,
+    },
+    #[n(6)]
+    DeleteSnapshot(#[n(0)] u64),
+}
+
+/// What a snapshot consists of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Content {
+    #[cbor(n(0), with = "minicbor::bytes")]
+    pub root: [u8; 32],
+    #[n(1)]
+    pub bytes: u64,
+    #[n(2)]
+    pub time: u64,
+    #[n(3)]
+    pub reason: Reason,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub(crate) enum Reason {
+    #[n(0)]
+    Manual,
+    #[n(1)]
+    Daily,
+    #[n(2)]
+    Safety,
+}
+
+/// A single-step membership change.
+#[derive(Clone, Copy, Debug, Encode, Decode)]
+pub(crate) enum Change {
+    #[n(0)]
+    Add(#[n(0)] u64, #[n(1)] Node),
+    #[n(1)]
+    Promote(#[n(0)] u64),
+    #[n(2)]
+    Demote(#[n(0)] u64),
+    #[n(3)]
+    Remove(#[n(0)] u64),
+}
+
+/// Starts a group, or restarts it in a forced recovery. A replica only ever writes this to its own log.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(crate) struct Genesis {
+    #[n(0)]
+    pub recovery: u64,
+    #[n(1)]
+    pub lineage: u64,
+    #[n(2)]
+    pub voters: BTreeMap<u64, Node>,
+}
+
+/// The part of [`Desired`] that is the same on every node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Plan {
+    #[n(0)]
+    pub recovery: u64,
+    #[n(1)]
+    pub revision: u64,
+    #[n(2)]
+    pub founders: BTreeSet<Node>,
+    #[n(3)]
+    pub voters: BTreeSet<Node>,
+    #[n(4)]
+    pub learners: BTreeSet<Node>,
+    #[n(5)]
+    pub volumes: BTreeMap<String, u64>,
+    #[n(6)]
+    pub snapshots_kept: u32,
+}
+
+impl Plan {
+    pub(crate) fn of(desired: &Desired) -> Result<Self> {
+        let plan = Self {
+            recovery: desired.recovery,
+            revision: desired.revision,
+            founders: desired.founders.iter().copied().collect(),
+            voters: desired.voters.iter().copied().collect(),
+            learners: desired.learners.iter().copied().collect(),
+            volumes: desired.volumes.clone(),
+            snapshots_kept: desired.snapshots_kept,
+        };
+        plan.check().map(|()| plan)
+    }
+
+    pub(crate) fn check(&self) -> Result<()> {
+        // Half of the limit is left for the members that are being replaced.
+        let nodes_max = MEMBERS_MAX / 2;
+        if self.voters.is_empty() || self.nodes().count().max(self.founders.len()) > nodes_max {
+            return Err(Error::Invalid(format!("volumes need at least one voter and at most {nodes_max} replicas")));
+        }
+        check_volumes(&self.volumes)
+    }
+
+    pub(crate) fn version(&self) -> (u64, u64) {
+        (self.recovery, self.revision)
+    }
+
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = Node> {
+        self.voters.union(&self.learners).copied()
+    }
+
+    pub(crate) fn wants(&self, node: Node) -> bool {
+        self.voters.contains(&node) || self.learners.contains(&node)
+    }
+}
+
+pub(crate) fn check_volumes<T>(volumes: &BTreeMap<String, T>) -> Result<()> {
+    if volumes.len() <= VOLUMES_MAX && volumes.keys().all(|name| (1..=NAME_BYTES_MAX).contains(&name.len())) {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!("an app has at most {VOLUMES_MAX} volumes, with names of 1 to {NAME_BYTES_MAX} bytes")))
+}

@@ -1,0 +1,407 @@
+//! The replicated state apart from file contents: members, volumes, the writer and snapshots.
+//!
+//! Every function here is deterministic, and ignores a command that does not apply.
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use minicbor::{Decode, Encode};
+
+use super::{
+    command::{Action, Change, Command, Content, Genesis, Plan, Reason, check_volumes},
+    message::NUMBER_MAX,
+};
+use crate::{
+    Epoch, Error, MEMBERS_MAX, NAME_BYTES_MAX, Node, Result, SNAPSHOTS_MAX, Snapshot, VOLUMES_MAX, batch::Batch,
+};
+
+/// Requests whose outcome is remembered, to recognise duplicates.
+const OUTCOMES_MAX: usize = 128;
+const SAFETY_SNAPSHOTS_MAX: usize = 8;
+/// Snapshots that no quorum holds yet.
+const PENDING_SNAPSHOTS_MAX: usize = 8;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Control {
+    /// The index of the last applied entry. Zero on an empty replica.
+    #[n(0)]
+    pub applied: u64,
+    #[n(1)]
+    pub term: u64,
+    #[n(2)]
+    pub recovery: u64,
+    /// Tells two histories apart, should two nodes ever start the same recovery epoch.
+    #[n(3)]
+    pub lineage: u64,
+    /// No writer attaches until a quorum of the desired voters has the recovered copy.
+    #[n(4)]
+    pub recovering: bool,
+    #[n(5)]
+    pub plan: Option<Plan>,
+    /// By Raft id.
+    #[n(6)]
+    pub members: BTreeMap<u64, Member>,
+    #[n(7)]
+    pub volumes: BTreeMap<String, Volume>,
+    #[n(8)]
+    pub last_tree: u64,
+    /// The highest epoch that has attached, and its node.
+    #[n(9)]
+    pub epoch: Option<(Epoch, Node)>,
+    #[n(10)]
+    pub writer: Option<Stream>,
+    /// The only lease that may be unexpired. It outlives a writer that is fenced.
+    #[n(11)]
+    pub lease: Option<Lease>,
+    /// The restore or import in progress.
+    #[n(12)]
+    pub stage: Option<Stream>,
+    #[n(13)]
+    pub snapshots: BTreeMap<u64, Record>,
+    #[n(14)]
+    pub last_snapshot: u64,
+    #[n(15)]
+    outcomes: VecDeque<Outcome>,
+    /// The index of the last outcome that was dropped.
+    #[n(16)]
+    forgotten: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Member {
+    #[n(0)]
+    pub node: Node,
+    #[n(1)]
+    pub voter: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Volume {
+    #[n(0)]
+    pub tree: u64,
+    #[n(1)]
+    pub size: u64,
+}
+
+/// A numbered sequence of batches from one member. Each attachment, restore and import has its own.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Stream {
+    #[n(0)]
+    pub id: u64,
+    #[n(1)]
+    pub member: u64,
+    #[n(2)]
+    pub sequence: u64,
+    /// All that it may write to.
+    #[n(3)]
+    pub volumes: BTreeMap<String, Volume>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Lease {
+    #[n(0)]
+    pub stream: u64,
+    #[n(1)]
+    pub member: u64,
+    /// The only term in which it can be renewed.
+    #[n(2)]
+    pub term: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Record {
+    #[n(0)]
+    pub content: Content,
+    #[n(1)]
+    pub holders: BTreeSet<u64>,
+    /// A quorum has held it.
+    #[n(2)]
+    pub complete: bool,
+}
+
+impl Record {
+    pub(crate) fn is_available(&self) -> bool {
+        self.complete && !self.holders.is_empty()
+    }
+
+    pub(crate) fn describe(&self, id: u64) -> Snapshot {
+        let Content { bytes, time, reason, .. } = self.content;
+        Snapshot { id, time, automatic: reason != Reason::Manual, bytes }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+struct Outcome {
+    #[n(0)]
+    request: u64,
+    #[n(1)]
+    index: u64,
+    #[n(2)]
+    result: Result<u64>,
+}
+
+impl Control {
+    /// Returns the batch to store, if the command is a write that takes effect.
+    pub(super) fn apply(&mut self, command: Command) -> Option<(u64, Batch)> {
+        match command {
+            Command::Write { stream, sequence, batch } => {
+                return self.admit(stream, sequence, &batch).then_some((stream, batch));
+            }
+            Command::Attach { stream, member, epoch } => self.attach(stream, member, epoch),
+            Command::Lease { stream } => {
+                if let Some(writer) = self.writer.as_ref().filter(|writer| writer.id == stream) {
+                    self.lease = Some(Lease { stream, member: writer.member, term: self.term });
+                }
+            }
+            Command::Close { stream } => {
+                self.fence(stream);
+                self.lease.take_if(|lease| lease.stream == stream);
+            }
+            Command::Configure(plan) => self.configure(plan),
+            Command::Request { id, after, action } => self.request(id, after, action),
+        }
+        None
+    }
+
+    fn admit(&mut self, id: u64, sequence: u64, batch: &Batch) -> bool {
+        #[cfg(test)]
+        if super::simulation::Bug::MissingFence.is_planted() && self.stream(id).is_none() {
+            return true;
+        }
+        let mut streams = self.writer.iter_mut().chain(&mut self.stage);
+        let Some(stream) = streams.find(|stream| stream.id == id && stream.sequence + 1 == sequence) else {
+            return false;
+        };
+        if !batch.is_valid(|tree| stream.volumes.values().any(|volume| volume.tree == tree)) {
+            self.fence(id);
+            return false;
+        }
+        stream.sequence = sequence;
+        true
+    }
+
+    pub(super) fn fence(&mut self, id: u64) {
+        self.writer.take_if(|stream| stream.id == id);
+        self.stage.take_if(|stream| stream.id == id);
+    }
+
+    fn attach(&mut self, id: u64, member: u64, epoch: Epoch) {
+        let Some(&Member { node, voter: true }) = self.members.get(&member) else { return };
+        if self.accepts(epoch, node) && epoch.recovery == self.recovery && self.stream(id).is_none() {
+            let mut volumes = self.volumes.clone();
+            volumes.retain(|name, _| self.is_listed(name));
+            self.writer = Some(Stream { id, member, sequence: 0, volumes });
+            self.epoch = Some((epoch, node));
+        }
+    }
+
+    fn configure(&mut self, plan: Plan) {
+        if plan.check().is_err() || plan.recovery != self.recovery || self.has_reached(&plan) {
+            return;
+        }
+        for (name, &size) in &plan.volumes {
+            if !self.volumes.contains_key(name) && self.volumes.len() < VOLUMES_MAX {
+                self.last_tree += 1;
+                self.volumes.insert(name.clone(), Volume { tree: self.last_tree, size });
+            }
+            let streams = self.writer.iter_mut().chain(&mut self.stage).map(|stream| &mut stream.volumes);
+            for volume in streams.chain([&mut self.volumes]).filter_map(|volumes| volumes.get_mut(name)) {
+                volume.size = volume.size.max(size);
+            }
+        }
+        self.plan = Some(plan);
+        self.settle();
+    }
+
+    fn request(&mut self, request: u64, after: u64, action: Action) {
+        if self.outcome(request).is_some() {
+            return;
+        }
+        let result = if after < self.forgotten { Err(Error::no_quorum()) } else { self.act(action) };
+        self.outcomes.push_back(Outcome { request, index: self.applied, result });
+        if self.outcomes.len() > OUTCOMES_MAX
+            && let Some(oldest) = self.outcomes.pop_front()
+        {
+            self.forgotten = oldest.index;
+        }
+        self.settle();
+    }
+
+    /// Returns the id of the newest snapshot.
+    fn act(&mut self, action: Action) -> Result<u64> {
+        match action {
+            Action::Barrier => {}
+            Action::DeleteVolume(name) => self.delete_volume(&name)?,
+            Action::Stage { stream, member, volumes } => self.begin_stage(stream, member, volumes)?,
+            Action::Swap { stream } => {
+                let stage = self.stage.take_if(|stage| stage.id == stream).ok_or(Error::Fenced)?;
+                let volumes = self.volumes.clone().into_iter().chain(stage.volumes).collect();
+                check_volumes(&volumes)?;
+                (self.volumes, self.writer) = (volumes, None);
+            }
+            Action::AddSnapshot { member, content } => {
+                let manual = self.snapshots.values().filter(|record| record.content.reason == Reason::Manual);
+                if content.reason == Reason::Manual && manual.count() >= SNAPSHOTS_MAX {
+                    return Err(Error::Invalid(format!(
+                        "the app has {SNAPSHOTS_MAX} manual snapshots\nDelete one first."
+                    )));
+                }
+                self.last_snapshot += 1;
+                self.snapshots
+                    .insert(self.last_snapshot, Record { content, holders: [member].into(), complete: false });
+            }
+            Action::Hold { member, snapshot } => {
+                self.snapshots.get_mut(&snapshot).ok_or_else(|| Error::no_snapshot(snapshot))?.holders.insert(member);
+            }
+            Action::DeleteSnapshot(id) => drop(self.snapshots.remove(&id).ok_or_else(|| Error::no_snapshot(id))?),
+        }
+        Ok(self.last_snapshot)
+    }
+
+    fn delete_volume(&mut self, name: &str) -> Result<()> {
+        if self.is_listed(name) || self.streams().any(|stream| stream.volumes.contains_key(name)) {
+            return Err(Error::Invalid(format!(
+                "volume {name:?} is in use\nRemove it from the manifest and deploy first."
+            )));
+        }
+        // The error becomes part of the state, so its length needs a bound.
+        let shown = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
+        self.volumes.remove(name).map(drop).ok_or_else(|| Error::no_volume(shown))
+    }
+
+    /// Replaces any earlier stage, so that one whose node has died blocks nothing.
+    fn begin_stage(&mut self, id: u64, member: u64, sizes: BTreeMap<String, u64>) -> Result<()> {
+        check_volumes(&sizes)?;
+        let mut volumes = BTreeMap::new();
+        for (name, size) in sizes {
+            self.last_tree += 1;
+            let size = self.volumes.get(&name).map_or(size, |volume| volume.size.max(size));
+            volumes.insert(name, Volume { tree: self.last_tree, size });
+        }
+        self.stage = Some(Stream { id, member, sequence: 0, volumes });
+        Ok(())
+    }
+
+    /// Returns whether the change took effect.
+    pub(super) fn change(&mut self, change: Change) -> bool {
+        let votes = |id| self.members.get(&id).map(|member| member.voter);
+        match change {
+            Change::Add(id, node)
+                if id != 0
+                    && votes(id).is_none()
+                    && self.member_at(node).is_none()
+                    && self.members.len() < MEMBERS_MAX =>
+            {
+                self.members.insert(id, Member { node, voter: false });
+            }
+            Change::Promote(id) if votes(id) == Some(false) => {
+                self.members.entry(id).and_modify(|member| member.voter = true);
+            }
+            Change::Demote(id) if votes(id) == Some(true) && self.voters().count() > 1 => {
+                self.members.entry(id).and_modify(|member| member.voter = false);
+            }
+            Change::Remove(id) if votes(id) == Some(false) => {
+                self.members.remove(&id);
+            }
+            _ => return false,
+        }
+        self.settle();
+        true
+    }
+
+    pub(super) fn begin(&mut self, genesis: Genesis) {
+        (self.recovery, self.lineage, self.recovering) = (genesis.recovery, genesis.lineage, genesis.recovery > 0);
+        self.members = genesis.voters.into_iter().map(|(id, node)| (id, Member { node, voter: true })).collect();
+        (self.plan, self.writer, self.stage) = (None, None, None);
+        self.settle();
+    }
+
+    /// Updates what follows from the members, the plan and the holders of snapshots.
+    fn settle(&mut self) {
+        let voters: BTreeSet<u64> = self.voters().collect();
+        self.writer.take_if(|stream| !self.members.contains_key(&stream.member));
+        self.stage.take_if(|stream| !self.members.contains_key(&stream.member));
+        for record in self.snapshots.values_mut() {
+            record.holders.retain(|id| self.members.contains_key(id));
+            record.complete |= record.holders.intersection(&voters).count() > voters.len() / 2;
+        }
+        let Some(plan) = &self.plan else { return };
+        self.recovering &= voters.len() <= plan.voters.len() / 2;
+        // Zero also results from removing the last volume from the manifest, which must delete nothing.
+        if let kept @ 1.. = self.daily_snapshots_kept() {
+            self.keep_newest(kept, |record| record.complete && record.content.reason == Reason::Daily);
+        }
+        self.keep_newest(SAFETY_SNAPSHOTS_MAX, |record| record.complete && record.content.reason == Reason::Safety);
+        self.keep_newest(PENDING_SNAPSHOTS_MAX, |record| !record.complete);
+    }
+
+    fn keep_newest(&mut self, count: usize, among: impl Fn(&Record) -> bool) {
+        if let Some((&expired, _)) = self.snapshots.iter().rev().filter(|(_, record)| among(record)).nth(count) {
+            self.snapshots.retain(|id, record| *id > expired || !among(record));
+        }
+    }
+
+    /// `now` is in seconds since the Unix epoch.
+    pub(crate) fn needs_daily_snapshot(&self, now: u64) -> bool {
+        let is_recent =
+            |record: &Record| record.content.reason == Reason::Daily && record.content.time.abs_diff(now) < 86_400;
+        self.daily_snapshots_kept() > 0
+            && !self.snapshots.values().any(|record| record.is_available() && is_recent(record))
+    }
+
+    fn daily_snapshots_kept(&self) -> usize {
+        self.plan.as_ref().map_or(0, |plan| SNAPSHOTS_MAX.min(plan.snapshots_kept as usize))
+    }
+
+    pub(super) fn accepts(&self, epoch: Epoch, node: Node) -> bool {
+        self.epoch.is_none_or(|last| epoch > last.0 || (epoch, node) == last)
+    }
+
+    pub(super) fn outcome(&self, request: u64) -> Option<&Result<u64>> {
+        self.outcomes.iter().find(|outcome| outcome.request == request).map(|outcome| &outcome.result)
+    }
+
+    pub(crate) fn has_reached(&self, plan: &Plan) -> bool {
+        self.plan.as_ref().is_some_and(|own| own.version() >= plan.version())
+    }
+
+    pub(crate) fn is_listed(&self, volume: &str) -> bool {
+        self.plan.as_ref().is_none_or(|plan| plan.volumes.contains_key(volume))
+    }
+
+    pub(crate) fn streams(&self) -> impl Iterator<Item = &Stream> {
+        self.writer.iter().chain(&self.stage)
+    }
+
+    pub(crate) fn stream(&self, id: u64) -> Option<&Stream> {
+        self.streams().find(|stream| stream.id == id)
+    }
+
+    /// The size limit of each tree in use. Other trees are garbage.
+    pub(crate) fn trees(&self) -> BTreeMap<u64, u64> {
+        let staged = self.streams().flat_map(|stream| stream.volumes.values());
+        self.volumes.values().chain(staged).map(|volume| (volume.tree, volume.size)).collect()
+    }
+
+    pub(crate) fn voters(&self) -> impl Iterator<Item = u64> {
+        self.members.iter().filter(|(_, member)| member.voter).map(|(id, _)| *id)
+    }
+
+    pub(crate) fn member_at(&self, node: Node) -> Option<u64> {
+        self.members.iter().find(|(_, member)| member.node == node).map(|(id, _)| *id)
+    }
+
+    pub(crate) fn node_of(&self, id: u64) -> Option<Node> {
+        self.members.get(&id).map(|member| member.node)
+    }
+
+    /// Whether state from a peer meets the assumptions of Raft and of the store.
+    pub(crate) fn is_valid(&self) -> bool {
+        let counters = [self.applied, self.term, self.last_tree, self.last_snapshot];
+        counters.into_iter().chain(self.streams().map(|stream| stream.sequence)).all(|number| number < NUMBER_MAX)
+            && self.applied.min(self.term) > 0
+            && self.members.len() <= MEMBERS_MAX
+            && !self.members.contains_key(&0)
+            && self.voters().next().is_some()
+            && check_volumes(&self.volumes).is_ok()
+            && self.trees().keys().all(|tree| (1..=self.last_tree).contains(tree))
+    }
+}

@@ -1,0 +1,106 @@
+//! A disk in memory, for the simulation and for fuzzing.
+use std::{io, ops::RangeInclusive, time::Duration};
+
+use bytes::Bytes;
+use raft::eraftpb::{Entry, HardState};
+
+use super::{
+    Identity, Replica,
+    command::Plan,
+    control::Control,
+    disk::{self, CHANGE, COMMAND, Disk},
+};
+use crate::{
+    Node,
+    batch::{self, Batch, Inode, Key},
+    codec::{Data, decode},
+    links::Packet,
+    store::image::Image,
+};
+
+#[derive(Clone)]
+pub(super) struct Memory {
+    pub state: HardState,
+    pub log: Vec<Entry>,
+    /// Stands for the store: the log index and first key of each applied batch.
+    pub written: Vec<(u64, Key)>,
+    /// The next append stores only this many entries, and fails.
+    pub tear: Option<usize>,
+}
+
+impl Memory {
+    pub(super) fn after(control: &Control, state: HardState) -> Self {
+        Self {
+            state,
+            log: vec![Entry { index: control.applied, term: control.term, ..Entry::default() }],
+            written: Vec::new(),
+            tear: None,
+        }
+    }
+
+    fn find(&self, index: u64) -> Option<&Entry> {
+        self.log.get(usize::try_from(index.checked_sub(self.log[0].index)?).ok()?)
+    }
+}
+
+impl Disk for Memory {
+    fn hard_state(&self) -> HardState {
+        self.state.clone()
+    }
+
+    fn range(&self) -> RangeInclusive<u64> {
+        self.log[0].index..=self.log[self.log.len() - 1].index
+    }
+
+    fn term(&self, index: u64) -> Option<u64> {
+        self.find(index).map(|entry| entry.term)
+    }
+
+    fn entry(&self, index: u64) -> io::Result<Entry> {
+        self.find(index).cloned().ok_or(io::ErrorKind::NotFound.into())
+    }
+
+    fn append(&mut self, entries: &[Entry], state: &HardState) -> io::Result<()> {
+        for entry in entries.iter().take(self.tear.unwrap_or(usize::MAX)) {
+            self.log.truncate(self.log.partition_point(|old| old.index < entry.index));
+            self.log.push(entry.clone());
+            self.state = HardState { commit: state.commit.min(entry.index), ..state.clone() };
+        }
+        if self.tear.take().is_some() {
+            return Err(io::ErrorKind::Interrupted.into());
+        }
+        self.state = state.clone();
+        Ok(())
+    }
+
+    fn write(&mut self, batch: Batch, control: &Control) -> io::Result<bool> {
+        self.written.extend(batch.keys().next().map(|key| (control.applied, *key)));
+        Ok(true)
+    }
+
+    fn changed(&mut self, _: &Control) {}
+}
+
+/// Reads `bytes` as a row, an image, a log entry and a sequence of messages from a peer. It must never panic.
+pub fn fuzz(bytes: &[u8]) {
+    let _ = (Inode::parse(&Data::copy(bytes)), batch::Entry::parse(&Data::copy(bytes)), decode::<Packet>(bytes));
+    if let Ok(mut image) = Image::open(bytes) {
+        while let Ok(Some(_)) = image.next_batch() {}
+    }
+    let nodes = [0, 1, 2].map(|byte| Node([byte; 32]));
+    let plan = Plan { founders: nodes.into(), voters: nodes.into(), ..Plan::default() };
+    let (me, disk) = (Identity::new(nodes[0], plan, true, 0), Memory::after(&Control::default(), HardState::default()));
+    let mut replica = Replica::open(me, disk, Control::default(), Duration::ZERO).expect("the disk is sound");
+    for entry_type in [COMMAND, CHANGE] {
+        let entry = Entry { entry_type, index: 2, term: 1, data: Bytes::copy_from_slice(bytes), ..Entry::default() };
+        disk::apply(&mut replica.disk().clone(), &mut replica.control.clone(), &entry)
+            .expect("no entry stops a replica");
+    }
+    replica.tick(Duration::ZERO);
+    let mut decoder = minicbor::Decoder::new(bytes);
+    while replica.advance(Duration::ZERO, &mut |_, _| ()).is_ok()
+        && let Ok(envelope) = decoder.decode()
+    {
+        replica.receive(Duration::ZERO, nodes[1], envelope);
+    }
+}

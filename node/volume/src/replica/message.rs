@@ -1,0 +1,191 @@
+//! Messages between replicas. raft 0.7 panics on input that it does not expect, so its messages travel in our own
+//! encoding and are validated before each step.
+use std::collections::BTreeSet;
+
+use minicbor::{Decode, Encode};
+use protobuf::ProtobufEnum;
+use raft::eraftpb::{Entry, Message, MessageType};
+
+use super::disk::{CHANGE, COMMAND};
+use crate::{
+    Epoch, Node,
+    codec::{Data, FRAME_BYTES_MAX},
+};
+
+/// No honest index or term comes near, and sums of them cannot overflow.
+pub(super) const NUMBER_MAX: u64 = 1 << 60;
+/// With pre-vote, the term rises only when an election can be won.
+const TERM_LEAP_MAX: u64 = 1 << 20;
+const CONTEXT_BYTES_MAX: usize = 64;
+pub(super) const ENTRY_BYTES_MAX: usize = FRAME_BYTES_MAX / 2;
+
+#[derive(Clone, Debug, Encode, Decode)]
+pub(crate) struct Envelope {
+    /// The recovery epoch that the sender is configured for.
+    #[n(0)]
+    pub recovery: u64,
+    /// Absent while the sender has no state of that epoch.
+    #[n(1)]
+    pub lineage: Option<u64>,
+    /// The sender's Raft id.
+    #[n(2)]
+    pub from: u64,
+    #[n(3)]
+    pub body: Body,
+}
+
+#[derive(Clone, Debug, Encode, Decode)]
+pub(crate) enum Body {
+    /// Heartbeats carry a report.
+    #[n(0)]
+    Raft(#[n(0)] RaftMessage, #[n(1)] Option<Report>),
+    /// An encoded command for the leader to append.
+    #[n(1)]
+    Propose(#[n(0)] Data),
+    /// The sender wants to write, and asks for the leadership.
+    #[n(2)]
+    Claim(#[n(0)] Epoch),
+    /// Sent regularly by a replica that has no leader.
+    #[n(3)]
+    Hello(#[n(0)] Position),
+    /// Answers `Hello`, so that a newcomer accepts a leader that is no longer among the desired nodes.
+    #[n(4)]
+    Members(#[n(0)] BTreeSet<Node>),
+    /// Answers `Hello` from a node that is neither a member nor desired.
+    #[n(5)]
+    Removed {
+        #[n(0)]
+        revision: u64,
+        #[n(1)]
+        applied: u64,
+    },
+}
+
+/// How advanced a copy is. Greater is better.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub(crate) enum Position {
+    #[n(0)]
+    Empty,
+    /// Empty, on a founder that has never had a replica.
+    #[n(1)]
+    Unfounded,
+    #[n(2)]
+    Log {
+        #[n(0)]
+        recovery: u64,
+        #[n(1)]
+        term: u64,
+        #[n(2)]
+        index: u64,
+    },
+}
+
+/// What only the leader can observe.
+#[derive(Clone, Debug, Default, Encode, Decode)]
+pub(crate) struct Report {
+    /// Every member has the log up to here. Followers keep the rest, so that a new leader need not send an image.
+    #[n(0)]
+    pub floor: u64,
+    #[n(1)]
+    pub caught_up: BTreeSet<u64>,
+}
+
+#[derive(Clone, Debug, Encode, Decode)]
+pub(crate) struct RaftMessage {
+    #[n(0)]
+    kind: i32,
+    #[n(1)]
+    pub to: u64,
+    #[n(2)]
+    term: u64,
+    #[n(3)]
+    log_term: u64,
+    #[n(4)]
+    index: u64,
+    #[n(5)]
+    commit: u64,
+    #[n(6)]
+    commit_term: u64,
+    #[n(7)]
+    reject: bool,
+    #[n(8)]
+    reject_hint: u64,
+    #[n(9)]
+    context: Data,
+    /// The term, whether it is a membership change, and the payload of each entry after `index`.
+    #[n(10)]
+    entries: Vec<(u64, bool, Data)>,
+}
+
+impl RaftMessage {
+    /// A snapshot message only names the start of the leader's log. The follower fetches the state itself.
+    pub(super) fn of(mut message: Message) -> Self {
+        if message.has_snapshot() {
+            let metadata = message.take_snapshot().take_metadata();
+            (message.index, message.log_term, message.commit) = (metadata.index, metadata.term, metadata.index);
+        }
+        let entries = message.take_entries().into_iter();
+        Self {
+            kind: message.msg_type.value(),
+            to: message.to,
+            term: message.term,
+            log_term: message.log_term,
+            index: message.index,
+            commit: message.commit,
+            commit_term: message.commit_term,
+            reject: message.reject,
+            reject_hint: message.reject_hint,
+            context: Data(message.context),
+            entries: entries.map(|entry| (entry.term, entry.entry_type == CHANGE, Data(entry.data))).collect(),
+        }
+    }
+
+    /// Raft's message, if it is plausible for a receiver with this term, last index and leader.
+    pub(super) fn admit(self, from: u64, term: u64, last: u64, leader: u64) -> Option<Message> {
+        use MessageType as Type;
+        let kind = Type::from_i32(self.kind)?;
+        let numbers = [self.term, self.log_term, self.index, self.commit, self.commit_term, self.reject_hint];
+        let terms = [1, self.log_term].into_iter().chain(self.entries.iter().map(|entry| entry.0)).chain([self.term]);
+        let is_plausible = match kind {
+            Type::MsgAppend | Type::MsgSnapshot => self.index > 0 && terms.is_sorted(),
+            Type::MsgAppendResponse => self.term > term || self.index.max(self.reject_hint) <= last,
+            Type::MsgTimeoutNow => self.term == term && from == leader,
+            Type::MsgHeartbeat
+            | Type::MsgHeartbeatResponse
+            | Type::MsgRequestVote
+            | Type::MsgRequestVoteResponse
+            | Type::MsgRequestPreVote
+            | Type::MsgRequestPreVoteResponse => true,
+            _ => false,
+        };
+        let is_bounded = numbers.iter().all(|number| *number < NUMBER_MAX)
+            && (1..=term + TERM_LEAP_MAX).contains(&self.term)
+            && self.context.0.len() <= CONTEXT_BYTES_MAX
+            && self.entries.iter().all(|entry| kind == Type::MsgAppend && entry.2.0.len() <= ENTRY_BYTES_MAX);
+        if !is_plausible || !is_bounded {
+            return None;
+        }
+        let entries = self.entries.into_iter().zip(self.index + 1..).map(|((term, is_change, data), index)| Entry {
+            entry_type: if is_change { CHANGE } else { COMMAND },
+            term,
+            index,
+            data: data.0,
+            ..Entry::default()
+        });
+        Some(Message {
+            msg_type: kind,
+            to: self.to,
+            from,
+            term: self.term,
+            log_term: self.log_term,
+            index: self.index,
+            commit: self.commit,
+            commit_term: self.commit_term,
+            reject: self.reject,
+            reject_hint: self.reject_hint,
+            context: self.context.0,
+            entries: entries.collect(),
+            ..Message::default()
+        })
+    }
+}

@@ -1,0 +1,171 @@
+//! Gets batches and requests into the log. They are resent until they apply, and apply drops the duplicates.
+use std::{collections::VecDeque, time::Duration};
+
+use bytes::Bytes;
+use raft::eraftpb::{Entry, EntryType};
+
+use super::{
+    Event, Replica,
+    command::{Action, Command},
+    disk::{COMMAND, Disk},
+    message::{Body, ENTRY_BYTES_MAX},
+};
+use crate::{
+    batch::Batch,
+    codec::{Data, decode, encode},
+};
+
+/// A forwarded proposal counts as lost after this time without progress.
+const RESEND_AFTER: Duration = Duration::from_secs(3);
+
+/// The uncommitted batches of a local stream. Its overlay bounds their size.
+#[derive(Default)]
+pub(super) struct Outbox {
+    /// The stream has appeared in the replicated state, so its absence there means that it is fenced.
+    opened: bool,
+    pending: VecDeque<(u64, Bytes)>,
+    /// How many of `pending` are on their way to the current leader's log.
+    sent: usize,
+    progressed: Duration,
+}
+
+pub(super) struct Request {
+    command: Bytes,
+    sent: Option<Duration>,
+}
+
+impl<D: Disk> Replica<D> {
+    /// Queues a stream's next batch. Sequence numbers count from 1.
+    pub(crate) fn write(&mut self, stream: u64, sequence: u64, batch: Batch) {
+        let Some(outbox) = self.outboxes.get_mut(&stream) else { return };
+        outbox.pending.push_back((sequence, encode(&Command::Write { stream, sequence, batch })));
+        #[cfg(test)]
+        if super::simulation::Bug::EarlyAcknowledgement.is_planted() {
+            self.events.push(Event::Committed { stream, sequence });
+        }
+    }
+
+    /// Leads to [`Event::Done`], unless it is cancelled. `id` must be unique.
+    pub(crate) fn request(&mut self, id: u64, action: Action) {
+        if let Action::Stage { stream, .. } = action {
+            self.outboxes.insert(stream, Outbox::default());
+        }
+        let command = encode(&Command::Request { id, after: self.control.applied, action });
+        self.requests.insert(id, Request { command, sent: None });
+    }
+
+    /// Stops resending a request, which may still apply.
+    pub(crate) fn cancel(&mut self, id: u64) {
+        self.requests.remove(&id);
+    }
+
+    /// Gives up a local stream and its lease. The caller must have stopped relying on both.
+    pub(crate) fn close(&mut self, stream: u64) {
+        self.outboxes.remove(&stream);
+        self.claim.take_if(|claim| claim.stream == stream);
+        self.close_abandoned();
+    }
+
+    /// Closes the streams that the group attributes to this replica but that have ended here, as after a restart.
+    pub(super) fn close_abandoned(&mut self) {
+        let streams = self.control.streams().map(|stream| (stream.id, stream.member));
+        let mut owned: Vec<_> =
+            self.control.lease.iter().map(|lease| (lease.stream, lease.member)).chain(streams).collect();
+        owned.dedup();
+        for (stream, member) in owned {
+            if member == self.me.id && !self.outboxes.contains_key(&stream) {
+                self.propose(encode(&Command::Close { stream }));
+            }
+        }
+    }
+
+    pub(super) fn track_proposals(&mut self) {
+        self.requests.retain(|&request, _| {
+            let outcome = self.control.outcome(request);
+            self.events.extend(outcome.map(|result| Event::Done { request, result: result.clone() }));
+            outcome.is_none()
+        });
+        self.outboxes.retain(|&stream, outbox| {
+            let Some(sequence) = self.control.stream(stream).map(|stream| stream.sequence) else {
+                if outbox.opened {
+                    self.events.push(Event::Closed { stream });
+                    self.claim.take_if(|claim| claim.stream == stream);
+                }
+                return !outbox.opened;
+            };
+            outbox.opened = true;
+            let done = outbox.pending.partition_point(|batch| batch.0 <= sequence);
+            if done > 0 {
+                outbox.pending.drain(..done);
+                (outbox.sent, outbox.progressed) = (outbox.sent.saturating_sub(done), self.now);
+                self.events.push(Event::Committed { stream, sequence });
+            }
+            true
+        });
+    }
+
+    pub(super) fn send_proposals(&mut self) {
+        let route = (self.node.raft.term, self.node.raft.leader_id);
+        let rerouted = std::mem::replace(&mut self.route, route) != route;
+        self.review |= rerouted;
+        let (now, forwards) = (self.now, !self.is_leader());
+        let is_lost = |since: Duration| rerouted || (forwards && now > since + RESEND_AFTER);
+
+        let mut outboxes = std::mem::take(&mut self.outboxes);
+        for outbox in outboxes.values_mut() {
+            if outbox.sent == 0 || is_lost(outbox.progressed) {
+                (outbox.sent, outbox.progressed) = (0, now);
+            }
+            while outbox.pending.get(outbox.sent).is_some_and(|batch| self.propose(batch.1.clone())) {
+                outbox.sent += 1;
+            }
+        }
+        self.outboxes = outboxes;
+
+        // A request that follows `configure` must see its effect.
+        let is_configured = self.control.has_reached(&self.me.plan);
+        let mut requests = std::mem::take(&mut self.requests);
+        for request in requests.values_mut().filter(|request| request.sent.is_none_or(is_lost)) {
+            request.sent = (is_configured && self.propose(request.command.clone())).then_some(now);
+        }
+        self.requests = requests;
+    }
+
+    pub(super) fn accept_forwarded(&mut self, from: u64, command: Bytes) {
+        let owns = |id| {
+            self.control.stream(id).is_some_and(|stream| stream.member == from)
+                || self.control.lease.is_some_and(|lease| (lease.stream, lease.member) == (id, from))
+        };
+        let is_allowed = match decode(&command) {
+            Ok(Command::Write { stream, .. } | Command::Close { stream }) => owns(stream),
+            Ok(Command::Configure(plan)) => !self.control.has_reached(&plan),
+            Ok(Command::Request { .. }) => true,
+            Ok(Command::Attach { .. } | Command::Lease { .. }) | Err(_) => false,
+        };
+        if is_allowed {
+            self.append(COMMAND, command);
+        }
+    }
+
+    /// Returns false if no leader can take the command now.
+    pub(super) fn propose(&mut self, command: Bytes) -> bool {
+        match self.node.raft.leader_id {
+            0 => false,
+            leader if leader == self.me.id => self.append(COMMAND, command).is_some(),
+            leader => {
+                self.send(leader, Body::Propose(Data(command)));
+                true
+            }
+        }
+    }
+
+    /// Returns the new entry's index, if this replica leads and has room.
+    pub(super) fn append(&mut self, entry_type: EntryType, data: Bytes) -> Option<u64> {
+        let may_append = self.is_leader() && self.node.raft.lead_transferee.is_none() && data.len() <= ENTRY_BYTES_MAX;
+        let raft = &mut self.node.raft;
+        (may_append && raft.append_entry(&mut [Entry { entry_type, data, ..Entry::default() }])).then(|| {
+            raft.bcast_append();
+            raft.raft_log.last_index()
+        })
+    }
+}

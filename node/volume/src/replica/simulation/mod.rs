@@ -1,0 +1,299 @@
+//! Seeded faults against the replication and fencing machine: safety throughout, and liveness once they end.
+mod world;
+
+use std::{cell::Cell, collections::BTreeSet, ops::Range, time::Duration};
+
+use self::world::{NODES, Verdict, World, node};
+use super::{
+    command::{Action, Command, Content, Reason},
+    memory::fuzz,
+};
+use crate::{
+    batch::{Batch, Key, table},
+    codec::{Data, encode},
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Deliberate bugs, which show that the checks can fail.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Bug {
+    EarlyAcknowledgement,
+    MissingFence,
+    NoLeaseWait,
+}
+
+thread_local!(static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) });
+
+impl Bug {
+    pub(super) fn is_planted(self) -> bool {
+        PLANTED.get() == Some(self)
+    }
+}
+
+impl World {
+    fn isolate(&mut self, index: usize) {
+        self.cuts.extend((0..NODES).flat_map(|other| [(index, other), (other, index)]));
+    }
+
+    fn heal(&mut self) {
+        self.cuts.clear();
+        (0..NODES).for_each(|index| self.start(index));
+    }
+
+    fn voter(&mut self) -> usize {
+        let place = self.below(self.plan.voters.len());
+        self.plan.voters.iter().nth(place).unwrap().0[0].into()
+    }
+
+    /// Exactly the desired voters hold replicas, and all of them know it.
+    fn is_settled(&self) -> bool {
+        self.hosts.len() == self.plan.voters.len()
+            && self.hosts.values().all(|host| {
+                host.replica.as_ref().is_some_and(|replica| {
+                    let control = replica.control();
+                    let voters: BTreeSet<_> = control.voters().collect();
+                    control.has_reached(&self.plan)
+                        && replica.is_caught_up(host.me.id)
+                        && voters == self.hosts.values().map(|host| host.me.id).collect()
+                })
+            })
+    }
+
+    /// Keeps one desired voter that has data, as placement does.
+    fn replan(&mut self) {
+        let kept = self.voter();
+        if self
+            .replica(kept)
+            .is_some_and(|replica| replica.is_caught_up(replica.me.id) && replica.node.raft.promotable())
+        {
+            let count = [1, 3, 3, 3, 5][self.below(5)];
+            self.plan.voters = [node(kept)].into();
+            while self.plan.voters.len() < count {
+                let index = self.below(NODES);
+                self.plan.voters.insert(node(index));
+            }
+            self.plan.revision += 1;
+            self.start(kept);
+        }
+    }
+
+    fn restore(&mut self, index: usize) {
+        let (stream, swap) = (self.id(), self.id());
+        if let Some(replica) = self.replica(index) {
+            replica
+                .request(stream, Action::Stage { stream, member: replica.me.id, volumes: [("data".into(), 0)].into() });
+            replica.request(swap, Action::Swap { stream });
+        }
+    }
+
+    fn disturb(&mut self) {
+        let (index, other, voter) = (self.below(NODES), self.below(NODES), self.voter());
+        match self.below(24) {
+            0 => self.crash(index),
+            1 if other == 0 => (0..NODES).for_each(|index| self.crash(index)),
+            2 => self.replica(index).into_iter().for_each(|replica| replica.disk_mut().tear = Some(other % 2)),
+            3 | 4 => self.isolate(voter),
+            5 => drop(self.cuts.insert((index, other))),
+            6 => self.hosts.get_mut(&index).into_iter().for_each(|host| host.paused = true),
+            7 | 8 => self.replan(),
+            9 if self.is_settled() && self.hosts.len() >= 3 => self.create(voter, false),
+            10 => self.detach(index),
+            11 => self.restore(voter),
+            12..=14 => self.checkpoint(index),
+            15..=17 => self.attach(voter),
+            18..=21 => self.heal(),
+            _ => self.start(index),
+        }
+    }
+
+    /// Ends the faults. A writer must then commit, and the members must reach the plan.
+    fn converge(&mut self) -> Verdict {
+        self.lossy = false;
+        let index = self.voter();
+        self.detach(index);
+        for _ in 0..90 {
+            self.heal();
+            match self.hosts[&index].writer {
+                None => self.attach(index),
+                Some(writer) if writer.committed > 2 && self.is_settled() => {
+                    // Leaves time for all that is in flight, so that only a real loss fails the audit.
+                    self.detach(index);
+                    return self.run(2 * SECOND).and_then(|()| self.audit(index));
+                }
+                Some(_) => {}
+            }
+            self.run(SECOND)?;
+        }
+        Err("the group did not recover")
+    }
+
+    fn writing(seed: u64, founders: usize, writer: usize) -> Self {
+        let mut world = Self::new(seed, founders);
+        world.attach(writer);
+        world.run(3 * SECOND).unwrap();
+        assert!(world.hosts[&writer].writer.unwrap().committed > 0);
+        world
+    }
+
+    fn is_leased(&self, index: usize) -> bool {
+        self.hosts[&index].writer.is_some_and(|writer| writer.leased_until > self.now)
+    }
+}
+
+fn storm(seed: u64) -> Result<World, &'static str> {
+    let mut world = World::writing(seed, [3, 1, 3, 5][(seed % 4) as usize], 0);
+    world.lossy = true;
+    for _ in 0..60 {
+        world.disturb();
+        let pause = [50, 150, 600, 4000][world.below(4)];
+        world.run(Duration::from_millis(pause))?;
+    }
+    world.converge().map(|()| world)
+}
+
+fn weather(seeds: Range<u64>) {
+    let (mut images, mut failures) = (0, Vec::new());
+    for seed in seeds {
+        match std::panic::catch_unwind(|| storm(seed)).unwrap_or(Err("panicked")) {
+            Ok(world) => images += world.images,
+            Err(failure) => failures.push((seed, failure)),
+        }
+    }
+    assert_eq!(failures, []);
+    assert!(images > 0);
+}
+
+#[test]
+fn acknowledged_writes_survive_crashes_partitions_and_membership_changes() {
+    weather(0..40);
+}
+
+#[test]
+#[ignore = "slow"]
+fn acknowledged_writes_survive_many_more_seeds() {
+    weather(40..1000);
+}
+
+#[test]
+fn a_seed_determines_the_run() {
+    let (first, second) = (storm(3).unwrap(), storm(3).unwrap());
+    assert_eq!((first.now, first.history), (second.now, second.history));
+}
+
+#[test]
+fn planted_bugs_are_caught() {
+    for (bug, failure) in [
+        (Bug::EarlyAcknowledgement, "an acknowledged batch was lost"),
+        (Bug::MissingFence, "a fenced writer's batch was applied"),
+        (Bug::NoLeaseWait, "two writers hold leases"),
+    ] {
+        PLANTED.set(Some(bug));
+        assert_eq!((0..40).find_map(|seed| storm(seed).err()), Some(failure));
+    }
+    PLANTED.set(None);
+}
+
+#[test]
+fn a_partitioned_writer_pauses_and_resumes() -> Verdict {
+    let mut world = World::writing(0, 3, 0);
+    world.isolate(0);
+    world.run(10 * SECOND)?;
+    assert!(!world.is_leased(0));
+    let paused = world.hosts[&0].writer.unwrap();
+    world.heal();
+    world.run(4 * SECOND)?;
+    assert!(world.is_leased(0) && world.hosts[&0].writer.unwrap().committed > paused.committed + 8);
+    world.audit(0)
+}
+
+#[test]
+fn a_successor_waits_only_for_a_lease_that_was_not_released() -> Verdict {
+    let mut world = World::writing(0, 3, 0);
+    world.detach(0);
+    world.attach(1);
+    world.run(SECOND)?;
+    assert!(world.is_leased(1));
+    world.crash(1);
+    world.attach(2);
+    world.run(5 * SECOND)?;
+    assert!(!world.is_leased(2));
+    world.run(5 * SECOND)?;
+    assert!(world.is_leased(2));
+    Ok(())
+}
+
+#[test]
+fn recovery_starts_from_the_most_advanced_survivor() -> Verdict {
+    for (ahead, behind) in [(3, 4), (4, 3)] {
+        let mut world = World::writing(0, 5, 0);
+        world.isolate(behind);
+        world.run(3 * SECOND)?;
+        world.hosts.retain(|index, _| *index > 2);
+        (world.plan.recovery, world.plan.voters) = (1, [0, ahead, behind].map(node).into());
+        world.create(0, true);
+        world.converge()?;
+    }
+    Ok(())
+}
+
+#[test]
+fn recovery_comes_up_empty_only_if_no_founder_ever_had_a_replica() -> Verdict {
+    let mut world = World::new(0, 3);
+    world.plan.recovery = 1;
+    (0..3).for_each(|index| world.create(index, index > 0));
+    assert_eq!(world.converge(), Err("the group did not recover"));
+    world.create(0, true);
+    world.converge()
+}
+
+#[test]
+fn a_batch_outside_its_volume_only_fences_its_writer() {
+    let mut world = World::writing(0, 1, 0);
+    let row = |key| Batch { rows: [(key, None)].into(), ..Batch::default() };
+    let block = Key::new(1, 2, table::BLOCK);
+    for batch in [
+        row(Key::header(0)),
+        row(Key::header(2)),
+        row(Key::new(1, 2, table::EXTENT)),
+        Batch { holes: vec![(block.at(9), 3)], ..Batch::default() },
+        Batch { blocks: [(block.at(u64::MAX), Data::default())].into(), ..Batch::default() },
+        Batch { blocks: [(block, Data::copy(&[1; 4097]))].into(), ..Batch::default() },
+    ] {
+        let mut control = world.replica(0).unwrap().control().clone();
+        let writer = control.writer.clone().unwrap();
+        assert_eq!(control.apply(Command::Write { stream: writer.id, sequence: writer.sequence + 1, batch }), None);
+        assert_eq!(control.writer, None);
+    }
+}
+
+#[test]
+fn damaged_messages_and_entries_cause_no_panic() {
+    let mut world = World::writing(0, 3, 1);
+    let conversation: Vec<u8> = world.recorded.iter().flat_map(encode).collect();
+    assert!(conversation.len() > 500);
+    for _ in 0..1000 {
+        let mut bytes = conversation.clone();
+        for _ in 0..2 {
+            bytes[world.below(conversation.len())] ^= 1 << world.below(5);
+        }
+        fuzz(&bytes);
+    }
+}
+
+#[test]
+fn daily_snapshots_expire_and_manual_ones_stay() {
+    let mut control = World::writing(0, 1, 0).replica(0).unwrap().control().clone();
+    assert!(!control.needs_daily_snapshot(0));
+    control.plan.as_mut().unwrap().snapshots_kept = 2;
+    for hour in 0..100 {
+        let reason = if hour == 0 { Reason::Manual } else { Reason::Daily };
+        let content = Content { root: [0; 32], bytes: 1, time: hour * 3600, reason };
+        if control.needs_daily_snapshot(content.time) {
+            let request = Command::Request { id: hour, after: 0, action: Action::AddSnapshot { member: 1, content } };
+            control.apply(request.clone());
+            control.apply(request);
+        }
+    }
+    assert_eq!(control.snapshots.values().map(|record| record.content.time / 3600).collect::<Vec<_>>(), [0, 73, 97]);
+}

@@ -1,0 +1,355 @@
+//! Five simulated nodes that run the real [`Replica`], and the properties that must hold among them.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    time::Duration,
+};
+
+use raft::eraftpb::HardState;
+use rand_chacha::{
+    ChaCha8Rng,
+    rand_core::{RngCore, SeedableRng},
+};
+
+use crate::{
+    Epoch, Node,
+    batch::{Batch, Key, table},
+    replica::{Event, Identity, Replica, TICK, command::Plan, control::Control, memory::Memory, message::Envelope},
+};
+
+pub(super) const NODES: usize = 5;
+const STEP: Duration = Duration::from_millis(50);
+
+pub(super) type Verdict = Result<(), &'static str>;
+type Written = Vec<(u64, Key)>;
+
+pub(super) fn node(index: usize) -> Node {
+    Node([u8::try_from(index).unwrap(); 32])
+}
+
+pub(super) struct Host {
+    pub me: Identity,
+    pub replica: Option<Replica<Memory>>,
+    /// The disk as of the last crash.
+    disk: Memory,
+    checkpoint: Control,
+    pub writer: Option<Writer>,
+    pub paused: bool,
+    tick_at: Duration,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Writer {
+    pub stream: u64,
+    tree: u64,
+    sent: u64,
+    pub committed: u64,
+    pub leased_until: Duration,
+}
+
+enum Delivery {
+    Message(usize, Envelope),
+    Image(Control, Written),
+}
+
+pub(super) struct World {
+    random: ChaCha8Rng,
+    pub now: Duration,
+    pub plan: Plan,
+    pub hosts: BTreeMap<usize, Host>,
+    /// Directed links that are down.
+    pub cuts: BTreeSet<(usize, usize)>,
+    /// Messages are lost, duplicated and delayed.
+    pub lossy: bool,
+    network: BTreeMap<(Duration, u64), (usize, Delivery)>,
+    last_id: u64,
+    /// The longest sequence of applied batches. A key's inode is its stream, and its index its sequence number.
+    pub history: Written,
+    acknowledged: BTreeMap<u64, u64>,
+    /// For each stream, an index by which it had been fenced.
+    fenced: BTreeMap<u64, u64>,
+    pub images: usize,
+    /// Some of the messages from node 1 to node 0.
+    pub recorded: Vec<Envelope>,
+}
+
+impl World {
+    pub(super) fn new(seed: u64, founders: usize) -> Self {
+        let nodes: BTreeSet<_> = (0..founders).map(node).collect();
+        let plan = Plan {
+            founders: nodes.clone(),
+            voters: nodes,
+            volumes: [("data".into(), 1 << 20)].into(),
+            ..Plan::default()
+        };
+        let mut world = Self {
+            random: ChaCha8Rng::seed_from_u64(seed),
+            now: Duration::ZERO,
+            plan,
+            hosts: BTreeMap::new(),
+            cuts: BTreeSet::new(),
+            lossy: false,
+            network: BTreeMap::new(),
+            last_id: 100,
+            history: Vec::new(),
+            acknowledged: BTreeMap::new(),
+            fenced: BTreeMap::new(),
+            images: 0,
+            recorded: Vec::new(),
+        };
+        (0..founders).for_each(|index| world.create(index, true));
+        world
+    }
+
+    pub(super) fn below(&mut self, bound: usize) -> usize {
+        self.random.next_u32() as usize % bound
+    }
+
+    pub(super) fn id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    pub(super) fn replica(&mut self, index: usize) -> Option<&mut Replica<Memory>> {
+        self.hosts.get_mut(&index).filter(|host| !host.paused)?.replica.as_mut()
+    }
+
+    /// Gives the node an empty disk.
+    pub(super) fn create(&mut self, index: usize, may_found: bool) {
+        let me = Identity::new(node(index), self.plan.clone(), may_found, self.id());
+        let disk = Memory::after(&Control::default(), HardState::default());
+        self.hosts.insert(
+            index,
+            Host {
+                me,
+                replica: None,
+                disk,
+                checkpoint: Control::default(),
+                writer: None,
+                paused: false,
+                tick_at: self.now,
+            },
+        );
+        self.start(index);
+    }
+
+    /// Starts or resumes the node, and gives it the current plan.
+    pub(super) fn start(&mut self, index: usize) {
+        match self.hosts.get(&index) {
+            None if self.plan.wants(node(index)) => return self.create(index, false),
+            Some(host) if host.me.plan.recovery < self.plan.recovery => self.crash(index),
+            _ => {}
+        }
+        let Some(host) = self.hosts.get_mut(&index) else { return };
+        (host.me.plan, host.paused) = (self.plan.clone(), false);
+        let open = || Replica::open(host.me.clone(), host.disk.clone(), host.checkpoint.clone(), self.now).unwrap();
+        host.replica.get_or_insert_with(open).configure(self.plan.clone());
+    }
+
+    pub(super) fn crash(&mut self, index: usize) {
+        if let Some(host) = self.hosts.get_mut(&index)
+            && let Some(replica) = host.replica.take()
+        {
+            (host.disk, host.writer) = (Memory { tear: None, ..replica.disk().clone() }, None);
+            host.disk.written.retain(|(index, _)| *index <= host.checkpoint.applied);
+        }
+    }
+
+    /// Also drops the whole applied log, so that lagging members need images.
+    pub(super) fn checkpoint(&mut self, index: usize) {
+        if let Some(Host { replica: Some(replica), checkpoint, .. }) = self.hosts.get_mut(&index) {
+            *checkpoint = replica.control().clone();
+            replica.disk_mut().log.retain(|entry| entry.index >= checkpoint.applied);
+        }
+    }
+
+    pub(super) fn attach(&mut self, index: usize) {
+        self.detach(index);
+        let stream = self.id();
+        if let Some(Host { replica: Some(replica), writer, .. }) = self.hosts.get_mut(&index) {
+            replica.attach(stream, Epoch { recovery: self.plan.recovery, lease: stream });
+            *writer = Some(Writer { stream, ..Writer::default() });
+        }
+    }
+
+    pub(super) fn detach(&mut self, index: usize) {
+        if let Some(Host { replica: Some(replica), writer, .. }) = self.hosts.get_mut(&index)
+            && let Some(writer) = writer.take()
+        {
+            replica.close(writer.stream);
+        }
+    }
+
+    pub(super) fn run(&mut self, span: Duration) -> Verdict {
+        let end = self.now + span;
+        while self.now < end {
+            self.now += STEP;
+            let mut busy = BTreeSet::new();
+            while let Some(due) = self.network.first_entry().filter(|due| due.key().0 <= self.now) {
+                let (to, delivery) = due.remove();
+                self.deliver(to, delivery);
+                busy.insert(to);
+            }
+            for index in 0..NODES {
+                if self.tick(index) || busy.contains(&index) {
+                    self.advance(index)?;
+                }
+            }
+            if self
+                .hosts
+                .values()
+                .filter(|host| host.writer.is_some_and(|writer| writer.leased_until > self.now))
+                .count()
+                > 1
+            {
+                return Err("two writers hold leases");
+            }
+        }
+        Ok(())
+    }
+
+    fn tick(&mut self, index: usize) -> bool {
+        let Some(Host { replica: Some(replica), paused: false, writer, tick_at, .. }) = self.hosts.get_mut(&index)
+        else {
+            return false;
+        };
+        if self.now < *tick_at {
+            return false;
+        }
+        *tick_at = self.now + TICK;
+        replica.tick(self.now);
+        // It writes whether or not its lease has lapsed: safety must not depend on that.
+        if let Some(writer) = writer
+            && writer.tree > 0
+            && writer.sent < writer.committed + 8
+        {
+            writer.sent += 1;
+            let key = Key::new(writer.tree, writer.stream, table::ENTRY).at(writer.sent);
+            replica.write(writer.stream, writer.sent, Batch { rows: [(key, None)].into(), ..Batch::default() });
+        }
+        true
+    }
+
+    fn deliver(&mut self, to: usize, delivery: Delivery) {
+        let now = self.now;
+        if self.hosts.get(&to).is_some_and(|host| host.paused) {
+            return self.schedule(Duration::from_secs(2), to, delivery);
+        }
+        let Some(replica) = self.replica(to) else { return };
+        match delivery {
+            Delivery::Message(from, envelope) => replica.receive(now, node(from), envelope),
+            Delivery::Image(control, written) => {
+                let Some(state) = replica.adopt(&control) else { return };
+                self.crash(to);
+                let host = self.hosts.get_mut(&to).unwrap();
+                (host.disk, host.checkpoint) = (Memory { written, ..Memory::after(&control, state) }, control);
+                self.images += 1;
+                self.start(to);
+            }
+        }
+    }
+
+    fn schedule(&mut self, delay: Duration, to: usize, delivery: Delivery) {
+        let key = (self.now + delay, self.id());
+        self.network.insert(key, (to, delivery));
+    }
+
+    fn send(&mut self, from: usize, to: usize, envelope: Envelope) {
+        if (from, to) == (1, 0) && self.recorded.len() < 40 {
+            self.recorded.push(envelope.clone());
+        }
+        let fate = if self.lossy { self.below(40) } else { usize::MAX };
+        if self.cuts.contains(&(from, to)) {
+            return;
+        }
+        if fate < 2 {
+            let delay = Duration::from_millis(self.below(8000) as u64);
+            self.schedule(delay, to, Delivery::Message(from, envelope.clone()));
+        }
+        if !(1..3).contains(&fate) {
+            self.schedule(STEP, to, Delivery::Message(from, envelope));
+        }
+    }
+
+    fn advance(&mut self, index: usize) -> Verdict {
+        let (now, mut sent) = (self.now, Vec::new());
+        let Some(replica) = self.replica(index) else { return Ok(()) };
+        let before = replica.control().writer.as_ref().map(|writer| writer.id);
+        let result = replica.advance(now, &mut |to, envelope| sent.push((usize::from(to.0[0]), envelope)));
+        if let Some(stream) = before.filter(|stream| replica.control().stream(*stream).is_none()) {
+            let applied = replica.control().applied;
+            self.fenced.entry(stream).and_modify(|index| *index = applied.min(*index)).or_insert(applied);
+        }
+        for (to, envelope) in sent {
+            self.send(index, to, envelope);
+        }
+        self.compare(index)?;
+        match result {
+            Ok(events) => events.iter().for_each(|event| self.handle(index, event)),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => self.crash(index),
+            Err(error) => panic!("{error}"),
+        }
+        Ok(())
+    }
+
+    fn handle(&mut self, index: usize, event: &Event) {
+        let Some(Host { replica: Some(replica), writer, .. }) = self.hosts.get_mut(&index) else { return };
+        match *event {
+            Event::Leased { stream, until } => {
+                if let (Some(writer), Some(state)) = (writer, replica.control().stream(stream)) {
+                    (writer.leased_until, writer.tree) = (until, state.volumes["data"].tree);
+                }
+            }
+            Event::Committed { stream, sequence } => {
+                self.acknowledged.entry(stream).and_modify(|last| *last = sequence.max(*last)).or_insert(sequence);
+                writer.iter_mut().for_each(|writer| writer.committed = sequence);
+            }
+            Event::Closed { stream } => drop(writer.take_if(|writer| writer.stream == stream)),
+            Event::Done { .. } => {}
+            Event::Fetch(from) => {
+                let delay = Duration::from_millis(self.below(1500) as u64);
+                if let Some(source) = self.replica(from.0[0].into()) {
+                    let image = Delivery::Image(source.control().clone(), source.disk().written.clone());
+                    self.schedule(delay, index, image);
+                }
+            }
+            Event::Reopen => {
+                self.crash(index);
+                self.start(index);
+            }
+            Event::Removed => drop(self.hosts.remove(&index)),
+        }
+    }
+
+    fn compare(&mut self, index: usize) -> Verdict {
+        let written = &self.hosts[&index].replica.as_ref().unwrap().disk().written;
+        let common = written.len().min(self.history.len());
+        if written[..common].last() != self.history[..common].last() {
+            return Err("replicas have diverged");
+        }
+        self.history.extend(&written[common..]);
+        Ok(())
+    }
+
+    /// Checks the data of a replica that is up to date.
+    pub(super) fn audit(&self, index: usize) -> Verdict {
+        let written = &self.hosts[&index].replica.as_ref().unwrap().disk().written;
+        if !self.history.starts_with(written) {
+            return Err("replicas have diverged");
+        }
+        let mut last = BTreeMap::new();
+        for (index, key) in written {
+            let is_superseded = last.last_key_value().is_some_and(|(newest, _)| *newest > key.inode);
+            if is_superseded || self.fenced.get(&key.inode).is_some_and(|fenced| index > fenced) {
+                return Err("a fenced writer's batch was applied");
+            }
+            if last.insert(key.inode, key.index).unwrap_or(0) + 1 != key.index {
+                return Err("a batch was skipped or applied twice");
+            }
+        }
+        if self.acknowledged.iter().any(|(stream, sequence)| last.get(stream) < Some(sequence)) {
+            return Err("an acknowledged batch was lost");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,238 @@
+//! The service: a directory of groups, its socket, and the runtime that its tasks run on.
+use std::{
+    collections::BTreeMap,
+    fs::{self, DirBuilder, File, Permissions},
+    io,
+    os::unix::{
+        fs::{DirBuilderExt, PermissionsExt, chown},
+        net,
+    },
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use futures::future::join_all;
+use tokio::{net::UnixListener, runtime::Handle, time::sleep};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::{
+    Attachment, Desired, Epoch, Error, GroupId, Result, Status, calls,
+    fuse::mount,
+    group::{Group, home::Home},
+    host::{blocking, lock, sync_directory},
+    links::Links,
+    replica::command::Plan,
+    socket,
+};
+
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+
+/// Holds this node's replicas and mounts them. It stops when its last clone is dropped.
+///
+/// It runs on threads of its own, so a caller that blocks on a mount cannot stall replication.
+#[derive(Clone)]
+pub struct Service {
+    shared: Arc<Shared>,
+    stopped: CancellationToken,
+    _running: Arc<DropGuard>,
+}
+
+pub(crate) struct Shared {
+    directory: PathBuf,
+    pub runtime: Handle,
+    pub links: Arc<Links>,
+    pub stop: CancellationToken,
+    groups: Mutex<BTreeMap<GroupId, Arc<Group>>>,
+    /// Held while a group is created or destroyed.
+    changing: tokio::sync::Mutex<()>,
+}
+
+impl Service {
+    /// Checks that this process can mount FUSE file systems.
+    pub fn probe() -> Result<(), String> {
+        mount::probe().map_err(|error| error.to_string())
+    }
+
+    /// Creates the directory if necessary, and reopens the groups in it. Mounts appear in the calling thread's
+    /// mount namespace.
+    pub fn open(directory: impl AsRef<Path>) -> Result<Self> {
+        let directory = std::path::absolute(directory)?;
+        let exclusive = prepare(&directory)
+            .map_err(|error| Error::Io(format!("cannot use {} for volumes: {error}", directory.display())))?;
+        let (stop, stopped) = (CancellationToken::new(), CancellationToken::new());
+        let runtime = tokio::runtime::Builder::new_current_thread().thread_name("volume-job").enable_all().build()?;
+        let shared = Arc::new(Shared {
+            directory,
+            runtime: runtime.handle().clone(),
+            links: Arc::new(Links::new(runtime.handle().clone())),
+            stop: stop.clone(),
+            groups: Mutex::default(),
+            changing: ().into(),
+        });
+        let service = Self { shared: shared.clone(), stopped: stopped.clone(), _running: Arc::new(stop.drop_guard()) };
+        std::thread::Builder::new().name("volumes".into()).spawn(move || {
+            let _stopped = stopped.drop_guard();
+            runtime.block_on(shared.run());
+            drop(runtime);
+            shared.links.close();
+            let _ = clear_mounts(&shared.directory);
+            let _ = exclusive.unlock();
+        })?;
+        service.shared.reopen_groups()?;
+        Ok(service)
+    }
+
+    /// Answers [`Client`](crate::Client)s until shutdown. Only this user and the group `gid` may connect.
+    pub async fn serve(&self, socket: &Path, gid: Option<u32>) -> Result<()> {
+        let listener = listen(socket, gid)
+            .map_err(|error| Error::Io(format!("cannot listen at {}: {error}", socket.display())))?;
+        let shared = self.shared.clone();
+        let served = self.run(async move {
+            let listener = UnixListener::from_std(listener)?;
+            loop {
+                match listener.accept().await {
+                    Ok((stream, _)) => drop(tokio::spawn(calls::handle(shared.clone(), stream))),
+                    // For example, no descriptors are left.
+                    Err(_) => sleep(RETRY_AFTER).await,
+                }
+            }
+        });
+        served.await.or_else(|error| if self.shared.stop.is_cancelled() { Ok(()) } else { Err(error) })
+    }
+
+    /// Makes this node the group's writer, and mounts its listed volumes with owners shifted by `id_base`.
+    ///
+    /// Waits for the group to be configured, for a quorum, and for the previous writer's lease to end. Drop the future
+    /// to cancel. An epoch that is out of date, or that another node has used, gives [`Error::Fenced`].
+    pub async fn attach(&self, group: GroupId, epoch: Epoch, id_base: u32) -> Result<Attachment> {
+        let shared = self.shared.clone();
+        self.run(async move {
+            loop {
+                let attempt = async {
+                    Attachment::new(&shared.group(group)?, epoch, id_base, shared.directory.join("mounts")).await
+                };
+                match attempt.await {
+                    Err(Error::NotFound(_) | Error::Unavailable(_)) => sleep(RETRY_AFTER).await,
+                    result => return result,
+                }
+            }
+        })
+        .await
+    }
+
+    /// Aborts the remaining attachments and closes all groups. The directory can then be opened again.
+    pub async fn shutdown(&self) {
+        self.shared.stop.cancel();
+        self.stopped.cancelled().await;
+    }
+
+    async fn run<T: Send + 'static>(&self, task: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
+        tokio_util::task::AbortOnDropHandle::new(self.shared.runtime.spawn(task)).await.map_err(|_| Error::stopped())?
+    }
+}
+
+impl Shared {
+    async fn run(&self) {
+        self.stop.cancelled().await;
+        let _changing = self.changing.lock().await;
+        let groups = std::mem::take(&mut *lock(&self.groups));
+        join_all(groups.values().map(|group| group.close())).await;
+    }
+
+    fn reopen_groups(self: &Arc<Self>) -> io::Result<()> {
+        for entry in fs::read_dir(self.directory.join("groups"))? {
+            let entry = entry?;
+            let Ok(id) = blake3::Hash::from_hex(entry.file_name().as_encoded_bytes()) else { continue };
+            let group = GroupId(id.into());
+            if let Err(error) = Home::load(entry.path()).and_then(|home| self.start(group, home)) {
+                tracing::error!(?group, %error, "cannot open a volume group until it is configured again");
+            }
+        }
+        Ok(())
+    }
+
+    fn start(self: &Arc<Self>, id: GroupId, home: Home) -> io::Result<Arc<Group>> {
+        let group = Group::start(self, id, home)?;
+        lock(&self.groups).insert(id, group.clone());
+        Ok(group)
+    }
+
+    fn path(&self, id: GroupId) -> PathBuf {
+        self.directory.join("groups").join(blake3::Hash::from(id.0).to_hex().as_str())
+    }
+
+    pub(crate) fn group(&self, id: GroupId) -> Result<Arc<Group>> {
+        if self.stop.is_cancelled() {
+            return Err(Error::stopped());
+        }
+        lock(&self.groups)
+            .get(&id)
+            .cloned()
+            .ok_or_else(|| Error::NotFound("this node has no replica of the app's volumes".into()))
+    }
+
+    pub(crate) async fn list(&self) -> Vec<Status> {
+        let groups: Vec<_> = lock(&self.groups).values().cloned().collect();
+        join_all(groups.iter().map(|group| group.status())).await.into_iter().flatten().collect()
+    }
+
+    pub(crate) async fn configure(self: &Arc<Self>, id: GroupId, desired: Desired) -> Result<()> {
+        let (plan, Desired { me, may_found, .. }) = (Plan::of(&desired)?, desired);
+        let changing = self.changing.lock().await;
+        let group = match self.group(id) {
+            Err(Error::NotFound(_)) if plan.wants(me) || may_found => {
+                let (shared, plan) = (self.clone(), plan.clone());
+                blocking(move || Ok(shared.start(id, Home::open(shared.path(id), me, plan, may_found)?)?)).await?
+            }
+            Err(Error::NotFound(_)) => return Ok(()),
+            group => group?,
+        };
+        drop(changing);
+        group.configure(me, plan).await
+    }
+
+    pub(crate) async fn destroy(&self, id: GroupId) -> Result<()> {
+        let _changing = self.changing.lock().await;
+        let group = lock(&self.groups).remove(&id);
+        if let Some(group) = group {
+            group.close().await;
+        }
+        let path = self.path(id);
+        blocking(move || Ok(Home::delete(&path)?)).await
+    }
+}
+
+/// Returns the lock that keeps a second service out.
+fn prepare(directory: &Path) -> io::Result<File> {
+    DirBuilder::new().recursive(true).mode(0o711).create(directory.join("mounts"))?;
+    DirBuilder::new().recursive(true).mode(0o700).create(directory.join("groups"))?;
+    directory.ancestors().take(2).try_for_each(sync_directory)?;
+    let exclusive = File::open(directory.join("groups"))?;
+    exclusive.try_lock().map_err(|_| io::Error::other("another runner is using it"))?;
+    clear_mounts(directory)?;
+    Home::empty_trash(&directory.join("groups"))?;
+    Ok(exclusive)
+}
+
+fn clear_mounts(directory: &Path) -> io::Result<()> {
+    fs::read_dir(directory.join("mounts"))?.try_for_each(|entry| entry.map(|entry| mount::unmount(&entry.path())))
+}
+
+fn listen(socket: &Path, gid: Option<u32>) -> io::Result<net::UnixListener> {
+    use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
+    let (_directory, path) = socket::shorten(socket)?;
+    let _ = fs::remove_file(&path);
+    let listener = rustix::net::socket_with(
+        AddressFamily::UNIX,
+        SocketType::STREAM,
+        SocketFlags::CLOEXEC | SocketFlags::NONBLOCK,
+        None,
+    )?;
+    rustix::net::bind(&listener, &SocketAddrUnix::new(&path)?)?;
+    // Nobody can connect before the permissions are in place.
+    chown(&path, None, gid)?;
+    fs::set_permissions(&path, Permissions::from_mode(if gid.is_some() { 0o660 } else { 0o600 }))?;
+    rustix::net::listen(&listener, 1024)?;
+    Ok(listener.into())
+}

@@ -1,0 +1,61 @@
+//! The protocol on the service's socket: one JSON call per connection, then its answer or its stream.
+use std::{
+    io,
+    os::fd::{AsRawFd, OwnedFd},
+    path::{Path, PathBuf},
+};
+
+use rustix::fs::{Mode, OFlags};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+use crate::{Desired, GroupId, Node, codec};
+
+/// An archive travels in frames of about this size, and an empty frame ends it.
+pub(crate) const CHUNK_BYTES: usize = 256 << 10;
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Call {
+    Configure(GroupId, Desired),
+    /// The connection waits until the service needs a stream, and then receives the peer's identity.
+    Dial,
+    Accept(Node),
+    List,
+    Status(GroupId),
+    Destroy(GroupId),
+    DeleteVolume(GroupId, String),
+    Snapshot(GroupId),
+    DeleteSnapshot(GroupId, u64),
+    Restore(GroupId, u64, Option<String>),
+    /// Answered twice: before the archive and after it.
+    Export(GroupId, String, Option<u64>),
+    Import(GroupId, String),
+}
+
+/// A path to the socket that fits the 108 bytes of an address. It is valid while the descriptor is open.
+pub(crate) fn shorten(socket: &Path) -> io::Result<(OwnedFd, PathBuf)> {
+    let name = socket.file_name().ok_or(io::ErrorKind::InvalidFilename)?;
+    let directory = rustix::fs::open(socket.with_file_name("."), OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
+    let path = Path::new("/proc/self/fd").join(directory.as_raw_fd().to_string()).join(name);
+    Ok((directory, path))
+}
+
+pub(crate) async fn read_frame(input: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+    let mut prefix = [0; 4];
+    input.read_exact(&mut prefix).await?;
+    let mut frame = vec![0; codec::frame_length(prefix)?];
+    input.read_exact(&mut frame).await?;
+    Ok(frame)
+}
+
+pub(crate) async fn write_frame(output: &mut (impl AsyncWrite + Unpin), frame: &[u8]) -> io::Result<()> {
+    output.write_all_buf(&mut bytes::Buf::chain(&codec::frame_prefix(frame)?[..], frame)).await
+}
+
+pub(crate) async fn read_json<T: DeserializeOwned>(input: &mut (impl AsyncRead + Unpin)) -> io::Result<T> {
+    Ok(serde_json::from_slice(&read_frame(input).await?)?)
+}
+
+pub(crate) async fn write_json(output: &mut (impl AsyncWrite + Unpin), value: &impl Serialize) -> io::Result<()> {
+    write_frame(output, &serde_json::to_vec(value)?).await
+}

@@ -1,0 +1,80 @@
+//! An image is a whole replica as one byte stream. Stored as a blob, it is a snapshot or the seed of a new replica.
+//!
+//! Each row and each extent is a frame of its own, so that unchanged data gives unchanged bytes and deduplicates.
+use std::{
+    collections::BTreeMap,
+    io::{self, Read, Write},
+    path::Path,
+};
+
+use super::{Store, View, extent};
+use crate::{
+    batch::{Batch, Key, table},
+    codec::{self, corrupt, decode, encode, read_frame, write_frame},
+    replica::control::Control,
+};
+
+const VERSION: u64 = 1;
+
+pub(crate) fn write(view: &View, output: &mut impl Write) -> io::Result<()> {
+    write_frame(output, &encode(&VERSION))?;
+    write_frame(output, &encode(&view.control))?;
+    for tree in view.control.trees().into_keys() {
+        view.rows.each(Key::header(tree)..Key::header(tree + 1), |key, row| {
+            let mut batch = Batch::default();
+            match key.table {
+                table::EXTENT => batch.blocks = view.store.load(extent::pointers(key, &row, extent::ALL).collect())?,
+                ..=table::ORPHAN => batch.rows = [(key, Some(row))].into(),
+                _ => return Ok(()),
+            }
+            write_frame(output, &encode(&batch))
+        })?;
+    }
+    write_frame(output, &[])
+}
+
+pub(crate) struct Image<R> {
+    input: R,
+    pub control: Control,
+    sizes: BTreeMap<u64, u64>,
+}
+
+impl<R: Read> Image<R> {
+    pub(crate) fn open(mut input: R) -> io::Result<Self> {
+        codec::check_version("the snapshot", decode(&read_frame(&mut input)?)?, VERSION)?;
+        let control: Control = decode(&read_frame(&mut input)?)?;
+        if !control.is_valid() {
+            return Err(corrupt("the snapshot describes an impossible group"));
+        }
+        Ok(Self { input, sizes: control.trees(), control })
+    }
+
+    /// The next batch, and the one tree that it belongs to.
+    pub(crate) fn next_batch(&mut self) -> io::Result<Option<(u64, Batch)>> {
+        let frame = read_frame(&mut self.input)?;
+        if frame.is_empty() {
+            return Ok(None);
+        }
+        let batch: Batch = decode(&frame)?;
+        let tree = batch.keys().next().map_or(0, |key| key.tree);
+        if !self.sizes.contains_key(&tree) || !batch.is_valid(|other| other == tree) {
+            return Err(corrupt("the snapshot holds a malformed batch"));
+        }
+        Ok(Some((tree, batch)))
+    }
+
+    /// Builds a durable store from all trees, or from `only` one.
+    pub(crate) fn unpack(mut self, directory: &Path, only: Option<u64>) -> io::Result<View> {
+        let store = Store::create(directory)?;
+        while let Some((tree, batch)) = self.next_batch()? {
+            if only.is_none_or(|only| only == tree) && !store.apply(batch, &self.sizes)? {
+                return Err(corrupt("the snapshot holds more data than its volume's size"));
+            }
+            if store.backlog() > Some(0) {
+                store.checkpoint(&Control::default())()?;
+            }
+        }
+        store.checkpoint(&self.control)()?;
+        Ok(store.view(self.control))
+    }
+}

@@ -1,0 +1,97 @@
+//! Measurements. Run each on its own: `cargo test -p bocage-volume --test mounted NAME -- --ignored --nocapture`.
+use std::{
+    fs::{self, File},
+    io::Write,
+    os::unix::fs::FileExt,
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use tokio::net::{UnixListener, UnixStream};
+
+use crate::{
+    cluster::{Cluster, MIB, noise, pipe, shell, until, write_synced},
+    databases::Postgres,
+};
+
+#[test]
+#[ignore = "benchmark; needs 11 GiB of disk"]
+fn memory_at_1_and_10_gib() {
+    let mut cluster = Cluster::new(1, 11 << 30);
+    let ((_old, data), piece, start) = (cluster.attach(0, 1), noise(1, MIB), Instant::now());
+    for gib in 1..=10 {
+        let mut file = File::create(data.join(gib.to_string())).unwrap();
+        (0..1024).for_each(|_| file.write_all(&piece).unwrap());
+        file.sync_all().unwrap();
+        let memory = shell(&data, "grep -E 'VmHWM|RssAnon' /proc/$PPID/status | xargs");
+        println!("{gib} GiB after {:.0?}: {memory}", start.elapsed());
+    }
+    assert_eq!(cluster.status(0).volumes[0].used, 10 << 30);
+    cluster.kill(0);
+    let start = Instant::now();
+    cluster.start(0);
+    let (_new, data) = cluster.attach(0, 1);
+    write_synced(data.join("next"), b"commit").unwrap();
+    println!("restart to next commit: {:.1?}", start.elapsed());
+}
+
+#[test]
+#[ignore = "benchmark"]
+fn cached_reads_and_small_files_against_native() {
+    let cluster = Cluster::new(3, 256 * MIB);
+    let (_attachment, data) = cluster.attach(0, 1);
+    for (name, root) in [("native", cluster.directory.path()), ("volume", &data)] {
+        let (path, contents, mut page) = (root.join("file"), noise(1, 32 * MIB), [0; 8192]);
+        write_synced(&path, &contents).unwrap();
+        assert!(fs::read(&path).unwrap() == contents);
+        let (file, start) = (File::open(path).unwrap(), Instant::now());
+        (0..500_000).for_each(|index| file.read_exact_at(&mut page, index * 7919 % 4096 * 8192).unwrap());
+        println!("{name}: {:.0} cached reads of 8 KiB per second", 500_000.0 / start.elapsed().as_secs_f64());
+        let start = Instant::now();
+        (0..3000).for_each(|index| fs::write(root.join(index.to_string()), &contents[..20_000]).unwrap());
+        file.sync_all().unwrap();
+        println!("{name}: 3,000 files of 20 kB in {:.1?}", start.elapsed());
+    }
+}
+
+#[test]
+#[ignore = "benchmark"]
+fn pgbench_against_synchronous_replication() {
+    // Timers round up to the next millisecond, so this gives a round trip of about 10 ms.
+    const DELAY: Duration = Duration::from_millis(4);
+    let prepare = |data: &Path| {
+        Postgres::create(data);
+        let postgres = Postgres::start(data);
+        postgres.run("pgbench -i -s 8");
+        postgres.run("psql -c checkpoint");
+        postgres
+    };
+    let measure =
+        |name: &str, postgres: &Postgres| println!("{name}: {}", postgres.run("pgbench -c 8 -T 10 | grep tps"));
+    let cluster = Cluster::with_delay(3, 2 << 30, DELAY);
+    let (_attachment, data) = cluster.attach(0, 1);
+    measure("volume", &prepare(&data));
+
+    let work = cluster.directory.path();
+    shell(work, "install -d -o postgres -m 700 primary first second");
+    let primary = prepare(&work.join("primary"));
+    let (listener, target) = (
+        cluster.run(async { UnixListener::bind(work.join(".s.PGSQL.5432")).unwrap() }),
+        primary.sockets.path().join(".s.PGSQL.5432"),
+    );
+    shell(work, "chown postgres .s.PGSQL.5432");
+    cluster.runtime.spawn(async move {
+        while let Ok((standby, _)) = listener.accept().await
+            && let Ok(primary) = UnixStream::connect(&target).await
+        {
+            tokio::spawn(pipe(standby, primary, DELAY, || false));
+        }
+    });
+    let _standbys = ["first", "second"].map(|name| {
+        primary.run(&format!("pg_basebackup -R -c fast -h {0} -D {0}/{name}", work.display()));
+        Postgres::start(&work.join(name))
+    });
+    primary.run(r#"psql -c "alter system set synchronous_standby_names = 'ANY 1 (*)'" -c 'select pg_reload_conf()'"#);
+    until(|| primary.run("psql -Atc 'select sync_state from pg_stat_replication'") == "quorum\nquorum");
+    measure("synchronous replication", &primary);
+}
