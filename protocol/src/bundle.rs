@@ -40,6 +40,9 @@ pub struct BundleHead {
     /// How the tenant came to the key that signs.
     #[n(5)]
     pub successions: Vec<Endorsed<Succession>>,
+    /// Of a site or container app, in place of components: `release.tar`, and `volumes/NAME.tar` for each volume.
+    #[n(6)]
+    pub attachments: Option<Vec<(String, Part)>>,
 }
 
 /// Bytes by their hash.

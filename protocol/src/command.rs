@@ -182,6 +182,22 @@ pub enum Command {
         #[n(1)]
         peer: NodeId,
     },
+    /// As `AuthoriseFetch`, for a blob tree: only apps of its owner count.
+    #[n(24)]
+    AuthoriseTree {
+        #[n(0)]
+        root: ContentHash,
+        #[n(1)]
+        peer: NodeId,
+        #[n(2)]
+        owner: TenantId,
+    },
+    /// Sets the hoster's conditions. From then on the driver also gets [`crate::io::Order::Reconcile`].
+    #[n(25)]
+    Admit(#[n(0)] Box<crate::capacity::Admission>),
+    /// Keeps links to these nodes for the driver's own streams. Replaces the last set.
+    #[n(26)]
+    Link(#[n(0)] BTreeSet<NodeId>),
 }
 
 /// The answer to a [`Command`].

@@ -300,6 +300,9 @@ pub enum InstanceChange {
     /// It is gone, as ordered.
     #[n(2)]
     Stopped,
+    /// It no longer serves and cannot be restarted here, and why.
+    #[n(3)]
+    Lost(#[n(0)] String),
 }
 
 /// Why bytes did not come.
@@ -489,6 +492,8 @@ pub enum Order {
     },
     /// Seal the data key of an app's secrets for others. Answered by [`Input::Sealed`], if this node can open them.
     Seal(Box<Seal>),
+    /// What this node knows of the app may have changed: see [`Command::Cells`].
+    Reconcile(CellId),
 }
 
 /// What to seal, and for whom.

@@ -9,6 +9,7 @@
 //!                                          edges      leases ──→ caller ──→ (the leader, wherever it is)
 //! ```
 mod abroad;
+mod admitting;
 mod calling;
 mod converging;
 mod departing;
@@ -24,7 +25,11 @@ mod ties;
 mod wiring;
 mod writing;
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
 
 use self::{
     fetches::{Fetcher, Fetches},
@@ -156,6 +161,9 @@ pub struct Node {
     watched: Ties,
     /// Whom this node must reach to hand converging state over.
     handed_over: Ties,
+    /// `None` until the driver sets it.
+    admission: Option<Box<capacity::Admission>>,
+    driver_peers: BTreeSet<NodeId>,
     writes: Writes,
     fetches: Fetches,
     loads: Loads,
@@ -209,6 +217,8 @@ impl Node {
             ties: Ties::default(),
             watched: Ties::default(),
             handed_over: Ties::default(),
+            admission: None,
+            driver_peers: BTreeSet::new(),
             writes: Writes::default(),
             fetches: Fetches::default(),
             loads: Loads::default(),
@@ -361,7 +371,18 @@ impl Node {
             Command::Survey { cell } => self.hand(HandOver::Surveyor(survey::Input::Survey { context, cell })),
             Command::Recover(papers) => self.hand(HandOver::Surveyor(survey::Input::Recover { context, papers })),
             Command::Cells(of) => self.reply(context.request, Ok(Reply::Cells(self.leases.descriptions(of).collect()))),
-            Command::AuthoriseFetch { content, peer } => self.authorise_fetch(context.request, content, peer),
+            Command::AuthoriseFetch { content, peer } => self.authorise_fetch(context.request, content, peer, None),
+            Command::AuthoriseTree { root, peer, owner } => {
+                self.authorise_fetch(context.request, root, peer, Some(owner))
+            }
+            Command::Admit(admission) => {
+                self.admit(admission);
+                self.reply(context.request, Ok(Reply::Done));
+            }
+            Command::Link(peers) => {
+                self.link_for_driver(&peers);
+                self.reply(context.request, Ok(Reply::Done));
+            }
             Command::Needed => self.tell_needed(context.request),
             Command::Word(word) => {
                 self.hand(HandOver::Membership(membership::Input::Word { request: context.request, word }));
@@ -577,6 +598,7 @@ impl Node {
                 self.hand(HandOver::Caller(caller::Input::Answers { from, request, result }));
             }
             cell::Output::Described(description) => {
+                self.app_changed(cell);
                 self.want_members(&description);
                 self.tell_stores(&description);
                 self.hand(HandOver::Router(route::Input::Described(description.clone())));
@@ -621,6 +643,7 @@ impl Node {
                 self.hand(HandOver::Router(route::Input::Serving { instance, running }));
             }
             lease::Output::Over(description) => {
+                self.app_changed(description.cell);
                 self.need_nobody(description.cell);
                 self.hand(HandOver::Converge(converge::Input::Over(description)));
             }
@@ -628,6 +651,7 @@ impl Node {
                 self.hand(HandOver::Cells(cells::Input::To { cell, input: Box::new(cell::Input::Stillborn) }));
             }
             lease::Output::Distant(description) => {
+                self.app_changed(description.cell);
                 self.want_members(&description);
                 self.tell_stores(&description);
                 let (cell, leader) = (description.cell, description.leader);

@@ -11,7 +11,7 @@ use crate::{
     capacity::accept,
     cell::{
         CellGenesis, Description, Grant, Receipt, Role, State,
-        state::{LEASE, RULES_MAX, RULES_OF_CREDENTIALS},
+        state::{LEASE, RULES_MAX, RULES_OF_CREDENTIALS, TREE_BYTES_MAX},
     },
     command::Terms,
     id::{CellId, ContentHash, MeshId, NodeId, RequestId, TenantId},
@@ -191,6 +191,16 @@ impl Host {
         self.terms
     }
 
+    /// What is held for each of a tenant's other apps that are still being created.
+    pub(crate) fn promised(&self, now: Instant, tenant: TenantId, except: Option<&str>) -> BTreeMap<&str, Resources> {
+        let open = self.granted.iter().filter(|granted| now < granted.at + GRANT_LIFETIME);
+        open.filter_map(|granted| {
+            let (_, app) = granted.founds.as_ref().filter(|(of, app)| *of == tenant && Some(app.as_str()) != except)?;
+            Some((app.as_str(), granted.roles.iter().fold(Resources::default(), |sum, (_, need)| sum.plus(need))))
+        })
+        .collect()
+    }
+
     fn answer(&mut self, to: NodeId, message: Message) {
         self.outbox.push(Output::Send { to, message });
     }
@@ -255,15 +265,15 @@ impl Host {
         }
     }
 
-    fn store(&mut self, from: NodeId, request: RequestId, what: Consignment) {
+    fn store(&mut self, from: NodeId, request: RequestId, what: Consignment, bytes_max: u64) {
         let has_room = match self.storing.get(&what) {
             Some(storing) => storing.askers.len() < ASKERS_MAX,
-            None => what.size_bytes <= CONTENT_BYTES_MAX && self.storing.len() < STORES_MAX,
+            None => what.size_bytes <= bytes_max && self.storing.len() < STORES_MAX,
         };
         if !has_room {
             let detail = format!(
                 "cannot store {} bytes: a node accepts {STORES_MAX} concurrent uploads of at most \
-                 {CONTENT_BYTES_MAX} bytes, each with at most {ASKERS_MAX} requesters",
+                 {bytes_max} bytes, each with at most {ASKERS_MAX} requesters",
                 what.size_bytes
             );
             return self.answer(from, Message::Stored { request, result: Err(Refusal::definite(Code::Full, detail)) });
@@ -414,8 +424,9 @@ impl Machine for Host {
                     let result = self.grant(now, from, purpose, tenant, &roles, app);
                     self.answer(from, Message::Granted { request: context.request, result });
                 }
-                Message::Store { context, content, size_bytes, holder } => {
-                    self.store(from, context.request, Consignment { content, size_bytes, holder });
+                Message::Store { context, content, size_bytes, holder, demand } => {
+                    let bytes_max = if demand.is_some() { TREE_BYTES_MAX } else { CONTENT_BYTES_MAX };
+                    self.store(from, context.request, Consignment { content, size_bytes, holder }, bytes_max);
                 }
                 Message::Found { context, genesis, places } => {
                     self.found(now, from, context.request, genesis, &places.unwrap_or_default());

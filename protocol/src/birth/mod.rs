@@ -6,4 +6,4 @@ mod sponsor;
 
 pub use host::{Consignment, Host, Input as HostInput, Output as HostOutput};
 pub use sponsor::{Goal, Input as SponsorInput, Output as SponsorOutput, Sponsor, host_of};
-pub use wire::Message;
+pub use wire::{Demand, Message};

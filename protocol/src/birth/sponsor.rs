@@ -26,7 +26,7 @@ use crate::{
     capacity::{Ask, Gates, Named},
     cell::{
         self, Barrier, Candidate, CellGenesis, Command, Description, Founder, Grant, Need, Query, Receipt, Role,
-        Seeking, TenantAction, state::RULES_OF_MOVES,
+        Seeking, TenantAction,
     },
     charter::Credentials,
     command::{PlacedShown, PlanShown, Reply},
@@ -55,6 +55,8 @@ const GRANT_MAX: Duration = Duration::from_secs(2);
 const PATIENT_TIMES: u32 = 2;
 /// Bytes are given so long to reach their hosts.
 const STORE_MAX: Duration = Duration::from_secs(20);
+/// Once a quorum has stored a release, the other nodes get this long. They fetch it in the background otherwise.
+const STRAGGLERS_MAX: Duration = Duration::from_secs(2);
 /// A member that has not said that it started is told again after this.
 const FOUND_AGAIN: Duration = Duration::from_secs(1);
 /// How often a plan is made anew after somebody said no.
@@ -261,7 +263,14 @@ impl Sponsor {
         let mut pending = BTreeSet::new();
         let mut asks = Vec::new();
         for jurisdiction in wanted {
-            let ask = Ask { jurisdiction, need, count: project.candidates_wanted(), salt, only };
+            let ask = Ask {
+                jurisdiction,
+                need,
+                count: project.candidates_wanted(),
+                salt,
+                only,
+                prefers: project.policy.needs,
+            };
             if jurisdiction == here {
                 asks.push(Output::AskHere { request: RequestId(id), ask });
                 pending.insert((here, me));
@@ -403,26 +412,34 @@ impl Sponsor {
                 let Stage::Granting { plan, .. } = &project.stage else { return };
                 let placed = plan.voters.iter().chain(&plan.instances);
                 let hosts = placed.map(|placed| (placed.node, placed.addresses.clone())).collect();
-                self.store(now, id, hosts, STORE_MAX);
+                self.store(now, id, hosts);
             }
             Goal::Plan { .. } | Goal::Release { .. } => {}
         }
     }
 
-    /// Has the release's bytes put on `hosts`, and waits so long for their receipts.
-    fn store(&mut self, now: Now, id: u64, hosts: BTreeMap<NodeId, Vec<Address>>, patience: Duration) {
+    /// Has the release's bytes put on `hosts`, and waits for their receipts.
+    fn store(&mut self, now: Now, id: u64, hosts: BTreeMap<NodeId, Vec<Address>>) {
         let holder = self.identity.node();
         let Some(project) = self.projects.get_mut(&id) else { return };
         let Some((content, size_bytes)) = project.content else {
-            let detail = "this kind of workload does not run on this mesh yet: deploy a component";
+            let detail = "the release names no stored content: deploy it with the bocage CLI";
             return self.end(id, Err(Refusal::definite(Code::Unsupported, detail)));
         };
         let context = Context { request: RequestId(id), ..project.context }.to_wire(now);
         project.stage.store(hosts.keys().copied().collect());
         for (to, addresses) in hosts {
-            let message = Message::Store { context, content, size_bytes, holder };
+            let message = Message::Store { context, content, size_bytes, holder, demand: project.demand() };
             self.outbox.push(Output::Send { to, addresses, message });
         }
+        let patience = if project.needs_no_receipts() {
+            GRANT_MAX
+        } else if project.policy.uses_blobs() {
+            // A tree may take any time. Its transfers outlive this request, and the next one finds them done.
+            project.context.deadline.since(now.instant)
+        } else {
+            STORE_MAX
+        };
         self.arm(now, id, patience);
     }
 
@@ -452,12 +469,18 @@ impl Sponsor {
         }
         if pending.is_empty() {
             self.stored(now, id);
+        } else if project.has_quorum() {
+            self.arm(now, id, STRAGGLERS_MAX);
         }
     }
 
     fn stored(&mut self, now: Now, id: u64) {
         let Some(project) = self.projects.get_mut(&id) else { return };
         if let Goal::Release { cell, signed } = &project.goal {
+            if project.policy.uses_blobs() && !project.has_quorum() && !project.needs_no_receipts() {
+                let refusal = Refusal::definite(Code::Unplaceable, "too few of the app's voters accepted the release");
+                return self.end(id, Err(refusal));
+            }
             let receipts = project.stage.storing().map(|(_, receipts)| std::mem::take(receipts)).unwrap_or_default();
             let command = Box::new(Command::Tenant { signed: signed.clone(), receipts });
             let (context, cell) = (project.context, *cell);
@@ -547,7 +570,7 @@ impl Sponsor {
             Err(refusal) => return self.end(id, Err(refusal)),
         };
         let Some(description) = description else { return };
-        let Some(project) = self.projects.get(&id) else { return };
+        let Some(project) = self.projects.get_mut(&id) else { return };
         if let Some(detail) = project.cannot_become(&description) {
             return self.end(id, Err(Refusal::definite(Code::Unsupported, detail)));
         }
@@ -555,9 +578,8 @@ impl Sponsor {
         let nodes = members.chain(description.leases.iter().map(|lease| lease.node));
         let hosts = nodes.map(|node| (node, Vec::new())).collect();
         // Bytes that need no receipts are offered all the same: a deploy is how a tenant brings back what all disks have lost.
-        let current = description.release().and_then(|release| release.workload.content());
-        let is_known = description.rules >= RULES_OF_MOVES && current == project.content;
-        self.store(now, id, hosts, if is_known { GRANT_MAX } else { STORE_MAX });
+        project.cell = Some(description);
+        self.store(now, id, hosts);
     }
 
     fn on_timeout(&mut self, now: Now, id: u64) {

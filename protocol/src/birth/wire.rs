@@ -2,7 +2,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::{
-    capacity::{Ask, Named},
+    capacity::{Ask, Capabilities, Named},
     cell::{Candidate, CellGenesis, Grant, Receipt, Role},
     context::WireContext,
     id::{ContentHash, NodeId, RequestId, TenantId},
@@ -83,6 +83,9 @@ pub enum Message {
         /// Who has them.
         #[n(3)]
         holder: NodeId,
+        /// Present for a blob tree.
+        #[n(4)]
+        demand: Option<Demand>,
     },
     /// They are on disk; or not, and why.
     #[n(5)]
@@ -117,6 +120,18 @@ pub enum Message {
         #[n(1)]
         result: Result<(), Refusal>,
     },
+}
+
+/// What a receipt for a blob tree commits its signer to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Demand {
+    #[n(0)]
+    pub tenant: TenantId,
+    #[n(1)]
+    pub needs: Capabilities,
+    /// What a replica will use beyond what it does now.
+    #[n(2)]
+    pub growth: Resources,
 }
 
 impl Message {

@@ -111,7 +111,7 @@ impl Held {
         if same {
             return;
         }
-        let content = wanted.as_ref().and_then(|wanted| wanted.workload.content());
+        let content = wanted.as_ref().and_then(|wanted| wanted.workload.stored());
         // By earlier rules nobody will ever wrap the data key for this node.
         let locked = description.rules >= RULES_OF_DATA_KEYS && wanted.as_ref().is_some_and(|wanted| !wanted.opens);
         self.release = wanted.map(|wanted| wanted.release);

@@ -34,7 +34,7 @@ use crate::{
     },
     codec::{self, Blob},
     context::Context,
-    id::{CellId, ContentHash, InstanceId, NodeId, RequestId, SessionId},
+    id::{CellId, ContentHash, InstanceId, NodeId, RequestId, SessionId, TenantId},
     identity::NodeIdentity,
     io::{InstanceChange, Order},
     machine::{Deadline, Machine, Outbox},
@@ -254,6 +254,8 @@ struct Seen {
     asleep: Option<NodeId>,
     /// What its replica and instances here use.
     uses: Resources,
+    /// `None` once the app is deleted.
+    tenant: Option<TenantId>,
 }
 
 /// See the module.
@@ -316,6 +318,11 @@ impl Leases {
         self.used
     }
 
+    /// What each of a tenant's apps uses here.
+    pub(crate) fn used_by(&self, tenant: TenantId) -> impl Iterator<Item = Resources> {
+        self.cells.values().filter(move |seen| seen.tenant == Some(tenant)).map(|seen| seen.uses)
+    }
+
     /// What is known of a cell with a replica or lease here.
     #[must_use]
     pub fn description(&self, cell: CellId) -> Option<Arc<Description>> {
@@ -353,7 +360,7 @@ impl Leases {
             held.take(before.as_deref(), &description, lease);
         }
         let is_member = description.members.iter().any(|member| member.node == me);
-        let content = description.release().and_then(|release| release.workload.content());
+        let content = description.release().and_then(|release| release.workload.stored());
         self.keep(&description, !mine.is_empty() && !local);
         let concerns = local || !mine.is_empty();
         let replica = Some(description.policy.replica).filter(|_| concerns && is_member);
@@ -365,7 +372,9 @@ impl Leases {
         }
         if concerns {
             let asleep = self.cells.get(&cell).and_then(|seen| seen.asleep);
-            self.cells.insert(cell, Seen { told: Told::Whole(description), local, looking: false, asleep, uses });
+            let tenant = description.removed.is_none().then_some(description.tenant);
+            self.cells
+                .insert(cell, Seen { told: Told::Whole(description), local, looking: false, asleep, uses, tenant });
             // A host that has been given a replica is told by no leader to wake: it sleeps as that does.
             if local && asleep.is_some_and(|on| on != me) {
                 self.local_sleeps(now, cell, false);
@@ -499,7 +508,7 @@ impl Leases {
         }
         let me = self.identity.node();
         let size_in = |seen: &Seen| {
-            let (named, size_bytes) = seen.told.read().release()?.workload.content()?;
+            let (named, size_bytes) = seen.told.read().release()?.workload.stored()?;
             (named == content).then_some(size_bytes)
         };
         let seen = self.searches.cell(content).and_then(|cell| self.cells.get(&cell));
@@ -526,6 +535,10 @@ impl Leases {
                 self.changed(now, id, "serves".to_owned());
             }
             InstanceChange::Failed { release, why } if held.starts(release) => self.fail(now, id, why),
+            InstanceChange::Lost(why) => {
+                held.serving = None;
+                self.fail(now, id, why);
+            }
             // It was ordered before what is wanted now.
             InstanceChange::Failed { .. } | InstanceChange::Stopped => {}
         }
@@ -536,7 +549,7 @@ impl Leases {
         if let Some(held) = self.held.get_mut(&id) {
             // The file may be corrupt. The next start checks it, and fetches it again if so.
             if let Some((content, _)) =
-                self.cells.get(&id.cell).and_then(|seen| seen.told.read().release()?.workload.content())
+                self.cells.get(&id.cell).and_then(|seen| seen.told.read().release()?.workload.stored())
             {
                 self.searches.recheck(content);
             }

@@ -8,7 +8,7 @@ use crate::{
     cell, cells,
     codec::Blob,
     command::Reply,
-    id::{CellId, ContentHash, NodeId, RequestId, TransferId},
+    id::{CellId, ContentHash, NodeId, RequestId, TenantId, TransferId},
     io::{Content, ContentKind, Output},
     lease,
     planted::{self, Planted},
@@ -68,11 +68,21 @@ impl Node {
     }
 
     /// A component is served to the nodes that host an app which uses it, or that a deploy here has chosen.
-    pub(super) fn authorise_fetch(&mut self, request: RequestId, content: ContentHash, peer: NodeId) {
-        let names = |release: &cell::ReleaseInfo| release.workload.content().is_some_and(|(hash, _)| hash == content);
+    pub(super) fn authorise_fetch(
+        &mut self,
+        request: RequestId,
+        content: ContentHash,
+        peer: NodeId,
+        owner: Option<TenantId>,
+    ) {
+        let is_owners = |app: &cell::Description| owner.is_none_or(|owner| owner == app.tenant);
+        let names = |release: &cell::ReleaseInfo| release.workload.stored().is_some_and(|(hash, _)| hash == content);
         let allowed = self.sponsor.expects_fetch(content, peer)
-            || self.leases.descriptions(None).any(|app| app.is_readable_by(peer) && app.releases.iter().any(names))
-            || self.cells.shares_kept(content, peer);
+            || self
+                .leases
+                .descriptions(None)
+                .any(|app| is_owners(&app) && app.is_readable_by(peer) && app.releases.iter().any(names))
+            || (owner.is_none() && self.cells.shares_kept(content, peer));
         let refusal = || Refusal::definite(Code::Unauthorised, "the peer hosts no app that uses this component");
         self.reply(request, allowed.then_some(Reply::Done).ok_or_else(refusal));
     }

@@ -53,7 +53,7 @@ impl Node {
     pub(super) fn tell_needed(&mut self, request: RequestId) {
         let descriptions = self.leases.descriptions(None);
         let releases =
-            descriptions.flat_map(|app| app.releases.iter().map(|it| it.workload.content()).collect::<Vec<_>>());
+            descriptions.flat_map(|app| app.releases.iter().map(|it| it.workload.stored()).collect::<Vec<_>>());
         let needed = releases.flatten().chain(self.cells.kept_contents()).map(|(content, _)| content).collect();
         self.leases.forget_all_but(&needed);
         self.reply(request, Ok(Reply::Needed(needed)));

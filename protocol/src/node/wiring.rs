@@ -61,6 +61,12 @@ impl Node {
                 Part::Leases
             }
             HandOver::Host(input) => {
+                if let crate::birth::HostInput::Received { from, message } = &input
+                    && let Some(answer) = self.decline(now, message)
+                {
+                    self.send(*from, Frame::Birth(answer));
+                    return None;
+                }
                 self.host.handle_input(now, input);
                 Part::Host
             }

@@ -37,6 +37,8 @@ pub enum Wanter {
     Survey(CellId),
     /// It is to take over what this node wrote to the converging stores of this cell's app.
     HandOver(CellId),
+    /// The driver opens streams to it.
+    Driver,
 }
 
 /// Input of reach.

@@ -119,6 +119,7 @@ impl Wanter {
         match self {
             Self::Cells
             | Self::Routes
+            | Self::Driver
             | Self::Survey(_)
             | Self::HandOver(_)
             | Self::Transfer(_)

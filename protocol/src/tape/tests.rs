@@ -100,6 +100,9 @@ fn commands() -> Vec<Command> {
         Command::Apps { tenant: tenant.tenant_id(), app: None },
         Command::Needed,
         Command::AuthoriseFetch { content: ContentHash([8; 32]), peer: PEER },
+        Command::AuthoriseTree { root: ContentHash([8; 32]), peer: PEER, owner: crate::id::TenantId::default() },
+        Command::Admit(Box::default()),
+        Command::Link([PEER].into()),
     ]
 }
 
@@ -129,6 +132,9 @@ const fn place_of_command(command: &Command) -> usize {
         Command::Apps { .. } => 21,
         Command::Needed => 22,
         Command::AuthoriseFetch { .. } => 23,
+        Command::AuthoriseTree { .. } => 24,
+        Command::Admit(_) => 25,
+        Command::Link(_) => 26,
     }
 }
 
@@ -284,7 +290,7 @@ fn every_input_is_read_from_a_tape_as_it_was() {
             Record::decode(&Record::step(now(), Some(&input))).unwrap_or_else(|error| panic!("{input:?}: {error}"));
         assert_eq!(read, Record::Step { now: now(), input: Some(input) });
     }
-    assert_eq!((places.len(), changes.len(), commands.len()), (12, 16, 24), "a variant is not tested");
+    assert_eq!((places.len(), changes.len(), commands.len()), (12, 16, 27), "a variant is not tested");
     assert_eq!(kinds.iter().filter(|kind| kind.starts_with("frame")).count(), 8, "{kinds:?}");
     assert_eq!(Record::decode(&Record::step(now(), None)).unwrap(), Record::Step { now: now(), input: None });
 }

@@ -8,8 +8,8 @@ use super::{
 use crate::{
     bundle::BundleHead,
     cell::{
-        Carried, CellGenesis, Command, DataBatch, Entry, Grant, Missed, Receipt, Recovered, Recovery, RecoveryPapers,
-        Renewal, Rewrap, SetBack, State, Support, TenantCommand,
+        Carried, CellGenesis, Command, DataBatch, Entry, Grant, HostReport, Missed, Receipt, Recovered, Recovery,
+        RecoveryPapers, Renewal, Rewrap, SetBack, State, Support, TenantCommand,
     },
     charter::{Ballot, Claim, Invite, Motion, Stamp},
     codec,
@@ -128,6 +128,7 @@ fn statements_are_judged_as_the_vectors_say() {
             Alive::DOMAIN => verdict::<Alive>(&bytes),
             Rewrap::DOMAIN => verdict::<Rewrap>(&bytes),
             SetBack::DOMAIN => verdict::<SetBack>(&bytes),
+            HostReport::DOMAIN => verdict::<HostReport>(&bytes),
             Recovery::DOMAIN => verdict::<Recovery>(&bytes),
             Carried::DOMAIN => verdict::<Carried>(&bytes),
             Grant::DOMAIN => verdict::<Grant>(&bytes),

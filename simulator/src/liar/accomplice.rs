@@ -55,7 +55,8 @@ impl Accomplice {
             ..own.clone()
         };
         let (node, terms, resources, expires) = (keys.node(), population::terms(), policy.instance, now + LASTING);
-        let offer = Offer { node, total: terms.total, used: Resources::default(), price: terms.price };
+        let offer =
+            Offer { node, total: terms.total, used: Resources::default(), price: terms.price, capabilities: None };
         let offer = RecordBody {
             kind: Kind::OFFER,
             scope: Scope::Jurisdiction(own.jurisdiction),

@@ -119,6 +119,7 @@ impl World {
     pub(super) fn run_order(&mut self, node: u32, order: Order) {
         let life = self.hosts[node as usize].life;
         match order {
+            Order::Reconcile(_) => {}
             Order::Seal(order) => self.seal(node, &order),
             Order::Start(start) => {
                 self.starts_with_secrets(node, &start);

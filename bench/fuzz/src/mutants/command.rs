@@ -125,6 +125,7 @@ fn envelope_of(command: &Command) -> Option<&Envelope> {
         Command::Miss(signed) => Some(signed.envelope()),
         Command::Rewrap(signed) => Some(signed.envelope()),
         Command::SetBack(signed) => Some(signed.envelope()),
+        Command::Report(signed) => Some(signed.envelope()),
         Command::Repair(_) | Command::Succeed(_) => None,
     }
 }
@@ -159,6 +160,10 @@ fn regraft(command: &Command, other: &Envelope, rng: &mut Rng) -> (&'static str,
             let (what, signed) = graft(signed, other, rng);
             (what, Command::SetBack(signed))
         }
+        Command::Report(signed) => {
+            let (what, signed) = graft(signed, other, rng);
+            (what, Command::Report(signed))
+        }
         Command::Repair(_) | Command::Succeed(_) => ("forged: nothing to graft", command.clone()),
     }
 }
@@ -174,6 +179,7 @@ fn elsewhere(command: &Command, tenant: &Keypair, host: &Keypair) -> Command {
         Command::Miss(signed) => Command::Miss(other_domain(signed, host)),
         Command::Rewrap(signed) => Command::Rewrap(other_domain(signed, host)),
         Command::SetBack(signed) => Command::SetBack(other_domain(signed, host)),
+        Command::Report(signed) => Command::Report(other_domain(signed, host)),
         Command::Repair(_) | Command::Succeed(_) => command.clone(),
     }
 }
@@ -191,6 +197,7 @@ fn resign(command: &Command, by: &Keypair) -> Command {
         Command::Miss(signed) => Command::Miss(Signed::seal(by, &signed.open().expect(opened))),
         Command::Rewrap(signed) => Command::Rewrap(Signed::seal(by, &signed.open().expect(opened))),
         Command::SetBack(signed) => Command::SetBack(Signed::seal(by, &signed.open().expect(opened))),
+        Command::Report(signed) => Command::Report(Signed::seal(by, &signed.open().expect(opened))),
         Command::Repair(_) | Command::Succeed(_) => command.clone(),
     }
 }

@@ -65,7 +65,13 @@ impl Records {
             }
             1 => {
                 let total = Resources { cpu_millis: rng.below(9_000), memory_bytes: 1 << 30, disk_bytes: 1 << 40 };
-                let offer = Offer { node: host.node(), total, used: Resources::default(), price: fixture::price() };
+                let offer = Offer {
+                    node: host.node(),
+                    total,
+                    used: Resources::default(),
+                    price: fixture::price(),
+                    capabilities: None,
+                };
                 (Kind::OFFER, Subject(host.node().0), codec::encode(&offer))
             }
             _ => {

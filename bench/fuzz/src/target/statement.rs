@@ -3,7 +3,10 @@ use bocage_node::control::auth::ControlRequest;
 use bocage_protocol::{
     bundle::BundleHead,
     cell::fixture::{FOUNDED, mesh},
-    cell::{Carried, DataBatch, Grant, Missed, Receipt, Recovery, Renewal, Rewrap, SetBack, Support, TenantCommand},
+    cell::{
+        Carried, DataBatch, Grant, HostReport, Missed, Receipt, Recovery, Renewal, Rewrap, SetBack, Support,
+        TenantCommand,
+    },
     charter::{Ballot, Claim, Invite, Motion, Stamp},
     codec,
     identity::{Envelope, Genesis, NodeCertificate, Ruling, Signed, Statement, Succession},
@@ -47,6 +50,7 @@ fn run(bytes: &[u8]) {
         Missed::DOMAIN => drop(open::<Missed>(bytes)),
         Rewrap::DOMAIN => drop(open::<Rewrap>(bytes)),
         SetBack::DOMAIN => drop(open::<SetBack>(bytes)),
+        HostReport::DOMAIN => drop(open::<HostReport>(bytes)),
         Recovery::DOMAIN => drop(open::<Recovery>(bytes)),
         Carried::DOMAIN => drop(open::<Carried>(bytes)),
         Succession::DOMAIN => drop(open::<Succession>(bytes)),

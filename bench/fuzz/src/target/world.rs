@@ -58,7 +58,8 @@ pub(super) fn records() -> Named<Record> {
     let home = Scope::Jurisdiction(law);
     let about = hosts()[1].node();
     let total = Resources { cpu_millis: 8_000, memory_bytes: 16 << 30, disk_bytes: 1 << 40 };
-    let offer = Offer { node: host.node(), total, used: Resources::default(), price: fixture::price() };
+    let offer =
+        Offer { node: host.node(), total, used: Resources::default(), price: fixture::price(), capabilities: None };
     let presence = Presence {
         incarnation: 1,
         addresses: vec!["/ip4/192.0.2.1/udp/4001/quic-v1".into()].into(),
@@ -130,6 +131,7 @@ pub(super) fn statements() -> Named<Vec<u8>> {
             Command::Miss(signed) => codec::encode(signed),
             Command::Rewrap(signed) => codec::encode(signed),
             Command::SetBack(signed) => codec::encode(signed),
+            Command::Report(signed) => codec::encode(signed),
             Command::Repair(_) | Command::Succeed(_) => continue,
         };
         all.push((name, signed));

@@ -12,6 +12,7 @@
 //! | `Miss` | the voter that misses a member | voter, member, its last word; from rules 5 on |
 //! | `Rewrap` | a node with a vote, copy or lease that can open the secrets | line, data key, for whom; no name or length changes; from rules 8 on |
 //! | `SetBack` | a voter whose clock is far behind cell time | voter, that very cell time, how often it was set back; from rules 9 on |
+//! | `Report` | a member or lease holder | cell, line, signer, bounds; from rules 19 on |
 //! | `Succeed` | the tenant's new key, and the one before or recovery keys | tenant, what is known of its keys; from rules 2 on |
 use bocage_base::{
     codec::Blob,
@@ -30,7 +31,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     genesis::{Candidate, Grant, Receipt},
     secrets::{Rewrap, Secrets},
-    state::{RULES_OF_DATA_KEYS, RULES_OF_KEYS, RULES_OF_MISSES, RULES_OF_SET_BACK},
+    state::{RULES_OF_DATA_KEYS, RULES_OF_HOSTING, RULES_OF_KEYS, RULES_OF_MISSES, RULES_OF_SET_BACK},
 };
 
 /// One entry of a cell's log, as proposed by a leader.
@@ -87,6 +88,9 @@ pub enum Command {
     /// A voter finds cell time far ahead of its clock. From rules 9 on.
     #[n(8)]
     SetBack(#[n(0)] Signed<SetBack>),
+    /// From rules 19 on.
+    #[n(9)]
+    Report(#[n(0)] Signed<super::HostReport>),
 }
 
 impl Command {
@@ -99,6 +103,7 @@ impl Command {
             Self::Miss(_) => RULES_OF_MISSES,
             Self::Rewrap(_) => RULES_OF_DATA_KEYS,
             Self::SetBack(_) => RULES_OF_SET_BACK,
+            Self::Report(_) => RULES_OF_HOSTING,
         }
     }
 }
@@ -195,14 +200,14 @@ pub enum Workload {
         #[n(1)]
         size_bytes: u64,
     },
-    /// An OCI image. Not run by this version.
+    /// One or more containers.
     #[n(1)]
     Container {
-        /// Manifest digest.
+        /// `ROOT/SIZE` of the blob tree with their description and layers. It is text, which every release can decode.
         #[n(0)]
         image: String,
     },
-    /// A static site. Not run by this version.
+    /// A static site.
     #[n(2)]
     Site {
         /// Root of its file tree.
@@ -215,7 +220,21 @@ pub enum Workload {
 }
 
 impl Workload {
-    /// The bytes that it needs on its host, and how many; `None`: whoever runs it has them from elsewhere.
+    /// Containers whose description and layers are this blob tree.
+    #[must_use]
+    pub fn containers(root: ContentHash, size_bytes: u64) -> Self {
+        Self::Container { image: format!("{root}/{size_bytes}") }
+    }
+
+    /// The hash and size of its component or blob tree. `None`: it is malformed.
+    #[must_use]
+    pub fn stored(&self) -> Option<(ContentHash, u64)> {
+        let Self::Container { image } = self else { return self.content() };
+        let (root, size) = image.split_once('/').filter(|(_, size)| size.len() <= 20)?;
+        Some((root.parse().ok()?, size.parse().ok()?))
+    }
+
+    /// As [`Self::stored`], but `None` for containers.
     #[must_use]
     pub const fn content(&self) -> Option<(ContentHash, u64)> {
         match self {
@@ -734,6 +753,7 @@ impl Envelopes for Command {
             Self::Miss(signed) => into.push(signed.envelope()),
             Self::Rewrap(signed) => into.push(signed.envelope()),
             Self::SetBack(signed) => into.push(signed.envelope()),
+            Self::Report(signed) => into.push(signed.envelope()),
             Self::Succeed(lineage) => lineage.envelopes(into),
             Self::Repair(repair) => match &**repair {
                 Repair::AddLearner { evidence, candidate, grant, .. }

@@ -93,6 +93,9 @@ pub struct Description {
     /// Numbers of the retained releases whose `home` or `away` is not that of the current one: a rollback to one of them moves the app.
     #[cbor(n(22), skip_if = "Vec::is_empty")]
     pub elsewhere: Vec<u64>,
+    /// `None` until something is recorded, and for nodes outside the app.
+    #[n(23)]
+    pub hosting: Option<Box<super::Hosting>>,
 }
 
 /// A member of a cell.

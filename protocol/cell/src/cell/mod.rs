@@ -7,6 +7,7 @@ mod command;
 mod genesis;
 mod description;
 mod told;
+mod hosting;
 mod secrets;
 mod capture;
 mod recovery;
@@ -22,6 +23,7 @@ pub use command::{
 };
 pub use description::{Description, LeaseInfo, Member, ReleaseInfo};
 pub use genesis::{Candidate, CellGenesis, Founder, Grant, Receipt, Role};
+pub use hosting::{Annotation, Eviction, HostAction, HostReport, Hosting};
 pub use io::{Brief, CellConfig, Input, Need, Output, Seeking};
 pub use recovery::{
     Base, Carried, Holding, KeptLine, Line, RECOVERERS_MAX, RECOVERY_VALID_MAX, Recovered, Recovery, RecoveryPapers,

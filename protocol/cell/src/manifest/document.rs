@@ -6,7 +6,10 @@ use bocage_base::id::OperatorId;
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::quantity::{Bytes, Cores, EnvValue, MonthlyPrice, Written};
+use super::{
+    container,
+    quantity::{Bytes, Cores, EnvValue, MonthlyPrice, Written},
+};
 use crate::quantity::Region;
 
 /// A duration and where it stands.
@@ -22,7 +25,7 @@ type Count = Spanned<Written<u32>>;
 pub(super) struct Document {
     pub(super) app: Option<Spanned<String>>,
     pub(super) component: Option<Spanned<Component>>,
-    pub(super) container: Option<Spanned<Container>>,
+    pub(super) container: Option<Spanned<container::Section>>,
     pub(super) site: Option<Spanned<SiteFiles>>,
     pub(super) env: Option<BTreeMap<String, Spanned<EnvValue>>>,
     pub(super) place: Option<Place>,
@@ -34,6 +37,8 @@ pub(super) struct Document {
     pub(super) recovery: Option<Recovery>,
     pub(super) domains: Option<Domains>,
     pub(super) state: Option<BTreeMap<String, Spanned<StateSection>>>,
+    pub(super) checks: Option<Vec<Spanned<container::CheckSection>>>,
+    pub(super) volumes: Option<BTreeMap<String, Spanned<container::VolumeSection>>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -45,14 +50,10 @@ pub(super) struct Component {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Container {
-    pub(super) image: Spanned<String>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub(super) struct SiteFiles {
     pub(super) path: Spanned<String>,
+    #[serde(default)]
+    pub(super) spa: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -70,6 +71,7 @@ pub(super) struct Place {
 pub(super) struct InstanceResources {
     pub(super) memory: Option<Spanned<Written<Bytes>>>,
     pub(super) cpu: Option<Spanned<Written<Cores>>>,
+    pub(super) disk: Option<Spanned<Written<Bytes>>>,
 }
 
 #[derive(Debug, Deserialize)]

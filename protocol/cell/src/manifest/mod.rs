@@ -16,6 +16,7 @@
 mod error;
 mod quantity;
 mod document;
+mod container;
 mod regions;
 mod warnings;
 
@@ -32,6 +33,7 @@ use toml::Spanned;
 
 use crate::cell::{RECOVERERS_MAX, state::STORE_BYTES_MAX};
 
+pub use container::{CommandLine, Container, HealthCheck};
 pub use error::ManifestError;
 pub use warnings::REQUEST_MEMORY_BYTES_MAX;
 
@@ -84,16 +86,28 @@ pub enum Source {
         /// Of the file.
         path: String,
     },
-    /// `[container] image`. Not run by this version.
+    /// `[container]`. See also [`Parsed::container`].
     Container {
-        /// As a registry names it.
+        /// As a registry names it. Empty if it is built.
         image: String,
     },
-    /// `[site] path`. Not run by this version.
+    /// `[site] path`.
     Site {
         /// Of the folder.
         path: String,
     },
+}
+
+/// A manifest with the settings that only its packaging needs.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Parsed {
+    pub manifest: Manifest,
+    pub container: Option<Container>,
+    /// A site answers unknown paths with its index page.
+    pub spa: bool,
+    /// Values that are valid but probably mistakes.
+    pub warnings: Vec<ManifestError>,
 }
 
 impl Manifest {
@@ -107,31 +121,33 @@ impl Manifest {
 
     /// Like [`Self::parse`], and also returns a warning for each value that is valid but probably a mistake.
     pub fn parse_with_warnings(text: &str) -> Result<(Self, Vec<ManifestError>), ManifestError> {
+        Self::parse_in_full(text).map(|parsed| (parsed.manifest, parsed.warnings))
+    }
+
+    /// Like [`Self::parse`], and returns everything that the text says.
+    pub fn parse_in_full(text: &str) -> Result<Parsed, ManifestError> {
         if text.len() > MANIFEST_BYTES_MAX {
             let message = format!("the manifest is {} bytes, the limit is {MANIFEST_BYTES_MAX}", text.len());
             return Err(ManifestError::missing(message, "move data from the manifest into the app"));
         }
         let document: Document = toml::from_str(text).map_err(|error| ManifestError::from_toml(text, &error))?;
+        let container = Check { text }.container(&document)?;
         let manifest = Check { text }.manifest(&document)?;
         let warnings = Check { text }.warnings(&document, &manifest.policy);
-        Ok((manifest, warnings))
+        Ok(Parsed { manifest, container, spa: document.site.is_some_and(|site| site.get_ref().spa), warnings })
     }
 
     /// The path of the component, for whoever deploys.
     ///
     /// # Errors
-    /// `Unsupported` for what this version does not run.
+    /// `Unsupported` for other kinds of app.
     pub fn component(&self) -> Result<&str, Refusal> {
         let what = match &self.source {
             Source::Component { path } => return Ok(path),
             Source::Container { .. } => "containers",
             Source::Site { .. } => "static sites",
         };
-        let detail = format!(
-            "{} cannot be deployed: this version does not run {what} yet, only WASM components. Build one and set \
-             [component] path",
-            self.app
-        );
+        let detail = format!("{} has no WASM component: {what} are deployed from [container] or [site]", self.app);
         Err(Refusal::definite(Code::Unsupported, detail))
     }
 }
@@ -167,9 +183,10 @@ impl Check<'_> {
             let path = &section.get_ref().path;
             (section.span(), path, Source::Component { path: path.get_ref().clone() })
         });
-        let container = document.container.as_ref().map(|section| {
-            let image = &section.get_ref().image;
-            (section.span(), image, Source::Container { image: image.get_ref().clone() })
+        let container = document.container.as_ref().and_then(|section| {
+            let container::Section { image, build, .. } = section.get_ref();
+            let source = Source::Container { image: image.clone().map(Spanned::into_inner).unwrap_or_default() };
+            Some((section.span(), image.as_ref().or(build.as_ref())?, source))
         });
         let site = document.site.as_ref().map(|section| {
             let path = &section.get_ref().path;
@@ -177,7 +194,7 @@ impl Check<'_> {
         });
         let mut named = [component, container, site].into_iter().flatten();
         let Some((_, value, source)) = named.next() else {
-            let help = "add [component] with path = \"app.wasm\"";
+            let help = "add [container] with an image, [site] with a path, or [component] with path = \"app.wasm\"";
             return Err(ManifestError::missing("the manifest has no workload", help));
         };
         if let Some((span, ..)) = named.next() {
@@ -191,6 +208,13 @@ impl Check<'_> {
 
     fn policy(&self, document: &Document) -> Result<Policy, ManifestError> {
         let mut policy = Policy::default();
+        if document.container.is_some() {
+            (policy.instance.memory_bytes, policy.instance.disk_bytes) = (512 << 20, 1 << 30);
+            let min = document.scale.as_ref().and_then(|scale| scale.min.as_ref());
+            policy.scale.max = min.map_or(1, |min| min.get_ref().0.clamp(1, INSTANCES_MAX));
+        } else if document.site.is_some() {
+            (policy.instance.memory_bytes, policy.instance.cpu_millis) = (16 << 20, 10);
+        }
         if let Some(place) = &document.place {
             policy.away = self.jurisdictions(place.away.as_ref(), place.home.as_ref(), "away")?;
             policy.home = self.jurisdictions(place.home.as_ref(), place.away.as_ref(), "home")?;
@@ -218,12 +242,18 @@ impl Check<'_> {
                 let some = policy.instance.memory_bytes >= 1 << 20;
                 self.ensure(some, memory.span(), || "memory is too low".into(), "use at least \"1 MiB\"")?;
             }
+            if let Some(disk) = &resources.disk {
+                policy.instance.disk_bytes = disk.get_ref().0.0;
+                let some = policy.instance.disk_bytes >= 16 << 20;
+                self.ensure(some, disk.span(), || "disk is too low".into(), "use at least \"16 MiB\"")?;
+            }
             if let Some(cpu) = &resources.cpu {
                 policy.instance.cpu_millis = cpu.get_ref().0.0;
                 let some = policy.instance.cpu_millis > 0;
                 self.ensure(some, cpu.span(), || "cpu is too low".into(), "use at least \"0.001\"")?;
             }
         }
+        self.volumes(document, &mut policy)?;
         Ok(policy)
     }
 

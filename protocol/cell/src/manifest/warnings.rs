@@ -33,6 +33,7 @@ impl Check<'_> {
             warnings.push(self.wrong(entry.span(), message, "use one country's code, such as GB or FR"));
         }
         if let Some(memory) = document.resources.as_ref().and_then(|resources| resources.memory.as_ref())
+            && document.component.is_some()
             && policy.instance.memory_bytes > REQUEST_MEMORY_BYTES_MAX
         {
             let limit = REQUEST_MEMORY_BYTES_MAX >> 30;

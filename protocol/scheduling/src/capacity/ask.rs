@@ -29,6 +29,9 @@ pub struct Ask {
     /// Only this node is of use, whatever it asks. A gate of an earlier release names others too, and perhaps not it.
     #[n(4)]
     pub only: Option<NodeId>,
+    /// Nodes with these capabilities are named first.
+    #[n(5)]
+    pub prefers: Option<super::Capabilities>,
 }
 
 /// Who is there.

@@ -43,7 +43,7 @@ impl TestNode {
         let identity = identity(operator, name, site, jurisdiction);
         let node = identity.node();
         let total = Resources { cpu_millis: 4_000, memory_bytes: 8 << 30, disk_bytes: 100 << 30 };
-        let offer = Offer { node, total, used: Resources::default(), price: price("EUR", 1_000) };
+        let offer = Offer { node, total, used: Resources::default(), price: price("EUR", 1_000), capabilities: None };
         Self { name: name.into(), identity, offer }
     }
 

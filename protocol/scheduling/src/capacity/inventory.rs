@@ -303,7 +303,10 @@ impl Inventory {
             self.offering().filter(|(_, present, offered)| is_there(present) && self.stands(present, offered));
         let there: Vec<(OperatorId, &Offer)> =
             standing.filter_map(|(_, present, offered)| Some((present.by.operator, offered.says()?))).collect();
-        let over = self.dominance_permille.map(|cap| dominating(&there, &ask.need, cap)).unwrap_or_default();
+        // An app with volumes can restart only on one of its replicas, so the cap must not hide that node.
+        let is_failover = ask.only.is_some() && ask.prefers.is_some_and(|it| it.contains(super::Capabilities::VOLUME));
+        let cap = self.dominance_permille.filter(|_| !is_failover);
+        let over = cap.map(|cap| dominating(&there, &ask.need, cap)).unwrap_or_default();
         let fits = |(_, offer): &&(OperatorId, &Offer)| {
             ask.only.is_none_or(|node| offer.node == node)
                 && !self.is_down(offer.node)
@@ -312,7 +315,9 @@ impl Inventory {
         let (withheld, mut fitting): (Vec<_>, Vec<_>) =
             there.iter().filter(fits).partition(|(operator, _)| over.contains(operator));
         let salt = ask.salt.unwrap_or(0);
-        fitting.sort_by_cached_key(|(_, offer)| (offer.price.per_hour(&ask.need), lot(offer.node, salt)));
+        let is_unfit = |offer: &Offer| ask.prefers.is_some_and(|needs| !offer.supports(needs));
+        fitting
+            .sort_by_cached_key(|(_, offer)| (is_unfit(offer), offer.price.per_hour(&ask.need), lot(offer.node, salt)));
         let count = usize::try_from(ask.count).unwrap_or(usize::MAX).min(ANSWER_MAX);
         let mut operators = BTreeSet::new();
         let (firsts, seconds): (Vec<_>, Vec<_>) =

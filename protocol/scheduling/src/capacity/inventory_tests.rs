@@ -15,6 +15,7 @@ fn ask(count: u32) -> Ask {
         count,
         salt: None,
         only: None,
+        prefers: None,
     }
 }
 

@@ -19,7 +19,7 @@ use bocage_membership::{
 };
 
 use super::{
-    Ask, Inventory, Named, Offer, Summary,
+    Ask, Capabilities, Inventory, Named, Offer, Summary,
     offer::material,
     rendezvous,
     summary::{GATE_ADDRESSES_MAX, GATES_MAX},
@@ -100,6 +100,8 @@ pub enum Input {
     Keys(Arc<Keyring>),
     /// What this node has said may count no more: it has a new certificate, or its clock was far ahead.
     SayAnew,
+    /// What this node runs changed.
+    Capabilities(Capabilities),
 }
 
 /// Output of the market.
@@ -122,6 +124,7 @@ pub struct Market {
     rng: Rng,
     terms: Option<Terms>,
     used: Resources,
+    capabilities: Option<Capabilities>,
     /// The last offer given to membership, and since when it says so.
     offered: Option<(Offer, Instant)>,
     /// `None`: nothing is offered, and nothing was that would have to be withdrawn.
@@ -206,6 +209,7 @@ impl Market {
             cadence: Cadence::default(),
             terms,
             used: Resources::default(),
+            capabilities: None,
             offered: None,
             summed: None,
             summary_due: now.instant + ALONE,
@@ -300,7 +304,7 @@ impl Market {
                 return;
             }
         };
-        let offer = Offer { node, total, used: self.used, price };
+        let offer = Offer { node, total, used: self.used, price, capabilities: self.capabilities };
         let lifetime = lifetime_among(Kind::OFFER, self.present_here().count(), LIFETIME);
         self.outbox.push(Output::Say(Draft {
             kind: Kind::OFFER,
@@ -537,6 +541,11 @@ impl Machine for Market {
             }
             Input::DominanceCap(permille) => self.inventory.cap_dominance(permille),
             Input::Keys(keyring) => self.inventory.heed(keyring),
+            Input::Capabilities(new) => {
+                if self.capabilities.replace(new) != Some(new) {
+                    self.announce_soon(now);
+                }
+            }
             Input::SayAnew => self.say_all_anew(now),
         }
     }

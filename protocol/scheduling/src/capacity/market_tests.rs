@@ -288,7 +288,13 @@ fn one_operator_that_names_forty_gates_in_the_newest_summaries_hides_none_of_the
 #[test]
 fn an_offer_of_which_a_little_more_is_used_is_no_news_and_one_at_another_price_is() {
     let offer = |used, per_core| {
-        let offer = Offer { node: ada().id(), total: terms().total, used: cpu(used), price: price("EUR", per_core) };
+        let offer = Offer {
+            node: ada().id(),
+            total: terms().total,
+            used: cpu(used),
+            price: price("EUR", per_core),
+            capabilities: None,
+        };
         ada().record(Kind::OFFER, Scope::Jurisdiction(law("FR")), Subject(ada().id().0), codec::encode(&offer), 1)
     };
     let is_like = |used, per_core| Offer::is_like(&offer(0, 1_000), &offer(used, per_core));

@@ -14,12 +14,16 @@ mod market;
 mod ask;
 mod shortlist;
 mod accept;
+mod admission;
+mod capabilities;
 #[doc(hidden)]
 pub mod fixture;
 
 pub use accept::{ROLES_MAX, accept};
+pub use admission::{Admission, Usage};
 pub use ask::{Ask, Named, WITHHELD_MAX};
 pub use candidate::{Candidate, Role};
+pub use capabilities::Capabilities;
 pub use dominance::OPERATORS_MIN as DOMINANCE_OPERATORS_MIN;
 pub use inventory::{ANSWER_MAX, Capacity, Health, Inventory, NODES_MAX, Unusable};
 pub use market::{Gates, Input, Market, Output};

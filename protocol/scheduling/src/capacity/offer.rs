@@ -6,6 +6,8 @@ use bocage_base::{
 use bocage_membership::record::{Content, Kind, Known};
 use minicbor::{Decode, Encode};
 
+use super::Capabilities;
+
 /// The content of a record that the node signs under its certificate; its scope is the node's jurisdiction.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Offer {
@@ -21,6 +23,9 @@ pub struct Offer {
     /// What it asks.
     #[n(3)]
     pub price: Price,
+    /// `None`: [`Capabilities::default`].
+    #[n(4)]
+    pub capabilities: Option<Capabilities>,
 }
 
 impl Content for Offer {
@@ -29,6 +34,11 @@ impl Content for Offer {
 }
 
 impl Offer {
+    #[must_use]
+    pub fn supports(&self, needs: Capabilities) -> bool {
+        self.capabilities.unwrap_or_default().contains(needs)
+    }
+
     /// What is left.
     #[must_use]
     pub const fn free(&self) -> Resources {

@@ -253,6 +253,7 @@ fn left_out_at_home(policy: &Policy, sifted: &Sifted<'_>) -> String {
             Reason::Excluded => "that declined",
             Reason::OtherCurrency { .. } => "priced in another currency",
             Reason::HasReplica => "with a replica already",
+            Reason::Lacks(_) => "that do not support this kind of app",
             Reason::Dominant => "whose operators have reached the charter's share limit",
             // Of jurisdictions that the policy does not name, or reasons of later stages.
             Reason::Elsewhere(_) | Reason::SameOperator | Reason::SameSite | Reason::NotNeeded => continue,
@@ -294,4 +295,25 @@ fn cut(mut why: String) -> String {
         why.push('…');
     }
     why
+}
+
+/// The error for an app that no node at home could run, whatever its size.
+pub(super) fn unsupported(policy: &Policy, sifted: &Sifted<'_>) -> Option<Unplaceable> {
+    let needs = policy.instance_needs();
+    let at_home = sifted.feasible.iter().filter(|it| it.home);
+    let mut missing: Vec<_> =
+        at_home.map(|it| needs.without(it.capacity.offer.capabilities.unwrap_or_default())).collect();
+    for (_, reason) in &sifted.rejected {
+        match reason {
+            Reason::Lacks(lacking) => missing.push(*lacking),
+            Reason::Elsewhere(_) => {}
+            _ => return None,
+        }
+    }
+    let example = missing.first().filter(|_| !missing.contains(&crate::capacity::Capabilities::NONE))?;
+    let message = format!(
+        "no node in the app's home offers {example}: widen `home`, build for another platform, or ask a hoster to \
+         enable it (containers and volumes need `bocage runner`)"
+    );
+    Some(Unplaceable { rule: Rule::Instances, message })
 }

@@ -10,7 +10,7 @@ use bocage_base::{
 };
 
 use super::{Policy, Request, Want};
-use crate::capacity::{Capacity, Health};
+use crate::capacity::{Capabilities, Capacity, Health};
 
 /// A node that may serve, with what it asks.
 #[derive(Clone, Copy, Debug)]
@@ -70,6 +70,8 @@ pub enum Reason {
     Dominant,
     /// It could serve; those that were chosen are better placed, cheaper or nearer.
     NotNeeded,
+    /// It does not offer these.
+    Lacks(Capabilities),
 }
 
 /// Sorts the inventory into who may serve and who may not.
@@ -117,9 +119,13 @@ fn examine<'a>(request: &Request, capacity: &'a Capacity) -> Result<Feasible<'a>
         return Err(Reason::Expired);
     }
     let free = capacity.offer.free();
-    let votes = home && free.covers(&policy.replica);
+    if !capacity.offer.supports(policy.replica_needs()) {
+        return Err(Reason::Lacks(policy.replica_needs().without(capacity.offer.capabilities.unwrap_or_default())));
+    }
+    let standby = if policy.has_volumes() { policy.instance } else { Resources::default() };
+    let votes = home && free.covers(&policy.replica.plus(&standby));
     let copies = !home && free.covers(&policy.replica);
-    let hosts = free.covers(&policy.instance);
+    let hosts = free.covers(&policy.instance) && capacity.offer.supports(policy.instance_needs());
     // Nothing on offer is no capacity, even for a policy that asks for nothing.
     if !(votes || copies || hosts) || free == Resources::default() {
         return Err(Reason::TooSmall { free });
@@ -155,6 +161,7 @@ impl fmt::Display for Reason {
             Self::Expired => f.write_str("its offer or certificate has expired"),
             Self::TooSmall { free } => write!(f, "not enough free capacity: {free}"),
             Self::OtherCurrency { asks, plan } => write!(f, "its prices are in {asks}, but the plan uses {plan}"),
+            Self::Lacks(missing) => write!(f, "it does not offer {missing}"),
             Self::HasReplica => f.write_str("it has a replica already"),
             Self::SameOperator => f.write_str("its operator already has a voter"),
             Self::SameSite => f.write_str("its site already has a voter"),

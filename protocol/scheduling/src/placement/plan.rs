@@ -10,7 +10,7 @@ use super::{
     Current, INSTANCES_MAX, Placed, Plan, Policy, Request, Unplaceable, Want,
     explain::{self, Asked, Rule},
     feasible::{self, Reason, Sifted},
-    grade,
+    grade, proximity,
     rank::{self, Aim, Ranked},
     spread::{self, Loads},
 };
@@ -55,7 +55,8 @@ fn planned<'a>(
     if let Want::Replica { replaces } | Want::Copy { replaces, .. } = request.want {
         leave_out_members(request, replaces.map(|replica| replica.0), &mut sifted);
     }
-    let best = Draft::make(request, &sifted, aim)?;
+    let best = Draft::make(request, &sifted, aim)
+        .map_err(|error| explain::unsupported(&request.policy, &sifted).unwrap_or(error))?;
     if best.within_price(request) {
         return Ok(best.finish(request, &sifted));
     }
@@ -133,7 +134,7 @@ impl<'a> Draft<'a> {
     fn all(request: &Request, sifted: &Sifted<'a>, aim: Aim<'_>) -> Result<Self, Unplaceable> {
         let policy = &request.policy;
         let wanted = usize::try_from(policy.voters).unwrap_or(usize::MAX);
-        let voters = spread::voters(policy, &sifted.feasible, aim, request.salt)
+        let voters = proximity::voters(policy, &sifted.feasible, aim, request.salt)
             .map_err(|shortage| explain::shortage(policy, sifted, shortage, wanted))?;
         let mut loads = Loads::default();
         for voter in &voters {
@@ -141,7 +142,8 @@ impl<'a> Draft<'a> {
         }
         let hosts = rank::hosts(&sifted.feasible, aim, request.salt);
         let wanted = usize::try_from(policy.scale.min).unwrap_or(usize::MAX);
-        let at_home = hosts.iter().filter(|host| host.of.home).copied();
+        let has_data = |host: &Ranked<'_>| !policy.has_volumes() || voters.iter().any(|it| it.node() == host.node());
+        let at_home = hosts.iter().filter(|host| host.of.home && has_data(host)).copied();
         let mut instances = spread::instances(at_home, &policy.instance, &mut loads, wanted);
         let degraded = policy.allow_degraded && !instances.is_empty();
         if instances.len() < wanted && !degraded {
@@ -164,7 +166,7 @@ impl<'a> Draft<'a> {
     ) -> Result<Self, Unplaceable> {
         let policy = &request.policy;
         let others: Vec<_> = staying_votes(request, replaces).map(|current| &current.standing).collect();
-        let voter = spread::newcomer(policy, &sifted.feasible, &others, aim, request.salt)
+        let voter = proximity::newcomer(policy, &sifted.feasible, &others, aim, request.salt)
             .map_err(|shortage| explain::newcomer_shortage(policy, sifted, shortage))?;
         let instances = request.current.iter().filter(|current| current.role == Role::Instance);
         let stays = staying(request, replaces).chain(instances).map(|current| current.price_per_hour);

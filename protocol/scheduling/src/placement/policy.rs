@@ -11,6 +11,7 @@ use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
 use super::HttpPolicy;
+use crate::capacity::Capabilities;
 
 /// A tenant's policy for one app.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
@@ -61,6 +62,27 @@ pub struct Policy {
     #[n(13)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpPolicy>,
+    /// What its instances' nodes must support. `None`: components. Cells below rules 19 drop it.
+    #[n(14)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs: Option<Capabilities>,
+    /// Stored on the voters. `replica` includes their sizes.
+    #[cbor(n(15), skip_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<Volume>,
+}
+
+/// A replicated directory.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
+pub struct Volume {
+    #[n(0)]
+    pub name: String,
+    /// In a release, 0 removes the volume.
+    #[n(1)]
+    pub size_bytes: u64,
+    /// Daily snapshots to keep.
+    #[n(2)]
+    pub snapshots: u32,
 }
 
 /// How many instances run.
@@ -139,6 +161,63 @@ pub enum Grade {
 }
 
 impl Policy {
+    /// What a node must support to run an instance.
+    #[must_use]
+    pub fn instance_needs(&self) -> Capabilities {
+        self.needs.unwrap_or(Capabilities::COMPONENT) | Capabilities::OUTBOUND.when(!self.outbound.is_empty())
+    }
+
+    /// What a node must support to hold a replica. With volumes, any replica may have to run the instance.
+    #[must_use]
+    pub fn replica_needs(&self) -> Capabilities {
+        if self.has_volumes() { self.instance_needs() } else { Capabilities::BLOBS.when(self.uses_blobs()) }
+    }
+
+    /// Whether the app is a site or runs containers.
+    #[must_use]
+    pub fn uses_blobs(&self) -> bool {
+        self.instance_needs().contains(Capabilities::BLOBS)
+    }
+
+    /// Whether the app has, or has had, volumes. It then runs one instance, on a voter.
+    #[must_use]
+    pub fn has_volumes(&self) -> bool {
+        self.instance_needs().contains(Capabilities::VOLUME)
+    }
+
+    /// Adds or resizes a volume, and reserves its space on each replica.
+    pub fn set_volume(&mut self, volume: Volume) {
+        let before = self.volumes.iter().find(|it| it.name == volume.name).map_or(0, |it| it.size_bytes);
+        self.replica.disk_bytes = self.replica.disk_bytes.saturating_sub(before).saturating_add(volume.size_bytes);
+        self.volumes.retain(|it| it.name != volume.name);
+        self.volumes.push(volume);
+        self.volumes.sort_by(|a, b| a.name.cmp(&b.name));
+        self.need_volumes();
+    }
+
+    /// The policy that is in force when this one follows `before`: no volume shrinks, or is lost by omission.
+    #[must_use]
+    pub fn keeping_volumes_of(mut self, before: &Self) -> Self {
+        if before.has_volumes() {
+            self.need_volumes();
+        }
+        for old in &before.volumes {
+            match self.volumes.iter().find(|new| new.name == old.name) {
+                Some(new) if new.size_bytes == 0 || new.size_bytes >= old.size_bytes => {}
+                new => self.set_volume(Volume { size_bytes: old.size_bytes, ..new.unwrap_or(old).clone() }),
+            }
+        }
+        self.volumes.retain(|volume| volume.size_bytes > 0);
+        self
+    }
+
+    fn need_volumes(&mut self) {
+        self.needs = Some(self.needs.unwrap_or(Capabilities::BLOBS) | Capabilities::VOLUME);
+        self.scale.min = self.scale.min.min(1);
+        self.scale.max = self.scale.max.min(1);
+        self.away.clear();
+    }
+
     /// Whether the quorum may stand under that law. An empty home is everywhere but away.
     #[must_use]
     pub fn is_home(&self, law: Jurisdiction) -> bool {
@@ -188,6 +267,8 @@ impl Default for Policy {
             outbound: Vec::new(),
             converging: Vec::new(),
             http: None,
+            needs: None,
+            volumes: Vec::new(),
         }
     }
 }

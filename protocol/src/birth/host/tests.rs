@@ -99,6 +99,7 @@ fn few_wait_for_one_holder_and_who_names_another_does_not() {
     let (mut host, me, content) = (started(&hosts[0]), hosts[0].node(), ContentHash::of(b"component"));
     let [slow, honest] = [1, 2].map(|at| Consignment { content, size_bytes: 9, holder: hosts[at].node() });
     let store = |Consignment { content, size_bytes, holder }| Message::Store {
+        demand: None,
         context: context(),
         content,
         size_bytes,

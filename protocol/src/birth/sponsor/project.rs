@@ -12,8 +12,8 @@ use super::{
 use crate::{
     capacity::{Named, Shortlist, WITHHELD_MAX},
     cell::{
-        Brief, TenantCommand, Workload,
-        state::{RULES_MAX, RULES_OF_CONVERGING, RULES_OF_CREDENTIALS},
+        Brief, TenantCommand,
+        state::{RULES_MAX, RULES_OF_CONVERGING, RULES_OF_CREDENTIALS, RULES_OF_HOSTING},
     },
     charter::Credentials,
     id::{CellId, ContentHash, MeshId, NodeId, OperatorId, TenantId},
@@ -116,6 +116,8 @@ pub(super) struct Project {
     pub(super) purpose: ContentHash,
     /// The bytes of the release.
     pub(super) content: Option<(ContentHash, u64)>,
+    /// The cell that gets the release, once it is known.
+    pub(super) cell: Option<Box<Description>>,
     pub(super) rounds: u32,
     /// Who said no, and why.
     pub(super) exclude: BTreeMap<NodeId, String>,
@@ -177,10 +179,7 @@ impl Project {
         let (tenant, app, policy, purpose, content) = match &goal {
             Goal::Deploy { release: signed, .. } | Goal::Release { signed, .. } => match read(signed) {
                 Ok((tenant, release)) => {
-                    let content = match release.workload {
-                        Workload::Component { hash, size_bytes } => Some((hash, size_bytes)),
-                        Workload::Container { .. } | Workload::Site { .. } => None,
-                    };
+                    let content = release.workload.stored();
                     (tenant, release.app, release.policy, ContentHash(signed.hash()), content)
                 }
                 Err(refusal) => return Err(Box::new((goal, refusal))),
@@ -204,6 +203,7 @@ impl Project {
             app,
             purpose,
             content,
+            cell: None,
             rounds: 0,
             exclude: BTreeMap::new(),
             name_taken: None,
@@ -223,7 +223,38 @@ impl Project {
 
     /// Where too few hosts are left because the app exists, that is what its tenant needs to hear.
     pub(super) fn why_not(&self, refusal: Refusal) -> Refusal {
-        self.name_taken.clone().filter(|_| refusal.code == Code::Unplaceable).unwrap_or(refusal)
+        if refusal.code != Code::Unplaceable {
+            return refusal;
+        }
+        match (&self.name_taken, self.exclude.values().next()) {
+            (Some(taken), _) => taken.clone(),
+            (None, Some(why)) if !refusal.detail.contains(why) => {
+                Refusal::definite(refusal.code, format!("{}. A node declined: {why}", refusal.detail))
+            }
+            (None, _) => refusal,
+        }
+    }
+
+    pub(super) fn demand(&self) -> Option<crate::birth::Demand> {
+        let before = self.cell.as_ref().map_or(&self.policy, |cell| &cell.policy);
+        let after = self.policy.clone().keeping_volumes_of(before);
+        let (needs, growth) = (after.replica_needs(), after.replica.less(&before.replica));
+        after.uses_blobs().then_some(crate::birth::Demand { tenant: self.tenant, needs, growth })
+    }
+
+    /// Whether the receipts so far suffice for a release to an existing cell.
+    pub(super) fn has_quorum(&self) -> bool {
+        let (Some(cell), Stage::Storing { receipts, .. }) = (&self.cell, &self.stage) else { return false };
+        let stored = cell.voters().filter(|voter| receipts.iter().any(|receipt| receipt.key() == (*voter).into()));
+        cell.rules >= RULES_OF_HOSTING && stored.count() > cell.voters().count() / 2
+    }
+
+    /// Whether the release has the content of the current one and needs no more room.
+    pub(super) fn needs_no_receipts(&self) -> bool {
+        let Some(cell) = &self.cell else { return false };
+        cell.rules >= crate::cell::state::RULES_OF_MOVES
+            && cell.release().and_then(|release| release.workload.stored()) == self.content
+            && self.demand().is_none_or(|demand| demand.growth == Resources::default())
     }
 
     /// The one jurisdiction that can help, if it is one.
@@ -254,8 +285,8 @@ impl Project {
     }
 
     /// Whether an app lacks a vote or an instance at home meanwhile.
-    pub(super) const fn is_urgent(&self) -> bool {
-        matches!(self.goal, Goal::Seek { .. }) && self.law().is_none()
+    pub(super) fn is_urgent(&self) -> bool {
+        matches!(self.goal, Goal::Seek { .. }) && (self.law().is_none() || self.policy.has_volumes())
     }
 
     /// Whether a gate is worth asking: the one of a small jurisdiction may be the very node that is to be replaced.
@@ -376,6 +407,9 @@ impl Project {
 
     /// Why a living cell cannot become what this release says, if it cannot.
     pub(super) fn cannot_become(&self, cell: &Description) -> Option<String> {
+        if self.policy.uses_blobs() && cell.rules < RULES_OF_HOSTING {
+            return Some("some of the app's voters are too old for sites and containers: use another app name".into());
+        }
         if !self.policy.converging.is_empty() && cell.rules < RULES_OF_CONVERGING {
             return Some(format!(
                 "CRDT stores require state machine version {RULES_OF_CONVERGING}, but the cell is on {}; deploy \

@@ -300,6 +300,7 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
             Frame::Birth(birth::Message::Candidates {
                 context: context(),
                 ask: Ask {
+                    prefers: None,
                     jurisdiction: "FR".parse().unwrap(),
                     need: Resources::default(),
                     count: 4,
@@ -341,6 +342,7 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
         (
             "Birth Store",
             Frame::Birth(birth::Message::Store {
+                demand: None,
                 context: context(),
                 content: ContentHash::of(b"first"),
                 size_bytes: 5,

@@ -9,8 +9,8 @@ use super::{
 use crate::{
     bundle::{BUNDLE_FORMAT, BundleHead, Part},
     cell::{
-        Base, Carried, Command, DataKey, InstanceState, Missed, Recovery, Rewrap, Role, SetBack, State, Support,
-        Wrapping, fixture,
+        Base, Carried, Command, DataKey, HostAction, HostReport, InstanceState, Missed, Recovery, Rewrap, Role,
+        SetBack, State, Support, Wrapping, fixture,
     },
     codec,
     id::{ContentHash, ReplicaId},
@@ -43,6 +43,8 @@ pub(super) fn statements() -> Value {
     let from = NOW + std::time::Duration::from_hours(1);
     let set_back = SetBack { cell: state.cell(), voter: ReplicaId(1), done: 0, from, to: NOW };
     add(&mut list, &Signed::seal(&host.keys, &set_back));
+    let report = HostReport { cell: state.cell(), line: 1, action: HostAction::Ready(ReplicaId(4)) };
+    add(&mut list, &Signed::seal(&host.keys, &report));
     let alive = Alive { process: 7, at: NOW, addresses: vec!["/ip4/192.0.2.1/udp/4001/quic-v1".to_owned()] };
     add(&mut list, &Signed::seal(&key(1), &alive));
     let wrapping = Wrapping::Wraps(vec![(hosts[1].node(), "wrapped".into())]);
@@ -63,6 +65,7 @@ pub(super) fn statements() -> Value {
     add(&mut list, &naming(&admission));
     let part = |bytes: &[u8]| Part { content: ContentHash::of(bytes), size_bytes: bytes.len() as u64 };
     let bundle = BundleHead {
+        attachments: None,
         format: BUNDLE_FORMAT,
         exported: NOW,
         state: part(b"state"),

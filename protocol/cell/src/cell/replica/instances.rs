@@ -121,7 +121,9 @@ impl<'a> Census<'a> {
     /// Whether there is one that a newcomer at home does not have to wait for.
     fn can_relieve(&self, state: &State) -> bool {
         let is_any_abroad = !self.misplaced.is_empty() || !self.away.is_empty();
-        !self.leaving.is_empty() || (is_any_abroad && state.rules() >= RULES_OF_HOME_FIRST)
+        !self.leaving.is_empty()
+            || (state.replaces_early() && !self.lost.is_empty())
+            || (is_any_abroad && state.rules() >= RULES_OF_HOME_FIRST)
     }
 
     /// Lets go of those at home beyond `enough`: all, once so many are known to serve, and else those in excess. How many of the living are left.

@@ -348,6 +348,12 @@ impl Replica {
         let (Some((mut candidate, grant)), Some(state)) = (found.map(|found| *found), &self.state) else { return };
         candidate.credentials = state.unshown(candidate.credentials);
         let repair = match need.role {
+            // An earlier search may have succeeded meanwhile.
+            Seeking::Instance
+                if state.policy().has_volumes() && !super::writer::is_needed(state, &self.seen(state)) =>
+            {
+                return;
+            }
             Seeking::Instance => Repair::GrantLease { candidate, grant, relieves: self.relief() },
             Seeking::Replica => {
                 let Some(evidence) = self.rejoins(need).or_else(|| self.evidence(need.replaces)) else { return };

@@ -15,7 +15,7 @@ use bocage_membership::{
     record::{Keyring, RecordBody},
 };
 
-use super::{abroad, instances, votes::Votes};
+use super::{abroad, instances, votes::Votes, writer};
 use crate::cell::{
     Evidence, InstanceState, LeaseInfo, Member, Need, State,
     state::{RULES_OF_DRAIN, RULES_OF_KEYS},
@@ -137,7 +137,13 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>) -> Vec<Step> {
             abroad::mend(state, seen, &mut steps);
         }
     }
-    instances::mend(state, seen, &mut steps);
+    if state.policy().has_volumes() {
+        let step = writer::mend(state, seen);
+        // The voters take turns only while the cell is awake.
+        steps.extend(step.into_iter().flat_map(|step| [step, Step::StayAwake]));
+    } else {
+        instances::mend(state, seen, &mut steps);
+    }
     steps
 }
 

@@ -26,6 +26,7 @@ mod membership;
 mod mend;
 mod abroad;
 mod instances;
+mod writer;
 mod leading;
 mod searches;
 mod handing;

@@ -51,10 +51,15 @@ impl Votes<'_> {
     /// Somebody joins, to take over a vote.
     fn bring_in(&self, replica: ReplicaId, replaces: Option<ReplicaId>) -> Option<Step> {
         let learner = self.member(replica)?;
-        let goes = self.is_lost(learner) || self.drains(learner);
+        let goes = self.is_lost(learner) || self.drains(learner) || self.state.evicts_member(learner);
         let caught_up = self.known(learner).matched >= self.seen.joined_by && self.has_caught_up(learner);
         let is_there = !goes && !self.seen.is_wiped(learner) && self.known(learner).answers;
-        if is_there && caught_up && self.is_introduced(replaces) && self.understands(replica) {
+        if is_there
+            && caught_up
+            && self.state.holds_data(replica)
+            && self.is_introduced(replaces)
+            && self.understands(replica)
+        {
             return Some(Step::Promote { learner: replica, leaves: replaces });
         }
         // Who joins for no vote cannot be sent away.

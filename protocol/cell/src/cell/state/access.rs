@@ -38,6 +38,11 @@ impl Description {
             return Err(no(Code::Unauthorised, detail));
         }
         // The key generation is reset too, so that an update based on these empty secrets is rejected as outdated.
-        Ok(vec![Answer::Description(Box::new(Self { env: Vec::new(), secrets: Secrets::default(), ..self }))])
+        Ok(vec![Answer::Description(Box::new(Self {
+            env: Vec::new(),
+            secrets: Secrets::default(),
+            hosting: None,
+            ..self
+        }))])
     }
 }

@@ -117,7 +117,9 @@ impl State {
     /// Whether a copy stands where the policy places none, or has not come to apply by the rules in force in good time.
     pub(in crate::cell) fn is_useless(&self, copy: &Member, since: Timestamp) -> bool {
         let behind = self.members.supports(copy.replica).is_none_or(|supports| supports < self.rules);
-        !self.policy.is_away(copy.jurisdiction) || (behind && self.time > since + super::JOIN_MAX)
+        !self.policy.is_away(copy.jurisdiction)
+            || self.evicts_member(copy)
+            || (behind && self.time > since + super::JOIN_MAX)
     }
 
     /// Copies that `Repair::EndCopy` may end by the policy.

@@ -192,7 +192,8 @@ impl Host {
     #[must_use]
     pub fn candidate(&self) -> Candidate {
         let total = Resources { cpu_millis: 8_000, memory_bytes: 16 << 30, disk_bytes: 1 << 40 };
-        let offer = Offer { node: self.node(), total, used: Resources::default(), price: self.price };
+        let offer =
+            Offer { node: self.node(), total, used: Resources::default(), price: self.price, capabilities: None };
         let offer = self.record(record::Kind::OFFER, self.node(), codec::encode(&offer));
         Candidate { certificate: self.certificate.clone(), offer, credentials: None }
     }
@@ -235,7 +236,7 @@ impl Host {
     /// When `workload` is not a component.
     #[must_use]
     pub fn receipt(&self, workload: &Workload) -> Signed<Receipt> {
-        let Workload::Component { hash, size_bytes } = workload else { panic!("only components have receipts here") };
+        let (hash, size_bytes) = &workload.stored().expect("the workload names its content");
         let receipt = Receipt { content: *hash, size_bytes: *size_bytes, node: self.node(), stored: FOUNDED };
         Signed::seal(&self.keys, &receipt)
     }

@@ -62,7 +62,7 @@ impl State {
         let voters = accept_all(genesis, &genesis.voters, Role::Vote, &tenant, &release, &mut charter)?;
         let instances = accept_all(genesis, &genesis.instances, Role::Instance, &tenant, &release, &mut charter)?;
         check_together(&release, &voters, &instances)?;
-        place::durable(&release.workload, &keepers(&voters, &instances), &genesis.receipts)?;
+        place::durable(&release.workload, &keepers(&voters, &instances), &genesis.receipts, false)?;
 
         let cell = genesis.cell();
         let mut members = Members::default();
@@ -75,7 +75,7 @@ impl State {
         }
         let mut tenant_sessions = Sessions::default();
         tenant_sessions.remember(command.op, Some(command.issued), Outcome::Released(1), genesis.founded);
-        Ok(Self {
+        let mut state = Self {
             format: super::FORMAT,
             cell,
             mesh: genesis.mesh,
@@ -101,9 +101,12 @@ impl State {
             set_backs: None,
             leap: None,
             responses: None,
+            hosting: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
-        })
+        };
+        state.begin_volumes();
+        Ok(state)
     }
 }
 
@@ -136,7 +139,7 @@ fn founding_release(
     if skew(command.issued, genesis.founded) > TENANT_SKEW_MAX {
         return Err(no(Code::Invalid, "the release was signed more than a day before or after the cell was founded"));
     }
-    let release = match &command.action {
+    let mut release = match &command.action {
         TenantAction::Release(release) => (**release).clone(),
         TenantAction::Rollback { .. }
         | TenantAction::Scale { .. }
@@ -144,6 +147,7 @@ fn founding_release(
         | TenantAction::Secrets(_)
         | TenantAction::Remove => return Err(no(Code::Invalid, "a cell is founded by a release")),
     };
+    super::hosting::downgrade(&mut release.policy, genesis.rules);
     release.check()?;
     Ok((command, release))
 }

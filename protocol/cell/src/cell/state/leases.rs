@@ -89,6 +89,10 @@ impl Leases {
         self.iter().find(|lease| lease.node == node)
     }
 
+    pub(super) fn keep_only(&mut self, node: Option<NodeId>) {
+        self.by_number.retain(|_, held| Some(held.info.node) == node);
+    }
+
     pub(super) fn end_all(&mut self) {
         self.by_number.clear();
     }
@@ -225,7 +229,12 @@ impl State {
             relieves.filter(|_| self.rules >= RULES_OF_DRAIN).map(|relief| self.relieved(relief)).transpose()?;
         let place = self.wanted(Role::Instance).accept(candidate, grant)?;
         let relieved = relieved.or_else(|| self.displaced().filter(|_| self.policy.is_home(place.jurisdiction)));
-        let held = self.leases.len() - usize::from(relieved.is_some());
+        let is_writer = self.policy.has_volumes();
+        if is_writer && self.members.voters().all(|voter| voter.node != place.node) {
+            return Err(no(Code::Unplaceable, "an app with volumes runs on one of its voters"));
+        }
+        let relieved = relieved.or(self.leases().next().filter(|_| is_writer).map(|lease| lease.instance));
+        let held = self.leases.len().saturating_sub(usize::from(relieved.is_some() || self.replaces_early()));
         if held >= self.policy.scale.max as usize {
             return Err(no(Code::Conflict, format!("the policy wants at most {} instances", self.policy.scale.max)));
         }
@@ -239,6 +248,9 @@ impl State {
             place.operator_name, place.site, place.jurisdiction
         );
         self.remember_charter(&place);
+        if is_writer {
+            self.leases.end_all();
+        }
         self.leases.grant(self.cell, place, why, self.time);
         Ok(Effects::head(Outcome::Done))
     }
@@ -248,7 +260,8 @@ impl State {
         if self.rules < RULES_OF_HOME_FIRST || self.leases.len() < self.policy.scale.max as usize {
             return None;
         }
-        let elsewhere = self.leases.iter().filter(|lease| !self.policy.is_home(lease.jurisdiction));
+        let elsewhere =
+            self.leases.iter().filter(|lease| !self.policy.is_home(lease.jurisdiction) || self.evicts_lease(lease));
         elsewhere.min_by_key(|lease| !self.is_misplaced(lease)).map(|lease| lease.instance)
     }
 
@@ -344,9 +357,9 @@ impl State {
             || self.is_misplaced(lease)
     }
 
-    /// Whether it stands where the policy of the current release places no instance.
+    /// Whether it stands where the policy of the current release places no instance, or its node evicts it.
     pub(in crate::cell) fn is_misplaced(&self, lease: &LeaseInfo) -> bool {
-        !self.policy.allows(lease.jurisdiction)
+        !self.policy.allows(lease.jurisdiction) || self.evicts_lease(lease)
     }
 
     /// What each instance costs an hour, by its number.
@@ -417,7 +430,7 @@ fn bounded(state: InstanceState) -> InstanceState {
     }
 }
 
-fn cut(mut why: String) -> String {
+pub(super) fn cut(mut why: String) -> String {
     why.truncate(why.floor_char_boundary(FAILURE_BYTES_MAX));
     why
 }

@@ -343,7 +343,11 @@ impl State {
             Evidence::Missed => self.may_give_up(replica),
             Evidence::Policy => {
                 let misplaced = !place::allows(&self.policy, self.rules, Role::Vote, member.jurisdiction);
-                if misplaced || self.brings_quorum_home(member, newcomer) || grade(voters) > self.members.grade() {
+                if misplaced
+                    || self.evicts_member(member)
+                    || self.brings_quorum_home(member, newcomer)
+                    || grade(voters) > self.members.grade()
+                {
                     return Ok(());
                 }
                 Err(no(Code::Conflict, "the policy lets this member stay, and the swap would raise no grade"))
@@ -363,7 +367,9 @@ impl State {
     /// Whether a voter's place should be taken by another, though it is well: it stands where the current release has no home, or
     /// beyond the side of home that is to keep the quorum, which lacks its majority.
     pub(in crate::cell) fn should_bring_home(&self, voter: &Member) -> bool {
-        if voter.votes && !place::allows(&self.policy, self.rules, Role::Vote, voter.jurisdiction) {
+        if self.evicts_member(voter)
+            || (voter.votes && !place::allows(&self.policy, self.rules, Role::Vote, voter.jurisdiction))
+        {
             return true;
         }
         let side = self.policy.cut.home_cut.filter(|_| self.rules >= RULES_OF_CUT && !self.policy.allow_degraded);
@@ -397,7 +403,7 @@ impl State {
             Evidence::Revoked(ruled) => self.revoked(ruled, member.node, member.operator),
             Evidence::Drain(presence) => self.drains(presence, member.node),
             Evidence::Missed => self.may_give_up(learner),
-            Evidence::Policy if self.time > joining.since + JOIN_MAX => Ok(()),
+            Evidence::Policy if self.time > joining.since + JOIN_MAX || self.evicts_member(member) => Ok(()),
             Evidence::Policy => Err(no(Code::Conflict, "the learner still has time to catch up")),
             Evidence::Silent => Err(no(Code::Invalid, "silence ends a lease, not a membership")),
         }
@@ -428,6 +434,9 @@ impl State {
         let after = self.members.voters().filter(|member| Some(member.replica) != leaves).count() + 1;
         if after.is_multiple_of(2) && !self.policy.allow_degraded && !self.grows_to(after) {
             return Err(no(Code::Unplaceable, format!("never through {after} voters")));
+        }
+        if !self.holds_data(learner) {
+            return Err(no(Code::Conflict, "the learner does not hold the app's blobs and volumes yet"));
         }
         let rules = self.rules;
         let Some(seat) = self.members.by_id.get_mut(&learner) else {

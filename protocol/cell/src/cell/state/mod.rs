@@ -17,6 +17,7 @@ mod keys;
 mod sessions;
 mod responses;
 mod access;
+mod hosting;
 mod members;
 mod misses;
 mod set_back;
@@ -62,10 +63,11 @@ use super::{
 
 pub use copies::COPIES_MAX;
 pub use found::{ROUND_TRIP_MAX, WHY_BYTES_MAX};
+pub use hosting::{VOLUMES_MAX, is_volume_name};
 pub use keys::{BATCH_WRITES_MAX, KEY_BYTES_MAX, LIST_KEYS_MAX, STATE_BYTES_MAX, STORE_BYTES_MAX, VALUE_BYTES_MAX};
 pub use leases::{FAILURE_BYTES_MAX, LEASE, SILENCE_MARGIN, VERDICTS_MAX};
 pub use members::{JOIN_MAX, LEFT_MAX};
-pub use release::{COMPONENT_BYTES_MAX, DOMAINS_MAX, ENV_BYTES_MAX, INSTANCES_MAX, RELEASES_MAX};
+pub use release::{COMPONENT_BYTES_MAX, DOMAINS_MAX, ENV_BYTES_MAX, INSTANCES_MAX, RELEASES_MAX, TREE_BYTES_MAX};
 pub use responses::{RESPONSE_AGE_MAX, RESPONSES_BYTES_MAX, RESPONSES_STORE};
 pub use secrets::{SECRETS_BYTES_MAX, SECRETS_WRAPS_MAX};
 pub use sessions::{SESSION_KEPT, SESSION_RESULTS_MAX, SESSIONS_BYTES_MAX, SESSIONS_MAX};
@@ -79,7 +81,8 @@ pub use sessions::{SESSION_KEPT, SESSION_RESULTS_MAX, SESSIONS_BYTES_MAX, SESSIO
 /// 13: a copy away that has lost its disk rejoins. 14: a copy away that most voters miss may be replaced. 15: an instance elsewhere takes no room
 /// from one at home. 16: instances are retired. 17: also those that are stuck, and the last ones.
 /// 18: reads are authorised, responses are recorded, and a policy has HTTP settings.
-pub const RULES_MAX: u32 = 18;
+/// 19: sites, containers, volumes and hosts' reports.
+pub const RULES_MAX: u32 = 19;
 /// From these rules on there are `Command::Succeed` and `Evidence::Revoked`: replicas of an earlier version cannot read them.
 pub const RULES_OF_KEYS: u32 = 2;
 /// From these rules on there are `Evidence::Drain` and a relief in `Repair::GrantLease`, and all voters let their leader hand
@@ -129,6 +132,9 @@ pub const RULES_OF_RETIRING_ALL: u32 = 17;
 pub const RULES_OF_PRIVATE_READS: u32 = 18;
 /// From these rules on the state has [`RESPONSES_STORE`] and keeps [`Policy::http`].
 pub const RULES_OF_HTTP: u32 = 18;
+/// From these rules on there are `Command::Report`, [`Policy::needs`] and [`Policy::volumes`], and receipts from a
+/// quorum of voters suffice for a release.
+pub const RULES_OF_HOSTING: u32 = 19;
 /// A follower takes no new entry stamped further ahead of its own wall clock: one fast clock must not move cell time. Where that is
 /// further ahead all the same, voters set it back.
 pub const STAMP_AHEAD_MAX: Duration = Duration::from_secs(30);
@@ -208,6 +214,9 @@ pub struct State {
     /// `None` until the first response is recorded.
     #[n(26)]
     responses: Option<Box<Responses>>,
+    /// `None` until something is recorded.
+    #[n(27)]
+    hosting: Option<Box<super::Hosting>>,
 }
 
 /// What applying an entry did.
@@ -262,6 +271,7 @@ impl State {
             Command::Miss(signed) => self.miss(signed),
             Command::Rewrap(signed) => self.rewrap(signed),
             Command::SetBack(signed) => self.set_back(signed),
+            Command::Report(signed) => self.report(index, signed),
             Command::Repair(repair) => match &**repair {
                 Repair::AddLearner { replaces, evidence, candidate, grant } => {
                     self.add_learner(*replaces, evidence, candidate, grant)
@@ -381,6 +391,7 @@ impl State {
             | Command::Succeed(_)
             | Command::Miss(_)
             | Command::Rewrap(_)
+            | Command::Report(_)
             | Command::SetBack(_) => None,
         }
     }
@@ -450,6 +461,7 @@ impl State {
             named: current.release.domains.iter().map(|domain| self.releases.named_since(domain)).collect(),
             recovered: self.which_line().recovered,
             elsewhere: self.releases.elsewhere().collect(),
+            hosting: self.hosting.clone(),
         }
     }
 
@@ -644,7 +656,7 @@ impl State {
 
     /// The bytes that retained releases name, and how many: a member keeps them.
     pub fn contents(&self) -> impl Iterator<Item = (ContentHash, u64)> {
-        self.releases().filter_map(|release| release.workload.content())
+        self.releases().filter_map(|release| release.workload.stored())
     }
 
     /// When the tenant ended the app; what is left is deleted [`REMOVAL_GRACE`] later.

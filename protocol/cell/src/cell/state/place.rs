@@ -257,9 +257,16 @@ pub(super) struct Keeper {
 
 /// Whether a release's bytes are durable: receipts of a majority of the voters and of one node at a site of none of
 /// these; of every node, where there is no such site. Receipts for other bytes, or by others, count for nothing.
-pub(super) fn durable(workload: &Workload, keepers: &[Keeper], receipts: &[Signed<Receipt>]) -> Result<(), Refusal> {
-    let Workload::Component { hash, size_bytes } = workload else {
-        return Err(no(Code::Unsupported, "this version runs WASM components only"));
+///
+/// With `by_quorum` a majority of the voters suffices, so that an app can be deployed while a voter is down.
+pub(super) fn durable(
+    workload: &Workload,
+    keepers: &[Keeper],
+    receipts: &[Signed<Receipt>],
+    by_quorum: bool,
+) -> Result<(), Refusal> {
+    let Some((hash, size_bytes)) = &workload.stored() else {
+        return Err(no(Code::Unsupported, "the release names no stored content"));
     };
     if receipts.len() > keepers.len() {
         return Err(no(Code::Invalid, "more receipts than nodes that could give them"));
@@ -273,13 +280,16 @@ pub(super) fn durable(workload: &Workload, keepers: &[Keeper], receipts: &[Signe
     let stored: Vec<&Keeper> = keepers.iter().filter(|keeper| nodes.contains(&keeper.node)).collect();
     let all: Vec<&Keeper> = keepers.iter().collect();
     let majority = keepers.iter().filter(|keeper| keeper.votes).count() / 2 + 1;
-    if survive_a_site(&stored, majority) || (!survive_a_site(&all, majority) && stored.len() == all.len()) {
+    let has_quorum = by_quorum && stored.iter().filter(|keeper| keeper.votes).count() >= majority;
+    if has_quorum || survive_a_site(&stored, majority) || (!survive_a_site(&all, majority) && stored.len() == all.len())
+    {
         return Ok(());
     }
     let detail = format!(
-        "the release's bytes are durable on {} of {} nodes: it takes a majority of the voters and one more site",
+        "the release's bytes are durable on {} of {} nodes: it takes a majority of the voters{}",
         stored.len(),
-        all.len()
+        all.len(),
+        if by_quorum { "" } else { " and one more site" }
     );
     Err(no(Code::Conflict, detail))
 }

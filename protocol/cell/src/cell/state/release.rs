@@ -21,6 +21,8 @@ pub const ENV_BYTES_MAX: usize = 64 << 10;
 pub const DOMAINS_MAX: usize = 32;
 /// A component has at most so many bytes.
 pub const COMPONENT_BYTES_MAX: u64 = 256 << 20;
+/// The files of a site, or all images of an app.
+pub const TREE_BYTES_MAX: u64 = 64 << 30;
 /// An app has at most so many instances.
 pub const INSTANCES_MAX: u32 = 1_000;
 /// A policy lists at most so many jurisdictions at home, and as many away.
@@ -113,9 +115,13 @@ impl Release {
             Workload::Component { .. } => {
                 return Err(no(Code::Invalid, format!("a component has 1 to {COMPONENT_BYTES_MAX} bytes")));
             }
-            Workload::Container { .. } => return Err(no(Code::Unsupported, "this version runs no containers")),
-            Workload::Site { .. } => return Err(no(Code::Unsupported, "this version runs no static sites")),
+            _ if !self.policy.uses_blobs() => {
+                return Err(no(Code::Unsupported, "sites and containers need all of the app's voters to be upgraded"));
+            }
+            tree if tree.stored().is_some_and(|(_, size)| (1..=TREE_BYTES_MAX).contains(&size)) => {}
+            _ => return Err(no(Code::Invalid, format!("a site or set of images has 1 to {TREE_BYTES_MAX} bytes"))),
         }
+        super::hosting::check_volumes(&self.workload, &self.policy)?;
         let env_bytes: usize = self.env.iter().map(|(name, value)| name.len() + value.len()).sum();
         if env_bytes > ENV_BYTES_MAX || !are_names(self.env.iter().map(|(name, _)| name)) {
             let detail =

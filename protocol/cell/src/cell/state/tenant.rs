@@ -7,8 +7,8 @@ use bocage_base::{
 use bocage_membership::identity::Signed;
 
 use super::{
-    Effects, RESPONSES_STORE, RULES_OF_CHECKED_ROLLBACKS, RULES_OF_CONVERGING, RULES_OF_FRESH_STARTS, RULES_OF_HTTP,
-    RULES_OF_MOVES, Refusal, State, TENANT_SKEW_MAX, found, no,
+    Effects, RESPONSES_STORE, RULES_OF_CHECKED_ROLLBACKS, RULES_OF_CONVERGING, RULES_OF_FRESH_STARTS, RULES_OF_HOSTING,
+    RULES_OF_HTTP, RULES_OF_MOVES, Refusal, State, TENANT_SKEW_MAX, found, hosting, no,
     place::{self, Keeper},
     release,
 };
@@ -49,6 +49,9 @@ impl State {
             TenantAction::Rollback { to } => self.roll_back(to),
             TenantAction::Scale { min, max } => {
                 release::check_scale(min, max)?;
+                if max > 1 && self.policy.has_volumes() {
+                    return Err(no(Code::Invalid, "an app with volumes runs one instance: use a maximum of 0 or 1"));
+                }
                 self.policy.scale.min = min;
                 self.policy.scale.max = max;
                 Ok(Effects::head(Outcome::Done))
@@ -67,7 +70,9 @@ impl State {
     fn release(&mut self, mut release: Release, receipts: &[Signed<Receipt>]) -> Result<Effects, Refusal> {
         release.policy.converging = self.known_to_converge(release.policy.converging);
         release.policy.http.take_if(|_| self.rules < RULES_OF_HTTP);
+        hosting::downgrade(&mut release.policy, self.rules);
         release.check()?;
+        let release = self.keeping_volumes(release)?;
         if release.app != self.releases.current().release.app {
             return Err(no(Code::Conflict, "a release never changes its app's name: deploy another app"));
         }
@@ -75,8 +80,10 @@ impl State {
             return Err(no(Code::Conflict, "who may recover an app is fixed when it is created"));
         }
         self.hides_no_keys(&release)?;
-        if self.rules < RULES_OF_MOVES || release.workload != self.releases.current().release.workload {
-            place::durable(&release.workload, &self.keepers(), receipts)?;
+        // Receipts also show that the voters have room for new or larger volumes.
+        let grows = release.policy.has_volumes() && !self.policy.replica.covers(&release.policy.replica);
+        if grows || self.rules < RULES_OF_MOVES || release.workload != self.releases.current().release.workload {
+            place::durable(&release.workload, &self.keepers(), receipts, self.rules >= RULES_OF_HOSTING)?;
         }
         Ok(self.make_current(release, None))
     }
@@ -90,7 +97,8 @@ impl State {
         if self.rules >= RULES_OF_CHECKED_ROLLBACKS {
             self.hides_no_keys(&retained.release)?;
         }
-        Ok(self.make_current(retained.release.clone(), Some(to)))
+        let release = self.keeping_volumes(retained.release.clone())?;
+        Ok(self.make_current(release, Some(to)))
     }
 
     /// Nobody could read the keys that the cell holds of a store, once that converges.
@@ -104,6 +112,7 @@ impl State {
 
     fn make_current(&mut self, release: Release, rolled_back_to: Option<u64>) -> Effects {
         self.policy = release.policy.clone();
+        self.begin_volumes();
         if self.rules >= RULES_OF_FRESH_STARTS {
             self.leases.forget_failures();
         }

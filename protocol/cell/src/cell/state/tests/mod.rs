@@ -9,6 +9,7 @@ mod leasing;
 mod mending;
 mod standing;
 mod draining;
+mod hosting;
 mod encoding;
 mod any_entry;
 

@@ -1,0 +1,63 @@
+//! Whose work a host accepts, and how much of it.
+
+use std::collections::BTreeMap;
+
+use bocage_base::{
+    id::{CellId, TenantId},
+    refusal::{Code, Refusal},
+    resources::Resources,
+};
+use minicbor::{Decode, Encode};
+
+use super::Capabilities;
+
+/// A hoster's conditions. Only the capabilities are published.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Admission {
+    #[n(0)]
+    pub capabilities: Capabilities,
+    /// With the reason that the tenant is given.
+    #[n(1)]
+    pub blocked: BTreeMap<TenantId, String>,
+    /// With the reason that the tenant is given.
+    #[n(2)]
+    pub evicted: BTreeMap<CellId, String>,
+    /// Of each tenant that is not in `quotas`. `None`: unlimited.
+    #[n(3)]
+    pub quota: Option<Usage>,
+    #[n(4)]
+    pub quotas: BTreeMap<TenantId, Usage>,
+}
+
+/// What a tenant holds on one node, or may hold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Usage {
+    #[n(0)]
+    pub apps: u64,
+    #[n(1)]
+    pub resources: Resources,
+}
+
+impl Admission {
+    /// The hoster's reason for not wanting this app, if any.
+    #[must_use]
+    pub fn objection(&self, tenant: TenantId, cell: CellId) -> Option<&str> {
+        self.evicted.get(&cell).or(self.blocked.get(&tenant)).map(String::as_str)
+    }
+
+    #[must_use]
+    pub fn quota_of(&self, tenant: TenantId) -> Option<Usage> {
+        self.quotas.get(&tenant).copied().or(self.quota)
+    }
+
+    /// Checks what the tenant would hold in all.
+    pub fn check_quota(&self, tenant: TenantId, usage: &Usage) -> Result<(), Refusal> {
+        let limit = match self.quota_of(tenant) {
+            Some(quota) if usage.apps > quota.apps => format!("{} apps", quota.apps),
+            Some(quota) if !quota.resources.covers(&usage.resources) => quota.resources.to_string(),
+            _ => return Ok(()),
+        };
+        let detail = format!("your quota on this node is {limit}: delete or shrink an app, or ask its hoster for more");
+        Err(Refusal::definite(Code::Full, detail))
+    }
+}

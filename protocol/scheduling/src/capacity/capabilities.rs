@@ -1,0 +1,86 @@
+//! What a node can and will run.
+
+use std::{fmt, ops::BitOr};
+
+use minicbor::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+
+/// A set of capabilities. Unknown bits are kept, so that a node can plan for kinds that it does not run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
+#[cbor(transparent)]
+#[serde(transparent)]
+pub struct Capabilities(#[n(0)] u64);
+
+impl Capabilities {
+    pub const NONE: Self = Self(0);
+    pub const COMPONENT: Self = Self(1);
+    pub const OUTBOUND: Self = Self(1 << 1);
+    /// It stores blob trees, and so knows the rules that came with them.
+    pub const BLOBS: Self = Self(1 << 2);
+    pub const SITE: Self = Self(1 << 3);
+    pub const AMD64: Self = Self(1 << 4);
+    pub const ARM64: Self = Self(1 << 5);
+    pub const VOLUME: Self = Self(1 << 6);
+    pub const WASI_0_3: Self = Self(1 << 7);
+    pub const PUBLIC_EDGE: Self = Self(1 << 8);
+
+    const NAMES: [(Self, &str); 9] = [
+        (Self::COMPONENT, "components"),
+        (Self::OUTBOUND, "outbound access"),
+        (Self::BLOBS, "blob storage"),
+        (Self::SITE, "static sites"),
+        (Self::AMD64, "amd64 containers"),
+        (Self::ARM64, "arm64 containers"),
+        (Self::VOLUME, "volumes"),
+        (Self::WASI_0_3, "WASI 0.3"),
+        (Self::PUBLIC_EDGE, "a public edge"),
+    ];
+
+    /// Containers of an architecture, as OCI names it.
+    #[must_use]
+    pub fn containers(architecture: &str) -> Option<Self> {
+        match architecture {
+            "amd64" => Some(Self::AMD64),
+            "arm64" => Some(Self::ARM64),
+            _ => None,
+        }
+    }
+
+    #[must_use]
+    pub const fn contains(self, other: Self) -> bool {
+        self.0 & other.0 == other.0
+    }
+
+    #[must_use]
+    pub const fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+
+    /// This set if `condition` holds, and the empty one otherwise.
+    #[must_use]
+    pub const fn when(self, condition: bool) -> Self {
+        if condition { self } else { Self::NONE }
+    }
+}
+
+impl Default for Capabilities {
+    /// What an offer that lists none stands for.
+    fn default() -> Self {
+        Self::COMPONENT | Self::OUTBOUND
+    }
+}
+
+impl BitOr for Capabilities {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+impl fmt::Display for Capabilities {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names: Vec<_> = Self::NAMES.iter().filter(|(bit, _)| self.contains(*bit)).map(|(_, name)| *name).collect();
+        f.pad(&names.join(", "))
+    }
+}

@@ -1,0 +1,77 @@
+//! Applies the hoster's conditions to requests for votes, leases and storage.
+
+use std::collections::BTreeSet;
+
+use super::{HandOver, Node};
+use crate::{
+    birth::{Demand, Message},
+    capacity::{self, Admission, Usage},
+    id::{CellId, NodeId, TenantId},
+    io::{Order, Output},
+    reach::Wanter,
+    refusal::{Code, Refusal},
+    resources::Resources,
+    time::Now,
+};
+
+impl Node {
+    pub(super) fn admit(&mut self, admission: Box<Admission>) {
+        self.hand(HandOver::Market(capacity::Input::Capabilities(admission.capabilities)));
+        self.admission = Some(admission);
+    }
+
+    pub(super) fn link_for_driver(&mut self, peers: &BTreeSet<NodeId>) {
+        let before = std::mem::replace(&mut self.driver_peers, peers.clone());
+        for peer in before.symmetric_difference(peers) {
+            self.want(Wanter::Driver, *peer, peers.contains(peer));
+        }
+    }
+
+    pub(super) fn app_changed(&mut self, cell: CellId) {
+        if self.admission.is_some() {
+            self.outbox.push(Output::Run(Order::Reconcile(cell)));
+        }
+    }
+
+    /// The answer to a sponsor's request, if the hoster's conditions rule it out.
+    pub(super) fn decline(&self, now: Now, message: &Message) -> Option<Message> {
+        let admission = self.admission.as_ref()?;
+        match message {
+            Message::Grant { context, purpose, tenant, roles, app } => {
+                let cell = CellId(purpose.0);
+                let mut usage = self.usage(now, *tenant, app.as_deref());
+                usage.apps += u64::from(self.leases.description(cell).is_none());
+                usage.resources = roles.iter().fold(usage.resources, |sum, (_, need)| sum.plus(need));
+                let refusal = match admission.objection(*tenant, cell) {
+                    Some(reason) => Refusal::definite(Code::Unauthorised, format!("its hoster refuses: {reason}")),
+                    None => admission.check_quota(*tenant, &usage).err()?,
+                };
+                Some(Message::Granted { request: context.request, result: Err(refusal) })
+            }
+            Message::Store { context, demand: Some(demand), .. } => {
+                let refusal = self.check_demand(now, admission, demand).err()?;
+                Some(Message::Stored { request: context.request, result: Err(refusal) })
+            }
+            _ => None,
+        }
+    }
+
+    fn check_demand(&self, now: Now, admission: &Admission, demand: &Demand) -> Result<(), Refusal> {
+        let Demand { tenant, needs, growth } = *demand;
+        if !admission.capabilities.contains(needs) {
+            let detail = format!("it does not offer {}", needs.without(admission.capabilities));
+            return Err(Refusal::definite(Code::Unsupported, detail));
+        }
+        if growth == Resources::default() {
+            return Ok(());
+        }
+        capacity::accept(self.host.terms().as_ref(), &self.leases.used(), &[(capacity::Role::Vote, growth)], tenant)?;
+        let usage = self.usage(now, tenant, None);
+        admission.check_quota(tenant, &Usage { resources: usage.resources.plus(&growth), ..usage })
+    }
+
+    fn usage(&self, now: Now, tenant: TenantId, except: Option<&str>) -> Usage {
+        let apps = self.leases.used_by(tenant).chain(self.host.promised(now.instant, tenant, except).into_values());
+        apps.fold(Usage::default(), |sum, uses| Usage { apps: sum.apps + 1, resources: sum.resources.plus(&uses) })
+    }
+}
