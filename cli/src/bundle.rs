@@ -16,6 +16,7 @@ use bocage_protocol::{
 use bytes::Bytes;
 
 use crate::{
+    attachments::{self, Attachment},
     failure::{Exit, Failure},
     say,
     tenant::Tenant,
@@ -38,7 +39,9 @@ pub(crate) struct Bundle {
     pub(crate) tenant: TenantId,
     pub(crate) head: BundleHead,
     pub(crate) capture: Capture,
+    /// Empty for a site or container app.
     pub(crate) component: Bytes,
+    pub(crate) attachments: BTreeMap<String, Attachment>,
 }
 
 impl Bundle {
@@ -48,9 +51,16 @@ impl Bundle {
         let file = File::open(path).map_err(|error| Failure::io(path.display(), &error))?;
         let mut archive = tar::Archive::new(file);
         let mut parts: BTreeMap<String, Vec<u8>> = BTreeMap::new();
+        let mut attached = BTreeMap::new();
         for entry in archive.entries().map_err(unreadable)? {
             let mut entry = entry.map_err(unreadable)?;
             let name = entry.path().map_err(unreadable)?.to_string_lossy().into_owned();
+            if entry.header().entry_type().is_file()
+                && (name == attachments::RELEASE || name.starts_with(attachments::VOLUMES))
+            {
+                attached.insert(name, Attachment::at(path, entry.raw_file_position(), entry).map_err(unreadable)?);
+                continue;
+            }
             let most = bytes_max(&name).ok_or_else(|| not_whole(path, &format!("unexpected entry {name:?}")))?;
             if entry.size() > most || parts.contains_key(&name) {
                 return Err(not_whole(
@@ -67,10 +77,10 @@ impl Bundle {
             }
             parts.insert(name, bytes);
         }
-        Self::of(&mut parts).map_err(|why| not_whole(path, &why))
+        Self::of(&mut parts, attached).map_err(|why| not_whole(path, &why))
     }
 
-    fn of(parts: &mut BTreeMap<String, Vec<u8>>) -> Result<Self, String> {
+    fn of(parts: &mut BTreeMap<String, Vec<u8>>, attachments: BTreeMap<String, Attachment>) -> Result<Self, String> {
         let head = parts.remove(HEAD).ok_or("the header is missing")?;
         let signed: Signed<BundleHead> = codec::decode("bundle", &head).map_err(|error| error.to_string())?;
         let head = BundleHead::open(&signed)?;
@@ -81,38 +91,56 @@ impl Bundle {
             return Err("its state does not belong to the tenant that signed it".to_owned());
         }
         let Workload::Component { hash, .. } = capture.release.workload else {
-            return Err("it contains no WASM component, the only supported workload".to_owned());
+            let volumes = capture.release.policy.volumes.iter().map(|it| attachments::volume(&it.name));
+            for name in volumes.chain([attachments::RELEASE.to_owned()]) {
+                let found = attachments.get(&name).ok_or_else(|| format!("entry {name} is missing"))?;
+                if !head.attachments.iter().flatten().any(|signed| signed.0 == name && signed.1 == found.part) {
+                    return Err(format!("entry {name} does not match the hash that the tenant signed"));
+                }
+            }
+            return Ok(Self { tenant, head, capture, component: Bytes::new(), attachments });
         };
         let held = head.components.iter().find(|held| held.content == hash).ok_or("the component is missing")?;
         let component = part(parts, &component_name(hash), held)?.into();
-        Ok(Self { tenant, head, capture, component })
+        Ok(Self { tenant, head, capture, component, attachments: BTreeMap::new() })
     }
 }
 
 /// What is to become a bundle.
 pub(crate) struct Parts<'a> {
     pub(crate) state: &'a [u8],
-    pub(crate) component: (ContentHash, &'a [u8]),
+    pub(crate) component: Option<(ContentHash, Vec<u8>)>,
+    pub(crate) attachments: Vec<(String, Attachment)>,
 }
 
 impl Parts<'_> {
     /// Signs and writes them to `to`, by way of `new`: whole and synced, or not at all.
     pub(crate) fn write(&self, tenant: &Tenant, new: &Path, to: &Path) -> Result<(), Failure> {
-        let (component, bytes) = self.component;
+        let attached: Vec<_> = self.attachments.iter().map(|(name, it)| (name.clone(), it.part)).collect();
         let head = BundleHead {
             format: BUNDLE_FORMAT,
             exported: bocage_node::settings::wall(),
             state: Part { content: ContentHash::of(self.state), size_bytes: self.state.len() as u64 },
-            components: vec![Part { content: component, size_bytes: bytes.len() as u64 }],
+            components: self
+                .component
+                .iter()
+                .map(|(hash, bytes)| Part { content: *hash, size_bytes: bytes.len() as u64 })
+                .collect(),
+            attachments: (!attached.is_empty()).then_some(attached),
             tenant: tenant.key.signed_genesis().expect("a tenant's key file has a genesis"),
             successions: tenant.key.successions.clone(),
         };
         let signed = codec::encode(&Signed::seal(&tenant.key.keys, &head));
         let write = || {
             let mut archive = tar::Builder::new(File::create(new)?);
-            append(&mut archive, HEAD, &signed)?;
-            append(&mut archive, STATE, self.state)?;
-            append(&mut archive, &component_name(component), bytes)?;
+            append(&mut archive, HEAD, signed.len() as u64, &signed[..])?;
+            append(&mut archive, STATE, head.state.size_bytes, self.state)?;
+            if let Some((hash, bytes)) = &self.component {
+                append(&mut archive, &component_name(*hash), bytes.len() as u64, &bytes[..])?;
+            }
+            for (name, it) in &self.attachments {
+                append(&mut archive, name, it.part.size_bytes, it.open()?)?;
+            }
             archive.into_inner()?.sync_all()?;
             bocage_node::durable::rename(new, to)
         };
@@ -120,9 +148,9 @@ impl Parts<'_> {
     }
 }
 
-fn append(archive: &mut tar::Builder<File>, name: &str, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn append(archive: &mut tar::Builder<File>, name: &str, size: u64, bytes: impl io::Read) -> io::Result<()> {
     let mut header = tar::Header::new_gnu();
-    header.set_size(bytes.len() as u64);
+    header.set_size(size);
     header.set_mode(0o600);
     archive.append_data(&mut header, name, bytes)
 }

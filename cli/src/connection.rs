@@ -81,7 +81,7 @@ where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(Broken::Lost)?;
-    tokio::spawn(connection);
+    tokio::spawn(connection.with_upgrades());
     let mut request = Request::builder().method(asked.method).uri(asked.path);
     request = request.header(header::HOST, asked.host.unwrap_or(host));
     for (name, value) in asked.headers {

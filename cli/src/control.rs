@@ -14,7 +14,7 @@ use bocage_node::{
     settings::wall,
 };
 use bocage_protocol::{
-    cell::{RecoveryPapers, TenantCommand},
+    cell::{RecoveryPapers, Release, TenantCommand},
     charter::Papers,
     codec,
     id::{CellId, ContentHash, TenantId},
@@ -26,6 +26,7 @@ use bytes::Bytes;
 use http::{Method, Response};
 use hyper::body::Incoming;
 use serde::de::DeserializeOwned;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::{
     connection::{self, Asked, Broken},
@@ -38,6 +39,10 @@ use crate::{
 const ANSWER_MAX: Duration = Duration::from_secs(15);
 /// An answer to a deploy: bytes travel first.
 const DEPLOY_MAX: Duration = Duration::from_secs(75);
+/// The upload of one batch of chunks.
+const BATCH_MAX: Duration = Duration::from_mins(5);
+/// A snapshot or restore of a large volume.
+const LONG_MAX: Duration = Duration::from_hours(6);
 /// "Not now" is asked again for so long: an election is over well within it.
 const PATIENCE: Duration = Duration::from_secs(20);
 /// Between two attempts.
@@ -198,11 +203,45 @@ impl Control {
         self.ask(Method::PUT, path, body, ANSWER_MAX, Repeat::Safely).await.map(drop)
     }
 
+    /// For requests that move or process much data.
+    pub(crate) async fn post(&self, path: &str, body: Bytes, repeat: Repeat) -> Result<Bytes, Failure> {
+        self.ask(Method::POST, path, body, if repeat == Repeat::Never { LONG_MAX } else { BATCH_MAX }, repeat).await
+    }
+
+    /// One quick attempt, for what is optional or has alternatives.
+    pub(crate) async fn probe<T: DeserializeOwned>(&self, path: &str) -> Option<T> {
+        read(&self.ask(Method::GET, path, Bytes::new(), ANSWER_MAX / 5, Repeat::Never).await.ok()?).ok()
+    }
+
+    /// The current release with the policy in force, to amend and submit.
+    pub(crate) async fn current_release(&self, cell: CellId) -> Result<Release, Failure> {
+        let bytes = self.octets(&format!("/v1/cells/{cell}/release")).await?;
+        codec::decode("release", &bytes).map_err(|error| nonsense(&error.to_string()))
+    }
+
+    /// Turns a request into a byte stream.
+    pub(crate) async fn upgrade(
+        &self,
+        path: &str,
+        body: Bytes,
+    ) -> Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>, Failure> {
+        let mut asked = self.asked(Method::POST, path, body);
+        asked.headers.push((http::header::CONNECTION, http::HeaderValue::from_static("upgrade")));
+        asked
+            .headers
+            .push((http::header::UPGRADE, http::HeaderValue::from_static(bocage_node::control::tunnel::PROTOCOL)));
+        let upgraded = hyper::upgrade::on(self.open(asked).await?).await;
+        upgraded.map(hyper_util::rt::TokioIo::new).map_err(|error| self.broken(Broken::Lost(error)))
+    }
+
     /// Asks; the answer comes line by line.
     pub(crate) async fn stream(&self, path: &str) -> Result<Response<Incoming>, Failure> {
-        let asked = self.asked(Method::GET, path, Bytes::new());
+        self.open(self.asked(Method::GET, path, Bytes::new())).await
+    }
+
+    async fn open(&self, asked: Asked<'_>) -> Result<Response<Incoming>, Failure> {
         let answer = connection::open(&self.target, asked).await.map_err(|broken| self.broken(broken))?;
-        if answer.status().is_success() {
+        if answer.status().is_success() || answer.status().is_informational() {
             return Ok(answer);
         }
         let (parts, body) = answer.into_parts();
@@ -282,7 +321,7 @@ fn problem(answer: &Response<Bytes>) -> Failure {
         .next("check that --node is the control API address and not the edge address")
 }
 
-fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
+pub(crate) fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     serde_json::from_slice(body).map_err(|error| nonsense(&error.to_string()))
 }
 

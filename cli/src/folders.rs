@@ -26,3 +26,8 @@ pub(crate) fn demos() -> Result<PathBuf, Failure> {
 pub(crate) fn node() -> Result<PathBuf, Failure> {
     Ok(xdg()?.data_dir().join("bocage/node"))
 }
+
+/// Where pulled layers and packed files are cached.
+pub(crate) fn images() -> Result<PathBuf, Failure> {
+    Ok(xdg()?.cache_dir().join("bocage/images"))
+}

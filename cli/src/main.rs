@@ -31,6 +31,11 @@ mod startup;
 mod dotenv;
 mod verb;
 mod manifest;
+mod project;
+mod upload;
+mod attachments;
+mod progress;
+mod hosts;
 mod mistake;
 mod quantity;
 mod folders;
@@ -46,6 +51,7 @@ use std::process::ExitCode;
 static HEAP: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    bocage_container::dispatch();
     let cli = tree::Cli::typed();
     cli.globals.color.apply();
     match verb::run(cli) {

@@ -7,16 +7,15 @@ use std::{
 
 use bocage_node::runtime::{swaps, wasm};
 use bocage_protocol::{
-    cell::{Release, Workload},
-    id::ContentHash,
-    manifest::{Manifest, ManifestError},
+    capacity::Capabilities,
+    manifest::{Container, Manifest, ManifestError, Parsed},
     text,
 };
-use bytes::Bytes;
 
 use crate::{
     failure::{Exit, Failure},
     mistake::Mistake,
+    project::Package,
     say,
 };
 
@@ -37,27 +36,27 @@ pub(crate) struct Found {
     pub(crate) manifest: Manifest,
     /// Paths in it start here.
     pub(crate) folder: PathBuf,
-}
-
-/// An app with its bytes.
-#[derive(Clone, Debug)]
-pub(crate) struct Package {
-    pub(crate) manifest: Manifest,
-    pub(crate) component: Bytes,
-    pub(crate) hash: ContentHash,
+    /// `None` if the manifest is implied.
+    pub(crate) file: Option<PathBuf>,
+    pub(crate) container: Option<Container>,
+    pub(crate) spa: bool,
 }
 
 impl Found {
+    pub(crate) fn of(Parsed { manifest, container, spa, .. }: Parsed, folder: PathBuf) -> Self {
+        Self { manifest, folder, file: None, container, spa }
+    }
+
     /// Finds and reads what `path` names.
     pub(crate) fn at(path: &Path) -> Result<Self, Failure> {
         let file = if path.is_dir() { in_folder(path)? } else { path.to_owned() };
         let folder = file.parent().unwrap_or_else(|| Path::new("")).to_owned();
         if file.extension().is_some_and(|ext| ext == "wasm") {
-            return Ok(Self { manifest: of_component(&file)?, folder });
+            return Ok(Self::of(of_component(&file)?, folder));
         }
         let text = fs::read(&file).and_then(|bytes| text::decode(&bytes)).map_err(|error| unreadable(&file, &error))?;
-        let manifest = parse(&file.display().to_string(), &text)?;
-        Ok(Self { manifest, folder })
+        let parsed = parse_in_full(&file.display().to_string(), &text)?;
+        Ok(Self { file: Some(file), ..Self::of(parsed, folder) })
     }
 
     /// The same app under another name.
@@ -70,7 +69,7 @@ impl Found {
     }
 
     /// Reads its component.
-    pub(crate) fn package(self) -> Result<Package, Failure> {
+    pub(crate) fn package(mut self) -> Result<Package, Failure> {
         let named = self.manifest.component();
         let path =
             self.folder.join(named.map_err(|refusal| Failure::new(Exit::Failed, "unsupported", refusal.to_string()))?);
@@ -87,38 +86,19 @@ impl Found {
             );
         }
         let component = fs::read(&path).map_err(|error| unreadable(&path, &error))?;
-        check(&path, &component)?;
+        self.manifest.policy.needs = check(&path, &component)?;
         may_swap(&self.manifest, &path, &component)?;
-        if self.manifest.policy.scale.min == 0 {
-            let what =
-                "min = 0 in [scale]: scaling from zero is not supported yet, so the app could not serve requests";
-            return Err(Failure::new(Exit::Usage, "no-instance", what).next("set min = 1"));
-        }
         Ok(Package::new(self.manifest, component.into()))
-    }
-}
-
-impl Package {
-    pub(crate) fn new(manifest: Manifest, component: Bytes) -> Self {
-        let hash = ContentHash::of(&component);
-        Self { manifest, component, hash }
-    }
-
-    /// What the tenant signs.
-    pub(crate) fn release(&self) -> Release {
-        Release {
-            app: self.manifest.app.clone(),
-            workload: Workload::Component { hash: self.hash, size_bytes: self.component.len() as u64 },
-            env: self.manifest.env.clone(),
-            policy: self.manifest.policy.clone(),
-            domains: self.manifest.domains.clone(),
-        }
     }
 }
 
 /// Reads a manifest; a mistake is shown where it stands. `name` is what the person calls the text.
 pub(crate) fn parse(name: &str, text: &str) -> Result<Manifest, Failure> {
-    let (manifest, warnings) = Manifest::parse_with_warnings(text).map_err(|error| {
+    parse_in_full(name, text).map(|parsed| parsed.manifest)
+}
+
+pub(crate) fn parse_in_full(name: &str, text: &str) -> Result<Parsed, Failure> {
+    let parsed = Manifest::parse_in_full(text).map_err(|error| {
         let what = format!("{name}: {error}");
         let mut failure = Failure::new(Exit::Usage, "manifest", what);
         if error.span.is_some() {
@@ -126,10 +106,10 @@ pub(crate) fn parse(name: &str, text: &str) -> Result<Manifest, Failure> {
         }
         failure
     })?;
-    for warning in warnings {
+    for warning in &parsed.warnings {
         say::warning(format!("{name}: {warning}"));
     }
-    Ok(manifest)
+    Ok(parsed)
 }
 
 fn in_folder(folder: &Path) -> Result<PathBuf, Failure> {
@@ -167,12 +147,12 @@ fn in_folder(folder: &Path) -> Result<PathBuf, Failure> {
 }
 
 /// A bare component is an app with the default policy, called as its file.
-fn of_component(file: &Path) -> Result<Manifest, Failure> {
+fn of_component(file: &Path) -> Result<Parsed, Failure> {
     let stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default();
     let name: String =
         stem.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' }).take(63).collect();
     let path = file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    parse(&file.display().to_string(), &minimal(name.trim_matches('-'), &path))
+    parse_in_full(&file.display().to_string(), &minimal(name.trim_matches('-'), &path))
 }
 
 fn minimal(app: &str, path: &str) -> String {
@@ -180,7 +160,7 @@ fn minimal(app: &str, path: &str) -> String {
     format!("app = {}\n[component]\npath = {}\n", quoted(app), quoted(path))
 }
 
-fn check(path: &Path, component: &[u8]) -> Result<(), Failure> {
+fn check(path: &Path, component: &[u8]) -> Result<Option<Capabilities>, Failure> {
     if component.starts_with(&COMPONENT_HEAD) {
         return check_interfaces(path, component);
     }
@@ -192,15 +172,12 @@ fn check(path: &Path, component: &[u8]) -> Result<(), Failure> {
     Err(Failure::new(Exit::Usage, "not-a-component", format!("{} {what}", path.display())).next(next))
 }
 
-fn check_interfaces(path: &Path, component: &[u8]) -> Result<(), Failure> {
+fn check_interfaces(path: &Path, component: &[u8]) -> Result<Option<Capabilities>, Failure> {
     let needs = wasm::check(component).map_err(|error| {
         Failure::new(Exit::Usage, "unsupported-component", format!("cannot deploy {}: {error}", path.display()))
             .next("rebuild it with the interfaces that docs/apps/deploy.md lists")
     })?;
-    if needs.wasi_0_3 {
-        say::warning(format!("{} uses WASI 0.3, so it starts only on nodes whose hosters enable that", path.display()));
-    }
-    Ok(())
+    Ok(needs.wasi_0_3.then_some(Capabilities::COMPONENT | Capabilities::WASI_0_3))
 }
 
 /// An app of which all stores converge has none to compare and swap in: better said now than by its first request.
@@ -236,14 +213,14 @@ mod tests {
 
     #[test]
     fn a_bare_component_is_an_app_called_as_its_file() {
-        assert_eq!(of_component(Path::new("x/My_App.wasm")).unwrap().app, "my-app");
-        assert_eq!(of_component(Path::new("x/My_App.wasm")).unwrap().component().unwrap(), "My_App.wasm");
+        assert_eq!(of_component(Path::new("x/My_App.wasm")).unwrap().manifest.app, "my-app");
+        assert_eq!(of_component(Path::new("x/My_App.wasm")).unwrap().manifest.component().unwrap(), "My_App.wasm");
         assert_eq!(of_component(Path::new("__.wasm")).unwrap_err().exit, Exit::Usage);
     }
 
     #[test]
     fn a_name_given_by_hand_obeys_the_same_rules() {
-        let found = Found { manifest: parse("m", &minimal("a", "a.wasm")).unwrap(), folder: PathBuf::new() };
+        let found = Found::of(parse_in_full("m", &minimal("a", "a.wasm")).unwrap(), PathBuf::new());
         assert_eq!(found.clone().named(Some("b")).unwrap().manifest.app, "b");
         assert!(found.named(Some("B!\"\n")).is_err());
     }

@@ -197,3 +197,8 @@ pub(crate) fn in_bytes(bytes: u64) -> String {
     let (whole, tenth) = (bytes / unit, bytes % unit * 10 / unit);
     if tenth == 0 { format!("{whole} {name}") } else { format!("{whole}.{tenth} {name}") }
 }
+
+/// An app's output without the control characters that a terminal would obey.
+pub(crate) fn printable(text: &str) -> String {
+    text.replace(|it: char| it.is_control() && !matches!(it, '\n' | '\t'), "")
+}

@@ -134,6 +134,9 @@ impl Watch {
             return Some(Ok(()));
         }
 
+        if let Some(failure) = status.last_failure.as_ref().filter(|_| !matches!(goal, Goal::AtHome(_))) {
+            return Some(Err(failure.clone()));
+        }
         let (is_rejected, place_max) = match goal {
             // An instance that still serves the previous release is not replaced, so its failure is final.
             Goal::Release(_) if !failed.is_empty() => {
@@ -160,7 +163,8 @@ impl Watch {
             let activity = if compiling.is_empty() {
                 "waiting for a node to start an instance".to_owned()
             } else {
-                format!("compiling at {}", operators(&compiling))
+                let verb = if matches!(&status.kind[..], "site" | "container") { "starting" } else { "compiling" };
+                format!("{verb} at {}", operators(&compiling))
             };
             report(format!("{activity} ({} s elapsed)", now.as_secs()));
         }

@@ -92,6 +92,13 @@ pub(crate) enum Verb {
     Status(verb::status::Status),
     /// Show an app's logs
     Logs(verb::logs::Logs),
+    /// Run a command in an app's container
+    Exec(verb::exec::Exec),
+    /// Open a private TCP tunnel to an app's container
+    Proxy(verb::proxy::Proxy),
+    /// List, extend, snapshot, restore, export and import an app's volumes
+    #[command(subcommand)]
+    Volumes(verb::volumes::Volumes),
     /// Change an app's instance count
     Scale(verb::scale::Scale),
     /// Restart an app's instances
@@ -120,6 +127,8 @@ pub(crate) enum Verb {
     /// Create, run and inspect a node
     #[command(subcommand)]
     Node(verb::node::Node),
+    /// Run containers and store volumes for a node
+    Runner(verb::runner::Runner),
     /// Create a mesh and invite operators
     #[command(subcommand)]
     Mesh(verb::mesh::Mesh),

@@ -10,10 +10,7 @@ use bocage_protocol::{
     cell::{Applied, Query, Write},
     command::{Command, Reply},
     config::Config,
-    frame::Urgency,
     id::{InstanceId, NodeId, OpId},
-    identity::Keypair,
-    io::{Input, InstanceChange, Order, Seal, Start},
     node::Node,
     random::Seed,
     refusal::{Code, Refusal},
@@ -29,12 +26,16 @@ use crate::{
     disk::{DirError, Disk, FaultFile, Layer},
     driver::{Driver, Parts},
     edge,
-    effects::{Blocks, Effects, Runtime},
+    effects::{Blocks, Effects},
     handle::{self, Ask, NodeHandle},
+    hosting::{
+        Host,
+        apps::Apps,
+        orders::{Orders, tell_readings},
+    },
     inbox::{self, Inlet},
     leaving::{self, Leave},
-    runtime::{Compiler, Eventually, Logs, Read, Source, State, WasmConfig, WasmRuntime},
-    sealing,
+    runtime::{Compiler, Eventually, Logs, Read, State, WasmConfig, WasmRuntime},
     settings::{Folder, Hosting, RelaySettings, SettingsError, wall},
     sockets::Kept,
     tape::{FileTape, TapeError, TapeSettings},
@@ -50,8 +51,6 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 const LINGER: Duration = Duration::from_secs(1);
 /// Requests that were begun end within this when the node stops, or are broken off.
 const FINISH_MAX: Duration = Duration::from_secs(10);
-/// How often what instances used is told to the machine.
-const READINGS_EVERY: Duration = Duration::from_secs(10);
 
 /// Why a node does not start. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
@@ -174,7 +173,6 @@ impl Daemon {
             ..transport::Config::default()
         };
         let mesh = Mesh::start(&config, &folder.node_key.keys, inlet.clone(), metrics.clone())?;
-        let transfers = Transfers::start_with(mesh.clone(), contents.clone(), inlet.clone(), Some(node.clone()));
         let sweeping = content::sweep_hourly(contents.clone(), node.clone());
 
         let logs = Arc::new(Logs::new());
@@ -185,12 +183,21 @@ impl Daemon {
             bounds = bounds.sized_for(&offer.terms().total);
         }
         let runtime = Arc::new(WasmRuntime::new(bounds, guest_state, logs.clone())?);
-        let instances = Instances {
-            node: node.clone(),
-            runtime: runtime.clone(),
+        let apps = Apps::new(me, node.clone(), folder.node_key.keys.clone());
+        let host = Arc::new(
+            Host::new(path, &hosting, apps, mesh.clone(), runtime.clone(), logs.clone())
+                .map_err(io("the blob store"))?,
+        );
+        let transfers = Transfers::start_with(
+            mesh.clone(),
+            contents.clone(),
+            inlet.clone(),
+            Some((node.clone(), host.trees.clone())),
+        );
+        let orders = Orders {
+            host: host.clone(),
             contents: contents.clone(),
             inlet: inlet.clone(),
-            keys: folder.node_key.keys.clone(),
             tasks: tokio::runtime::Handle::current(),
         };
 
@@ -203,7 +210,7 @@ impl Daemon {
             network: Box::new(mesh.clone()),
             blocks: Box::new(Verbs { disk, inlet: inlet.clone() }),
             contents: Box::new(transfers),
-            runtime: Box::new(instances),
+            runtime: Box::new(orders),
             tape: tape.map(|tape| Box::new(tape) as _),
         };
         // Before the driver, which dials: nothing may fail once it runs, for an exit would come upon its dials.
@@ -211,11 +218,10 @@ impl Daemon {
         let open = move |boot, now| Node::open(machine, seed, boot, now);
         let driver = Driver::start(Parts { store, open, effects, inbox, handles, clock }).map_err(io("a thread"))?;
 
-        let components = Arc::new(edge::Idempotent::new(node.clone(), runtime.clone()));
-        let entry = edge::Entry::new(me, node.clone(), mesh.clone(), components.clone());
+        let entry = edge::Entry::new(me, node.clone(), mesh.clone(), host.instances.clone());
         let entry = Arc::new(entry.trusting(hosting.edge.trusted_proxies));
         let (leave, leaving) = leaving::begin();
-        let porch = Arc::new(edge::Porch::new(me, components, leaving.clone()));
+        let porch = Arc::new(edge::Porch::new(me, host.instances.clone(), leaving.clone()));
         let (leaves, left) = watch::channel(false);
         let control = Arc::new(Control {
             me,
@@ -238,9 +244,10 @@ impl Daemon {
         let tasks = vec![
             tokio::spawn(edge::serve(edge_port, edge_kept, entry, leaving)),
             tokio::spawn(porch.serve(mesh.clone())),
-            tokio::spawn(control::serve(control, socket, control_port)),
+            tokio::spawn(control::serve_with(control, Some(host.clone()), socket, control_port)),
             tokio::spawn(control::serve_peers(peers_control)),
-            tokio::spawn(tell_readings(runtime.clone(), node.clone(), inlet)),
+            tokio::spawn(tell_readings(host.clone(), inlet)),
+            tokio::spawn(host.run()),
             tokio::spawn(renew_certificate(node.clone(), path.to_owned())),
             tokio::spawn(sweeping),
         ];
@@ -392,107 +399,6 @@ impl State for GuestState {
                 }
             }
         })
-    }
-}
-
-/// Carries the machine's orders to the runtime and reports what becomes of them.
-struct Instances {
-    node: NodeHandle,
-    runtime: Arc<WasmRuntime>,
-    contents: Arc<Contents>,
-    inlet: Inlet,
-    keys: Keypair,
-    tasks: tokio::runtime::Handle,
-}
-
-impl Runtime for Instances {
-    fn order(&self, order: Order) {
-        match order {
-            Order::Start(start) => self.start(*start),
-            Order::Stop { instance, generation } => {
-                self.runtime.stop(instance, generation);
-                self.report(instance, generation, InstanceChange::Stopped);
-            }
-            Order::Seal(seal) => self.seal(*seal),
-        }
-    }
-}
-
-impl Instances {
-    fn start(&self, mut start: Start) {
-        let (instance, generation, release) = (start.instance, start.generation, start.release);
-        let Ok(secrets) = sealing::open_all(&start.secrets, &self.keys) else {
-            let why = "cannot decrypt the app's secrets: if this persists, set all of them again, starting with \
-                bocage secrets set --anew";
-            return self.report(instance, generation, InstanceChange::Failed { release, why: why.into() });
-        };
-        let text = |value: Vec<u8>| String::from_utf8_lossy(&value).into_owned();
-        start.env.extend(secrets.into_iter().map(|(name, value)| (name, text(value))));
-        let source = match start.workload.content() {
-            Some((content, _)) => Source::Path(self.contents.path(content)),
-            None => Source::Bytes(bytes::Bytes::new()),
-        };
-        let started = self.runtime.start(start, source);
-        let (inlet, runtime, node) = (self.inlet.clone(), self.runtime.clone(), self.node.clone());
-        self.tasks.spawn(async move {
-            follow_offer(&runtime, &node).await;
-            let change = match started.await {
-                Ok(()) => InstanceChange::Started(release),
-                Err(crate::runtime::StartError::Superseded) => return,
-                Err(error) => InstanceChange::Failed { release, why: error.to_string() },
-            };
-            let input = Input::Instance { id: instance, generation, change };
-            // An error says that the driver has stopped.
-            let _ = inlet.input(Urgency::Request, input).await;
-        });
-    }
-
-    /// Away from the machine's thread: a data key may be wrapped for a thousand nodes.
-    fn seal(&self, seal: Seal) {
-        let (inlet, keys) = (self.inlet.clone(), self.keys.clone());
-        self.tasks.spawn(async move {
-            let (cell, key) = (seal.cell, seal.secrets.key());
-            match tokio::task::spawn_blocking(move || sealing::care(&seal, &keys)).await {
-                Ok(Ok(wrapping)) => {
-                    let _ = inlet.input(Urgency::Request, Input::Sealed { cell, key, wrapping }).await;
-                }
-                Ok(Err(_)) => {
-                    tracing::warn!(%cell, "cannot decrypt the app's data key to rewrap it for other nodes");
-                }
-                Err(_) => tracing::error!(%cell, "sealing secrets failed: this is a bug"),
-            }
-        });
-    }
-
-    fn report(&self, id: InstanceId, generation: u64, change: InstanceChange) {
-        let inlet = self.inlet.clone();
-        self.tasks.spawn(async move {
-            let _ = inlet.input(Urgency::Request, Input::Instance { id, generation, change }).await;
-        });
-    }
-}
-
-/// Applies an offer that was changed while the node runs. A withdrawn offer leaves the last limit in place.
-async fn follow_offer(runtime: &WasmRuntime, node: &NodeHandle) {
-    if let Ok(Reply::Status(status)) = node.ask(Ask::within(STATE_MAX), Command::Status).await
-        && let Some((terms, _)) = status.offer
-    {
-        runtime.set_total_memory(terms.total.memory_bytes);
-    }
-}
-
-async fn tell_readings(runtime: Arc<WasmRuntime>, node: NodeHandle, inlet: Inlet) {
-    loop {
-        tokio::time::sleep(READINGS_EVERY).await;
-        let readings = runtime.take_readings();
-        if !readings.is_empty() {
-            follow_offer(&runtime, &node).await;
-        }
-        for reading in readings {
-            if inlet.input(Urgency::Bulk, Input::Reading(reading)).await.is_err() {
-                return;
-            }
-        }
     }
 }
 

@@ -19,6 +19,7 @@ pub mod transfer;
 pub mod disk;
 pub mod content;
 pub mod runtime;
+pub mod hosting;
 pub mod sockets;
 pub mod control;
 pub mod durable;

@@ -4,7 +4,7 @@
 //! On the wire, one stream each (`/bocage/content/1`): the asker sends the 32 bytes of the hash and the most it takes
 //! (eight bytes, big-endian); the other answers [`HERE`], the length (eight bytes) and the bytes, or [`NOT_HERE`], or
 //! [`TOO_LONG`]. The state machine authorises each fetch of a component. A snapshot's hash is its capability: only
-//! the cell's replicas are told it.
+//! the cell's replicas are told it. For the root of a blob tree the answer is [`TREE`], and `bocage-blob`'s protocol follows.
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, Read},
@@ -13,10 +13,11 @@ use std::{
 };
 
 use bocage_protocol::{
+    cell::state::COMPONENT_BYTES_MAX,
     codec::Blob,
     command::Command,
     frame::Urgency,
-    id::{ContentHash, NodeId, TransferId},
+    id::{ContentHash, NodeId, TenantId, TransferId},
     io::{Content, ContentKind, Input, TransferFault},
     store::DiskFault,
 };
@@ -30,6 +31,7 @@ use tokio::{
 use crate::{
     effects::Contents,
     handle::{Ask, NodeHandle},
+    hosting::trees::Trees,
     inbox::Inlet,
     transport::{Incoming, Mesh, MeshStream, Purpose},
 };
@@ -38,6 +40,10 @@ use crate::{
 const HERE: u8 = 0;
 const NOT_HERE: u8 = 1;
 const TOO_LONG: u8 = 2;
+const TREE: u8 = 3;
+
+/// Blob trees that are fetched at once. Four times as many are served.
+const TREES_MAX: usize = 8;
 
 /// Fetches at once. More share the same line and disk.
 const FETCHES_MAX: usize = 8;
@@ -105,11 +111,13 @@ struct Inner {
     store: Arc<dyn ContentStore>,
     inlet: Inlet,
     /// `None`: every peer may fetch everything.
-    authority: Option<NodeHandle>,
+    authority: Option<(NodeHandle, Arc<Trees>)>,
     /// The snapshots that the machine offers now.
     snapshots: Mutex<BTreeSet<ContentHash>>,
     fetches: Arc<Semaphore>,
     waiting: Arc<Semaphore>,
+    trees_in: Semaphore,
+    trees_out: Arc<Semaphore>,
     /// Provided, not on disk yet: served from here meanwhile.
     fresh: Mutex<BTreeMap<ContentHash, Blob>>,
     /// In order, so that a withdrawal never overtakes what it withdraws. Bounded by the machine: one per snapshot.
@@ -136,7 +144,7 @@ impl Transfers {
         mesh: Mesh,
         store: Arc<dyn ContentStore>,
         inlet: Inlet,
-        authority: Option<NodeHandle>,
+        authority: Option<(NodeHandle, Arc<Trees>)>,
     ) -> Self {
         let (changes, change_receiver) = mpsc::unbounded_channel();
         let incoming = mesh.incoming(Purpose::Content);
@@ -148,6 +156,8 @@ impl Transfers {
             snapshots: Mutex::default(),
             fetches: Arc::new(Semaphore::new(FETCHES_MAX)),
             waiting: Arc::new(Semaphore::new(WAITING_MAX)),
+            trees_in: Semaphore::new(TREES_MAX),
+            trees_out: Arc::new(Semaphore::new(4 * TREES_MAX)),
             fresh: Mutex::default(),
             changes,
             tasks: tokio::runtime::Handle::current(),
@@ -193,19 +203,36 @@ impl Inner {
     }
 
     async fn fetch_in_turn(self: &Arc<Self>, from: NodeId, what: Content, waits: OwnedSemaphorePermit) -> Fetched {
-        let _turn = Arc::clone(&self.fetches).acquire_owned().await;
+        let trees = self.authority.as_ref().map(|(_, trees)| trees).filter(|_| what.kind == ContentKind::Component);
+        let mut _alone = None;
+        if let Some(trees) = trees {
+            if trees.manifest(what.hash).await.is_some() {
+                _alone = Some(trees.turn(what.hash).lock_owned().await);
+            }
+            if trees.is_complete(what.hash).await {
+                return Ok(None);
+            }
+        }
+        let turn = Arc::clone(&self.fetches).acquire_owned().await;
         drop(waits);
-        let fetch = timeout(WITHIN, self.fetch(from, what));
-        fetch.await.unwrap_or_else(|_| Err(TransferFault::Broken("the transfer timed out".into())))
-    }
-
-    async fn fetch(self: &Arc<Self>, from: NodeId, what: Content) -> Fetched {
         match self.here(what).await {
             Err(TransferFault::NotThere) if from != self.mesh.node() => {}
             here => return here,
         }
-        let mut stream = self.mesh.open(from, Purpose::Content).await.map_err(broken)?;
-        let len = in_time(ask(&mut stream, what)).await??;
+        let mut stream = in_time(self.mesh.open(from, Purpose::Content)).await?.map_err(broken)?;
+        if let Some(len) = in_time(ask(&mut stream, what)).await?? {
+            let fetch = timeout(WITHIN, self.download(stream, len, what));
+            return fetch.await.unwrap_or_else(|_| Err(TransferFault::Broken("the transfer timed out".into())));
+        }
+        // A tree may take hours, and must not hold up snapshots.
+        drop(turn);
+        let _turn = self.trees_in.acquire().await;
+        let store = &trees.ok_or(TransferFault::NotThere)?.store;
+        bocage_blob::pull(store, bocage_blob::Hash(what.hash.0), what.size_bytes_max, stream).await.map_err(broken)?;
+        Ok(None)
+    }
+
+    async fn download(self: &Arc<Self>, mut stream: MeshStream, len: u64, what: Content) -> Fetched {
         let (pieces, pipe) = pipe();
         let this = Arc::clone(self);
         let put = self.tasks.spawn_blocking(move || this.store.put(what.hash, &mut { pipe }));
@@ -259,7 +286,9 @@ impl Inner {
     }
 
     async fn authorises(&self, content: ContentHash, peer: NodeId) -> bool {
-        let Some(node) = self.authority.as_ref().filter(|_| !self.snapshots().contains(&content)) else { return true };
+        let Some((node, _)) = self.authority.as_ref().filter(|_| !self.snapshots().contains(&content)) else {
+            return true;
+        };
         node.ask(Ask::within(SILENT_MAX), Command::AuthoriseFetch { content, peer }).await.is_ok()
     }
 
@@ -268,6 +297,25 @@ impl Inner {
         in_time(stream.read_exact(&mut hash)).await.map_err(io::Error::other)??;
         let max = in_time(stream.read_u64()).await.map_err(io::Error::other)??;
         let (hash, this) = (ContentHash(hash), Arc::clone(&self));
+        if let Some((node, trees)) = self.authority.clone()
+            && let Some(tree) = trees.manifest(hash).await
+            && node
+                .ask(
+                    Ask::within(SILENT_MAX),
+                    Command::AuthoriseTree { root: hash, peer, owner: TenantId(tree.owner().0) },
+                )
+                .await
+                .is_ok()
+            && let Ok(turn) = self.trees_out.clone().try_acquire_owned()
+        {
+            stream.write_u8(TREE).await?;
+            stream.flush().await?;
+            tokio::spawn(async move {
+                trees.serve(hash, peer, stream).await;
+                drop(turn);
+            });
+            return Ok(());
+        }
         let opened = if self.authorises(hash, peer).await {
             self.tasks.spawn_blocking(move || this.open(hash)).await??
         } else {
@@ -305,22 +353,23 @@ impl Inner {
     }
 }
 
-/// Asks for content; its length.
-async fn ask(stream: &mut MeshStream, what: Content) -> Result<u64, TransferFault> {
+/// Asks for content; its length, or `None` for a tree.
+async fn ask(stream: &mut MeshStream, what: Content) -> Result<Option<u64>, TransferFault> {
     stream.write_all(&what.hash.0).await.map_err(broken)?;
     stream.write_u64(what.size_bytes_max).await.map_err(broken)?;
     stream.flush().await.map_err(broken)?;
     match stream.read_u8().await.map_err(broken)? {
         HERE => {}
+        TREE => return Ok(None),
         TOO_LONG => return Err(TransferFault::TooLong),
         // An answer that we do not know is a no as well.
         _ => return Err(TransferFault::NotThere),
     }
     let len = stream.read_u64().await.map_err(broken)?;
-    if len > what.size_bytes_max {
+    if len > what.size_bytes_max || (what.kind == ContentKind::Component && len > COMPONENT_BYTES_MAX) {
         return Err(TransferFault::TooLong);
     }
-    Ok(len)
+    Ok(Some(len))
 }
 
 /// Hands exactly `len` bytes on. Dropping `pieces` early tells the other end that they are not all.

@@ -1,9 +1,9 @@
-//! Archives for [`bocage_workload::MountSource::Files`]. Only names, content and executable bits affect their digests.
+//! Archives for [`bocage_workload::MountSource::Files`]. Owners and most mode bits do not affect their digests.
 
 use std::{
     fs::{self, File},
     io::{self, BufWriter, Write},
-    os::unix::fs::PermissionsExt,
+    os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
@@ -75,7 +75,10 @@ fn append(builder: &mut Builder<'_>, name: &Path, path: &Path, metadata: &fs::Me
     } else if metadata.is_file() {
         let mode = if metadata.permissions().mode() & 0o111 == 0 { 0o644 } else { 0o755 };
         let content = Region::open(path)?;
-        builder.append_data(&mut header(EntryType::Regular, mode, content.length), name, content)
+        let mut header = header(EntryType::Regular, mode, content.length);
+        // Web servers derive their validators from it.
+        header.set_mtime(u64::try_from(metadata.mtime()).unwrap_or(0).max(MODIFIED));
+        builder.append_data(&mut header, name, content)
     } else {
         Ok(())
     };

@@ -6,7 +6,6 @@
 //! ```
 use std::{
     fmt::Write as _,
-    path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
@@ -23,11 +22,12 @@ use crate::{
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
-    manifest::{Found, Package},
+    project::{Package, What},
     say,
     startup::{self, Goal, Outcome},
     target::Target,
     tenant::Tenant,
+    upload::Content,
 };
 
 /// An app's first response may be slow on a node that is busy compiling.
@@ -40,14 +40,16 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   bocage deploy
+  bocage deploy compose.yaml
+  bocage deploy public/
+  bocage deploy --image nginx
   bocage deploy examples/guestbook
   bocage deploy app.wasm --name my-app
 
 The last line on stdout is the app's URL. Progress goes to stderr.")]
 pub(crate) struct Deploy {
-    /// A manifest, a directory that contains one, or a .wasm component
-    #[arg(default_value = ".")]
-    path: PathBuf,
+    #[command(flatten)]
+    what: What,
     /// App name (overrides the manifest)
     #[arg(long, value_name = "APP")]
     name: Option<String>,
@@ -69,20 +71,27 @@ pub(crate) struct Live {
 
 impl Deploy {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let package = package(&self.path, self.name.as_deref())?;
+        let project = self.what.read(self.name.as_deref())?;
         let tenant = at.tenant_at_first_use()?;
         let control = at.control(&tenant)?;
+        let package = project.package(tenant.id(), at.say).await?;
         let deployed = release(&control, &tenant, &package).await?;
+        let cell = deployed.cell.parse().expect("release gave a cell's id");
+        super::secrets::merge(&control, &tenant, cell, &deployed.app, &package.secrets).await?;
         if package.manifest.policy.http.is_some() {
             warn_of_old_nodes(&control, &deployed).await;
         }
         let edge = edge_of(&control).await?;
         let live = live(&deployed, &edge);
         if !self.no_wait {
-            let cell = deployed.cell.parse().expect("release gave a cell's id");
-            until_running(&control, cell, deployed.release).await?;
+            if let Err(failure) = until_running(&control, cell, deployed.release).await {
+                return Err(roll_back(&control, &tenant, cell, deployed.release, failure).await);
+            }
             until_answered(&edge, &deployed.host, "/").await?;
             at.say.step(say::green(&format!("{} is live, release {}", live.app, live.release)));
+        }
+        if !package.is_public {
+            at.say.step(format!("It has no public port. To reach it: bocage proxy {} LOCAL:REMOTE", live.app));
         }
         at.say.result(&live, |live| format!("{}\n", live.url));
         if self.no_wait || package.manifest.domains.is_empty() {
@@ -92,23 +101,29 @@ impl Deploy {
     }
 }
 
+/// Undoes a release whose containers do not start. Otherwise the next failover would start it and take the app down.
+async fn roll_back(control: &Control, tenant: &Tenant, cell: CellId, release: u64, failure: Failure) -> Failure {
+    let Ok(status) = control.app_status(cell).await else { return failure };
+    let is_current = status.releases.iter().any(|it| it.current && it.number == release);
+    let serving = status.instances.iter().filter_map(|it| it.release).max();
+    let Some(to) =
+        serving.filter(|to| is_current && *to < release && status.kind == "container" && failure.code == "not-running")
+    else {
+        return failure;
+    };
+    match control.submit(cell, &tenant.command(Some(cell), TenantAction::Rollback { to })).await {
+        Ok(applied) => {
+            failure.next(format!("fix it and deploy again; release {} is a rollback to {to}", applied.number))
+        }
+        Err(_) => failure.next(format!("make the working release current again: bocage rollback {}", status.app)),
+    }
+}
+
 async fn warn_of_old_nodes(control: &Control, deployed: &Deployed) {
     let cell = deployed.cell.parse().expect("a node names cells by their ids");
     if control.app_status(cell).await.is_ok_and(|status| status.cells.iter().any(|cell| cell.rules < RULES_OF_HTTP)) {
         say::warning("[http] is ignored because some of the app's nodes are too old: deploy again after they upgrade");
     }
-}
-
-/// Reads the manifest and its component.
-pub(super) fn package(path: &Path, name: Option<&str>) -> Result<Package, Failure> {
-    let found = Found::at(path).map_err(|failure| match failure.code.as_str() {
-        "no-manifest" => failure.next("pass the path of a bocage.toml or .wasm file, or create a project: bocage init"),
-        _ => failure,
-    })?;
-    found.named(name)?.package().map_err(|failure| match failure.exit {
-        Exit::NotFound => failure.next("build the component first, or correct its path"),
-        _ => failure,
-    })
 }
 
 /// Whether no other tenant has a domain of the app's manifest.
@@ -128,13 +143,11 @@ pub(crate) async fn release(control: &Control, tenant: &Tenant, package: &Packag
     let say = control.say;
     let app = &package.manifest.app;
     let there = control.app(tenant.id(), app).await?;
-    let size = say::in_bytes(package.component.len() as u64);
-    say.step(format!("uploading {size}, {}", say::short(&package.hash.to_string())));
-    control.upload(package.hash, package.component.clone()).await?;
+    package.content.upload(control).await?;
     if let Some(there) = there {
         return release_to(control, tenant, package, there).await;
     }
-    match found(control, tenant, app, TenantAction::Release(Box::new(package.release()))).await {
+    match found(control, tenant, app, &package.content, TenantAction::Release(Box::new(package.release()))).await {
         Ok(deployed) => {
             tell_voters(control, &deployed).await;
             say.step(format!("created cell {}", say::short(&deployed.cell)));
@@ -154,9 +167,19 @@ pub(crate) async fn release(control: &Control, tenant: &Tenant, package: &Packag
 async fn release_to(control: &Control, tenant: &Tenant, package: &Package, there: App) -> Result<Deployed, Failure> {
     let say = control.say;
     let cell: CellId = there.cell.parse().expect("a node names cells by their ids");
-    let before = control.app_status(cell).await.ok().map(|status| (status.scale_min, status.scale_max));
+    let status = control.app_status(cell).await.ok();
+    for name in status.iter().flat_map(|status| &status.volumes) {
+        if package.manifest.policy.volumes.iter().all(|volume| volume.name != *name) {
+            let app = &there.app;
+            say::warning(format!(
+                "volume {name} is no longer mounted. Its data is kept until: bocage volumes rm {app} {name}"
+            ));
+        }
+    }
+    let before = status.map(|status| (status.scale_min, status.scale_max));
     let action = TenantAction::Release(Box::new(package.release()));
-    let applied = control.submit(cell, &tenant.command(Some(cell), action)).await?;
+    let command = tenant.command(Some(cell), action);
+    let applied = package.content.while_copying(control, async || control.submit(cell, &command).await).await?;
     say.step(format!("release {} is committed", applied.number));
     let (min, max) = (package.manifest.policy.scale.min, package.manifest.policy.scale.max);
     if let Some((was_min, was_max)) = before.filter(|before| *before != (min, max)) {
@@ -189,10 +212,12 @@ pub(crate) async fn found(
     control: &Control,
     tenant: &Tenant,
     app: &str,
+    content: &Content,
     action: TenantAction,
 ) -> Result<Deployed, Failure> {
     let command = tenant.command(None, action);
-    let unknown = match control.found(&tenant.key, command).await {
+    let unknown = match content.while_copying(control, async || control.found(&tenant.key, command.clone()).await).await
+    {
         Err(failure) if failure.exit == Exit::Indefinite => failure,
         result => return result,
     };
@@ -228,11 +253,12 @@ pub(super) async fn until_serving(
 ) -> Result<AppStatus, Failure> {
     let Outcome { status, failure } = startup::wait(control, cell, goal).await?;
     let Some(why) = failure else { return Ok(status) };
+    let (why, log) = why.split_at(why.find('\n').unwrap_or(why.len()));
     let mut what = format!("release {release} is committed, but no instance of {} runs it: {why}", status.app);
     if let Some(before) = status.instances.iter().filter(|it| it.state == "running").find_map(|it| it.release) {
         let _ = write!(what, "; release {before} is still serving");
     }
-    Err(Failure::new(Exit::Partial, "not-running", what)
+    Err(Failure::new(Exit::Partial, "not-running", what + &say::printable(log))
         .next(format!("check `bocage status {0}` and `bocage logs {0}`", status.app)))
 }
 
@@ -258,7 +284,9 @@ pub(crate) async fn until_answered(edge: &str, host: &str, path: &str) -> Result
 
 /// An app may send RFC 9457 problems of its own, so the content type alone does not identify the edge's.
 fn is_refusal(answer: &http::Response<bytes::Bytes>) -> bool {
-    serde_json::from_slice::<Problem>(answer.body()).is_ok() || answer.status().as_u16() == 503
+    let is_problem = serde_json::from_slice::<Problem>(answer.body()).is_ok() || answer.status().as_u16() == 503;
+    // A private app and a gRPC server are up although they do not answer this request.
+    is_problem && !answer.headers().contains_key("x-bocage-node")
 }
 
 fn live(deployed: &Deployed, edge: &str) -> Live {

@@ -79,12 +79,21 @@ impl Export {
         };
         let coming = Coming::beside(&file)?;
         let (capture, state) = coming.state(&control, cell).await?;
-        let Workload::Component { hash, .. } = capture.release.workload else {
-            let what = format!("cannot export {}: only WASM components are supported", self.app);
-            return Err(Failure::new(Exit::Failed, "unsupported", what));
+        let (component, attachments) = match capture.release.workload {
+            Workload::Component { hash, .. } => {
+                (Some((hash, coming.component(&control, cell, hash).await?)), Vec::new())
+            }
+            _ if self.line.is_some() => {
+                return Err(Failure::new(
+                    Exit::Failed,
+                    "unsupported",
+                    "--line exports only a component's key-value stores",
+                )
+                .next("omit it to export the app as it is now"));
+            }
+            _ => (None, crate::attachments::download(&control, cell, &capture.release, &coming.0).await?),
         };
-        let component = coming.component(&control, cell, hash).await?;
-        Parts { state: &state, component: (hash, &component) }.write(&tenant, &coming.0.join("bundle"), &file)?;
+        Parts { state: &state, component, attachments }.write(&tenant, &coming.0.join("bundle"), &file)?;
         coming.done()?;
         let size_bytes = fs::metadata(&file).map_err(|error| Failure::io(file.display(), &error))?.len();
         let (index, time_ms, keys) = (capture.index, capture.time.0, capture.keys());

@@ -4,9 +4,10 @@
 //! and only then does it serve. So nobody sees half of it, and an import that was cut off goes on where it stopped.
 use std::path::PathBuf;
 
+use bocage_blob::Owner;
 use bocage_node::{control::api::AppStatus, sealing};
 use bocage_protocol::{
-    cell::{Release, TenantAction, Write, state::BATCH_WRITES_MAX},
+    cell::{Release, TenantAction, Workload, Write, state::BATCH_WRITES_MAX},
     id::{CellId, OpId, SessionId, TenantId},
     placement::Scale,
 };
@@ -14,13 +15,16 @@ use clap::Args;
 use data_encoding::BASE64;
 
 use crate::{
+    attachments,
     bundle::Bundle,
     control::{Control, encode},
     failure::{Exit, Failure},
+    folders,
     invocation::Invocation,
     say,
     tenant::Tenant,
-    verb::{deploy, secrets::set as secrets},
+    upload::Content,
+    verb::{deploy, secrets::set as secrets, volumes::Replica},
 };
 
 /// Where an import says how far it is: `HASH BATCHES`.
@@ -63,6 +67,7 @@ impl Import {
         let import = Importing { control: &control, tenant: &tenant, bundle: &bundle, release };
         let cell = import.begin().await?;
         import.keys(cell).await?;
+        import.volumes(cell).await?;
         if foreign && !bundle.capture.secrets.values.is_empty() {
             at.say.step("skipped secrets, which are encrypted to the other tenant. Set them with: bocage secrets set");
         } else {
@@ -79,7 +84,11 @@ impl Import {
         let (app, release) = (import.release.app.clone(), current(&status));
         let url = deploy::url(&host, &edge);
         let live = deploy::Live { app, cell: cell.to_string(), release, host, url };
-        at.say.step(say::green(&format!("{} is live with {}", live.app, say::counted(bundle.capture.keys(), "key"))));
+        let data = match status.volumes.len() {
+            0 => say::counted(bundle.capture.keys(), "key"),
+            count => say::counted(count, "volume"),
+        };
+        at.say.step(say::green(&format!("{} is live with {data}", live.app)));
         at.say.result(&live, |live| format!("{}\n", live.url));
         Ok(())
     }
@@ -104,13 +113,23 @@ impl Importing<'_> {
             control.say.step("resuming an interrupted import");
             return Ok(cell);
         }
-        let component = self.bundle.component.clone();
-        control.say.step(format!("uploading {}", say::in_bytes(component.len() as u64)));
-        control.upload(bocage_protocol::id::ContentHash::of(&component), component).await?;
-        let mut release = self.release.clone();
+        let (cache, failed) = (folders::images()?, |error| Failure::io("cannot unpack the release", &error));
+        let scratch = std::fs::create_dir_all(&cache).and_then(|()| tempfile::tempdir_in(&cache)).map_err(failed)?;
+        let tree = || {
+            self.bundle.attachments[attachments::RELEASE]
+                .tree(Owner(self.tenant.id().0), scratch.path())
+                .map_err(failed)
+        };
+        let content = match self.release.workload {
+            Workload::Component { .. } => Content::Component(self.bundle.component.clone()),
+            Workload::Site { .. } => Content::Site(tree()?),
+            Workload::Container { .. } => Content::Containers(tree()?),
+        };
+        content.upload(control).await?;
+        let mut release = Release { workload: content.workload(), ..self.release.clone() };
         (release.policy.scale.min, release.policy.scale.max) = (0, 0);
         let action = TenantAction::Release(Box::new(release));
-        let deployed = deploy::found(control, self.tenant, app, action).await?;
+        let deployed = deploy::found(control, self.tenant, app, &content, action).await?;
         control.say.step(format!("created cell {} with no instances", say::short(&deployed.cell)));
         Ok(deployed.cell.parse().expect("a node names cells by their ids"))
     }
@@ -120,7 +139,8 @@ impl Importing<'_> {
         let status = self.control.app_status(cell).await?;
         let ours = match self.mark(cell).await? {
             Some(_) => true,
-            None => is_untouched(&status) && self.is_empty(cell).await?,
+            // An app that was deployed and then stopped looks the same, and its volumes must not be overwritten.
+            None => is_untouched(&status) && status.volumes.is_empty() && self.is_empty(cell).await?,
         };
         if ours {
             return Ok(());
@@ -161,13 +181,16 @@ impl Importing<'_> {
     }
 
     async fn keys(&self, cell: CellId) -> Result<(), Failure> {
-        let batches = batches(self.bundle.capture.stores.iter().flat_map(|store| {
+        let mut batches = batches(self.bundle.capture.stores.iter().flat_map(|store| {
             store.keys.iter().map(|(key, value)| Write::Set {
                 store: store.name.clone(),
                 key: key.clone(),
                 value: value.clone(),
             })
         }));
+        if batches.is_empty() && self.release.policy.has_volumes() {
+            batches.push(Vec::new());
+        }
         let done = self.mark(cell).await?.unwrap_or(0);
         for (number, batch) in (1..).zip(batches).skip(done) {
             let mark = format!("{} {number}", self.bundle.head.state.content);
@@ -176,6 +199,26 @@ impl Importing<'_> {
             let writes = std::iter::once(mark).chain(batch).collect();
             self.submit(cell, number, TenantAction::Write(writes)).await?;
             self.control.say.detail(format!("batch {number} committed"));
+        }
+        Ok(())
+    }
+
+    async fn volumes(&self, cell: CellId) -> Result<(), Failure> {
+        // An app that an interrupted import has already started may have newer data.
+        if self.release.policy.volumes.is_empty() || !is_untouched(&self.control.app_status(cell).await?) {
+            return Ok(());
+        }
+        let replica = Replica::find(self.control, cell).await?;
+        for volume in &self.release.policy.volumes {
+            let Some(attachment) = self.bundle.attachments.get(&attachments::volume(&volume.name)) else { continue };
+            let file =
+                attachment.open().map_err(|error| Failure::io("cannot read the export file", &error))?.into_inner();
+            replica
+                .import(
+                    &volume.name,
+                    tokio::io::AsyncReadExt::take(tokio::fs::File::from(file), attachment.part.size_bytes),
+                )
+                .await?;
         }
         Ok(())
     }

@@ -9,6 +9,10 @@ pub(crate) mod open;
 pub(crate) mod apps;
 pub(crate) mod status;
 pub(crate) mod logs;
+pub(crate) mod exec;
+pub(crate) mod proxy;
+pub(crate) mod volumes;
+pub(crate) mod runner;
 pub(crate) mod scale;
 pub(crate) mod restart;
 pub(crate) mod releases;
@@ -64,6 +68,10 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Apps(apps) => wait(apps.run(&at)),
         Verb::Status(status) => wait(status.run(&at)),
         Verb::Logs(logs) => wait(logs.run(&at)),
+        Verb::Exec(exec) => wait(exec.run(&at)),
+        Verb::Proxy(proxy) => wait(proxy.run(&at)),
+        Verb::Volumes(volumes) => wait(volumes.run(&at)),
+        Verb::Runner(runner) => runner.run(&at),
         Verb::Scale(scale) => wait(scale.run(&at)),
         Verb::Restart(restart) => wait(restart.run(&at)),
         Verb::Releases(releases) => wait(releases.run(&at)),

@@ -5,7 +5,7 @@ use bocage_node::control::api::{AppStatus, Cell};
 use bocage_protocol::id::CellId;
 use clap::Args;
 
-use crate::{control::Control, failure::Failure, invocation::Invocation, say};
+use crate::{control::Control, failure::Failure, hosts, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct Status {
@@ -19,9 +19,61 @@ impl Status {
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
         let status = control.app_status(cell).await?;
-        at.say.result(&status, shown);
+        let running = status.instances.iter().filter(|it| status.kind == "container" && it.state == "running");
+        let asked = running.take(SHOWN_INSTANCES_MAX).map(async |it| {
+            let services: Option<Vec<_>> =
+                control.probe(&format!("{}/services", hosts::prefix(cell, &it.node_id))).await;
+            services.into_iter().flatten().map(|status| Service { instance: it.number, status }).collect::<Vec<_>>()
+        });
+        let services = futures::future::join_all(asked).await.into_iter().flatten().collect();
+        at.say.result(&Report { status, services }, |report| shown(&report.status) + &details(report));
         Ok(())
     }
+}
+
+/// Instances whose services `status` lists.
+const SHOWN_INSTANCES_MAX: usize = 16;
+
+#[derive(serde::Serialize)]
+struct Report {
+    #[serde(flatten)]
+    status: AppStatus,
+    services: Vec<Service>,
+}
+
+#[derive(serde::Serialize)]
+struct Service {
+    instance: u64,
+    #[serde(flatten)]
+    status: bocage_container::ServiceStatus,
+}
+
+fn details(Report { status, services }: &Report) -> String {
+    let mut text = String::new();
+    if !services.is_empty() {
+        let rows = services.iter().map(|Service { instance, status: it }| {
+            [
+                it.name.clone(),
+                instance.to_string(),
+                it.state.to_string(),
+                say::in_bytes(it.memory_bytes),
+                it.restarts.to_string(),
+                it.last_exit.clone().unwrap_or_default(),
+            ]
+        });
+        let _ =
+            write!(text, "\n{}", say::table(["SERVICE", "INSTANCE", "STATE", "MEMORY", "RESTARTS", "LAST EXIT"], rows));
+    }
+    if !status.volumes.is_empty() {
+        let _ = writeln!(text, "\nvolumes: {}", status.volumes.join(", "));
+    }
+    for eviction in &status.evictions {
+        let _ = writeln!(text, "\nevicted by {}", say::printable(eviction));
+    }
+    if let Some(failure) = &status.last_failure {
+        let _ = writeln!(text, "\n{}: {}", say::red("the last start failed"), say::printable(failure));
+    }
+    text
 }
 
 fn shown(status: &AppStatus) -> String {

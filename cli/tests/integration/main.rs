@@ -7,6 +7,7 @@ mod doubles;
 mod drain;
 mod electors;
 mod export;
+mod hosting;
 mod init;
 mod join;
 mod live;

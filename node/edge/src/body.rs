@@ -5,6 +5,7 @@ use std::{
     task::{Context, Poll},
 };
 
+use bocage_node_core::runtime::Activity;
 use bytes::Bytes;
 use http_body::{Body as _, Frame, SizeHint};
 use http_body_util::{BodyExt as _, Full, StreamBody};
@@ -113,4 +114,27 @@ pub(super) fn channel(frames: usize) -> (mpsc::Sender<Polled>, Body) {
 /// Drops the body of a response to HEAD, which hyper would send over HTTP/2.
 pub(super) fn for_method(method: &http::Method, response: http::Response<Body>) -> http::Response<Body> {
     response.map(|body| if method == http::Method::HEAD { full("") } else { body })
+}
+
+/// Frees the source when the body becomes idle, even if the client never polls it again.
+pub(super) fn relay(body: Body, activity: Activity) -> Body {
+    if body.is_end_stream() {
+        return body;
+    }
+    let (sender, relayed) = channel(2);
+    let mut body = activity.watch(body);
+    let copy = async move {
+        loop {
+            let frame = tokio::select! {
+                frame = body.frame() => frame,
+                () = sender.closed() => return,
+            };
+            let is_last = !matches!(frame, Some(Ok(_)));
+            if sender.send(frame).await.is_err() || is_last {
+                return;
+            }
+        }
+    };
+    tokio::spawn(async move { activity.bound(copy).await });
+    relayed
 }

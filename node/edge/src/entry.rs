@@ -28,6 +28,7 @@ use crate::{
     local,
     problem::{problem, with_status},
     upload::Upload,
+    websocket,
 };
 
 /// A hostname is resolved to its app within this, or the request fails.
@@ -77,6 +78,7 @@ impl Entry {
 
     async fn route(&self, request: Request<Body>, client: IpAddr) -> Response<Body> {
         let (mut parts, body) = request.into_parts();
+        let upgrade = websocket::requested(&mut parts);
         let host = match admission::admit(&mut parts, client, &self.trusted) {
             Ok(host) => host,
             Err(rejected) => return rejected.response(),
@@ -122,9 +124,15 @@ impl Entry {
                         return last.unwrap_or_else(|| problem(&Refusal::indefinite(Code::Unreachable, detail)));
                     };
                     let in_flight = self.load.begin(target.instance);
-                    match self.attempt(&parts, sent, &target, http.idle_timeout).await {
+                    let mut request = copy_of(&parts, sent);
+                    let to_app = upgrade.as_ref().map(|_| websocket::offer(&mut request));
+                    match self.attempt(request.map(|body| upload.watch(body)), &target, http.idle_timeout).await {
                         Tried::Answered(response) => {
-                            return response.map(|body| Body::new(Keeping::new(body, in_flight)));
+                            let response = response.map(|body| Body::new(Keeping::new(body, in_flight)));
+                            return match upgrade.zip(to_app) {
+                                Some((client, to_app)) => websocket::switch(response, client, to_app, upload),
+                                None => response,
+                            };
                         }
                         Tried::Failed { perhaps_done, why } => {
                             attempt.tried.push(target.instance);
@@ -156,11 +164,7 @@ impl Entry {
         self.node.ask(Ask { trace, ..Ask::within(within) }, Command::Resolve { host: host.to_owned() }).await.map(drop)
     }
 
-    async fn attempt(&self, parts: &Parts, body: Body, target: &Target, idle: Duration) -> Tried {
-        let mut request = Request::new(body);
-        *request.method_mut() = parts.method.clone();
-        *request.uri_mut() = parts.uri.clone();
-        *request.headers_mut() = parts.headers.clone();
+    async fn attempt(&self, request: Request<Body>, target: &Target, idle: Duration) -> Tried {
         if !target.local {
             return self.forwarder.send(target, request, idle).await;
         }
@@ -173,4 +177,12 @@ impl Entry {
             Err(error) => Tried::Answered(local::failure(&error)),
         }
     }
+}
+
+fn copy_of(parts: &Parts, body: Body) -> Request<Body> {
+    let mut request = Request::new(body);
+    *request.method_mut() = parts.method.clone();
+    *request.uri_mut() = parts.uri.clone();
+    *request.headers_mut() = parts.headers.clone();
+    request
 }

@@ -7,8 +7,6 @@ use bocage_protocol::{
     route::Target,
 };
 use http::{Request, header};
-use http_body::Body as _;
-use http_body_util::BodyExt as _;
 
 use crate::{
     Peers,
@@ -77,34 +75,11 @@ impl Forwarder {
         }
         Tried::Answered(response.map(|body| {
             let body = Body::new(Keeping::new(body, probing));
-            if has_flow_control { relay(body, activity) } else { self.spool.take(target.node, body) }
+            if has_flow_control { body::relay(body, activity) } else { self.spool.take(target.node, body) }
         }))
     }
 }
 
 fn untouched(why: &str) -> Tried {
     Tried::Failed { perhaps_done: false, why: problem(&Refusal::definite(Code::Unreachable, why)) }
-}
-
-/// Frees the peer's stream when the body becomes idle, even if the client never polls it again.
-fn relay(body: Body, activity: Activity) -> Body {
-    if body.is_end_stream() {
-        return body;
-    }
-    let (sender, relayed) = body::channel(2);
-    let mut body = activity.watch(body);
-    let copy = async move {
-        loop {
-            let frame = tokio::select! {
-                frame = body.frame() => frame,
-                () = sender.closed() => return,
-            };
-            let is_last = !matches!(frame, Some(Ok(_)));
-            if sender.send(frame).await.is_err() || is_last {
-                return;
-            }
-        }
-    };
-    tokio::spawn(async move { activity.bound(copy).await });
-    relayed
 }

@@ -18,6 +18,8 @@ mod spool;
 mod peers;
 mod porch;
 mod local;
+mod upstream;
+mod websocket;
 mod idempotency;
 mod headers;
 mod body;
@@ -41,6 +43,7 @@ pub use peers::{PeerStream, Peers};
 pub use porch::Porch;
 pub use problem::problem;
 pub use proxy::TrustedProxy;
+pub use upstream::Upstream;
 
 /// Connections of clients at once; a further one is closed.
 const CONNECTIONS_MAX: usize = 4_096;
@@ -98,7 +101,7 @@ pub async fn serve(listener: TcpListener, kept: bool, entry: Arc<Entry>, leaving
                 }
             });
             let server = server();
-            let mut connection = std::pin::pin!(server.serve_connection(TokioIo::new(socket), service));
+            let mut connection = std::pin::pin!(server.serve_connection_with_upgrades(TokioIo::new(socket), service));
             let served = tokio::select! {
                 served = connection.as_mut() => served,
                 any = ceased => {

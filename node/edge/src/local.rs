@@ -8,7 +8,7 @@ use bocage_protocol::{
 };
 use http::{Request, Response, StatusCode, header};
 
-use crate::{Body, full, headers, idempotency, problem::with_status};
+use crate::{Body, full, headers, idempotency, problem::with_status, websocket};
 
 pub(super) async fn serve(
     me: NodeId,
@@ -24,11 +24,13 @@ pub(super) async fn serve(
     };
     let activity = Activity::new(idle);
     request.extensions_mut().insert(activity.clone());
-    let mut response = runtime.serve(instance, request.map(|body| activity.watch(body)), context).await?;
+    let mut response =
+        runtime.serve(instance, websocket::unmark(request.map(|body| activity.watch(body))), context).await?;
     if response.status().is_informational() {
         return Err(RunError::NoAnswer);
     }
     headers::answered_by(&mut response, me);
+    websocket::mark(&mut response);
     let no_content = matches!(response.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
     if no_content {
         response.headers_mut().remove(header::CONTENT_LENGTH);

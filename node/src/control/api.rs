@@ -164,6 +164,18 @@ pub struct AppStatus {
     pub scale_max: u32,
     /// When the tenant ended it.
     pub removed_ms: Option<u64>,
+    /// `component`, `site` or `container`.
+    #[serde(default)]
+    pub kind: String,
+    /// The names of its volumes.
+    #[serde(default)]
+    pub volumes: Vec<String>,
+    /// Why the current release's containers last failed to start, with their last log lines.
+    #[serde(default)]
+    pub last_failure: Option<String>,
+    /// Hosters that have asked for the app to be moved, each with its reason.
+    #[serde(default)]
+    pub evictions: Vec<String>,
 }
 
 /// A plan.
@@ -464,6 +476,21 @@ impl AppStatus {
             scale_min: policy.scale.min,
             scale_max: policy.scale.max,
             removed_ms: description.removed.map(|removed| removed.0),
+            kind: match description.release().map(|release| &release.workload) {
+                Some(bocage_protocol::cell::Workload::Site { .. }) => "site",
+                Some(bocage_protocol::cell::Workload::Container { .. }) => "container",
+                _ => "component",
+            }
+            .to_owned(),
+            volumes: policy.volumes.iter().map(|volume| volume.name.clone()).collect(),
+            last_failure: crate::hosting::last_failure(description),
+            evictions: description
+                .hosting
+                .iter()
+                .flat_map(|it| it.evictions.values())
+                .filter(|it| it.replica.is_some() || it.instance.is_some())
+                .map(|it| it.reason.clone())
+                .collect(),
         }
     }
 }

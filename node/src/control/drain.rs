@@ -142,15 +142,24 @@ impl Drain {
     }
 }
 
-async fn progress(control: &Control) -> Result<Drain, No> {
-    let Reply::Drained(shown) = ask(control, COMMAND_MAX, Command::Drained).await? else { return Err(unexpected()) };
+async fn progress(control: &Control, host: Option<super::trees::Hosted>) -> Result<Drain, No> {
+    let Reply::Drained(mut shown) = ask(control, COMMAND_MAX, Command::Drained).await? else {
+        return Err(unexpected());
+    };
+    // A volume's group follows its cell, so it may need this node a little longer.
+    if let Some(host) = host
+        && shown.stage == DrainStage::Empty
+        && !host.volume_votes().await.is_empty()
+    {
+        shown.stage = DrainStage::Draining;
+    }
     Ok(Drain::of(*shown))
 }
 
 /// Get this node's drain progress.
 #[utoipa::path(get, path = "/v1/drain", responses((status = 200, body = Drain)))]
-pub(super) async fn drained(State(control): State<Shared>) -> Said<Drain> {
-    Ok(Json(progress(&control).await?))
+pub(super) async fn drained(host: Option<super::trees::Hosted>, State(control): State<Shared>) -> Said<Drain> {
+    Ok(Json(progress(&control, host).await?))
 }
 
 /// Drain this node; `null` cancels the drain.
@@ -176,9 +185,14 @@ fn must_be_operator(known: Known) -> Result<(), No> {
 
 /// Permanently retire a drained node: record its successors and stop its process.
 #[utoipa::path(put, path = "/v1/leave", request_body = Leave, responses((status = 200, body = Left), (status = 409)))]
-pub(super) async fn leave(State(control): State<Shared>, known: Known, Json(leave): Json<Leave>) -> Said<Left> {
+pub(super) async fn leave(
+    host: Option<super::trees::Hosted>,
+    State(control): State<Shared>,
+    known: Known,
+    Json(leave): Json<Leave>,
+) -> Said<Left> {
     must_be_operator(known)?;
-    let drain = progress(&control).await?;
+    let drain = progress(&control, host).await?;
     if !drain.may_stop {
         let detail = format!("the node still hosts replicas or instances of {} apps: drain it first", drain.held.len());
         return Err(no(Code::Conflict, detail));

@@ -61,7 +61,11 @@ pub(super) async fn logs(
         authorization: headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok().map(str::to_owned)),
     });
     let description = describe(&control, known, cell).await?;
-    let hosts: BTreeSet<NodeId> = description.leases.iter().map(|lease| lease.node).collect();
+    // A container that failed has lost its lease, but its node is usually a voter and still has the output.
+    let former = description
+        .voters()
+        .filter(|node| description.policy.uses_blobs() && (*node == control.me || control.mesh.is_up(*node)));
+    let hosts: BTreeSet<NodeId> = description.leases.iter().map(|lease| lease.node).chain(former).collect();
     let (lines, mut gathered) = mpsc::channel::<Bytes>(LINES_MAX);
     for host in hosts {
         let lines = lines.clone();

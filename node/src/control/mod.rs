@@ -13,6 +13,10 @@ mod logs;
 pub mod recover;
 pub mod roll;
 mod routes;
+mod containers;
+pub mod trees;
+pub mod tunnel;
+pub mod volumes;
 
 use std::{
     fs::File,
@@ -42,6 +46,7 @@ pub use logs::serve_peers;
 use crate::{
     content::Contents,
     handle::NodeHandle,
+    hosting::Host,
     idle::Requests,
     runtime::Logs,
     sources::Places,
@@ -126,13 +131,23 @@ pub fn fitting(path: &Path) -> std::io::Result<(PathBuf, Option<File>)> {
 
 /// Serves both doors until the runtime stops.
 pub async fn serve(control: Arc<Control>, unix: UnixListener, tcp: TcpListener) {
+    serve_with(control, None, unix, tcp).await;
+}
+
+/// With a `host`, the routes for sites, containers and volumes work too.
+pub(crate) async fn serve_with(control: Arc<Control>, host: Option<Arc<Host>>, unix: UnixListener, tcp: TcpListener) {
+    let hosting = |router: axum::Router| match &host {
+        Some(host) => router.layer(axum::Extension(host.clone())),
+        None => router,
+    };
     let local = async {
-        if let Err(error) = axum::serve(unix, routes::router(Arc::clone(&control), true)).await {
+        if let Err(error) = axum::serve(unix, hosting(routes::router(Arc::clone(&control), true))).await {
             tracing::error!(%error, "the control socket stopped listening");
         }
     };
-    let forwarded = forward::serve(routes::peer_router(Arc::clone(&control)), &control.mesh);
-    tokio::join!(local, forwarded, serve_tcp(routes::router(Arc::clone(&control), false), tcp));
+    let forwarded = forward::serve(hosting(routes::peer_router(Arc::clone(&control))), &control.mesh);
+    let relayed = tunnel::serve(hosting(routes::peer_router(Arc::clone(&control))), &control.mesh);
+    tokio::join!(local, forwarded, relayed, serve_tcp(hosting(routes::router(Arc::clone(&control), false)), tcp));
 }
 
 /// The door to the network: connections are shared out by where they come from, and none is waited for long.
@@ -149,6 +164,7 @@ async fn serve_tcp(router: axum::Router, listener: TcpListener) {
         };
         // Closed at once: whoever has a place already asks there.
         let Some(place) = places.take(client.ip()) else { continue };
+        let _ = socket.set_nodelay(true);
         let service = TowerToHyperService::new(router.clone());
         tokio::spawn(async move {
             let requests = Requests::default();
@@ -168,7 +184,7 @@ async fn serve_tcp(router: axum::Router, listener: TcpListener) {
                 .max_concurrent_streams(STREAMS_MAX)
                 .max_header_list_size(HEADER_BYTES_MAX)
                 .keep_alive_interval(Duration::from_secs(30));
-            let mut connection = std::pin::pin!(server.serve_connection(TokioIo::new(socket), service));
+            let mut connection = std::pin::pin!(server.serve_connection_with_upgrades(TokioIo::new(socket), service));
             let served = tokio::select! {
                 served = connection.as_mut() => served,
                 any = ceased => {

@@ -27,8 +27,11 @@ use super::{
     Control,
     api::{self, AppStatus},
     auth::Caller,
+    containers,
     doctor::{self, Around, Health, Relaying},
     forward,
+    trees::{self, Hosted},
+    tunnel, volumes,
 };
 use crate::{edge::problem, handle::Ask, settings::wall, transfer::ContentStore as _};
 
@@ -79,6 +82,7 @@ pub(super) type Said<T> = Result<Json<T>, No>;
         plan,
         set_offer,
         secrets,
+        current_release,
         super::export::capture,
         super::export::piece,
         super::export::component,
@@ -96,6 +100,19 @@ pub(super) type Said<T> = Result<Json<T>, No>;
     )
 )]
 struct Api;
+
+fn openapi() -> utoipa::openapi::OpenApi {
+    [trees::Api::openapi(), containers::Api::openapi(), volumes::Api::openapi()]
+        .into_iter()
+        .fold(Api::openapi(), utoipa::openapi::OpenApi::merge_from)
+}
+
+/// The paths that name one of the app's nodes.
+fn on_one_node(control: &Shared) -> Router<Shared> {
+    containers::routes()
+        .merge(volumes::routes())
+        .route_layer(middleware::from_fn_with_state(Arc::clone(control), tunnel::to_node))
+}
 
 /// All paths, behind the door.
 pub(super) fn router(control: Shared, local: bool) -> Router {
@@ -117,6 +134,8 @@ pub(super) fn router(control: Shared, local: bool) -> Router {
         .route("/v1/cells/{cell}/commands", post(submit))
         .route("/v1/cells/{cell}/survey", get(super::recover::survey))
         .route("/v1/recoveries", post(super::recover::recover))
+        .merge(trees::routes())
+        .merge(on_one_node(&control))
         .merge(private_reads().route_layer(middleware::from_fn_with_state(Arc::clone(&control), forward::to_member)))
         .route_layer(middleware::from_fn_with_state((Arc::clone(&control), local), enter))
         // `enter` has read the body within its own bounds.
@@ -127,7 +146,7 @@ pub(super) fn router(control: Shared, local: bool) -> Router {
         .route("/readyz", get(ready))
         .route("/metrics", get(metrics))
         .route("/version", get(|| async { concat!(env!("CARGO_PKG_VERSION"), "\n") }))
-        .route("/v1/openapi.json", get(|| async { Json(Api::openapi()) }))
+        .route("/v1/openapi.json", get(|| async { Json(openapi()) }))
         .with_state(control)
 }
 
@@ -138,6 +157,7 @@ fn private_reads() -> Router<Shared> {
         .route("/v1/cells/{cell}/stores/{store}/keys", get(list_keys))
         .route("/v1/cells/{cell}/stores/{store}/value", get(read_key))
         .route("/v1/cells/{cell}/secrets", get(secrets))
+        .route("/v1/cells/{cell}/release", get(current_release))
         .route("/v1/cells/{cell}/capture", post(super::export::capture))
         .route("/v1/cells/{cell}/capture/{content}", get(super::export::piece))
         .route("/v1/cells/{cell}/components/{content}", get(super::export::component))
@@ -147,6 +167,7 @@ fn private_reads() -> Router<Shared> {
 /// The paths that peers may forward. Requests must be signed, and are not forwarded again.
 pub(super) fn peer_router(control: Shared) -> Router {
     private_reads()
+        .merge(on_one_node(&control))
         .route_layer(middleware::from_fn_with_state((Arc::clone(&control), false), enter))
         .with_state(control)
 }
@@ -241,7 +262,7 @@ async fn apps(State(control): State<Shared>, known: Known, Query(which): Query<W
     Ok(Json(apps.into_iter().map(shown).collect()))
 }
 
-fn must_be_tenant(known: Known, tenant: TenantId) -> Result<(), No> {
+pub(super) fn must_be_tenant(known: Known, tenant: TenantId) -> Result<(), No> {
     if known.0.is_tenant(tenant) {
         return Ok(());
     }
@@ -268,6 +289,7 @@ async fn cell_status(State(control): State<Shared>, known: Known, Path(cell): Pa
 #[utoipa::path(post, path = "/v1/cells/{cell}/commands", params(("cell" = String, Path)), request_body = Vec<u8>,
     responses((status = 200, body = api::Applied), (status = 409, body = api::Problem)))]
 async fn submit(
+    host: Option<Hosted>,
     State(control): State<Shared>,
     known: Known,
     Path(cell): Path<CellId>,
@@ -275,6 +297,7 @@ async fn submit(
 ) -> Said<api::Applied> {
     let signed: Signed<TenantCommand> = decode("tenant command", &body)?;
     let opened = verify(&signed)?;
+    trees::check_content(host.as_ref(), known, &opened, Some(cell)).await?;
     if let TenantAction::Write(writes) = &opened.action
         && let Some(here) = hosted(&control, cell).await?
         && writes.iter().any(|write| here.policy.converges(write.store()))
@@ -391,10 +414,26 @@ async fn secrets(State(control): State<Shared>, known: Known, Path(cell): Path<C
     Ok(Json(api::Sealed { secrets, holders: holders.collect() }))
 }
 
+/// Get the CBOR of the current `Release` with the policy in force, to amend and sign again.
+#[utoipa::path(get, path = "/v1/cells/{cell}/release", params(("cell" = String, Path)),
+    responses((status = 200, body = Vec<u8>)))]
+async fn current_release(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Result<Bytes, No> {
+    let description = describe(&control, known, cell).await?;
+    let workload = description.release().ok_or_else(unexpected)?.workload.clone();
+    let Description { app, env, policy, domains, .. } = description;
+    Ok(codec::encode(&cell::Release { app, workload, env, policy, domains }).0)
+}
+
 /// Upload content for peers to fetch by hash.
 #[utoipa::path(put, path = "/v1/content/{hash}", params(("hash" = String, Path)), request_body = Vec<u8>,
     responses((status = 204), (status = 400, body = api::Problem)))]
-async fn upload(State(control): State<Shared>, Path(hash): Path<ContentHash>, body: Bytes) -> Result<StatusCode, No> {
+async fn upload(
+    host: Option<Hosted>,
+    known: Known,
+    State(control): State<Shared>,
+    Path(hash): Path<ContentHash>,
+    body: Bytes,
+) -> Result<StatusCode, No> {
     if ContentHash::of(&body) != hash {
         return Err(no(Code::Invalid, "content hash mismatch: upload it again"));
     }
@@ -404,6 +443,9 @@ async fn upload(State(control): State<Shared>, Path(hash): Path<ContentHash>, bo
             Code::Full,
             "this node's disk is nearly full: deploy through another node, or ask its operator to free space",
         ));
+    }
+    if let (Some(host), Caller::Tenant(tenant)) = (host, known.0) {
+        host.trees.note_component(tenant, hash);
     }
     let contents = Arc::clone(&control.content);
     let kept = tokio::task::spawn_blocking(move || contents.put(hash, &mut &body[..])).await;
@@ -418,7 +460,7 @@ async fn upload(State(control): State<Shared>, Path(hash): Path<ContentHash>, bo
 /// Create a cell for a signed release. The body is the CBOR of an [`api::Founding`].
 #[utoipa::path(post, path = "/v1/apps", request_body = Vec<u8>,
     responses((status = 200, body = api::Deployed), (status = 422, body = api::Problem)))]
-async fn deploy(State(control): State<Shared>, body: Bytes) -> Said<api::Deployed> {
+async fn deploy(host: Option<Hosted>, known: Known, State(control): State<Shared>, body: Bytes) -> Said<api::Deployed> {
     let api::Founding { tenant, release, successions } = decode("deploy", &body)?;
     let successions = successions.unwrap_or_default();
     let lineage =
@@ -427,6 +469,7 @@ async fn deploy(State(control): State<Shared>, body: Bytes) -> Said<api::Deploye
     let successions = lineage.successions;
     tenant.verify().map_err(|error| no(Code::Unauthorised, error.to_string()))?;
     let command = verify(&release)?;
+    trees::check_content(host.as_ref(), known, &command, None).await?;
     let TenantAction::Release(wanted) = command.action else {
         return Err(no(Code::Invalid, "creating a cell requires a release"));
     };

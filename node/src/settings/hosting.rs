@@ -1,5 +1,5 @@
 //! The optional sections of `bocage.toml` that say how the node serves apps.
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bocage_edge::TrustedProxy;
 use serde::Deserialize;
@@ -12,6 +12,22 @@ use super::{Document, SettingsError};
 pub struct Hosting {
     pub edge: EdgeSettings,
     pub wasm: WasmSettings,
+    pub runner: Option<RunnerSettings>,
+}
+
+/// `[runner]`. The section's presence opts in to containers and volumes.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RunnerSettings {
+    /// Absolute, or relative to the node's directory.
+    pub socket: PathBuf,
+}
+
+impl Default for RunnerSettings {
+    fn default() -> Self {
+        Self { socket: crate::hosting::runner::SOCKET.into() }
+    }
 }
 
 /// `[edge]`
@@ -35,6 +51,6 @@ pub struct WasmSettings {
 impl Hosting {
     /// Reads the settings file in a node's directory.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
-        Document::read(path).map(|Document { edge, wasm, .. }| Self { edge, wasm })
+        Document::read(path).map(|Document { edge, wasm, runner, .. }| Self { edge, wasm, runner })
     }
 }

@@ -39,7 +39,7 @@ use crate::{
     transport::{ADDRESS_HELP, RelayConfig, is_address, node_of_address, tcp_socket},
 };
 
-pub use hosting::{EdgeSettings, Hosting, WasmSettings};
+pub use hosting::{EdgeSettings, Hosting, RunnerSettings, WasmSettings};
 
 /// The name of the file.
 pub const FILE: &str = "bocage.toml";
@@ -82,6 +82,7 @@ struct Document {
     edge: EdgeSettings,
     #[serde(default)]
     wasm: WasmSettings,
+    runner: Option<RunnerSettings>,
 }
 
 impl From<Document> for Settings {

@@ -55,9 +55,11 @@ mod pulse;
 mod peer;
 mod metrics;
 mod edge;
+mod credit;
 #[cfg(test)]
 mod tests;
 
+pub use credit::with_credit;
 pub use lane::Sent;
 pub use metrics::{Metrics, Refused};
 pub use peer::{ADDRESS_HELP, is_address, node_of, node_of_address, peer_of, tcp_socket};
@@ -158,6 +160,10 @@ pub enum Purpose {
     Logs,
     /// A signed control request, forwarded to a node that hosts the app.
     Control,
+    /// Replication between two nodes' volume services.
+    Volume,
+    /// As `Control`, under [`with_credit`], for requests that stream.
+    Tunnel,
 }
 
 /// A stream from a peer that it opened.
@@ -188,6 +194,8 @@ struct IncomingReceivers {
     content: Option<mpsc::Receiver<Incoming>>,
     logs: Option<mpsc::Receiver<Incoming>>,
     control: Option<mpsc::Receiver<Incoming>>,
+    volume: Option<mpsc::Receiver<Incoming>>,
+    tunnel: Option<mpsc::Receiver<Incoming>>,
 }
 
 /// The transport has more dials and hangups to do than it may.
@@ -206,6 +214,8 @@ impl Mesh {
         let (content_sender, content) = mpsc::channel(INCOMING_MAX);
         let (logs_sender, logs) = mpsc::channel(INCOMING_MAX);
         let (control_sender, control) = mpsc::channel(INCOMING_MAX);
+        let (volume_sender, volume) = mpsc::channel(INCOMING_MAX);
+        let (tunnel_sender, tunnel) = mpsc::channel(INCOMING_MAX);
         let shared = Arc::new(Shared {
             node: keys.node(),
             links: Links::default(),
@@ -217,6 +227,8 @@ impl Mesh {
                 content: Some(content),
                 logs: Some(logs),
                 control: Some(control),
+                volume: Some(volume),
+                tunnel: Some(tunnel),
             }),
             listening: Mutex::default(),
             relay: config.relay.map(relay::Relay::new),
@@ -229,6 +241,8 @@ impl Mesh {
             content: content_sender,
             logs: logs_sender,
             control: control_sender,
+            volume: volume_sender,
+            tunnel: tunnel_sender,
         };
         // A thread of its own: no guest, however busy, delays a heartbeat, and what arrives at an idle node wakes one thread,
         // where a pool of them would wake a second one to look for more.
@@ -341,6 +355,8 @@ impl Mesh {
             Purpose::Content => incoming.content.take(),
             Purpose::Logs => incoming.logs.take(),
             Purpose::Control => incoming.control.take(),
+            Purpose::Volume => incoming.volume.take(),
+            Purpose::Tunnel => incoming.tunnel.take(),
         }
     }
 

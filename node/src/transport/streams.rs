@@ -52,7 +52,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 10] = [
         Self::Frames(Urgency::Control),
         Self::Frames(Urgency::Request),
         Self::Frames(Urgency::Bulk),
@@ -61,6 +61,8 @@ impl Kind {
         Self::For(Purpose::Content),
         Self::For(Purpose::Logs),
         Self::For(Purpose::Control),
+        Self::For(Purpose::Volume),
+        Self::For(Purpose::Tunnel),
     ];
 
     /// What peers may open.
@@ -78,6 +80,8 @@ impl Kind {
             Self::For(Purpose::Content) => "/bocage/content/1",
             Self::For(Purpose::Logs) => "/bocage/logs/1",
             Self::For(Purpose::Control) => "/bocage/control/1",
+            Self::For(Purpose::Volume) => "/bocage/volume/1",
+            Self::For(Purpose::Tunnel) => "/bocage/tunnel/1",
             Self::Hop => "/libp2p/circuit/relay/0.2.0/hop",
             Self::Stop => "/libp2p/circuit/relay/0.2.0/stop",
         })

@@ -80,6 +80,8 @@ pub(super) struct IncomingSenders {
     pub(super) content: mpsc::Sender<IncomingStream>,
     pub(super) logs: mpsc::Sender<IncomingStream>,
     pub(super) control: mpsc::Sender<IncomingStream>,
+    pub(super) volume: mpsc::Sender<IncomingStream>,
+    pub(super) tunnel: mpsc::Sender<IncomingStream>,
 }
 
 /// The swarm and what belongs to it.
@@ -530,6 +532,8 @@ impl Task {
                     Purpose::Content => &self.incoming.content,
                     Purpose::Logs => &self.incoming.logs,
                     Purpose::Control => &self.incoming.control,
+                    Purpose::Volume => &self.incoming.volume,
+                    Purpose::Tunnel => &self.incoming.tunnel,
                 };
                 let Some(opener) = self.swarm.behaviour().streams.opener(connection) else { return };
                 let stream = MeshStream::new(stream, &link, opener.hold(), Some(share));

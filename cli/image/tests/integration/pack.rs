@@ -7,7 +7,7 @@ fn packing_keeps_only_names_content_links_and_executable_bits() {
     let home = Home::new();
     home.sh(
         "umask 077; mkdir -p a/.git; cd a; printf hi > text; echo > run; chmod u+x run; ln -s ../out link; mkfifo pipe
-        cd ..; cp -a a b; chmod 666 b/text; touch -d 2001-01-01 b/run; ln -s b alias",
+        cd ..; cp -a a b; chmod 666 b/text; touch -d 2001-01-01 b; ln -s b alias",
     );
     let pack = |name| pack_files(&home.path(name), &home.path("cache"));
     let (layer, path) = pack("a").unwrap();

@@ -14,7 +14,7 @@ use tokio::{
     signal::unix::{self, SignalKind, signal},
 };
 
-use super::{record::NodeRecord, shown};
+use super::{record::NodeRecord, runners, shown};
 use crate::failure::{Exit, Failure};
 
 /// A node stops within this after SIGTERM, with all that it began, or it is killed: it is built to be.
@@ -28,6 +28,7 @@ const LOG_BYTES_SHOWN: u64 = 2_000;
 #[derive(Debug, Default)]
 pub(super) struct Farm {
     children: Vec<Grown>,
+    nodes: Vec<NodeRecord>,
 }
 
 #[derive(Debug)]
@@ -42,6 +43,9 @@ impl Farm {
     pub(super) fn start(&mut self, nodes: &mut [NodeRecord]) -> Result<(), Failure> {
         let exe =
             std::env::current_exe().map_err(|error| Failure::io("cannot locate the bocage executable", &error))?;
+        let started = runners::start(&exe, nodes);
+        self.nodes = nodes.to_vec();
+        started.map_err(|error| Failure::io("cannot start a runner", &error))?;
         for node in nodes {
             let log = node.dir.join("log");
             let child = spawn(&exe, &node.dir, &log).map_err(|error| Failure::io("cannot start a node", &error))?;
@@ -83,6 +87,7 @@ impl Farm {
 
     /// Stops all, in order if they let us.
     pub(super) async fn stop(&mut self) {
+        runners::stop(&self.nodes).await;
         let pids: Vec<_> =
             self.children.iter().filter(|grown| !grown.gone).filter_map(|grown| grown.child.id()).collect();
         for pid in pids {
@@ -106,6 +111,7 @@ impl Farm {
 
 /// Stops nodes that another process started; says how many ran.
 pub(super) async fn stop_all(nodes: &[NodeRecord]) -> usize {
+    runners::stop(nodes).await;
     let running: Vec<_> = nodes.iter().filter(|node| node.is_alive()).collect();
     for node in &running {
         signal_to(node.pid, Signal::TERM);
@@ -135,7 +141,7 @@ fn spawn(exe: &Path, dir: &Path, log: &Path) -> std::io::Result<Child> {
         .spawn()
 }
 
-fn signal_to(pid: u32, signal: Signal) {
+pub(super) fn signal_to(pid: u32, signal: Signal) {
     if let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) {
         // It has ended already: fine.
         let _ = kill_process(pid, signal);

@@ -55,6 +55,7 @@ pub(super) fn lay_out(dir: &Path, count: usize, mixed_wire: bool) -> Result<Vec<
     for (number, (folder, ..)) in nodes.iter().enumerate() {
         let others = (1..=BOOTSTRAP).map(|step| nodes[(number + step) % count].3.clone());
         edit::enable_wasi_0_3(folder)?;
+        edit::enable_runner(folder, super::runners::SOCKET)?;
         edit::bootstrap(folder, &others.collect::<Vec<_>>())?;
     }
     let record = |((folder, listen, node, _), plant): ((PathBuf, ListenSettings, NodeId, String), &Plant)| NodeRecord {
@@ -62,6 +63,7 @@ pub(super) fn lay_out(dir: &Path, count: usize, mixed_wire: bool) -> Result<Vec<
         jurisdiction: plant.jurisdiction.to_owned(),
         site: plant.site.to_owned(),
         pid: 0,
+        runner_pid: None,
         node_id: node.to_string(),
         control: listen.control.to_string(),
         edge: listen.edge.to_string(),
@@ -99,7 +101,7 @@ fn settings(plant: &Plant, founding: &Founding) -> std::io::Result<Settings> {
             control: (Ipv4Addr::LOCALHOST, ports::claim()?).into(),
             mdns: false,
         },
-        offer: Some(OfferSettings { cpu_millis: 2_000, ..modest() }),
+        offer: Some(OfferSettings { cpu_millis: 4_000, memory_mib: 16 << 10, disk_gib: 100, ..modest() }),
         relay: None,
     })
 }

@@ -6,6 +6,7 @@
 mod hedge;
 mod layout;
 mod farm;
+mod runners;
 mod raise;
 pub(crate) mod record;
 mod stop;

@@ -34,6 +34,8 @@ pub(crate) struct NodeRecord {
     pub(crate) jurisdiction: String,
     pub(crate) site: String,
     pub(crate) pid: u32,
+    /// `None` where this machine cannot run containers.
+    pub(crate) runner_pid: Option<u32>,
     pub(crate) node_id: String,
     /// `host:port`, for `--node`.
     pub(crate) control: String,
@@ -79,10 +81,17 @@ impl Record {
 impl NodeRecord {
     /// Whether its process is there, and is still this node: pids are used again.
     pub(crate) fn is_alive(&self) -> bool {
-        let told = fs::read(format!("/proc/{}/cmdline", self.pid)).unwrap_or_default();
-        let dir = self.dir.as_os_str().as_encoded_bytes();
-        self.pid != 0 && told.split(|byte| *byte == 0).any(|word| word == dir)
+        runs_in(self.pid, &self.dir)
     }
+
+    pub(super) fn living_runner(&self) -> Option<u32> {
+        self.runner_pid.filter(|pid| runs_in(*pid, &self.dir.join(super::runners::DIRECTORY)))
+    }
+}
+
+fn runs_in(pid: u32, dir: &Path) -> bool {
+    let told = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    told.split(|byte| *byte == 0).any(|word| word == dir.as_os_str().as_encoded_bytes())
 }
 
 /// Remembers a demo that is not in the cache itself.
@@ -125,6 +134,7 @@ mod tests {
     #[test]
     fn a_pid_that_another_program_has_now_is_no_node() {
         let node = NodeRecord {
+            runner_pid: None,
             operator: "alder".into(),
             jurisdiction: "FR".into(),
             site: "paris".into(),

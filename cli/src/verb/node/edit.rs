@@ -53,6 +53,10 @@ pub(crate) fn enable_wasi_0_3(folder: &Path) -> Result<(), Failure> {
     change(folder, |document| document.entry("wasm").or_insert(Item::Table(Table::new()))["wasi_0_3"] = value(true))
 }
 
+pub(crate) fn enable_runner(folder: &Path, socket: &str) -> Result<(), Failure> {
+    change(folder, |document| document.entry("runner").or_insert(Item::Table(Table::new()))["socket"] = value(socket))
+}
+
 fn change(folder: &Path, edit: impl FnOnce(&mut DocumentMut)) -> Result<(), Failure> {
     let path = folder.join(FILE);
     let io = |error: std::io::Error| Failure::io(path.display(), &error);

@@ -2,7 +2,7 @@
 pub(crate) mod make;
 pub(crate) mod machine;
 pub(crate) mod init;
-mod run;
+pub(crate) mod run;
 mod attempt;
 mod join;
 mod renew;

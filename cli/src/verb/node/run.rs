@@ -61,7 +61,7 @@ pub(crate) struct Run {
 const TAPE_LIMIT: &str = "1GiB";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-enum LogFormat {
+pub(crate) enum LogFormat {
     /// Human-readable text.
     #[default]
     Pretty,
@@ -153,7 +153,7 @@ fn left(path: &Path) -> Option<Failure> {
 
 /// What a node runs on. Huge pages would double what it holds of memory while it rests; simulations, which are busy with all of
 /// theirs, gain a quarter of their time by them.
-pub(super) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
+pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
         tracing::debug!(%error, "cannot disable transparent huge pages");
     }
@@ -230,7 +230,7 @@ impl Signals {
     }
 }
 
-fn log(format: LogFormat, verbose: u8) {
+pub(crate) fn log(format: LogFormat, verbose: u8) {
     let usual = match verbose {
         0 => Level::INFO,
         1 => Level::DEBUG,

@@ -74,3 +74,24 @@ pub(super) fn decrypt(tenant: &Tenant, app: &str, secrets: &Encrypted) -> Result
             .next(format!("discard them and set each one again, starting with: bocage secrets set {app} NAME --anew"))
     })
 }
+
+/// Sets these secrets, unless they already have these values.
+pub(super) async fn merge(
+    control: &Control,
+    tenant: &Tenant,
+    cell: CellId,
+    app: &str,
+    new: &Values,
+) -> Result<(), Failure> {
+    if new.is_empty() {
+        return Ok(());
+    }
+    let current = decrypt(tenant, app, &set::before(&set::sealed(control, cell).await?)?)?;
+    if new.iter().any(|(name, value)| current.get(name) != Some(value)) {
+        update(control, tenant, cell, |before| {
+            Ok(decrypt(tenant, app, before)?.into_iter().chain(new.clone()).collect())
+        })
+        .await?;
+    }
+    Ok(())
+}

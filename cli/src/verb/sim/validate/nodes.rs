@@ -16,7 +16,8 @@ use tokio::runtime::Runtime;
 use crate::{
     control::Control,
     failure::{Exit, Failure},
-    manifest::{self, Package},
+    manifest,
+    project::Package,
     say::Say,
     target::Target,
     tenant::Tenant,

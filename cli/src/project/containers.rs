@@ -1,0 +1,140 @@
+//! Resolves a container app's images, and packs them with its description into one tree.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
+
+use bocage_blob::{Builder, Owner};
+use bocage_image::{Event, Options, Resolved, Source};
+use bocage_protocol::{
+    capacity::Capabilities,
+    manifest::{Container, Manifest},
+    placement::Policy,
+    resources::Resources,
+};
+use bocage_workload::{APP_FILE, App, Mount, MountSource};
+
+use super::{Package, compose, single};
+use crate::{
+    failure::{Exit, Failure},
+    folders,
+    progress::Progress,
+    say::{self, Say},
+    upload::Content,
+};
+
+/// An app whose services have no images yet.
+pub(crate) struct Draft {
+    pub(super) app: App,
+    pub(super) images: BTreeMap<String, Source>,
+    pub(super) platform: Option<String>,
+    pub(super) origin: Origin,
+}
+
+pub(super) enum Origin {
+    Manifest(Container),
+    Compose(bocage_compose::Project),
+}
+
+impl From<bocage_image::Error> for Failure {
+    fn from(error: bocage_image::Error) -> Self {
+        Self::new(Exit::Failed, error.code, error.message).next(error.help)
+    }
+}
+
+impl Draft {
+    fn architecture(&self) -> Result<(&'static str, Capabilities), Failure> {
+        let platform = self.platform.as_deref().unwrap_or("amd64");
+        let known = bocage_image::architecture(platform).and_then(|it| Some((it, Capabilities::containers(it)?)));
+        known.ok_or_else(|| {
+            Failure::new(Exit::Usage, "architecture", format!("no node runs the platform {platform:?}"))
+                .next("set platform to \"linux/amd64\" or \"linux/arm64\"")
+        })
+    }
+
+    /// States in the policy what an instance needs.
+    pub(super) fn reserve(&self, policy: &mut Policy) -> Result<(), Failure> {
+        let app = &self.app;
+        let outbound = Capabilities::OUTBOUND.when(app.outbound.as_ref().is_none_or(|hosts| !hosts.is_empty()));
+        policy.needs = Some(policy.needs.unwrap_or(Capabilities::BLOBS) | self.architecture()?.1 | outbound);
+        policy.instance =
+            Resources { cpu_millis: app.cpu_millis(), memory_bytes: app.memory_bytes(), disk_bytes: app.disk_bytes() };
+        Ok(())
+    }
+
+    pub(super) async fn package(mut self, mut manifest: Manifest, owner: Owner, say: Say) -> Result<Package, Failure> {
+        let (architecture, _) = self.architecture()?;
+        let (mut files, mut resolved) = (BTreeMap::new(), Vec::<(&Source, Resolved)>::new());
+        for service in &mut self.app.services {
+            let source = &self.images[&service.name];
+            let earlier = resolved.iter().position(|(known, _)| *known == source);
+            if earlier.is_none() {
+                resolved.push((source, resolve(source, architecture, say).await?));
+            }
+            let Resolved { image, files: paths } = &resolved[earlier.unwrap_or(resolved.len() - 1)].1;
+            files.extend(image.layers.iter().map(bocage_workload::Layer::path).zip(paths.iter().cloned()));
+            service.image = image.clone();
+        }
+        let mut secrets = BTreeMap::new();
+        match &mut self.origin {
+            Origin::Manifest(container) => single::finish(&mut self.app, container)?,
+            Origin::Compose(project) => {
+                for shipped in &project.files {
+                    let (layer, path) = match &shipped.source {
+                        bocage_compose::Content::Path(path) => bocage_image::pack_files(path, &folders::images()?)?,
+                        bocage_compose::Content::Bytes(bytes) => bocage_image::pack_bytes(bytes, &folders::images()?)?,
+                    };
+                    files.insert(layer.path(), path);
+                    let service = self
+                        .app
+                        .services
+                        .iter_mut()
+                        .find(|it| it.name == shipped.service)
+                        .expect("files belong to a service");
+                    service.mounts.push(Mount {
+                        source: MountSource::Files(layer),
+                        target: shipped.target.clone(),
+                        read_only: shipped.read_only,
+                    });
+                }
+                project.app = self.app;
+                project.finish().map_err(|error| compose::failure(&error))?;
+                project.warnings.iter().for_each(say::warning);
+                (self.app, secrets) = (project.app.clone(), project.secrets.clone());
+            }
+        }
+        self.app.check().map_err(|error| Failure::new(Exit::Usage, "container", error.0))?;
+        self.reserve(&mut manifest.policy)?;
+        let mut tree = Builder::new(owner);
+        tree.add_bytes(APP_FILE, self.app.encode().into())?;
+        files.iter().try_for_each(|(name, path)| tree.add_file(name, path))?;
+        Ok(Package {
+            secrets,
+            is_public: self.app.ingress.is_some(),
+            ..Package::of(manifest, Content::Containers(tree.finish()))
+        })
+    }
+}
+
+async fn resolve(source: &Source, architecture: &str, say: Say) -> Result<Resolved, Failure> {
+    if let Source::Reference { text, .. } = source {
+        say.step(format!("resolving {text}"));
+    }
+    let (bar, layers) = (Progress::new(say, "pulling"), Mutex::new(BTreeMap::new()));
+    let progress = Arc::new(move |event| match (event, layers.lock()) {
+        (Event::Building { tool }, _) => say.step(format!("building with {tool}")),
+        (Event::Downloading { digest, done_bytes, total_bytes }, Ok(mut layers)) => {
+            layers.insert(digest, (done_bytes, total_bytes));
+            bar.set(layers.values().map(|it| it.0).sum(), layers.values().map(|it| it.1).sum());
+        }
+        _ => {}
+    });
+    let resolved = bocage_image::resolve(
+        source,
+        &Options { cache: folders::images()?, architecture: architecture.into(), progress },
+    )
+    .await?;
+    say.step(format!("pinned {} at {}", resolved.image.reference, resolved.image.digest));
+    Ok(resolved)
+}

@@ -1,0 +1,123 @@
+//! A manifest's `[container]` as an app of one service.
+
+use std::path::Path;
+
+use bocage_image::{Build, Source};
+use bocage_protocol::{
+    manifest::{self, CommandLine, Container, HealthCheck},
+    time::millis,
+};
+use bocage_workload::{App, Healthcheck, Ingress, Limits, Mount, MountSource, Probe, ReleaseCommand, Service};
+
+use super::containers::{Draft, Origin};
+use crate::{
+    failure::{Exit, Failure},
+    manifest::Found,
+    say,
+};
+
+const SERVICE: &str = "app";
+/// Of databases, caches and queues. An `EXPOSE` alone never publishes them.
+const PRIVATE_PORTS: [u16; 12] = [1433, 2379, 3306, 5432, 5672, 5984, 6379, 8086, 8123, 9200, 11211, 27017];
+
+fn invalid(what: String, next: &str) -> Failure {
+    Failure::new(Exit::Usage, "container", what).next(next)
+}
+
+pub(super) fn draft(found: &Found, container: Container) -> Result<Draft, Failure> {
+    let source = match (&container.build, &found.manifest.source) {
+        (None, manifest::Source::Container { image }) => {
+            Source::Reference { text: image.clone(), base: found.folder.clone() }
+        }
+        (context, _) => Source::Build(Build {
+            context: found.folder.join(context.as_deref().unwrap_or(".")),
+            dockerfile: container.dockerfile.as_ref().map(Into::into),
+            target: None,
+            args: container.build_args.clone().into_iter().collect(),
+        }),
+    };
+    let secrets = container.secret_files.iter().map(|(name, path)| (MountSource::Secret(name.clone()), path, true));
+    let volumes = container.volumes.iter().map(|(name, path)| (MountSource::Volume(name.clone()), path, false));
+    let resources = found.manifest.policy.instance;
+    let service = Service {
+        name: SERVICE.into(),
+        entrypoint: container.entrypoint.as_ref().map(words).transpose()?,
+        command: container.command.as_ref().map(words).transpose()?,
+        user: container.user.clone(),
+        limits: Limits { memory_bytes: resources.memory_bytes, cpu_millis: resources.cpu_millis, ..Limits::default() },
+        mounts: volumes
+            .chain(secrets)
+            .map(|(source, path, read_only)| Mount { source, target: path.clone(), read_only })
+            .collect(),
+        ..Service::default()
+    };
+    let host = |text: &String| {
+        let error = || invalid(format!("invalid host {text:?} in allowed_outbound_hosts"), "use HOST or HOST:PORT");
+        bocage_workload::outbound_host(text).ok_or_else(error)
+    };
+    let release_command = container.release_command.as_ref().map(words).transpose()?;
+    let app = App {
+        services: vec![service],
+        ingress: None,
+        release_command: release_command.map(|command| ReleaseCommand { service: SERVICE.into(), command }),
+        outbound: container.outbound.as_ref().map(|hosts| hosts.iter().map(host).collect()).transpose()?,
+        scratch_bytes: resources.disk_bytes,
+        start_timeout_ms: container.start_timeout.map_or(App::default().start_timeout_ms, millis),
+    };
+    Ok(Draft {
+        app,
+        images: [(SERVICE.into(), source)].into(),
+        platform: container.platform.clone(),
+        origin: Origin::Manifest(container),
+    })
+}
+
+/// Settles what depends on the image.
+pub(super) fn finish(app: &mut App, container: &Container) -> Result<(), Failure> {
+    let service = &mut app.services[0];
+    let exposed = &service.image.config.exposed_ports;
+    let port = || match (container.port, &exposed[..]) {
+        (Some(port), _) | (None, &[port]) => Ok(port),
+        (None, ports) => {
+            let found = if ports.is_empty() { "no port".into() } else { format!("several ports, {ports:?}") };
+            let next = "name its HTTP port with `port` in [container] or --port, or set public = false if it has none";
+            Err(invalid(format!("the image exposes {found}"), next))
+        }
+    };
+    let is_database = container.port.is_none() && exposed.iter().any(|port| PRIVATE_PORTS.contains(port));
+    if container.public && is_database {
+        say::warning("the image exposes a database port, so it stays private: reach it with `bocage proxy`");
+    } else if container.public {
+        app.ingress = Some(Ingress { service: SERVICE.into(), port: port()?, http2: container.http2 });
+    }
+    if let Some(HealthCheck { path, command, interval, timeout, grace_period, .. }) = &container.check {
+        let probe = match command {
+            Some(command) => Probe::Command(words(command)?),
+            None => Probe::Http { port: port()?, path: path.clone().unwrap_or_default() },
+        };
+        let (interval_ms, timeout_ms, start_period_ms) = (millis(*interval), millis(*timeout), millis(*grace_period));
+        service.healthcheck = Some(Healthcheck { probe, interval_ms, timeout_ms, start_period_ms, retries: 3 });
+    }
+    for path in &service.image.config.volumes {
+        if !container.volumes.values().any(|target| Path::new(path).starts_with(target)) {
+            say::warning(format!(
+                "the image declares VOLUME {path}, but no volume is mounted there, so its data is lost at each deploy \
+                 or failover: add [volumes.data] with path = {path:?}"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Text is split into words, or given to the image's shell if it needs one.
+fn words(command: &CommandLine) -> Result<Vec<String>, Failure> {
+    match command {
+        CommandLine::Words(words) => Ok(words.clone()),
+        CommandLine::Text(text) if text.contains(['$', '&', '|', ';', '<', '>', '*', '`', '\n']) => {
+            Ok(vec!["/bin/sh".into(), "-c".into(), text.clone()])
+        }
+        CommandLine::Text(text) => {
+            shlex::split(text).ok_or_else(|| invalid(format!("the command {text:?} has an unclosed quote"), "close it"))
+        }
+    }
+}

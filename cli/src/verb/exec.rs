@@ -1,0 +1,120 @@
+//! `bocage exec APP COMMAND`: runs a command in a running container.
+
+use std::{
+    io::{self, IsTerminal as _, Read as _, Write as _},
+    process::ExitCode,
+};
+
+use bocage_container::exec::Frame;
+use clap::Args;
+use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    signal::unix::{SignalKind, signal},
+    sync::mpsc,
+};
+
+use crate::{
+    failure::{Exit, Failure},
+    hosts,
+    invocation::Invocation,
+};
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  bocage exec shop
+  bocage exec shop --service db -- psql -U postgres < dump.sql
+
+The exit status is the command's.")]
+pub(crate) struct Exec {
+    /// App name
+    app: String,
+    /// The command and its arguments
+    #[arg(trailing_var_arg = true, default_value = "/bin/sh")]
+    command: Vec<String>,
+    /// Compose service [default: the public or only one]
+    #[arg(long, short)]
+    service: Option<String>,
+    /// Instance number [default: the newest running one]
+    #[arg(long, value_name = "N")]
+    instance: Option<u64>,
+    /// User in the container [default: the service's]
+    #[arg(long, short)]
+    user: Option<String>,
+    /// Allocate no terminal, even if this is one
+    #[arg(long, short = 'T')]
+    no_tty: bool,
+}
+
+impl Exec {
+    pub(crate) async fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
+        let tenant = at.tenant()?;
+        let control = at.control(&tenant)?;
+        let node = hosts::of_container(&control, control.cell_of(tenant.id(), &self.app).await?, self.instance).await?;
+        let tty = terminal_size().filter(|_| !self.no_tty && io::stdin().is_terminal());
+        let exec = bocage_container::Exec { service: self.service, command: self.command, user: self.user, tty };
+        let body = serde_json::to_vec(&exec).expect("it is plain JSON").into();
+        let (reader, writer) = tokio::io::split(control.upgrade(&format!("{node}/exec"), body).await?);
+        let _raw = tty.and_then(|_| Raw::enter());
+        tokio::spawn(send_input(writer));
+        show_output(reader).await.map_err(|error| {
+            Failure::new(Exit::Indefinite, "lost", format!("the session ended before the command did: {error}"))
+                .next(format!("check whether the instance restarted: bocage status {}", self.app))
+        })
+    }
+}
+
+async fn send_input(mut to: impl AsyncWrite + Unpin) -> io::Result<()> {
+    let (sender, mut typed) = mpsc::channel(4);
+    // A thread of its own, because a blocked read must not keep the process alive.
+    std::thread::spawn(move || {
+        let mut bytes = vec![0; 32 << 10];
+        while let Ok(length @ 1..) = io::stdin().read(&mut bytes) {
+            sender.blocking_send(Frame::Stdin(bytes[..length].to_vec()))?;
+        }
+        sender.blocking_send(Frame::CloseStdin)
+    });
+    let mut resized = signal(SignalKind::window_change())?;
+    loop {
+        let frame = tokio::select! {
+            Some(frame) = typed.recv() => Some(frame),
+            _ = resized.recv() => terminal_size().map(|(columns, rows)| Frame::Resize(columns, rows)),
+        };
+        if let Some(frame) = frame {
+            frame.write(&mut to).await?;
+        }
+    }
+}
+
+async fn show_output(mut from: impl AsyncRead + Unpin) -> io::Result<ExitCode> {
+    loop {
+        match Frame::read(&mut from).await?.ok_or(io::ErrorKind::ConnectionReset)? {
+            Frame::Stdout(bytes) => io::stdout().write_all(&bytes).and_then(|()| io::stdout().flush())?,
+            Frame::Stderr(bytes) => io::stderr().write_all(&bytes)?,
+            Frame::Exit(status) => return Ok(u8::try_from(status).unwrap_or(u8::MAX).into()),
+            Frame::Stdin(_) | Frame::CloseStdin | Frame::Resize(..) => {}
+        }
+    }
+}
+
+fn terminal_size() -> Option<(u16, u16)> {
+    tcgetwinsize(io::stdout()).ok().map(|size| (size.ws_col, size.ws_row))
+}
+
+/// Passes every key to the container until it is dropped.
+struct Raw(Termios);
+
+impl Raw {
+    fn enter() -> Option<Self> {
+        let before = tcgetattr(io::stdin()).ok()?;
+        let mut raw = before.clone();
+        raw.make_raw();
+        tcsetattr(io::stdin(), OptionalActions::Now, &raw).ok().map(|()| Self(before))
+    }
+}
+
+impl Drop for Raw {
+    fn drop(&mut self) {
+        let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
+    }
+}

@@ -1,0 +1,93 @@
+//! `bocage proxy APP LOCAL:REMOTE`: a private TCP tunnel to a container.
+
+use std::{net::IpAddr, str::FromStr};
+
+use bocage_protocol::id::CellId;
+use bytes::Bytes;
+use clap::Args;
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use serde_json::json;
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::{
+    control::{Control, encode},
+    failure::Failure,
+    hosts,
+    invocation::Invocation,
+    say,
+};
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  bocage proxy shop 15432:5432
+  bocage proxy shop 15432:db:5432
+
+Prints the local address and runs until interrupted. New connections follow the app when it moves.")]
+pub(crate) struct Proxy {
+    /// App name
+    app: String,
+    /// PORT, LOCAL:REMOTE or LOCAL:SERVICE:REMOTE; local port 0 picks a free one
+    ports: Ports,
+    /// Local address to listen on
+    #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
+    bind: IpAddr,
+    /// Instance number [default: the newest running one]
+    #[arg(long, value_name = "N")]
+    instance: Option<u64>,
+}
+
+#[derive(Clone, Debug)]
+struct Ports {
+    local: u16,
+    service: Option<String>,
+    remote: u16,
+}
+
+impl FromStr for Ports {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let usage = "expected PORT, LOCAL:REMOTE or LOCAL:SERVICE:REMOTE, such as 15432:5432";
+        let (local, service, remote) = match text.split(':').collect::<Vec<_>>()[..] {
+            [port] => (port, None, port),
+            [local, remote] => (local, None, remote),
+            [local, service, remote] => (local, Some(service.to_owned()), remote),
+            _ => return Err(usage),
+        };
+        Ok(Self { local: local.parse().or(Err(usage))?, service, remote: remote.parse().or(Err(usage))? })
+    }
+}
+
+impl Proxy {
+    pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let tenant = at.tenant()?;
+        let control = at.control(&tenant)?;
+        let cell = control.cell_of(tenant.id(), &self.app).await?;
+        hosts::of_container(&control, cell, self.instance).await?;
+        let unbound = |error| {
+            Failure::io(format!("cannot listen on port {}", self.ports.local), &error).next("choose another local port")
+        };
+        let listener = TcpListener::bind((self.bind, self.ports.local)).await.map_err(unbound)?;
+        let address = listener.local_addr().map_err(unbound)?;
+        at.say.step(format!("Forwarding to port {} of {}. Press Ctrl-C to stop.", self.ports.remote, self.app));
+        at.say.result(&json!({ "listen": address }), |_| format!("{address}\n"));
+        let mut connections = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                accepted = listener.accept() => connections.push(self.forward(&control, cell, accepted.map_err(unbound)?.0)),
+                Some(ended) = connections.next() => ended.unwrap_or_else(|failure| say::warning(failure.what)),
+            }
+        }
+    }
+
+    async fn forward(&self, control: &Control, cell: CellId, mut client: TcpStream) -> Result<(), Failure> {
+        let node = hosts::of_container(control, cell, self.instance).await?;
+        let service = self.ports.service.as_ref().map(|name| format!("&service={}", encode(name))).unwrap_or_default();
+        let mut app =
+            control.upgrade(&format!("{node}/connect?port={}{service}", self.ports.remote), Bytes::new()).await?;
+        let _ = client.set_nodelay(true);
+        // The client sees a broken connection for itself.
+        let _ = tokio::io::copy_bidirectional(&mut client, &mut app).await;
+        Ok(())
+    }
+}

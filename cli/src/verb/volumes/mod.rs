@@ -1,0 +1,209 @@
+//! `bocage volumes`: an app's replicated directories and their snapshots.
+
+mod replica;
+
+use std::{
+    fmt::Write as _,
+    fs::File,
+    io::IsTerminal as _,
+    path::{Path, PathBuf},
+};
+
+use bocage_node::control::volumes::{self as api, VolumeAction};
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+use crate::{
+    confirm::{self, Answer},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    quantity, say,
+};
+
+pub(crate) use replica::Replica;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Volumes {
+    /// List an app's volumes, their replicas and their snapshots
+    List(Whose),
+    /// Enlarge a volume without a restart
+    Extend {
+        #[command(flatten)]
+        of: Whose,
+        /// Volume name
+        volume: String,
+        /// New size, such as 10GiB
+        size: quantity::Bytes,
+    },
+    /// Take a snapshot of all of an app's volumes
+    Snapshot(Whose),
+    /// Replace an app's volumes with a snapshot, and restart it
+    Restore {
+        #[command(flatten)]
+        of: Confirmed,
+        /// Snapshot number
+        snapshot: u64,
+        /// Restore only this volume
+        #[arg(long)]
+        volume: Option<String>,
+    },
+    /// Download a volume as a tar archive
+    Export {
+        #[command(flatten)]
+        of: Whose,
+        /// Volume name
+        volume: String,
+        /// Output file, or - for stdout
+        #[arg(default_value = "-")]
+        file: PathBuf,
+        /// Export this snapshot and not the current contents
+        #[arg(long, value_name = "N")]
+        snapshot: Option<u64>,
+    },
+    /// Replace a volume with a tar archive, and restart the app
+    Import {
+        #[command(flatten)]
+        of: Confirmed,
+        /// Volume name
+        volume: String,
+        /// Uncompressed tar archive, or - for stdin
+        #[arg(default_value = "-")]
+        file: PathBuf,
+    },
+    /// Delete a volume that is no longer mounted, or a snapshot
+    Rm {
+        #[command(flatten)]
+        of: Confirmed,
+        /// Volume name
+        #[arg(required_unless_present = "snapshot")]
+        volume: Option<String>,
+        /// Snapshot number
+        #[arg(long, value_name = "N", conflicts_with = "volume")]
+        snapshot: Option<u64>,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Whose {
+    /// App name
+    app: String,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Confirmed {
+    /// App name
+    app: String,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+}
+
+impl Confirmed {
+    fn confirm(&self, effect: &str) -> Result<(), Failure> {
+        if self.yes
+            || matches!(
+                confirm::ask(&format!("This {effect}. Type the app's name to confirm: "), &self.app)?,
+                Answer::Yes
+            )
+        {
+            return Ok(());
+        }
+        Err(Failure::new(Exit::Usage, "unconfirmed", format!("this {effect}; nothing was changed"))
+            .next("confirm with --yes"))
+    }
+}
+
+impl Volumes {
+    pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let app = match &self {
+            Self::List(of) | Self::Snapshot(of) | Self::Extend { of, .. } | Self::Export { of, .. } => &of.app,
+            Self::Restore { of, .. } | Self::Import { of, .. } | Self::Rm { of, .. } => &of.app,
+        };
+        let tenant = at.tenant()?;
+        let control = at.control(&tenant)?;
+        let replica = Replica::find(&control, control.cell_of(tenant.id(), app).await?).await?;
+        let replaced = |before: api::Snapshot| {
+            at.say.done(
+                &json!({ "previous": before }),
+                format!("Done; {app} restarts. Snapshot {} has the previous contents.", before.id),
+            );
+        };
+        match &self {
+            Self::List(_) => at.say.result(&replica.state, shown),
+            Self::Extend { volume, size: quantity::Bytes(size), .. } => {
+                replica.extend(&tenant, volume, *size).await?;
+                at.say.done(
+                    &json!({ "volume": volume, "size_bytes": size }),
+                    format!("{volume} now has {}.", say::in_bytes(*size)),
+                );
+            }
+            Self::Snapshot(_) => at.say.result(&replica.snapshot().await?, |it| format!("snapshot {}\n", it.id)),
+            Self::Restore { of, snapshot, volume } => {
+                of.confirm(&format!("replaces the data of {app} with snapshot {snapshot}"))?;
+                replaced(replica.act(&VolumeAction::Restore { snapshot: *snapshot, volume: volume.clone() }).await?);
+            }
+            Self::Export { volume, file, snapshot, .. } => export(&replica, volume, *snapshot, file).await?,
+            Self::Import { of, volume, file } => {
+                let source = File::open(if file == "-" { Path::new("/dev/stdin") } else { file })
+                    .map_err(|error| Failure::io(file.display(), &error))?;
+                of.confirm(&format!("replaces everything in volume {volume} of {app}"))?;
+                replaced(replica.import(volume, tokio::fs::File::from(source)).await?);
+            }
+            Self::Rm { of, volume: Some(volume), .. } => {
+                of.confirm(&format!("deletes volume {volume} of {app}"))?;
+                replica.delete(&tenant, volume).await?;
+                at.say.done(&json!({ "deleted": volume }), format!("Deleted {volume}. Snapshots keep their copies."));
+            }
+            Self::Rm { of, snapshot, .. } => {
+                let snapshot = snapshot.expect("a volume or a snapshot is required");
+                of.confirm(&format!("deletes snapshot {snapshot} of {app}"))?;
+                replica.act::<()>(&VolumeAction::DeleteSnapshot { snapshot }).await?;
+                at.say.done(&json!({ "deleted": snapshot }), format!("Deleted snapshot {snapshot}."));
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn export(replica: &Replica<'_>, volume: &str, snapshot: Option<u64>, file: &Path) -> Result<(), Failure> {
+    if file == "-" {
+        if std::io::stdout().is_terminal() {
+            return Err(
+                Failure::new(Exit::Usage, "terminal", "an archive cannot be shown on a terminal").next("name a file")
+            );
+        }
+        return replica.export(volume, snapshot, std::io::stdout()).await;
+    }
+    if file.exists() {
+        return Err(Failure::new(Exit::Conflict, "exists", format!("{} already exists", file.display()))
+            .next("choose another file name"));
+    }
+    let failed = |error| Failure::io(file.display(), &error);
+    let partial = tempfile::NamedTempFile::new_in(file.with_file_name(".")).map_err(failed)?;
+    replica.export(volume, snapshot, &partial).await?;
+    partial.as_file().sync_all().and_then(|()| bocage_node::durable::rename(partial.path(), file)).map_err(failed)
+}
+
+fn shown(state: &api::Volumes) -> String {
+    let volumes =
+        state.volumes.iter().map(|it| [it.name.clone(), say::in_bytes(it.size_bytes), say::in_bytes(it.used_bytes)]);
+    let replicas = state.replicas.iter().map(|it| {
+        let state = if it.current { "up to date" } else { "behind or unreachable" };
+        [it.role.clone(), it.operator.as_deref().unwrap_or("(leaving)").into(), say::short(&it.node_id), state.into()]
+    });
+    let mut text = say::table(["VOLUME", "SIZE", "USED"], volumes)
+        + "\n"
+        + &say::table(["REPLICA", "OPERATOR", "NODE", "STATE"], replicas);
+    if !state.snapshots.is_empty() {
+        let rows = state.snapshots.iter().map(|it| {
+            [
+                it.id.to_string(),
+                say::time(it.taken_ms),
+                say::in_bytes(it.size_bytes),
+                if it.automatic { "automatic" } else { "manual" }.into(),
+            ]
+        });
+        let _ = write!(text, "\n{}", say::table(["SNAPSHOT", "TAKEN", "SIZE", "KIND"], rows));
+    }
+    text
+}

@@ -1,0 +1,128 @@
+//! Operations on an app's volumes, through one of their replicas.
+
+use std::{io::Write, time::Duration};
+
+use bocage_node::control::volumes::{Snapshot, Volume, VolumeAction, Volumes};
+use bocage_protocol::{cell::TenantAction, id::CellId, placement};
+use bytes::Bytes;
+use http_body_util::BodyExt as _;
+use serde::de::DeserializeOwned;
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWriteExt as _, BufReader};
+
+use crate::{
+    control::{self, Control, Repeat, encode},
+    failure::{Exit, Failure},
+    hosts,
+    progress::Progress,
+    say,
+    tenant::Tenant,
+};
+
+pub(crate) struct Replica<'a> {
+    control: &'a Control,
+    cell: CellId,
+    path: String,
+    pub(super) state: Volumes,
+}
+
+impl<'a> Replica<'a> {
+    pub(crate) async fn find(control: &'a Control, cell: CellId) -> Result<Self, Failure> {
+        let (node, state) = hosts::of_volumes(control, cell).await?;
+        Ok(Self { control, cell, path: format!("{node}/volumes"), state })
+    }
+
+    fn volume(&self, name: &str) -> Result<&Volume, Failure> {
+        self.state.volumes.iter().find(|it| it.name == name).ok_or_else(|| {
+            let names: Vec<_> = self.state.volumes.iter().map(|it| &it.name[..]).collect();
+            Failure::new(Exit::NotFound, "not-found", format!("there is no volume {name:?}"))
+                .next(format!("use one of: {}", names.join(", ")))
+        })
+    }
+
+    pub(crate) async fn act<T: DeserializeOwned>(&self, action: &VolumeAction) -> Result<T, Failure> {
+        let body = serde_json::to_vec(action).expect("it is plain JSON").into();
+        let answer = self.control.post(&self.path, body, Repeat::Never).await;
+        control::read(&answer.map_err(|failure| failure.next("see the current state: bocage volumes list APP"))?)
+    }
+
+    pub(crate) async fn snapshot(&self) -> Result<Snapshot, Failure> {
+        self.act(&VolumeAction::Snapshot).await
+    }
+
+    pub(super) async fn extend(&self, tenant: &Tenant, name: &str, size_bytes: u64) -> Result<(), Failure> {
+        let current = self.volume(name)?.size_bytes;
+        if size_bytes < current {
+            let what = format!("{name} has {}, and a volume cannot shrink", say::in_bytes(current));
+            return Err(Failure::new(Exit::Usage, "size", what).next("export it, and import it into a new volume"));
+        }
+        self.resize(tenant, name, size_bytes).await
+    }
+
+    pub(super) async fn delete(&self, tenant: &Tenant, name: &str) -> Result<(), Failure> {
+        if self.volume(name)?.mounted {
+            return Err(Failure::new(Exit::Conflict, "mounted", format!("the current release mounts {name}"))
+                .next("remove it from the manifest or compose file, and deploy first"));
+        }
+        self.resize(tenant, name, 0).await?;
+        self.act(&VolumeAction::Delete { volume: name.into() }).await
+    }
+
+    /// Commits the size in a release, and waits a while for the replicas to apply it.
+    async fn resize(&self, tenant: &Tenant, name: &str, size_bytes: u64) -> Result<(), Failure> {
+        let mut release = self.control.current_release(self.cell).await?;
+        let snapshots = release.policy.volumes.iter().find(|it| it.name == name).map_or(0, |it| it.snapshots);
+        release.policy.set_volume(placement::Volume { name: name.into(), size_bytes, snapshots });
+        self.control
+            .submit(self.cell, &tenant.command(Some(self.cell), TenantAction::Release(Box::new(release))))
+            .await?;
+        for _ in 0..100 {
+            let state: Volumes = self.control.get(&self.path).await?;
+            if state.volumes.iter().any(|it| it.name == name && it.size_bytes == size_bytes) {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn export(&self, name: &str, snapshot: Option<u64>, mut to: impl Write) -> Result<(), Failure> {
+        let total = self.volume(name).map(|it| it.used_bytes).or_else(|absent| snapshot.map(|_| 0).ok_or(absent))?;
+        let which = snapshot.map(|id| format!("&snapshot={id}")).unwrap_or_default();
+        let mut body =
+            self.control.stream(&format!("{}/export?volume={}{which}", self.path, encode(name))).await?.into_body();
+        let (progress, mut done) = (Progress::new(self.control.say, format!("exporting {name}")), 0);
+        let unwritten = |error| Failure::io("cannot write the archive", &error);
+        while let Some(frame) = body.frame().await {
+            let cut = |error| {
+                Failure::new(Exit::Failed, "lost", format!("the archive is incomplete: {error}"))
+                    .next("export it again")
+            };
+            let bytes = frame.map_err(cut)?.into_data().unwrap_or_default();
+            to.write_all(&bytes).map_err(unwritten)?;
+            done += bytes.len() as u64;
+            progress.set(done, total.max(done));
+        }
+        to.flush().map_err(unwritten)
+    }
+
+    /// Returns the snapshot of what was replaced.
+    pub(crate) async fn import(&self, name: &str, archive: impl AsyncRead + Unpin) -> Result<Snapshot, Failure> {
+        self.volume(name)?;
+        self.control.say.step(format!("importing volume {name}"));
+        let stream =
+            self.control.upgrade(&format!("{}/import?volume={}", self.path, encode(name)), Bytes::new()).await?;
+        let (reader, mut writer) = tokio::io::split(stream);
+        let send = async {
+            tokio::io::copy_buf(&mut BufReader::with_capacity(256 << 10, archive), &mut writer).await?;
+            writer.shutdown().await?;
+            std::future::pending().await
+        };
+        let mut answer = BufReader::new(reader).lines();
+        let line = tokio::select! { line = answer.next_line() => line, failed = send => failed };
+        let line = line.and_then(|line| Ok(line.ok_or(std::io::ErrorKind::ConnectionReset)?)).map_err(|error| {
+            Failure::new(Exit::Indefinite, "lost", format!("the import was interrupted: {error}"))
+                .next("import it again")
+        })?;
+        control::read::<Result<_, String>>(line.as_bytes())?.map_err(|why| Failure::new(Exit::Failed, "import", why))
+    }
+}

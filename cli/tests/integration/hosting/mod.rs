@@ -1,0 +1,62 @@
+//! Sites, containers and volumes on a demo with real runners. Each test has a network namespace of its own.
+
+mod cluster;
+mod containers;
+mod fire;
+mod heavy;
+mod sites;
+mod volumes;
+
+use std::{
+    fs,
+    path::Path,
+    process::{Child, Command},
+    sync::atomic::{AtomicBool, Ordering},
+    thread,
+};
+
+use crate::common::{root, said};
+
+/// The `oci:` reference of a test image. Call it before entering a namespace, because it may download packages.
+fn image(name: &str) -> String {
+    let sources = root().join("cli/tests/images");
+    let version =
+        blake3::hash(&["build", "postgres.sh", "wordpress.sh"].map(|it| fs::read(sources.join(it)).unwrap()).concat());
+    let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("images-{:.8}", version.to_hex()));
+    run(Command::new(sources.join("build")).arg(&cache).arg(name));
+    format!("oci:{}/{name}:latest", cache.display())
+}
+
+fn run(command: &mut Command) -> String {
+    let output = said(command.output().unwrap_or_else(|error| panic!("{command:?}: {error}")));
+    assert_eq!(output.code, 0, "{command:?}: {}{}", output.out, output.err);
+    output.out
+}
+
+/// Repeats `step` on each of `threads` threads until `work` ends.
+fn under_load<T>(threads: usize, step: impl Fn(usize) + Sync, work: impl FnOnce() -> T) -> T {
+    let (done, step) = (&AtomicBool::new(false), &step);
+    thread::scope(|scope| {
+        for number in 0..threads {
+            scope.spawn(move || {
+                while !done.load(Ordering::Relaxed) {
+                    step(number);
+                    thread::sleep(std::time::Duration::from_millis(30));
+                }
+            });
+        }
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
+        done.store(true, Ordering::Relaxed);
+        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+/// Killed when dropped.
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}

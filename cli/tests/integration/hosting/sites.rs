@@ -1,0 +1,36 @@
+use super::cluster::Cluster;
+
+#[test]
+fn a_site_is_released_rolled_back_exported_and_outlives_its_host() {
+    let mesh = Cluster::start(4);
+    for (name, text) in
+        [("index.html", "one"), (".env", "secret"), (".well-known/a", "known"), ("netlify.toml", "[build]")]
+    {
+        mesh.write(&format!("My Shop/public/{name}"), text);
+    }
+    mesh.write("My Shop/public/large.txt", "0123456789".repeat(600_000));
+    let deploy = "bocage deploy 'My Shop/public/'";
+    let host = &mesh.live(deploy);
+    for node in mesh.nodes() {
+        mesh.await_page(node, host, "/", "one");
+        assert_eq!(mesh.get(node, host, "/.well-known/a").unwrap(), "known");
+        assert!(mesh.get(node, host, "/.env").unwrap_err().contains(" 404 "));
+        let curl = format!("curl -sf -H 'Host: {host}' http://{}/large.txt", mesh.field(node, "edge"));
+        assert_eq!(
+            mesh.sh(&format!("{curl} --compressed | cmp - My*/public/large.txt; {curl} -r 5000003-5000005")),
+            "345"
+        );
+    }
+
+    mesh.write("My Shop/public/index.html", "two");
+    let second = mesh.tries(deploy).err;
+    assert!(second.contains("uploading") && !second.contains("MiB of"), "only the change is uploaded: {second}");
+    assert_eq!(mesh.get(0, host, "/").unwrap(), "two");
+    mesh.tries(&format!("ln -s ../../config 'My Shop/public/keys'; {deploy}")).failed(2, &["keys", "outside"]);
+    mesh.sh("bocage rollback my-shop; bocage export my-shop shop.tar");
+    assert_eq!(mesh.get(0, &mesh.live("bocage import shop.tar --name copy"), "/").unwrap(), "one");
+
+    let lost = mesh.host_of("my-shop");
+    mesh.burn(lost);
+    mesh.await_page((lost + 1) % 4, host, "/", "one");
+}

@@ -1,0 +1,96 @@
+use super::{
+    cluster::{Cluster, DAEMON},
+    image, under_load,
+};
+
+fn manifest(image: &str, command: &str, volume: &str) -> String {
+    format!(
+        "app = 'notes'\n[container]\nimage = '{image}'\ncommand = '{command}'\n[volumes.{volume}]\npath = '/www'\nsize = '8 MiB'"
+    )
+}
+
+/// An app that serves its volume, with `/note` in it.
+fn notes(nodes: usize) -> (Cluster, String, String) {
+    let busybox = image("busybox");
+    let mesh = Cluster::start(nodes);
+    mesh.write("bocage.toml", manifest(&busybox, "httpd -f -h /www", "data"));
+    let host = mesh.live("bocage deploy");
+    assert_eq!(mesh.get(0, &host, "/").unwrap(), "hello", "a new volume has the image's files");
+    note(&mesh, "one");
+    (mesh, host, busybox)
+}
+
+fn note(mesh: &Cluster, text: &str) {
+    mesh.sh(&format!("echo {text} | bocage exec notes -- dd of=/www/note conv=fsync"));
+}
+
+#[test]
+fn deploys_hold_requests_and_delete_nothing() {
+    let (mesh, host, busybox) = &notes(3);
+    under_load(
+        3,
+        |node| assert_eq!(mesh.get(node, host, "/note").unwrap(), "one"),
+        || {
+            mesh.write("bocage.toml", manifest(busybox, "sleep 1; exec httpd -f -h /www", "data"));
+            mesh.sh("bocage deploy");
+            mesh.write("bocage.toml", manifest(busybox, "echo broken; exit 1", "data"));
+            mesh.tries("bocage deploy").failed(7, &["broken", "is still serving"]);
+        },
+    );
+
+    let writer = mesh.host_of("notes");
+    mesh.sh("bocage exec notes touch /tmp/mark");
+    mesh.signal("TERM", &[writer], &[DAEMON]);
+    mesh.restart(writer, &[DAEMON]);
+    mesh.await_page(writer, host, "/note", "one");
+    assert_eq!(mesh.host_of("notes"), writer);
+    let fill = "bocage exec notes -- dd if=/dev/zero of=/www/fill bs=1M count=12 conv=fsync";
+    mesh.tries(fill).failed(1, &["No space left"]);
+    mesh.tries("bocage volumes extend notes data 900GiB").failed(1, &["capacity"]);
+    mesh.sh("bocage volumes extend notes data 32MiB");
+    mesh.sh(&format!("{fill}; bocage exec notes ls /tmp/mark"));
+    mesh.tries("bocage scale notes --max 2").failed(1, &["one instance"]);
+
+    mesh.tries("bocage volumes rm notes data --yes").failed(4, &["mounts data"]);
+    mesh.write("bocage.toml", manifest(busybox, "httpd -f -h /www", "other"));
+    assert!(mesh.sh("bocage deploy 2>&1").contains("data is no longer mounted"));
+    mesh.tries("bocage volumes rm notes data").failed(2, &["--yes"]);
+    assert_eq!(mesh.sh("mkdir out; bocage volumes export notes data | tar -xC out; cat out/note"), "one\n");
+    mesh.sh("bocage volumes rm notes data --yes");
+    assert_eq!(mesh.json("volumes list notes")["volumes"][0]["name"], "other");
+}
+
+#[test]
+fn snapshots_and_archives_restore_a_volume() {
+    let (mesh, host, _) = &notes(3);
+    let snapshot = &mesh.json("volumes snapshot notes")["id"];
+    note(mesh, "two");
+    mesh.sh(&format!("bocage export notes notes.tar; bocage volumes restore notes {snapshot} --yes"));
+    mesh.await_page(0, host, "/note", "one");
+    mesh.write("in/note", "three");
+    mesh.tries("tar -cC in . >in.tar; head -c 1100 in.tar | bocage volumes import notes data --yes")
+        .failed(1, &["archive"]);
+    assert_eq!(mesh.get(0, host, "/note").unwrap(), "one");
+    mesh.sh("bocage volumes import notes data in.tar --yes");
+    mesh.await_page(0, host, "/note", "three");
+    assert_eq!(mesh.get(0, &mesh.live("bocage import notes.tar --name copy"), "/note").unwrap(), "two");
+}
+
+#[test]
+fn a_volume_moves_off_a_draining_node_and_is_recovered_from_one_copy() {
+    let (mesh, host, _) = &notes(5);
+    let plan = mesh.json("plan");
+    assert!(plan["fsync_ms"].as_u64().unwrap() < 20 && !plan["placed"].to_string().contains("shanghai"), "{plan}");
+    let drained = mesh.host_of("notes");
+    mesh.sh(&format!("timeout 180 bocage node drain --dir {}", mesh.field(drained, "dir")));
+    mesh.burn(drained);
+    mesh.await_three_copies("notes");
+    let writer = mesh.host_of("notes");
+    note(mesh, "two");
+
+    mesh.await_three_copies("notes");
+    let survivor = (0..4).find(|node| ![drained, writer].contains(node)).unwrap();
+    (0..4).filter(|node| ![drained, survivor].contains(node)).for_each(|node| mesh.burn(node));
+    mesh.sh("bocage recover notes --yes --accept-fork");
+    mesh.await_page(survivor, host, "/note", "two");
+}

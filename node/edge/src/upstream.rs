@@ -1,0 +1,112 @@
+//! A reverse proxy to one container's port.
+
+use std::{
+    io,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use bocage_node_core::runtime::{Activity, RunError};
+use bocage_protocol::{
+    placement::HttpPolicy,
+    refusal::{Code, Refusal},
+};
+use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
+use http::{HeaderValue, Request, Response, StatusCode, Uri, Version, header, uri::Scheme};
+use hyper_util::{
+    client::legacy::Client,
+    rt::{TokioExecutor, TokioIo, TokioTimer},
+};
+use tokio::{net::TcpStream, sync::Semaphore};
+
+use crate::{
+    PARSED_FIELDS_MAX,
+    body::{self, Body, Keeping},
+    problem, websocket,
+};
+
+/// Requests and WebSockets in flight to one container. Further ones wait at the edge.
+const REQUESTS_MAX: u32 = 2_048;
+/// Below the keep-alive time-out of common servers, which would otherwise close a connection as it is reused.
+const POOLED_MAX: Duration = Duration::from_millis(1_500);
+
+pub struct Upstream {
+    http1: Client<Connector, Body>,
+    http2: Client<Connector, Body>,
+    always_http2: bool,
+    room: Arc<Semaphore>,
+}
+
+#[derive(Clone)]
+struct Connector(Arc<dyn Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync>);
+
+impl tower::Service<Uri> for Connector {
+    type Response = TokioIo<TcpStream>;
+    type Error = io::Error;
+    type Future = BoxFuture<'static, io::Result<Self::Response>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, _: Uri) -> Self::Future {
+        (self.0)().and_then(|stream| async { stream.set_nodelay(true).map(|()| TokioIo::new(stream)) }).boxed()
+    }
+}
+
+impl Upstream {
+    /// gRPC is sent as cleartext HTTP/2, and with `always_http2` so is everything but WebSockets.
+    pub fn new(
+        connect: impl Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync + 'static,
+        always_http2: bool,
+    ) -> Self {
+        let connector = Connector(Arc::new(connect));
+        let mut builder = Client::builder(TokioExecutor::new());
+        builder.pool_timer(TokioTimer::new()).pool_idle_timeout(POOLED_MAX);
+        builder.http1_max_headers(PARSED_FIELDS_MAX).http1_title_case_headers(true);
+        let http1 = builder.build(connector.clone());
+        let http2 = builder.http2_only(true).build(connector);
+        Self { http1, http2, always_http2, room: Arc::new(Semaphore::new(REQUESTS_MAX as usize)) }
+    }
+
+    /// Refuses new requests, and waits for those in flight.
+    pub async fn drain(&self, within: Duration) {
+        let _all = tokio::time::timeout(within, self.room.acquire_many(REQUESTS_MAX)).await;
+        self.room.close();
+    }
+
+    pub async fn serve(&self, mut request: Request<Body>) -> Result<Response<Body>, RunError> {
+        let busy = |_| RunError::Busy { max: REQUESTS_MAX as usize, what: "requests to one container" };
+        let in_flight = Arc::clone(&self.room).try_acquire_owned().map_err(busy)?;
+        let activity =
+            request.extensions_mut().remove().unwrap_or_else(|| Activity::new(HttpPolicy::default().idle_timeout));
+        let offer = websocket::take_offer(&mut request);
+        let kind = request.headers().get(header::CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
+        let is_grpc = kind.starts_with(b"application/grpc") && !kind.starts_with(b"application/grpc-web");
+        let client = if offer.is_none() && (is_grpc || self.always_http2) {
+            request.headers_mut().remove(header::HOST);
+            request.headers_mut().insert(header::TE, HeaderValue::from_static("trailers"));
+            &self.http2
+        } else {
+            &self.http1
+        };
+        let mut uri = request.uri().clone().into_parts();
+        uri.scheme = Some(Scheme::HTTP);
+        *request.uri_mut() = Uri::from_parts(uri).map_err(|error| RunError::Malformed(error.to_string()))?;
+        *request.version_mut() = Version::default();
+        let mut response = match activity.bound(client.request(request)).await.ok_or(RunError::Deadline)? {
+            Ok(response) => response.map(body::boxed),
+            Err(error) if error.is_connect() => return Err(RunError::NotRunning),
+            Err(_) => {
+                let detail = "the app closed the connection or did not send a valid HTTP response; see its log";
+                return Ok(problem(&Refusal::indefinite(Code::InstanceFailed, detail)));
+            }
+        };
+        *response.version_mut() = Version::default();
+        if let Some(from_client) = offer.filter(|_| response.status() == StatusCode::SWITCHING_PROTOCOLS) {
+            response = websocket::accept(response, from_client, activity.clone());
+        }
+        Ok(response.map(|body| body::relay(Body::new(Keeping::new(body, in_flight)), activity)))
+    }
+}

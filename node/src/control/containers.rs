@@ -1,0 +1,105 @@
+//! A tenant's access to running containers, and to a release's files.
+
+use std::sync::Arc;
+
+use axum::{
+    Json, Router,
+    body::Bytes,
+    extract::Query,
+    response::Response,
+    routing::{get, post},
+};
+use bocage_container::{Client, Error, ErrorKind, ServiceStatus};
+use bocage_protocol::{id::ContentHash, refusal::Code};
+use serde::Deserialize;
+use utoipa::OpenApi;
+
+use super::{
+    routes::{No, Said, Shared, no},
+    trees::Hosted,
+    tunnel::{App, Upgrade},
+};
+use crate::hosting::pod::Pod;
+
+#[derive(OpenApi)]
+#[openapi(paths(services, exec, connect, download))]
+pub(super) struct Api;
+
+pub(super) fn routes() -> Router<Shared> {
+    Router::new()
+        .route("/v1/cells/{cell}/nodes/{node}/services", get(services))
+        .route("/v1/cells/{cell}/nodes/{node}/exec", post(exec))
+        .route("/v1/cells/{cell}/nodes/{node}/connect", post(connect))
+        .route("/v1/cells/{cell}/nodes/{node}/tree", post(download))
+}
+
+impl From<Error> for No {
+    fn from(error: Error) -> Self {
+        let code = match error.kind {
+            ErrorKind::Unreachable | ErrorKind::NotFound => Code::Unreachable,
+            ErrorKind::App => Code::Invalid,
+            ErrorKind::Refused | ErrorKind::Host => Code::InstanceFailed,
+        };
+        no(code, error.message)
+    }
+}
+
+fn running<'a>(host: &'a Hosted, app: &App) -> Result<(&'a Client, Arc<Pod>), No> {
+    let pod = app.leases.iter().find_map(|lease| host.instances.pod(lease.instance));
+    let absent = || no(Code::Unreachable, format!("{} has no running container on this node", app.app));
+    host.runner().ok().map(|runner| &runner.pods).zip(pod).ok_or_else(absent)
+}
+
+/// List the services of the app's instance on a node, with their state, restarts and resource use.
+#[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/services",
+    params(("cell" = String, Path), ("node" = String, Path)),
+    responses((status = 200, body = Vec<Object>)))]
+async fn services(host: Hosted, app: App) -> Said<Vec<ServiceStatus>> {
+    let (client, pod) = running(&host, &app)?;
+    Ok(Json(client.list().await?.into_iter().filter(|it| it.pod == pod.name).flat_map(|it| it.services).collect()))
+}
+
+/// Run a command in a container. The body is JSON with `command`, and optionally `service`, `user` and `tty`.
+#[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/exec",
+    params(("cell" = String, Path), ("node" = String, Path)),
+    responses((status = 101)))]
+async fn exec(host: Hosted, app: App, upgrade: Upgrade, body: Bytes) -> Result<Response, No> {
+    let exec = serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))?;
+    let (client, pod) = running(&host, &app)?;
+    Ok(upgrade.pipe(client.exec(&pod.name, exec).await?))
+}
+
+#[derive(Deserialize)]
+struct Port {
+    service: Option<String>,
+    port: u16,
+}
+
+/// Open a TCP connection to a container.
+#[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/connect",
+    params(("cell" = String, Path), ("node" = String, Path), ("port" = u16, Query),
+        ("service" = Option<String>, Query)),
+    responses((status = 101)))]
+async fn connect(host: Hosted, app: App, upgrade: Upgrade, Query(to): Query<Port>) -> Result<Response, No> {
+    let (client, pod) = running(&host, &app)?;
+    let stream = client.connect(&pod.name, to.service.as_deref(), to.port).await?;
+    let _ = stream.set_nodelay(true);
+    Ok(upgrade.pipe(stream))
+}
+
+#[derive(Deserialize)]
+struct Root {
+    root: ContentHash,
+}
+
+/// Download a retained release's files with the blob transfer protocol.
+#[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/tree",
+    params(("cell" = String, Path), ("node" = String, Path), ("root" = String, Query)),
+    responses((status = 101)))]
+async fn download(host: Hosted, app: App, upgrade: Upgrade, Query(Root { root }): Query<Root>) -> Result<Response, No> {
+    let release = app.releases.iter().find(|it| it.workload.stored().is_some_and(|(hash, _)| hash == root));
+    let workload = &release.ok_or_else(|| no(Code::NotFound, "no retained release has these files"))?.workload;
+    host.bring(&app, workload).await;
+    let root = host.tree(app.tenant, workload).await.map_err(|why| no(Code::NotFound, why))?.root();
+    Ok(upgrade.accept(move |client| async move { bocage_blob::serve(&host.trees.store, root, client, |_| {}).await }))
+}

@@ -1,0 +1,129 @@
+//! Requests for one particular node of an app, which may upgrade to a byte stream.
+//!
+//! The signed path names the node, so a node that relays the request cannot use it elsewhere.
+
+use std::sync::Arc;
+
+use axum::{
+    Router,
+    body::Body,
+    extract::{FromRequestParts, Path, Request, State},
+    http::{StatusCode, header, request::Parts},
+    middleware::Next,
+    response::{IntoResponse as _, Response},
+};
+use bocage_protocol::{
+    cell::Description,
+    id::{CellId, NodeId},
+    refusal::Code,
+};
+use hyper::upgrade::{OnUpgrade, Upgraded};
+use hyper_util::{
+    rt::{TokioIo, TokioTimer},
+    service::TowerToHyperService,
+};
+use serde::Deserialize;
+use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
+
+use super::{
+    HEADER_BYTES_MAX, HEADERS_MAX,
+    routes::{Known, No, Shared, describe, hosted, must_be_tenant, no},
+};
+use crate::{
+    runtime::BoxError,
+    transport::{Mesh, Purpose, with_credit},
+};
+
+/// The value of the `Upgrade` header.
+pub const PROTOCOL: &str = "bocage-stream";
+
+#[derive(Deserialize)]
+pub(super) struct Destination {
+    cell: CellId,
+    node: NodeId,
+}
+
+/// The caller's app, as [`to_node`] passes it to a handler.
+pub(super) type App = axum::Extension<Arc<Description>>;
+
+/// Middleware: checks that the app is the caller's, and relays the request unless it is for this node.
+pub(super) async fn to_node(
+    State(control): State<Shared>,
+    known: Known,
+    Path(Destination { cell, node }): Path<Destination>,
+    mut request: Request,
+    next: Next,
+) -> Result<Response, No> {
+    let app = match hosted(&control, cell).await?.filter(|app| app.is_hosted_by(node)) {
+        Some(app) => app,
+        None => Arc::new(describe(&control, known, cell).await?),
+    };
+    must_be_tenant(known, app.tenant)?;
+    if !app.is_hosted_by(node) {
+        return Err(no(Code::NotFound, format!("node {} no longer hosts {}: try again", node.short(), app.app)));
+    }
+    if node == control.me {
+        request.extensions_mut().insert(app);
+        return Ok(next.run(request).await);
+    }
+    // The leader has a link to each of the app's nodes.
+    let hop = app.leader.filter(|leader| *leader != control.me && !control.mesh.is_up(node)).unwrap_or(node);
+    relay(&control.mesh, hop, request)
+        .await
+        .map_err(|error| no(Code::Unreachable, format!("cannot reach node {}: {error}", node.short())))
+}
+
+async fn relay(mesh: &Mesh, peer: NodeId, mut request: Request) -> Result<Response, BoxError> {
+    let stream = with_credit(mesh.open(peer, Purpose::Tunnel).await?);
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection.with_upgrades());
+    let client = Upgrade(hyper::upgrade::on(&mut request));
+    *request.version_mut() = http::Version::HTTP_11;
+    let response = sender.send_request(request).await?;
+    if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+        return Ok(client.pipe(TokioIo::new(hyper::upgrade::on(response).await?)));
+    }
+    Ok(response.map(Body::new))
+}
+
+/// Answers the requests that peers relay.
+pub(super) async fn serve(router: Router, mesh: &Mesh) {
+    let Some(mut incoming) = mesh.incoming(Purpose::Tunnel) else { return };
+    let mut server = hyper::server::conn::http1::Builder::new();
+    server.timer(TokioTimer::new()).header_read_timeout(HEADERS_MAX).max_buf_size(HEADER_BYTES_MAX as usize);
+    while let Some((_, stream)) = incoming.recv().await {
+        let service = TowerToHyperService::new(router.clone());
+        tokio::spawn(server.serve_connection(TokioIo::new(with_credit(stream)), service).with_upgrades());
+    }
+}
+
+/// A request's wish to become a byte stream.
+pub(super) struct Upgrade(OnUpgrade);
+
+impl<S: Send + Sync> FromRequestParts<S> for Upgrade {
+    type Rejection = No;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, No> {
+        let missing = || no(Code::Invalid, format!("this request needs HTTP/1.1 and `Upgrade: {PROTOCOL}`"));
+        parts.extensions.remove().map(Self).ok_or_else(missing)
+    }
+}
+
+impl Upgrade {
+    pub(super) fn accept<F: Future + Send>(
+        self,
+        session: impl FnOnce(TokioIo<Upgraded>) -> F + Send + 'static,
+    ) -> Response {
+        tokio::spawn(async move {
+            if let Ok(client) = self.0.await {
+                session(TokioIo::new(client)).await;
+            }
+        });
+        (StatusCode::SWITCHING_PROTOCOLS, [(header::CONNECTION, "upgrade"), (header::UPGRADE, PROTOCOL)])
+            .into_response()
+    }
+
+    pub(super) fn pipe(self, mut other: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Response {
+        self.accept(|mut client| async move { copy_bidirectional(&mut client, &mut other).await })
+    }
+}

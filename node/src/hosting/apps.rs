@@ -1,0 +1,131 @@
+//! The apps with a replica or lease on this node: their state, changes to it, and this node's reports.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use bocage_protocol::{
+    cell::{self, Answer, Barrier, Description, HostAction, HostReport, Outcome, Query},
+    command::{Command, Reply},
+    id::{CellId, NodeId},
+    identity::{Keypair, Signed},
+    refusal::{Code, Refusal},
+};
+use futures::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
+use tokio::{
+    sync::{Notify, broadcast},
+    time::sleep,
+};
+
+use crate::handle::{Ask, NodeHandle};
+
+/// The time for a query or report of the daemon's own.
+const ASK_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Clone)]
+pub(crate) struct Apps {
+    pub(crate) me: NodeId,
+    pub(crate) node: NodeHandle,
+    pub(crate) keys: Keypair,
+    changes: broadcast::Sender<Option<CellId>>,
+}
+
+impl Apps {
+    pub(crate) fn new(me: NodeId, node: NodeHandle, keys: Keypair) -> Self {
+        Self { me, node, keys, changes: broadcast::Sender::new(1_024) }
+    }
+
+    pub(crate) async fn ask(&self, command: Command) -> Result<Reply, Refusal> {
+        self.node.ask(Ask::within(ASK_MAX), command).await
+    }
+
+    /// As last applied here. It needs no quorum and wakes no cell.
+    pub(crate) async fn get(&self, cell: CellId) -> Option<Arc<Description>> {
+        self.list(Some(cell)).await.pop()
+    }
+
+    pub(crate) async fn all(&self) -> Vec<Arc<Description>> {
+        self.list(None).await
+    }
+
+    /// Waits out an overloaded machine, because callers delete what is not listed.
+    async fn list(&self, of: Option<CellId>) -> Vec<Arc<Description>> {
+        loop {
+            if let Ok(Reply::Cells(cells)) = self.ask(Command::Cells(of)).await {
+                return cells;
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// As the app's leader describes it now.
+    pub(crate) async fn current(&self, cell: CellId) -> Option<Description> {
+        let read = Command::Read { cell, barrier: Barrier::Linear, queries: vec![Query::Describe] };
+        let Ok(Reply::Answered(mut answered)) = self.ask(read).await else { return None };
+        let Answer::Description(app) = answered.answers.pop()? else { return None };
+        Some(*app).filter(|app| app.cell == cell)
+    }
+
+    pub(crate) async fn report(&self, app: &Description, action: HostAction) -> Result<(), Refusal> {
+        let (cell, line) = (app.cell, app.line);
+        let command = Box::new(cell::Command::Report(Signed::seal(&self.keys, &HostReport { cell, line, action })));
+        let Reply::Applied(applied) = self.ask(Command::Submit { cell, command }).await? else {
+            return Err(Refusal::indefinite(
+                Code::Unsupported,
+                "unexpected response type from the node: this is a bug",
+            ));
+        };
+        match applied.outcome {
+            Outcome::Refused(refusal) => Err(refusal),
+            Outcome::Conflict { .. } => Err(Refusal::definite(Code::Conflict, "another node changed the app first")),
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails with `Conflict` if the annotation has changed since `app` was read.
+    pub(crate) async fn annotate(&self, app: &Description, key: &str, value: Vec<u8>) -> Result<(), Refusal> {
+        let expected = app.annotation(key).map_or(0, |annotation| annotation.version);
+        self.report(app, HostAction::Annotate { key: key.into(), expected, value: value.into() }).await
+    }
+
+    /// Makes every reconciler look at this app, or at all of them.
+    pub(crate) fn changed(&self, cell: Option<CellId>) {
+        let _ = self.changes.send(cell);
+    }
+
+    /// Calls `step` for each app, again when it changes or leaves, and again after the delay that `step` returns.
+    /// Calls for one app never overlap.
+    pub(crate) async fn reconcile<F: Future<Output = Option<Duration>>>(&self, step: impl Fn(CellId) -> F) {
+        let mut changes = self.changes.subscribe();
+        let (mut active, mut work) = (BTreeMap::<CellId, Arc<Notify>>::new(), FuturesUnordered::new());
+        let step = &step;
+        let settle = |cell, changed: Arc<Notify>| async move {
+            while let Some(delay) = Box::pin(step(cell)).await {
+                let _ = tokio::time::timeout(delay, changed.notified()).await;
+            }
+            cell
+        };
+        let mut next = None;
+        loop {
+            let cells = match next {
+                Some(cell) => vec![cell],
+                None => self.all().await.iter().map(|app| app.cell).collect(),
+            };
+            for cell in cells {
+                active.entry(cell).and_modify(|changed| changed.notify_one()).or_insert_with(|| {
+                    let changed = Arc::new(Notify::new());
+                    work.push(settle(cell, changed.clone()));
+                    changed
+                });
+            }
+            next = loop {
+                tokio::select! {
+                    change = changes.recv() => break change.ok().flatten(),
+                    Some(cell) = work.next() => {
+                        if active.remove(&cell).is_some_and(|changed| changed.notified().now_or_never().is_some()) {
+                            break Some(cell);
+                        }
+                    }
+                }
+            };
+        }
+    }
+}

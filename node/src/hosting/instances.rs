@@ -1,0 +1,107 @@
+//! Hands each request to its instance's component, site or pod.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
+
+use bocage_edge::{Idempotent, problem};
+use bocage_protocol::{
+    id::InstanceId,
+    io::Start,
+    refusal::{Code, Refusal},
+};
+use futures::future::BoxFuture;
+use http::{Request, Response};
+use tokio::sync::watch;
+
+use super::{Host, lock, pod::Pod, supervisor::Supervisor};
+use crate::{
+    handle::NodeHandle,
+    runtime::{Body, RequestContext, RunError, Runtime, WasmRuntime},
+};
+
+pub(crate) struct Instances {
+    pub(super) wasm: Arc<WasmRuntime>,
+    components: Idempotent,
+    /// Sites and containers. Removing a slot stops its instance.
+    slots: Mutex<BTreeMap<InstanceId, Slot>>,
+}
+
+struct Slot {
+    wanted: watch::Sender<Start>,
+    serving: watch::Receiver<Serving>,
+}
+
+#[derive(Clone)]
+pub(super) enum Serving {
+    /// An earlier release may still serve as a component.
+    Nothing,
+    /// Requests wait while an app with volumes restarts.
+    Held,
+    Site(Arc<bocage_site::Site>),
+    Pod(Arc<Pod>),
+}
+
+impl Instances {
+    pub(super) fn new(node: NodeHandle, wasm: Arc<WasmRuntime>) -> Self {
+        Self { components: Idempotent::new(node, wasm.clone()), wasm, slots: Mutex::default() }
+    }
+
+    /// Starts a site or container, or rolls it to a new release.
+    pub(super) fn start(&self, host: &Arc<Host>, start: Start) {
+        let mut slots = lock(&self.slots);
+        if let Some(slot) = slots.get(&start.instance) {
+            slot.wanted.send_replace(start);
+            return;
+        }
+        let (instance, (wanted, orders)) = (start.instance, watch::channel(start));
+        let (serves, serving) = watch::channel(Serving::Nothing);
+        slots.insert(instance, Slot { wanted, serving });
+        tokio::spawn(Supervisor::new(host.clone(), instance, serves).run(orders));
+    }
+
+    /// Stops a site or container, unless it was ordered to run `release` or a later one.
+    pub(super) fn stop(&self, instance: InstanceId, release: u64) {
+        let mut slots = lock(&self.slots);
+        if slots.get(&instance).is_some_and(|slot| slot.wanted.borrow().release < release) {
+            slots.remove(&instance);
+        }
+    }
+
+    pub(super) fn is_supervised(&self, instance: InstanceId) -> bool {
+        lock(&self.slots).contains_key(&instance)
+    }
+
+    /// The pod that serves now.
+    pub(crate) fn pod(&self, instance: InstanceId) -> Option<Arc<Pod>> {
+        match &*lock(&self.slots).get(&instance)?.serving.borrow() {
+            Serving::Pod(pod) => Some(pod.clone()),
+            _ => None,
+        }
+    }
+}
+
+impl Runtime for Instances {
+    fn serve(
+        &self,
+        instance: InstanceId,
+        request: Request<Body>,
+        context: RequestContext,
+    ) -> BoxFuture<'_, Result<Response<Body>, RunError>> {
+        let slot = lock(&self.slots).get(&instance).map(|slot| slot.serving.clone());
+        let Some(mut slot) = slot else { return self.components.serve(instance, request, context) };
+        Box::pin(async move {
+            let released = async { slot.wait_for(|it| !matches!(it, Serving::Held)).await.map(|it| it.clone()) };
+            match tokio::time::timeout_at(context.deadline.into(), released).await {
+                Ok(Ok(Serving::Site(site))) => Ok(site.serve(&request.into_parts().0).await),
+                Ok(Ok(Serving::Pod(pod))) => match &pod.upstream {
+                    Some(upstream) => upstream.serve(request).await,
+                    None => Ok(problem(&Refusal::definite(Code::NotFound, "this app has no public port"))),
+                },
+                _ if self.wasm.runs(instance) => self.components.serve(instance, request, context).await,
+                _ => Err(RunError::NotRunning),
+            }
+        })
+    }
+}

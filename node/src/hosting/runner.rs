@@ -1,0 +1,106 @@
+//! The privileged process: containers, and the volumes that they mount.
+
+use std::{
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use bocage_container::{Attached, Config, Volumes};
+use bocage_protocol::id::CellId;
+use bocage_volume::{Attachment, Epoch, GroupId, Service};
+use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
+use serde::{Deserialize, Serialize};
+
+use crate::runtime::BoxError;
+
+/// Where the packaged runner listens.
+pub const SOCKET: &str = "/run/bocage-runner/runner.sock";
+
+/// Which volumes a pod mounts, and under which lease.
+#[derive(Serialize, Deserialize)]
+pub(super) struct VolumeKey {
+    pub(super) cell: CellId,
+    pub(super) recovery: u64,
+    pub(super) lease: u64,
+}
+
+impl VolumeKey {
+    pub(super) fn encode(&self) -> String {
+        serde_json::to_string(self).expect("it is plain JSON")
+    }
+}
+
+pub(super) fn volume_socket(runner_socket: &Path) -> PathBuf {
+    runner_socket.with_added_extension("volumes")
+}
+
+/// Serves until `shutdown`, and then stops all pods. Call [`bocage_container::enter`] first.
+pub async fn serve(config: Config, shutdown: impl Future<Output = ()> + Send) -> Result<(), BoxError> {
+    if let Err(reason) = Service::probe() {
+        tracing::warn!("this runner offers no volumes: {reason}");
+        return Ok(bocage_container::serve(config, None, shutdown).await?);
+    }
+    let (service, socket) = (Service::open(config.dir.join("volumes"))?, config.socket.clone());
+    let is_shared = config.group.is_some();
+    let volumes = async {
+        // The same group may use both sockets.
+        while bocage_container::Client::new(&socket).info().await.is_err() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        Ok(service.serve(&volume_socket(&socket), is_shared.then_some(socket.metadata()?.gid())).await?)
+    };
+    let result = tokio::select! {
+        result = bocage_container::serve(config, Some(Arc::new(Mounter(service.clone()))), shutdown) => result.map_err(BoxError::from),
+        result = volumes => result,
+    };
+    service.shutdown().await;
+    result
+}
+
+struct Mounter(Service);
+
+impl Volumes for Mounter {
+    fn attach(&self, key: &str, id_base: u32) -> BoxFuture<'_, Result<Arc<dyn Attached>, String>> {
+        let key = serde_json::from_str(key);
+        let attach = async move {
+            let VolumeKey { cell, recovery, lease } = key?;
+            Ok(Arc::new(Mounted(self.0.attach(GroupId(cell.0), Epoch { recovery, lease }, id_base).await?)) as _)
+        };
+        attach.map_err(|error: BoxError| error.to_string()).boxed()
+    }
+}
+
+struct Mounted(Attachment);
+
+impl Attached for Mounted {
+    fn path(&self, volume: &str) -> Option<PathBuf> {
+        self.0.path(volume)
+    }
+
+    fn is_new(&self, volume: &str) -> bool {
+        self.0.is_new(volume)
+    }
+
+    fn mark_seeded(&self, volume: &str) -> BoxFuture<'_, Result<(), String>> {
+        let volume = volume.to_owned();
+        Box::pin(async move { self.0.mark_seeded(&volume).await.map_err(|error| error.to_string()) })
+    }
+
+    fn is_leased(&self) -> bool {
+        self.0.is_leased()
+    }
+
+    fn fenced(&self) -> BoxFuture<'_, ()> {
+        self.0.fenced().boxed()
+    }
+
+    fn abort(&self) {
+        self.0.abort();
+    }
+
+    fn detach(&self) -> BoxFuture<'_, ()> {
+        self.0.detach().unwrap_or_else(|error| tracing::warn!(%error, "volumes were not released cleanly")).boxed()
+    }
+}
