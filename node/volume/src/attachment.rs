@@ -102,7 +102,7 @@ impl Attachment {
         self.session.closed.cancelled().await;
     }
 
-    /// Fails all waiting and later file operations at once, and unmounts in the background. Unsynced writes may be lost.
+    /// Fails all waiting and later file operations, and unmounts in the background. Unsynced writes may be lost.
     pub fn abort(&self) {
         self.session.close();
     }

@@ -25,7 +25,7 @@ pub(crate) async fn handle(service: Arc<Shared>, mut stream: UnixStream) -> io::
         Ok(call) => call,
         Err(error) => {
             let text = format!(
-                "the volume service cannot read the request: {error}\nRun the same version of the daemon and the runner."
+                "the volume service cannot read the request: {error}\nUpgrade the daemon and the runner together."
             );
             return write_json(&mut stream, &Err::<(), _>(Error::Invalid(text))).await;
         }

@@ -16,9 +16,13 @@ use crate::{
 
 /// Data regions of a sparse file. Later holes are written as zeros.
 const REGIONS_MAX: usize = 1 << 16;
+/// Memory for the paths of files with several links. Further ones are written as copies.
+const LINKED_BYTES_MAX: usize = 128 << 20;
+/// Sixteen times the longest path that a system call accepts.
+const NESTED_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) fn export(view: &View, tree: u64, output: impl Write) -> io::Result<()> {
-    let mut archive = Archive { view, tree, output, linked: BTreeMap::new() };
+    let mut archive = Archive { view, tree, output, linked: BTreeMap::new(), linked_bytes: 0 };
     let mut path = b"./".to_vec();
     archive.add(&path, ROOT, &root(view, tree)?)?;
     // The open directories: the next entry to look at, and the length of the directory's path.
@@ -36,6 +40,9 @@ pub(crate) fn export(view: &View, tree: u64, output: impl Write) -> io::Result<(
         let inode = read_inode(view, tree, entry.inode)?.ok_or_else(malformed)?;
         path.truncate(length);
         path.extend_from_slice(&entry.name.0);
+        if path.len() > NESTED_BYTES_MAX {
+            return Err(io::Error::other(format!("the volume has a path of more than {NESTED_BYTES_MAX} bytes")));
+        }
         if inode.kind == Kind::Directory {
             if !directories.insert(entry.inode) {
                 return Err(malformed());
@@ -68,6 +75,7 @@ struct Archive<'a, W> {
     output: W,
     /// The first path of each inode that has several.
     linked: BTreeMap<u64, Vec<u8>>,
+    linked_bytes: usize,
 }
 
 impl<W: Write> Archive<'_, W> {
@@ -81,7 +89,11 @@ impl<W: Write> Archive<'_, W> {
         if let Some(first) = self.linked.get(&number).cloned() {
             return self.header(header, EntryType::Link, path, &first);
         }
-        if inode.links > 1 && !matches!(inode.kind, Kind::Directory | Kind::Socket) {
+        if inode.links > 1
+            && !matches!(inode.kind, Kind::Directory | Kind::Socket)
+            && self.linked_bytes < LINKED_BYTES_MAX
+        {
+            self.linked_bytes += path.len() + 64;
             self.linked.insert(number, path.to_vec());
         }
         match inode.kind {

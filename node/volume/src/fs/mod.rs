@@ -5,7 +5,7 @@ mod names;
 mod data;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     ops::Range,
     sync::Arc,
 };
@@ -19,6 +19,8 @@ use crate::{
     overlay::Overlay,
 };
 
+const EVICTED_MAX: usize = 256;
+
 pub(crate) struct Fs {
     overlay: Arc<Overlay>,
     tree: u64,
@@ -29,6 +31,8 @@ pub(crate) struct Fs {
     held: BTreeMap<u64, Held>,
     /// Held inodes without a name.
     orphans: BTreeSet<u64>,
+    /// The last synced files that the kernel has forgotten, as it may between a `close` and an `unlink`.
+    evicted: VecDeque<u64>,
 }
 
 #[derive(Default)]
@@ -49,8 +53,15 @@ impl Fs {
     pub(crate) fn open(overlay: Arc<Overlay>, tree: u64) -> Result<Self> {
         let header =
             overlay.row(Key::header(tree))?.map_or(Ok(Header::default()), |row| decode(&row.0)).or(Err(Errno::IO))?;
-        let mut fs =
-            Self { overlay, tree, header, draft: Batch::default(), held: BTreeMap::new(), orphans: BTreeSet::new() };
+        let mut fs = Self {
+            overlay,
+            tree,
+            header,
+            draft: Batch::default(),
+            held: BTreeMap::new(),
+            orphans: BTreeSet::new(),
+            evicted: VecDeque::new(),
+        };
         if header.last_inode == 0 {
             fs.transact(|fs| {
                 (fs.header.last_inode, fs.header.files) = (ROOT, 1);
@@ -163,6 +174,10 @@ impl Fs {
         if held.lookups > 0 {
             return Ok(());
         }
+        if held.synced && !self.orphans.contains(&number) {
+            self.evicted.push_front(number);
+            self.evicted.truncate(EVICTED_MAX);
+        }
         self.held.remove(&number);
         if self.orphans.remove(&number) { self.reap(number) } else { Ok(()) }
     }
@@ -176,7 +191,7 @@ impl Fs {
     }
 
     pub(crate) fn was_synced(&self, number: u64) -> bool {
-        self.held.get(&number).is_some_and(|held| held.synced)
+        self.held.get(&number).is_some_and(|held| held.synced) || self.evicted.contains(&number)
     }
 
     fn orphan_key(&self, number: u64) -> Key {

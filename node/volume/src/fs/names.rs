@@ -131,7 +131,7 @@ impl Fs {
             match (parent.kind, parent.links) {
                 (Kind::Directory, 0) => return Err(Errno::NOENT),
                 (Kind::Directory, count) => {
-                    parent.links = (count - links(old)).checked_add(links(new.as_ref())).ok_or(Errno::MLINK)?
+                    parent.links = (count - links(old)).checked_add(links(new.as_ref())).ok_or(Errno::MLINK)?;
                 }
                 _ => return Err(Errno::NOTDIR),
             }

@@ -233,7 +233,7 @@ impl Filesystem for Handler {
     ) {
         match self.make(parent, name, &self.new_inode(Kind::File, mode, owner)) {
             Ok(attributes) => {
-                reply.created(&TTL, &attributes, Generation(0), FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE)
+                reply.created(&TTL, &attributes, Generation(0), FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE);
             }
             Err(error) => reply.error(errno(error)),
         }

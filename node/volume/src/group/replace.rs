@@ -60,7 +60,11 @@ impl Group {
             self.request(Action::Swap { stream }).await.map(|_| safety)
         };
         steps.await.map_err(|error| match error {
-            Error::Fenced => Error::Unavailable("another restore or import, or a failure of this replica, interrupted this one\nNothing changed. Try again.".into()),
+            Error::Fenced => Error::Unavailable(
+                "another restore or import, or a failure of this replica, interrupted this one\n\
+                 Nothing changed. Try again."
+                    .into(),
+            ),
             error => error,
         })
     }

@@ -77,13 +77,17 @@ impl<D: Disk> Replica<D> {
         if plan.wants(sender) || control.member_at(sender).is_some() {
             self.outgoing.push((sender, Body::Members(control.members.values().map(|member| member.node).collect())));
         } else if !control.recovering {
-            self.outgoing.push((sender, Body::Removed { revision: plan.revision, applied: control.applied }));
+            self.outgoing
+                .push((sender, Body::Removed { revision: plan.revision, applied: (control.term, control.applied) }));
         }
     }
 
-    /// Deleting data takes both the daemon's plan and a peer whose committed state is at least as new as ours.
-    pub(super) fn consider_removal(&mut self, revision: u64, applied: u64) {
-        let is_current = revision >= self.me.plan.revision && (self.is_dormant() || applied >= self.control.applied);
+    /// Deleting data takes both the daemon's plan and a peer whose committed state is at least as new as our
+    /// whole log. An entry that has not applied here yet may have added this replica again.
+    pub(super) fn consider_removal(&mut self, revision: u64, applied: (u64, u64)) {
+        let log = &self.node.raft.raft_log;
+        let is_current =
+            revision >= self.me.plan.revision && (self.is_dormant() || applied >= (log.last_term(), log.last_index()));
         if is_current && !self.me.plan.wants(self.me.node) {
             self.events.push(Event::Removed);
         }

@@ -59,7 +59,9 @@ impl<D: Disk> Replica<D> {
             } else if is_lost || !plan.wants(member.node) {
                 Some(Change::Remove(id))
             } else {
-                (should_vote && self.is_caught_up(id)).then_some(Change::Promote(id))
+                // With the entry that added it in its log, it ignores the notice of an earlier removal.
+                let has_joined = self.matched(id) >= self.node.raft.pending_conf_index;
+                (should_vote && has_joined && self.is_caught_up(id)).then_some(Change::Promote(id))
             }
         });
         change.or_else(|| {

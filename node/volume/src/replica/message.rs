@@ -56,8 +56,9 @@ pub(crate) enum Body {
     Removed {
         #[n(0)]
         revision: u64,
+        /// The term and index of the sender's last applied entry.
         #[n(1)]
-        applied: u64,
+        applied: (u64, u64),
     },
 }
 

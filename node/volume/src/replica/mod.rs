@@ -240,7 +240,7 @@ impl<D: Disk> Replica<D> {
         match body {
             Body::Raft(message, report) if message.to == self.me.id => self.step(sender, from, message, report),
             Body::Propose(command) if self.control.members.contains_key(&from) => {
-                self.accept_forwarded(from, command.0)
+                self.accept_forwarded(from, command.0);
             }
             Body::Claim(epoch) => self.yield_to(sender, from, epoch),
             Body::Members(nodes) if nodes.len() <= MEMBERS_MAX => self.introduced = nodes,

@@ -77,7 +77,10 @@ impl Store {
             std::thread::sleep(REPAIR_POLL);
         }
         let Key { inode, index, .. } = missing[0].0;
-        Err(io::Error::other(format!("block {index} of inode {inode} is corrupt, and no replica supplied a good copy")))
+        Err(io::Error::other(format!(
+            "block {index} of inode {inode} is corrupt, and no replica supplied a good copy\n\
+             Bring the other replicas back, or delete that file (`find -inum {inode}`)."
+        )))
     }
 
     fn find(&self, block: Key, sum: Sum) -> io::Result<Option<Pointer>> {

@@ -22,6 +22,9 @@ use crate::{
 
 const PAGE_BYTES: usize = 4096;
 
+#[cfg(test)]
+thread_local!(pub(super) static ACCESSES_LEFT: std::cell::Cell<usize> = const { std::cell::Cell::new(usize::MAX) });
+
 #[derive(Clone, Debug)]
 pub(super) struct Pages(Arc<Files>);
 
@@ -52,6 +55,10 @@ impl Pages {
     }
 
     fn access<T>(&self, action: impl FnOnce(&Files) -> io::Result<T>) -> Result<T, BackendError> {
+        #[cfg(test)]
+        if ACCESSES_LEFT.replace(ACCESSES_LEFT.get().saturating_sub(1)) == 0 {
+            self.fail(&io::Error::other("an injected crash"));
+        }
         self.check()?;
         Ok(action(&self.0).inspect_err(|error| self.fail(error))?)
     }

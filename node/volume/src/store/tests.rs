@@ -71,6 +71,35 @@ fn views_and_checkpoints_keep_their_contents_while_slots_are_reused() {
 }
 
 #[test]
+fn a_checkpoint_that_is_cut_short_at_any_access_is_atomic() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("store");
+    let mut store = Store::create(&path).unwrap();
+    let at = |applied| {
+        let mut control = Control::default();
+        control.applied = applied;
+        control
+    };
+    for accesses in 0.. {
+        apply(&store, blocks(0..40, 1));
+        store.checkpoint(&at(1))().unwrap();
+        apply(&store, blocks(0..40, 2));
+        pages::ACCESSES_LEFT.set(accesses);
+        let result = store.checkpoint(&at(2))();
+        pages::ACCESSES_LEFT.set(usize::MAX);
+        store.close();
+        let control;
+        (store, control) = Store::open(&path, Box::new(|_, _| panic!("a block is damaged"))).unwrap();
+        let found = u8::try_from(control.applied).unwrap();
+        assert!(contents(&store.view(control)) == blocks(0..40, found).blocks);
+        if result.is_ok() {
+            assert!(found == 2 && accesses > 4);
+            break;
+        }
+    }
+}
+
+#[test]
 fn a_writer_that_ignores_the_size_is_stopped() {
     let directory = tempfile::tempdir().unwrap();
     let store = Store::create(&directory.path().join("store")).unwrap();

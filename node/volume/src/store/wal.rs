@@ -80,6 +80,8 @@ impl Wal {
         }
         let (oldest, newest) = (*numbers.iter().min().unwrap_or(&0), *numbers.iter().max().unwrap_or(&0));
         let mut wal = Self::empty(directory, oldest, open_file(&segment_path(directory, newest), false)?);
+        // After a failed sync, the page cache can show records that never reached the disk.
+        let _ = rustix::fs::fadvise(&wal.file, 0, None, rustix::fs::Advice::DontNeed);
         for segment in oldest..=newest {
             wal.replay(segment, segment == newest)?;
         }

@@ -95,3 +95,15 @@ fn pgbench_against_synchronous_replication() {
     until(|| primary.run("psql -Atc 'select sync_state from pg_stat_replication'") == "quorum\nquorum");
     measure("synchronous replication", &primary);
 }
+
+#[test]
+#[ignore = "benchmark"]
+fn processor_time_of_an_idle_group() {
+    let cluster = Cluster::new(3, MIB);
+    let (attachment, _) = cluster.attach(0, 1);
+    let used = || Duration::try_from(rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime)).unwrap();
+    let before = used();
+    std::thread::sleep(Duration::from_secs(8));
+    println!("{:.1?} per replica and second", used().saturating_sub(before) / 24);
+    assert!(attachment.is_leased());
+}

@@ -117,9 +117,9 @@ fn rebuilds(patterns: &[&str]) {
         cluster.kill(2);
         let files = cluster.files(2, pattern);
         if pattern.ends_with("identity") {
-            fs::write(&files[0], "damaged").unwrap()
+            fs::write(&files[0], "damaged").unwrap();
         } else {
-            damage(files)
+            damage(files);
         }
         let old = cluster.files(2, "*/blocks");
         cluster.start(2);

@@ -1,10 +1,11 @@
 //! Seeded faults against the replication and fencing machine: safety throughout, and liveness once they end.
 mod world;
 
-use std::{cell::Cell, collections::BTreeSet, ops::Range, time::Duration};
+use std::{cell::Cell, collections::BTreeSet, time::Duration};
 
 use self::world::{NODES, Verdict, World, node};
 use super::{
+    Replica,
     command::{Action, Command, Content, Reason},
     memory::fuzz,
 };
@@ -48,7 +49,7 @@ impl World {
 
     /// Exactly the desired voters hold replicas, and all of them know it.
     fn is_settled(&self) -> bool {
-        self.hosts.len() == self.plan.voters.len()
+        self.hosts.values().map(|host| &host.me.node).eq(&self.plan.voters)
             && self.hosts.values().all(|host| {
                 host.replica.as_ref().is_some_and(|replica| {
                     let control = replica.control();
@@ -125,7 +126,17 @@ impl World {
             }
             self.run(SECOND)?;
         }
+        self.dump();
         Err("the group did not recover")
+    }
+
+    fn dump(&self) {
+        println!("{:?}", self.plan);
+        for Replica { me, node, control, .. } in self.hosts.values().filter_map(|host| host.replica.as_ref()) {
+            let (raft, revision) = (&node.raft, control.plan.as_ref().map(|plan| plan.revision));
+            println!("{:?} as {}: {:?} in term {} at {}", me.node, me.id, raft.state, raft.term, control.applied);
+            println!("  revision {revision:?}, {:?}", control.members);
+        }
     }
 
     fn writing(seed: u64, founders: usize, writer: usize) -> Self {
@@ -152,7 +163,7 @@ fn storm(seed: u64) -> Result<World, &'static str> {
     world.converge().map(|()| world)
 }
 
-fn weather(seeds: Range<u64>) {
+fn weather(seeds: impl IntoIterator<Item = u64>) {
     let (mut images, mut failures) = (0, Vec::new());
     for seed in seeds {
         match std::panic::catch_unwind(|| storm(seed)).unwrap_or(Err("panicked")) {
@@ -166,13 +177,18 @@ fn weather(seeds: Range<u64>) {
 
 #[test]
 fn acknowledged_writes_survive_crashes_partitions_and_membership_changes() {
-    weather(0..40);
+    weather(0..24);
 }
 
 #[test]
 #[ignore = "slow"]
 fn acknowledged_writes_survive_many_more_seeds() {
-    weather(40..1000);
+    weather(24..1000);
+}
+
+#[test]
+fn a_late_removal_notice_spares_a_replica_that_was_added_again() {
+    assert_eq!(storm(480).err(), None);
 }
 
 #[test]
@@ -264,6 +280,20 @@ fn a_batch_outside_its_volume_only_fences_its_writer() {
         let writer = control.writer.clone().unwrap();
         assert_eq!(control.apply(Command::Write { stream: writer.id, sequence: writer.sequence + 1, batch }), None);
         assert_eq!(control.writer, None);
+    }
+}
+
+#[test]
+fn only_members_of_the_same_recovery_epoch_are_heard() {
+    let recorded = World::writing(0, 3, 1).recorded;
+    for (sender, from, recovery, is_heard) in [(1, 2, 0, true), (4, 9, 0, false), (2, 2, 0, false), (1, 2, 1, false)] {
+        let mut world = World::new(0, 3);
+        let replica = world.replica(0).unwrap();
+        for mut envelope in recorded.clone() {
+            (envelope.from, envelope.recovery) = (from, recovery);
+            replica.receive(SECOND, node(sender), envelope);
+        }
+        assert_eq!(replica.node.raft.term > 1, is_heard);
     }
 }
 

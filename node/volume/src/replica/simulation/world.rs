@@ -68,6 +68,10 @@ pub(super) struct World {
     acknowledged: BTreeMap<u64, u64>,
     /// For each stream, an index by which it had been fenced.
     fenced: BTreeMap<u64, u64>,
+    /// Replicas that have deleted their data.
+    deleted: BTreeSet<u64>,
+    /// The highest index that any replica has applied.
+    applied: u64,
     pub images: usize,
     /// Some of the messages from node 1 to node 0.
     pub recorded: Vec<Envelope>,
@@ -94,6 +98,8 @@ impl World {
             history: Vec::new(),
             acknowledged: BTreeMap::new(),
             fenced: BTreeMap::new(),
+            deleted: BTreeSet::new(),
+            applied: 0,
             images: 0,
             recorded: Vec::new(),
         };
@@ -302,7 +308,9 @@ impl World {
             }
             Event::Committed { stream, sequence } => {
                 self.acknowledged.entry(stream).and_modify(|last| *last = sequence.max(*last)).or_insert(sequence);
-                writer.iter_mut().for_each(|writer| writer.committed = sequence);
+                if let Some(writer) = writer {
+                    writer.committed = sequence;
+                }
             }
             Event::Closed { stream } => drop(writer.take_if(|writer| writer.stream == stream)),
             Event::Done { .. } => {}
@@ -317,11 +325,16 @@ impl World {
                 self.crash(index);
                 self.start(index);
             }
-            Event::Removed => drop(self.hosts.remove(&index)),
+            Event::Removed => self.deleted.extend(self.hosts.remove(&index).map(|host| host.me.id)),
         }
     }
 
     fn compare(&mut self, index: usize) -> Verdict {
+        let control = self.hosts[&index].replica.as_ref().unwrap().control();
+        self.applied = self.applied.max(control.applied);
+        if control.applied == self.applied && control.voters().any(|id| self.deleted.contains(&id)) {
+            return Err("a voter has deleted its data");
+        }
         let written = &self.hosts[&index].replica.as_ref().unwrap().disk().written;
         let common = written.len().min(self.history.len());
         if written[..common].last() != self.history[..common].last() {
