@@ -45,7 +45,9 @@ fn shift(path: &Path, base: u32) {
     let metadata = path.symlink_metadata().unwrap();
     lchown(path, Some(base + metadata.uid() % 65_536), Some(base + metadata.gid() % 65_536)).unwrap();
     if metadata.is_dir() {
-        fs::read_dir(path).unwrap().for_each(|entry| shift(&entry.unwrap().path(), base));
+        for entry in fs::read_dir(path).unwrap() {
+            shift(&entry.unwrap().path(), base);
+        }
     }
 }
 

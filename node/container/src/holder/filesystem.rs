@@ -112,6 +112,10 @@ fn prepare_source(plan: &Plan, container: usize, index: usize, mount: &Mount) ->
                     mount.target
                 )));
             }
+            // Archives belong to root, and a service expects to create files in a directory that it may write to.
+            if data.is_dir() && !mount.read_only {
+                give_to_user(plan, container, &data)?;
+            }
             bind(&data, &source)
         }
         MountSource::Secret(name) => {
@@ -144,10 +148,14 @@ fn initial_content(plan: &Plan, container: usize, mount: usize) -> Result<File> 
         }
         return Ok(found);
     }
-    let user = user::of(plan, container, None)?;
     let empty = created(writable(container).join(format!("e{mount}"))).or_cannot("create a directory")?;
-    chown(&empty, Some(plan.id_base + user.uid), Some(plan.id_base + user.gid)).or_cannot("set an owner")?;
+    give_to_user(plan, container, &empty)?;
     File::open(empty).or_cannot("open a directory")
+}
+
+fn give_to_user(plan: &Plan, container: usize, path: &Path) -> Result<()> {
+    let user = user::of(plan, container, None)?;
+    chown(path, Some(plan.id_base + user.uid), Some(plan.id_base + user.gid)).or_cannot("set an owner")
 }
 
 /// Of the services that share a volume, the first whose image has the most there provides the content.

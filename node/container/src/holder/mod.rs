@@ -33,7 +33,7 @@ use serde::{Deserialize, Serialize};
 use crate::api::Context;
 use crate::host::cgroup::Cgroups;
 use crate::host::privilege::Mode;
-use crate::host::sys;
+use crate::host::{probe, sys};
 use crate::{Exec, Launch, Result, wire};
 
 /// The holder covers this directory with a private tmpfs and assembles the pod there. The runtime must reach it as the
@@ -113,7 +113,7 @@ pub(crate) fn main() -> Result<()> {
 }
 
 fn prepare(plan: &Plan) -> Result<()> {
-    enter().or_cannot("create the pod's namespaces")?;
+    enter(plan.mode).or_cannot("create the pod's namespaces")?;
     create_service_namespaces(plan).or_cannot("create the services' namespaces")?;
     // Seeding a volume can take long, and must not outlive the runner.
     thread::spawn(|| {
@@ -128,13 +128,13 @@ fn prepare(plan: &Plan) -> Result<()> {
 }
 
 /// The new network namespace is the pod's gateway.
-fn enter() -> io::Result<()> {
+fn enter(mode: Mode) -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET)?;
     sys::propagate(MsFlags::MS_SLAVE)?;
     sys::mount("proc", "proc", "/proc".as_ref(), "")?;
     // The stage holds secrets. `noswap` needs root and Linux 6.4.
-    let mount = |options| sys::mount("tmpfs", "stage", STAGE.as_ref(), options);
-    mount("mode=755,noswap").or_else(|_| mount("mode=755"))
+    let options = if mode == Mode::Root && probe::has_linux([6, 4]) { "mode=755,noswap" } else { "mode=755" };
+    sys::mount("tmpfs", "stage", STAGE.as_ref(), options)
 }
 
 /// The pod's user namespace must own the services' network namespaces, or they could not mount `/sys`.

@@ -26,7 +26,6 @@ pub(crate) struct Cgroups {
 pub(crate) struct Usage {
     pub(crate) memory_bytes: u64,
     pub(crate) cpu_micros: u64,
-    pub(crate) oom_kills: u64,
 }
 
 impl Cgroups {
@@ -69,17 +68,22 @@ impl Cgroups {
     }
 
     pub(crate) fn usage(&self, name: &str) -> Usage {
-        let value = |file: &str, key: &str| {
-            let find = |text: String| text.lines().find_map(|line| line.strip_prefix(key)?.parse::<u64>().ok());
-            self.parents.iter().find_map(|parent| find(read(parent.join(name).join(file)))).unwrap_or(0)
-        };
-        let (memory, cpu_micros, events) = if self.is_v1() {
-            ("memory.usage_in_bytes", value("cpuacct.usage", "") / 1_000, "memory.oom_control")
+        let value = |file, key| self.value(name, file, key);
+        let (memory, cpu_micros) = if self.is_v1() {
+            (value("memory.usage_in_bytes", ""), value("cpuacct.usage", "") / 1_000)
         } else {
-            ("memory.current", value("cpu.stat", "usage_usec "), "memory.events")
+            (value("memory.current", ""), value("cpu.stat", "usage_usec "))
         };
-        let memory_bytes = value(memory, "").saturating_sub(value("memory.stat", "inactive_file "));
-        Usage { memory_bytes, cpu_micros, oom_kills: value(events, "oom_kill ") }
+        Usage { memory_bytes: memory.saturating_sub(value("memory.stat", "inactive_file ")), cpu_micros }
+    }
+
+    pub(crate) fn oom_kills(&self, name: &str) -> u64 {
+        self.value(name, if self.is_v1() { "memory.oom_control" } else { "memory.events" }, "oom_kill ")
+    }
+
+    fn value(&self, name: &str, file: &str, key: &str) -> u64 {
+        let find = |text: String| text.lines().find_map(|line| line.strip_prefix(key)?.parse().ok());
+        self.parents.iter().find_map(|parent| find(read(parent.join(name).join(file)))).unwrap_or(0)
     }
 
     /// Removes the cgroups whose names start with `prefix`. Blocks while their processes exit.

@@ -73,7 +73,7 @@ impl Directory {
     }
 }
 
-/// Removes what a killed runner left, so that the caller can delete `dir`. It blocks, and fails if the runner is alive.
+/// Removes what a killed runner left, and nothing else in `dir`. It blocks, and fails if the runner is alive.
 ///
 /// Without root it also removes the layer cache, whose files belong to subordinate ids.
 pub fn clean(dir: impl AsRef<Path>) -> Result<()> {

@@ -37,7 +37,7 @@ pub(crate) fn missing(config: &Config) -> Vec<String> {
     let privileged = read("/proc/self/uid_map").ends_with(&u32::MAX.to_string())
         && rustix::thread::capabilities(None).is_ok_and(|it| it.effective.contains(CapabilitySet::SYS_ADMIN));
     let problems = [
-        (numbers(&sysctl("kernel/osrelease")) < vec![5, 19], "containers need Linux 5.19 or later: upgrade the kernel"),
+        (!has_linux([5, 19]), "containers need Linux 5.19 or later: upgrade the kernel"),
         (
             sysctl("user/max_user_namespaces") == "0",
             "user namespaces are disabled: sudo sysctl user.max_user_namespaces=16384",
@@ -82,6 +82,10 @@ pub(crate) fn architecture() -> &'static str {
         "powerpc64" => "ppc64le",
         other => other,
     }
+}
+
+pub(crate) fn has_linux(version: [u32; 2]) -> bool {
+    numbers(&read("/proc/sys/kernel/osrelease"))[..] >= version[..]
 }
 
 fn numbers(version: &str) -> Vec<u32> {

@@ -82,7 +82,8 @@ pub(crate) fn bind_idmapped(source: &Path, target: &Path, namespace: &File) -> i
 #[repr(C, align(8))]
 struct LoopConfig {
     fd: RawFd,
-    before: [u8; 56],
+    block_size: u32,
+    before: [u8; 52],
     flags: u32,
     after: [u8; 240],
 }
@@ -92,9 +93,12 @@ pub(crate) fn attach_loop(backing: &File) -> io::Result<(String, File)> {
     const LOOP_CTL_GET_FREE: libc::Ioctl = 0x4C82;
     const LOOP_CONFIGURE: libc::Ioctl = 0x4C0A;
     const LO_FLAGS_AUTOCLEAR: u32 = 4;
+    const LO_FLAGS_DIRECT_IO: u32 = 16;
     const { assert!(size_of::<LoopConfig>() == 304) };
     let control = File::open("/dev/loop-control")?;
-    let config = LoopConfig { fd: backing.as_raw_fd(), before: [0; 56], flags: LO_FLAGS_AUTOCLEAR, after: [0; 240] };
+    // On cgroup v2 a second cache below the device counts against the writer's dirty limit, and stalls its writeback.
+    let flags = LO_FLAGS_AUTOCLEAR | LO_FLAGS_DIRECT_IO;
+    let config = LoopConfig { fd: backing.as_raw_fd(), block_size: 4096, before: [0; 52], flags, after: [0; 240] };
     // Another process may take the free device first.
     for _ in 0..1_000 {
         // SAFETY: This request takes no argument.

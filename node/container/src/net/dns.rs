@@ -115,10 +115,8 @@ impl Gateway {
         request.metadata.recursion_desired = true;
         request.add_query(Query::query(query.name.clone(), query.query_type));
         for resolver in &self.resolvers {
-            if !self.sandbox.lease.is_held() {
-                // Waiting would use up the pod's queries, and service names must keep resolving.
-                timeout(UPSTREAM_TIMEOUT, self.sandbox.lease.held()).await.map_err(|_| ResponseCode::ServFail)?;
-            }
+            // Waiting longer would use up the pod's queries, and service names must keep resolving.
+            timeout(UPSTREAM_TIMEOUT, self.sandbox.lease.held()).await.map_err(|_| ResponseCode::ServFail)?;
             let Ok(Ok(response)) = timeout(UPSTREAM_TIMEOUT, exchange(*resolver, &request)).await else { continue };
             match response.metadata.response_code {
                 ResponseCode::NoError => return Ok(response.answers),

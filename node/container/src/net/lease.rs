@@ -1,10 +1,13 @@
 //! Holds a pod's traffic and timers while its volumes' lease has lapsed, so that a replaced writer serves nothing.
 
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{Either, select};
 use socket2::SockRef;
+use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
@@ -55,9 +58,23 @@ impl Lease {
             let _ = stream.set_nodelay(true);
             reset_on_close(stream, true);
         }
-        if let Ok((true, true)) = tokio::try_join!(self.copy(&a, &b), self.copy(&b, &a)) {
+        if self.copy_both(&a, &b).await.unwrap_or(false) {
             reset_on_close(&a, false);
             reset_on_close(&b, false);
+        }
+    }
+
+    async fn copy_both(&self, a: &TcpStream, b: &TcpStream) -> io::Result<bool> {
+        let (forward, backward) = (pin!(self.copy(a, b)), pin!(self.copy(b, a)));
+        let (first, ended, second) = match select(forward, backward).await {
+            Either::Left((first, second)) => (first?, a, second),
+            Either::Right((first, second)) => (first?, b, second),
+        };
+        // Nothing reads the ended side now. Only a failed keepalive shows that its peer is gone.
+        tokio::select! {
+            biased;
+            second = second => Ok(first && second?),
+            _ = ended.ready(Interest::ERROR) => Ok(false),
         }
     }
 

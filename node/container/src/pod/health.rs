@@ -1,4 +1,6 @@
-//! When a service becomes healthy, and when it no longer is. A problem is a line of cause and a line of advice.
+//! When a service becomes healthy, and when it no longer is.
+//!
+//! A problem's first line is its cause and may be shown to anyone. The app's output and the advice follow.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -131,10 +133,9 @@ impl Supervisor<'_> {
             Probe::Http { port, path } => self.sandbox.lease.timeout(limit, self.probe_http(*port, path)).await,
             Probe::Inherit | Probe::Disabled => Some(Ok(())),
         };
-        outcome.unwrap_or_else(|| Err(format!("no result within {} s", limit.as_secs_f32()))).map_err(|cause| {
-            let cause = cause.lines().next().unwrap_or_default();
-            format!("its health check failed: {cause}\nCorrect the app or its health check.")
-        })
+        outcome
+            .unwrap_or_else(|| Err(format!("no result within {} s", limit.as_secs_f32())))
+            .map_err(|cause| format!("its health check failed: {cause}\nCorrect the app or its health check."))
     }
 
     /// The time limit starts with the command, so that a busy node does not fail a healthy app.
@@ -162,14 +163,16 @@ impl Supervisor<'_> {
         }
         let _ = tokio::time::timeout(SETTLE, &mut output).await;
         let (stdout, stderr) = output.take_output().unwrap_or_default();
-        Some(Err(format!("exit status {status}, output {:?}", (stdout + &stderr).trim())))
+        Some(Err(format!("exit status {status}\nThe check printed {:?}.", (stdout + &stderr).trim())))
     }
 
-    async fn probe_http(&self, port: u16, path: &str) -> Result<(), String> {
+    async fn probe_http(&self, port: u16, target: &str) -> Result<(), String> {
+        // The query may hold a token.
+        let path = target.split('?').next().unwrap_or_default();
         let failed = |error: std::io::Error| format!("GET {path}: {error}");
         let mut stream = self.sandbox.dial(self.index, port).await.map_err(|error| error.message)?;
         let headers = "User-Agent: bocage-health\r\nAccept: */*\r\nConnection: close";
-        let request = format!("GET {path} HTTP/1.1\r\nHost: localhost:{port}\r\n{headers}\r\n\r\n");
+        let request = format!("GET {target} HTTP/1.1\r\nHost: localhost:{port}\r\n{headers}\r\n\r\n");
         stream.write_all(request.as_bytes()).await.map_err(failed)?;
         let (mut response, mut line) = (BufReader::new(stream.take(DISCARDED_BYTES_MAX)), Vec::new());
         (&mut response).take(OUTPUT_BYTES_MAX).read_until(b'\n', &mut line).await.map_err(failed)?;

@@ -50,9 +50,11 @@ impl Log {
         Self(watch::Sender::new(Backlog { sources: services.into_iter().map(source).collect(), ..Backlog::default() }))
     }
 
-    /// A line of the runner's own, which is never dropped.
+    /// The runner's own lines, which are never dropped.
     pub(super) fn note(&self, service: usize, text: &str) {
-        self.0.send_modify(|backlog| backlog.push(service, true, format!("bocage: {text}")));
+        for line in text.lines() {
+            self.0.send_modify(|backlog| backlog.push(service, true, format!("bocage: {line}")));
+        }
     }
 
     pub(crate) fn output(&self, service: usize, stderr: bool, text: String) {

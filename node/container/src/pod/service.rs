@@ -1,5 +1,6 @@
 //! Supervises one service: its dependencies, release command, restarts and stop.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use bocage_workload::{Condition, Restart, Service};
@@ -18,6 +19,7 @@ use crate::{Error, Result};
 pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(3);
 const GRACE_DEFAULT: Duration = Duration::from_secs(10);
 const GRACE_MAX: Duration = Duration::from_mins(5);
+const OOM_INTERVAL: Duration = Duration::from_secs(3);
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// Someone is waiting for a deploy.
@@ -219,8 +221,23 @@ impl<'a> Supervisor<'a> {
                 if !self.pod.is_ready() && self.pod.progress(self.index).state == Starting {
                     return Err(Error::app(problem));
                 }
+                self.pod.log.note(self.index, &problem);
                 self.terminate(run).await;
                 Ok(Exit::failure("was unhealthy", &problem))
+            }
+            never = self.report_oom_kills() => match never {},
+        }
+    }
+
+    /// The kernel may kill only a worker process, which would otherwise vanish without explanation.
+    async fn report_oom_kills(&self) -> Infallible {
+        let (mut reported, limit) = (0, self.service.limits.memory_bytes >> 20);
+        loop {
+            sleep(OOM_INTERVAL).await;
+            let kills = self.sandbox.plan.cgroups.oom_kills(&self.pod.container_id(self.index));
+            if kills > std::mem::replace(&mut reported, kills) {
+                let text = format!("bocage: a process ran out of memory at the limit of {limit} MiB and was killed");
+                self.pod.log.output(self.index, true, text);
             }
         }
     }
@@ -263,7 +280,7 @@ impl<'a> Supervisor<'a> {
         let last = self.pod.log.tail(self.index).pop().filter(|line| line.starts_with("exec ")).unwrap_or_default();
         let (cause, fix) = if status == 0 {
             (cause, None)
-        } else if self.sandbox.plan.cgroups.usage(&self.pod.container_id(run.container)).oom_kills > 0 {
+        } else if self.sandbox.plan.cgroups.oom_kills(&self.pod.container_id(run.container)) > 0 {
             let limit = self.service.limits.memory_bytes >> 20;
             (format!("ran out of memory at its limit of {limit} MiB"), Some("Raise its memory limit.".into()))
         } else if last.ends_with("exec format error") {

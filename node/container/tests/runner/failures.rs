@@ -56,6 +56,7 @@ async fn a_timeout_says_what_was_missing() {
     let mut cases: [(_, &[_]); _] = [
         (web("p", "httpd -f -p 8080"), &["not listen on port 80", "port to 8080"]),
         (web("p", "httpd -f -p 127.0.0.1:80"), &["127.0.0.1:80 only", "0.0.0.0:80"]),
+        (changed(|it| it.healthcheck = Some(check(Probe::Command(sh("echo no; exit 2"))))), &["status 2\n", "\"no\""]),
         (web("p", IDLE), &["not listen on any port"]),
         (changed(|it| it.healthcheck = Some(http("/up"))), &["GET /up returned status 404"]),
     ];

@@ -37,14 +37,28 @@ async fn greedy_services_hurt_only_themselves() {
     assert_has(&runner.sh("p", "dd if=/dev/zero of=/big bs=1M count=16; rm /big").await, &["No space left"]);
     assert_has(&runner.sh("p", "for i in $(seq 2000); do : >/tmp/$i; done").await, &["No space left"]);
 
+    let in_force = format!("[ $({}) = {} ]", limit("memory/memory.limit_in_bytes", "memory.max"), 32 << 20);
+    let hog = format!("{in_force} && dd if=/dev/zero of=/dev/null bs=64M count=1");
+    runner.sh("p", &hog).await;
+    runner.expect_log("p", "a process ran out of memory").await;
+
     assert_eq!(runner.sh("p", &limit("pids/pids.max", "pids.max")).await, "32");
     assert_has(&runner.sh("p", "for i in $(seq 64); do sleep 60 & done").await, &["can't fork"]);
 
-    let in_force = format!("[ $({}) = {} ]", limit("memory/memory.limit_in_bytes", "memory.max"), 32 << 20);
-    greedy.app.services[0].command = Some(sh(&format!("{in_force} && dd if=/dev/zero of=/dev/null bs=64M count=1")));
+    greedy.app.services[0].command = Some(sh(&hog));
     let error = runner.client.start(Launch { pod: "hog".into(), ..greedy }).await.unwrap_err();
     assert_has(&error.message, &["out of memory", "32 MiB", "Raise"]);
 
     runner.sh("neighbour", "echo unharmed >/www/index.html").await;
     assert_eq!(runner.get("neighbour").await, "unharmed");
+}
+
+/// On cgroup v2 this stalls unless the loop device uses direct I/O.
+#[tokio::test]
+#[ignore = "writes 256 MiB"]
+async fn a_service_can_write_more_than_its_memory() {
+    let (runner, mut app) = (Runner::new().await, service("web", SERVE));
+    app.limits.memory_bytes = 32 << 20;
+    runner.start(launch("p", [app])).await;
+    assert_has(&runner.sh("p", "dd if=/dev/zero of=/big bs=1M count=256").await, &["256+0 records out"]);
 }

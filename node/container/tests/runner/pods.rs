@@ -50,7 +50,7 @@ async fn the_description_is_honoured() {
         ("echo $(id -u) $(id -G) $(hostname) $PWD", "1000 1000 7 box /created"),
         ("cat /src/modules/lib /src/main /etc/app.conf /run/secrets/key", "image tree file hunter2"),
         ("stat -fc %T /run/secrets/key; echo $(($(stat -fc %b*%S /dev/shm)))", "tmpfs\n1048576"),
-        ("touch /run/a /cache/a /tmp/a", "touch: /tmp/a: Read-only file system"),
+        ("touch /src/a /run/a /cache/a /tmp/a", "touch: /tmp/a: Read-only file system"),
         ("grep CapBnd /proc/1/status", "CapBnd:\t0000000000000001"),
     ] {
         assert_eq!(runner.sh("p", script).await, expected);
