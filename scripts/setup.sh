@@ -5,8 +5,9 @@ cache="${BOCAGE_CACHE:-${HOME:-$PWD/target}/.cache/bocage}"
 # Debian leaves these out of the PATH of ordinary users, and of root after a plain `su`.
 export PATH="$PATH:/usr/sbin:/sbin"
 
+# has COMMAND|/PATH
 has() {
-    type -P "$1" >/dev/null
+    [[ "$1" == /* && -e "$1" ]] || type -P "$1" >/dev/null
 }
 
 # install_packages PACKAGE...: as root, or through sudo if that needs no password. Otherwise prints the command.
@@ -36,6 +37,10 @@ need_compilers() {
         return 1
     fi
     need cc:build-essential
+}
+
+need_runner() {
+    need runc:runc ip:iproute2 nft:nftables mkfs.ext4:e2fsprogs newuidmap:uidmap fusermount3:fuse3
 }
 
 # Tells CI, which may run in another clone, where this machine has compiled dependencies.

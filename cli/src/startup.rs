@@ -176,6 +176,36 @@ fn operators(instances: &[&Instance]) -> String {
     instances.iter().map(|it| it.operator.as_str()).collect::<Vec<_>>().join(", ")
 }
 
+/// After a change of secrets: waits until the running containers, if any, have restarted with them.
+pub(crate) async fn until_restarted(control: &Control, cell: CellId) -> Result<(), Failure> {
+    let began = Instant::now();
+    loop {
+        let status = poll(control, cell).await?;
+        let mut waiting = Vec::new();
+        for it in status.instances.iter().filter(|it| status.kind == "container" && it.state == "running") {
+            if control.probe(&format!("{}/settled", crate::hosts::prefix(cell, &it.node_id))).await != Some(true) {
+                waiting.push(it);
+            }
+        }
+        if waiting.is_empty() {
+            return Ok(());
+        }
+        // At first, a reason may be from before the change.
+        let stuck = waiting.iter().find_map(|it| it.reason.as_deref()).filter(|_| began.elapsed() > PLACE_MAX);
+        if let Some(why) =
+            status.last_failure.as_deref().or(stuck).or((began.elapsed() > START_MAX).then_some("it timed out"))
+        {
+            let what = format!(
+                "the change is committed, but {} did not restart with it: {}",
+                status.app,
+                crate::say::printable(why)
+            );
+            return Err(Failure::new(Exit::Partial, "not-running", what)
+                .next("the old containers still serve, but a failover would not: correct the secrets"));
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};

@@ -104,7 +104,12 @@ async fn upload_tree(control: &Control, local: &Local) -> Result<(), Failure> {
     let missing = control.post("/v1/trees", local.tree().encode(), Repeat::Safely).await?;
     let missing: Vec<_> = missing.as_chunks().0.iter().copied().map(Hash).collect();
     let (root, total, mut done) = (root(local), local.upload_bytes(&missing), 0);
-    control.say.step(format!("uploading {} of {}", say::in_bytes(total), say::in_bytes(local.tree().size_bytes())));
+    let size = say::in_bytes(local.tree().size_bytes());
+    control.say.step(if total == 0 {
+        format!("{size} already stored")
+    } else {
+        format!("uploading {} of {size}", say::in_bytes(total))
+    });
     let progress = Progress::new(control.say, "uploading");
     for batch in local.batches(&missing) {
         let batch = batch?;

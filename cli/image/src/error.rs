@@ -29,11 +29,11 @@ impl Error {
     }
 
     pub(crate) fn invalid(message: impl Display) -> Self {
-        Self::new("image_invalid", message, "Build or export the image again, as an OCI or Docker image.")
+        Self::new("image-invalid", message, "Build or export the image again, as an OCI or Docker image.")
     }
 
     pub(crate) fn too_large(message: impl Display) -> Self {
-        Self::new("image_too_large", message, "Remove the oversized content, and keep bulk data in a volume.")
+        Self::new("image-too-large", message, "Remove the oversized content, and keep bulk data in a volume.")
     }
 
     pub(crate) fn digest(expected: impl Display, actual: impl Display) -> Self {
@@ -42,13 +42,13 @@ impl Error {
 
     pub(crate) fn corrupt(detail: impl Display) -> Self {
         let help = "The content is corrupt or was changed. Export or push the image again.";
-        Self::new("image_digest", format!("digest mismatch: {detail}"), help)
+        Self::new("image-digest", format!("digest mismatch: {detail}"), help)
     }
 
     pub(crate) fn io(path: &Path) -> impl Fn(io::Error) -> Self + Copy {
         move |error| {
             let help = "Check the path, its permissions and the free disk space.";
-            Self::new("image_io", format!("cannot access {}: {error}", path.display()), help)
+            Self::new("image-io", format!("cannot access {}: {error}", path.display()), help)
         }
     }
 

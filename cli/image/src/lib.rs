@@ -94,7 +94,7 @@ pub async fn resolve_in(
 ) -> Result<Resolved, Error> {
     let architecture = architecture(&options.architecture).ok_or_else(|| {
         let message = format!("unsupported platform {:?}", options.architecture);
-        Error::new("image_architecture", message, "Set `platform` to a Linux platform, such as linux/amd64.")
+        Error::new("image-architecture", message, "Set `platform` to a Linux platform, such as linux/amd64.")
     })?;
     let job = Job { options, architecture, environment, cache: Cache::open(&options.cache)? };
     let (name, store) = match source {

@@ -43,7 +43,7 @@ impl Local {
     pub(crate) async fn open(path: PathBuf, selector: Selector, cache: &Cache) -> Result<Self, Error> {
         if !path.try_exists().map_err(Error::io(&path))? {
             let help = "Correct the path, which is relative to the manifest or compose file.";
-            return Err(Error::new("image_not_found", format!("{} does not exist", path.display()), help));
+            return Err(Error::new("image-not-found", format!("{} does not exist", path.display()), help));
         }
         let cache = cache.clone();
         blocking(move || {
@@ -68,7 +68,7 @@ impl Local {
         }
         if !self.contains("manifest.json") {
             let help = "Create it with `docker save` (not `docker export`), `podman save` or `skopeo copy`.";
-            return Err(Error::new("image_invalid", "it has neither index.json nor manifest.json", help));
+            return Err(Error::new("image-invalid", "it has neither index.json nor manifest.json", help));
         }
         let mut listed = Vec::new();
         for mut entry in json::<Vec<Saved>>(&self.read("manifest.json")?, "manifest.json")? {
@@ -94,7 +94,7 @@ impl Local {
         let names = listed.iter().take(20).map(name).collect::<Vec<_>>().join(", ");
         let missing = |problem: &str| {
             Error::new(
-                "image_not_found",
+                "image-not-found",
                 format!("{problem} (it has: {names})"),
                 "Append one of these to the path, as PATH:TAG.",
             )
@@ -113,7 +113,7 @@ impl Local {
             let message = format!("digest mismatch: pinned {digest}, found {}", listed[0].digest);
             listed.retain(|it| it.digest.to_string() == *digest);
             if listed.is_empty() {
-                return Err(Error::new("image_digest", message, "Correct the digest, or restore the pinned image."));
+                return Err(Error::new("image-digest", message, "Correct the digest, or restore the pinned image."));
             }
         }
         if !is_one(&listed) {
@@ -149,7 +149,7 @@ impl Local {
     }
 
     fn contains(&self, name: &str) -> bool {
-        !self.region(name).is_err_and(|error| error.code == "image_invalid")
+        !self.region(name).is_err_and(|error| error.code == "image-invalid")
     }
 
     fn read(&self, name: &str) -> Result<Vec<u8>, Error> {

@@ -86,7 +86,7 @@ impl Store {
         let (total, diff_ids) = (blobs.len(), file.diff_ids());
         if total > LAYERS_MAX {
             let message = format!("it has {total} layers, and the limit is {LAYERS_MAX}");
-            return Err(Error::new("image_too_large", message, "Combine steps of the Dockerfile."));
+            return Err(Error::new("image-too-large", message, "Combine steps of the Dockerfile."));
         }
         if diff_ids.len() != total {
             return Err(Error::invalid(format!(
@@ -214,7 +214,7 @@ fn wrong_architecture(wanted: &str, available: &[Platform]) -> Error {
     let help = format!("Rebuild it with `--platform linux/{wanted}`{}.", other.unwrap_or_default());
     Error {
         architectures: linux.into_iter().map(Into::into).collect(),
-        ..Error::new("image_architecture", message, help)
+        ..Error::new("image-architecture", message, help)
     }
 }
 

@@ -100,7 +100,7 @@ pub(crate) fn components(path: &[u8]) -> Result<impl DoubleEndedIterator<Item = 
 
 pub(crate) fn escapes(name: &[u8], how: &str) -> Error {
     let help = "Rebuild the image without this entry. If you did not build it, do not trust it.";
-    Error::new("image_unsafe", format!("a path escapes the root: {} {how}", quoted(name)), help)
+    Error::new("image-unsafe", format!("a path escapes the root: {} {how}", quoted(name)), help)
 }
 
 pub(crate) fn quoted(path: &[u8]) -> String {

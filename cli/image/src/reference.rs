@@ -31,7 +31,7 @@ impl FromStr for Reference {
         let invalid = |reason: &str| {
             let help = "Write [REGISTRY/]NAME[:TAG][@sha256:DIGEST] with a lowercase name, oci:PATH[:TAG], \
                 oci-archive:PATH, docker-archive:PATH, docker-daemon:NAME or containers-storage:NAME.";
-            Error::new("image_reference", reason, help)
+            Error::new("image-reference", reason, help)
         };
         match text.split_once(':') {
             Some((_, "")) => Err(invalid("nothing follows the colon")),

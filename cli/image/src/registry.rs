@@ -29,7 +29,7 @@ const IDLE_SECONDS: u32 = 30;
 /// Consecutive attempts at a layer that get no further.
 const STALLS_MAX: u32 = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-const UNREACHABLE: &str = "registry_unreachable";
+const UNREACHABLE: &str = "registry-unreachable";
 const MEDIA_TYPES: [&str; 4] = [
     media::OCI_IMAGE_INDEX_MEDIA_TYPE,
     media::OCI_IMAGE_MEDIA_TYPE,
@@ -108,7 +108,7 @@ impl Registry {
                 blocking(move || region.check(Some(&digest), &cache)).await
             };
             match attempt.await {
-                Err(error) if error.code == "image_digest" => {
+                Err(error) if error.code == "image-digest" => {
                     fs::remove_file(&path).map_err(Error::io(&path))?;
                     if !reused {
                         return Err(error);
@@ -190,7 +190,7 @@ impl Registry {
         let local = "For a local image, write docker-daemon:NAME or containers-storage:NAME.";
         match (status, failure) {
             (401 | 403, _) => Error::new(
-                "registry_auth",
+                "registry-auth",
                 format!("{host} denied access to {repository} {}", self.login.origin),
                 format!("Check the name, and run `docker login {host}` or `podman login {host}`. {local}"),
             ),
@@ -198,10 +198,10 @@ impl Registry {
                 let tag = format!("tag {}", self.name.tag().unwrap_or("latest"));
                 let version = self.name.digest().map_or(tag, |digest| format!("digest {digest}"));
                 let help = format!("Correct the name, tag or digest, or push the image. {local}");
-                Error::new("image_not_found", format!("{host} has no {repository} with {version}"), help)
+                Error::new("image-not-found", format!("{host} has no {repository} with {version}"), help)
             }
             (429, _) => Error::new(
-                "registry_rate_limit",
+                "registry-rate-limit",
                 format!("the pull rate limit of {host} is exceeded"),
                 format!("Try again later, or run `docker login {host}` for a higher limit."),
             ),

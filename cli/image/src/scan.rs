@@ -82,7 +82,7 @@ pub(crate) fn decompress<'a>(mut reader: impl BufRead + 'a) -> Result<(Compressi
         }
         [0xfd, b'7', b'z', b'X', b'Z', ..] | [b'B', b'Z', b'h', _, b'1', b'A', b'Y', ..] => {
             return Err(Error::new(
-                "image_invalid",
+                "image-invalid",
                 "xz and bzip2 are not supported",
                 "Decompress it, or use gzip or zstd.",
             ));

@@ -47,7 +47,7 @@ pub(crate) async fn build(build: &Build, job: &Job<'_>) -> Result<Local, Error> 
     let status = command.status().await.map_err(Error::io(tool.program.as_ref()))?;
     if !status.success() {
         let message = format!("{} could not build {} ({status})", tool.program, dockerfile.display());
-        return Err(Error::new("build_failed", message, "Fix the error in the builder's output above."));
+        return Err(Error::new("build-failed", message, "Fix the error in the builder's output above."));
     }
     tool.export(&tag).await
 }
@@ -57,7 +57,7 @@ fn dockerfile(context: &Path, named: Option<&Path>) -> Result<PathBuf, Error> {
         named.map_or_else(|| ["Dockerfile", "Containerfile", "dockerfile"].map(Path::new).to_vec(), |it| vec![it]);
     names.iter().map(|name| context.join(name)).find(|path| path.is_file()).ok_or_else(|| {
         let message = format!("{} does not exist", context.join(names[0]).display());
-        Error::new("build_failed", message, "Correct the build directory, or set `dockerfile` relative to it.")
+        Error::new("build-failed", message, "Correct the build directory, or set `dockerfile` relative to it.")
     })
 }
 
@@ -74,7 +74,7 @@ impl<'a> Tool<'a> {
         }
         let help =
             format!("Install or start {}, or deploy an image from a registry or archive.", programs.join(" or "));
-        Err(Error::new("no_builder", format!("no container tool works ({})", reasons.join("; ")), help))
+        Err(Error::new("no-builder", format!("no container tool works ({})", reasons.join("; ")), help))
     }
 
     pub(crate) async fn export(&self, name: &str) -> Result<Local, Error> {
@@ -88,7 +88,7 @@ impl<'a> Tool<'a> {
         command.stdout(file.reopen().map_err(Error::io(file.path()))?);
         run(command).await.map_err(|reason| {
             let help = format!("Check the name with `{} images`, and the free disk space.", self.program);
-            Error::new("image_not_found", format!("{} could not export it: {reason}", self.program), help)
+            Error::new("image-not-found", format!("{} could not export it: {reason}", self.program), help)
         })?;
         Local::open(file.path().into(), Selector::default(), &self.job.cache).await
     }

@@ -146,7 +146,13 @@ impl What {
             let folder = path.with_file_name(".");
             return implied(&folder, &directory_name(&folder), "container", &[("build", "."), ("dockerfile", &file)]);
         }
+        if path.is_file() && has_extension(path, &["html", "htm"]) {
+            return Err(
+                Failure::new(Exit::Usage, "site", format!("{file} is a single page")).next("deploy its directory")
+            );
+        }
         Found::at(path).map(|found| (found, None)).map_err(|failure| match failure.code.as_str() {
+            "unreadable" if file.contains(':') => failure.next(format!("for an image, use --image {}", path.display())),
             "no-manifest" => failure.next(
                 "pass the path of a bocage.toml, compose file, Dockerfile, static site or .wasm file, or create a \
                  project: bocage init",
@@ -182,6 +188,13 @@ fn pack_site(found: &Found, owner: Owner, say: Say) -> Result<Local, Failure> {
     let options = bocage_site::Options { spa: found.spa, exclude: found.file.iter().cloned().collect() };
     let packed = bocage_site::pack(found.folder.join(path), owner, &options);
     let packed = packed.map_err(|error| Failure::new(Exit::Usage, "site", error.to_string()))?;
+    let is_source =
+        found.folder.join("package.json").exists().then_some("it has a package.json, so it looks like source code");
+    let risk = packed.warnings.iter().map(String::as_str).find(|it| it.contains("will be public")).or(is_source);
+    if let Some(risk) = risk.filter(|_| found.file.is_none()) {
+        return Err(Failure::new(Exit::Usage, "site", format!("not publishing {}: {risk}", found.folder.display()))
+            .next("deploy the build's output directory, or confirm this one with [site] path in a bocage.toml"));
+    }
     packed.warnings.iter().for_each(say::warning);
     say.step(format!("packed {}", say::counted(packed.files, "file")));
     Ok(packed.local)

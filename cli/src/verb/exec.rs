@@ -44,6 +44,9 @@ pub(crate) struct Exec {
     /// Allocate no terminal, even if this is one
     #[arg(long, short = 'T')]
     no_tty: bool,
+    /// Docker's flags, for what is the default here
+    #[arg(short = 'i', short_alias = 't', hide = true, action = clap::ArgAction::Count)]
+    _interactive: u8,
 }
 
 impl Exec {

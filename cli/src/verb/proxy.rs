@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::{
     control::{Control, encode},
-    failure::Failure,
+    failure::{Exit, Failure},
     hosts,
     invocation::Invocation,
     say,
@@ -63,7 +63,19 @@ impl Proxy {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
-        hosts::of_container(&control, cell, self.instance).await?;
+        let node = hosts::of_container(&control, cell, self.instance).await?;
+        if let Some(wanted) = &self.ports.service {
+            let services: Vec<bocage_container::ServiceStatus> = control.get(&format!("{node}/services")).await?;
+            let names: Vec<_> = services.into_iter().map(|service| service.name).collect();
+            if !names.contains(wanted) {
+                return Err(Failure::new(
+                    Exit::NotFound,
+                    "not-found",
+                    format!("{} has no service {wanted:?}", self.app),
+                )
+                .next(format!("use one of: {}", names.join(", "))));
+            }
+        }
         let unbound = |error| {
             Failure::io(format!("cannot listen on port {}", self.ports.local), &error).next("choose another local port")
         };

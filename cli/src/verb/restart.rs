@@ -43,6 +43,7 @@ impl Restart {
         let release = status.releases.iter().find(|it| it.current).map_or(0, |it| it.number);
         if !self.no_wait {
             deploy::until_serving(&control, cell, release, Goal::Restart(release)).await?;
+            crate::startup::until_restarted(&control, cell).await?;
         }
         at.say.done(
             &applied,

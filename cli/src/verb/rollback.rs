@@ -55,6 +55,7 @@ impl Rollback {
         if !self.no_wait {
             super::deploy::until_running(&control, cell, applied.number).await?;
         }
+        super::volumes::warn_of_unmounted(&control, cell, &self.app).await;
         at.say.done(&applied, format!("Rolled {} back to release {to}, as release {}.", self.app, applied.number));
         Ok(())
     }

@@ -39,7 +39,8 @@ impl Scale {
         let cell = control.cell_of(tenant.id(), &self.app).await?;
         let now = control.app_status(cell).await?;
         let min = self.bounds.min.unwrap_or(now.scale_min);
-        let max = self.bounds.max.unwrap_or(now.scale_max);
+        let max =
+            self.bounds.max.unwrap_or(if now.kind == "container" { now.scale_max.max(min) } else { now.scale_max });
         if min > max {
             return Err(Failure::new(Exit::Usage, "bounds", format!("min ({min}) is greater than max ({max})"))
                 .next("pass both --min and --max"));

@@ -22,12 +22,13 @@ use super::{
 use crate::hosting::pod::Pod;
 
 #[derive(OpenApi)]
-#[openapi(paths(services, exec, connect, download))]
+#[openapi(paths(services, settled, exec, connect, download))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
         .route("/v1/cells/{cell}/nodes/{node}/services", get(services))
+        .route("/v1/cells/{cell}/nodes/{node}/settled", get(settled))
         .route("/v1/cells/{cell}/nodes/{node}/exec", post(exec))
         .route("/v1/cells/{cell}/nodes/{node}/connect", post(connect))
         .route("/v1/cells/{cell}/nodes/{node}/tree", post(download))
@@ -44,9 +45,10 @@ impl From<Error> for No {
     }
 }
 
-fn running<'a>(host: &'a Hosted, app: &App) -> Result<(&'a Client, Arc<Pod>), No> {
-    let pod = app.leases.iter().find_map(|lease| host.instances.pod(lease.instance));
-    let absent = || no(Code::Unreachable, format!("{} has no running container on this node", app.app));
+async fn running<'a>(host: &'a Hosted, app: &App) -> Result<(&'a Client, Arc<Pod>), No> {
+    let absent = || no(Code::Unreachable, format!("{} is not running at the moment: try again", app.app));
+    let lease = app.leases.iter().find(|lease| lease.node == host.apps.me).ok_or_else(absent)?;
+    let pod = host.instances.pod(lease.instance).await;
     host.runner().ok().map(|runner| &runner.pods).zip(pod).ok_or_else(absent)
 }
 
@@ -55,8 +57,19 @@ fn running<'a>(host: &'a Hosted, app: &App) -> Result<(&'a Client, Arc<Pod>), No
     params(("cell" = String, Path), ("node" = String, Path)),
     responses((status = 200, body = Vec<Object>)))]
 async fn services(host: Hosted, app: App) -> Said<Vec<ServiceStatus>> {
-    let (client, pod) = running(&host, &app)?;
+    let (client, pod) = running(&host, &app).await?;
     Ok(Json(client.list().await?.into_iter().filter(|it| it.pod == pod.name).flat_map(|it| it.services).collect()))
+}
+
+/// Whether the app's containers on a node have restarted with the current secrets.
+#[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/settled",
+    params(("cell" = String, Path), ("node" = String, Path)),
+    responses((status = 200, body = bool)))]
+async fn settled(host: Hosted, app: App) -> Json<bool> {
+    let app = host.apps.current(app.cell).await;
+    Json(app.is_some_and(|app| {
+        app.leases.iter().any(|it| host.instances.is_settled(it.instance, app.secrets.key_generation))
+    }))
 }
 
 /// Run a command in a container. The body is JSON with `command`, and optionally `service`, `user` and `tty`.
@@ -65,7 +78,7 @@ async fn services(host: Hosted, app: App) -> Said<Vec<ServiceStatus>> {
     responses((status = 101)))]
 async fn exec(host: Hosted, app: App, upgrade: Upgrade, body: Bytes) -> Result<Response, No> {
     let exec = serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))?;
-    let (client, pod) = running(&host, &app)?;
+    let (client, pod) = running(&host, &app).await?;
     Ok(upgrade.pipe(client.exec(&pod.name, exec).await?))
 }
 
@@ -81,7 +94,7 @@ struct Port {
         ("service" = Option<String>, Query)),
     responses((status = 101)))]
 async fn connect(host: Hosted, app: App, upgrade: Upgrade, Query(to): Query<Port>) -> Result<Response, No> {
-    let (client, pod) = running(&host, &app)?;
+    let (client, pod) = running(&host, &app).await?;
     let stream = client.connect(&pod.name, to.service.as_deref(), to.port).await?;
     let _ = stream.set_nodelay(true);
     Ok(upgrade.pipe(stream))

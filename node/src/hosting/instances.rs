@@ -73,9 +73,19 @@ impl Instances {
         lock(&self.slots).contains_key(&instance)
     }
 
-    /// The pod that serves now.
-    pub(crate) fn pod(&self, instance: InstanceId) -> Option<Arc<Pod>> {
-        match &*lock(&self.slots).get(&instance)?.serving.borrow() {
+    /// Whether the pod that serves is the one last ordered, with at least this generation of secrets.
+    pub(crate) fn is_settled(&self, instance: InstanceId, secrets: u64) -> bool {
+        lock(&self.slots).get(&instance).is_some_and(|slot| {
+            let wanted = slot.wanted.borrow();
+            wanted.secrets.key_generation >= secrets
+                && matches!(&*slot.serving.borrow(), Serving::Pod(pod) if pod.name == super::launch::pod_name(&wanted))
+        })
+    }
+
+    /// The pod that serves, once any restart is over.
+    pub(crate) async fn pod(&self, instance: InstanceId) -> Option<Arc<Pod>> {
+        let mut serving = lock(&self.slots).get(&instance)?.serving.clone();
+        match &*serving.wait_for(|it| !matches!(it, Serving::Held)).await.ok()? {
             Serving::Pod(pod) => Some(pod.clone()),
             _ => None,
         }

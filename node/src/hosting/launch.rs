@@ -2,7 +2,6 @@
 
 use bocage_container::{ErrorKind, Launch};
 use bocage_protocol::{
-    capacity::Usage,
     cell::{Description, Workload},
     codec,
     id::ContentHash,
@@ -117,28 +116,5 @@ impl Host {
             volumes: app.policy.has_volumes().then(|| VolumeKey { cell, recovery: app.line, lease: number }.encode()),
         };
         Ok((launch, label))
-    }
-
-    /// A later release gets no new grant, so it is checked against the hoster's conditions before it starts.
-    pub(super) async fn check_update(&self, start: &Start) -> Result<(), String> {
-        let conditions = self.conditions.borrow().clone();
-        let mut usage = Usage::default();
-        for app in self.apps.all().await.iter().filter(|app| app.tenant == start.tenant && app.removed.is_none()) {
-            let missing = app.policy.instance_needs().without(conditions.capabilities).to_string();
-            if app.cell == start.instance.cell && !missing.is_empty() {
-                return Err(format!("this node does not offer {missing}"));
-            }
-            let replica = app.members.iter().find(|it| it.node == self.apps.me).map(|_| app.policy.replica);
-            let instance = app.leases.iter().find(|it| it.node == self.apps.me).map(|_| app.policy.instance);
-            usage.resources = usage.resources.plus(&replica.unwrap_or_default()).plus(&instance.unwrap_or_default());
-        }
-        conditions.check_quota(start.tenant, &usage).map_err(|refusal| refusal.detail)?;
-        match self.offer().await {
-            Some((total, used)) if !total.covers(&used) => Err(format!(
-                "this node has no room for {}: ask for less, or stop and start the app to move it",
-                start.resources
-            )),
-            _ => Ok(()),
-        }
     }
 }

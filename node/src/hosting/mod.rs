@@ -13,15 +13,21 @@ pub(crate) mod pod;
 pub mod runner;
 mod supervisor;
 pub(crate) mod trees;
+mod updates;
 mod upkeep;
 pub(crate) mod volumes;
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use bocage_protocol::capacity::{Admission, Capabilities};
+use bocage_protocol::{
+    capacity::{Admission, Capabilities},
+    id::InstanceId,
+    resources::Resources,
+};
 use tokio::sync::watch;
 
 use self::{apps::Apps, instances::Instances, trees::Trees};
@@ -45,6 +51,8 @@ pub(crate) struct Host {
     pub(crate) instances: Arc<Instances>,
     /// What the hoster allows. The offer lists those of its capabilities that the runner provides or that need none.
     pub(crate) conditions: watch::Sender<Admission>,
+    /// What each instance was last allowed to use.
+    admitted: Mutex<BTreeMap<InstanceId, Resources>>,
     runner: Option<Runner>,
     logs: Arc<Logs>,
     site_cache: bocage_site::Cache,
@@ -80,6 +88,7 @@ impl Host {
             conditions: watch::Sender::new(Admission { capabilities, ..Admission::default() }),
             folder: folder.to_owned(),
             site_cache: bocage_site::Cache::new(SITE_CACHE_BYTES_MAX),
+            admitted: Mutex::default(),
             apps,
             mesh,
             runner,

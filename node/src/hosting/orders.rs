@@ -35,6 +35,7 @@ impl Runtime for Orders {
             }
             Order::Reconcile(cell) => self.host.apps.changed(Some(cell)),
             Order::Stop { instance, generation } => {
+                super::lock(&self.host.admitted).remove(&instance);
                 self.host.instances.stop(instance, u64::MAX);
                 self.host.instances.wasm.stop(instance, generation);
                 self.report(instance, generation, InstanceChange::Stopped);
@@ -56,15 +57,14 @@ impl Orders {
             Some((content, _)) => Source::Path(self.contents.path(content)),
             None => Source::Bytes(bytes::Bytes::new()),
         };
-        let update = (release > 1).then(|| start.clone());
+        let update = start.clone();
         let started = self.host.instances.wasm.start(start, source);
         let (inlet, host) = (self.inlet.clone(), self.host.clone());
         self.tasks.spawn(async move {
             follow_offer(&host).await;
             let start = async {
-                if let Some(update) = &update {
-                    host.check_update(update).await.map_err(crate::runtime::StartError::Mismatch)?;
-                }
+                host.check_update(&update).await.map_err(crate::runtime::StartError::Mismatch)?;
+
                 started.await
             };
             let change = match start.await {

@@ -125,9 +125,9 @@ impl Supervisor {
         (self.has_volumes, self.has_migrated) = (app.policy.has_volumes(), false);
         let name = pod_name(start);
         let is_running = self.pod().is_some_and(|pod| pod.name == name);
-        if start.release > 1 && !is_running {
-            host.check_update(start).await.map_err(Failed::Host)?;
-        }
+
+        host.check_update(start).await.map_err(Failed::Host)?;
+
         self.stop_strays(Some(&name)).await;
         if matches!(start.workload, Workload::Site { .. }) {
             let site = self.open_site(start).await?;

@@ -16,6 +16,7 @@ mod tape;
 mod control;
 mod door;
 mod papers;
+mod hosting;
 mod world;
 mod vectors;
 
@@ -53,7 +54,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 17] = [
+pub const ALL: [Target; 23] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
@@ -71,6 +72,12 @@ pub const ALL: [Target; 17] = [
     control::TARGET,
     door::TARGET,
     papers::TARGET,
+    hosting::BLOB,
+    hosting::COMPOSE,
+    hosting::IMAGE,
+    hosting::RUNNER,
+    hosting::VOLUME,
+    hosting::WEB,
 ];
 
 /// The target of that name.

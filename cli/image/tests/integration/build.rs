@@ -24,7 +24,7 @@ fn a_rebuild_changes_only_the_changed_layer() {
     let args = vec![("GREETING".into(), "a, b".into())];
     let build = Build { context: home.path("app"), dockerfile: None, target: Some("app".into()), args };
     let source = || Source::Build(build.clone());
-    fails(home.resolve(source()), "build_failed", "Dockerfile does not exist");
+    fails(home.resolve(source()), "build-failed", "Dockerfile does not exist");
 
     home.write("app/Dockerfile", DOCKERFILE);
     let first = home.resolve(source()).unwrap().image;
@@ -42,10 +42,10 @@ fn a_rebuild_changes_only_the_changed_layer() {
     assert_ne!(first.layers[2], second.layers[2]);
     let id = second.digest.trim_start_matches("sha256:");
     assert_eq!(home.pull(&format!("containers-storage:{id}")).unwrap().image.layers, second.layers);
-    fails(home.pull("containers-storage:localhost/absent"), "image_not_found", "could not export");
+    fails(home.pull("containers-storage:localhost/absent"), "image-not-found", "could not export");
 
-    fails(home.resolve(Source::Build(Build { target: None, ..build.clone() })), "build_failed", "could not build");
+    fails(home.resolve(Source::Build(Build { target: None, ..build.clone() })), "build-failed", "could not build");
     home.set("BOCAGE_BUILDER", "docker");
-    fails(home.resolve(source()), "no_builder", "docker: ");
-    fails(home.pull("docker-daemon:shop"), "no_builder", "Install or start docker");
+    fails(home.resolve(source()), "no-builder", "docker: ");
+    fails(home.pull("docker-daemon:shop"), "no-builder", "Install or start docker");
 }

@@ -50,19 +50,19 @@ fn escaping_entries_are_named() {
         &[(Symlink, "a", "."), (Symlink, "a/a/b", ".."), (Regular, "b/x", "")],
         &[(Symlink, "d/a", ".."), (Link, "b", "d/a"), (Regular, "b/x", "")],
     ] {
-        fails(scan_layer(&layer(entries)), "image_unsafe", &format!("{:?}", entries.last().unwrap().1));
+        fails(scan_layer(&layer(entries)), "image-unsafe", &format!("{:?}", entries.last().unwrap().1));
     }
-    fails(scan_layer(&layer(&[(Symlink, "a", "a"), (Regular, "a/x", "")])), "image_invalid", "loop");
+    fails(scan_layer(&layer(&[(Symlink, "a", "a"), (Regular, "a/x", "")])), "image-invalid", "loop");
 }
 
 #[test]
 fn oversized_content_is_rejected_from_its_header() {
-    fails(scan_layer(&header(Regular, "bomb", "", 8 << 30)), "image_too_large", "bomb");
+    fails(scan_layer(&header(Regular, "bomb", "", 8 << 30)), "image-too-large", "bomb");
     for kind in [XHeader, XGlobalHeader, GNULongName] {
-        fails(scan_layer(&[header(kind, "x", "", 1 << 30), vec![b'a'; 2 << 20]].concat()), "image_too_large", "header");
+        fails(scan_layer(&[header(kind, "x", "", 1 << 30), vec![b'a'; 2 << 20]].concat()), "image-too-large", "header");
     }
-    fails(scan_layer(&vec![0; 17 << 20]), "image_too_large", "follow");
-    fails(scan_layer(&header(Regular, "x", "", 10)), "image_invalid", "truncated");
+    fails(scan_layer(&vec![0; 17 << 20]), "image-too-large", "follow");
+    fails(scan_layer(&header(Regular, "x", "", 10)), "image-invalid", "truncated");
     let home = Home::new();
     for format in ["gnu", "pax"] {
         let sparse = |size| {
@@ -70,6 +70,6 @@ fn oversized_content_is_rejected_from_its_header() {
             scan_layer(&std::fs::read(home.path("layer")).unwrap())
         };
         assert_eq!(sparse("1M"), Ok(10_240));
-        fails(sparse("100G"), "image_too_large", "hole");
+        fails(sparse("100G"), "image-too-large", "hole");
     }
 }

@@ -50,29 +50,29 @@ fn corruption_is_caught_after_a_successful_scan() {
     }
     assert_eq!(home.pull("docker-archive:shop.tar").unwrap(), saved);
     corrupt(&home.path("shop.tar"));
-    fails(home.pull("docker-archive:shop.tar"), "image_digest", "layer 1 of 2");
+    fails(home.pull("docker-archive:shop.tar"), "image-digest", "layer 1 of 2");
     home.sh("truncate -s 9000 shop.tar");
-    fails(home.pull("docker-archive:shop.tar"), "image_invalid", "truncated");
+    fails(home.pull("docker-archive:shop.tar"), "image-invalid", "truncated");
 
     let resolved = home.pull("oci:shop").unwrap();
     corrupt(&resolved.files[0]);
-    fails(home.pull("oci:shop"), "image_digest", resolved.image.layers[0].digest.hex());
+    fails(home.pull("oci:shop"), "image-digest", resolved.image.layers[0].digest.hex());
     corrupt(&home.path("shop/blobs").join(resolved.image.digest.replace(':', "/")));
-    fails(home.pull("oci:shop"), "image_digest", &resolved.image.digest);
+    fails(home.pull("oci:shop"), "image-digest", &resolved.image.digest);
 }
 
 #[test]
 fn mistakes_list_what_is_available() {
     let mut home = Home::with_image();
-    fails(home.pull("oci:typo"), "image_not_found", "does not exist");
-    fails(home.pull("oci:shop:v2"), "image_not_found", "it has: v1");
-    fails(home.pull("docker-archive:base.tar"), "image_invalid", "docker save");
-    fails(home.pull("oci-archive:program"), "image_invalid", "not a valid tar");
-    fails(home.pull(&format!("oci:shop@{}", sha256(""))), "image_digest", "pinned");
+    fails(home.pull("oci:typo"), "image-not-found", "does not exist");
+    fails(home.pull("oci:shop:v2"), "image-not-found", "it has: v1");
+    fails(home.pull("docker-archive:base.tar"), "image-invalid", "docker save");
+    fails(home.pull("oci-archive:program"), "image-invalid", "not a valid tar");
+    fails(home.pull(&format!("oci:shop@{}", sha256(""))), "image-digest", "pinned");
     home.write("bad/manifest.json", r#"[{"Config": "../page"}]"#);
-    fails(home.pull("docker-archive:bad"), "image_unsafe", "../page");
+    fails(home.pull("docker-archive:bad"), "image-unsafe", "../page");
     home.architecture = "aarch64";
-    assert_eq!(fails(home.pull("oci:shop"), "image_architecture", "`platform`").architectures, ["amd64"]);
+    assert_eq!(fails(home.pull("oci:shop"), "image-architecture", "`platform`").architectures, ["amd64"]);
     home.make_index();
     assert_eq!(home.pull("oci:shop").unwrap().image.architecture, "arm64");
 }
@@ -85,7 +85,7 @@ fn short_names_mean_docker_hub() {
         assert!(matches!(text.parse(), Ok(Reference::Registry(name)) if name.whole() == format!("docker.io/{whole}")));
     }
     for text in ["", "Nginx", "nginx:", "a b", "nginx@sha256:12", "docker-daemon:--help"] {
-        fails(text.parse::<Reference>(), "image_reference", "NAME[:TAG]");
+        fails(text.parse::<Reference>(), "image-reference", "NAME[:TAG]");
     }
 }
 

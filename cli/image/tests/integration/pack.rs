@@ -22,5 +22,5 @@ fn packing_keeps_only_names_content_links_and_executable_bits() {
     assert_eq!(listing.lines().collect::<Vec<_>>(), expected);
     assert_eq!(pack("a/text").unwrap(), pack_bytes(b"hi", &home.path("cache")).unwrap());
     assert_eq!(pack("").unwrap(), pack("").unwrap(), "the cache is not packed into itself");
-    fails(pack("a/pipe"), "image_io", "not a regular file");
+    fails(pack("a/pipe"), "image-io", "not a regular file");
 }

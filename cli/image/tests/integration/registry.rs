@@ -98,10 +98,10 @@ fn indexes_pins_and_mirrors_resolve() {
     home.set("BOCAGE_REGISTRY_MIRROR", &registry.address);
     assert_eq!(home.pull("shop:docker").unwrap().image.config, local.config);
 
-    fails(home.pull("shop:v9"), "image_not_found", "library/shop with tag v9");
-    fails(home.pull(&format!("shop@{}", sha256(""))), "image_not_found", "with digest");
+    fails(home.pull("shop:v9"), "image-not-found", "library/shop with tag v9");
+    fails(home.pull(&format!("shop@{}", sha256(""))), "image-not-found", "with digest");
     home.architecture = "riscv64";
-    assert_eq!(fails(home.pull(&name), "image_architecture", "linux/arm64, not").architectures, ["amd64", "arm64"]);
+    assert_eq!(fails(home.pull(&name), "image-architecture", "linux/arm64, not").architectures, ["amd64", "arm64"]);
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn the_cache_is_shared_resumed_and_repaired() {
     corrupt(&first.files[0]);
     let hex = first.image.layers[0].digest.hex();
     corrupt(&home.path(&format!("registry/docker/registry/v2/blobs/sha256/{}/{hex}/data", &hex[..2])));
-    fails(pull(), "image_digest", hex);
+    fails(pull(), "image-digest", hex);
 }
 
 #[test]
@@ -146,9 +146,9 @@ fn a_dead_or_silent_registry_is_named() {
     let mut home = Home::new();
     home.set("BOCAGE_REGISTRY_TIMEOUT", "1");
     let dead = serve(drop);
-    fails(home.pull(&format!("{dead}/shop")), "registry_unreachable", &dead);
+    fails(home.pull(&format!("{dead}/shop")), "registry-unreachable", &dead);
     let silent = serve(|mut client| _ = io::copy(&mut client, &mut io::sink()));
-    fails(home.pull(&format!("{silent}/shop")), "registry_unreachable", "timed out");
+    fails(home.pull(&format!("{silent}/shop")), "registry-unreachable", "timed out");
 }
 
 #[test]
@@ -156,13 +156,13 @@ fn basic_auth_uses_podmans_and_dockers_logins() {
     let home = Home::with_image();
     home.write("htpasswd", HTPASSWD);
     let registry = Registry::start(&home, &json!({"htpasswd": {"realm": "test", "path": "htpasswd"}}));
-    fails(home.pull(&registry.image()), "registry_auth", "without credentials");
+    fails(home.pull(&registry.image()), "registry-auth", "without credentials");
     home.write(".docker/config.json", r#"{"credsStore": "not-installed"}"#);
-    fails(home.pull(&registry.image()), "registry_auth", "credential helper");
+    fails(home.pull(&registry.image()), "registry-auth", "credential helper");
     home.sh(&format!("skopeo login --tls-verify=false -u tenant -p secret {}", registry.address));
     assert_eq!(home.pull(&registry.image()).unwrap().files.len(), 2);
     registry.log_in(&home, ".docker/config.json", "tenant:wrong");
-    fails(home.pull(&registry.image()), "registry_auth", ".docker/config.json");
+    fails(home.pull(&registry.image()), "registry-auth", ".docker/config.json");
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn token_auth_exchanges_the_login() {
     let token =
         json!({"realm": format!("http://{issuer}/"), "service": "test", "issuer": "test", "rootcertbundle": "cert"});
     let registry = Registry::start(&home, &json!({"token": token}));
-    fails(home.pull(&registry.image()), "registry_auth", "docker login");
+    fails(home.pull(&registry.image()), "registry-auth", "docker login");
     registry.log_in(&home, ".docker/config.json", LOGIN);
     assert_eq!(home.pull(&registry.image()).unwrap().files.len(), 2);
 }

@@ -45,6 +45,7 @@ impl Import {
         })
         .await?;
         let (secrets, nodes) = (say::counted(imported.len(), "secret"), say::counted(holders, "node"));
+        crate::startup::until_restarted(&control, cell).await?;
         at.say.done(&applied, format!("Imported {secrets}, encrypted for {nodes}."));
         Ok(())
     }

@@ -67,6 +67,7 @@ impl Set {
         if !dropped.is_empty() {
             let _ = write!(done, " Deleted secrets: {}.", dropped.join(", "));
         }
+        crate::startup::until_restarted(&control, cell).await?;
         at.say.done(&applied, done);
         Ok(())
     }

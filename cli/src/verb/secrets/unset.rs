@@ -32,6 +32,7 @@ impl Unset {
             Ok(values)
         })
         .await?;
+        crate::startup::until_restarted(&control, cell).await?;
         at.say.done(&applied, format!("Deleted {}.", names.join(", ")));
         Ok(())
     }

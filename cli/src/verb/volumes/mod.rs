@@ -10,11 +10,13 @@ use std::{
 };
 
 use bocage_node::control::volumes::{self as api, VolumeAction};
+use bocage_protocol::id::CellId;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
 use crate::{
     confirm::{self, Answer},
+    control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
     quantity, say,
@@ -206,4 +208,18 @@ fn shown(state: &api::Volumes) -> String {
         let _ = write!(text, "\n{}", say::table(["SNAPSHOT", "TAKEN", "SIZE", "KIND"], rows));
     }
     text
+}
+
+/// For after a rollback, which may go to a release from before a volume.
+pub(super) async fn warn_of_unmounted(control: &Control, cell: CellId, app: &str) {
+    if control.app_status(cell).await.is_ok_and(|status| !status.volumes.is_empty())
+        && let Ok(replica) = Replica::find(control, cell).await
+    {
+        for volume in replica.state.volumes.iter().filter(|volume| !volume.mounted) {
+            say::warning(format!(
+                "this release of {app} does not mount volume {}, so what it writes is not kept",
+                volume.name
+            ));
+        }
+    }
 }

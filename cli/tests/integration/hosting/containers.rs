@@ -15,7 +15,8 @@ fn the_examples_deploy_and_outlive_their_host_and_registry() {
     mesh.write(
         "registries.conf",
         format!(
-            "[aliases]\nbusybox = '{REGISTRY}/library/busybox'\n[[registry]]\nlocation = '{REGISTRY}'\ninsecure = true"
+            "unqualified-search-registries = ['docker.io']
+            registry = [{{prefix = 'docker.io', location = '{REGISTRY}', insecure = true}}]"
         ),
     );
     mesh.write(
@@ -68,8 +69,11 @@ fn rolling_deploys_fail_no_request_and_bad_releases_say_why() {
         );
         "bocage deploy"
     };
-    let serving =
-        |text: &str| format!("sleep 1; chown app /www; echo {text}$TOKEN >/www/index.html; exec httpd -f -h /www");
+    let serving = |text: &str| {
+        format!(
+            "sleep 1; [ x$TOKEN != xbad ] || exit 4; chown app /www; echo {text}$TOKEN >/www/index.html; exec httpd -f -h /www"
+        )
+    };
     let host = &mesh.live(deploy(&serving("one"), ""));
     let everywhere = |text| mesh.nodes().for_each(|node| mesh.await_page(node, host, "/", text));
     everywhere("one");
@@ -79,6 +83,7 @@ fn rolling_deploys_fail_no_request_and_bad_releases_say_why() {
         || {
             mesh.sh(deploy(&serving("two"), "release_command = 'echo migrated'"));
             everywhere("two");
+            mesh.tries("echo bad | bocage secrets set shop TOKEN").failed(7, &["did not restart", "status 4"]);
             mesh.sh("echo -n -secret | bocage secrets set shop TOKEN");
             everywhere("two-secret");
             assert_eq!(mesh.sh("bocage logs shop | grep -c migrated$"), "1\n");

@@ -29,7 +29,7 @@ fn image(name: &str) -> String {
 
 fn run(command: &mut Command) -> String {
     let output = said(command.output().unwrap_or_else(|error| panic!("{command:?}: {error}")));
-    assert_eq!(output.code, 0, "{command:?}: {}{}", output.out, output.err);
+    assert_eq!(output.code, 0, "{:?}\n{}{}", command.get_args().last(), output.out, output.err);
     output.out
 }
 

@@ -27,6 +27,7 @@ fn a_site_is_released_rolled_back_exported_and_outlives_its_host() {
     assert!(second.contains("uploading") && !second.contains("MiB of"), "only the change is uploaded: {second}");
     assert_eq!(mesh.get(0, host, "/").unwrap(), "two");
     mesh.tries(&format!("ln -s ../../config 'My Shop/public/keys'; {deploy}")).failed(2, &["keys", "outside"]);
+    mesh.tries("mkdir source; cd source; touch index.html server.key; bocage deploy").failed(2, &["server.key"]);
     mesh.sh("bocage rollback my-shop; bocage export my-shop shop.tar");
     assert_eq!(mesh.get(0, &mesh.live("bocage import shop.tar --name copy"), "/").unwrap(), "one");
 

@@ -313,7 +313,7 @@ impl Exit {
         match &self.fix {
             Some(fix) => fix,
             None if self.success => {
-                "Keep its program in the foreground, or set `restart` to \"no\" for a one-off task."
+                "Keep its program in the foreground. A one-off task in a compose file needs `restart: \"no\"`."
             }
             None => "Check its command, variables and log, then deploy again.",
         }

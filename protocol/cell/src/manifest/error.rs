@@ -46,23 +46,34 @@ impl ManifestError {
         let span = error.span();
         let message = error.message();
         let ticked: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
-        let (message, help) = if let Some(key) = unknown_field(message, &ticked) {
-            (format!("unknown key \"{key}\""), Some(nearest(key, &ticked[1..])))
-        } else if let (true, Some(key)) = (message.starts_with("missing field"), ticked.first()) {
-            (format!("the key \"{key}\" is missing"), None)
-        } else if message.starts_with("duplicate key") {
-            let key = span.clone().and_then(|span| text.get(span)).unwrap_or_default();
-            (format!("duplicate key \"{key}\""), Some("remove one of them".into()))
-        } else if let Some((found, expected)) = wrong_type(message) {
-            (format!("expected {}, found {found}", in_words(expected)), None)
-        } else {
-            (message.trim_end().replace('\n', "; "), None)
-        };
+        let (message, help) =
+            if let Some((wrong, right)) = span.as_ref().and_then(|span| mistyped_header(text, span.start)) {
+                (format!("{wrong} is not a valid header"), Some(format!("write {right}")))
+            } else if let Some(key) = unknown_field(message, &ticked) {
+                (format!("unknown key \"{key}\""), Some(nearest(key, &ticked[1..])))
+            } else if let (true, Some(key)) = (message.starts_with("missing field"), ticked.first()) {
+                (format!("the key \"{key}\" is missing"), None)
+            } else if message.starts_with("duplicate key") {
+                let key = span.clone().and_then(|span| text.get(span)).unwrap_or_default();
+                (format!("duplicate key \"{key}\""), Some("remove one of them".into()))
+            } else if let Some((found, expected)) = wrong_type(message) {
+                (format!("expected {}, found {found}", in_words(expected)), None)
+            } else {
+                (message.trim_end().replace('\n', "; "), None)
+            };
         match span.filter(|span| span.end <= text.len()) {
             Some(span) => Self::at(text, span, message, help),
             None => Self { message, span: None, line: 0, column: 0, help },
         }
     }
+}
+
+/// The header on the line at this offset, if it is a common mistake, and what was meant.
+fn mistyped_header(text: &str, at: usize) -> Option<(&'static str, &'static str)> {
+    let line = text.lines().nth(position(text, at).0 - 1)?.trim_start();
+    [("[checks]", "[[checks]]"), ("[[volumes]]", "[volumes.NAME]"), ("[container.env]", "[env]")]
+        .into_iter()
+        .find(|(wrong, _)| line.starts_with(wrong))
 }
 
 fn wrong_type(message: &str) -> Option<(&str, &str)> {

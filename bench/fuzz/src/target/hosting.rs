@@ -1,0 +1,137 @@
+//! The parsers behind sites, containers, volumes and hostnames.
+
+use std::{collections::BTreeMap, path::Path};
+
+use bocage_blob::{Builder, Owner, Tree};
+use bocage_container::exec::Frame;
+use bocage_workload::{App, Service};
+use futures::executor::block_on;
+
+use super::Target;
+
+type Seeds = Vec<(String, Vec<u8>)>;
+
+const OWNER: Owner = Owner([1; 32]);
+
+pub(super) const BLOB: Target = target("blob", "tree manifests and batches of chunks", blob, blob_seeds);
+pub(super) const COMPOSE: Target = target("compose", "compose files and their .env", compose, compose_seeds);
+pub(super) const IMAGE: Target = target("image", "image references, configurations and layers", image, image_seeds);
+pub(super) const RUNNER: Target =
+    target("runner", "app descriptions, user files and exec frames", runner, runner_seeds);
+pub(super) const VOLUME: Target =
+    target("volume", "volume messages, log entries and snapshots", bocage_volume::fuzz, volume_seeds);
+pub(super) const WEB: Target = target("web", "a site's request headers, hostnames and PEM files", web, web_seeds);
+
+const fn target(name: &'static str, about: &'static str, run: fn(&[u8]), seeds: fn() -> Seeds) -> Target {
+    Target { name, about, run, seeds, bytes_max: 16 << 10, heap: None }
+}
+
+fn named(seeds: &[(&str, &[u8])]) -> Seeds {
+    seeds.iter().map(|(name, bytes)| ((*name).to_owned(), bytes.to_vec())).collect()
+}
+
+fn blob(bytes: &[u8]) {
+    let _ = bocage_blob::verify_batch(OWNER, bytes);
+    if let Ok(tree) = Tree::decode(bytes) {
+        assert_eq!(tree.encode(), bytes);
+        assert!(tree.files().iter().all(|file| file.path.split('/').all(|part| !matches!(part, "" | "." | ".."))));
+    }
+}
+
+fn blob_seeds() -> Seeds {
+    let mut builder = Builder::new(OWNER);
+    for path in ["a/b.html", "c"] {
+        builder.add_bytes(path, path.into()).expect("the path is valid");
+    }
+    let local = builder.finish();
+    let chunks: Vec<_> = local.tree().files().iter().map(|file| file.chunks[0].hash).collect();
+    let batch = local.batches(&chunks).flatten().next().expect("there are chunks");
+    named(&[("tree", &local.tree().encode()), ("batch", &batch)])
+}
+
+fn compose(bytes: &[u8]) {
+    let path = Path::new("/nonexistent/compose.yaml");
+    for bytes in [bytes, String::from_utf8_lossy(bytes).replace('\0', "").as_bytes()] {
+        let _ = bocage_compose::parse_env(bytes, path, &BTreeMap::new());
+        match bocage_compose::parse(bytes, path, &BTreeMap::new()) {
+            Ok(project) => assert!(project.app.services.iter().all(|it| project.images.contains_key(&it.name))),
+            Err(error) => assert!(error.line > 0 && !error.help.is_empty(), "{error}"),
+        }
+    }
+}
+
+fn compose_seeds() -> Seeds {
+    let yaml = "x-a: &a {image: 'nginx:${TAG:-1}', mem_limit: 1.5g}
+services:
+  web: {<<: *a, ports: ['80-81:80-81/tcp'], depends_on: [db], command: a 'b c'}
+  db: {extends: {service: base}, volumes: ['data:/data:ro'], healthcheck: {test: 'true', interval: 1m30s}}
+  base: *a
+volumes: {data: }
+x-bocage: {home: [FR]}";
+    named(&[("yaml", yaml.as_bytes()), ("env", b"export A=1 # c\nB=\"${A:+${C-x}}\\n\"\nC='$$'")])
+}
+
+fn image(bytes: &[u8]) {
+    let _ = (bocage_image::parse_config(bytes), bocage_image::scan_layer(bytes));
+    let _ = String::from_utf8_lossy(bytes).parse::<bocage_image::Reference>();
+}
+
+fn image_seeds() -> Seeds {
+    let (mut layer, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_gnu());
+    header.set_size(1);
+    layer.append_data(&mut header, "a/.wh.b".repeat(20), &b"x"[..]).expect("it is in memory");
+    let config = br#"{"config":{"Env":["A=b"],"ExposedPorts":{"80/tcp":{}},"Healthcheck":{"Test":["CMD","a"]}}}"#;
+    named(&[
+        ("layer", &layer.into_inner().expect("it is in memory")),
+        ("config", config),
+        ("reference", b"localhost:5000/a/b:c"),
+    ])
+}
+
+fn runner(bytes: &[u8]) {
+    if let Ok(app) = App::decode(bytes) {
+        assert_eq!(App::decode(&app.encode()), Ok(app));
+    }
+    let text = String::from_utf8_lossy(bytes);
+    let _ = bocage_container::resolve_user(text.lines().next().unwrap_or_default(), &text, &text);
+    let _ = block_on(Frame::read(&mut { bytes }));
+}
+
+fn runner_seeds() -> Seeds {
+    let service = Service { name: "web".into(), command: Some(vec!["serve".into()]), ..Service::default() };
+    let app = App { services: vec![service], ..App::default() }.encode();
+    named(&[
+        ("app", &app),
+        ("users", b"app\napp:x:1:2::/home:/bin/sh\nstaff:x:3:app"),
+        ("frame", &[2, 0, 0, 0, 4, 0, 80, 0, 24]),
+    ])
+}
+
+fn volume_seeds() -> Seeds {
+    bocage_volume::fuzz_seeds().into_iter().enumerate().map(|(number, seed)| (number.to_string(), seed)).collect()
+}
+
+fn web(bytes: &[u8]) {
+    let text = &*String::from_utf8_lossy(bytes);
+    let _ = (
+        bocage_site::decode_path(text),
+        bocage_site::AcceptEncoding::parse([text]),
+        bocage_site::lists_etag(bytes, b"\"a\"", true),
+    );
+    assert!(
+        bocage_site::parse_ranges(text, 1_000).into_iter().flatten().all(|it| it.start < it.end && it.end <= 1_000)
+    );
+    assert!(bocage_dns::hostname(text).into_iter().all(|name| name.is_ascii() && name.len() <= 253));
+    let _ = bocage_tls::Identity::from_pem(bytes, bytes);
+}
+
+fn web_seeds() -> Seeds {
+    named(&[
+        ("path", b"/a%20b/../%C3%A9"),
+        ("encodings", b"br;q=0.5, *;q=0"),
+        ("tags", b"W/\"b\", \"a\""),
+        ("ranges", b"bytes=0-9, -5, 990-"),
+        ("hostname", "https://Bücher.example./".as_bytes()),
+        ("pem", b"-----BEGIN CERTIFICATE-----\nMAMCAQE=\n-----END CERTIFICATE-----\n"),
+    ])
+}
