@@ -61,7 +61,7 @@ impl Client {
         self.call(Call::Destroy(group)).await
     }
 
-    /// Deletes a volume that is neither listed nor mounted. Snapshots keep their copies.
+    /// Deletes a volume that is not listed, and fences a writer that still mounts it. Snapshots keep their copies.
     pub async fn delete_volume(&self, group: GroupId, volume: &str) -> Result<()> {
         self.call(Call::DeleteVolume(group, volume.into())).await
     }

@@ -23,7 +23,7 @@ mod host;
 pub use attachment::Attachment;
 pub use client::{Client, Dials, Export};
 #[doc(hidden)]
-pub use replica::memory::fuzz;
+pub use replica::memory::{fuzz, fuzz_seeds};
 pub use service::Service;
 pub use types::{
     Desired, Epoch, Error, GroupId, MEMBERS_MAX, NAME_BYTES_MAX, Node, ReplicaStatus, Result, SNAPSHOTS_MAX, Snapshot,

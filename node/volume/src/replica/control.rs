@@ -257,11 +257,13 @@ impl Control {
     }
 
     fn delete_volume(&mut self, name: &str) -> Result<()> {
-        if self.is_listed(name) || self.streams().any(|stream| stream.volumes.contains_key(name)) {
+        if self.is_listed(name) {
             return Err(Error::Invalid(format!(
                 "volume {name:?} is in use\nRemove it from the manifest and deploy first."
             )));
         }
+        self.writer.take_if(|stream| stream.volumes.contains_key(name));
+        self.stage.take_if(|stream| stream.volumes.contains_key(name));
         // The error becomes part of the state, so its length needs a bound.
         let shown = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
         self.volumes.remove(name).map(drop).ok_or_else(|| Error::no_volume(shown))

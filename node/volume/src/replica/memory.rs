@@ -6,14 +6,14 @@ use raft::eraftpb::{Entry, HardState};
 
 use super::{
     Identity, Replica,
-    command::Plan,
+    command::{Command, Plan},
     control::Control,
     disk::{self, CHANGE, COMMAND, Disk},
 };
 use crate::{
     Node,
     batch::{self, Batch, Inode, Key},
-    codec::{Data, decode},
+    codec::{Data, decode, encode, write_frame},
     links::Packet,
     store::image::Image,
 };
@@ -87,10 +87,7 @@ pub fn fuzz(bytes: &[u8]) {
     if let Ok(mut image) = Image::open(bytes) {
         while let Ok(Some(_)) = image.next_batch() {}
     }
-    let nodes = [0, 1, 2].map(|byte| Node([byte; 32]));
-    let plan = Plan { founders: nodes.into(), voters: nodes.into(), ..Plan::default() };
-    let (me, disk) = (Identity::new(nodes[0], plan, true, 0), Memory::after(&Control::default(), HardState::default()));
-    let mut replica = Replica::open(me, disk, Control::default(), Duration::ZERO).expect("the disk is sound");
+    let mut replica = founder(0);
     for entry_type in [COMMAND, CHANGE] {
         let entry = Entry { entry_type, index: 2, term: 1, data: Bytes::copy_from_slice(bytes), ..Entry::default() };
         disk::apply(&mut replica.disk().clone(), &mut replica.control.clone(), &entry)
@@ -101,6 +98,36 @@ pub fn fuzz(bytes: &[u8]) {
     while replica.advance(Duration::ZERO, &mut |_, _| ()).is_ok()
         && let Ok(envelope) = decoder.decode()
     {
-        replica.receive(Duration::ZERO, nodes[1], envelope);
+        replica.receive(Duration::ZERO, NODES[1], envelope);
     }
+}
+
+/// Valid inputs for [`fuzz`]: a follower's side of an election, an image, a log entry and a row.
+#[must_use]
+pub fn fuzz_seeds() -> Vec<Vec<u8>> {
+    let (mut leader, mut follower, mut answers) = (founder(0), founder(1), Vec::new());
+    leader.tick(Duration::ZERO);
+    for _ in 0..8 {
+        let _ = leader.advance(Duration::ZERO, &mut |_, envelope| follower.receive(Duration::ZERO, NODES[0], envelope));
+        let _ = follower.advance(Duration::ZERO, &mut |_, envelope| {
+            answers.extend_from_slice(&encode(&envelope));
+            leader.receive(Duration::ZERO, NODES[1], envelope);
+        });
+    }
+    let row = Data::of(&batch::Entry { name: Data::copy(b"file"), inode: 2, kind: batch::Kind::File });
+    let batch = Batch { rows: [(Key::entry(1, 1, b"file"), Some(row.clone()))].into(), ..Batch::default() };
+    let mut image = Vec::new();
+    for frame in [encode(&1_u64), encode(leader.control()), encode(&batch), Bytes::new()] {
+        write_frame(&mut image, &frame).expect("writing to memory cannot fail");
+    }
+    vec![answers, image, encode(&Command::Write { stream: 1, sequence: 1, batch }).into(), row.0.into()]
+}
+
+const NODES: [Node; 3] = [Node([0; 32]), Node([1; 32]), Node([2; 32])];
+
+fn founder(index: usize) -> Replica<Memory> {
+    let volumes = [("data".into(), 1 << 20)].into();
+    let plan = Plan { founders: NODES.into(), voters: NODES.into(), volumes, ..Plan::default() };
+    let (me, empty) = (Identity::new(NODES[index], plan, true, 0), Control::default());
+    Replica::open(me, Memory::after(&empty, HardState::default()), empty, Duration::ZERO).expect("the disk is sound")
 }

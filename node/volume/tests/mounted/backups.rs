@@ -29,9 +29,9 @@ fn a_restore_fences_the_writer_and_can_be_undone() {
 
     assert!(matches!(cluster.run(client.delete_volume(GROUP, "logs")), Err(Error::Invalid(_))));
     cluster.change(|desired| desired.volumes.retain(|name, _| name == "data"));
-    cluster.run(second.detach()).unwrap();
     until(|| cluster.status(2).volumes.iter().any(|volume| !volume.listed && volume.used > 0));
     cluster.run(client.delete_volume(GROUP, "logs")).unwrap();
+    cluster.run(second.fenced());
     assert_eq!(cluster.status(2).volumes.len(), 1);
 
     cluster.run(client.restore(GROUP, safety.id, None)).unwrap();

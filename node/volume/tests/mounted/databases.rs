@@ -72,16 +72,6 @@ fn sqlite_survives_the_loss_of_the_writer_and_its_disk() {
     });
 }
 
-#[test]
-#[ignore = "slow"]
-fn sqlite_survives_a_crash_of_all_replicas() {
-    sqlite_survives(|cluster| {
-        (0..3).for_each(|index| cluster.isolate(index));
-        (0..3).for_each(|index| cluster.kill(index));
-        (0..3).for_each(|index| cluster.start(index));
-    });
-}
-
 /// A private server of Debian's `postgresql` package, reachable only through a socket in its own directory.
 pub(crate) struct Postgres {
     server: Child,
@@ -122,36 +112,50 @@ impl Drop for Postgres {
     }
 }
 
-#[test]
-#[ignore = "slow"]
-fn postgresql_survives_the_loss_of_the_writer_and_its_disk() {
-    let mut cluster = Cluster::new(3, 1024 * MIB);
-    let ((_old, data), start) = (cluster.attach(0, 1), Instant::now());
-    Postgres::create(&data);
-    println!("initdb: {:.1?}", start.elapsed());
-    let postgres = Postgres::start(&data);
-    postgres.run("psql -c 'create table t(n int primary key, b text default md5(random()::text) unique)'");
-    let script = format!(
-        "seq -f 'insert into t values(%.0f) returning n;' 9999999 | {}",
-        postgres.command("psql -qAt -v ON_ERROR_STOP=1")
-    );
-    let load = Load::start(cluster.directory.path(), "acknowledged", &script);
-    until(|| load.acknowledged() > 200);
-    postgres.run("psql -c checkpoint");
-    until(|| load.acknowledged() > 600);
+mod slow {
+    use super::*;
 
-    let start = Instant::now();
-    cluster.wipe(0);
-    let count = load.finish();
-    drop(postgres);
-    let (_new, data) = cluster.attach(1, 2);
-    println!("writer lost to mounted: {:.1?}", start.elapsed());
-    let postgres = Postgres::start(&data);
-    postgres.run("psql -c 'insert into t values(0)'");
-    println!("writer lost to next commit: {:.1?}", start.elapsed());
-    assert_eq!(
-        postgres.run(&format!("psql -Atc 'select count(*) from t where n between 1 and {count}'")),
-        count.to_string()
-    );
-    assert_eq!(postgres.run("pg_amcheck --install-missing --heapallindexed postgres"), "");
+    #[test]
+    #[ignore = "slow"]
+    fn sqlite_survives_a_crash_of_all_replicas() {
+        sqlite_survives(|cluster| {
+            (0..3).for_each(|index| cluster.isolate(index));
+            (0..3).for_each(|index| cluster.kill(index));
+            (0..3).for_each(|index| cluster.start(index));
+        });
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn postgresql_survives_the_loss_of_the_writer_and_its_disk() {
+        let mut cluster = Cluster::new(3, 1024 * MIB);
+        let ((_old, data), start) = (cluster.attach(0, 1), Instant::now());
+        Postgres::create(&data);
+        println!("initdb: {:.1?}", start.elapsed());
+        let postgres = Postgres::start(&data);
+        postgres.run("psql -c 'create table t(n int primary key, b text default md5(random()::text) unique)'");
+        let script = format!(
+            "seq -f 'insert into t values(%.0f) returning n;' 9999999 | {}",
+            postgres.command("psql -qAt -v ON_ERROR_STOP=1")
+        );
+        let load = Load::start(cluster.directory.path(), "acknowledged", &script);
+        until(|| load.acknowledged() > 200);
+        postgres.run("psql -c checkpoint");
+        until(|| load.acknowledged() > 600);
+
+        let start = Instant::now();
+        cluster.wipe(0);
+        let count = load.finish();
+        drop(postgres);
+        let (_new, data) = cluster.attach(1, 2);
+        println!("writer lost to mounted: {:.1?}", start.elapsed());
+        let postgres = Postgres::start(&data);
+        postgres.run("psql -c 'insert into t values(0)'");
+        println!("writer lost to next commit: {:.1?}", start.elapsed());
+        assert_eq!(
+            postgres.run(&format!("psql -Atc 'select count(*) from t where n between 1 and {count}'")),
+            count.to_string()
+        );
+        assert_eq!(postgres.run("pg_amcheck --install-missing --heapallindexed postgres"), "");
+    }
 }

@@ -97,16 +97,6 @@ fn corrupt_blocks_are_repaired_on_the_writer() {
     assert!(fs::read(data.join("file")).unwrap() == noise(1, MIB), "the repair is on the disk");
 }
 
-#[test]
-#[ignore = "slow"]
-fn a_corrupt_block_without_a_good_copy_is_an_error() {
-    let cluster = Cluster::new(1, MIB);
-    let (_attachment, data) = cluster.attach(0, 1);
-    write_synced(data.join("file"), b"contents").unwrap();
-    damage(cluster.files(0, "*/blocks"));
-    assert!(shell(&data, "! LC_ALL=C dd if=file iflag=direct 2>&1").contains("Input/output error"));
-}
-
 fn rebuilds(patterns: &[&str]) {
     let mut cluster = Cluster::new(3, 16 * MIB);
     let (_attachment, data) = cluster.attach(0, 1);
@@ -135,31 +125,6 @@ fn a_replica_with_a_corrupt_index_is_rebuilt() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn a_replica_with_a_corrupt_log_or_identity_is_rebuilt() {
-    rebuilds(&["*/log-*", "*/identity"]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_replica_behind_the_truncated_log_catches_up_from_an_image() {
-    let mut cluster = Cluster::new(3, 16 * MIB);
-    let (_attachment, data) = cluster.attach(0, 1);
-    cluster.settle();
-    cluster.kill(2);
-    for seed in 0..25 {
-        write_synced(data.join("file"), &noise(seed, 4 * MIB)).unwrap();
-    }
-    until(|| cluster.files(0, "*/log-0000000000").is_empty());
-    cluster.start(2);
-    cluster.settle();
-    until(|| (0..3).all(|index| cluster.files(index, "*/log-*").len() <= 2));
-    cluster.kill(1);
-    cluster.start(1);
-    assert!((1..3).all(|index| cluster.export(index, None) == cluster.export(0, None)));
-}
-
-#[test]
 fn forced_recovery_continues_from_the_survivor() {
     let mut cluster = Cluster::new(3, 16 * MIB);
     let (attachment, data) = cluster.attach(0, 7);
@@ -172,4 +137,43 @@ fn forced_recovery_continues_from_the_survivor() {
     let (_attachment, data) = cluster.attach(3, 1);
     assert_eq!(fs::read(data.join("file")).unwrap(), b"survives");
     assert_eq!(cluster.status(3).snapshots, [snapshot]);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow"]
+    fn a_corrupt_block_without_a_good_copy_is_an_error() {
+        let cluster = Cluster::new(1, MIB);
+        let (_attachment, data) = cluster.attach(0, 1);
+        write_synced(data.join("file"), b"contents").unwrap();
+        damage(cluster.files(0, "*/blocks"));
+        assert!(shell(&data, "! LC_ALL=C dd if=file iflag=direct 2>&1").contains("Input/output error"));
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn a_replica_with_a_corrupt_log_or_identity_is_rebuilt() {
+        rebuilds(&["*/log-*", "*/identity"]);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn a_replica_behind_the_truncated_log_catches_up_from_an_image() {
+        let mut cluster = Cluster::new(3, 16 * MIB);
+        let (_attachment, data) = cluster.attach(0, 1);
+        cluster.settle();
+        cluster.kill(2);
+        for seed in 0..25 {
+            write_synced(data.join("file"), &noise(seed, 4 * MIB)).unwrap();
+        }
+        until(|| cluster.files(0, "*/log-0000000000").is_empty());
+        cluster.start(2);
+        cluster.settle();
+        until(|| (0..3).all(|index| cluster.files(index, "*/log-*").len() <= 2));
+        cluster.kill(1);
+        cluster.start(1);
+        assert!((1..3).all(|index| cluster.export(index, None) == cluster.export(0, None)));
+    }
 }

@@ -7,7 +7,7 @@ use self::world::{NODES, Verdict, World, node};
 use super::{
     Replica,
     command::{Action, Command, Content, Reason},
-    memory::fuzz,
+    memory::{fuzz, fuzz_seeds},
 };
 use crate::{
     batch::{Batch, Key, table},
@@ -181,12 +181,6 @@ fn acknowledged_writes_survive_crashes_partitions_and_membership_changes() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn acknowledged_writes_survive_many_more_seeds() {
-    weather(24..1000);
-}
-
-#[test]
 fn a_late_removal_notice_spares_a_replica_that_was_added_again() {
     assert_eq!(storm(480).err(), None);
 }
@@ -302,10 +296,11 @@ fn damaged_messages_and_entries_cause_no_panic() {
     let mut world = World::writing(0, 3, 1);
     let conversation: Vec<u8> = world.recorded.iter().flat_map(encode).collect();
     assert!(conversation.len() > 500);
-    for _ in 0..1000 {
-        let mut bytes = conversation.clone();
+    let seeds = [fuzz_seeds(), vec![conversation]].concat();
+    for seed in seeds.iter().cycle().take(3000) {
+        let mut bytes = seed.clone();
         for _ in 0..2 {
-            bytes[world.below(conversation.len())] ^= 1 << world.below(5);
+            bytes[world.below(seed.len())] ^= 1 << world.below(5);
         }
         fuzz(&bytes);
     }
@@ -326,4 +321,14 @@ fn daily_snapshots_expire_and_manual_ones_stay() {
         }
     }
     assert_eq!(control.snapshots.values().map(|record| record.content.time / 3600).collect::<Vec<_>>(), [0, 73, 97]);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow"]
+    fn acknowledged_writes_survive_many_more_seeds() {
+        weather(24..1000);
+    }
 }
