@@ -26,7 +26,10 @@ impl Rm {
             confirm(&self.app)?;
         }
         let applied = control.submit(cell, &tenant.command(Some(cell), TenantAction::Remove)).await?;
-        at.say.done(&applied, format!("Deleted {}. Its nodes erase the remaining data in 7 days.", self.app));
+        at.say.done(
+            &applied,
+            format!("Deleted {}. Its nodes erase any volumes now, and the remaining data in 7 days.", self.app),
+        );
         Ok(())
     }
 }
@@ -38,8 +41,8 @@ fn confirm(app: &str) -> Result<(), Failure> {
             .next(format!("to skip confirmation: bocage rm {app} --yes"))
     };
     let question = format!(
-        "This stops {app} immediately and permanently deletes its state. To back it up first: bocage export \
-         {app}\nType the app name to confirm: "
+        "This stops {app} immediately and permanently deletes its state, volumes and snapshots. To back it up \
+         first: bocage export {app}\nType the app name to confirm: "
     );
     match confirm::ask(&question, app)? {
         Answer::Yes => Ok(()),

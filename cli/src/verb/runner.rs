@@ -52,6 +52,9 @@ pub(crate) struct Runner {
     /// Check that this machine can run containers, and exit
     #[arg(long)]
     check: bool,
+    /// For the demo, which stops all replicas of a volume at once
+    #[arg(long, hide = true, default_value = "0", value_parser = crate::quantity::seconds)]
+    linger: std::time::Duration,
 }
 
 fn failed(error: impl std::fmt::Display) -> Failure {
@@ -84,7 +87,7 @@ impl Runner {
             let stop = async {
                 tokio::select! { _ = terminate.recv() => {}, _ = tokio::signal::ctrl_c() => {} }
             };
-            runner::serve(config, stop).await.map(|()| ExitCode::SUCCESS).map_err(failed)
+            runner::serve(config, self.linger, stop).await.map(|()| ExitCode::SUCCESS).map_err(failed)
         })
     }
 }

@@ -37,7 +37,13 @@ pub(super) fn volume_socket(runner_socket: &Path) -> PathBuf {
 }
 
 /// Serves until `shutdown`, and then stops all pods. Call [`bocage_container::enter`] first.
-pub async fn serve(config: Config, shutdown: impl Future<Output = ()> + Send) -> Result<(), BoxError> {
+///
+/// Volumes stay available for up to `linger` more, for writers on other runners that are stopping too.
+pub async fn serve(
+    config: Config,
+    linger: Duration,
+    shutdown: impl Future<Output = ()> + Send,
+) -> Result<(), BoxError> {
     if let Err(reason) = Service::probe() {
         tracing::warn!("this runner offers no volumes: {reason}");
         return Ok(bocage_container::serve(config, None, shutdown).await?);
@@ -51,8 +57,17 @@ pub async fn serve(config: Config, shutdown: impl Future<Output = ()> + Send) ->
         }
         Ok(service.serve(&volume_socket(&socket), is_shared.then_some(socket.metadata()?.gid())).await?)
     };
+    let pods = async {
+        bocage_container::serve(config, Some(Arc::new(Mounter(service.clone()))), shutdown).await?;
+        let (client, began) = (bocage_volume::Client::new(volume_socket(&socket)), tokio::time::Instant::now());
+        let is_written = |group: &bocage_volume::Status| group.writer.is_some() && group.leader.is_some();
+        while began.elapsed() < linger && client.list().await.unwrap_or_default().iter().any(is_written) {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        Ok(())
+    };
     let result = tokio::select! {
-        result = bocage_container::serve(config, Some(Arc::new(Mounter(service.clone()))), shutdown) => result.map_err(BoxError::from),
+        result = pods => result,
         result = volumes => result,
     };
     service.shutdown().await;

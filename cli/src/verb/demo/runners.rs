@@ -32,7 +32,9 @@ pub(super) fn start(exe: &Path, nodes: &mut [NodeRecord]) -> io::Result<()> {
     for node in nodes.iter_mut().filter(|node| node.living_runner().is_none()) {
         let log = File::options().create(true).append(true).open(node.dir.join("runner.log"))?;
         let mut command = tokio::process::Command::new(exe);
-        command.args(["runner", "--rootless", "--color", "never", "--dir"]).arg(node.dir.join(DIRECTORY));
+        command
+            .args(["runner", "--rootless", "--linger=12", "--color", "never", "--dir"])
+            .arg(node.dir.join(DIRECTORY));
         command.arg("--socket").arg(node.dir.join(SOCKET)).env_remove("BOCAGE_NODE");
         node.runner_pid =
             command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0).spawn()?.id();
