@@ -1,9 +1,19 @@
 //! Where a person's files are, as XDG says.
-use std::path::PathBuf;
+use std::{
+    env,
+    os::unix::{fs::MetadataExt as _, net::UnixStream, process::CommandExt as _},
+    path::{Path, PathBuf},
+    process::Command,
+};
 
+use bocage_node::{control, settings::FILE};
 use etcetera::{BaseStrategy as _, base_strategy::Xdg};
+use rustix::process::geteuid;
 
 use crate::failure::{Exit, Failure};
+
+/// The home of the packaged service's user.
+pub(crate) const SERVICE_HOME: &str = "/var/lib/bocage";
 
 fn xdg() -> Result<Xdg, Failure> {
     Xdg::new().map_err(|_| {
@@ -23,8 +33,31 @@ pub(crate) fn demos() -> Result<PathBuf, Failure> {
 }
 
 /// Where this machine's node is, unless somebody says otherwise.
+/// Root and the service's user get the service's node, unless they have their own.
 pub(crate) fn node() -> Result<PathBuf, Failure> {
-    Ok(xdg()?.data_dir().join("bocage/node"))
+    let own = xdg()?.data_dir().join("bocage/node");
+    let (home, user) = (Path::new(SERVICE_HOME), geteuid());
+    let manages_service = home.metadata().is_ok_and(|home| user.is_root() || user.as_raw() == home.uid());
+    let has_own = env::var_os("XDG_DATA_HOME").is_some() || own.join(FILE).exists();
+    Ok(if manages_service && !has_own { home.join("node") } else { own })
+}
+
+/// The directory of this machine's node, if that is running.
+pub(crate) fn running_node() -> Option<PathBuf> {
+    env::var_os("BOCAGE_DIR").map(PathBuf::from).or_else(|| node().ok()).filter(|path| is_running(path))
+}
+
+pub(crate) fn is_running(node: &Path) -> bool {
+    control::fitting(&control::socket_of(node)).and_then(|(socket, _folder)| UnixStream::connect(socket)).is_ok()
+}
+
+/// Restarts root's command as the service's user if `node` is that user's, who could not read what root creates.
+pub(crate) fn become_owner(node: &Path) -> Result<(), Failure> {
+    let home = Path::new(SERVICE_HOME).metadata().ok().filter(|home| home.uid() != 0);
+    let Some(home) = home.filter(|_| geteuid().is_root() && node.starts_with(SERVICE_HOME)) else { return Ok(()) };
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("bocage").args(env::args_os().skip(1)).uid(home.uid()).gid(home.gid());
+    Err(Failure::io(format!("cannot run as the owner of {SERVICE_HOME}"), &command.exec()))
 }
 
 /// Where pulled layers and packed files are cached.

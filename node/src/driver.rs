@@ -11,6 +11,8 @@
 //!
 //! Each turn asks the *clock* before anything else, so that a busy channel cannot starve deadlines, then takes one input:
 //! the disk's reports first, then by urgency; every eighth turn another lane goes first, so that none starves.
+mod metrics;
+
 use std::{collections::VecDeque, thread, time::Duration};
 
 use bocage_protocol::{
@@ -23,6 +25,7 @@ use bocage_protocol::{
 };
 use tokio_util::sync::CancellationToken;
 
+use self::metrics::Metrics;
 use crate::{
     clock::Clock,
     effects::{Effects, Step},
@@ -43,6 +46,7 @@ const STEP_SLOW: Duration = Duration::from_millis(50);
 pub struct Driver {
     thread: thread::JoinHandle<Result<(), DriverError>>,
     stop: CancellationToken,
+    metrics: Metrics,
 }
 
 /// Why a driver ended that was not told to.
@@ -94,11 +98,17 @@ impl Driver {
     {
         let stop = CancellationToken::new();
         let stopped = stop.clone();
+        let metrics = Metrics::new();
+        let counted = metrics.clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         let thread = thread::Builder::new()
             .name("bocage-machine".into())
-            .spawn(move || runtime.block_on(stopped.run_until_cancelled(drive(parts))).unwrap_or(Ok(())))?;
-        Ok(Self { thread, stop })
+            .spawn(move || runtime.block_on(stopped.run_until_cancelled(drive(parts, counted))).unwrap_or(Ok(())))?;
+        Ok(Self { thread, stop, metrics })
+    }
+
+    pub(crate) fn register_metrics(&self, registry: &mut prometheus_client::registry::Registry) {
+        self.metrics.clone().register(registry);
     }
 
     /// Ends after the step at hand; what was not durable is lost, as in a crash, which every node survives.
@@ -115,7 +125,7 @@ impl Driver {
     }
 }
 
-async fn drive<S, N, O>(parts: Parts<S, O>) -> Result<(), DriverError>
+async fn drive<S, N, O>(parts: Parts<S, O>, metrics: Metrics) -> Result<(), DriverError>
 where
     S: Machine<Input = store::Input, Output = store::Output>,
     N: Machine<Input = Input, Output = Output>,
@@ -123,7 +133,7 @@ where
 {
     let Parts { store, open, effects, inbox, handles, clock } = parts;
     let mut disk = Disk { store, follows: VecDeque::new(), failed: None };
-    let mut world = World { effects, inbox, handles, clock };
+    let mut world = World { effects, inbox, handles, clock, metrics };
     let boot = disk.boot(&mut world).await?;
     let now = clock.now();
     if let Some(tape) = &mut world.effects.tape {
@@ -139,6 +149,7 @@ struct World {
     inbox: Inbox,
     handles: DriverEnd,
     clock: Clock,
+    metrics: Metrics,
 }
 
 /// The store and what it has told the node that the node does not know yet.
@@ -198,6 +209,7 @@ where
     fn hand(&mut self, world: &mut World, input: store::Input) {
         let now = world.clock.now();
         world.record(now, Step::Store(&input));
+        world.metrics.completed(&input);
         if let store::Input::Failed { fault, .. } = &input {
             tracing::warn!(%fault, "a disk operation failed");
         }
@@ -216,6 +228,7 @@ where
 
     fn drain(&mut self, world: &mut World, mut booted: impl FnMut(Result<Box<Boot>, DiskFault>)) {
         while let Some(output) = self.store.poll_output() {
+            world.metrics.submitted(&output);
             match output {
                 verb @ (store::Output::Create { .. }
                 | store::Output::Write { .. }
@@ -355,6 +368,7 @@ where
             Output::Reply { request, result } => self.world.handles.reply(request, result),
             Output::Notice(notice) => {
                 log(&notice);
+                self.world.metrics.notice(&notice);
                 self.world.handles.notice(notice);
             }
         }

@@ -21,10 +21,12 @@ impl Kept {
         Self(sockets.collect())
     }
 
-    /// The one that listens on an address.
+    /// The one that listens on an address. `0.0.0.0` and `[::]` match each other.
     #[must_use]
     pub fn take(&mut self, addr: SocketAddr) -> Option<TcpListener> {
-        let at = self.0.iter().position(|socket| socket.local_addr().is_ok_and(|own| own == addr))?;
+        let are_any = |own: SocketAddr| own.ip().is_unspecified() && addr.ip().is_unspecified();
+        let matches = |own: SocketAddr| own == addr || (are_any(own) && own.port() == addr.port());
+        let at = self.0.iter().position(|socket| socket.local_addr().is_ok_and(matches))?;
         Some(self.0.swap_remove(at))
     }
 

@@ -63,6 +63,7 @@ fn shown(health: &Health) -> String {
     if let Some(free) = health.disk_free_bytes {
         let _ = writeln!(text, "disk         {} free", say::in_bytes(free));
     }
+    let _ = writeln!(text, "runner       {}", health.runner.as_deref().unwrap_or("none (containers are off)"));
     text.push_str("\npeers\n");
     text.push_str(&say::table(
         ["NODE", "OPERATOR", "JURISDICTION", "PATH", "ROUND TRIP", "CLOCK"],

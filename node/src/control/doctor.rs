@@ -43,6 +43,9 @@ pub struct Health {
     pub certificate_expires_ms: u64,
     /// Free where its folder is; nothing: the system does not say.
     pub disk_free_bytes: Option<u64>,
+    /// What the container runner provides. Null if none is configured.
+    #[serde(default)]
+    pub runner: Option<String>,
     /// Peers, linked or wanted.
     pub peers: Vec<Reached>,
     /// What is wrong or could be better, the worst first.
@@ -101,6 +104,59 @@ pub(super) struct Around {
     pub(super) certificate_expires: Timestamp,
     pub(super) disk_free_bytes: Option<u64>,
     pub(super) relaying: Option<Relaying>,
+    pub(super) checkup: Checkup,
+}
+
+/// The node's membership, conditions and runner.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Checkup {
+    /// The mesh has no other node to connect to.
+    pub(super) is_alone: bool,
+    pub(super) is_outsider: bool,
+    pub(super) lacks_quota: bool,
+    pub(super) warnings: Vec<(&'static str, &'static str)>,
+    pub(super) runner: Option<Result<bocage_container::Info, String>>,
+    pub(super) volume_problems: Vec<String>,
+}
+
+impl Checkup {
+    /// `is_public` is false for a demo, which is sound without quotas and containers.
+    fn report(&self, is_public: bool, find: &mut impl FnMut(bool, String, &str)) {
+        if self.is_outsider {
+            let what = "this node's operator is not a member of the mesh";
+            find(true, what.into(), "ask the electors to vote: bocage operator requests");
+        }
+        if self.lacks_quota && is_public {
+            let what = "there is no default quota, so one tenant can reserve the whole offer";
+            find(false, what.into(), "set one: bocage tenant quota --default --share 60%");
+        }
+        for &(what, advice) in &self.warnings {
+            find(false, what.into(), advice);
+        }
+        match &self.runner {
+            Some(Ok(info)) => {
+                for warning in &info.warnings {
+                    find(false, format!("runner: {warning}"), "fix it, then check again: bocage runner --check");
+                }
+            }
+            Some(Err(error)) => find(
+                is_public,
+                format!("the runner is unavailable: {}", error.lines().next().unwrap_or("")),
+                "start it (systemctl enable --now bocage-runner), or remove [runner] from bocage.toml",
+            ),
+            None => {}
+        }
+        for problem in &self.volume_problems {
+            find(true, format!("a volume replica is out of service: {problem}"), "check the runner's disk and log");
+        }
+    }
+
+    fn runner(&self) -> Option<String> {
+        let Ok(info) = self.runner.as_ref()? else { return Some("unavailable".into()) };
+        let rootless = if info.rootless { "rootless " } else { "" };
+        let volumes = if info.volumes { "with" } else { "without" };
+        Some(format!("{rootless}{} containers, {volumes} volumes", info.architecture))
+    }
 }
 
 /// Free bytes where a folder is.
@@ -137,6 +193,7 @@ impl Health {
             clock_off_ms: status.clock_off_ms,
             certificate_expires_ms: around.certificate_expires.0,
             disk_free_bytes: around.disk_free_bytes,
+            runner: around.checkup.runner(),
             peers: reach.links.into_iter().map(Reached::of).collect(),
             findings,
         }
@@ -202,12 +259,12 @@ fn findings(status: &NodeStatus, reach: &ReachShown, around: &Around) -> Vec<Fin
         let what = format!("{} MiB are free on its disk", free >> 20);
         find(free < DISK_LOW_BYTES / 16, what, "free disk space, or lower the offer: bocage offer set");
     }
-    if !reach.links.iter().any(|link| link.over.is_some()) {
+    around.checkup.report(reach.openness != Openness::Local, &mut find);
+    if !around.checkup.is_alone && !reach.links.iter().any(|link| link.over.is_some()) {
         find(
             true,
             "no peer is connected".into(),
-            "allow outbound UDP and TCP, and list a running member in mesh.bootstrap; this is expected in a \
-             single-node mesh",
+            "allow outbound UDP and TCP, and list a running member in mesh.bootstrap",
         );
     }
     if let Some(addresses) = &status.keys.double {
@@ -235,7 +292,7 @@ fn findings(status: &NodeStatus, reach: &ReachShown, around: &Around) -> Vec<Fin
             "the report is ignored: that node is faulty or uses another route; ask its operator",
         );
     }
-    if let Some(advice) = &reach.advice {
+    if let Some(advice) = reach.advice.as_ref().filter(|_| !around.checkup.is_alone) {
         let what = match reach.openness {
             Openness::Closed => "peers cannot dial this node: it is only reachable through relays or hole punching",
             Openness::Announced | Openness::Tested(_) | Openness::Unknown | Openness::Local => {
@@ -317,6 +374,7 @@ mod tests {
             certificate_expires: NOW + 2 * EXPIRES_SOON,
             disk_free_bytes: Some(64 << 30),
             relaying: None,
+            checkup: Checkup::default(),
         }
     }
 

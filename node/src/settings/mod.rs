@@ -11,10 +11,12 @@
 //! ```
 mod quantities;
 mod hosting;
+mod accept;
 
 use std::{
     fs,
     net::SocketAddr,
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -36,10 +38,13 @@ use crate::{
     clock, durable,
     keyfile::{KeyFile, KeyFileError, Kind},
     sealing::sealing_public,
-    transport::{ADDRESS_HELP, RelayConfig, is_address, node_of_address, tcp_socket},
+    transport::{ADDRESS_HELP, RelayConfig, is_address, node_of_address, parse_addresses, tcp_socket},
 };
 
-pub use hosting::{EdgeSettings, Hosting, RunnerSettings, WasmSettings};
+pub(crate) use accept::Accept;
+pub use hosting::{
+    AcmeSettings, ControlSettings, DnsSettings, EdgeSettings, Hosting, PublicSettings, RunnerSettings, WasmSettings,
+};
 
 /// The name of the file.
 pub const FILE: &str = "bocage.toml";
@@ -83,6 +88,15 @@ struct Document {
     #[serde(default)]
     wasm: WasmSettings,
     runner: Option<RunnerSettings>,
+    #[serde(default)]
+    accept: Accept,
+    #[serde(default)]
+    public: PublicSettings,
+    acme: Option<AcmeSettings>,
+    #[serde(default)]
+    dns: DnsSettings,
+    #[serde(default)]
+    control: ControlSettings,
 }
 
 impl From<Document> for Settings {
@@ -253,9 +267,11 @@ fn apart<'de, D: Deserializer<'de>>(d: D) -> Result<ListenSettings, D::Error> {
         [("edge", listen.edge), ("control", listen.control)].into_iter().chain(mesh).collect();
     let meets = |one: SocketAddr, other: SocketAddr| {
         let any = one.ip().is_unspecified() || other.ip().is_unspecified() || one.ip() == other.ip();
-        any && one.is_ipv4() == other.is_ipv4() && one.port() == other.port() && one.port() != 0
+        // The edge and the control API come first, and on `[::]` they take IPv4 too.
+        let is_dual_stack = one.is_ipv6() && one.ip().is_unspecified();
+        any && (is_dual_stack || one.is_ipv4() == other.is_ipv4()) && one.port() == other.port() && one.port() != 0
     };
-    for (number, (name, at)) in all.iter().enumerate() {
+    for (number, (name, at)) in all.iter().enumerate().take(2) {
         if let Some((other, _)) = all[number + 1..].iter().find(|(_, other)| meets(*at, *other)) {
             let port = at.port();
             return Err(serde::de::Error::custom(format!(
@@ -275,7 +291,8 @@ fn of_peers<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<Address>, D::Error> {
 }
 
 fn checked<'de, D: Deserializer<'de>>(d: D, fits: fn(&str) -> bool, more: &str) -> Result<Vec<Address>, D::Error> {
-    let addresses = Vec::<Address>::deserialize(d)?;
+    let typed = Vec::<String>::deserialize(d)?.into_iter();
+    let addresses: Vec<_> = typed.flat_map(|text| parse_addresses(&text).unwrap_or_else(|| vec![text])).collect();
     match addresses.iter().find(|address| !fits(address)) {
         Some(wrong) => Err(serde::de::Error::custom(format!("invalid address {wrong:?}: {ADDRESS_HELP}{more}"))),
         None => Ok(addresses),
@@ -458,13 +475,18 @@ impl Folder {
     /// # Errors
     /// When the disk says no.
     pub fn renew(path: &Path, now: Timestamp) -> Result<Option<Signed<NodeCertificate>>, SettingsError> {
+        Self::renewer(path, now)?.map(|operator| Self::certify(path, &operator, now)).transpose()
+    }
+
+    /// The operator's key, if it is here and the certificate is due for renewal.
+    fn renewer(path: &Path, now: Timestamp) -> Result<Option<KeyFile>, SettingsError> {
         if Settings::read(path)?.mesh.id.is_none() {
             return Ok(None);
         }
         let Some(operator) = Self::operator(path)? else { return Ok(None) };
         let current = Self::certificate(path)?.open();
         let is_due = current.is_ok_and(|it| now >= it.not_before + it.expires.since(it.not_before) / 3 * 2);
-        if is_due { Self::certify(path, &operator, now).map(Some) } else { Ok(None) }
+        Ok(is_due.then_some(operator))
     }
 
     /// The certificate of a folder's node, whether it still counts or not.
@@ -499,10 +521,32 @@ impl Folder {
     /// # Errors
     /// When it is not a node's, or something in it does not count; says which file and what to do.
     pub fn open(path: &Path, now: Timestamp) -> Result<Self, SettingsError> {
+        Self::load(path, None, now)
+    }
+
+    /// The folder as it would be after [`Folder::renew`]. Writes nothing.
+    pub(crate) fn preview(path: &Path, now: Timestamp) -> Result<Self, SettingsError> {
+        Self::load(path, Self::renewer(path, now)?.as_ref(), now)
+    }
+
+    /// Closes the node's subdirectories to other users. The directory itself may hold other things, and is left alone.
+    pub(crate) fn make_private(&self) {
+        for path in ["keys", "disk", "content", "blobs", "cache"].map(|name| self.path.join(name)) {
+            let close = |()| fs::set_permissions(&path, fs::Permissions::from_mode(0o700));
+            if let Err(error) = fs::create_dir_all(&path).and_then(close) {
+                tracing::warn!(%error, "cannot close {} to other users", path.display());
+            }
+        }
+    }
+
+    fn load(path: &Path, renewer: Option<&KeyFile>, now: Timestamp) -> Result<Self, SettingsError> {
         let settings = Settings::read(path)?;
         let mesh = settings.mesh.id.ok_or_else(|| SettingsError::NoMesh(path.to_owned()))?;
         let node_key = KeyFile::load(&path.join("keys/node.key"), Kind::Node)?;
-        let signed = Self::certificate(path)?;
+        let signed = match renewer {
+            Some(operator) => certify(&settings, mesh, operator, &node_key, now),
+            None => Self::certificate(path)?,
+        };
         let refuse = |why: String| SettingsError::Certificate { path: path.join(CERTIFICATE), why };
         let identity =
             NodeIdentity::new(node_key.keys.clone(), signed, mesh, now).map_err(|error| refuse(error.to_string()))?;
@@ -573,9 +617,11 @@ const HEAD: &str = "\
 # mesh.bootstrap   peers to dial first; only needed until the node has discovered the mesh
 # node.site        failure domain: building, power feed, uplink
 # listen.mesh      for other nodes: UDP for QUIC, TCP as fallback; both must be reachable
-# listen.announce  public addresses, if a router forwards a port to this node
+# listen.announce  public addresses, such as \"node.example.org:4001\", if this node is behind NAT
 # edge             trusted_proxies = [\"127.0.0.1\"]: accept X-Forwarded-* headers from these addresses
 # wasm             wasi_0_3 = true: also run WASI 0.3 components (experimental)
+# accept           kinds = [\"component\", \"site\"], outbound = false: restrict the apps that run here
+# runner           with this section, the node runs containers through bocage runner
 # relay            offer = true: relay limited traffic for members that cannot accept connections
 # offer            resources available to the mesh, and prices in cents per month (730 hours)
 

@@ -115,7 +115,7 @@ impl Dialing {
         let Some(path) = paths.into_iter().find(ours) else { return Failed::Wait };
         let Some(dial) = self.dials.get_mut(&(peer, path)) else { return Failed::Wait };
         dial.under_way.remove(&id);
-        if !dial.why.is_empty() {
+        if !dial.why.is_empty() && !why.is_empty() {
             dial.why.push_str("; ");
         }
         dial.why.extend(why.chars().take(WHY_MAX.saturating_sub(dial.why.len())));

@@ -43,6 +43,8 @@ mod setup;
 mod paced;
 mod gate;
 mod dialing;
+mod names;
+mod interfaces;
 mod book;
 mod relay;
 mod streams;
@@ -62,9 +64,11 @@ mod tests;
 pub use credit::with_credit;
 pub use lane::Sent;
 pub use metrics::{Metrics, Refused};
+pub use names::parse_addresses;
 pub use peer::{ADDRESS_HELP, is_address, node_of, node_of_address, peer_of, tcp_socket};
 pub use pulse::WatchGuard;
 pub use relay::Config as RelayConfig;
+pub use setup::probe;
 
 use link::{Link, Links};
 use streams::Kind;
@@ -131,7 +135,7 @@ pub enum TransportError {
     #[error("cannot listen on {0:?}: expected /ip4/ADDRESS/udp/PORT/quic-v1 or /ip4/ADDRESS/tcp/PORT")]
     Address(Address),
     /// The system says no.
-    #[error("cannot listen on {0}")]
+    #[error("cannot listen on {0}: {1}")]
     Listen(Address, #[source] io::Error),
     /// The transport itself could not be made.
     #[error("the transport could not be set up: {0}")]

@@ -23,7 +23,7 @@ pub fn peer_of(node: NodeId) -> Option<PeerId> {
 
 /// What to write instead of a wrong address.
 pub const ADDRESS_HELP: &str =
-    "expected an address like /ip4/203.0.113.7/udp/4001/quic-v1 or /ip4/203.0.113.7/tcp/4001";
+    "expected an address like node.example.org:4001, /ip4/203.0.113.7/udp/4001/quic-v1 or /ip4/203.0.113.7/tcp/4001";
 
 /// Whether a node may listen at it, or be dialled there.
 #[must_use]
@@ -77,13 +77,13 @@ pub(super) fn carrier_of(address: &Multiaddr) -> Option<Carrier> {
         return relay_of(address).map(|_| Carrier::Relayed);
     }
     let mut parts = address.iter();
-    let ip = matches!(parts.next()?, Protocol::Ip4(_) | Protocol::Ip6(_));
+    let has_host = matches!(parts.next()?, Protocol::Ip4(_) | Protocol::Ip6(_)) || super::names::is_named(address);
     let carrier = match (parts.next()?, parts.next()) {
         (Protocol::Udp(_), Some(Protocol::QuicV1)) => Carrier::Quic,
         (Protocol::Tcp(_), None | Some(Protocol::P2p(_))) => Carrier::Tcp,
         _ => return None,
     };
-    ip.then_some(carrier)
+    has_host.then_some(carrier)
 }
 
 /// The socket of an address that is no relay's.
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn only_ip_addresses_with_quic_or_tcp_are_dialled() {
+    fn only_addresses_with_quic_or_tcp_are_dialled() {
         let carrier = |text: &str| carrier_of(&text.parse().unwrap());
         assert_eq!(carrier("/ip4/127.0.0.1/udp/4001/quic-v1"), Some(Carrier::Quic));
         assert_eq!(carrier("/ip6/::1/tcp/4001"), Some(Carrier::Tcp));

@@ -146,24 +146,34 @@ fn behaviour(
     })
 }
 
-pub(super) fn listen(swarm: &mut Swarm<Behaviour>, text: &Address) -> Result<(), TransportError> {
-    let address: Multiaddr = text.parse().map_err(|_| TransportError::Address(text.clone()))?;
-    let (carrier, socket) =
-        carrier_of(&address).zip(socket_of(&address)).ok_or_else(|| TransportError::Address(text.clone()))?;
-    let failed = |error: io::Error| match error.kind() {
+/// Checks that a node could listen on an address now.
+///
+/// libp2p lets listeners share a port, so two nodes would silently get half of the connections each.
+pub fn probe(text: &Address) -> Result<(), TransportError> {
+    let address: Option<Multiaddr> = text.parse().ok();
+    let bound = match address.and_then(|address| carrier_of(&address).zip(socket_of(&address))) {
+        Some((Carrier::Quic, socket)) => UdpSocket::bind(socket).map(drop),
+        Some((Carrier::Tcp, socket)) => TcpListener::bind(socket).map(drop),
+        Some((Carrier::Relayed, _)) | None => return Err(TransportError::Address(text.clone())),
+    };
+    bound.map_err(|error| not_listening(text, error))
+}
+
+pub(super) fn listen(swarm: &mut Swarm<Behaviour>, addresses: &[Address]) -> Result<(), TransportError> {
+    // All probes come first, because one of `[::]` would collide with our own listener on `0.0.0.0`.
+    addresses.iter().try_for_each(probe)?;
+    addresses.iter().try_for_each(|text| match text.parse().map(|address| swarm.listen_on(address)) {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(libp2p::TransportError::Other(error))) => Err(not_listening(text, error)),
+        Ok(Err(libp2p::TransportError::MultiaddrNotSupported(_))) | Err(_) => {
+            Err(TransportError::Address(text.clone()))
+        }
+    })
+}
+
+fn not_listening(text: &Address, error: io::Error) -> TransportError {
+    match error.kind() {
         io::ErrorKind::AddrInUse => TransportError::AddressInUse(text.clone()),
         _ => TransportError::Listen(text.clone(), error),
-    };
-    // libp2p lets several listeners share a port: two nodes on one would each get half of the connections, and nobody
-    // would know. So the port is asked for alone first.
-    match carrier {
-        Carrier::Quic => UdpSocket::bind(socket).map(drop).map_err(failed)?,
-        Carrier::Tcp => TcpListener::bind(socket).map(drop).map_err(failed)?,
-        Carrier::Relayed => return Err(TransportError::Address(text.clone())),
-    }
-    match swarm.listen_on(address) {
-        Ok(_) => Ok(()),
-        Err(libp2p::TransportError::Other(error)) => Err(failed(error)),
-        Err(libp2p::TransportError::MultiaddrNotSupported(_)) => Err(TransportError::Address(text.clone())),
     }
 }

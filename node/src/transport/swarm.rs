@@ -1,6 +1,6 @@
 //! The task that owns libp2p's swarm: it dials, listens and closes as told, and tells the machine what came of it.
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -24,15 +24,17 @@ use libp2p::{
         dial_opts::{DialOpts, PeerCondition},
     },
 };
-use tokio::{sync::mpsc, time::sleep_until};
+use tokio::{sync::mpsc, task::JoinSet, time::sleep_until};
 
 use super::{
     Config, Incoming as IncomingStream, MeshStream, Purpose, Shared, TransportError,
     book::{Book, Closed, Connection, Settle},
     check::Checker,
     dialing::{Attempt, Dialing, Failed},
+    interfaces,
     link::Link,
     metrics::Refused,
+    names,
     peer::{Carrier, address_of, carrier_of, is_relayed, node_of, peer_of, relay_of, without_name},
     pulse,
     setup::{self, Behaviour, BehaviourEvent},
@@ -49,6 +51,16 @@ const STRANGERS_MAX: usize = 128;
 
 /// While there is something to settle it is looked at so often.
 const SETTLE_EVERY: Duration = Duration::from_millis(500);
+
+/// DNS lookups at once, each on a thread. Further names are skipped until the next dial.
+const LOOKUPS_MAX: usize = 64;
+
+/// A finished DNS lookup. Until then it counts as an attempt of its dial, under `id`.
+struct Lookup {
+    id: ConnectionId,
+    attempt: Attempt,
+    error: String,
+}
 
 /// What the swarm is asked to do.
 #[derive(Debug)]
@@ -93,6 +105,10 @@ pub(super) struct Task {
     checker: Arc<Checker>,
     book: Book,
     dialing: Dialing,
+    lookups: JoinSet<Lookup>,
+    configured: Vec<Address>,
+    /// The listening addresses that the machine was told.
+    advertised: BTreeSet<Address>,
     /// A relay is listened at.
     reserved: BTreeMap<NodeId, ListenerId>,
     settle_at: Instant,
@@ -107,14 +123,25 @@ impl Task {
         incoming: IncomingSenders,
     ) -> Result<Self, TransportError> {
         let mut swarm = setup::swarm(config, keys)?;
-        for address in &config.listen {
-            setup::listen(&mut swarm, address)?;
-        }
+        setup::listen(&mut swarm, &config.listen)?;
         let checker =
             Arc::new(Checker::new(inlet.clone(), shared.metrics.clone(), shared.members.clone(), config.wire));
         let (book, dialing) = (Book::new(shared.node), Dialing::default());
         let reserved = BTreeMap::new();
-        Ok(Self { swarm, shared, inlet, incoming, checker, book, dialing, reserved, settle_at: Instant::now() })
+        Ok(Self {
+            swarm,
+            shared,
+            inlet,
+            incoming,
+            checker,
+            book,
+            dialing,
+            lookups: JoinSet::new(),
+            configured: config.listen.clone(),
+            advertised: BTreeSet::new(),
+            reserved,
+            settle_at: Instant::now(),
+        })
     }
 
     pub(super) async fn run(mut self, mut orders: mpsc::Receiver<Order>) {
@@ -131,6 +158,7 @@ impl Task {
                 () = stop.cancelled() => break,
                 Some(order) = orders.recv() => self.on_order(order).await,
                 event = self.swarm.select_next_some() => self.on_event(event).await,
+                Some(Ok(lookup)) = self.lookups.join_next() => self.on_lookup(lookup).await,
                 () = sleep => self.on_time().await,
             }
         }
@@ -191,13 +219,16 @@ impl Task {
         }
     }
 
-    async fn dial(&mut self, peer: NodeId, path: PathKind, addresses: Vec<Multiaddr>) {
-        let stands = match path {
+    fn is_connected(&self, peer: NodeId, path: PathKind) -> bool {
+        match path {
             PathKind::Direct => self.book.direct(peer).is_some(),
             PathKind::Relayed => self.book.has(peer),
-        };
+        }
+    }
+
+    async fn dial(&mut self, peer: NodeId, path: PathKind, addresses: Vec<Multiaddr>) {
         let now = Instant::now();
-        if stands || self.dialing.has(peer, path, now) {
+        if self.is_connected(peer, path) || self.dialing.has(peer, path, now) {
             return;
         }
         if peer == self.shared.node {
@@ -251,6 +282,9 @@ impl Task {
                 self.dialing.reached(peer, PathKind::Direct);
                 return self.unreachable(peer, path, "its id is not a valid public key").await;
             };
+            if self.look_up(name, &mut attempt) && attempt.addresses.is_empty() {
+                return;
+            }
             let options = DialOpts::peer_id(name).condition(PeerCondition::Always).addresses(attempt.addresses);
             // QUIC dials from the port it listens on, which opens the way back through a NAT; TCP from a fresh one, for
             // two sides that dial from their listening ports at once meet in one half-made connection.
@@ -266,6 +300,53 @@ impl Task {
                 Failed::Try(next) => attempt = next,
                 Failed::Unreachable(path, why) => return self.unreachable(peer, path, &why).await,
             }
+        }
+    }
+
+    /// Moves an attempt's DNS names into lookups, so that they do not delay its IP addresses. True if one started.
+    fn look_up(&mut self, name: PeerId, attempt: &mut Attempt) -> bool {
+        let named: Vec<_> = attempt.addresses.extract_if(.., |address| names::is_named(address)).collect();
+        let Attempt { peer, path, carrier, .. } = *attempt;
+        let before = self.lookups.len();
+        for address in named.into_iter().take(LOOKUPS_MAX - before) {
+            let (id, dialled) = (DialOpts::from(name).connection_id(), attempt.addresses.clone());
+            self.dialing.trying(peer, path, id);
+            self.lookups.spawn_blocking(move || {
+                let resolved = names::resolve(&address);
+                let addresses = resolved.iter().flatten().filter(|it| !dialled.contains(it)).cloned().collect();
+                let error = resolved.err().unwrap_or_default();
+                Lookup { id, attempt: Attempt { peer, path, addresses, carrier }, error }
+            });
+        }
+        self.lookups.len() > before
+    }
+
+    async fn on_lookup(&mut self, Lookup { id, attempt, error }: Lookup) {
+        let peer = attempt.peer;
+        if !attempt.addresses.is_empty() && !self.is_connected(peer, attempt.path) {
+            self.attempt(attempt).await;
+        }
+        self.end_attempt(peer, id, &error).await;
+    }
+
+    async fn end_attempt(&mut self, peer: NodeId, id: ConnectionId, why: &str) {
+        match self.dialing.failed(peer, id, why) {
+            Failed::Wait => {}
+            Failed::Try(attempt) => self.attempt(attempt).await,
+            Failed::Unreachable(path, why) => self.unreachable(peer, path, &why).await,
+        }
+    }
+
+    /// Tells the machine how the useful listening addresses have changed.
+    async fn advertise(&mut self) {
+        let routes = std::fs::read_to_string("/proc/net/route").unwrap_or_default();
+        let useful = interfaces::useful(&self.shared.listening(), &self.configured, &routes);
+        let before = std::mem::replace(&mut self.advertised, useful.clone());
+        for address in &before - &useful {
+            self.tell(self.shared.node, LinkChange::Deaf { address }).await;
+        }
+        for address in &useful - &before {
+            self.tell(self.shared.node, LinkChange::Listening { address }).await;
         }
     }
 
@@ -291,11 +372,7 @@ impl Task {
             }
             SwarmEvent::OutgoingConnectionError { connection_id, peer_id: Some(peer_id), error } => {
                 let Some(peer) = node_of(&peer_id) else { return };
-                match self.dialing.failed(peer, connection_id, &error.to_string()) {
-                    Failed::Wait => {}
-                    Failed::Try(attempt) => self.attempt(attempt).await,
-                    Failed::Unreachable(path, why) => self.unreachable(peer, path, &why).await,
-                }
+                self.end_attempt(peer, connection_id, &error.to_string()).await;
             }
             SwarmEvent::IncomingConnectionError { error, send_back_addr, .. } => {
                 let refused = match error {
@@ -309,14 +386,12 @@ impl Task {
             SwarmEvent::NewListenAddr { address, .. } if is_relayed(&address) => {}
             SwarmEvent::ExpiredListenAddr { address, .. } if is_relayed(&address) => {}
             SwarmEvent::NewListenAddr { address, .. } => {
-                let address = address_of(&address);
-                self.shared.listening().insert(address.clone());
-                self.tell(self.shared.node, LinkChange::Listening { address }).await;
+                self.shared.listening().insert(address_of(&address));
+                self.advertise().await;
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
-                let address = address_of(&address);
-                self.shared.listening().remove(&address);
-                self.tell(self.shared.node, LinkChange::Deaf { address }).await;
+                self.shared.listening().remove(&address_of(&address));
+                self.advertise().await;
             }
             SwarmEvent::ListenerClosed { listener_id, addresses, reason } => {
                 let why = match &reason {

@@ -49,6 +49,9 @@ pub(super) struct Usage {
     requests: AtomicU64,
     cpu_nanos: AtomicU64,
     memory_bytes: AtomicU64,
+    /// These two count since the instance started.
+    total_cpu_nanos: AtomicU64,
+    peak_memory_bytes: AtomicU64,
 }
 
 impl App {
@@ -103,13 +106,20 @@ impl App {
 impl Usage {
     /// Some computing time of a request.
     pub(super) fn computed(&self, cpu: Duration) {
-        self.cpu_nanos.fetch_add(u64::try_from(cpu.as_nanos()).unwrap_or(u64::MAX), Relaxed);
+        let nanos = u64::try_from(cpu.as_nanos()).unwrap_or(u64::MAX);
+        self.cpu_nanos.fetch_add(nanos, Relaxed);
+        self.total_cpu_nanos.fetch_add(nanos, Relaxed);
     }
 
     /// A request ended that held so much memory.
     pub(super) fn ended(&self, memory_bytes: u64) {
         self.requests.fetch_add(1, Relaxed);
         self.memory_bytes.fetch_max(memory_bytes, Relaxed);
+        self.peak_memory_bytes.fetch_max(memory_bytes, Relaxed);
+    }
+
+    pub(super) fn since_start(&self) -> (Duration, u64) {
+        (Duration::from_nanos(self.total_cpu_nanos.load(Relaxed)), self.peak_memory_bytes.load(Relaxed))
     }
 
     /// What was counted in the last `interval`; counts anew from here.

@@ -244,6 +244,12 @@ impl WasmRuntime {
         apps.iter().map(|app| app.usage.take(app.instance, interval)).filter(|reading| reading.requests > 0).collect()
     }
 
+    /// An instance's CPU time since it started, and the memory of its largest request in bytes.
+    #[must_use]
+    pub fn used(&self, instance: InstanceId) -> Option<(Duration, u64)> {
+        self.read_slots(|slots| slots.app(instance)).map(|app| app.usage.since_start())
+    }
+
     /// How many components were compiled since the daemon started: those that no cache held.
     #[must_use]
     pub fn compiled(&self) -> u64 {

@@ -1,8 +1,9 @@
 //! `bocage mesh cosign`: a second elector's yes on an invite, so that whoever comes with it waits for nobody.
-use bocage_protocol::{charter::Token, identity::Signed};
+use bocage_protocol::identity::Signed;
 use clap::Args;
 use serde_json::json;
 
+use super::invitation::Invitation;
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -20,7 +21,7 @@ pub(crate) struct Cosign {
 
 impl Cosign {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let mut token = Token::parse(&self.invite).map_err(|error| bad_token(&error))?;
+        let Invitation { mut token, zone } = Invitation::parse(&self.invite).map_err(|error| bad_token(&error))?;
         let invite = token.usable(bocage_node::settings::wall()).map_err(|error| bad_token(&error))?;
         let known = self.elector.known(at).await?;
         let key = self.elector.elector_key(&known)?;
@@ -33,7 +34,7 @@ impl Cosign {
             token.invites.push(signed.envelope().clone());
         }
         let (ballots, needed) = (token.invites.len(), known.charter.needed());
-        let text = token.text();
+        let text = Invitation { token, zone }.text();
         at.say.step(format!(
             "The invite now has {ballots} of {needed} votes. Share this version instead of the original:"
         ));

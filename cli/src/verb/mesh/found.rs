@@ -39,7 +39,7 @@ pub(crate) struct Found {
 
 impl Found {
     pub(super) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        let (path, flag) = (self.folder.path()?, self.folder.flag());
+        let (path, flag) = (self.folder.for_writing()?, self.folder.flag());
         let others = self.with.iter().map(|text| card::read(text)).collect::<Result<Vec<_>, _>>()?;
         let names: Vec<String> = others.iter().map(|other| other.name.clone()).collect();
         let operator = match Settings::read(&path) {
@@ -65,10 +65,11 @@ impl Found {
         at.say.done(
             &json!({ "dir": path, "mesh": mesh, "name": self.called, "operator": operator.name }),
             format!(
-                "Created mesh {} ({mesh}). {}.\nRun the node:   bocage node run{flag}\nInvite others:  bocage mesh \
+                "Created mesh {} ({mesh}). {}.\nRun the node:   {}\nInvite others:  bocage mesh \
                  invite{flag}",
                 self.called,
                 electors(&operator.name, &names),
+                self.folder.start_command(),
             ),
         );
         Ok(ExitCode::SUCCESS)

@@ -7,22 +7,27 @@ use bocage_protocol::{
     charter::{Invite as Statement, InviteId, Seat, Token},
     id::NodeId,
     identity::{Keypair, Signed},
+    reach::address::{Scope, scope},
 };
 use clap::Args;
 use serde_json::json;
 
+use super::invitation::Invitation;
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
     roll::Elector,
     say,
-    verb::node::{init::peer_suffix, make::address},
+    verb::node::{
+        init::peer_suffix,
+        make::{address, expand},
+    },
 };
 
 /// An invite is valid so long at most: whoever finds an old one finds nothing.
 const EXPIRES_MAX: Duration = Duration::from_hours(30 * 24);
 /// Addresses in a token.
-const ADDRESSES_MAX: usize = 4;
+const ADDRESSES_MAX: usize = 8;
 
 #[derive(Debug, Args)]
 pub(crate) struct Invite {
@@ -34,7 +39,7 @@ pub(crate) struct Invite {
     /// Number of operators that can use the invite
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     uses: u32,
-    /// Bootstrap address for joining nodes (repeatable) [default: this node's announced addresses]
+    /// HOST:PORT or multiaddress for joining nodes (repeatable) [default: this node's announced addresses]
     #[arg(long, value_name = "ADDR", value_parser = address)]
     address: Vec<String>,
 }
@@ -47,11 +52,17 @@ impl Invite {
         let witness = status.node_id.parse::<NodeId>().map_err(|error| {
             Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {error}"))
         })?;
-        let addresses = if self.address.is_empty() { reachable(&status.addresses) } else { self.address.clone() };
+        let addresses = if self.address.is_empty() { reachable(&status.addresses) } else { expand(&self.address) };
         let addresses: Vec<String> = addresses.into_iter().map(|address| with_peer(address, witness)).collect();
         if addresses.is_empty() {
             return Err(Failure::new(Exit::Usage, "address", "this node has no known reachable address")
-                .next("pass --address /ip4/203.0.113.7/udp/4001/quic-v1, or set listen.announce in bocage.toml"));
+                .next("pass --address HOST:PORT, or set listen.announce in bocage.toml"));
+        }
+        if self.address.is_empty() && addresses.iter().all(|address| scope(address) == Scope::Private) {
+            say::warning(
+                "the invite has only private addresses: for operators on other networks, pass --address HOST:PORT \
+                 or set listen.announce",
+            );
         }
         let (mut id, mut bearer) = ([0; 16], [0; 32]);
         getrandom::fill(&mut id).and_then(|()| getrandom::fill(&mut bearer)).map_err(|error| {
@@ -74,7 +85,7 @@ impl Invite {
             bearer,
             addresses: addresses.into_iter().take(ADDRESSES_MAX).collect(),
         };
-        let text = token.text();
+        let text = Invitation { token, zone: Some(status.zone) }.text();
         let needed = known.charter.needed();
         let more = needed.saturating_sub(1);
         if more > 0 {
@@ -111,7 +122,7 @@ fn reachable(addresses: &[String]) -> Vec<String> {
 }
 
 fn with_peer(address: String, node: NodeId) -> String {
-    if address.contains("/p2p/") { address } else { address + &peer_suffix(node) }
+    if bocage_node::transport::node_of_address(&address).is_some() { address } else { address + &peer_suffix(node) }
 }
 
 #[cfg(test)]

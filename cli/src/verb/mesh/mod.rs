@@ -2,6 +2,7 @@
 mod cosign;
 mod found;
 mod invite;
+pub(crate) mod invitation;
 
 use std::process::ExitCode;
 

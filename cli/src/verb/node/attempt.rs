@@ -8,7 +8,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use bocage_node::settings::{FILE, Folder as NodeFolder};
+use bocage_node::{
+    hoster::Conditions,
+    settings::{FILE, Folder as NodeFolder},
+};
 use bocage_protocol::text;
 
 use crate::failure::Failure;
@@ -18,9 +21,9 @@ const MARK: &str = "joining";
 /// There before it, and as long. Names, one a line, what of all that an attempt may make was there already.
 const THERE: &str = "joining.there";
 /// Folders that an attempt may make.
-const FOLDERS: [&str; 3] = ["disk", "content", "cache"];
+const FOLDERS: [&str; 5] = ["blobs", "invites", "disk", "content", "cache"];
 /// Files that it may make, beside the operator's keys and what makes a node a member.
-const FILES: [&str; 4] = ["control.sock", FILE, "bocage.toml.new", "keys/node.key"];
+const FILES: [&str; 5] = [Conditions::FILE, "control.sock", FILE, "bocage.toml.new", "keys/node.key"];
 
 /// See the top of this file. Dropped before [`Attempt::succeeded`], it undoes everything.
 #[derive(Debug)]

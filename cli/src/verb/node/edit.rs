@@ -29,6 +29,10 @@ pub(crate) fn mesh(folder: &Path, id: MeshId, addresses: &[String]) -> Result<()
     bootstrap(folder, addresses).map(drop)
 }
 
+pub(super) fn zone(folder: &Path, zone: &str) -> Result<(), Failure> {
+    change(folder, |document| document["mesh"]["zone"] = value(zone))
+}
+
 /// Replaces `[offer]`.
 pub(crate) fn offer(folder: &Path, offer: Option<&OfferSettings>) -> Result<(), Failure> {
     change(folder, |document| {
@@ -57,7 +61,7 @@ pub(crate) fn enable_runner(folder: &Path, socket: &str) -> Result<(), Failure> 
     change(folder, |document| document.entry("runner").or_insert(Item::Table(Table::new()))["socket"] = value(socket))
 }
 
-fn change(folder: &Path, edit: impl FnOnce(&mut DocumentMut)) -> Result<(), Failure> {
+pub(crate) fn change(folder: &Path, edit: impl FnOnce(&mut DocumentMut)) -> Result<(), Failure> {
     let path = folder.join(FILE);
     let io = |error: std::io::Error| Failure::io(path.display(), &error);
     let text = fs::read(&path).and_then(|bytes| text::decode(&bytes)).map_err(io)?;

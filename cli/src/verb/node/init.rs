@@ -55,7 +55,7 @@ struct Which {
 
 impl Init {
     pub(super) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        let (path, flag) = (self.folder.path()?, self.folder.flag());
+        let (path, flag) = (self.folder.for_writing()?, self.folder.flag());
         let made = self.make.make(&path, &flag, self.which.mesh)?;
         let mesh = match &self.which.found {
             Some(name) => Some(found(&path, &flag, name, &made.operator, Vec::new())?),
@@ -66,7 +66,7 @@ impl Init {
             "dir": path, "node_id": made.node, "mesh": mesh, "operator_key": made.operator_key, "address": address,
         });
         let next = match mesh {
-            Some(mesh) => format!("  mesh     {mesh}\nRun it:  bocage node run{flag}"),
+            Some(mesh) => format!("  mesh     {mesh}\nRun it:  {}", self.folder.start_command()),
             None => format!("Join a mesh:  bocage node join INVITE{flag}\nCreate one:   bocage mesh found NAME{flag}"),
         };
         at.say.done(

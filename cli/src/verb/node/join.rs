@@ -9,15 +9,14 @@ use std::{
 };
 
 use bocage_node::{
-    control::{self, roll::Roll},
+    control::roll::Roll,
     daemon::Daemon,
     handle::Ask,
     keyfile::{KeyFile, Kind},
     settings::{Entry, Folder as NodeFolder, Settings, SettingsError, wall},
-    transport::node_of_address,
 };
 use bocage_protocol::{
-    charter::{BadToken, CaseShown, Counted, RollShown, Token},
+    charter::{BadToken, CaseShown, Counted, RollShown},
     command::{Command, NodeStatus, Reply},
     id::{ContentHash, MeshId, OperatorId},
     reach::CLOCK_OFF_MAX,
@@ -29,14 +28,16 @@ use super::{
     Folder,
     attempt::Attempt,
     edit,
-    init::{not_an_address, refused},
-    make::Make,
+    init::refused,
+    make::{self, LOCAL_ZONE, Make},
     run::{self, Run},
 };
 use crate::{
     failure::{Exit, Failure},
+    folders,
     invocation::Invocation,
     say,
+    verb::mesh::invitation::Invitation,
 };
 
 /// What an invite begins with.
@@ -79,13 +80,13 @@ impl Join {
     }
 
     fn with_invite(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        let token = Token::parse(&self.what[0]).map_err(|error| bad_token(&error))?;
+        let Invitation { token, zone } = Invitation::parse(&self.what[0]).map_err(|error| bad_token(&error))?;
         let invite = token.usable(wall()).map_err(|error| bad_token(&error))?;
         if let Some(mesh) = self.mesh.filter(|mesh| *mesh != invite.mesh) {
             let what = format!("this invite is for mesh {} ({}), not {mesh}", invite.mesh, token.founding.name);
             return Err(Failure::new(Exit::Conflict, "other-mesh", what).next("ask for an invite to the intended mesh"));
         }
-        let (path, flag) = (self.folder.path()?, self.folder.flag());
+        let (path, flag) = (self.folder.for_writing()?, self.folder.flag());
         Attempt::clean_up(&path);
         let made = self.may_join(&path, &flag, invite.mesh)?;
         let attempt = Attempt::begin(&path)?;
@@ -98,7 +99,8 @@ impl Join {
         let entry = Entry { mesh: invite.mesh, founding: Some(token.founding.clone()), request };
         NodeFolder::enter(&path, &entry, &operator, wall()).map_err(|error| refused(&error, &flag))?;
         edit::mesh(&path, invite.mesh, &token.addresses)?;
-        let wait = self.wait;
+        adopt_zone(&path, &flag, zone.as_deref())?;
+        let (wait, start) = (self.wait, self.folder.start_command());
         let runtime = run::runtime()?;
         let mesh = token.founding.name.clone();
         let came = runtime.block_on(be_admitted(&path, &flag, genesis.operator(), wait, at))?;
@@ -113,7 +115,7 @@ impl Join {
                 format!(
                     "Requested to join {mesh}: {} of {} votes received. Not voted yet: {missing}.\nElectors approve \
                      it with: bocage operator admit {}\nStart the node now, and it will host apps once admitted: \
-                     bocage node run{flag}",
+                     {start}",
                     came.ballots, came.needed, genesis.name
                 ),
             );
@@ -123,7 +125,7 @@ impl Join {
         if self.run {
             return Run::of(self.folder).run(at);
         }
-        at.say.done(&said, format!("Run the node: bocage node run{flag}"));
+        at.say.done(&said, format!("Run the node: {start}"));
         Ok(ExitCode::SUCCESS)
     }
 
@@ -163,9 +165,7 @@ impl Join {
     }
 
     fn with_addresses(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        if let Some(wrong) = self.what.iter().find(|text| node_of_address(text).is_none()) {
-            return Err(not_an_address(wrong));
-        }
+        let peers = make::peers(&self.what)?;
         let (path, flag) = (self.folder.path()?, self.folder.flag());
         let node = NodeFolder::open(&path, wall()).map_err(|error| refused(&error, &flag))?;
         if let Some(mesh) = self.mesh.filter(|mesh| *mesh != node.mesh) {
@@ -173,15 +173,13 @@ impl Join {
             return Err(Failure::new(Exit::Conflict, "other-mesh", what)
                 .next(format!("create another node: bocage node init --dir OTHER --mesh {mesh} …")));
         }
-        let added = edit::bootstrap(&path, &self.what)?;
+        let added = edit::bootstrap(&path, &peers)?;
         let known = say::counted(added, "bootstrap peer");
         if self.run {
             at.say.step(format!("Added {known}."));
             return Run::of(self.folder).run(at);
         }
-        let runs = control::fitting(&control::socket_of(&path))
-            .and_then(|(socket, _folder)| std::os::unix::net::UnixStream::connect(socket))
-            .is_ok();
+        let runs = folders::is_running(&path);
         let next = if runs { "Restart the node to apply the change:" } else { "Run it:" };
         at.say.done(
             &json!({ "dir": path, "added": added, "running": runs }),
@@ -189,6 +187,20 @@ impl Join {
         );
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Takes the mesh's zone, unless the hoster has chosen another.
+fn adopt_zone(path: &Path, flag: &str, of_mesh: Option<&str>) -> Result<(), Failure> {
+    let own = Settings::read(path).map_err(|error| refused(&error, flag))?.mesh.zone;
+    match of_mesh {
+        Some(zone) if own == LOCAL_ZONE => edit::zone(path, zone)?,
+        Some(zone) if own != zone => {
+            say::warning(format!("the mesh's zone is {zone:?}, not {own:?}: change mesh.zone to serve its hostnames"));
+        }
+        None if own == LOCAL_ZONE => say::warning("the invite names no zone: if the mesh has one, set mesh.zone to it"),
+        _ => {}
+    }
+    Ok(())
 }
 
 /// How far an operator came.

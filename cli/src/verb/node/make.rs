@@ -7,9 +7,11 @@ use std::{
 };
 
 use bocage_node::{
+    hoster::Conditions,
+    hosting::runner,
     keyfile::KeyFile,
     settings::{Folder as NodeFolder, ListenSettings, MeshSettings, NodeSettings, OfferSettings, Settings, wall},
-    transport::{ADDRESS_HELP, is_address, node_of_address},
+    transport::{ADDRESS_HELP, node_of_address, parse_addresses},
 };
 use bocage_protocol::{
     id::{MeshId, NodeId},
@@ -22,6 +24,7 @@ use dialoguer::Input;
 use super::{
     init::{not_an_address, operator, refused},
     machine::Machine,
+    public::PublicEdge,
 };
 use crate::{
     failure::{Exit, Failure},
@@ -33,6 +36,9 @@ use crate::{
 
 /// The port for other nodes, UDP and TCP.
 const MESH_PORT: u16 = 4_001;
+
+/// The zone of a mesh that has no domain.
+pub(super) const LOCAL_ZONE: &str = "localhost";
 
 /// Node setup flags shared by `node init`, `node join` and `mesh found`.
 #[derive(Clone, Debug, Args)]
@@ -54,19 +60,19 @@ pub(crate) struct Make {
     /// Additional failure domain, such as power:A (repeatable)
     #[arg(long = "domain", value_name = "NAME")]
     domains: Vec<String>,
-    /// Bootstrap peer, as a multiaddress ending in /p2p/PEER (repeatable)
+    /// Bootstrap peer, as HOST:PORT or a multiaddress, ending in /p2p/PEER (repeatable)
     #[arg(long, value_name = "ADDR")]
     pub(crate) bootstrap: Vec<String>,
-    /// DNS suffix for app hostnames [default: localhost]
+    /// DNS suffix for app hostnames [default: the invite's, or localhost]
     #[arg(long, value_name = "ZONE")]
     zone: Option<String>,
     /// UDP and TCP port for mesh traffic [default: 4001]
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
-    /// Address to announce to peers, if different from the listen address (repeatable)
+    /// HOST:PORT or multiaddress to announce to peers, if different from the listen address (repeatable)
     #[arg(long, value_name = "ADDR", value_parser = address)]
     announce: Vec<String>,
-    /// Listen address for app HTTP traffic [default: 0.0.0.0:8080]
+    /// Listen address for app HTTP traffic [default: port 8080, or 80 with --public]
     #[arg(long, value_name = "ADDR")]
     edge: Option<SocketAddr>,
     /// Listen address for the control API; TCP requests must be signed [default: 127.0.0.1:4080]
@@ -75,6 +81,11 @@ pub(crate) struct Make {
     /// Discover nodes on the local network
     #[arg(long)]
     mdns: bool,
+    /// Also host containers and volumes; `bocage runner` must run on this machine
+    #[arg(long)]
+    containers: bool,
+    #[command(flatten)]
+    public: PublicEdge,
     #[command(flatten)]
     terms: Terms,
     /// Fail instead of prompting for missing values
@@ -114,6 +125,8 @@ impl Make {
         let places = port.is_some() || edge.is_some() || control.is_some() || self.mdns;
         words
             || places
+            || self.containers
+            || self.public != PublicEdge::default()
             || !domains.is_empty()
             || !bootstrap.is_empty()
             || !announce.is_empty()
@@ -122,9 +135,7 @@ impl Make {
 
     /// Asks what is open, checks all of it, and makes keys and settings in `path`.
     pub(crate) fn make(&self, path: &Path, flag: &str, mesh: Option<MeshId>) -> Result<Made, Failure> {
-        if let Some(wrong) = self.bootstrap.iter().find(|text| node_of_address(text).is_none()) {
-            return Err(not_an_address(wrong));
-        }
+        let bootstrap = peers(&self.bootstrap)?;
         let operator_key = self.operator_key.clone().unwrap_or_else(|| path.join("keys/operator.key"));
         let asks = Asks { may: !self.no_input && std::io::stdin().is_terminal() && std::io::stderr().is_terminal() };
         let name = match &self.name {
@@ -158,15 +169,19 @@ impl Make {
         let settings = Settings {
             mesh: MeshSettings {
                 id: mesh,
-                zone: self.zone.clone().unwrap_or_else(|| "localhost".to_owned()),
-                bootstrap: self.bootstrap.clone(),
+                zone: self.zone.clone().unwrap_or_else(|| LOCAL_ZONE.to_owned()),
+                bootstrap,
                 wire_newest: None,
             },
             node: NodeSettings { jurisdiction, site: Site(site), domains },
             listen: ListenSettings {
                 mesh: everywhere(port),
-                announce: self.announce.clone(),
-                edge: self.edge.unwrap_or_else(|| SocketAddr::from(([0, 0, 0, 0], 8_080))),
+                announce: if self.announce.is_empty() {
+                    self.public.default_announce(port)
+                } else {
+                    expand(&self.announce)
+                },
+                edge: self.edge.unwrap_or_else(|| self.public.default_edge()),
                 control: self.control.unwrap_or_else(|| SocketAddr::from(([127, 0, 0, 1], 4_080))),
                 mdns: self.mdns,
             },
@@ -175,6 +190,11 @@ impl Make {
         };
         let (operator, apart) = operator(&operator_key, name.as_deref(), self.recovery)?;
         let node = NodeFolder::create(path, &settings, &operator, wall()).map_err(|error| refused(&error, flag))?;
+        Conditions::initial().write(path).map_err(|error| refused(&error, flag))?;
+        self.public.write(path)?;
+        if self.containers {
+            super::edit::enable_runner(path, runner::SOCKET)?;
+        }
         Ok(Made { operator, operator_key, apart, node, port })
     }
 
@@ -208,7 +228,24 @@ impl Make {
 
 /// An address that a node may be dialled at.
 pub(crate) fn address(text: &str) -> Result<String, String> {
-    if is_address(text) { Ok(text.to_owned()) } else { Err(ADDRESS_HELP.to_owned()) }
+    parse_addresses(text).map(|_| text.to_owned()).ok_or_else(|| ADDRESS_HELP.to_owned())
+}
+
+/// The multiaddresses of values that passed [`address`].
+pub(crate) fn expand(typed: &[String]) -> Vec<String> {
+    typed.iter().filter_map(|text| parse_addresses(text)).flatten().collect()
+}
+
+/// The multiaddresses of values that must each name a peer.
+pub(super) fn peers(typed: &[String]) -> Result<Vec<String>, Failure> {
+    let names_peer = |text: &str| parse_addresses(text).is_some_and(|all| node_of_address(&all[0]).is_some());
+    typed.iter().find(|text| !names_peer(text)).map_or_else(|| Ok(expand(typed)), |wrong| Err(not_an_address(wrong)))
+}
+
+/// A port on every address: IPv4 and IPv6 where one socket takes both, and otherwise IPv4.
+pub(crate) fn any_address(port: u16) -> SocketAddr {
+    let is_dual_stack = std::fs::read_to_string("/proc/sys/net/ipv6/bindv6only").is_ok_and(|it| it.trim() == "0");
+    if is_dual_stack { (std::net::Ipv6Addr::UNSPECIFIED, port).into() } else { ([0, 0, 0, 0], port).into() }
 }
 
 /// What is offered where nobody says otherwise: a part of a small machine.
@@ -276,7 +313,6 @@ impl Asks {
 
 /// Every address of this machine, IPv6 first where there is any: no NAT is in between there.
 fn everywhere(port: u16) -> Vec<String> {
-    // The daemon listens for IPv6 alone on it, and asks for the port before it does for IPv4.
     let has_ip6 = std::net::UdpSocket::bind((std::net::Ipv6Addr::UNSPECIFIED, 0)).is_ok();
     let ips = if has_ip6 { vec!["/ip6/::", "/ip4/0.0.0.0"] } else { vec!["/ip4/0.0.0.0"] };
     ips.into_iter().flat_map(|ip| [format!("{ip}/udp/{port}/quic-v1"), format!("{ip}/tcp/{port}")]).collect()

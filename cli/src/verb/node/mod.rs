@@ -9,11 +9,23 @@ mod renew;
 mod status;
 mod drain;
 mod leave;
+mod public;
+mod ports;
+mod hosted;
+mod apps;
+mod evict;
+pub(crate) mod tenants;
+mod quota;
 pub(crate) mod edit;
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
+use bocage_node::settings::Hosting;
 use clap::{Args, Subcommand};
+use rustix::fs::Mode;
 
 pub(crate) use join::bad_token;
 
@@ -37,6 +49,10 @@ pub(crate) enum Node {
     Leave(leave::Leave),
     /// Show a node's state, peers and offer
     Status(status::Status),
+    /// List the apps on a node, their tenants and what they use
+    Apps(apps::Apps),
+    /// Move an app off a node and refuse it from then on
+    Evict(evict::Evict),
 }
 
 /// The directory of a local node.
@@ -50,6 +66,23 @@ pub(crate) struct Folder {
 impl Folder {
     pub(crate) fn path(&self) -> Result<PathBuf, Failure> {
         self.dir.clone().map_or_else(folders::node, Ok)
+    }
+
+    /// The path, for a command that creates files there. They will be private, and belong to the node's user.
+    pub(crate) fn for_writing(&self) -> Result<PathBuf, Failure> {
+        let path = self.path()?;
+        folders::become_owner(&path)?;
+        rustix::process::umask(Mode::RWXG | Mode::RWXO);
+        Ok(path)
+    }
+
+    pub(crate) fn start_command(&self) -> String {
+        let service = Path::new(folders::SERVICE_HOME).join("node");
+        if !self.path().is_ok_and(|path| path == service) {
+            return format!("bocage node run{}", self.flag());
+        }
+        let has_runner = Hosting::read(&service).is_ok_and(|hosting| hosting.runner.is_some());
+        format!("sudo systemctl enable --now bocage{}", if has_runner { " bocage-runner" } else { "" })
     }
 
     /// How the person names it in the next command.
@@ -68,6 +101,8 @@ impl Node {
             Self::Drain(drain) => wait(drain.run(at)),
             Self::Leave(leave) => wait(leave.run(at)),
             Self::Status(status) => wait(status.run(at)),
+            Self::Apps(apps) => wait(apps.run(at)),
+            Self::Evict(evict) => wait(evict.run(at)),
         }
     }
 }

@@ -21,7 +21,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::Level;
 use tracing_subscriber::{filter::Targets, fmt, layer::SubscriberExt as _, util::SubscriberInitExt as _};
 
-use super::{Folder, attempt::Attempt, init::refused};
+use super::{Folder, attempt::Attempt, init::refused, ports};
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -45,7 +45,7 @@ pub(crate) struct Run {
     /// Format of the log on stderr
     #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
     log_format: LogFormat,
-    /// Validate the directory, keys, certificate and settings, then exit
+    /// Validate the directory, keys, certificate, settings and ports, then exit
     #[arg(long)]
     check_config: bool,
     /// Record the node's inputs and outputs in this new or empty directory, for replay with `bocage sim tape`. The
@@ -76,7 +76,7 @@ impl Run {
     }
 
     pub(super) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        let (path, flag) = (self.folder.path()?, self.folder.flag());
+        let (path, flag) = (self.folder.for_writing()?, self.folder.flag());
         if Attempt::is_marked(&path) {
             let what = format!("a join in {} was interrupted or is still in progress", path.display());
             return Err(Failure::new(Exit::Conflict, "joining", what)
@@ -85,22 +85,18 @@ impl Run {
         if let Some(failure) = left(&path) {
             return Err(failure);
         }
-        // The check and the daemon both report unreadable settings themselves.
-        let warning = Settings::read(&path).ok().and_then(|settings| country_warning(settings.node.jurisdiction));
-        let warning = warning.map(|warning| format!("{}: node.jurisdiction: {warning}", path.join(FILE).display()));
+        let warnings = warnings(&path, &flag);
         if self.check_config {
-            if let Some(warning) = warning {
-                crate::say::warning(warning);
-            }
+            warnings.iter().for_each(crate::say::warning);
             let folder = daemon::check(&path).map_err(|error| not_started(&error, &flag))?;
-            as_certified(&folder, &flag)?;
+            ports::check(&folder).map_err(|error| not_started(&error, &flag))?;
             let node = folder.identity.node();
             let said = json!({ "dir": path, "node_id": node, "mesh": folder.mesh, "ok": true });
             at.say.done(&said, format!("The configuration in {} is valid (node {}).", path.display(), node.short()));
             return Ok(ExitCode::SUCCESS);
         }
         log(self.log_format, at.say.verbose);
-        if let Some(warning) = warning {
+        for warning in warnings {
             tracing::warn!("{warning}");
         }
         let runtime = runtime()?;
@@ -116,19 +112,23 @@ impl Run {
     }
 }
 
-/// Where a node stands is what its certificate says: another word in its settings does nothing until that is renewed.
-fn as_certified(folder: &NodeFolder, flag: &str) -> Result<(), Failure> {
-    let (said, certified) = (&folder.settings.node, folder.identity.certificate());
-    let same = said.jurisdiction == certified.jurisdiction && said.site == certified.site;
-    if same && said.domains == certified.domains {
-        return Ok(());
-    }
-    let what = format!(
-        "the location or failure domains in bocage.toml ({} in {}) differ from the certificate ({} in {})",
-        said.site, said.jurisdiction, certified.site, certified.jurisdiction
-    );
-    Err(Failure::new(Exit::Conflict, "not-certified", what)
-        .next(format!("if bocage.toml is correct, run: bocage node renew{flag} --operator-key FILE")))
+/// Settings that are probably mistakes, but do not keep the node from starting.
+fn warnings(path: &Path, flag: &str) -> Vec<String> {
+    // The check and the daemon both report unreadable files themselves.
+    let Ok(Settings { node: set, .. }) = Settings::read(path) else { return Vec::new() };
+    let country = country_warning(set.jurisdiction)
+        .map(|warning| format!("{}: node.jurisdiction: {warning}", path.join(FILE).display()));
+    let certified = NodeFolder::certificate(path).ok().and_then(|signed| signed.open().ok());
+    let differing =
+        certified.filter(|it| (it.jurisdiction, &it.site, &it.domains) != (set.jurisdiction, &set.site, &set.domains));
+    let location = differing.map(|certified| {
+        format!(
+            "the location or failure domains in bocage.toml ({} in {}) differ from the certificate ({} in {}), which \
+             applies until it is renewed: bocage node renew{flag}",
+            set.site, set.jurisdiction, certified.site, certified.jurisdiction
+        )
+    });
+    country.into_iter().chain(location).collect()
 }
 
 /// A node that left does not come back by itself.
@@ -258,8 +258,9 @@ pub(super) fn not_started(error: &StartError, flag: &str) -> Failure {
     match error {
         StartError::Settings(error) => refused(error, flag),
         StartError::Port { what, addr, .. } => Failure::new(Exit::Failed, "port", error.to_string()).next(format!(
-            "find the process using the port (ss -ltnp 'sport = :{}'), or change listen.{what}",
-            addr.port()
+            "find the process using the port (ss -ltnp 'sport = :{}'), or change {}{what}",
+            addr.port(),
+            if what.contains('.') { "" } else { "listen." }
         )),
         StartError::Tape(TapeError::Io { .. }) => Failure::new(Exit::Failed, "tape", error.to_string()),
         StartError::Tape(TapeError::NotEmpty { .. }) => Failure::new(Exit::Conflict, "tape", error.to_string()),

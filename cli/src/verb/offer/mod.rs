@@ -59,7 +59,7 @@ impl Whose {
         };
         let signer = match &target {
             Target::Unix(_) => None,
-            Target::Tcp(address) => self.signer(at, address)?,
+            remote => self.signer(at, &remote.to_string())?,
         };
         Ok(at.control_at(target, signer))
     }

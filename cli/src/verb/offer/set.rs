@@ -108,7 +108,7 @@ impl Set {
             (!self.nothing).then(|| self.terms.over(&before.as_ref().map_or_else(nothing, settings))).transpose()?;
         let folder = match &control.target {
             Target::Unix(socket) => socket.parent().map(Path::to_owned),
-            Target::Tcp(address) => self.whose.dir.clone().or_else(|| crate::verb::demo::record::folder_of(address)),
+            remote => self.whose.dir.clone().or_else(|| crate::verb::demo::record::folder_of(&remote.to_string())),
         };
         if let (Some(folder), Some(offer), false) = (&folder, &offer, self.overcommit) {
             Machine::here(folder).check(&self.terms.raised(offer)).map_err(|failure| {

@@ -1,13 +1,19 @@
 //! A node's folder: made, checked, told whom to dial.
-use crate::common::Person;
+use crate::common::{Person, nodes::free_port};
 
 const FOUND: [&str; 12] =
     ["node", "init", "--dir", "n", "--found", "m", "--name", "alder", "--jurisdiction", "FR", "--site", "home"];
 
+/// On free ports, because `--check-config` tries them.
+fn create(person: &Person, command: &[&str]) -> serde_json::Value {
+    let edge = format!("127.0.0.1:{}", free_port());
+    person.asks(&[command, &["--port", "0", "--edge", &edge, "--control", "127.0.0.1:0"]].concat())
+}
+
 #[test]
 fn a_node_is_made_checked_and_told_whom_to_dial() {
     let person = Person::new();
-    let made = person.asks(&FOUND);
+    let made = create(&person, &FOUND);
     let mesh = made["mesh"].as_str().unwrap();
     let checked = person.asks(&["node", "run", "--dir", "n", "--check-config"]);
     assert_eq!(checked["node_id"], made["node_id"]);
@@ -24,7 +30,7 @@ fn a_node_is_made_checked_and_told_whom_to_dial() {
 #[test]
 fn a_folder_is_made_once() {
     let person = Person::new();
-    person.asks(&FOUND);
+    create(&person, &FOUND);
     person.types(&FOUND).failed(4, &["already contains a node", "bocage node run --dir n"]);
 }
 
@@ -36,7 +42,7 @@ fn a_folder_that_is_no_nodes_names_init() {
 #[test]
 fn a_setting_with_a_typo_names_line_and_column() {
     let person = Person::new();
-    person.asks(&FOUND);
+    create(&person, &FOUND);
     let file = person.path("n/bocage.toml");
     let text = std::fs::read_to_string(&file).unwrap().replace("[listen]\n", "[listen]\nmdsn = true\n");
     let line = text.lines().position(|line| line.starts_with("mdsn")).unwrap() + 1;
@@ -48,7 +54,7 @@ fn a_setting_with_a_typo_names_line_and_column() {
 #[test]
 fn what_would_keep_a_node_from_starting_is_found_before() {
     let person = Person::new();
-    person.asks(&FOUND);
+    create(&person, &FOUND);
     let check = || person.types(&["node", "run", "--dir", "n", "--check-config"]);
     let file = person.path("n/bocage.toml");
     let sound = std::fs::read_to_string(&file).expect("init wrote it");
@@ -72,9 +78,9 @@ fn what_would_keep_a_node_from_starting_is_found_before() {
 }
 
 #[test]
-fn a_place_that_the_certificate_does_not_name_is_no_place_and_one_that_no_law_has_neither() {
+fn an_uncertified_location_is_a_warning_because_the_node_would_start() {
     let person = Person::new();
-    person.asks(&FOUND);
+    create(&person, &FOUND);
     let file = person.path("n/bocage.toml");
     let sound = std::fs::read_to_string(&file).expect("init wrote it");
     let check = |from: &str, to: &str| {
@@ -82,14 +88,18 @@ fn a_place_that_the_certificate_does_not_name_is_no_place_and_one_that_no_law_ha
         std::fs::write(&file, sound.replace(from, to)).expect("the folder is ours");
         person.types(&["node", "run", "--dir", "n", "--check-config"])
     };
-    check("\"FR\"", "\"XX\"").failed(4, &["unknown jurisdiction XX", "differ from the certificate"]);
-    check("\"home\"", "\"barn\"").failed(4, &["barn", "home", "bocage node renew --dir n"]);
+    for (said, warnings) in [
+        (check("\"FR\"", "\"XX\""), ["unknown jurisdiction XX", "differ from the certificate"]),
+        (check("\"home\"", "\"barn\""), ["barn", "bocage node renew --dir n"]),
+    ] {
+        assert!(said.code == 0 && warnings.iter().all(|it| said.err.contains(it)), "{}", said.err);
+    }
 }
 
 #[test]
 fn another_meshs_id_is_refused() {
     let person = Person::new();
-    let made = person.asks(&FOUND);
+    let made = create(&person, &FOUND);
     let other = person.asks(&["login"])["tenant"].as_str().unwrap().to_owned();
     let address = made["address"].as_str().unwrap().replace("ADDRESS", "203.0.113.7");
     person
@@ -104,7 +114,7 @@ fn a_node_founds_a_mesh_or_is_of_one_or_waits_to_join() {
     let node = ["node", "init", "--dir", "n", "--name", "a", "--jurisdiction", "FR", "--site", "s"];
     let both = ["--found", "m", "--mesh", "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"];
     person.types(&[&node[..], &both].concat()).failed(2, &["--mesh", "--found"]);
-    let made = person.asks(&node);
+    let made = create(&person, &node);
     assert!(made["mesh"].is_null());
     person
         .types(&["node", "run", "--dir", "n", "--check-config"])
@@ -136,4 +146,5 @@ fn a_taken_port_is_named_with_what_to_do() {
     let address = taken.local_addr().unwrap().to_string();
     person.asks(&[&FOUND[..], &["--edge", &address, "--port", "0"]].concat());
     person.types(&["node", "run", "--dir", "n"]).failed(1, &["error[port]", &address, "listen.edge"]);
+    person.types(&["node", "run", "--dir", "n", "--check-config"]).failed(1, &["error[port]", &address]);
 }

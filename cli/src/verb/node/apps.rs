@@ -1,0 +1,64 @@
+//! `bocage node apps`: what runs on a node, for whom, and what it uses.
+
+use std::fmt::Write as _;
+
+use bocage_node::hoster::HostedApp;
+use clap::Args;
+
+use super::hosted::{Hosted, cores};
+use crate::{failure::Failure, invocation::Invocation, say, verb::offer::Whose};
+
+#[derive(Debug, Args)]
+#[command(after_help = "Resources are shown as used / reserved. CPU use is the time since the instances started.")]
+pub(crate) struct Apps {
+    #[command(flatten)]
+    whose: Whose,
+}
+
+impl Apps {
+    pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let hosted = Hosted::load(&self.whose, at).await?;
+        at.say.result(&hosted.apps, |_| shown(&hosted));
+        Ok(())
+    }
+}
+
+fn shown(Hosted { apps, conditions, .. }: &Hosted) -> String {
+    let headers = ["APP", "CELL", "TENANT", "KIND", "REPLICA", "INSTANCES", "CPU", "MEMORY", "DISK"];
+    let mut text =
+        if apps.is_empty() { "No apps are on this node.\n".into() } else { say::table(headers, apps.iter().map(row)) };
+    let mut note = |app: &str, cell: &str, state: &str, reason: &str| {
+        let _ = writeln!(text, "{}", say::printable(&format!("{app} ({}) {state} ({reason})", say::short(cell))));
+    };
+    for app in apps {
+        if let Some(reason) = &app.eviction {
+            let state = if app.evictable { "waits for another node" } else { "waits for its nodes to be upgraded" };
+            note(&app.app, &app.cell, state, reason);
+        }
+    }
+    for (cell, evicted) in &conditions.evicted {
+        let cell = cell.to_string();
+        if !apps.iter().any(|app| app.cell == cell) {
+            note(&evicted.app, &cell, "was evicted", &evicted.reason);
+        }
+    }
+    text
+}
+
+fn row(app: &HostedApp) -> [String; 9] {
+    let HostedApp { used, reserved, .. } = app;
+    let both = |used: Option<String>, reserved: String| format!("{} / {reserved}", used.as_deref().unwrap_or("?"));
+    let bytes = |used: Option<u64>, reserved| both(used.map(say::in_bytes), say::in_bytes(reserved));
+    let seconds = |micros: u64| format!("{}.{} s", micros / 1_000_000, micros / 100_000 % 10);
+    [
+        say::printable(&app.app),
+        say::short(&app.cell),
+        app.tenant_alias.clone().unwrap_or_else(|| say::short(&app.tenant_id)),
+        app.kind.clone(),
+        app.replica.clone().unwrap_or_else(|| "-".into()),
+        if app.instances.is_empty() { "-".into() } else { app.instances.join(", ") },
+        both(used.cpu_micros.map(seconds), cores(reserved.cpu_millis)),
+        bytes(used.memory_bytes, reserved.memory_bytes),
+        bytes(used.volume_bytes.map(|it| it.saturating_add(used.release_bytes)), reserved.disk_bytes),
+    ]
+}

@@ -1,0 +1,82 @@
+//! The operator's routes for hosted apps and conditions, and the node's readiness.
+
+use std::sync::Arc;
+
+use axum::{Extension, Json, Router, body::Bytes, extract::State, http::StatusCode, routing::get};
+use bocage_protocol::{
+    command::{Command, Reply},
+    refusal::Code,
+};
+use utoipa::OpenApi;
+
+use super::{
+    doctor::Checkup,
+    routes::{COMMAND_MAX, Known, No, Said, Shared, ask, no},
+};
+use crate::hoster::{Change, Conditions, HostedApp, Hoster, Quota};
+
+/// Absent where a program serves the API without a daemon.
+pub(super) type Managed = Extension<Arc<Hoster>>;
+
+#[derive(OpenApi)]
+#[openapi(paths(hosted_apps, conditions, change_conditions))]
+pub(super) struct Api;
+
+pub(super) fn routes() -> Router<Shared> {
+    Router::new()
+        .route("/v1/node/apps", get(hosted_apps))
+        .route("/v1/node/conditions", get(conditions).post(change_conditions))
+}
+
+fn for_operator(hoster: Option<Managed>, known: Known) -> Result<Arc<Hoster>, No> {
+    if !known.0.is_operator() {
+        return Err(no(Code::Unauthorised, "only this node's operator can manage what it hosts"));
+    }
+    hoster.map(|hoster| hoster.0).ok_or_else(|| no(Code::Unsupported, "this node hosts no apps"))
+}
+
+/// List the apps on this node and what they use. For its operator.
+#[utoipa::path(get, path = "/v1/node/apps", responses((status = 200, body = Vec<HostedApp>)))]
+async fn hosted_apps(hoster: Option<Managed>, known: Known) -> Said<Vec<HostedApp>> {
+    Ok(Json(for_operator(hoster, known)?.hosted().await?))
+}
+
+/// Get this node's blocks, evictions and quotas. For its operator.
+#[utoipa::path(get, path = "/v1/node/conditions", responses((status = 200, body = Conditions)))]
+async fn conditions(hoster: Option<Managed>, known: Known) -> Said<Conditions> {
+    Ok(Json(for_operator(hoster, known)?.conditions().await))
+}
+
+/// Set or remove a block, an eviction or a quota. For the node's operator.
+#[utoipa::path(post, path = "/v1/node/conditions", request_body = Change, responses((status = 204)))]
+async fn change_conditions(hoster: Option<Managed>, known: Known, body: Bytes) -> Result<StatusCode, No> {
+    let hoster = for_operator(hoster, known)?;
+    hoster.change(serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))?).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(super) async fn ready(hoster: Option<Managed>, State(control): State<Shared>) -> (StatusCode, String) {
+    let obstacles = match hoster {
+        Some(hoster) => hoster.obstacles().await,
+        None => match ask(&control, COMMAND_MAX, Command::Status).await {
+            Ok(Reply::Status(status)) => Hoster::faults(&status),
+            _ => vec!["the state machine does not answer".into()],
+        },
+    };
+    if obstacles.is_empty() {
+        return (StatusCode::OK, "ready\n".into());
+    }
+    (StatusCode::SERVICE_UNAVAILABLE, obstacles.join("\n") + "\n")
+}
+
+pub(super) async fn checkup(hoster: Option<Managed>) -> Checkup {
+    let Some(hoster) = hoster else { return Checkup::default() };
+    Checkup {
+        is_alone: matches!(hoster.expects_peers().await, Ok(false)),
+        is_outsider: matches!(hoster.is_member().await, Ok(false)),
+        lacks_quota: hoster.conditions().await.default_quota == Some(Quota::UNLIMITED),
+        warnings: hoster.warnings.clone(),
+        runner: hoster.runner().await,
+        volume_problems: hoster.volumes().await.into_iter().flatten().filter_map(|group| group.problem).collect(),
+    }
+}

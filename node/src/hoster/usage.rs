@@ -1,0 +1,184 @@
+//! What each app reserves and uses on this node.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use bocage_container::{Info, PodStatus};
+use bocage_protocol::{
+    cell::{Description, InstanceState, LeaseInfo, Workload, state::RULES_OF_HOSTING},
+    command::{Command, Reply},
+    refusal::Refusal,
+    resources::Resources,
+};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use utoipa::ToSchema;
+
+use super::{ANSWER_MAX, Hoster, unexpected};
+
+/// An app with a replica or an instance on this node.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct HostedApp {
+    pub app: String,
+    pub cell: String,
+    pub tenant_id: String,
+    pub tenant_alias: Option<String>,
+    pub domains: Vec<String>,
+    /// `component`, `site` or `container`.
+    pub kind: String,
+    /// `leader`, `voter` or `learner`. Null without a replica.
+    pub replica: Option<String>,
+    /// The state of each: `starting`, `running`, `stopping` or `failed`.
+    pub instances: Vec<String>,
+    /// What counts against the offer and the tenant's quota.
+    pub reserved: Amounts,
+    pub used: Measured,
+    /// Why the app is to move away, if it is.
+    pub eviction: Option<String>,
+    /// False while one of its nodes runs a release that does not know evictions.
+    pub evictable: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Amounts {
+    pub cpu_millis: u64,
+    pub memory_bytes: u64,
+    pub disk_bytes: u64,
+}
+
+/// Measured use. A value is null if the runner did not answer.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Measured {
+    /// CPU time since the instances started.
+    pub cpu_micros: Option<u64>,
+    /// Of containers, the current use. Of a component, that of its largest request.
+    pub memory_bytes: Option<u64>,
+    /// The retained releases, before deduplication.
+    pub release_bytes: u64,
+    /// Without snapshots.
+    pub volume_bytes: Option<u64>,
+}
+
+impl Hoster {
+    /// Sorted by tenant and name.
+    pub(crate) async fn hosted(&self) -> Result<Vec<HostedApp>, Refusal> {
+        let (apps, roll) = (self.descriptions().await?, self.roll().await?);
+        let aliases: BTreeMap<_, _> = roll.aliases.iter().map(|(name, alias)| (alias.holder, name)).collect();
+        let (pods, volumes) = tokio::join!(self.pods(), self.volumes());
+        let describe = |app: &Arc<Description>| {
+            let used = self.used(app, pods.as_deref(), volumes.as_deref());
+            self.describe(app, aliases.get(&app.tenant).copied().cloned(), used)
+        };
+        let mut hosted: Vec<_> = apps.iter().map(describe).collect();
+        hosted.sort_by(|a, b| (&a.tenant_id, &a.app).cmp(&(&b.tenant_id, &b.app)));
+        Ok(hosted)
+    }
+
+    fn describe(&self, app: &Description, tenant_alias: Option<String>, used: Measured) -> HostedApp {
+        let replica = self.role(app);
+        let of_replica = replica.map(|_| app.policy.replica).unwrap_or_default();
+        let Resources { cpu_millis, memory_bytes, disk_bytes } =
+            self.leases(app).fold(of_replica, |sum, _| sum.plus(&app.policy.instance));
+        HostedApp {
+            app: app.app.clone(),
+            cell: app.cell.to_string(),
+            tenant_id: app.tenant.to_string(),
+            tenant_alias,
+            domains: app.domains.clone(),
+            kind: kind(app).into(),
+            replica: replica.map(Into::into),
+            instances: self.leases(app).map(|lease| state(lease).into()).collect(),
+            reserved: Amounts { cpu_millis, memory_bytes, disk_bytes },
+            used,
+            eviction: self.eviction(app),
+            evictable: app.rules >= RULES_OF_HOSTING,
+        }
+    }
+
+    fn used(
+        &self,
+        app: &Description,
+        pods: Option<&[PodStatus]>,
+        groups: Option<&[bocage_volume::Status]>,
+    ) -> Measured {
+        let of_instance = |lease: &LeaseInfo| {
+            let Some(pod) = self.host.instances.pod(lease.instance) else {
+                let (cpu, memory) = self.wasm.used(lease.instance).unwrap_or_default();
+                return Some((u64::try_from(cpu.as_micros()).unwrap_or(u64::MAX), memory));
+            };
+            let services = pods?.iter().filter(|it| it.pod == pod.name).flat_map(|it| &it.services);
+            Some(services.fold((0, 0), |(cpu, memory), it| (cpu + it.cpu_micros, memory + it.memory_bytes)))
+        };
+        let instances: Vec<_> = self.leases(app).map(of_instance).collect();
+        let stored: BTreeMap<_, _> = app.releases.iter().filter_map(|release| release.workload.stored()).collect();
+        let volume_bytes = groups.map(|groups| {
+            groups.iter().filter(|it| it.group.0 == app.cell.0).flat_map(|it| &it.volumes).map(|it| it.used).sum()
+        });
+        Measured {
+            cpu_micros: instances.iter().map(|it| it.map(|(cpu, _)| cpu)).sum(),
+            memory_bytes: instances.iter().map(|it| it.map(|(_, memory)| memory)).sum(),
+            release_bytes: stored.into_values().fold(0, u64::saturating_add),
+            volume_bytes: volume_bytes.or((!app.policy.has_volumes()).then_some(0)),
+        }
+    }
+
+    pub(super) fn eviction(&self, app: &Description) -> Option<String> {
+        let reported = app.hosting.as_ref().and_then(|it| it.evictions.get(&self.host.apps.me));
+        let reported = reported.filter(|it| self.leases(app).any(|lease| it.instance == Some(lease.instance.number)));
+        let conditions = self.host.conditions.borrow();
+        conditions.objection(app.tenant, app.cell).or(reported.map(|it| it.reason.as_str())).map(Into::into)
+    }
+
+    pub(super) fn role(&self, app: &Description) -> Option<&'static str> {
+        let member = app.members.iter().rfind(|member| member.node == self.host.apps.me)?;
+        Some(match (app.leader == Some(member.node), member.votes) {
+            (true, _) => "leader",
+            (false, true) => "voter",
+            (false, false) => "learner",
+        })
+    }
+
+    pub(super) fn leases<'a>(&self, app: &'a Description) -> impl Iterator<Item = &'a LeaseInfo> {
+        app.leases.iter().filter(|lease| lease.node == self.host.apps.me)
+    }
+
+    pub(super) async fn descriptions(&self) -> Result<Vec<Arc<Description>>, Refusal> {
+        let Reply::Cells(mut apps) = self.ask(Command::Cells(None)).await? else { return Err(unexpected()) };
+        apps.retain(|app| app.removed.is_none() && app.is_hosted_by(self.host.apps.me));
+        Ok(apps)
+    }
+
+    /// `None` if the node is not set up for containers.
+    pub(crate) async fn runner(&self) -> Option<Result<Info, String>> {
+        Some(match timeout(ANSWER_MAX, self.host.runner().ok()?.pods.info()).await {
+            Ok(info) => info.map_err(|error| error.to_string()),
+            Err(_) => Err("it does not answer".into()),
+        })
+    }
+
+    pub(super) async fn pods(&self) -> Option<Vec<PodStatus>> {
+        timeout(ANSWER_MAX, self.host.runner().ok()?.pods.list()).await.ok()?.ok()
+    }
+
+    pub(crate) async fn volumes(&self) -> Option<Vec<bocage_volume::Status>> {
+        timeout(ANSWER_MAX, self.host.runner().ok()?.volumes.list()).await.ok()?.ok()
+    }
+}
+
+pub(super) fn kind(app: &Description) -> &'static str {
+    match app.release().map(|release| &release.workload) {
+        Some(Workload::Component { .. }) | None => "component",
+        Some(Workload::Site { .. }) => "site",
+        Some(Workload::Container { .. }) => "container",
+    }
+}
+
+pub(super) fn state(lease: &LeaseInfo) -> &'static str {
+    match lease.state {
+        _ if lease.retired.is_some() => "stopping",
+        InstanceState::Starting => "starting",
+        InstanceState::Running => "running",
+        InstanceState::Failed(_) => "failed",
+    }
+}
