@@ -1,24 +1,35 @@
 //! `bocage completion SHELL`: a script that completes verbs and flags.
-use std::process::ExitCode;
+use std::{path::PathBuf, process::ExitCode};
 
 use clap::{Args, CommandFactory as _};
 use clap_complete::Shell;
 
-use crate::{say, tree::Cli};
+use crate::{failure::Failure, say, tree::Cli};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  bocage completion bash > ~/.local/share/bash-completion/completions/bocage")]
 pub(crate) struct Completion {
     /// Shell to generate completions for
-    #[arg(value_enum)]
-    shell: Shell,
+    #[arg(value_enum, required_unless_present = "man")]
+    shell: Option<Shell>,
+    /// Write man pages to this directory
+    #[arg(long, value_name = "DIR")]
+    man: Option<PathBuf>,
 }
 
 impl Completion {
     pub(crate) fn run(self) -> ExitCode {
-        let mut script = Vec::new();
-        clap_complete::generate(self.shell, &mut Cli::command(), "bocage", &mut script);
-        say::bytes_to_stdout(&script);
+        if let Some(dir) = &self.man
+            && let Err(error) =
+                std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(Cli::command(), dir))
+        {
+            return Failure::io(dir.display(), &error).report();
+        }
+        if let Some(shell) = self.shell {
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Cli::command(), "bocage", &mut script);
+            say::bytes_to_stdout(&script);
+        }
         ExitCode::SUCCESS
     }
 }
