@@ -16,6 +16,7 @@ use crate::{
     reach::ReachShown,
     record::KeyWord,
     resources::{Jurisdiction, Resources, Site},
+    route::{DomainClaim, Ingress},
     store::DiskFault,
     survey::Findings,
     time::Timestamp,
@@ -198,6 +199,15 @@ pub enum Command {
     /// Keeps links to these nodes for the driver's own streams. Replaces the last set.
     #[n(26)]
     Link(#[n(0)] BTreeSet<NodeId>),
+    /// Replaces the driver's part in routing. From then on a contested domain causes [`crate::io::Order::Reconcile`].
+    #[n(27)]
+    Ingress(#[n(0)] Ingress),
+    /// The competing claims to domains, for the driver to check in DNS.
+    #[n(28)]
+    Contested,
+    /// Whether an operator is a member now. Answered with `Done`, or `Unauthorised`.
+    #[n(29)]
+    AuthoriseOperator(#[n(0)] OperatorId),
 }
 
 /// The answer to a [`Command`].
@@ -250,6 +260,8 @@ pub enum Reply {
     Apps(Vec<AppShown>),
     /// To `Needed`.
     Needed(BTreeSet<ContentHash>),
+    /// To `Contested`.
+    Contested(BTreeSet<DomainClaim>),
 }
 
 /// How far a drain is.

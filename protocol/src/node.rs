@@ -236,6 +236,7 @@ impl Node {
         for kind in [Kind::OPERATOR, Kind::CHARTER] {
             this.membership.demand(kind, charter::rule);
         }
+        this.membership.demand(Kind::BINDING, route::SignedBinding::rule);
         this.membership.take_for_renewals(Kind::OFFER, capacity::Offer::is_like);
         this.membership.demand_of_outsiders(charter::rule_for_outsiders);
         for part in PARTS {
@@ -382,6 +383,14 @@ impl Node {
             Command::Link(peers) => {
                 self.link_for_driver(&peers);
                 self.reply(context.request, Ok(Reply::Done));
+            }
+            Command::Ingress(ingress) => {
+                self.hand(HandOver::Router(route::Input::Ingress(ingress)));
+                self.reply(context.request, Ok(Reply::Done));
+            }
+            Command::Contested => self.reply(context.request, Ok(Reply::Contested(self.router.contested()))),
+            Command::AuthoriseOperator(operator) => {
+                self.reply(context.request, self.check_member(operator).map(|()| Reply::Done))
             }
             Command::Needed => self.tell_needed(context.request),
             Command::Word(word) => {
@@ -673,6 +682,7 @@ impl Node {
                 self.hand(HandOver::Surveyor(survey::Input::Located { cell, voters: known }));
                 self.hand(HandOver::Caller(caller::Input::Located { cell, voters, leader }));
             }
+            route::Output::Contested(cell) => self.app_changed(cell),
             route::Output::News(cell) => self.hand(HandOver::Leases(lease::Input::News(cell))),
             route::Output::Unbound(cell) => self.hand(HandOver::Leases(lease::Input::Unbound(cell))),
             route::Output::OtherLine { cell, line, nodes } => {

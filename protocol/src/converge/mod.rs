@@ -273,6 +273,7 @@ fn written(command: &cell::Command) -> Option<Vec<Write>> {
         | TenantAction::Rollback { .. }
         | TenantAction::Scale { .. }
         | TenantAction::Secrets(_)
+        | TenantAction::Authority(_)
         | TenantAction::Remove => None,
     }
 }

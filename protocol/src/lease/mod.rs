@@ -621,6 +621,8 @@ impl Leases {
                     && let Some(cell::Answer::Description(description)) = answered.answers.into_iter().next()
                     // Who votes in one cell says nothing of another: he would have his code run with its secrets.
                     && description.cell == cell
+                    && (!description.is_hosted_by(self.identity.node())
+                        || description.has_authentic_release(self.description(cell).as_deref()))
                 {
                     self.described(now, Arc::from(description), false);
                 }

@@ -30,6 +30,12 @@ impl Leases {
             Message::Sleep { line: said, term, index } if said == line => {
                 self.set_asleep(now, cell, Some(from));
                 self.outbox.push(Output::Send { to: from, cell, message: Message::Slept { line, term, index } });
+                // A certificate can be renewed between two lease renewals, and none follows while the cell sleeps.
+                if description.applied < index
+                    && description.hosting.as_ref().is_some_and(|it| !it.annotations.is_empty())
+                {
+                    self.look(now, cell);
+                }
             }
             Message::Wake { line: said } if said == line => self.wake(now, cell),
             _ => {}

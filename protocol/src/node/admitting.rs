@@ -6,7 +6,7 @@ use super::{HandOver, Node};
 use crate::{
     birth::{Demand, Message},
     capacity::{self, Admission, Usage},
-    id::{CellId, NodeId, TenantId},
+    id::{CellId, NodeId, OperatorId, TenantId},
     io::{Order, Output},
     reach::Wanter,
     refusal::{Code, Refusal},
@@ -25,6 +25,13 @@ impl Node {
         for peer in before.symmetric_difference(peers) {
             self.want(Wanter::Driver, *peer, peers.contains(peer));
         }
+    }
+
+    pub(super) fn check_member(&self, operator: OperatorId) -> Result<(), Refusal> {
+        if self.roll.admitted().counts(&operator) {
+            return Ok(());
+        }
+        Err(Refusal::definite(Code::Unauthorised, "the operator is not a member of this mesh"))
     }
 
     pub(super) fn app_changed(&mut self, cell: CellId) {

@@ -5,9 +5,14 @@ use std::{
     time::Duration,
 };
 
-use minicbor::{Decode, Decoder, decode};
+use minicbor::{Decode, Decoder, data::Type, decode};
 
-use super::{names::Names, wire::Binding};
+use super::{
+    DomainClaim,
+    names::Names,
+    signed::{self, SignedBinding, SignedBindings, is_signed},
+    wire::Binding,
+};
 use crate::{
     birth::host_of,
     id::{CellId, ContentHash, TenantId},
@@ -37,10 +42,19 @@ impl Content for Claim {
 
 impl<'b> Decode<'b, ()> for Claim {
     fn decode(decoder: &mut Decoder<'b>, context: &mut ()) -> Result<Self, decode::Error> {
-        let binding = Binding::decode(decoder, context)?;
+        // A plain binding starts with its hostname, and a signed one with a whole binding.
+        let mut ahead = decoder.clone();
+        ahead.array()?;
+        let (subject, binding) = if ahead.datatype()? == Type::Array {
+            let binding = SignedBinding::decode(decoder, context)?.binding;
+            (signed::subject_of(&binding), binding)
+        } else {
+            let binding = Binding::decode(decoder, context)?;
+            (binding.subject(), binding)
+        };
         let own = host_of(&binding.app, binding.tenant, "");
         let zone_at = binding.host.starts_with(&own).then_some(own.len());
-        Ok(Self { subject: binding.subject(), host: hash(&binding.host), zone_at, binding: Arc::new(binding) })
+        Ok(Self { subject, host: hash(&binding.host), zone_at, binding: Arc::new(binding) })
     }
 }
 
@@ -60,12 +74,22 @@ fn hash(host: &str) -> ContentHash {
     ContentHash::of(host.as_bytes())
 }
 
-/// Who of those that claim one host has it: the tenant who claimed it first, and of his cells the one that claimed it last.
-fn holder<'a>(claims: impl Iterator<Item = &'a Shared>) -> Option<Arc<Binding>> {
-    let claims: Vec<_> = claims.filter_map(|record| Some((read(record)?, record.body.order.version))).collect();
+/// The claim that gets a hostname. Proven claims exclude the others. Then the first tenant wins, and among its cells a
+/// signed claim, and then the latest.
+fn holder<'a>(claims: impl Iterator<Item = &'a Shared>, proven: &BTreeSet<DomainClaim>) -> Option<Arc<Binding>> {
+    let mut claims: Vec<_> = claims.filter_map(|record| Some((read(record)?, record))).collect();
+    let is_proven = |claim: &Binding| !proven.is_empty() && proven.contains(&domain_claim(claim));
+    if claims.iter().any(|(claim, _)| is_proven(claim)) {
+        claims.retain(|(claim, _)| is_proven(claim));
+    }
     let owner = claims.iter().min_by_key(|(claim, _)| (claim.since, claim.tenant))?.0.tenant;
     let own = claims.into_iter().filter(|(claim, _)| claim.tenant == owner);
-    own.max_by_key(|(claim, version)| (claim.since, *version)).map(|(claim, _)| claim)
+    own.max_by_key(|(claim, record)| (is_signed(record), claim.since, record.body.order.version))
+        .map(|(claim, _)| claim)
+}
+
+fn domain_claim(binding: &Binding) -> DomainClaim {
+    DomainClaim { domain: binding.host.clone(), tenant: binding.tenant, app: binding.app.clone() }
 }
 
 /// See the module. Bounded as the set of records is: what expires there is dropped here. There is one for each app of the mesh.
@@ -75,6 +99,8 @@ pub(super) struct Bindings {
     by_host: InternedMap<(ContentHash, CellId), Shared>,
     by_cell: InternedMap<(CellId, ContentHash), ()>,
     sought: BTreeMap<CellId, Instant>,
+    signed: SignedBindings,
+    proven: BTreeSet<DomainClaim>,
 }
 
 impl Bindings {
@@ -90,7 +116,9 @@ impl Bindings {
         if !genuine {
             return None;
         }
-        if binding.has_ended() {
+        if is_signed(&record) {
+            self.signed.set(*host, binding, (!binding.has_ended()).then_some(record));
+        } else if binding.has_ended() {
             self.drop_one(*host, binding.cell);
         } else if self.by_host.insert((*host, binding.cell), record).is_none() {
             self.by_cell.insert((binding.cell, *host), ());
@@ -117,13 +145,22 @@ impl Bindings {
     /// Drops what an expired record said, unless something newer took its place.
     pub(super) fn forget(&mut self, record: &Shared) -> Option<News> {
         let claim = record.content::<Claim>()?;
+        if is_signed(record) {
+            self.signed.of_host(claim.host).find(|(_, held)| held.hash == record.hash)?;
+            self.signed.set(claim.host, &claim.binding, None);
+            return Some(self.news(&claim));
+        }
         self.by_host.get(&(claim.host, claim.binding.cell)).filter(|held| held.hash == record.hash)?;
         self.drop_one(claim.host, claim.binding.cell);
         Some(self.news(&claim))
     }
 
     fn news(&self, Claim { binding, host, .. }: &Claim) -> News {
-        News { contested: self.claims(*host).any(|(cell, _)| cell != binding.cell), binding: Arc::clone(binding) }
+        let is_rival = |other: Arc<Binding>| (other.cell, other.tenant) != (binding.cell, binding.tenant);
+        News {
+            contested: self.claims(*host).filter_map(|(_, record)| read(record)).any(is_rival),
+            binding: Arc::clone(binding),
+        }
     }
 
     fn drop_one(&mut self, host: ContentHash, cell: CellId) {
@@ -133,26 +170,47 @@ impl Bindings {
 
     fn claims(&self, host: ContentHash) -> impl Iterator<Item = (CellId, &Shared)> {
         let claims = self.by_host.range((host, CellId([0; 32]))..=(host, CellId([u8::MAX; 32])));
-        claims.map(|((_, cell), record)| (*cell, record))
+        claims.map(|((_, cell), record)| (*cell, record)).chain(self.signed.of_host(host))
     }
 
     /// The cells that claim a host.
     pub(super) fn claimants(&self, host: &str) -> Vec<CellId> {
-        self.claims(hash(host)).map(|(cell, _)| cell).collect()
+        let cells: BTreeSet<_> = self.claims(hash(host)).map(|(cell, _)| cell).collect();
+        cells.into_iter().collect()
+    }
+
+    pub(super) fn claims_to(&self, domain: &str) -> BTreeSet<DomainClaim> {
+        self.claims(hash(domain)).filter_map(|(_, record)| read(record)).map(|it| domain_claim(&it)).collect()
+    }
+
+    /// Replaces the proven claims, and returns the domains concerned.
+    pub(super) fn prove(&mut self, proven: BTreeSet<DomainClaim>) -> BTreeSet<String> {
+        let before = std::mem::replace(&mut self.proven, proven);
+        before.symmetric_difference(&self.proven).map(|claim| claim.domain.clone()).collect()
+    }
+
+    /// The cell's latest binding with this tenant's signature.
+    pub(super) fn signed_of(&self, cell: CellId, tenant: TenantId) -> Option<(Order, Arc<Binding>)> {
+        let all = self.signed.of_cell(cell).filter_map(|record| Some((record.body.order, read(record)?)));
+        all.filter(|(_, binding)| binding.tenant == tenant).max_by_key(|(order, _)| *order)
     }
 
     /// Which cell answers for a host.
     pub(super) fn of_host(&self, host: &str) -> Option<Arc<Binding>> {
-        holder(self.claims(hash(host)).map(|(_, record)| record))
+        holder(self.claims(hash(host)).map(|(_, record)| record), &self.proven)
     }
 
     /// What a cell said of the hosts that it claims: of each, the same voters.
     pub(super) fn of_cell(&self, cell: CellId) -> impl Iterator<Item = Arc<Binding>> {
-        self.hosts_of(cell).filter_map(move |host| read(self.by_host.get(&(host, cell))?))
+        let plain = self.hosts_of(cell).filter_map(move |host| self.by_host.get(&(host, cell)));
+        self.signed.of_cell(cell).chain(plain).filter_map(read)
     }
 
     /// The one of them that was said last, and its place among all that its cell has said.
-    pub(super) fn latest_of(&self, cell: CellId) -> Option<(Order, Arc<Binding>)> {
+    pub(super) fn latest_of(&self, cell: CellId, tenant: TenantId) -> Option<(Order, Arc<Binding>)> {
+        if let Some(signed) = self.signed_of(cell, tenant) {
+            return Some(signed);
+        }
         let records = self.hosts_of(cell).filter_map(|host| self.by_host.get(&(host, cell)));
         let latest = records.max_by_key(|record| record.body.order)?;
         Some((latest.body.order, read(latest)?))
@@ -166,12 +224,17 @@ impl Bindings {
     /// The hosts that a tenant claims, by host: for each the last claim of his, and whether he has it.
     pub(super) fn of_tenant(&self, tenant: TenantId) -> Vec<(Arc<Binding>, bool)> {
         let is_his = |record: &Shared| read(record).is_some_and(|binding| binding.tenant == tenant);
-        let hosts: BTreeSet<_> =
-            self.by_host.iter().filter(|(_, record)| is_his(record)).map(|((host, _), _)| *host).collect();
+        let hosts: BTreeSet<_> = self
+            .by_host
+            .iter()
+            .filter(|(_, record)| is_his(record))
+            .map(|((host, _), _)| *host)
+            .chain(self.signed.hosts_of(tenant))
+            .collect();
         let last = |host| {
             let claims = || self.claims(host).map(|(_, record)| record);
-            let binding = holder(claims().filter(|record| is_his(record)))?;
-            let has = holder(claims()).is_some_and(|holder| holder.tenant == tenant);
+            let binding = holder(claims().filter(|record| is_his(record)), &self.proven)?;
+            let has = holder(claims(), &self.proven).is_some_and(|holder| holder.tenant == tenant);
             Some((binding, has))
         };
         let mut bindings: Vec<_> = hosts.into_iter().filter_map(last).collect();

@@ -10,10 +10,12 @@ mod bindings;
 mod claimed;
 mod names;
 mod router;
+mod signed;
 mod table;
 mod wire;
 
-pub use router::{Input, Output, Router};
+pub use router::{DomainClaim, Ingress, Input, Output, Router};
+pub use signed::SignedBinding;
 pub use table::{AppRoute, Attempt, Decision, HoldReason, RequestFacts, RouteDelta, Table, Target};
 pub use wire::{Binding, Message, Update};
 

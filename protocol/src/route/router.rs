@@ -8,6 +8,7 @@ mod behind;
 mod claims;
 mod known;
 mod lines;
+mod ownership;
 mod properties;
 mod serving;
 
@@ -18,6 +19,7 @@ use std::{
 };
 
 use self::known::Known;
+pub use self::ownership::{DomainClaim, Ingress};
 use super::{
     bindings::{Bindings, News},
     claimed::Claimed,
@@ -97,6 +99,8 @@ pub enum Input {
     Named(BTreeMap<String, TenantId>),
     /// What this node has said may count no more: it has a new certificate, or its clock was far ahead.
     SayAnew,
+    /// The driver's part in routing.
+    Ingress(Ingress),
     /// A peer can be sent to.
     PeerUp(NodeId),
     /// It cannot.
@@ -149,6 +153,8 @@ pub enum Output {
     },
     /// A voter elsewhere has news: for leases of that cell.
     News(CellId),
+    /// This cell and another claim one domain. Only after [`Input::Ingress`].
+    Contested(CellId),
     /// Somebody asked who votes there, and no binding says: none has come yet, or the app has ended.
     Unbound(CellId),
     /// A binding says that a cell with a replica here is on another line: a later one, an earlier one, or one of the same number.
@@ -209,6 +215,10 @@ pub struct Router {
     apps: BTreeMap<CellId, Box<Known>>,
     bindings: Bindings,
     claimed: Claimed,
+    /// Domains that several apps claim.
+    contested: BTreeSet<String>,
+    /// `None` until the driver gives [`Input::Ingress`].
+    is_public: Option<bool>,
     names: Names,
     subscribers: BTreeMap<CellId, BTreeMap<NodeId, Instant>>,
     waiting: BTreeMap<u64, Waiting>,
@@ -237,6 +247,8 @@ impl Router {
             apps: BTreeMap::new(),
             bindings: Bindings::default(),
             claimed: Claimed::open(keyed),
+            contested: BTreeSet::new(),
+            is_public: None,
             subscribers: BTreeMap::new(),
             waiting: BTreeMap::new(),
             last_waiting: 0,
@@ -297,6 +309,8 @@ impl Router {
         let was_on = before.as_ref().map(|before| before.line);
         let was_behind = self.end_behind(cell);
         let known = self.known(cell, description.tenant, &description.app);
+        known.tenant = description.tenant;
+        known.app.clone_from(&description.app);
         let is_news = |before: Update| {
             before.has_begun() != update.has_begun() || Update { rank: update.rank, ..before } != update
         };
@@ -389,6 +403,13 @@ impl Router {
 
     /// A cut would else have every edge that was once asked for an app beyond it look for that app's nodes until it heals.
     fn follow_for_a_request(&mut self, now: Now, binding: &Binding) {
+        // Another tenant's binding may have named this cell first.
+        let is_misnamed = |known: &Known| known.local.is_none() && known.tenant != binding.tenant;
+        if self.apps.get(&binding.cell).is_some_and(|it| is_misnamed(it))
+            && self.bindings.signed_of(binding.cell, binding.tenant).is_some()
+        {
+            self.unfollow(binding.cell);
+        }
         let may_give_up = self.apps.get(&binding.cell).is_none_or(|known| known.given_up_at.is_some());
         self.keep_following(binding.cell);
         self.follow(now, binding);
@@ -412,6 +433,9 @@ impl Router {
 
     /// Follows the cell of a binding from now on.
     fn follow(&mut self, now: Now, binding: &Binding) {
+        let tenant = self.apps.get(&binding.cell).map_or(binding.tenant, |known| known.tenant);
+        let signed = self.bindings.signed_of(binding.cell, tenant).map(|(_, signed)| signed);
+        let binding = signed.as_deref().unwrap_or(binding);
         if self.apps.len() >= FOLLOWED_MAX && !self.apps.contains_key(&binding.cell) {
             let oldest = self
                 .apps
@@ -569,6 +593,7 @@ impl Router {
             self.published.remove(&news.binding.cell);
         }
         self.settle(&news);
+        self.note_contest(&news);
         let binding = news.binding;
         if let Some(here) = self.apps.get(&binding.cell).and_then(|known| known.local.as_ref()).map(Told::read) {
             let named = here.domains.contains(&binding.host) && !binding.has_ended();
@@ -665,6 +690,7 @@ impl Machine for Router {
                 Message::Unknown { cell } => self.on_unknown(now, cell),
             },
             Input::Resolve { context, host } => self.resolve(now, context, &host),
+            Input::Ingress(ingress) => self.on_ingress(ingress),
             Input::Named(names) => self.on_named(names),
             Input::SayAnew => self.publish_all_anew(now),
             Input::Locate(cell) => self.locate(now, cell),

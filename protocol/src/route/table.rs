@@ -33,6 +33,8 @@ pub struct AppRoute {
     pub http: HttpPolicy,
     /// Numbers of the instances outside its home, whose reads may be stale.
     pub remote: Vec<u64>,
+    /// Its voters, which hold its TLS keys even without an instance. Listed only on public nodes.
+    pub voters: Vec<NodeId>,
 }
 
 /// An instance that may serve.
@@ -178,6 +180,12 @@ impl Table {
     #[must_use]
     pub fn route(&self, host: &str) -> Option<&AppRoute> {
         self.apps.get(self.hosts.get(host)?).map(|route| &**route)
+    }
+
+    /// The route of a cell.
+    #[must_use]
+    pub fn of_cell(&self, cell: CellId) -> Option<&Arc<AppRoute>> {
+        self.apps.get(&cell)
     }
 
     /// All routes, by cell.

@@ -1,3 +1,5 @@
+mod ownership;
+
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::*;

@@ -103,6 +103,9 @@ fn commands() -> Vec<Command> {
         Command::AuthoriseTree { root: ContentHash([8; 32]), peer: PEER, owner: crate::id::TenantId::default() },
         Command::Admit(Box::default()),
         Command::Link([PEER].into()),
+        Command::Ingress(crate::route::Ingress::default()),
+        Command::Contested,
+        Command::AuthoriseOperator(crate::id::OperatorId::default()),
     ]
 }
 
@@ -135,6 +138,9 @@ const fn place_of_command(command: &Command) -> usize {
         Command::AuthoriseTree { .. } => 24,
         Command::Admit(_) => 25,
         Command::Link(_) => 26,
+        Command::Ingress(_) => 27,
+        Command::Contested => 28,
+        Command::AuthoriseOperator(_) => 29,
     }
 }
 
@@ -290,7 +296,7 @@ fn every_input_is_read_from_a_tape_as_it_was() {
             Record::decode(&Record::step(now(), Some(&input))).unwrap_or_else(|error| panic!("{input:?}: {error}"));
         assert_eq!(read, Record::Step { now: now(), input: Some(input) });
     }
-    assert_eq!((places.len(), changes.len(), commands.len()), (12, 16, 27), "a variant is not tested");
+    assert_eq!((places.len(), changes.len(), commands.len()), (12, 16, 30), "a variant is not tested");
     assert_eq!(kinds.iter().filter(|kind| kind.starts_with("frame")).count(), 8, "{kinds:?}");
     assert_eq!(Record::decode(&Record::step(now(), None)).unwrap(), Record::Step { now: now(), input: None });
 }

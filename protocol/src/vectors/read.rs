@@ -8,8 +8,8 @@ use super::{
 use crate::{
     bundle::BundleHead,
     cell::{
-        Carried, CellGenesis, Command, DataBatch, Entry, Grant, HostReport, Missed, Receipt, Recovered, Recovery,
-        RecoveryPapers, Renewal, Rewrap, SetBack, State, Support, TenantCommand,
+        AppClaim, Carried, CellGenesis, Command, DataBatch, Delegation, Entry, Grant, HostReport, Missed, Receipt,
+        Recovered, Recovery, RecoveryPapers, Renewal, Rewrap, SetBack, State, Support, TenantCommand,
     },
     charter::{Ballot, Claim, Invite, Motion, Stamp},
     codec,
@@ -128,6 +128,8 @@ fn statements_are_judged_as_the_vectors_say() {
             Alive::DOMAIN => verdict::<Alive>(&bytes),
             Rewrap::DOMAIN => verdict::<Rewrap>(&bytes),
             SetBack::DOMAIN => verdict::<SetBack>(&bytes),
+            AppClaim::DOMAIN => verdict::<AppClaim>(&bytes),
+            Delegation::DOMAIN => verdict::<Delegation>(&bytes),
             HostReport::DOMAIN => verdict::<HostReport>(&bytes),
             Recovery::DOMAIN => verdict::<Recovery>(&bytes),
             Carried::DOMAIN => verdict::<Carried>(&bytes),
@@ -180,7 +182,9 @@ fn records_are_judged_as_the_vectors_say() {
     };
     let why = |reason: &Refused| format!("{reason:?}").split('(').next().unwrap().to_owned();
     for case in list(&file["each"]) {
-        let judged = match RecordSet::new(mesh, home, Keyring::default()).insert(&read(case), now) {
+        let mut set = RecordSet::new(mesh, home, Keyring::default());
+        set.demand(crate::record::Kind::BINDING, crate::route::SignedBinding::rule);
+        let judged = match set.insert(&read(case), now) {
             Inserted::Fresh => "fresh".to_owned(),
             Inserted::Refused(reason) => why(&reason),
             other => panic!("{}: {other:?}", case["what"]),

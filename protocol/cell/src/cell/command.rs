@@ -4,7 +4,7 @@
 //!
 //! | command | signed by | re-checked at apply |
 //! |---|---|---|
-//! | `Tenant` | the tenant's current key | tenant, cell, op, bounds, bytes durable for a release |
+//! | `Tenant` | the tenant's current key, or a delegate | tenant, cell, op, bounds, bytes durable for a release |
 //! | `Data` | the node that holds the instance's lease | line, writer, generation, lease not ended, bounds |
 //! | `Renew` | the node that holds the lease | generation, lease not ended |
 //! | `Repair` | the leader; carries evidence | verdict, certificate, admission, grant, spread, home |
@@ -164,6 +164,9 @@ pub enum TenantAction {
     /// End the app. State is kept for its grace period (7 days of cell time), then deleted.
     #[n(5)]
     Remove,
+    /// Claim the app, or change its domains or deploy tokens. From rules 20 on.
+    #[n(6)]
+    Authority(#[n(0)] Box<super::AuthorityAction>),
 }
 
 /// One immutable version of an app.

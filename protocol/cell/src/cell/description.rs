@@ -96,6 +96,12 @@ pub struct Description {
     /// `None` until something is recorded, and for nodes outside the app.
     #[n(23)]
     pub hosting: Option<Box<super::Hosting>>,
+    /// `None` until the tenant claims the app.
+    #[n(24)]
+    pub authority: Option<Box<super::Authority>>,
+    /// Of the current release. `None` if that predates the claim, and for nodes outside the app.
+    #[n(25)]
+    pub proof: Option<Box<super::ReleaseProof>>,
 }
 
 /// A member of a cell.

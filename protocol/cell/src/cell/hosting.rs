@@ -46,6 +46,9 @@ pub enum HostAction {
         #[n(2)]
         value: Blob,
     },
+    /// The signer endorses this member to publish signed bindings. From rules 20 on.
+    #[n(3)]
+    Vouch(#[n(0)] NodeId),
 }
 
 /// A node's request to be replaced. It keeps its data and serves until then. Naming nothing withdraws it.

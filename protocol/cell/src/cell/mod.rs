@@ -8,6 +8,7 @@ mod genesis;
 mod description;
 mod told;
 mod hosting;
+mod authority;
 mod secrets;
 mod capture;
 mod recovery;
@@ -16,6 +17,7 @@ mod io;
 pub mod state;
 mod replica;
 
+pub use authority::{AppClaim, Authority, AuthorityAction, BindingProof, Delegation, ReleaseProof, VOUCHERS_MAX};
 pub use capture::{CAPTURE_FORMAT, Capture, CapturedStore};
 pub use command::{
     Answer, Barrier, Command, DataBatch, Entry, Evidence, InstanceState, Missed, Outcome, Query, Release, Relief,

@@ -16,7 +16,7 @@ impl Router {
         if here.leader.is_some_and(|leader| leader == self.me || self.peers.contains_key(&leader)) {
             return None;
         }
-        let (order, binding) = self.bindings.latest_of(here.cell)?;
+        let (order, binding) = self.bindings.latest_of(here.cell, here.tenant)?;
         // Another line has a proof: see `lines`.
         let is_same_line = Line { number: order.line, recovered: binding.recovered } == here.which_line();
         // Who is still named speaks for the cell however little he knows: in a cut his side has nobody else to ask.

@@ -10,6 +10,7 @@ use crate::{
     machine::Deadline,
     membership::Draft,
     record::{Kind, Scope, Shared},
+    route::SignedBinding,
     time::{Now, Timestamp},
 };
 
@@ -57,7 +58,8 @@ impl Router {
         let mut hosts = self.hosts(description);
         hosts.retain(|host| self.names.may_claim(&description.app, description.tenant, host));
         let mut said: Vec<_> = hosts.into_iter().map(|host| binding(host, has_ended)).collect();
-        let claims = blake3::hash(&codec::encode(&said));
+        let proof = description.authority.as_ref().and_then(|authority| authority.proof_for(self.me));
+        let claims = blake3::hash(&codec::encode(&(&said, &proof)));
         // Hosts that only an earlier release claimed are free.
         let is_given_up = |before: &Arc<Binding>| said.iter().all(|binding| binding.host != before.host);
         let given_up: Vec<_> = self.bindings.of_cell(cell).filter(is_given_up).collect();
@@ -65,15 +67,17 @@ impl Router {
             return;
         }
         said.extend(given_up.into_iter().map(|before| binding(before.host.clone(), true)));
-        for binding in said {
+        let signed =
+            said.iter().filter_map(|it| Some(SignedBinding { proof: proof.clone()?, binding: it.clone() }.record()));
+        for (subject, content) in signed.chain(said.iter().map(|it| (it.subject(), codec::encode(it)))) {
             let draft = Draft {
                 kind: Kind::BINDING,
                 scope: Scope::Mesh,
-                subject: binding.subject(),
+                subject,
                 line: description.line,
                 generation: description.rank(),
                 lifetime: BINDING_LIFETIME,
-                content: codec::encode(&binding),
+                content,
             };
             self.outbox.push(Output::Say(draft));
         }
@@ -96,6 +100,7 @@ impl Router {
     pub(super) fn on_expired(&mut self, now: Now, record: &Shared) {
         let Some(news) = self.bindings.forget(record) else { return };
         self.settle(&news);
+        self.note_contest(&news);
         if record.body.expires <= now.wall && !news.binding.has_ended() {
             self.publish_anew(now, news.binding.cell);
         }

@@ -37,7 +37,7 @@ impl Router {
     /// Which one the bindings name, and who votes there.
     fn other_line(&self, cell: CellId) -> Option<(u64, Vec<NodeId>)> {
         let here = self.apps.get(&cell)?.local.as_ref().map(Told::read)?;
-        let (Order { line: number, .. }, binding) = self.bindings.latest_of(cell)?;
+        let (Order { line: number, .. }, binding) = self.bindings.latest_of(cell, here.tenant)?;
         let is_other = Line { number, recovered: binding.recovered } != here.which_line();
         is_other.then(|| (number, binding.voters.iter().map(|(node, _)| *node).take(DOUBTED_VOTERS).collect()))
     }

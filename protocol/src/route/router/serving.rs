@@ -33,13 +33,18 @@ impl Router {
         let mut hosts = self.names.hosts(&known.app, known.tenant, &update.hosts);
         hosts.retain(|host| {
             let holder = self.bindings.of_host(&self.names.certifying(host));
-            holder.is_none_or(|holder| holder.cell == cell)
+            holder.is_none_or(|holder| (holder.cell, holder.tenant) == (cell, known.tenant))
         });
         let targets = self.nearest_first(update.instances.iter().copied());
         let (tenant, app, is_stopped) = (known.tenant, known.app.clone(), update.stopped == Some(true));
         let (http, remote) = (update.http.unwrap_or_default(), update.remote.clone().unwrap_or_default());
-        self.put(AppRoute { cell, tenant, app, hosts: hosts.clone(), targets, is_stopped, http, remote });
+        let voters = self.listed_voters(&update).to_vec();
+        self.put(AppRoute { cell, tenant, app, hosts: hosts.clone(), targets, is_stopped, http, remote, voters });
         self.answer_waiting(&hosts);
+    }
+
+    fn listed_voters<'a>(&self, update: &'a Update) -> &'a [NodeId] {
+        if self.is_public == Some(true) { &update.voters[..update.voters.len().min(LINKS_PER_APP_MAX)] } else { &[] }
     }
 
     fn withdraw(&mut self, cell: CellId) {
@@ -88,6 +93,7 @@ impl Router {
                 nodes.iter().map(|node| (node.distance(self.me), *node)).collect();
             nodes = by_distance.into_values().take(LINKS_PER_APP_MAX).collect();
         }
+        nodes.extend(update.into_iter().flat_map(|it| self.listed_voters(it)).filter(|node| **node != self.me));
         for Change { node: peer, needed: wanted, sole } in self.ties.keep(cell, &nodes) {
             if wanted {
                 self.say_where(cell, peer);

@@ -5,13 +5,14 @@ use serde_json::{Value, json};
 
 use super::{NOW, charter::Admission, encoded, frames::contact, hex, key, party, recovered, rotated};
 use crate::{
-    cell::fixture,
+    cell::{AppClaim, BindingProof, fixture},
     charter::Papers,
     codec::{self, Blob},
-    id::DiskId,
+    id::{CellId, DiskId},
     identity::{FOR_EVER, Lineage, Ruled, Ruling, Signed},
     membership::{Liveness, Presence},
     record::{BUCKETS, Contradiction, KeyWord, Kind, Order, Record, RecordBody, Scope, Subject},
+    route::{Binding, SignedBinding},
 };
 
 fn body(host: &fixture::Host, kind: Kind, content: Blob) -> RecordBody {
@@ -41,6 +42,25 @@ pub(super) fn presence(host: &fixture::Host, version: u64, disk: &str) -> Record
 
 fn signed(host: &fixture::Host, body: &RecordBody) -> Record {
     Record { signed: Signed::seal(&host.keys, body), certificate: Some(host.certificate.clone().into()) }
+}
+
+fn signed_binding(signer: &fixture::Host, endorsed: &fixture::Host) -> Record {
+    let (tenant, cell) = (fixture::Party::tenant("tenant"), CellId::of(b"cell"));
+    let claim = Signed::seal(&tenant.keys, &AppClaim { cell, app: "shop".into(), nodes: vec![endorsed.node()] });
+    let binding = Binding {
+        host: "shop.example.org".into(),
+        cell,
+        tenant: tenant.tenant_id(),
+        app: "shop".into(),
+        voters: vec![(signer.node(), fixture::law("FR"))],
+        addresses: Vec::new(),
+        ended: None,
+        since: Some(NOW),
+        recovered: None,
+    };
+    let proof = BindingProof { lineage: Lineage::first(tenant.genesis), claim, vouchers: Vec::new() };
+    let (subject, content) = SignedBinding { binding, proof }.record();
+    signed(signer, &RecordBody { scope: Scope::Mesh, subject, ..body(signer, Kind::BINDING, content) })
 }
 
 /// Records one by one before a reader who knows nothing yet, and some after each other.
@@ -79,6 +99,8 @@ pub(super) fn records() -> Value {
 
     words(host, &mut case);
     papers(host, &mut case);
+    case("a signed binding", &signed_binding(host, host), "fresh");
+    case("a signed binding by a node that the tenant has not endorsed", &signed_binding(host, abroad), "Content");
     let later = body(host, Kind(900), "whatever".into());
 
     let lone = |what, record: &Record, verdict| json!({ "what": what, "bytes": encoded(record), "verdict": verdict });

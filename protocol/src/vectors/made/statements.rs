@@ -9,8 +9,8 @@ use super::{
 use crate::{
     bundle::{BUNDLE_FORMAT, BundleHead, Part},
     cell::{
-        Base, Carried, Command, DataKey, HostAction, HostReport, InstanceState, Missed, Recovery, Rewrap, Role,
-        SetBack, State, Support, Wrapping, fixture,
+        AppClaim, Base, Carried, Command, DataKey, Delegation, HostAction, HostReport, InstanceState, Missed, Recovery,
+        Rewrap, Role, SetBack, State, Support, Wrapping, fixture,
     },
     codec,
     id::{ContentHash, ReplicaId},
@@ -45,6 +45,11 @@ pub(super) fn statements() -> Value {
     add(&mut list, &Signed::seal(&host.keys, &set_back));
     let report = HostReport { cell: state.cell(), line: 1, action: HostAction::Ready(ReplicaId(4)) };
     add(&mut list, &Signed::seal(&host.keys, &report));
+    add(&mut list, &Signed::seal(&host.keys, &HostReport { action: HostAction::Vouch(hosts[1].node()), ..report }));
+    let claim = AppClaim { cell: state.cell(), app: state.app().into(), nodes: vec![host.node()] };
+    add(&mut list, &Signed::seal(&key(1), &claim));
+    let delegation = Delegation { cell: state.cell(), key: key(2).public(), name: "ci".into(), expires: from };
+    add(&mut list, &Signed::seal(&key(1), &delegation));
     let alive = Alive { process: 7, at: NOW, addresses: vec!["/ip4/192.0.2.1/udp/4001/quic-v1".to_owned()] };
     add(&mut list, &Signed::seal(&key(1), &alive));
     let wrapping = Wrapping::Wraps(vec![(hosts[1].node(), "wrapped".into())]);

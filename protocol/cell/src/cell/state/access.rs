@@ -42,6 +42,7 @@ impl Description {
             env: Vec::new(),
             secrets: Secrets::default(),
             hosting: None,
+            proof: None,
             ..self
         }))])
     }

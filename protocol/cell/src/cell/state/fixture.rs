@@ -26,8 +26,9 @@ use bocage_scheduling::{capacity::Offer, placement::Policy};
 
 use super::State;
 use crate::cell::{
-    Base, Candidate, CellGenesis, Command, DataBatch, Entry, Founder, Grant, InstanceState, LeaseInfo, Receipt,
-    Recovery, RecoveryPapers, Release, Renewal, Role, Served, Support, TenantAction, TenantCommand, Workload, Write,
+    AppClaim, AuthorityAction, Base, Candidate, CellGenesis, Command, DataBatch, Entry, Founder, Grant, InstanceState,
+    LeaseInfo, Receipt, Recovery, RecoveryPapers, Release, Renewal, Role, Served, Support, TenantAction, TenantCommand,
+    Workload, Write,
 };
 
 /// When all cells here are founded.
@@ -113,6 +114,14 @@ impl Party {
     #[must_use]
     pub fn signed_genesis(&self) -> Signed<Genesis> {
         Signed::seal(&self.keys, &self.genesis)
+    }
+
+    /// A tenant's claim to the app of `state` on its present members.
+    #[must_use]
+    pub fn claim(&self, state: &State) -> TenantAction {
+        let nodes = state.members().map(|member| member.node).collect();
+        let claim = Signed::seal(&self.keys, &AppClaim { cell: state.cell(), app: state.app().into(), nodes });
+        TenantAction::Authority(Box::new(AuthorityAction::Claim { tenant: self.genesis.clone(), claim }))
     }
 
     /// What a tenant signs.

@@ -102,6 +102,7 @@ impl State {
             leap: None,
             responses: None,
             hosting: None,
+            authority: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
         };
@@ -145,6 +146,7 @@ fn founding_release(
         | TenantAction::Scale { .. }
         | TenantAction::Write(_)
         | TenantAction::Secrets(_)
+        | TenantAction::Authority(_)
         | TenantAction::Remove => return Err(no(Code::Invalid, "a cell is founded by a release")),
     };
     super::hosting::downgrade(&mut release.policy, genesis.rules);

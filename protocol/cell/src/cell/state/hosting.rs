@@ -7,7 +7,7 @@ use bocage_base::{
 use bocage_membership::identity::Signed;
 use bocage_scheduling::placement::Policy;
 
-use super::{Effects, RULES_OF_HOSTING, Refusal, State, leases, no};
+use super::{Effects, RULES_OF_AUTHORITY, RULES_OF_HOSTING, Refusal, State, leases, no};
 use crate::cell::{Annotation, Eviction, HostAction, HostReport, LeaseInfo, Member, Outcome, Release, Workload};
 
 /// Annotations of one app.
@@ -61,6 +61,9 @@ impl State {
             return Err(no(Code::Unsupported, "some of the app's nodes are too old for this: upgrade them"));
         }
         let report = signed.open().map_err(|_| no(Code::Invalid, "a host's report cannot be read"))?;
+        if matches!(report.action, HostAction::Vouch(_)) && self.rules < RULES_OF_AUTHORITY {
+            return Err(no(Code::Invalid, "a host's report cannot be read"));
+        }
         let by = NodeId(signed.key().0);
         let member = self.members().find(|member| member.node == by).map(|member| &member.operator_name);
         let operator = member.or(self.leases.on(by).map(|lease| &lease.operator_name));
@@ -69,6 +72,7 @@ impl State {
         };
         self.on_this_line(report.line)?;
         match report.action {
+            HostAction::Vouch(node) => self.vouch(node, signed),
             HostAction::Ready(replica) => {
                 if self.joining().is_none_or(|(learner, _)| learner != replica) || self.node_of(replica) != Some(by) {
                     return Err(no(Code::Conflict, "this node is not joining the app"));

@@ -18,6 +18,7 @@ mod sessions;
 mod responses;
 mod access;
 mod hosting;
+mod authority;
 mod members;
 mod misses;
 mod set_back;
@@ -82,7 +83,8 @@ pub use sessions::{SESSION_KEPT, SESSION_RESULTS_MAX, SESSIONS_BYTES_MAX, SESSIO
 /// from one at home. 16: instances are retired. 17: also those that are stuck, and the last ones.
 /// 18: reads are authorised, responses are recorded, and a policy has HTTP settings.
 /// 19: sites, containers, volumes and hosts' reports.
-pub const RULES_MAX: u32 = 19;
+/// 20: tenants' claims, added domains and deploy tokens.
+pub const RULES_MAX: u32 = 20;
 /// From these rules on there are `Command::Succeed` and `Evidence::Revoked`: replicas of an earlier version cannot read them.
 pub const RULES_OF_KEYS: u32 = 2;
 /// From these rules on there are `Evidence::Drain` and a relief in `Repair::GrantLease`, and all voters let their leader hand
@@ -135,6 +137,9 @@ pub const RULES_OF_HTTP: u32 = 18;
 /// From these rules on there are `Command::Report`, [`Policy::needs`] and [`Policy::volumes`], and receipts from a
 /// quorum of voters suffice for a release.
 pub const RULES_OF_HOSTING: u32 = 19;
+
+/// From these rules on there are `TenantAction::Authority` and `HostAction::Vouch`.
+pub const RULES_OF_AUTHORITY: u32 = 20;
 /// A follower takes no new entry stamped further ahead of its own wall clock: one fast clock must not move cell time. Where that is
 /// further ahead all the same, voters set it back.
 pub const STAMP_AHEAD_MAX: Duration = Duration::from_secs(30);
@@ -217,6 +222,9 @@ pub struct State {
     /// `None` until something is recorded.
     #[n(27)]
     hosting: Option<Box<super::Hosting>>,
+    /// `None` until the tenant claims the app.
+    #[n(28)]
+    authority: Option<Box<super::Authority>>,
 }
 
 /// What applying an entry did.
@@ -427,7 +435,11 @@ impl State {
             line: self.line,
             index: self.applied,
             time: self.time,
-            release: Release { policy: self.policy.clone(), ..current.release.clone() },
+            release: Release {
+                policy: self.policy.clone(),
+                domains: self.domains().map(|(domain, _)| domain.clone()).take(DOMAINS_MAX).collect(),
+                ..current.release.clone()
+            },
             secrets: self.secrets.clone(),
             stores: self.keys.captured(),
         }
@@ -453,15 +465,17 @@ impl State {
             applied: self.applied,
             time: self.time,
             env: current.release.env.clone(),
-            domains: current.release.domains.clone(),
+            domains: self.domains().map(|(domain, _)| domain.clone()).collect(),
             secrets: self.secrets.clone(),
             removed: self.removed,
             leader: None,
             progress: Vec::new(),
-            named: current.release.domains.iter().map(|domain| self.releases.named_since(domain)).collect(),
+            named: self.domains().map(|(_, since)| since).collect(),
             recovered: self.which_line().recovered,
             elsewhere: self.releases.elsewhere().collect(),
             hosting: self.hosting.clone(),
+            authority: self.authority.clone(),
+            proof: current.proof.clone(),
         }
     }
 

@@ -11,7 +11,7 @@ use bocage_scheduling::placement::{Policy, STORES_MAX};
 use minicbor::{Decode, Encode};
 
 use super::{Refusal, STORE_BYTES_MAX, no};
-use crate::cell::{Release, ReleaseInfo, Workload};
+use crate::cell::{Release, ReleaseInfo, ReleaseProof, Workload};
 
 /// A cell retains so many releases: it can go back to each of them, and their bytes are kept.
 pub const RELEASES_MAX: usize = 10;
@@ -40,6 +40,8 @@ pub(super) struct Retained {
     pub(super) info: ReleaseInfo,
     #[n(1)]
     pub(super) release: Release,
+    #[n(2)]
+    pub(super) proof: Option<Box<ReleaseProof>>,
 }
 
 /// The retained releases by rising number; the last is the current one.
@@ -52,7 +54,7 @@ impl Releases {
     pub(super) fn found(release: Release, founded: Timestamp) -> Self {
         let info =
             ReleaseInfo { number: 1, workload: release.workload.clone(), deployed: founded, rolled_back_to: None };
-        Self(vec![Retained { info, release }])
+        Self(vec![Retained { info, release, proof: None }])
     }
 
     /// False only of a state that did not come from here.
@@ -90,10 +92,16 @@ impl Releases {
     }
 
     /// Makes `release` current and drops the oldest beyond [`RELEASES_MAX`]. Returns its number.
-    pub(super) fn push(&mut self, release: Release, rolled_back_to: Option<u64>, now: Timestamp) -> u64 {
+    pub(super) fn push(
+        &mut self,
+        release: Release,
+        proof: Option<Box<ReleaseProof>>,
+        rolled_back_to: Option<u64>,
+        now: Timestamp,
+    ) -> u64 {
         let number = self.current().info.number.saturating_add(1);
         let info = ReleaseInfo { number, workload: release.workload.clone(), deployed: now, rolled_back_to };
-        self.0.push(Retained { info, release });
+        self.0.push(Retained { info, release, proof });
         let surplus = self.0.len().saturating_sub(RELEASES_MAX);
         self.0.drain(..surplus);
         number
@@ -209,7 +217,7 @@ fn is_label(text: &str) -> bool {
     (1..=63).contains(&text.len()) && text.bytes().all(known) && !text.starts_with('-') && !text.ends_with('-')
 }
 
-fn is_host(text: &str) -> bool {
+pub(super) fn is_host(text: &str) -> bool {
     text.len() <= 253 && text.contains('.') && text.split('.').all(is_label)
 }
 
@@ -226,7 +234,7 @@ mod tests {
         };
         let mut releases = Releases::found(release(&["FR"], &[]), Timestamp(1));
         for next in [release(&["DE", "FR"], &[]), release(&["FR", "DE"], &["BR"]), release(&["FR", "DE"], &[])] {
-            releases.push(next, None, Timestamp(2));
+            releases.push(next, None, None, Timestamp(2));
         }
         assert_eq!(releases.elsewhere().collect::<Vec<_>>(), [1, 3]);
     }
@@ -240,7 +248,7 @@ mod tests {
         };
         let mut releases = Releases::found(release(false), Timestamp(1));
         let mut since = |names, at| {
-            releases.push(release(names), None, Timestamp(at));
+            releases.push(release(names), None, None, Timestamp(at));
             releases.named_since(&domain).0
         };
         assert_eq!([since(true, 2), since(true, 3)], [2, 2]);

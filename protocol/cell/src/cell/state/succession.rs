@@ -16,7 +16,10 @@ impl State {
         let heir = self.heir(lineage)?;
         self.tenant_key = heir.key();
         self.tenant_lineage = Some(lineage.clone());
-        Ok(Effects::quiet(Outcome::Done))
+        let Some(authority) = &mut self.authority else { return Ok(Effects::quiet(Outcome::Done)) };
+        // A thief may have created tokens with the old key.
+        authority.delegates.clear();
+        Ok(Effects::head(Outcome::Done))
     }
 
     /// What a lineage comes to that outranks what this cell knows of its tenant's keys.

@@ -7,12 +7,13 @@ use bocage_base::{
 use bocage_membership::identity::Signed;
 
 use super::{
-    Effects, RESPONSES_STORE, RULES_OF_CHECKED_ROLLBACKS, RULES_OF_CONVERGING, RULES_OF_FRESH_STARTS, RULES_OF_HOSTING,
-    RULES_OF_HTTP, RULES_OF_MOVES, Refusal, State, TENANT_SKEW_MAX, found, hosting, no,
+    Effects, RESPONSES_STORE, RULES_OF_AUTHORITY, RULES_OF_CHECKED_ROLLBACKS, RULES_OF_CONVERGING,
+    RULES_OF_FRESH_STARTS, RULES_OF_HOSTING, RULES_OF_HTTP, RULES_OF_MOVES, Refusal, State, TENANT_SKEW_MAX, found,
+    hosting, no,
     place::{self, Keeper},
     release,
 };
-use crate::cell::{DataBatch, Outcome, Receipt, Release, TenantAction, TenantCommand, Write};
+use crate::cell::{DataBatch, Outcome, Receipt, Release, ReleaseProof, TenantAction, TenantCommand, Write};
 
 impl State {
     /// In this order: who signed it; whether it was done before; whether it is for this cell and fresh; then what it says.
@@ -24,9 +25,11 @@ impl State {
         receipts: &[Signed<Receipt>],
     ) -> Result<Effects, Refusal> {
         let command = signed.open().map_err(|_| no(Code::Invalid, "a tenant's command cannot be read"))?;
-        if command.tenant != self.tenant || signed.key() != self.tenant_key {
-            return Err(no(Code::Unauthorised, "the command is not signed by this app's tenant"));
+        // The same outcome as on a replica that cannot decode the action.
+        if matches!(command.action, TenantAction::Authority(_)) && self.rules < RULES_OF_AUTHORITY {
+            return Err(no(Code::Invalid, "some of the app's voters are too old for this command"));
         }
+        self.check_signer(signed, &command)?;
         if let Some(outcome) = self.tenant_sessions.recall(command.op, Some(command.issued))? {
             return Ok(Effects::quiet(outcome.clone()));
         }
@@ -37,15 +40,22 @@ impl State {
             let detail = "the command was signed more than a day before or after cell time: sign it again";
             return Err(no(Code::Expired, detail));
         }
-        let effects = self.perform(index, command.action, receipts).unwrap_or_else(Effects::refused);
+        let effects = self.perform(index, signed, command.action, receipts).unwrap_or_else(Effects::refused);
         self.tenant_sessions.remember(command.op, Some(command.issued), effects.outcome.clone(), self.time);
         Ok(effects)
     }
 
-    fn perform(&mut self, index: u64, action: TenantAction, receipts: &[Signed<Receipt>]) -> Result<Effects, Refusal> {
+    fn perform(
+        &mut self,
+        index: u64,
+        signed: &Signed<TenantCommand>,
+        action: TenantAction,
+        receipts: &[Signed<Receipt>],
+    ) -> Result<Effects, Refusal> {
         self.not_removed()?;
         match action {
-            TenantAction::Release(release) => self.release(*release, receipts),
+            TenantAction::Release(release) => self.release(*release, self.proof_of(signed)?, receipts),
+            TenantAction::Authority(action) => self.change_authority(*action),
             TenantAction::Rollback { to } => self.roll_back(to),
             TenantAction::Scale { min, max } => {
                 release::check_scale(min, max)?;
@@ -67,7 +77,12 @@ impl State {
     }
 
     /// Makes a release current. What it changes of placement is only recorded here; repair brings it about.
-    fn release(&mut self, mut release: Release, receipts: &[Signed<Receipt>]) -> Result<Effects, Refusal> {
+    fn release(
+        &mut self,
+        mut release: Release,
+        proof: Option<Box<ReleaseProof>>,
+        receipts: &[Signed<Receipt>],
+    ) -> Result<Effects, Refusal> {
         release.policy.converging = self.known_to_converge(release.policy.converging);
         release.policy.http.take_if(|_| self.rules < RULES_OF_HTTP);
         hosting::downgrade(&mut release.policy, self.rules);
@@ -85,7 +100,7 @@ impl State {
         if grows || self.rules < RULES_OF_MOVES || release.workload != self.releases.current().release.workload {
             place::durable(&release.workload, &self.keepers(), receipts, self.rules >= RULES_OF_HOSTING)?;
         }
-        Ok(self.make_current(release, None))
+        Ok(self.make_current(release, proof, None))
     }
 
     /// Makes what an earlier release said current again: its workload, environment, domains and policy, its scale included.
@@ -98,7 +113,7 @@ impl State {
             self.hides_no_keys(&retained.release)?;
         }
         let release = self.keeping_volumes(retained.release.clone())?;
-        Ok(self.make_current(release, Some(to)))
+        Ok(self.make_current(release, retained.proof.clone(), Some(to)))
     }
 
     /// Nobody could read the keys that the cell holds of a store, once that converges.
@@ -110,13 +125,18 @@ impl State {
         Err(no(Code::Conflict, detail))
     }
 
-    fn make_current(&mut self, release: Release, rolled_back_to: Option<u64>) -> Effects {
+    fn make_current(
+        &mut self,
+        release: Release,
+        proof: Option<Box<ReleaseProof>>,
+        rolled_back_to: Option<u64>,
+    ) -> Effects {
         self.policy = release.policy.clone();
         self.begin_volumes();
         if self.rules >= RULES_OF_FRESH_STARTS {
             self.leases.forget_failures();
         }
-        Effects::head(Outcome::Released(self.releases.push(release, rolled_back_to, self.time)))
+        Effects::head(Outcome::Released(self.releases.push(release, proof, rolled_back_to, self.time)))
     }
 
     /// The nodes whose receipts count for a release: members, and holders of leases.

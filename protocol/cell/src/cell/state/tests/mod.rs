@@ -10,6 +10,7 @@ mod mending;
 mod standing;
 mod draining;
 mod hosting;
+mod authority;
 mod encoding;
 mod any_entry;
 
