@@ -3,18 +3,20 @@ use std::time::{Duration, Instant};
 
 use bocage_node::{
     control::{
+        access::PASS,
         api::{App, AppStatus, Applied, Deployed, Founding, Node, Plan, Problem},
-        auth,
+        auth::{self, Audience, Scope},
         doctor::Health,
         drain::{Drain, Leave, Left},
         export::Captured,
         recover::Recovered,
     },
     keyfile::KeyFile,
+    public::invites::to_text,
     settings::wall,
 };
 use bocage_protocol::{
-    cell::{RecoveryPapers, Release, TenantCommand},
+    cell::{Delegation, RecoveryPapers, Release, TenantCommand},
     charter::Papers,
     codec,
     id::{CellId, ContentHash, TenantId},
@@ -23,14 +25,15 @@ use bocage_protocol::{
     record::KeyWord,
 };
 use bytes::Bytes;
-use http::{Method, Response};
-use hyper::body::Incoming;
+use http::{HeaderValue, Method, Response, header};
+
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::{
     connection::{self, Asked, Broken},
     failure::{Exit, Failure},
+    logins,
     say::{self, Say},
     target::Target,
 };
@@ -50,11 +53,14 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// In whose name requests are signed.
 #[derive(Clone, Debug)]
-pub(crate) struct Signer(KeyFile);
+pub(crate) struct Signer {
+    pub(crate) key: KeyFile,
+    pub(crate) delegation: Option<Signed<Delegation>>,
+}
 
 impl From<KeyFile> for Signer {
     fn from(key: KeyFile) -> Self {
-        Self(key)
+        Self { key, delegation: None }
     }
 }
 
@@ -208,6 +214,11 @@ impl Control {
         self.ask(Method::POST, path, body, if repeat == Repeat::Never { LONG_MAX } else { BATCH_MAX }, repeat).await
     }
 
+    /// A small request that may be repeated.
+    pub(crate) async fn call(&self, method: Method, path: &str, body: Bytes) -> Result<Bytes, Failure> {
+        self.ask(method, path, body, ANSWER_MAX, Repeat::Safely).await
+    }
+
     /// One quick attempt, for what is optional or has alternatives.
     pub(crate) async fn probe<T: DeserializeOwned>(&self, path: &str) -> Option<T> {
         read(&self.ask(Method::GET, path, Bytes::new(), ANSWER_MAX / 5, Repeat::Never).await.ok()?).ok()
@@ -215,8 +226,7 @@ impl Control {
 
     /// The current release with the policy in force, to amend and submit.
     pub(crate) async fn current_release(&self, cell: CellId) -> Result<Release, Failure> {
-        let bytes = self.octets(&format!("/v1/cells/{cell}/release")).await?;
-        codec::decode("release", &bytes).map_err(|error| nonsense(&error.to_string()))
+        decode(&self.octets(&format!("/v1/cells/{cell}/release")).await?)
     }
 
     /// Turns a request into a byte stream.
@@ -225,26 +235,33 @@ impl Control {
         path: &str,
         body: Bytes,
     ) -> Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>, Failure> {
-        let mut asked = self.asked(Method::POST, path, body);
-        asked.headers.push((http::header::CONNECTION, http::HeaderValue::from_static("upgrade")));
-        asked
-            .headers
-            .push((http::header::UPGRADE, http::HeaderValue::from_static(bocage_node::control::tunnel::PROTOCOL)));
-        let upgraded = hyper::upgrade::on(self.open(asked).await?).await;
-        upgraded.map(hyper_util::rt::TokioIo::new).map_err(|error| self.broken(Broken::Lost(error)))
+        let asked = |audience| {
+            let mut asked = self.asked(Method::POST, path, body.clone(), audience);
+            asked.headers.push((header::CONNECTION, HeaderValue::from_static("upgrade")));
+            asked.headers.push((header::UPGRADE, HeaderValue::from_static(bocage_node::control::tunnel::PROTOCOL)));
+            asked
+        };
+        self.open(asked).await?.upgrade().await.map_err(|error| self.broken(error.into()))
     }
 
     /// Asks; the answer comes line by line.
-    pub(crate) async fn stream(&self, path: &str) -> Result<Response<Incoming>, Failure> {
-        self.open(self.asked(Method::GET, path, Bytes::new())).await
+    pub(crate) async fn stream(&self, path: &str) -> Result<Response<reqwest::Body>, Failure> {
+        self.open(|audience| self.asked(Method::GET, path, Bytes::new(), audience)).await.map(Response::from)
     }
 
-    async fn open(&self, asked: Asked<'_>) -> Result<Response<Incoming>, Failure> {
-        let answer = connection::open(&self.target, asked).await.map_err(|broken| self.broken(broken))?;
+    async fn send<'a>(&self, asked: impl Fn(Option<Audience>) -> Asked<'a>) -> Result<reqwest::Response, Broken> {
+        match &self.target {
+            Target::Https(remote) => Box::pin(remote.send(asked)).await,
+            target => Box::pin(connection::open(target, asked(None))).await,
+        }
+    }
+
+    async fn open<'a>(&self, asked: impl Fn(Option<Audience>) -> Asked<'a>) -> Result<reqwest::Response, Failure> {
+        let answer = self.send(asked).await.map_err(|broken| self.broken(broken))?;
         if answer.status().is_success() || answer.status().is_informational() {
             return Ok(answer);
         }
-        let (parts, body) = answer.into_parts();
+        let (parts, body) = Response::from(answer).into_parts();
         let body = http_body_util::BodyExt::collect(body).await.map(http_body_util::Collected::to_bytes);
         Err(problem(&Response::from_parts(parts, body.unwrap_or_default())))
     }
@@ -261,8 +278,8 @@ impl Control {
         // An attempt was cut off: whatever comes of the next ones, it may have been done.
         let mut open = false;
         loop {
-            let asked = self.asked(method.clone(), path, body.clone());
-            let failure = match connection::exchange(&self.target, asked, within).await {
+            let asked = |audience| self.asked(method.clone(), path, body.clone(), audience);
+            let failure = match connection::whole(self.send(asked), within).await {
                 Ok(answer) if answer.status().is_success() => return Ok(answer.into_body()),
                 Ok(answer) => problem(&answer),
                 Err(broken) => self.broken(broken),
@@ -276,25 +293,34 @@ impl Control {
         }
     }
 
-    fn asked<'a>(&self, method: Method, path: &'a str, body: Bytes) -> Asked<'a> {
+    fn asked<'a>(&self, method: Method, path: &'a str, body: Bytes, audience: Option<Audience>) -> Asked<'a> {
         self.say.detail(format!("{method} {path}"));
         let mut headers = Vec::new();
-        if let Some(Signer(key)) = &self.signer {
-            headers.push((auth::AUTHORIZATION, auth::sign(key, method.as_str(), path, &body, wall())));
+        if let Some(Signer { key, delegation }) = &self.signer {
+            let scope = Scope { audience, delegation: delegation.clone() };
+            headers.push((auth::AUTHORIZATION, auth::sign_within(scope, key, method.as_str(), path, &body, wall())));
+            let login = key.genesis().and_then(|it| logins::find(it.tenant(), audience.map(|it| it.node)));
+            headers.extend(login.and_then(|login| Some((PASS, to_text("", &login.access.pass).try_into().ok()?))));
         }
         headers.push((http::header::CONTENT_TYPE, http::HeaderValue::from_static(content_type(path))));
         Asked { method, path, host: None, headers, body }
     }
 
     fn broken(&self, broken: Broken) -> Failure {
+        let target = self.target.to_string();
+        let remedy = if let Target::Https(remote) = &self.target {
+            remote.reset();
+            "check your network; a node's endpoint is trusted only after: bocage login INVITE"
+        } else {
+            "choose another node with --node, or start this one: bocage node run --dir DIR"
+        };
         match broken {
             Broken::Connect(error) => {
-                let what = format!("cannot connect to the node at {}: {error}", self.target);
-                Failure::new(Exit::Failed, "no-node", what)
-                    .next("choose another node with --node, or start this one: bocage node run --dir DIR")
+                let what = format!("cannot connect to the node at {target}: {error}");
+                Failure::new(Exit::Failed, "no-node", what).next(remedy)
             }
             Broken::Lost(_) | Broken::Late(_) => {
-                let what = format!("request to {} failed: {broken}", self.target);
+                let what = format!("request to {target} failed: {broken}");
                 Failure::new(Exit::Indefinite, "lost", what)
                     .next("the change may or may not have been applied; check with: bocage status APP")
             }
@@ -323,6 +349,10 @@ fn problem(answer: &Response<Bytes>) -> Failure {
 
 pub(crate) fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     serde_json::from_slice(body).map_err(|error| nonsense(&error.to_string()))
+}
+
+pub(crate) fn decode<T: for<'b> minicbor::Decode<'b, ()>>(body: &[u8]) -> Result<T, Failure> {
+    codec::decode("response", body).map_err(|error| nonsense(&error.to_string()))
 }
 
 fn nonsense(why: &str) -> Failure {

@@ -2,6 +2,7 @@
 use crate::{
     control::{Control, Signer},
     failure::Failure,
+    logins::Token,
     say::Say,
     target::{Named, Target},
     tenant::Tenant,
@@ -30,12 +31,17 @@ impl Invocation {
 
     /// The tenant who asks; must have a key.
     pub(crate) fn tenant(&self) -> Result<Tenant, Failure> {
-        Tenant::load(self.globals.key.as_ref())
+        self.delegate()?.map_or_else(|| Tenant::load(self.globals.key.as_ref()), Ok)
     }
 
     /// The tenant who asks; gets a key when there is none.
     pub(crate) fn tenant_at_first_use(&self) -> Result<Tenant, Failure> {
-        Tenant::at_first_use(self.globals.key.as_ref(), self.say)
+        self.delegate()?.map_or_else(|| Tenant::at_first_use(self.globals.key.as_ref(), self.say), Ok)
+    }
+
+    /// The deploy token, unless a key is named.
+    fn delegate(&self) -> Result<Option<Tenant>, Failure> {
+        Ok(Token::from_environment()?.filter(|_| self.globals.key.is_none()).map(Tenant::of_token))
     }
 
     /// The node that is asked, in the tenant's name.

@@ -1,14 +1,18 @@
-//! Which node is asked: as the person says, or else the newest demo that runs.
+//! Which node is asked: as the person says, or else a login, a demo or the local node.
 use std::{
     fmt,
     path::{Path, PathBuf},
     str::FromStr,
+    sync::Arc,
 };
 
-use bocage_node::control::socket_of;
+use bocage_node::{control::socket_of, public::invites::Access};
 
 use crate::{
     failure::{Exit, Failure},
+    folders,
+    logins::{self, Token},
+    remote::Remote,
     verb::demo::record,
 };
 
@@ -19,6 +23,8 @@ pub(crate) enum Target {
     Unix(PathBuf),
     /// `host:port`: for whoever signs.
     Tcp(String),
+    /// For invited tenants.
+    Https(Arc<Remote>),
 }
 
 /// What `--node` names: for `sim replay` a node of the simulated mesh, for all other verbs one that runs.
@@ -43,7 +49,7 @@ impl FromStr for Named {
 
 /// Text that names no control API.
 #[derive(Debug, thiserror::Error)]
-#[error("expected host:port, the path of a control.sock, or a node directory")]
+#[error("expected host:port, https://HOST[:PORT], the path of a control.sock, or a node directory")]
 pub(crate) struct NoTarget;
 
 impl FromStr for Target {
@@ -52,6 +58,9 @@ impl FromStr for Target {
     fn from_str(text: &str) -> Result<Self, NoTarget> {
         if let Some(path) = text.strip_prefix("unix:") {
             return Ok(Self::socket(Path::new(path)));
+        }
+        if text.to_ascii_lowercase().starts_with("https://") {
+            return Remote::parse(text).map(|remote| Self::Https(Arc::new(remote))).ok_or(NoTarget);
         }
         let text = text.strip_prefix("http://").map_or(text, |rest| rest.trim_end_matches('/'));
         let port = text.rsplit_once(':').filter(|(host, _)| !host.is_empty()).map(|(_, port)| port.parse::<u16>());
@@ -71,16 +80,30 @@ impl Target {
         Self::Unix(if path.is_dir() { socket_of(path) } else { path.to_owned() })
     }
 
-    /// The target named, or the newest running demo's first living node.
+    pub(crate) fn mesh(access: &Access) -> Self {
+        Self::Https(Arc::new(Remote::of(&access.endpoints)))
+    }
+
+    /// The target named, the deploy token's mesh, the newer of a login and a running demo, or this machine's node.
     pub(crate) fn find(named: Option<&Self>) -> Result<Self, Failure> {
         if let Some(target) = named {
             return Ok(target.clone());
         }
+        if let Some(login) = Token::from_environment()?.and_then(|token| token.login) {
+            return Ok(Self::mesh(&login.access));
+        }
         let demo = record::newest_running();
+        if let Some(login) = logins::load()?.first()
+            && demo.as_ref().is_none_or(|demo| demo.started() < login.made)
+        {
+            return Ok(Self::mesh(&login.access));
+        }
         let node = demo.as_ref().and_then(|demo| demo.nodes.iter().find(|node| node.is_alive()));
-        node.map(|node| Self::Tcp(node.control.clone())).ok_or_else(|| {
-            Failure::new(Exit::Usage, "no-node", "no node was specified and no demo is running")
-                .next("pass --node HOST:PORT, set BOCAGE_NODE, or start a local mesh: bocage demo")
+        let local = || folders::running_node().map(|dir| Self::socket(&dir));
+        node.map(|node| Self::Tcp(node.control.clone())).or_else(local).ok_or_else(|| {
+            Failure::new(Exit::Usage, "no-node", "no node was specified and no demo is running").next(
+                "run bocage login INVITE, pass --node HOST:PORT, set BOCAGE_NODE, or start a local mesh: bocage demo",
+            )
         })
     }
 }
@@ -90,6 +113,7 @@ impl fmt::Display for Target {
         match self {
             Self::Unix(path) => write!(f, "{}", path.display()),
             Self::Tcp(address) => f.write_str(address),
+            Self::Https(remote) => remote.fmt(f),
         }
     }
 }

@@ -6,7 +6,7 @@ use bocage_node::{
     settings::wall,
 };
 use bocage_protocol::{
-    cell::{TenantAction, TenantCommand},
+    cell::{Delegation, TenantAction, TenantCommand},
     id::{CellId, OpId, SessionId, TenantId},
     identity::{Genesis, Keypair, Signed},
 };
@@ -15,6 +15,7 @@ use crate::{
     control::Signer,
     failure::{Exit, Failure},
     folders,
+    logins::Token,
     say::Say,
     verb::keys::make::Recovery,
 };
@@ -28,6 +29,8 @@ pub(crate) struct Tenant {
     pub(crate) path: PathBuf,
     pub(crate) key: KeyFile,
     pub(crate) genesis: Genesis,
+    /// Present if `key` is a deploy token's.
+    pub(crate) delegation: Option<Signed<Delegation>>,
 }
 
 impl Tenant {
@@ -68,9 +71,16 @@ impl Tenant {
         Ok(tenant)
     }
 
+    pub(crate) fn of_token(Token { secret, tenant, successions, delegation, .. }: Token) -> Self {
+        let Genesis { name, created, .. } = tenant.open().expect("it was opened when the token was read");
+        let keys = Keypair::from_secret(&secret);
+        let key = KeyFile { kind: Kind::Tenant, name, created, keys, genesis: Some(tenant), successions };
+        Self { delegation: Some(delegation), ..Self::of("$BOCAGE_TOKEN".into(), key) }
+    }
+
     fn of(path: PathBuf, key: KeyFile) -> Self {
         let genesis = key.genesis().expect("a tenant's key file has a genesis");
-        Self { path, key, genesis }
+        Self { path, key, genesis, delegation: None }
     }
 
     pub(crate) fn id(&self) -> TenantId {
@@ -78,7 +88,7 @@ impl Tenant {
     }
 
     pub(crate) fn signer(&self) -> Signer {
-        self.key.clone().into()
+        Signer { key: self.key.clone(), delegation: self.delegation.clone() }
     }
 
     /// The key, and those before it that are kept beside it: what was sealed to one of them still opens.

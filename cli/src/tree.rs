@@ -45,7 +45,7 @@ impl Cli {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Globals {
-    /// Node to connect to: control API host:port, control.sock path or node directory [default: the newest demo]
+    /// Node to connect to: host:port, HTTPS URL, control.sock or node directory [default: your login, demo or node]
     #[arg(long, global = true, env = "BOCAGE_NODE", value_name = "CONTROL")]
     pub(crate) node: Option<Named>,
     /// The node was named by the flag, not by the environment.
@@ -74,7 +74,7 @@ pub(crate) struct Globals {
 pub(crate) enum Verb {
     /// Run a local five-node mesh with a sample app
     Demo(verb::demo::Demo),
-    /// Create or load your tenant key
+    /// Create or load your tenant key, and log in to a mesh with a hoster's invite
     Login(verb::login::Login),
     /// Show your tenant identity and the node in use
     Whoami(verb::whoami::Whoami),
@@ -113,6 +113,12 @@ pub(crate) enum Verb {
     /// Set, import, list and delete an app's secrets
     #[command(subcommand)]
     Secrets(verb::secrets::Secrets),
+    /// Manage an app's custom domains and their certificates
+    #[command(subcommand)]
+    Domains(verb::domains::Domains),
+    /// Manage an app's deploy tokens, for CI
+    #[command(subcommand)]
+    Tokens(verb::tokens::Tokens),
     /// Delete an app
     Rm(verb::rm::Rm),
     /// Export an app and its state to a signed file
@@ -132,6 +138,9 @@ pub(crate) enum Verb {
     /// Create a mesh and invite operators
     #[command(subcommand)]
     Mesh(verb::mesh::Mesh),
+    /// Invite and block tenants, and set their quotas
+    #[command(subcommand)]
+    Tenant(verb::tenant::Tenant),
     /// List, admit and exclude operators
     #[command(subcommand)]
     Operator(verb::operator::Operator),

@@ -16,8 +16,12 @@ use bocage_protocol::{
     refusal::{Code, Refusal},
     store::{self, Store, StoreConfig},
 };
+use futures::FutureExt as _;
 use prometheus_client::registry::Registry;
-use tokio::{net::TcpListener, sync::watch};
+use tokio::{
+    net::{TcpListener, UdpSocket},
+    sync::watch,
+};
 
 use crate::{
     clock::{self, Clock},
@@ -28,6 +32,7 @@ use crate::{
     edge,
     effects::{Blocks, Effects},
     handle::{self, Ask, NodeHandle},
+    hoster::{Conditions, Hoster},
     hosting::{
         Host,
         apps::Apps,
@@ -35,6 +40,7 @@ use crate::{
     },
     inbox::{self, Inlet},
     leaving::{self, Leave},
+    public::{Public, Setup},
     runtime::{Compiler, Eventually, Logs, Read, State, WasmConfig, WasmRuntime},
     settings::{Folder, Hosting, RelaySettings, SettingsError, wall},
     sockets::Kept,
@@ -66,11 +72,11 @@ pub enum StartError {
     Transport(#[from] TransportError),
     /// A port.
     #[error(
-        "{what} cannot listen on {addr}: {source}. If another process has the port, change listen.{what} in \
-         bocage.toml"
+        "{what} cannot listen on {addr}: {source}. If another process has the port, change {} in bocage.toml",
+        setting_of(what)
     )]
     Port {
-        /// `edge` or `control`.
+        /// `edge`, `control`, `public.https` or `dns.listen`.
         what: &'static str,
         /// Where.
         addr: SocketAddr,
@@ -91,6 +97,15 @@ pub enum StartError {
         /// What the system said.
         source: std::io::Error,
     },
+}
+
+fn setting_of(listener: &str) -> String {
+    if listener.contains('.') { listener.to_owned() } else { format!("listen.{listener}") }
+}
+
+fn read_setup(path: &Path, folder: &Folder, hosting: &Hosting) -> Result<Setup, StartError> {
+    let invalid = |why| StartError::Io { what: crate::settings::FILE, source: std::io::Error::other(why) };
+    Setup::read(path, &folder.settings.mesh.zone, hosting).map_err(invalid)
 }
 
 /// A running node.
@@ -116,8 +131,10 @@ pub struct Daemon {
 /// # Errors
 /// What [`Daemon::start`] would find wrong in it.
 pub fn check(path: &Path) -> Result<Folder, StartError> {
-    let folder = Folder::open(path, wall())?;
+    let folder = Folder::preview(path, wall())?;
+    Conditions::read(path)?;
     Folder::operator(path)?;
+    read_setup(path, &folder, &Hosting::read(path)?)?;
     Disk::check(&path.join("disk"), folder.identity.node())?;
     Ok(folder)
 }
@@ -138,8 +155,17 @@ impl Daemon {
         let mut kept = Kept::from_environment();
         let (edge_port, edge_kept) = listen("edge", settings.listen.edge, &mut kept).await?;
         let (control_port, _) = listen("control", settings.listen.control, &mut kept).await?;
+        let setup = read_setup(path, &folder, &hosting)?;
+        let https = match hosting.public.https {
+            Some(addr) => Some(listen("public.https", addr, &mut kept).await?),
+            None => None,
+        };
+        let dns = match hosting.dns.listen {
+            Some(addr) => Some(listen_dns(addr, &mut kept).await?),
+            None => None,
+        };
         for addr in kept.left() {
-            tracing::warn!(%addr, "an inherited socket matches neither listen.edge nor listen.control in bocage.toml");
+            tracing::warn!(%addr, "an inherited socket matches no listener in bocage.toml");
         }
         let io = |what| move |source| StartError::Io { what, source };
         let (edge_addr, control_addr) = (
@@ -188,6 +214,8 @@ impl Daemon {
             Host::new(path, &hosting, apps, mesh.clone(), runtime.clone(), logs.clone())
                 .map_err(io("the blob store"))?,
         );
+        let (leave, leaving) = leaving::begin();
+        let hoster = Arc::new(Hoster::open(&folder, host.clone(), runtime.clone(), leaving.clone(), &mut registry)?);
         let transfers = Transfers::start_with(
             mesh.clone(),
             contents.clone(),
@@ -217,11 +245,14 @@ impl Daemon {
         let socket = control::listen_unix(&control::socket_of(path)).map_err(io("the control socket"))?;
         let open = move |boot, now| Node::open(machine, seed, boot, now);
         let driver = Driver::start(Parts { store, open, effects, inbox, handles, clock }).map_err(io("a thread"))?;
+        driver.register_metrics(&mut registry);
 
         let entry = edge::Entry::new(me, node.clone(), mesh.clone(), host.instances.clone());
-        let entry = Arc::new(entry.trusting(hosting.edge.trusted_proxies));
-        let (leave, leaving) = leaving::begin();
-        let porch = Arc::new(edge::Porch::new(me, host.instances.clone(), leaving.clone()));
+
+        let public = Arc::new(Public::new(host.clone(), setup, folder.mesh, leaving.clone(), &mut registry));
+        let entry = entry.trusting(hosting.edge.trusted_proxies).with_frontend(public.clone());
+        let entry = Arc::new(entry.with_metrics(&mut registry));
+        let porch = Arc::new(edge::Porch::new(me, host.instances.clone(), leaving.clone()).with_entry(entry.clone()));
         let (leaves, left) = watch::channel(false);
         let control = Arc::new(Control {
             me,
@@ -241,16 +272,31 @@ impl Daemon {
             leaves,
         });
         let peers_control = control.clone();
-        let tasks = vec![
+        let services = control::Services { public: public.clone(), hoster: hoster.clone() };
+        let https = https.map(|(listener, kept)| {
+            let (peers, unnamed) =
+                (edge::PeerClient::new(mesh.clone()), control::access::endpoint(control.clone(), &services));
+            tokio::spawn(
+                edge::TlsEdge { entry: entry.clone(), peers, unnamed, leaving: leaving.clone() }.serve(listener, kept),
+            )
+        });
+        // The server returns only for an invalid zone, which `read_setup` has ruled out.
+        let dns = dns.map(|(udp, tcp)| {
+            tokio::spawn(bocage_dns::serve(udp, tcp, public.setup.zone.clone(), public.clone()).map(drop))
+        });
+        let mut tasks = vec![
+            tokio::spawn(public.run()),
+            tokio::spawn(hoster.run()),
             tokio::spawn(edge::serve(edge_port, edge_kept, entry, leaving)),
             tokio::spawn(porch.serve(mesh.clone())),
-            tokio::spawn(control::serve_with(control, Some(host.clone()), socket, control_port)),
+            tokio::spawn(control::serve_with(control, Some(services), socket, control_port)),
             tokio::spawn(control::serve_peers(peers_control)),
             tokio::spawn(tell_readings(host.clone(), inlet)),
             tokio::spawn(host.run()),
             tokio::spawn(renew_certificate(node.clone(), path.to_owned())),
             tokio::spawn(sweeping),
         ];
+        tasks.extend(https.into_iter().chain(dns));
         Ok(Self { node, id: me, edge: edge_addr, control: control_addr, driver, mesh, runtime, leave, left, tasks })
     }
 
@@ -321,6 +367,11 @@ async fn listen(what: &'static str, addr: SocketAddr, kept: &mut Kept) -> Result
         return Ok((TcpListener::from_std(socket).map_err(error)?, true));
     }
     Ok((TcpListener::bind(addr).await.map_err(error)?, false))
+}
+
+async fn listen_dns(addr: SocketAddr, kept: &mut Kept) -> Result<(UdpSocket, TcpListener), StartError> {
+    let udp = UdpSocket::bind(addr).await.map_err(|source| StartError::Port { what: "dns.listen", addr, source })?;
+    Ok((udp, listen("dns.listen", addr, kept).await?.0))
 }
 
 /// What the machine is told.

@@ -20,6 +20,8 @@ pub mod disk;
 pub mod content;
 pub mod runtime;
 pub mod hosting;
+pub mod hoster;
+pub mod public;
 pub mod sockets;
 pub mod control;
 pub mod durable;

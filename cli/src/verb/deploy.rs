@@ -18,16 +18,19 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    authority,
     connection::{self, Asked},
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
+    logins,
     project::{Package, What},
     say,
     startup::{self, Goal, Outcome},
     target::Target,
     tenant::Tenant,
     upload::Content,
+    verb::domains::report,
 };
 
 /// An app's first response may be slow on a node that is busy compiling.
@@ -77,19 +80,29 @@ impl Deploy {
         let package = project.package(tenant.id(), at.say).await?;
         let deployed = release(&control, &tenant, &package).await?;
         let cell = deployed.cell.parse().expect("release gave a cell's id");
-        super::secrets::merge(&control, &tenant, cell, &deployed.app, &package.secrets).await?;
+        if tenant.delegation.is_none() {
+            super::secrets::merge(&control, &tenant, cell, &deployed.app, &package.secrets).await?;
+            logins::refresh(&control).await;
+        } else if !package.secrets.is_empty() {
+            say::warning("a deploy token cannot set secrets, so the app keeps its current ones");
+        }
         if package.manifest.policy.http.is_some() {
             warn_of_old_nodes(&control, &deployed).await;
         }
         let edge = edge_of(&control).await?;
-        let live = live(&deployed, &edge);
+        let mut live = live(&deployed, &edge);
         if !self.no_wait {
             if let Err(failure) = until_running(&control, cell, deployed.release).await {
                 return Err(roll_back(&control, &tenant, cell, deployed.release, failure).await);
             }
-            until_answered(&edge, &deployed.host, "/").await?;
+            // A public endpoint says nothing about whether its plain edge is reachable.
+            if !matches!(control.target, Target::Https(_)) {
+                until_answered(&edge, &deployed.host, "/").await?;
+            }
             at.say.step(say::green(&format!("{} is live, release {}", live.app, live.release)));
         }
+        let wait = if self.no_wait || !package.is_public { Duration::ZERO } else { report::FIRST_CERTIFICATE_MAX };
+        live.url = report::https_url(&control, cell, wait).await.unwrap_or(live.url);
         if !package.is_public {
             at.say.step(format!("It has no public port. To reach it: bocage proxy {} LOCAL:REMOTE", live.app));
         }
@@ -134,7 +147,8 @@ async fn has_its_domains(control: &Control, tenant: &Tenant, app: &str) -> Resul
         return Ok(());
     }
     let what = format!("{app} is live, but another tenant owns {}", taken.join(", "));
-    let next = "remove the domain from [domains], or keep it to claim it when the other tenant releases it";
+    let next =
+        "if the domain is yours, prove it in DNS with `bocage domains check APP`; otherwise remove it from [domains]";
     Err(Failure::new(Exit::Partial, "domain-taken", what).next(next))
 }
 
@@ -168,6 +182,9 @@ async fn release_to(control: &Control, tenant: &Tenant, package: &Package, there
     let say = control.say;
     let cell: CellId = there.cell.parse().expect("a node names cells by their ids");
     let status = control.app_status(cell).await.ok();
+    if let Some(status) = &status {
+        authority::claim(control, tenant, cell, status).await;
+    }
     for name in status.iter().flat_map(|status| &status.volumes) {
         if package.manifest.policy.volumes.iter().all(|volume| volume.name != *name) {
             let app = &there.app;
@@ -209,6 +226,22 @@ async fn tell_voters(control: &Control, deployed: &Deployed) {
 /// Founds the cell. When it is not known whether that worked, the mesh is asked: a second cell of one name is worse than
 /// a late answer.
 pub(crate) async fn found(
+    control: &Control,
+    tenant: &Tenant,
+    app: &str,
+    content: &Content,
+    action: TenantAction,
+) -> Result<Deployed, Failure> {
+    let deployed = create(control, tenant, app, content, action).await?;
+    if let Ok(cell) = deployed.cell.parse()
+        && let Ok(status) = control.app_status(cell).await
+    {
+        authority::claim(control, tenant, cell, &status).await;
+    }
+    Ok(deployed)
+}
+
+async fn create(
     control: &Control,
     tenant: &Tenant,
     app: &str,
@@ -310,6 +343,7 @@ pub(crate) async fn edge_of(control: &Control) -> Result<String, Failure> {
     let is_any = matches!(host, "0.0.0.0" | "[::]");
     let reached = match &control.target {
         Target::Tcp(address) if is_any => address.rsplit_once(':').map_or(host, |(host, _)| host),
+        Target::Https(remote) => &remote.address().rsplit_once(':').map_or(host, |(host, _)| host).to_owned(),
         Target::Unix(_) if is_any => "127.0.0.1",
         Target::Tcp(_) | Target::Unix(_) => host,
     };

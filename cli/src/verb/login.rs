@@ -1,14 +1,33 @@
-//! `bocage login`: make or load the tenant's key. Nothing is asked of anybody: the key *is* the tenant.
+//! `bocage login`: make or load the tenant's key, and exchange an invite for access to a mesh.
 use std::process::ExitCode;
 
+use bocage_node::{
+    public::invites::{Access, from_text},
+    settings::wall,
+};
+use bocage_protocol::codec;
 use clap::Args;
+use http::Method;
 use serde_json::json;
 
 use super::keys::make;
-use crate::{failure::Failure, invocation::Invocation, tenant::Tenant};
+use crate::{
+    control,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    logins::{self, INVITE_PREFIX},
+    say,
+    target::Target,
+    tenant::Tenant,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct Login {
+    /// The output of a hoster's `bocage tenant invite`
+    invite: Option<String>,
+    /// Forget the newest login, and keep the key
+    #[arg(long, conflicts_with = "invite")]
+    forget: bool,
     /// Display name for a new key (need not be unique)
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
@@ -17,13 +36,14 @@ pub(crate) struct Login {
 }
 
 impl Login {
-    pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
+    pub(crate) async fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
+        if self.forget {
+            return forget(at);
+        }
+        let invite = self.invite.as_deref().map(parse).transpose()?;
         let (tenant, made) = Tenant::load_or_make(at.globals.key.as_ref(), self.name.as_deref(), self.recovery)?;
         let path = tenant.path.display().to_string();
-        let said = json!({
-            "tenant": tenant.id(), "name": tenant.key.name, "key": path, "made": made.is_some(), "recovery": made,
-        });
-        at.say.result(&said, |_| format!("{}\n", tenant.id()));
+
         at.say.step(match &made {
             Some(apart) if apart.is_empty() => {
                 format!(
@@ -32,8 +52,53 @@ impl Login {
                 )
             }
             Some(apart) => format!("Created your key: {path}. Keep it secret.{}", make::told(apart)),
+            None if invite.is_some() => format!("Using your key: {path}."),
             None => format!("Logged in as {} (key: {path}).", tenant.key.name),
         });
+        let mut said = json!({
+            "tenant": tenant.id(), "name": tenant.key.name, "key": path, "made": made.is_some(), "recovery": made,
+        });
+        if let Some(invite) = invite {
+            let access = redeem(at, &tenant, &invite).await?;
+            said["mesh"] = access.mesh.to_string().into();
+            said["endpoints"] = access.endpoints.iter().map(|it| format!("https://{}", it.address)).collect();
+            let endpoints = say::counted(access.endpoints.len(), "endpoint");
+            at.say.step(format!("Commands now go to the mesh of {}, through any of {endpoints}.", access.zone));
+        }
+        at.say.result(&said, |_| format!("{}\n", tenant.id()));
         Ok(ExitCode::SUCCESS)
     }
+}
+
+fn parse(text: &str) -> Result<Access, Failure> {
+    from_text(INVITE_PREFIX, text).ok_or_else(|| {
+        let next = match text.trim().split('-').nth(1) {
+            Some("invite") => "this is an operator's invite: use it with bocage node join",
+            Some("token") => "this is a deploy token: set it as BOCAGE_TOKEN",
+            _ => "check that it was copied completely",
+        };
+        Failure::new(Exit::Usage, "invite", format!("expected a tenant's invite, starting with {INVITE_PREFIX}"))
+            .next(next)
+    })
+}
+
+async fn redeem(at: &Invocation, tenant: &Tenant, invite: &Access) -> Result<Access, Failure> {
+    let mut all = logins::load()?;
+    let target = at.node.clone().filter(|_| at.globals.node_is_typed).unwrap_or_else(|| Target::mesh(invite));
+    let control = at.control_at(target, Some(tenant.signer()));
+    let mut access: Access =
+        control::decode(&control.call(Method::POST, "/v1/login", codec::encode(&invite.pass).0).await?)?;
+    access.endpoints = logins::merge(access.endpoints, &invite.endpoints);
+    all.retain(|login| (login.tenant, login.access.mesh) != (tenant.id(), access.mesh));
+    all.insert(0, logins::Login { tenant: tenant.id(), access: access.clone(), made: wall() });
+    logins::save(&all).map(|()| access)
+}
+
+fn forget(at: &Invocation) -> Result<ExitCode, Failure> {
+    let all = logins::load()?;
+    let (login, rest) =
+        all.split_first().ok_or_else(|| Failure::new(Exit::NotFound, "login", "you are not logged in to a mesh"))?;
+    logins::save(rest)?;
+    at.say.done(&json!({ "mesh": login.access.mesh }), format!("Forgot the mesh of {}.", login.access.zone));
+    Ok(ExitCode::SUCCESS)
 }

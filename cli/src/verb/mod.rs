@@ -19,6 +19,8 @@ pub(crate) mod releases;
 pub(crate) mod rollback;
 pub(crate) mod kv;
 pub(crate) mod secrets;
+pub(crate) mod domains;
+pub(crate) mod tokens;
 pub(crate) mod rm;
 pub(crate) mod export;
 pub(crate) mod import;
@@ -26,6 +28,7 @@ pub(crate) mod recover;
 pub(crate) mod keys;
 pub(crate) mod node;
 pub(crate) mod mesh;
+pub(crate) mod tenant;
 pub(crate) mod operator;
 pub(crate) mod charter;
 pub(crate) mod alias;
@@ -59,7 +62,7 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Completion(completion) => Ok(completion.run()),
         Verb::CompileComponent => Ok(compile::run()),
         Verb::Whoami(whoami::Whoami {}) => whoami::Whoami::run(&at),
-        Verb::Login(login) => login.run(&at),
+        Verb::Login(login) => wait(login.run(&at)),
         Verb::Demo(demo) => wait(demo.run(&at)),
         Verb::Init(init) => init.run(&at),
         Verb::Deploy(deploy) => wait(deploy.run(&at)),
@@ -78,6 +81,9 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Rollback(rollback) => wait(rollback.run(&at)),
         Verb::Kv(kv) => wait(kv.run(&at)),
         Verb::Secrets(secrets) => wait(secrets.run(&at)),
+        Verb::Domains(domains) => wait(domains.run(&at)),
+        Verb::Tokens(tokens) => wait(tokens.run(&at)),
+        Verb::Tenant(tenant) => wait(tenant.run(&at)),
         Verb::Rm(rm) => wait(rm.run(&at)),
         Verb::Export(export) => wait(export.run(&at)),
         Verb::Import(import) => wait(import.run(&at)),

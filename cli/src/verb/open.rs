@@ -2,12 +2,13 @@
 use std::{
     path::Path,
     process::{Command, Stdio},
+    time::Duration,
 };
 
 use clap::Args;
 use serde::Serialize;
 
-use super::deploy;
+use super::{deploy, domains::report};
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -46,7 +47,12 @@ impl Open {
             Failure::new(Exit::NotFound, "not-found", format!("app {app:?} was not found for your tenant on this node"))
                 .next("deploy it with `bocage deploy`, or list your apps with `bocage apps`")
         })?;
-        let address = Address { url: deploy::url(&host, &deploy::edge_of(&control).await?), app, host };
+        let cell = control.cell_of(tenant.id(), &app).await?;
+        let url = match report::https_url(&control, cell, Duration::ZERO).await {
+            Some(url) => url,
+            None => deploy::url(&host, &deploy::edge_of(&control).await?),
+        };
+        let address = Address { app, host, url };
         at.say.result(&address, |address| format!("{}\n", address.url));
         if self.no_browser {
             return Ok(());

@@ -1,10 +1,14 @@
 //! `bocage status APP`: each replica and instance with operator, jurisdiction and site, and why it was placed there.
 use std::{collections::BTreeSet, fmt::Write as _};
 
-use bocage_node::control::api::{AppStatus, Cell};
+use bocage_node::control::{
+    api::{AppStatus, Cell},
+    domains::{Domain, Domains},
+};
 use bocage_protocol::id::CellId;
 use clap::Args;
 
+use super::domains::report;
 use crate::{control::Control, failure::Failure, hosts, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
@@ -26,7 +30,8 @@ impl Status {
             services.into_iter().flatten().map(|status| Service { instance: it.number, status }).collect::<Vec<_>>()
         });
         let services = futures::future::join_all(asked).await.into_iter().flatten().collect();
-        at.say.result(&Report { status, services }, |report| shown(&report.status) + &details(report));
+        let Domains { domains, .. } = control.probe(&report::path(cell)).await.unwrap_or_default();
+        at.say.result(&Report { status, services, domains }, |report| shown(&report.status) + &details(report));
         Ok(())
     }
 }
@@ -39,6 +44,7 @@ struct Report {
     #[serde(flatten)]
     status: AppStatus,
     services: Vec<Service>,
+    domains: Vec<Domain>,
 }
 
 #[derive(serde::Serialize)]
@@ -48,7 +54,7 @@ struct Service {
     status: bocage_container::ServiceStatus,
 }
 
-fn details(Report { status, services }: &Report) -> String {
+fn details(Report { status, services, domains }: &Report) -> String {
     let mut text = String::new();
     if !services.is_empty() {
         let rows = services.iter().map(|Service { instance, status: it }| {
@@ -63,6 +69,9 @@ fn details(Report { status, services }: &Report) -> String {
         });
         let _ =
             write!(text, "\n{}", say::table(["SERVICE", "INSTANCE", "STATE", "MEMORY", "RESTARTS", "LAST EXIT"], rows));
+    }
+    if domains.iter().any(|it| it.custom || it.automatic || it.certificate.is_some()) {
+        let _ = write!(text, "\n{}", report::table(domains));
     }
     if !status.volumes.is_empty() {
         let _ = writeln!(text, "\nvolumes: {}", status.volumes.join(", "));

@@ -12,6 +12,7 @@ use crate::{
     Body, headers,
     problem::with_status,
     proxy::{self, TrustedProxy},
+    tls::Secured,
 };
 
 /// The request target, header names and header values together. Past it the response is 431.
@@ -49,7 +50,11 @@ pub(super) fn admit(parts: &mut Parts, peer: IpAddr, trusted: &[TrustedProxy]) -
     headers::sanitise(&mut parts.headers);
     // The edge itself sends 100 Continue, when the body is first read.
     parts.headers.remove(header::EXPECT);
-    let scheme = proxy::identify(&mut parts.headers, peer, &authority, trusted);
+    let mut scheme = proxy::identify(&mut parts.headers, peer, &authority, trusted);
+    if parts.extensions.get::<Secured>().is_some() {
+        scheme = Scheme::HTTPS;
+        parts.headers.insert("x-forwarded-proto", HeaderValue::from_static("https"));
+    }
     let host = authority.host().trim_end_matches('.').to_ascii_lowercase();
     make_absolute(parts, scheme, authority)?;
     Ok(host)

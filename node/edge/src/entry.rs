@@ -13,20 +13,24 @@ use bocage_protocol::{
     command::Command,
     id::{NodeId, TraceId},
     refusal::{Code, Refusal},
-    route::{Attempt, Decision, RequestFacts, Table, Target},
+    route::{AppRoute, Attempt, Decision, RequestFacts, Table, Target},
 };
-use http::{Request, Response, StatusCode, request::Parts};
+use http::{Request, Response, StatusCode, request::Parts, uri::Scheme};
 use hyper::body::Incoming;
+use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
 use crate::{
     Peers, TrustedProxy, admission,
     body::{self, Body, KEPT_BYTES_MAX, Keeping, Replay},
     forward::Forwarder,
+    frontend::{self, Frontend},
     headers,
     load::Load,
     local,
+    metrics::Metrics,
     problem::{problem, with_status},
+    tls::Secured,
     upload::Upload,
     websocket,
 };
@@ -36,7 +40,7 @@ const RESOLVE_MAX: Duration = Duration::from_secs(5);
 
 /// Where clients' requests come in.
 pub struct Entry {
-    me: NodeId,
+    pub(super) me: NodeId,
     node: NodeHandle,
     forwarder: Forwarder,
     runtime: Arc<dyn Runtime>,
@@ -44,6 +48,8 @@ pub struct Entry {
     kept: Arc<Semaphore>,
     load: Load,
     trusted: Vec<TrustedProxy>,
+    pub(super) frontend: Option<Arc<dyn Frontend>>,
+    metrics: Option<Metrics>,
 }
 
 /// What became of one attempt.
@@ -61,7 +67,17 @@ impl Entry {
     #[must_use]
     pub fn new(me: NodeId, node: NodeHandle, mesh: impl Peers, runtime: Arc<impl Runtime>) -> Self {
         let kept = Arc::new(Semaphore::new(KEPT_BYTES_MAX));
-        Self { me, node, forwarder: Forwarder::new(mesh), runtime, kept, load: Load::default(), trusted: Vec::new() }
+        Self {
+            me,
+            node,
+            forwarder: Forwarder::new(mesh),
+            runtime,
+            kept,
+            load: Load::default(),
+            trusted: Vec::new(),
+            frontend: None,
+            metrics: None,
+        }
     }
 
     /// Accepts the client's address and scheme from these proxies.
@@ -70,10 +86,26 @@ impl Entry {
         Self { trusted, ..self }
     }
 
+    /// Enables TLS, ACME challenges and redirects.
+    #[must_use]
+    pub fn with_frontend(self, frontend: Arc<dyn Frontend>) -> Self {
+        Self { frontend: Some(frontend), ..self }
+    }
+
+    #[must_use]
+    pub fn with_metrics(self, registry: &mut Registry) -> Self {
+        Self { metrics: Some(Metrics::register(registry)), ..self }
+    }
+
     /// Answers one request.
     pub async fn answer(&self, request: Request<Incoming>, client: IpAddr) -> Response<Body> {
         let (method, version) = (request.method().clone(), request.version());
-        body::for_method(&method, self.route(request.map(|body| Body::new(Upload::new(body, version))), client).await)
+        let began = Instant::now();
+        let response = self.route(request.map(|body| Body::new(Upload::new(body, version))), client).await;
+        if let Some(metrics) = &self.metrics {
+            metrics.observe(response.status(), began.elapsed());
+        }
+        body::for_method(&method, response)
     }
 
     async fn route(&self, request: Request<Body>, client: IpAddr) -> Response<Body> {
@@ -92,6 +124,12 @@ impl Entry {
             if let Err(refusal) = self.resolve(&host, trace, RESOLVE_MAX).await {
                 return problem(&refusal);
             }
+        }
+        if parts.uri.scheme() == Some(&Scheme::HTTP)
+            && let Some((frontend, route)) = self.frontend.as_deref().zip(self.known(&host))
+            && let Some(response) = frontend::intercept(frontend, &route, &host, &parts).await
+        {
+            return response;
         }
         let upload = Activity::new(policy(&self.node.table()).idle_timeout);
         let mut body = match upload.bound(Replay::of(upload.watch(body), &self.kept)).await {
@@ -118,6 +156,13 @@ impl Entry {
             let decision = table.decide_by_load(&facts, &attempt, |instance| self.load.of(instance));
             attempt.follows(&decision);
             match decision {
+                // A connection carries only the requests of the app whose key protects it.
+                Decision::Go(target)
+                    if parts.extensions.get().is_some_and(|Secured(cell)| *cell != target.instance.cell) =>
+                {
+                    let refusal = Refusal::definite(Code::Invalid, format!("this TLS connection is not for {host}"));
+                    return last.unwrap_or_else(|| with_status(StatusCode::MISDIRECTED_REQUEST, &refusal));
+                }
                 Decision::Go(target) => {
                     let Some(sent) = body.take() else {
                         let detail = "the instance failed, and the request was too large to retry on another";
@@ -158,6 +203,18 @@ impl Entry {
                 Decision::Refuse(refusal) => return last.unwrap_or_else(|| problem(&refusal)),
             }
         }
+    }
+
+    pub(super) async fn find(&self, host: &str) -> Option<Arc<AppRoute>> {
+        if self.known(host).is_none() {
+            self.resolve(host, TraceId::default(), RESOLVE_MAX).await.ok()?;
+        }
+        self.known(host)
+    }
+
+    fn known(&self, host: &str) -> Option<Arc<AppRoute>> {
+        let table = self.node.table();
+        table.of_cell(table.route(host)?.cell).cloned()
     }
 
     async fn resolve(&self, host: &str, trace: TraceId, within: Duration) -> Result<(), Refusal> {

@@ -12,7 +12,7 @@ const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 /// Which node's instance answered: for people.
 pub(super) const NODE: HeaderName = HeaderName::from_static("x-bocage-node");
 /// From edge to edge: which instance is meant.
-const INSTANCE: HeaderName = HeaderName::from_static("x-bocage-instance");
+pub(super) const INSTANCE: HeaderName = HeaderName::from_static("x-bocage-instance");
 /// From edge to edge: the idle time-out in milliseconds.
 const LEFT: HeaderName = HeaderName::from_static("x-bocage-left-ms");
 /// From edge to edge: the instance did not answer; whether the guest saw anything.

@@ -7,7 +7,9 @@
 //! ```
 //!
 //! The edge executes what `bocage_protocol::route` decides; a retry, a wait, a refusal is never its own idea.
+mod tls;
 mod entry;
+mod frontend;
 mod admission;
 mod upload;
 mod proxy;
@@ -24,8 +26,9 @@ mod idempotency;
 mod headers;
 mod body;
 mod problem;
+mod metrics;
 
-use std::{sync::Arc, time::Duration};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use bocage_node_core::{idle::Requests, leaving::Leaving, sources::Places};
 use http::{HeaderValue, Request, Version, header};
@@ -34,15 +37,17 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto,
 };
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 
 pub use body::{Body, full};
 pub use entry::Entry;
+pub use frontend::{Frontend, PeerClient};
 pub use idempotency::Idempotent;
 pub use peers::{PeerStream, Peers};
 pub use porch::Porch;
 pub use problem::problem;
 pub use proxy::TrustedProxy;
+pub use tls::{TlsEdge, Unnamed};
 pub use upstream::Upstream;
 
 /// Connections of clients at once; a further one is closed.
@@ -64,6 +69,14 @@ const STREAMS_MAX: u32 = 128;
 /// Serves clients until the node leaves. A listener that is `kept` for the next process takes no client from the moment on at
 /// which clients are asked to go: the next process finds them waiting.
 pub async fn serve(listener: TcpListener, kept: bool, entry: Arc<Entry>, leaving: Leaving) {
+    accept(listener, kept, &leaving, |socket, client| connection(socket, client, None, entry.clone(), leaving.clone()))
+        .await;
+}
+
+async fn accept<F>(listener: TcpListener, kept: bool, leaving: &Leaving, handle: impl Fn(TcpStream, IpAddr) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
     let (mut parting, mut closing) = (leaving.clone(), leaving.clone());
     let places = Places::new(CONNECTIONS_MAX, CONNECTIONS_PER_SOURCE_MAX);
     loop {
@@ -83,41 +96,54 @@ pub async fn serve(listener: TcpListener, kept: bool, entry: Arc<Entry>, leaving
         };
         let Some(place) = places.take(client.ip()) else { continue };
         let _ = socket.set_nodelay(true);
-        let (entry, mut ends) = (Arc::clone(&entry), leaving.clone());
-        let parts = leaving.clone();
+        let served = handle(socket, client.ip());
         leaving.under_way.spawn(async move {
-            let requests = Requests::default();
-            let ceased = requests.cease(HEADERS_MAX);
-            let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-                requests.note();
-                let (entry, parts) = (Arc::clone(&entry), parts.clone());
-                async move {
-                    let version = request.version();
-                    let mut answer = entry.answer(request, client.ip()).await;
-                    if parts.is_parting() && version <= Version::HTTP_11 {
-                        answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
-                    }
-                    Ok::<_, std::convert::Infallible>(answer)
-                }
-            });
-            let server = server();
-            let mut connection = std::pin::pin!(server.serve_connection_with_upgrades(TokioIo::new(socket), service));
-            let served = tokio::select! {
-                served = connection.as_mut() => served,
-                any = ceased => {
-                    connection.as_mut().graceful_shutdown();
-                    if any { connection.await } else { Ok(()) }
-                }
-                () = ends.closing() => {
-                    connection.as_mut().graceful_shutdown();
-                    connection.await
-                }
-            };
-            if let Err(error) = served {
-                tracing::trace!(%error, %client, "a client's connection ended");
-            }
+            served.await;
             drop(place);
         });
+    }
+}
+
+async fn connection(
+    socket: impl PeerStream + 'static,
+    client: IpAddr,
+    secured: Option<tls::Secured>,
+    entry: Arc<Entry>,
+    mut ends: Leaving,
+) {
+    let parts = ends.clone();
+    let requests = Requests::default();
+    let ceased = requests.cease(HEADERS_MAX);
+    let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
+        if let Some(secured) = secured {
+            request.extensions_mut().insert(secured);
+        }
+        requests.note();
+        let (entry, parts) = (Arc::clone(&entry), parts.clone());
+        async move {
+            let version = request.version();
+            let mut answer = entry.answer(request, client).await;
+            if parts.is_parting() && version <= Version::HTTP_11 {
+                answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
+            Ok::<_, std::convert::Infallible>(answer)
+        }
+    });
+    let server = server();
+    let mut connection = std::pin::pin!(server.serve_connection_with_upgrades(TokioIo::new(socket), service));
+    let served = tokio::select! {
+        served = connection.as_mut() => served,
+        any = ceased => {
+            connection.as_mut().graceful_shutdown();
+            if any { connection.await } else { Ok(()) }
+        }
+        () = ends.closing() => {
+            connection.as_mut().graceful_shutdown();
+            connection.await
+        }
+    };
+    if let Err(error) = served {
+        tracing::trace!(%error, %client, "a client's connection ended");
     }
 }
 

@@ -5,6 +5,7 @@ use bocage_node_core::{
     idle::Requests,
     leaving::Leaving,
     runtime::{RunError, Runtime},
+    sources::Places,
 };
 use bocage_protocol::{
     id::NodeId,
@@ -12,7 +13,7 @@ use bocage_protocol::{
     refusal::{Code, Refusal},
 };
 use futures::StreamExt as _;
-use http::{HeaderValue, Request, Response, uri::Scheme};
+use http::{HeaderMap, HeaderValue, Request, Response, uri::Scheme};
 use hyper::body::Incoming;
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -20,10 +21,11 @@ use hyper_util::{
 };
 
 use crate::{
-    PARSED_FIELDS_MAX, PeerStream, Peers, admission,
+    CONNECTIONS_MAX, CONNECTIONS_PER_SOURCE_MAX, Entry, PARSED_FIELDS_MAX, PeerStream, Peers, admission,
     body::{Body, boxed, for_method},
-    headers, local, pool,
+    frontend, full, headers, local, pool,
     problem::problem,
+    tls,
 };
 
 /// A peer that does not finish its headers so long is closed on.
@@ -36,13 +38,22 @@ pub struct Porch {
     me: NodeId,
     runtime: Arc<dyn Runtime>,
     leaving: Leaving,
+    entry: Option<Arc<Entry>>,
+    /// For forwarded TLS connections.
+    places: Arc<Places>,
 }
 
 impl Porch {
     /// A porch on node `me`.
     #[must_use]
     pub fn new(me: NodeId, runtime: Arc<impl Runtime>, leaving: Leaving) -> Self {
-        Self { me, runtime, leaving }
+        Self { me, runtime, leaving, entry: None, places: Places::new(CONNECTIONS_MAX, CONNECTIONS_PER_SOURCE_MAX) }
+    }
+
+    /// Also takes peers' TLS connections and calls, for this entry and its frontend.
+    #[must_use]
+    pub fn with_entry(self, entry: Arc<Entry>) -> Self {
+        Self { entry: Some(entry), ..self }
     }
 
     /// Takes streams in until the transport stops. Their number is bounded by the transport, per peer.
@@ -82,8 +93,27 @@ impl Porch {
         }
     }
 
+    async fn service(&self, name: &HeaderValue, headers: &HeaderMap, body: Body) -> Option<Body> {
+        let entry = self.entry.as_ref()?;
+        match name.as_bytes() {
+            b"tls" => tls::accept_forwarded(headers, body, entry, &self.leaving, |client| self.places.take(client)),
+            b"call" => {
+                let call = tokio::time::timeout(HEADERS_MAX, frontend::read(body)).await.ok()??;
+                entry.frontend.as_ref()?.answer(call).await.map(full)
+            }
+            _ => None,
+        }
+    }
+
     async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
         let (mut parts, body) = request.into_parts();
+        // An older edge passes on a visitor's headers, but always names an instance.
+        if let Some(name) =
+            parts.headers.get(frontend::SERVICE).filter(|_| !parts.headers.contains_key(headers::INSTANCE))
+        {
+            let declined = || problem(&Refusal::definite(Code::NotFound, "this node does not serve that"));
+            return self.service(name, &parts.headers, boxed(body)).await.map_or_else(declined, Response::new);
+        }
         let Some((instance, idle)) = headers::addressed(&mut parts.headers) else {
             return problem(&Refusal::definite(Code::Invalid, "a forwarded request must specify its instance"));
         };

@@ -17,6 +17,7 @@ use tokio::{
 };
 
 use crate::{
+    PeerStream,
     body::{self, Body, BoxError, Polled, full},
     headers,
 };
@@ -110,26 +111,36 @@ fn set_upgrade(headers: &mut HeaderMap) {
 }
 
 fn splice(connection: OnUpgrade, incoming: Body, outgoing: mpsc::Sender<Polled>, activity: Activity) {
-    let mut incoming = activity.watch(incoming);
-    let copy = async move {
-        let (mut reader, mut writer) = tokio::io::split(TokioIo::new(connection.await?));
-        let write = async {
-            while let Some(frame) = incoming.frame().await {
-                writer.write_all(&frame?.into_data().unwrap_or_default()).await?;
-                writer.flush().await?;
-            }
-            Ok::<_, BoxError>(writer.shutdown().await?)
-        };
-        let read = async {
-            loop {
-                let mut bytes = Vec::with_capacity(16 << 10);
-                let is_end = reader.read_buf(&mut bytes).await? == 0;
-                if outgoing.send((!is_end).then(|| Ok(Frame::data(bytes.into())))).await.is_err() || is_end {
-                    return Ok(());
-                }
-            }
-        };
-        tokio::try_join!(write, read)
-    };
+    let incoming = activity.watch(incoming);
+    let copy = async move { copy(TokioIo::new(connection.await?), incoming, outgoing).await };
     tokio::spawn(async move { activity.bound(copy).await });
+}
+
+/// Joins a byte stream to a pair of bodies, until both directions have ended.
+pub(super) async fn copy(
+    stream: impl PeerStream,
+    mut incoming: Body,
+    outgoing: mpsc::Sender<Polled>,
+) -> Result<(), BoxError> {
+    let (mut reader, mut writer) = tokio::io::split(stream);
+    let write = async {
+        while let Some(frame) = incoming.frame().await {
+            let bytes = frame?.into_data().unwrap_or_default();
+            // The other end may have closed with its last bytes still unread, so reading goes on.
+            if writer.write_all(&bytes).await.is_err() || writer.flush().await.is_err() {
+                return Ok(());
+            }
+        }
+        Ok::<_, BoxError>(writer.shutdown().await?)
+    };
+    let read = async {
+        loop {
+            let mut bytes = Vec::with_capacity(16 << 10);
+            let is_end = reader.read_buf(&mut bytes).await? == 0;
+            if outgoing.send((!is_end).then(|| Ok(Frame::data(bytes.into())))).await.is_err() || is_end {
+                return Ok(());
+            }
+        }
+    };
+    tokio::try_join!(write, read).map(drop)
 }

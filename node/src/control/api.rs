@@ -315,6 +315,8 @@ pub struct Node {
     pub mesh: String,
     /// Where HTTP for apps comes in: `host:port`, as the node listens.
     pub edge: Option<String>,
+    /// The port on which visitors reach its HTTPS listener.
+    pub https_port: Option<u16>,
 }
 
 /// How guests' reads and writes went where their apps are away, since the node started.
@@ -610,6 +612,7 @@ impl Node {
             zone: zone.to_owned(),
             mesh: mesh.to_owned(),
             edge: None,
+            https_port: None,
         }
     }
 }

@@ -7,15 +7,16 @@ use std::{
 };
 
 use bocage_protocol::{
+    cell::Delegation,
     codec,
-    id::{OperatorId, TenantId},
+    id::{NodeId, OperatorId, TenantId},
     identity::{Endorsed, Genesis, Lineage, Party, Signed, Statement, Succession},
     record::Keyring,
     refusal::{Code, Refusal},
     time::Timestamp,
 };
 use data_encoding::BASE64;
-use http::{HeaderMap, HeaderName, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue, request::Parts};
 use minicbor::{Decode, Encode};
 
 use crate::keyfile::KeyFile;
@@ -51,16 +52,67 @@ impl Statement for ControlRequest {
     const DOMAIN: &'static str = "bocage/v1/control-request";
 }
 
+/// One run of one public endpoint. A request that names it is valid at no other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Audience {
+    #[n(0)]
+    pub node: NodeId,
+    /// From `GET /v1/challenge`.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub challenge: [u8; 16],
+}
+
+/// A [`ControlRequest`] with one more field, which older nodes skip. Programs build that type by its fields.
+#[derive(Clone, Debug, Encode, Decode)]
+struct AddressedRequest {
+    #[n(0)]
+    method: String,
+    #[n(1)]
+    path: String,
+    #[cbor(n(2), with = "minicbor::bytes")]
+    body: [u8; 32],
+    #[n(3)]
+    at: Timestamp,
+    #[cbor(n(4), with = "minicbor::bytes")]
+    nonce: [u8; 16],
+    #[n(5)]
+    audience: Option<Audience>,
+}
+
+impl Statement for AddressedRequest {
+    const DOMAIN: &'static str = ControlRequest::DOMAIN;
+}
+
+/// The optional parts of a signature.
+#[derive(Clone, Debug, Default)]
+pub struct Scope {
+    /// Required by public endpoints.
+    pub audience: Option<Audience>,
+    /// Present if the key is a deploy token's.
+    pub delegation: Option<Signed<Delegation>>,
+}
+
+/// How a request arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Via {
+    Socket,
+    Port,
+    Endpoint,
+    Peer,
+}
+
 /// A signed request and who signs.
 #[derive(Clone, Debug, Encode, Decode)]
 struct SignedRequest {
     #[n(0)]
     party: Signed<Genesis>,
     #[n(1)]
-    request: Signed<ControlRequest>,
+    request: Signed<AddressedRequest>,
     /// How the party came from its first key to the one that signs the request.
     #[n(2)]
     successions: Option<Vec<Endorsed<Succession>>>,
+    #[n(3)]
+    delegation: Option<Signed<Delegation>>,
 }
 
 /// Who asks.
@@ -98,24 +150,37 @@ impl Caller {
 /// When it is no party's key.
 #[must_use]
 pub fn sign(by: &KeyFile, method: &str, path: &str, body: &[u8], at: Timestamp) -> HeaderValue {
-    let mut nonce = [0; 16];
-    getrandom::fill(&mut nonce).expect("the operating system gives randomness");
+    sign_within(Scope::default(), by, method, path, body, at)
+}
+
+/// As [`sign`], for a public endpoint or with a deploy token.
+#[must_use]
+pub fn sign_within(scope: Scope, by: &KeyFile, method: &str, path: &str, body: &[u8], at: Timestamp) -> HeaderValue {
+    let (Scope { audience, delegation }, nonce) = (scope, random());
     let body = *blake3::hash(body).as_bytes();
-    let request = ControlRequest { method: method.to_owned(), path: path.to_owned(), body, at, nonce };
+    let request = AddressedRequest { method: method.to_owned(), path: path.to_owned(), body, at, nonce, audience };
     let signed = SignedRequest {
         party: by.signed_genesis().expect("a party's key file has a genesis"),
         request: Signed::seal(&by.keys, &request),
         successions: (!by.successions.is_empty()).then(|| by.successions.clone()),
+        delegation,
     };
     HeaderValue::from_str(&BASE64.encode(&codec::encode(&signed))).expect("base64 is a header value")
 }
 
+fn random() -> [u8; 16] {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).expect("the operating system gives randomness");
+    bytes
+}
+
+const REPLAYED: &str = "replayed request: sign a new one";
 const OTHER_REQUEST: &str = "the signature does not match the request";
 
 /// A caller whose signature holds, and the hash of the body that was signed with it.
 #[derive(Clone, Copy, Debug)]
 pub struct Announced {
-    caller: Caller,
+    pub(super) caller: Caller,
     body: [u8; 32],
 }
 
@@ -126,6 +191,20 @@ pub struct Door {
     /// Apart: anybody can be a tenant, and have nonces forgotten by sending many.
     of_operator: Mutex<Seen>,
     of_tenants: Mutex<Seen>,
+    of_endpoint: Mutex<Epoch>,
+}
+
+/// The public endpoint forgets its nonces only together with its challenge, so no flood makes a request valid again.
+#[derive(Debug)]
+struct Epoch {
+    challenge: [u8; 16],
+    nonces: BTreeSet<[u8; 16]>,
+}
+
+impl Default for Epoch {
+    fn default() -> Self {
+        Self { challenge: random(), nonces: BTreeSet::new() }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -138,7 +217,7 @@ impl Door {
     /// A door of this operator's node.
     #[must_use]
     pub fn new(operator: OperatorId) -> Self {
-        Self { operator, of_operator: Mutex::default(), of_tenants: Mutex::default() }
+        Self { operator, of_operator: Mutex::default(), of_tenants: Mutex::default(), of_endpoint: Mutex::default() }
     }
 
     /// Who asks, over TCP.
@@ -170,6 +249,58 @@ impl Door {
         wall: Timestamp,
         keyring: &Keyring,
     ) -> Result<Announced, Refusal> {
+        let (caller, request, None) = self.authenticate(headers, method, path, wall, keyring)? else {
+            return Err(refuse("a deploy token cannot make this request"));
+        };
+        self.spend(caller, &request)?;
+        Ok(Announced { caller, body: request.body })
+    }
+
+    pub(super) fn challenge(&self) -> [u8; 16] {
+        self.of_endpoint.lock().unwrap_or_else(PoisonError::into_inner).challenge
+    }
+
+    /// As [`Door::check_head`]. The caller must restrict a delegate. `Fenced` means that the challenge is stale.
+    pub(super) fn check_via(
+        &self,
+        via: Via,
+        me: NodeId,
+        parts: &Parts,
+        wall: Timestamp,
+        keyring: &Keyring,
+    ) -> Result<(Announced, Option<Delegation>), Refusal> {
+        let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
+        let (caller, request, delegation) =
+            self.authenticate(&parts.headers, parts.method.as_str(), path, wall, keyring)?;
+        match (via, request.audience) {
+            (Via::Endpoint, Some(audience)) if audience.node == me => {
+                let mut epoch = self.of_endpoint.lock().unwrap_or_else(PoisonError::into_inner);
+                if epoch.nonces.len() >= NONCES_MAX {
+                    *epoch = Epoch::default();
+                }
+                if audience.challenge != epoch.challenge {
+                    return Err(Refusal::definite(Code::Fenced, "the request was signed for an earlier challenge"));
+                }
+                if !epoch.nonces.insert(request.nonce) {
+                    return Err(refuse(REPLAYED));
+                }
+            }
+            (Via::Endpoint, _) | (Via::Port, Some(_)) => {
+                return Err(refuse("the request was not signed for this endpoint"));
+            }
+            (Via::Port | Via::Peer | Via::Socket, _) => self.spend(caller, &request)?,
+        }
+        Ok((Announced { caller, body: request.body }, delegation))
+    }
+
+    fn authenticate(
+        &self,
+        headers: &HeaderMap,
+        method: &str,
+        path: &str,
+        wall: Timestamp,
+        keyring: &Keyring,
+    ) -> Result<(Caller, AddressedRequest, Option<Delegation>), Refusal> {
         let header = headers.get(AUTHORIZATION).ok_or_else(|| {
             refuse(
                 "requests over TCP must be signed with a tenant's or operator's key: run bocage login, or use the \
@@ -184,7 +315,14 @@ impl Door {
         let lineage =
             Lineage { genesis: party.clone().into_inner(), successions: signed.successions.unwrap_or_default() };
         let descent = lineage.verify().map_err(|error| refuse(&error))?;
-        if party.key != signed.party.key() || descent.key() != signed.request.key() {
+        let delegation =
+            signed.delegation.as_ref().filter(|it| party.party == Party::Tenant && it.key() == descent.key());
+        let delegation = delegation.and_then(|it| Some(it.verify().ok()?.into_inner()));
+        if delegation.as_ref().is_some_and(|it| it.expires <= wall) {
+            return Err(refuse("the deploy token has expired: create another with bocage tokens create"));
+        }
+        let key = delegation.as_ref().map_or(descent.key(), |it| it.key);
+        if party.key != signed.party.key() || key != signed.request.key() {
             return Err(refuse("the request is not signed by the key of the party that it names"));
         }
         if !keyring.speaks_for(&descent, descent.key()) {
@@ -204,11 +342,15 @@ impl Door {
             Party::Operator => return Err(refuse("this node belongs to another operator")),
             Party::Tenant => Caller::Tenant(party.tenant()),
         };
+        Ok((caller, request.into_inner(), delegation))
+    }
+
+    fn spend(&self, caller: Caller, request: &AddressedRequest) -> Result<(), Refusal> {
         let seen = if caller == Caller::Operator { &self.of_operator } else { &self.of_tenants };
         if !seen.lock().unwrap_or_else(PoisonError::into_inner).first_time(request.nonce) {
-            return Err(refuse("replayed request: sign a new one"));
+            return Err(refuse(REPLAYED));
         }
-        Ok(Announced { caller, body: request.body })
+        Ok(())
     }
 }
 

@@ -3,11 +3,14 @@
 //! API only carries it.
 pub mod api;
 pub mod auth;
+pub mod access;
+pub mod domains;
 mod bodies;
 pub mod doctor;
 pub mod drain;
 pub mod export;
 mod forward;
+mod hoster;
 mod keys;
 mod logs;
 pub mod recover;
@@ -45,9 +48,11 @@ pub use logs::serve_peers;
 
 use crate::{
     content::Contents,
+    edge::PeerStream,
     handle::NodeHandle,
-    hosting::Host,
+    hoster::Hoster,
     idle::Requests,
+    public::Public,
     runtime::Logs,
     sources::Places,
     transport::{Mesh, Metrics},
@@ -134,10 +139,29 @@ pub async fn serve(control: Arc<Control>, unix: UnixListener, tcp: TcpListener) 
     serve_with(control, None, unix, tcp).await;
 }
 
-/// With a `host`, the routes for sites, containers and volumes work too.
-pub(crate) async fn serve_with(control: Arc<Control>, host: Option<Arc<Host>>, unix: UnixListener, tcp: TcpListener) {
-    let hosting = |router: axum::Router| match &host {
-        Some(host) => router.layer(axum::Extension(host.clone())),
+/// The parts of a daemon that the routes for sites, containers, volumes and domains need.
+pub(crate) struct Services {
+    pub(crate) public: Arc<Public>,
+    pub(crate) hoster: Arc<Hoster>,
+}
+
+impl Services {
+    fn attach(&self, router: axum::Router) -> axum::Router {
+        router
+            .layer(axum::Extension(self.public.host.clone()))
+            .layer(axum::Extension(self.public.clone()))
+            .layer(axum::Extension(self.hoster.clone()))
+    }
+}
+
+pub(crate) async fn serve_with(
+    control: Arc<Control>,
+    services: Option<Services>,
+    unix: UnixListener,
+    tcp: TcpListener,
+) {
+    let hosting = |router: axum::Router| match &services {
+        Some(services) => services.attach(router),
         None => router,
     };
     let local = async {
@@ -165,38 +189,43 @@ async fn serve_tcp(router: axum::Router, listener: TcpListener) {
         // Closed at once: whoever has a place already asks there.
         let Some(place) = places.take(client.ip()) else { continue };
         let _ = socket.set_nodelay(true);
-        let service = TowerToHyperService::new(router.clone());
+        let served = connection(socket, router.clone());
         tokio::spawn(async move {
-            let requests = Requests::default();
-            let ceased = requests.cease(HEADERS_MAX);
-            let service = hyper::service::service_fn(move |request: http::Request<hyper::body::Incoming>| {
-                requests.note();
-                hyper::service::Service::call(&service, request)
-            });
-            let mut server = auto::Builder::new(TokioExecutor::new());
-            server
-                .http1()
-                .timer(TokioTimer::new())
-                .header_read_timeout(HEADERS_MAX)
-                .max_buf_size(HEADER_BYTES_MAX as usize)
-                .http2()
-                .timer(TokioTimer::new())
-                .max_concurrent_streams(STREAMS_MAX)
-                .max_header_list_size(HEADER_BYTES_MAX)
-                .keep_alive_interval(Duration::from_secs(30));
-            let mut connection = std::pin::pin!(server.serve_connection_with_upgrades(TokioIo::new(socket), service));
-            let served = tokio::select! {
-                served = connection.as_mut() => served,
-                any = ceased => {
-                    connection.as_mut().graceful_shutdown();
-                    if any { connection.await } else { Ok(()) }
-                }
-            };
-            if let Err(error) = served {
-                tracing::trace!(%error, %client, "a caller's connection ended");
-            }
+            served.await;
             drop(place);
         });
+    }
+}
+
+async fn connection(socket: impl PeerStream + 'static, router: axum::Router) {
+    let service = TowerToHyperService::new(router);
+    let requests = Requests::default();
+    let ceased = requests.cease(HEADERS_MAX);
+    let service = hyper::service::service_fn(move |request: http::Request<hyper::body::Incoming>| {
+        requests.note();
+        hyper::service::Service::call(&service, request)
+    });
+    let mut server = auto::Builder::new(TokioExecutor::new());
+    server
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEADERS_MAX)
+        .max_buf_size(HEADER_BYTES_MAX as usize)
+        .http2()
+        .timer(TokioTimer::new())
+        .max_concurrent_streams(STREAMS_MAX)
+        .max_header_list_size(HEADER_BYTES_MAX)
+        .keep_alive_interval(Duration::from_secs(30));
+    let mut connection = std::pin::pin!(server.serve_connection_with_upgrades(TokioIo::new(socket), service));
+    let served = tokio::select! {
+        served = connection.as_mut() => served,
+        any = ceased => {
+            connection.as_mut().graceful_shutdown();
+            if any { connection.await } else { Ok(()) }
+        }
+    };
+    if let Err(error) = served {
+        tracing::trace!(%error, "a caller's connection ended");
     }
 }
 

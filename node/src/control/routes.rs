@@ -24,12 +24,13 @@ use serde::Deserialize;
 use utoipa::OpenApi;
 
 use super::{
-    Control,
+    Control, access,
     api::{self, AppStatus},
-    auth::Caller,
+    auth::{Caller, Via},
     containers,
     doctor::{self, Around, Health, Relaying},
-    forward,
+    domains, forward,
+    hoster::{self, Managed},
     trees::{self, Hosted},
     tunnel, volumes,
 };
@@ -102,9 +103,16 @@ pub(super) type Said<T> = Result<Json<T>, No>;
 struct Api;
 
 fn openapi() -> utoipa::openapi::OpenApi {
-    [trees::Api::openapi(), containers::Api::openapi(), volumes::Api::openapi()]
-        .into_iter()
-        .fold(Api::openapi(), utoipa::openapi::OpenApi::merge_from)
+    [
+        trees::Api::openapi(),
+        access::Api::openapi(),
+        domains::Api::openapi(),
+        hoster::Api::openapi(),
+        containers::Api::openapi(),
+        volumes::Api::openapi(),
+    ]
+    .into_iter()
+    .fold(Api::openapi(), utoipa::openapi::OpenApi::merge_from)
 }
 
 /// The paths that name one of the app's nodes.
@@ -114,9 +122,9 @@ fn on_one_node(control: &Shared) -> Router<Shared> {
         .route_layer(middleware::from_fn_with_state(Arc::clone(control), tunnel::to_node))
 }
 
-/// All paths, behind the door.
-pub(super) fn router(control: Shared, local: bool) -> Router {
-    let guarded = Router::new()
+/// The paths that need authentication.
+pub(super) fn guarded(control: &Shared, via: Via) -> Router<Shared> {
+    Router::new()
         .route("/v1/status", get(status))
         .route("/v1/doctor", get(health))
         .route("/v1/apps", get(apps).post(deploy))
@@ -135,15 +143,20 @@ pub(super) fn router(control: Shared, local: bool) -> Router {
         .route("/v1/cells/{cell}/survey", get(super::recover::survey))
         .route("/v1/recoveries", post(super::recover::recover))
         .merge(trees::routes())
-        .merge(on_one_node(&control))
-        .merge(private_reads().route_layer(middleware::from_fn_with_state(Arc::clone(&control), forward::to_member)))
-        .route_layer(middleware::from_fn_with_state((Arc::clone(&control), local), enter))
+        .merge(access::routes())
+        .merge(hoster::routes())
+        .merge(on_one_node(control))
+        .merge(private_reads().route_layer(middleware::from_fn_with_state(Arc::clone(control), forward::to_member)))
+        .route_layer(middleware::from_fn_with_state((Arc::clone(control), via), enter))
         // `enter` has read the body within its own bounds.
-        .layer(DefaultBodyLimit::disable());
-    Router::new()
-        .merge(guarded)
+        .layer(DefaultBodyLimit::disable())
+}
+
+/// All paths of the socket or the control port.
+pub(super) fn router(control: Shared, local: bool) -> Router {
+    guarded(&control, if local { Via::Socket } else { Via::Port })
         .route("/healthz", get(|| async { "ok\n" }))
-        .route("/readyz", get(ready))
+        .route("/readyz", get(hoster::ready))
         .route("/metrics", get(metrics))
         .route("/version", get(|| async { concat!(env!("CARGO_PKG_VERSION"), "\n") }))
         .route("/v1/openapi.json", get(|| async { Json(openapi()) }))
@@ -162,32 +175,35 @@ fn private_reads() -> Router<Shared> {
         .route("/v1/cells/{cell}/capture/{content}", get(super::export::piece))
         .route("/v1/cells/{cell}/components/{content}", get(super::export::component))
         .route("/v1/cells/{cell}/logs", get(super::logs::logs))
+        .merge(domains::routes())
 }
 
 /// The paths that peers may forward. Requests must be signed, and are not forwarded again.
 pub(super) fn peer_router(control: Shared) -> Router {
     private_reads()
         .merge(on_one_node(&control))
-        .route_layer(middleware::from_fn_with_state((Arc::clone(&control), false), enter))
+        .route_layer(middleware::from_fn_with_state((Arc::clone(&control), Via::Peer), enter))
         .with_state(control)
 }
 
 /// Asks the door who it is, reads the body, and passes both on. The body of somebody who is not let in is not read.
-async fn enter(State((control, local)): State<(Shared, bool)>, request: Request, next: Next) -> Response {
+async fn enter(State((control, via)): State<(Shared, Via)>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
-    let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
-    let announced = if local {
-        None
+    let (announced, is_token) = if via == Via::Socket {
+        (None, false)
     } else {
-        match control.door.check_head(&parts.headers, parts.method.as_str(), path, wall(), &control.node.keyring()) {
-            Ok(announced) => Some(announced),
-            Err(refusal) => return No(refusal).into_response(),
+        match access::admit(&control, via, &parts).await {
+            Ok((announced, is_token)) => (Some(announced), is_token),
+            Err(response) => return response,
         }
     };
     let (body, _memory) = match control.bodies.read(body).await {
         Ok(read) => read,
         Err(refusal) => return No(refusal).into_response(),
     };
+    if is_token && let Err(no) = access::check_token_body(parts.uri.path(), &body) {
+        return no.into_response();
+    }
     match announced.map_or(Ok(Caller::Local), |announced| announced.with_body(&body)) {
         Ok(caller) => {
             parts.extensions.insert(Known(caller));
@@ -219,18 +235,23 @@ pub(super) fn unexpected() -> No {
 
 /// Get the status of this node and its mesh.
 #[utoipa::path(get, path = "/v1/status", responses((status = 200, body = api::Node)))]
-async fn status(State(control): State<Shared>) -> Said<api::Node> {
+async fn status(public: Option<access::Served>, State(control): State<Shared>) -> Said<api::Node> {
     let Reply::Status(status) = ask(&control, COMMAND_MAX, Command::Status).await? else { return Err(unexpected()) };
     let node = api::Node::of(*status, &control.zone, &control.mesh_id.to_string());
-    Ok(Json(api::Node { edge: Some(control.edge.to_string()), ..node }))
+    Ok(Json(api::Node {
+        edge: Some(control.edge.to_string()),
+        https_port: public.and_then(|it| it.setup.https_port()),
+        ..node
+    }))
 }
 
 /// Diagnose this node's health and connectivity.
 #[utoipa::path(get, path = "/v1/doctor", responses((status = 200, body = Health)))]
-async fn health(State(control): State<Shared>) -> Said<Health> {
+async fn health(hoster: Option<Managed>, State(control): State<Shared>) -> Said<Health> {
     let Reply::Status(status) = ask(&control, COMMAND_MAX, Command::Status).await? else { return Err(unexpected()) };
     let Reply::Reach(reach) = ask(&control, COMMAND_MAX, Command::Reach).await? else { return Err(unexpected()) };
     let around = Around {
+        checkup: hoster::checkup(hoster).await,
         now: wall(),
         certificate_expires: status.keys.certificate_expires,
         disk_free_bytes: doctor::disk_free_bytes(&control.folder),
@@ -420,7 +441,8 @@ async fn secrets(State(control): State<Shared>, known: Known, Path(cell): Path<C
 async fn current_release(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Result<Bytes, No> {
     let description = describe(&control, known, cell).await?;
     let workload = description.release().ok_or_else(unexpected)?.workload.clone();
-    let Description { app, env, policy, domains, .. } = description;
+    let Description { app, env, policy, mut domains, authority, .. } = description;
+    domains.retain(|domain| authority.as_ref().is_none_or(|it| !it.domains.contains_key(domain)));
     Ok(codec::encode(&cell::Release { app, workload, env, policy, domains }).0)
 }
 
@@ -504,6 +526,7 @@ struct NewOffer {
 /// Set this node's offer; `null` withdraws it.
 #[utoipa::path(put, path = "/v1/offer", request_body = Option<NewOffer>, responses((status = 204)))]
 async fn set_offer(
+    hoster: Option<Managed>,
     State(control): State<Shared>,
     known: Known,
     Json(offer): Json<Option<NewOffer>>,
@@ -528,29 +551,16 @@ async fn set_offer(
         })
     });
     ask(&control, COMMAND_MAX, Command::Offer(terms.transpose()?)).await?;
+    if let Some(hoster) = hoster {
+        hoster.refresh().await;
+    }
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Ready: the machine answers, its disk works, its clock agrees with its peers'.
-async fn ready(State(control): State<Shared>) -> Response {
-    let status = control.node.ask(Ask::within(Duration::from_secs(2)), Command::Status).await;
-    let reasons = match status {
-        Ok(Reply::Status(status)) => {
-            let disk = status.disk.map(|fault| format!("{fault}: restart the node once it is repaired"));
-            let off = status.clock_off_ms.unsigned_abs() > 30_000;
-            let clock = off.then(|| format!("this clock is {} ms off its peers' median", status.clock_off_ms));
-            disk.into_iter().chain(clock).collect::<Vec<_>>()
-        }
-        Ok(_) => vec!["unexpected response type from the state machine".to_owned()],
-        Err(refusal) => vec![refusal.detail],
-    };
-    if reasons.is_empty() {
-        return "ready\n".into_response();
+async fn metrics(hoster: Option<Managed>, State(control): State<Shared>) -> Response {
+    if let Some(hoster) = hoster {
+        hoster.measure().await;
     }
-    (StatusCode::SERVICE_UNAVAILABLE, reasons.join("\n") + "\n").into_response()
-}
-
-async fn metrics(State(control): State<Shared>) -> Response {
     let mut text = String::new();
     if prometheus_client::encoding::text::encode(&mut text, &control.metrics).is_err() {
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();

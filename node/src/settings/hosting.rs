@@ -1,8 +1,12 @@
 //! The optional sections of `bocage.toml` that say how the node serves apps.
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+    path::{Path, PathBuf},
+};
 
 use bocage_edge::TrustedProxy;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer, de::Error as _};
 
 use super::{Document, SettingsError};
 
@@ -13,6 +17,10 @@ pub struct Hosting {
     pub edge: EdgeSettings,
     pub wasm: WasmSettings,
     pub runner: Option<RunnerSettings>,
+    pub public: PublicSettings,
+    pub acme: Option<AcmeSettings>,
+    pub dns: DnsSettings,
+    pub control: ControlSettings,
 }
 
 /// `[runner]`. The section's presence opts in to containers and volumes.
@@ -48,9 +56,98 @@ pub struct WasmSettings {
     pub wasi_0_3: bool,
 }
 
+/// `[public]`
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PublicSettings {
+    /// IP addresses or DNS names at which visitors reach this node. With any, it is a public edge.
+    #[serde(deserialize_with = "addresses")]
+    pub addresses: Vec<String>,
+    /// The listener for apps' HTTPS and the tenants' endpoint.
+    pub https: Option<SocketAddr>,
+    /// The port that visitors use, if a router forwards it to `https`.
+    pub https_port: Option<u16>,
+    /// Redirect HTTP to HTTPS for hostnames with a certificate.
+    pub redirect: bool,
+    /// A directory with `ca.pem` and `ca.key`, as `bocage demo` creates it, to use instead of ACME.
+    pub local_ca: Option<PathBuf>,
+}
+
+impl Default for PublicSettings {
+    fn default() -> Self {
+        Self { addresses: Vec::new(), https: None, https_port: None, redirect: true, local_ca: None }
+    }
+}
+
+/// `[acme]`. The section's presence accepts the CA's terms of service.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AcmeSettings {
+    /// `letsencrypt`, or the URL of a directory.
+    pub directory: String,
+    pub contact: Option<String>,
+    /// A PEM file of further roots to trust for that URL.
+    pub root: Option<PathBuf>,
+    /// For CAs that require external account binding.
+    pub external_key_id: Option<String>,
+    pub external_key: Option<String>,
+}
+
+/// `[dns]`
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DnsSettings {
+    /// Where to serve the mesh's zone, over UDP and TCP.
+    pub listen: Option<SocketAddr>,
+    pub nameservers: BTreeMap<String, Vec<IpAddr>>,
+    pub caa: Vec<String>,
+    /// Of apps' addresses, in seconds.
+    pub ttl: u32,
+    /// Recursive resolvers for proofs of domains. Empty: the system's, on a public edge or with `[acme]`.
+    #[serde(deserialize_with = "resolvers")]
+    pub resolvers: Vec<SocketAddr>,
+}
+
+impl Default for DnsSettings {
+    fn default() -> Self {
+        Self { listen: None, nameservers: BTreeMap::new(), caa: Vec::new(), ttl: 5, resolvers: Vec::new() }
+    }
+}
+
+/// `[control]`
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ControlSettings {
+    /// The control port admits only invited tenants, as the public endpoint does.
+    pub invited_only: bool,
+}
+
+fn addresses<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    let parse = |text: &String| match text.trim().trim_matches(['[', ']']).parse::<IpAddr>() {
+        Ok(ip) if ip.is_unspecified() => Err(format!("visitors cannot reach {ip}: use this machine's public address")),
+        Ok(ip) => Ok(ip.to_canonical().to_string()),
+        Err(_) if text.parse::<SocketAddr>().is_ok() => Err(format!("{text:?} has a port: set that in `https`")),
+        Err(_) => bocage_dns::hostname(text).map_err(|error| error.to_string()),
+    };
+    Vec::<String>::deserialize(deserializer)?.iter().map(|text| parse(text).map_err(D::Error::custom)).collect()
+}
+
+fn resolvers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<SocketAddr>, D::Error> {
+    let parse = |text: &String| {
+        let address = text.trim().parse().or_else(|_| text.trim().parse().map(|ip| SocketAddr::new(ip, 53)));
+        address.map_err(|_| D::Error::custom(format!("{text:?} is not an IP address with an optional port")))
+    };
+    Vec::<String>::deserialize(deserializer)?.iter().map(parse).collect()
+}
+
 impl Hosting {
     /// Reads the settings file in a node's directory.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
-        Document::read(path).map(|Document { edge, wasm, runner, .. }| Self { edge, wasm, runner })
+        let Document { edge, wasm, runner, public, acme, dns, control, .. } = Document::read(path)?;
+        Ok(Self { edge, wasm, runner, public, acme, dns, control })
     }
 }

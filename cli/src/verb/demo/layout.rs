@@ -67,6 +67,8 @@ pub(super) fn lay_out(dir: &Path, count: usize, mixed_wire: bool) -> Result<Vec<
         node_id: node.to_string(),
         control: listen.control.to_string(),
         edge: listen.edge.to_string(),
+        edge_tls: None,
+        dns: None,
         dir: folder,
     };
     Ok(nodes.into_iter().zip(plants).map(record).collect())

@@ -5,6 +5,7 @@
 //! through (`raise`), and what is remembered of it (`record`).
 mod hedge;
 mod layout;
+mod https;
 mod farm;
 mod runners;
 mod raise;
@@ -225,13 +226,17 @@ fn try_this(record: &Record) -> String {
             node.pid, node.operator
         )
     });
+    let https = record.ca.as_ref().zip(first.edge_tls.as_ref().and_then(|address| address.rsplit_once(':')));
+    let https =
+        https.map(|(ca, (_, port))| format!("  curl --cacert {} https://{}:{port}/entries\n", ca.display(), app.host));
     format!(
-        "Try\n  curl -d 'hello' {url}entries\n  curl {through_last}entries    # through {last}\n  bocage status {name} --node {control}\n{kill}",
+        "Try\n  curl -d 'hello' {url}entries\n  curl {through_last}entries    # through {last}\n{https}  bocage status {name} --node {control}\n{kill}",
         url = app.url,
         last = last.operator,
         name = app.name,
         control = first.control,
         kill = kill.unwrap_or_default(),
+        https = https.unwrap_or_default(),
     )
 }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::{
     farm::Farm,
-    layout,
+    https, layout,
     record::{self, AppRecord, NodeRecord, Record},
 };
 use crate::{
@@ -56,8 +56,9 @@ pub(super) async fn anew(
     let mut tries = 0;
     let mut record = loop {
         tries += 1;
-        let nodes = layout::lay_out(dir, operators, mixed_wire)?;
-        let mut record = Record { dir: dir.to_owned(), nodes, app: None, leader: None };
+        let mut nodes = layout::lay_out(dir, operators, mixed_wire)?;
+        let ca = Some(https::enable(dir, &mut nodes)?);
+        let mut record = Record { dir: dir.to_owned(), nodes, app: None, ca, leader: None };
         match start(&mut record, farm).await {
             Err(failure) if failure.code == "port" && tries < PORT_TRIES => {
                 farm.stop().await;
@@ -220,6 +221,9 @@ async fn finish(record: &mut Record, control: &Control, app: &str, host: &str, c
         }
         tokio::time::sleep(LOOK_EVERY).await;
     };
+    if record.ca.is_some() {
+        https::until_certified(control, cell).await;
+    }
     let edge = &record.nodes.first().expect("a demo has nodes").edge;
     let (name, host, url) = (app.to_owned(), host.to_owned(), deploy::url(host, edge));
     record.app = Some(AppRecord { name, host, url });

@@ -3,9 +3,11 @@
 use std::{
     fs,
     path::{Path, PathBuf},
+    time::UNIX_EPOCH,
 };
 
 use bocage_node::settings::wall;
+use bocage_protocol::time::{Timestamp, millis};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -22,6 +24,8 @@ pub(crate) struct Record {
     pub(crate) dir: PathBuf,
     pub(crate) nodes: Vec<NodeRecord>,
     pub(crate) app: Option<AppRecord>,
+    /// The PEM file of its CA. A demo that an older version created has none.
+    pub(crate) ca: Option<PathBuf>,
     /// The node that led the app's cell when the demo was up.
     #[serde(default)]
     pub(crate) leader: Option<String>,
@@ -41,6 +45,10 @@ pub(crate) struct NodeRecord {
     pub(crate) control: String,
     /// `host:port`, for browsers.
     pub(crate) edge: String,
+    /// `host:port`, for HTTPS.
+    pub(crate) edge_tls: Option<String>,
+    /// `host:port`, over UDP and TCP.
+    pub(crate) dns: Option<String>,
     pub(crate) dir: PathBuf,
 }
 
@@ -71,6 +79,12 @@ impl Record {
         let text = serde_json::to_string_pretty(self).expect("a record is plain JSON");
         let path = self.dir.join(FILE);
         bocage_node::durable::write(&path, text).map_err(|error| Failure::io(path.display(), &error))
+    }
+
+    /// When it last came up.
+    pub(crate) fn started(&self) -> Timestamp {
+        let saved = fs::metadata(self.dir.join(FILE)).and_then(|file| file.modified()).unwrap_or(UNIX_EPOCH);
+        Timestamp(saved.duration_since(UNIX_EPOCH).map_or(0, millis))
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -134,6 +148,8 @@ mod tests {
     #[test]
     fn a_pid_that_another_program_has_now_is_no_node() {
         let node = NodeRecord {
+            edge_tls: None,
+            dns: None,
             runner_pid: None,
             operator: "alder".into(),
             jurisdiction: "FR".into(),
@@ -152,7 +168,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         assert!(Record::load(dir.path()).unwrap().is_none());
         let app = AppRecord { name: "guestbook".into(), host: "h".into(), url: "u".into() };
-        let record = Record { dir: dir.path().to_owned(), nodes: Vec::new(), app: Some(app), leader: None };
+        let record = Record { dir: dir.path().to_owned(), nodes: Vec::new(), app: Some(app), ca: None, leader: None };
         record.save().unwrap();
         let text = fs::read_to_string(dir.path().join(FILE)).unwrap();
         for name in ["\"dir\"", "\"nodes\"", "\"app\"", "\"name\"", "\"host\"", "\"url\""] {

@@ -73,6 +73,7 @@ impl Person {
         for name in [
             "BOCAGE_NODE",
             "BOCAGE_KEY",
+            "BOCAGE_TOKEN",
             "BOCAGE_DIR",
             "BOCAGE_DISK_FAULTS",
             "BOCAGE_CLOCK_FAULTS",

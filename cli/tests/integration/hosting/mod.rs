@@ -5,6 +5,7 @@ mod containers;
 mod fire;
 mod heavy;
 mod sites;
+mod tls;
 mod volumes;
 
 use std::{

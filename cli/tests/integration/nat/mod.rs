@@ -1,7 +1,7 @@
 //! Nodes behind NATs, in network namespaces with nft masquerade, as real processes: through a relay at once, directly where
 //! both NATs allow it, and on without the relay. Needs root, iproute2 and nftables; without them it fails and says so.
 mod hosters;
-mod internet;
+pub(crate) mod internet;
 
 use std::time::{Duration, Instant};
 

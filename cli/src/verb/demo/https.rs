@@ -1,0 +1,61 @@
+//! The demo's own CA, and its nodes' HTTPS and DNS listeners.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    os::unix::fs::OpenOptionsExt as _,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use bocage_node::{control::domains::Domains, ports};
+use bocage_protocol::id::CellId;
+use bocage_tls::LocalCa;
+use toml_edit::{Array, table, value};
+
+use super::record::NodeRecord;
+use crate::{
+    control::Control,
+    failure::Failure,
+    say,
+    verb::{domains::report, node::edit},
+};
+
+/// Returns the path of the CA's certificate.
+pub(super) fn enable(dir: &Path, nodes: &mut [NodeRecord]) -> Result<PathBuf, Failure> {
+    let address =
+        || ports::claim().map(|port| format!("127.0.0.1:{port}")).map_err(|it| Failure::io("no free port", &it));
+    for node in nodes {
+        let (https, dns) = (address()?, address()?);
+        edit::change(&node.dir, |settings| {
+            let public = settings["public"].or_insert(table());
+            public["addresses"] = value(Array::from_iter(["127.0.0.1"]));
+            public["https"] = value(&https);
+            // Browsers do not trust the demo's CA.
+            public["redirect"] = value(false);
+            public["local_ca"] = value(dir.to_string_lossy().as_ref());
+            settings["dns"].or_insert(table())["listen"] = value(&dns);
+        })?;
+        (node.edge_tls, node.dns) = (Some(https), Some(dns));
+    }
+    create_ca(dir).map_err(|error| Failure::io("cannot create the demo's CA", &error))
+}
+
+fn create_ca(dir: &Path) -> io::Result<PathBuf> {
+    let (ca, path) = (LocalCa::generate().map_err(io::Error::other)?, dir.join("ca.pem"));
+    let mut key =
+        fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(dir.join("ca.key"))?;
+    key.write_all(ca.key_pem().as_bytes())?;
+    fs::write(&path, ca.certificate_pem()).map(|()| path)
+}
+
+pub(super) async fn until_certified(control: &Control, cell: CellId) {
+    let began = Instant::now();
+    let is_certified = |all: Domains| all.domains.iter().any(|domain| domain.certificate.is_some());
+    while !control.probe(&report::path(cell)).await.is_some_and(is_certified) {
+        if began.elapsed() > report::FIRST_CERTIFICATE_MAX {
+            return say::warning("the demo's app has no certificate yet");
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}

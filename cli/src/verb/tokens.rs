@@ -1,0 +1,128 @@
+//! `bocage tokens`: keys that can deploy one app until they expire or are revoked.
+
+use std::time::Duration;
+
+use bocage_node::{
+    keyfile::{KeyFile, Kind},
+    public::invites::to_text,
+    settings::wall,
+};
+use bocage_protocol::{
+    cell::{AuthorityAction, Delegation},
+    id::NodeId,
+    identity::Signed,
+    quantity,
+};
+use clap::Subcommand;
+use serde_json::{Value, json};
+
+use crate::{
+    authority::Owned,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    logins::{self, TOKEN_PREFIX, Token},
+    say,
+};
+
+const NAME_BYTES_MAX: usize = 100;
+const LIFETIME_MAX: Duration = Duration::from_hours(3_650 * 24);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Tokens {
+    /// Print a new token, for use as `BOCAGE_TOKEN`
+    Create {
+        /// App name
+        app: String,
+        /// A label to recognise it by
+        #[arg(long, default_value = "ci")]
+        name: String,
+        /// Validity period, such as 12h or 90d
+        #[arg(long, default_value = "90d", value_name = "TIME", value_parser = quantity::duration)]
+        expires: Duration,
+    },
+    /// List an app's unexpired tokens
+    List {
+        /// App name
+        app: String,
+    },
+    /// Revoke a token
+    Revoke {
+        /// App name
+        app: String,
+        /// The token's id or name
+        token: String,
+    },
+}
+
+impl Tokens {
+    pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        match self {
+            Self::Create { app, name, expires } => create(at, &app, name, expires).await,
+            Self::Revoke { app, token } => revoke(at, &app, &token).await,
+            Self::List { app } => {
+                let tokens = unexpired(&Owned::find(at, &app).await?).await?;
+                let rows = tokens.iter().map(|it| [id(it), say::printable(&it.name), say::time(it.expires.0)]);
+                let listed: Vec<_> = tokens.iter().map(as_json).collect();
+                at.say.result(&listed, |_| say::table(["ID", "NAME", "EXPIRES"], rows));
+                Ok(())
+            }
+        }
+    }
+}
+
+async fn create(at: &Invocation, app: &str, name: String, lifetime: Duration) -> Result<(), Failure> {
+    if name.len() > NAME_BYTES_MAX || lifetime.is_zero() || lifetime > LIFETIME_MAX {
+        let what = format!("a token needs a name of at most {NAME_BYTES_MAX} bytes and an expiry within ten years");
+        return Err(Failure::new(Exit::Usage, "token", what));
+    }
+    let owned = Owned::find(at, app).await?;
+    let (tenant, mesh) = (&owned.tenant, owned.control.status().await?.mesh);
+    let keys = KeyFile::generate(Kind::Tenant, &name, wall()).keys;
+    let delegation = Delegation { cell: owned.cell, key: keys.public(), name, expires: wall() + lifetime };
+    let token = Token {
+        secret: keys.secret(),
+        tenant: tenant.key.signed_genesis().expect("a tenant's key file has a genesis"),
+        successions: tenant.key.successions.clone(),
+        delegation: Signed::seal(&tenant.key.keys, &delegation),
+        login: logins::load()?.into_iter().find(|it| it.tenant == tenant.id() && it.access.mesh.to_string() == mesh),
+    };
+    owned.change(AuthorityAction::Delegate(token.delegation.clone())).await?;
+    let (text, mut created) = (to_text(TOKEN_PREFIX, &token), as_json(&delegation));
+    created["token"] = text.as_str().into();
+    at.say.result(&created, |_| format!("{text}\n"));
+    at.say.step(format!(
+        "Token {} can deploy {app} until {}. It is not shown again: store it as the secret BOCAGE_TOKEN{}.",
+        id(&delegation),
+        say::time(delegation.expires.0),
+        if token.login.is_some() { "" } else { ", and set BOCAGE_NODE" },
+    ));
+    Ok(())
+}
+
+async fn revoke(at: &Invocation, app: &str, which: &str) -> Result<(), Failure> {
+    let owned = Owned::find(at, app).await?;
+    let mut tokens = unexpired(&owned).await?;
+    tokens.retain(|it| id(it) == which || it.name == which);
+    let [token] = &tokens[..] else {
+        let (exit, count) =
+            if tokens.is_empty() { (Exit::NotFound, "no token") } else { (Exit::Usage, "several tokens") };
+        return Err(Failure::new(exit, "token", format!("{app} has {count} with that id or name"))
+            .next(format!("use an id from: bocage tokens list {app}")));
+    };
+    owned.change(AuthorityAction::Revoke(token.key)).await?;
+    at.say.done(&as_json(token), format!("Revoked token {}.", id(token)));
+    Ok(())
+}
+
+async fn unexpired(owned: &Owned) -> Result<Vec<Delegation>, Failure> {
+    let delegates = owned.authority().await?.into_iter().flat_map(|it| it.delegates.into_values());
+    Ok(delegates.filter_map(|signed| signed.open().ok()).filter(|it| wall() < it.expires).collect())
+}
+
+fn id(token: &Delegation) -> String {
+    NodeId(token.key.0).short()
+}
+
+fn as_json(token: &Delegation) -> Value {
+    json!({ "id": id(token), "name": token.name, "expires_ms": token.expires.0 })
+}

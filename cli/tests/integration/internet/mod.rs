@@ -1,0 +1,17 @@
+//! HTTPS, DNS, domains, invites and deploy tokens.
+
+mod demo;
+mod endpoint;
+mod guide;
+mod machine;
+
+use serde_json::Value;
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_else(|| panic!("{value} is not text"))
+}
+
+/// The entry for a hostname in the output of `status` or `domains`.
+fn domain(listed: &Value, name: &str) -> Value {
+    listed["domains"].as_array().and_then(|all| all.iter().find(|it| it["name"] == name)).cloned().unwrap_or_default()
+}

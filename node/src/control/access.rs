@@ -1,0 +1,173 @@
+//! The tenants' public endpoint, and what invited tenants and deploy tokens may ask.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{
+    Extension, Router,
+    body::Bytes,
+    extract::{Query, State},
+    http::{HeaderName, StatusCode, request::Parts},
+    response::{IntoResponse as _, Response},
+    routing::{get, post},
+};
+use bocage_edge::Unnamed;
+use bocage_protocol::{
+    cell::{Delegation, TenantAction, TenantCommand},
+    codec,
+    id::TenantId,
+    identity::Signed,
+    refusal::Code,
+};
+use bocage_tls::Identity;
+use serde::Deserialize;
+use tokio_rustls::TlsAcceptor;
+use utoipa::OpenApi;
+
+use super::{
+    CONNECTIONS_MAX, Control, HEADERS_MAX,
+    auth::{Announced, Caller, Via},
+    hoster::{self, Managed},
+    routes::{self, Known, No, Shared, decode, describe, no},
+};
+use crate::{
+    public::{Public, invites::from_text},
+    settings::wall,
+    sources::Places,
+};
+
+/// Carries the tenant's pass.
+pub const PASS: HeaderName = HeaderName::from_static("bocage-pass");
+/// The request was not applied: fetch the endpoint's challenge and sign it again.
+pub const STALE_CHALLENGE: StatusCode = StatusCode::UNAUTHORIZED;
+/// The request was not applied, but another hoster's endpoint may accept it.
+pub const TRY_ELSEWHERE: StatusCode = StatusCode::MISDIRECTED_REQUEST;
+/// Connections to the public endpoint from one network.
+const PUBLIC_CONNECTIONS_PER_SOURCE_MAX: usize = 64;
+/// The only body that a tenant without a pass can send.
+const LOGIN_BYTES_MAX: usize = 64 << 10;
+const LOGIN: &str = "/v1/login";
+
+pub(super) type Served = Extension<Arc<Public>>;
+
+#[derive(OpenApi)]
+#[openapi(paths(challenge, invite, login, endpoints))]
+pub(super) struct Api;
+
+pub(super) fn routes() -> Router<Shared> {
+    Router::new().route("/v1/invites", post(invite)).route(LOGIN, post(login)).route("/v1/endpoints", get(endpoints))
+}
+
+/// Serves the API under the node's own key. Metrics and health checks stay on the control port.
+pub(crate) fn endpoint(control: Shared, services: &super::Services) -> Unnamed {
+    let identity = Identity::from_ed25519(&services.public.host.apps.keys.secret(), "node.invalid");
+    let acceptor = TlsAcceptor::from(identity.expect("any seed is an Ed25519 key").server_config());
+    let router = routes::guarded(&control, Via::Endpoint).route("/v1/challenge", get(challenge));
+    let router = services.attach(router.with_state(control));
+    let places = Places::new(CONNECTIONS_MAX * 4, PUBLIC_CONNECTIONS_PER_SOURCE_MAX);
+    Box::new(move |stream, client| {
+        let (place, handshake, router) = (places.take(client), acceptor.accept(stream), router.clone());
+        Box::pin(async move {
+            let Some(_place) = place else { return };
+            if let Ok(Ok(stream)) = tokio::time::timeout(HEADERS_MAX, handshake).await {
+                super::connection(stream, router).await;
+            }
+        })
+    })
+}
+
+/// Decides on a signed request before its body is read. Also returns whether a deploy token signed it.
+pub(super) async fn admit(control: &Control, via: Via, parts: &Parts) -> Result<(Announced, bool), Response> {
+    let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
+    let checked = control.door.check_via(via, control.me, parts, wall(), &control.node.keyring());
+    let (announced, delegation) = checked.map_err(|refusal| match refusal.code {
+        Code::Fenced => (STALE_CHALLENGE, No(refusal)).into_response(),
+        _ => No(refusal).into_response(),
+    })?;
+    let Caller::Tenant(tenant) = announced.caller else { return Ok((announced, false)) };
+    if let Some(public) = parts.extensions.get::<Arc<Public>>()
+        && (via == Via::Endpoint || (via == Via::Port && public.setup.invited_only))
+    {
+        if let Some(reason) = public.host.conditions.borrow().blocked.get(&tenant) {
+            let blocked = no(Code::Unauthorised, format!("this node's hoster has blocked you: {reason}"));
+            return Err((TRY_ELSEWHERE, blocked).into_response());
+        }
+        let text = |name| parts.headers.get::<HeaderName>(name)?.to_str().ok();
+        let length = text(http::header::CONTENT_LENGTH).and_then(|length| length.parse::<usize>().ok());
+        if path != LOGIN || length.is_none_or(|length| length > LOGIN_BYTES_MAX) {
+            let pass = text(PASS).and_then(|pass| from_text("", pass));
+            public.check_pass(pass, tenant).await.map_err(|refusal| No(refusal).into_response())?;
+        }
+    }
+    if let Some(delegation) = &delegation {
+        check_token(control, tenant, delegation, parts.method.as_str(), path).await.map_err(No::into_response)?;
+    }
+    Ok((announced, delegation.is_some()))
+}
+
+async fn check_token(
+    control: &Control,
+    tenant: TenantId,
+    token: &Delegation,
+    method: &str,
+    path: &str,
+) -> Result<(), No> {
+    let app = describe(control, Known(Caller::Tenant(tenant)), token.cell).await?;
+    if app.removed.is_some() || app.authority.as_ref().is_none_or(|it| it.delegation(token.key, wall()).is_none()) {
+        return Err(no(Code::Unauthorised, "the deploy token was revoked: create another with bocage tokens create"));
+    }
+    let is_allowed = match (method, path.strip_prefix(&format!("/v1/cells/{}", token.cell))) {
+        ("GET", Some("" | "/domains")) | ("POST", Some("/commands")) => true,
+        ("GET", None) if path == "/v1/status" || path == format!("/v1/apps?tenant={tenant}&app={}", app.app) => true,
+        _ => path.starts_with("/v1/content/") || path.starts_with("/v1/trees"),
+    };
+    if is_allowed { Ok(()) } else { Err(beyond_token(&app.app)) }
+}
+
+/// The cell checks this too, but writes to CRDT stores bypass it.
+pub(super) fn check_token_body(path: &str, body: &[u8]) -> Result<(), No> {
+    if !path.ends_with("/commands") {
+        return Ok(());
+    }
+    match decode::<Signed<TenantCommand>>("tenant command", body)?.open().map(|command| command.action) {
+        Ok(TenantAction::Release(_) | TenantAction::Rollback { .. }) => Ok(()),
+        _ => Err(beyond_token("its app")),
+    }
+}
+
+fn beyond_token(app: &str) -> No {
+    no(Code::Unauthorised, format!("this deploy token can only deploy, roll back and show the status of {app}"))
+}
+
+/// Get the 16 bytes that requests to this public endpoint must sign. They change when the node restarts.
+#[utoipa::path(get, path = "/v1/challenge",
+    responses((status = 200, body = Vec<u8>), (status = 503, body = Vec<u8>, description = "Prefer another endpoint")))]
+async fn challenge(hoster: Option<Managed>, control: State<Shared>) -> (StatusCode, Vec<u8>) {
+    (hoster::ready(hoster, control.clone()).await.0, control.door.challenge().to_vec())
+}
+
+#[derive(Deserialize)]
+struct Lifetime {
+    seconds: u64,
+}
+
+/// Invite a tenant. For the node's operator. The response is the CBOR of an `Access`.
+#[utoipa::path(post, path = "/v1/invites", params(("seconds" = u64, Query)), responses((status = 200, body = Vec<u8>)))]
+async fn invite(public: Served, known: Known, Query(lifetime): Query<Lifetime>) -> Result<Bytes, No> {
+    if !known.0.is_operator() {
+        return Err(no(Code::Unauthorised, "only this node's operator can invite tenants"));
+    }
+    Ok(codec::encode(&public.invite(Duration::from_secs(lifetime.seconds)).await?).0)
+}
+
+/// Exchange an invite's `Pass` for the caller's own `Access`, both in CBOR.
+#[utoipa::path(post, path = "/v1/login", request_body = Vec<u8>, responses((status = 200, body = Vec<u8>)))]
+async fn login(public: Served, known: Known, body: Bytes) -> Result<Bytes, No> {
+    let Caller::Tenant(tenant) = known.0 else { return Err(no(Code::Unauthorised, "only a tenant can log in")) };
+    Ok(codec::encode(&public.redeem(decode("invite", &body)?, tenant).await?).0)
+}
+
+/// List the public endpoints that this node reaches, in CBOR.
+#[utoipa::path(get, path = "/v1/endpoints", responses((status = 200, body = Vec<u8>)))]
+async fn endpoints(public: Served) -> Bytes {
+    codec::encode(&public.endpoints().await).0
+}

@@ -1,0 +1,226 @@
+//! An app's hostnames, certificates and deploy tokens. One of the app's nodes answers.
+
+use axum::{
+    Json, Router,
+    body::Bytes,
+    extract::{Path, State},
+    http::StatusCode,
+    routing::{get, post, put},
+};
+use bocage_dns::{Lookup, Proof};
+use bocage_protocol::{cell::Description, codec, id::CellId, refusal::Code, time::Timestamp};
+use bocage_tls::Identity;
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+use utoipa::{OpenApi, ToSchema};
+
+use super::{
+    access::Served,
+    routes::{Known, No, Said, Shared, decode, describe, no},
+};
+use crate::{
+    public::{
+        Ca, Public, Sealed,
+        certificates::{Certificate, Certificates, Source, Stage, holders},
+    },
+    settings::wall,
+};
+
+/// An app's hostnames.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Domains {
+    /// The app's own hostname comes first.
+    pub domains: Vec<Domain>,
+    /// The URIs of the app's ACME accounts, for CAA records.
+    pub accounts: Vec<String>,
+    /// After a check: the addresses of the app's healthy public edges.
+    pub edges: Vec<String>,
+}
+
+/// One hostname.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Domain {
+    /// In ASCII.
+    pub name: String,
+    /// It is outside the mesh's zone.
+    pub custom: bool,
+    /// Another app serves it.
+    pub taken: bool,
+    /// Whether DNS assigns it to this app, if that is known.
+    pub proven: Option<bool>,
+    /// The answering node would order its certificate by ACME.
+    pub automatic: bool,
+    pub certificate: Option<DomainCertificate>,
+    /// Why the last proof or order failed.
+    pub problem: Option<String>,
+    /// Consecutive failed attempts.
+    pub failures: u32,
+    /// The time of the next attempt after a failure, in milliseconds since the Unix epoch.
+    pub retry_ms: Option<u64>,
+    /// After a check: the addresses that a custom domain resolves to.
+    pub addresses: Vec<String>,
+}
+
+/// The certificate that a hostname is served with.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct DomainCertificate {
+    /// `acme`, `local` or `uploaded`.
+    pub source: String,
+    pub issuer: String,
+    pub expires_ms: u64,
+    /// The node that ordered or stored it.
+    pub node_id: String,
+}
+
+#[derive(OpenApi)]
+#[openapi(paths(list, check, upload, discard, authority))]
+pub(super) struct Api;
+
+pub(super) fn routes() -> Router<Shared> {
+    Router::new()
+        .route("/v1/cells/{cell}/domains", get(list))
+        .route("/v1/cells/{cell}/domains/check", post(check))
+        .route("/v1/cells/{cell}/certificates/{name}", put(upload).delete(discard))
+        .route("/v1/cells/{cell}/authority", get(authority))
+}
+
+/// List an app's hostnames with the state of their certificates.
+#[utoipa::path(get, path = "/v1/cells/{cell}/domains", params(("cell" = String, Path)),
+    responses((status = 200, body = Domains)))]
+async fn list(public: Served, State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<Domains> {
+    Ok(Json(domains(&public, &describe(&control, known, cell).await?)))
+}
+
+fn domains(public: &Public, app: &Description) -> Domains {
+    let (certificates, table) = (Certificates::of(app), public.host.apps.node.table());
+    let domain = |name: String| {
+        let (certificate, failure) = (certificates.find(&name), certificates.failures.get(&name));
+        let custom = !public.setup.is_in_zone(&name);
+        let was_proven = !custom || certificate.is_some_and(|it| it.source != Source::Uploaded);
+        Domain {
+            taken: table.of_cell(app.cell).is_some_and(|route| route.hosts.iter().all(|host| **host != *name)),
+            proven: failure.map(|it| it.stage != Stage::Proof).or(was_proven.then_some(true)),
+            automatic: public.can_certify(&name) && matches!(public.setup.ca, Some(Ca::Acme(_))),
+            certificate: certificate.map(DomainCertificate::of),
+            problem: failure.map(|it| it.reason.clone()),
+            failures: failure.map_or(0, |it| it.count),
+            retry_ms: failure.map(|it| it.retry.0),
+            addresses: Vec::new(),
+            custom,
+            name,
+        }
+    };
+    Domains {
+        domains: public.hostnames(app).into_iter().map(domain).collect(),
+        accounts: certificates.accounts.values().map(|account| account.uri.clone()).collect(),
+        edges: Vec::new(),
+    }
+}
+
+impl DomainCertificate {
+    fn of(Certificate { source, issuer, not_after, by, .. }: &Certificate) -> Self {
+        let source = match source {
+            Source::Acme => "acme",
+            Source::Local => "local",
+            Source::Uploaded => "uploaded",
+        };
+        Self { source: source.into(), issuer: issuer.clone(), expires_ms: not_after.0, node_id: by.to_string() }
+    }
+}
+
+/// Look the app's domains up in DNS now, and retry the orders that were waiting for their records.
+#[utoipa::path(post, path = "/v1/cells/{cell}/domains/check", params(("cell" = String, Path)),
+    responses((status = 200, body = Domains)))]
+async fn check(public: Served, State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<Domains> {
+    let app = describe(&control, known, cell).await?;
+    let mut all = domains(&public, &app);
+    let lookups: Vec<_> = all.domains.iter_mut().filter(|it| it.custom).map(|it| look_up(&public, &app, it)).collect();
+    join_all(lookups).await;
+    if let Lookup::Addresses(edges) = public.addresses_of(&all.domains[0].name).await {
+        all.edges = edges.iter().map(ToString::to_string).collect();
+    }
+    let retried = public.update(cell, |certificates, _| {
+        for domain in all.domains.iter().filter(|it| it.proven == Some(true)) {
+            match certificates.failures.get_mut(&domain.name) {
+                Some(failure) if failure.stage == Stage::Proof => drop(certificates.failures.remove(&domain.name)),
+                Some(failure) if failure.stage == Stage::Validation => failure.retry = wall(),
+                _ => {}
+            }
+        }
+    });
+    retried.await?;
+    Ok(Json(all))
+}
+
+async fn look_up(public: &Public, app: &Description, domain: &mut Domain) {
+    match public.prove(&domain.name, app.tenant, &app.app).await {
+        Proof::Proven if domain.proven == Some(true) => {}
+        Proof::Proven => {
+            (domain.proven, domain.problem, domain.retry_ms, domain.failures) = (Some(true), None, None, 0)
+        }
+        Proof::Absent(why) => (domain.proven, domain.problem) = (Some(false), Some(why)),
+        Proof::Unknown(why) => (domain.proven, domain.problem) = (None, Some(why)),
+    }
+    if let Some(prover) = &public.setup.prover {
+        domain.addresses = prover.addresses(&domain.name).await.iter().flatten().map(ToString::to_string).collect();
+    }
+}
+
+/// Why a tenant's certificate cannot be served for a hostname now.
+pub fn check_upload(identity: &Identity, name: &str, now: Timestamp) -> Result<(), String> {
+    let now = std::time::UNIX_EPOCH + now.since(Timestamp(0));
+    if !identity.covers(name) {
+        Err(format!("the certificate is for {}, not for {name}", identity.names().join(", ")))
+    } else if identity.not_after() <= now {
+        Err("the certificate has expired".into())
+    } else if identity.not_before() > now + std::time::Duration::from_mins(2) {
+        Err("the certificate is not valid yet".into())
+    } else {
+        Ok(())
+    }
+}
+
+/// Serve a hostname with the tenant's own certificate. The body is the CBOR of its PEM, `Sealed` to the app's nodes.
+#[utoipa::path(put, path = "/v1/cells/{cell}/certificates/{name}",
+    params(("cell" = String, Path), ("name" = String, Path)), request_body = Vec<u8>, responses((status = 204)))]
+async fn upload(
+    public: Served,
+    State(control): State<Shared>,
+    known: Known,
+    Path((cell, name)): Path<(CellId, String)>,
+    body: Bytes,
+) -> Result<StatusCode, No> {
+    if !public.hostnames(&describe(&control, known, cell).await?).contains(&name) {
+        return Err(no(Code::NotFound, format!("{name} is not a hostname of this app")));
+    }
+    let pem = decode::<Sealed>("certificate", &body)?.open(&public.host.apps.keys);
+    let pem = pem.ok_or_else(|| no(Code::Conflict, "the app's nodes have changed: upload the certificate again"))?;
+    let identity = Identity::from_pem(&pem, b"").map_err(|error| no(Code::Invalid, error.to_string()))?;
+    check_upload(&identity, &name, wall()).map_err(|why| no(Code::Invalid, why))?;
+    let names = [name];
+    let certificate = |app: &_| Certificate::new(&identity, &names, Source::Uploaded, control.me, &holders(app));
+    public.update(cell, |all, app| all.install(certificate(app))).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Discard a hostname's uploaded certificate, so that it gets an automatic one.
+#[utoipa::path(delete, path = "/v1/cells/{cell}/certificates/{name}",
+    params(("cell" = String, Path), ("name" = String, Path)), responses((status = 204)))]
+async fn discard(
+    public: Served,
+    State(control): State<Shared>,
+    known: Known,
+    Path((cell, name)): Path<(CellId, String)>,
+) -> Result<StatusCode, No> {
+    describe(&control, known, cell).await?;
+    let is_meant = |it: &Certificate| it.source == Source::Uploaded && it.names.contains(&name);
+    public.update(cell, |all, _| all.issued.retain(|it| !is_meant(it))).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Get the tenant's claim, added domains and deploy tokens, as the CBOR of an optional `Authority`.
+#[utoipa::path(get, path = "/v1/cells/{cell}/authority", params(("cell" = String, Path)),
+    responses((status = 200, body = Vec<u8>)))]
+async fn authority(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Result<Bytes, No> {
+    Ok(codec::encode(&describe(&control, known, cell).await?.authority).0)
+}

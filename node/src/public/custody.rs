@@ -1,0 +1,141 @@
+//! Opens the TLS keys of the apps on this node, and passes keys and the tenant's endorsement on to new members.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use bocage_protocol::{
+    cell::{Description, HostAction, state::RULES_OF_HOSTING},
+    codec,
+    id::CellId,
+    refusal::{Code, Refusal},
+    resources::Jurisdiction,
+};
+use bocage_tls::Identity;
+use tokio::time::sleep;
+
+use super::{
+    Public,
+    certificates::{ANNOTATION, Certificate, Certificates, holders},
+    lock,
+};
+
+/// The leader's head start on work that any member can do, and the pause after a failed commit.
+pub(super) const TURN: Duration = Duration::from_secs(2);
+/// Attempts at a change that conflicts with other nodes' changes.
+const UPDATE_TRIES_MAX: usize = 8;
+
+/// What the edge needs of one app.
+pub(super) struct Held {
+    app: String,
+    pub(super) identities: Vec<(Certificate, Identity)>,
+    pub(super) challenges: BTreeMap<String, String>,
+    pub(super) home: Vec<Jurisdiction>,
+    pub(super) away: Vec<Jurisdiction>,
+}
+
+impl Held {
+    pub(super) fn find(&self, host: &str) -> Option<&(Certificate, Identity)> {
+        self.identities.iter().find(|(certificate, _)| certificate.names.iter().any(|name| name == host))
+    }
+}
+
+impl Public {
+    pub(super) fn held(&self, cell: CellId) -> Option<Arc<Held>> {
+        lock(&self.held).get(&cell).cloned()
+    }
+
+    pub(super) async fn load(&self, cell: CellId) -> Option<Duration> {
+        self.claims_changed.notify_one();
+        let (apps, before) = (&self.host.apps, self.held(cell));
+        let app = apps.get(cell).await.filter(|app| app.removed.is_none() && app.is_hosted_by(apps.me));
+        let held = app.map(|app| Arc::new(self.open(&app, before.as_deref())));
+        let labels = [("app", held.as_ref().or(before.as_ref())?.app.clone()), ("cell", cell.short())];
+        match held.iter().flat_map(|held| &held.identities).map(|(it, _)| it.not_after).min() {
+            Some(expires) => _ = self.expiry.get_or_create(&labels).set((expires.0 / 1_000).cast_signed()),
+            None => _ = self.expiry.remove(&labels),
+        }
+        match held {
+            Some(held) => lock(&self.held).insert(cell, held),
+            None => lock(&self.held).remove(&cell),
+        };
+        None
+    }
+
+    fn open(&self, app: &Description, before: Option<&Held>) -> Held {
+        let Certificates { issued, order, .. } = Certificates::of(app);
+        let open = |certificate: Certificate| {
+            // Reusing an identity keeps its session tickets valid.
+            let mut known = before.iter().flat_map(|held| &held.identities);
+            let identity = match known.find(|(it, _)| it.pem.has_same_body(&certificate.pem)) {
+                Some((_, identity)) => identity.clone(),
+                None => Identity::from_pem(&certificate.pem.open(&self.host.apps.keys)?, b"").ok()?,
+            };
+            Some((certificate, identity))
+        };
+        Held {
+            app: app.app.clone(),
+            identities: issued.into_iter().filter_map(open).collect(),
+            challenges: order.map(|order| order.challenges).unwrap_or_default(),
+            home: app.policy.home.clone(),
+            away: app.policy.away.clone(),
+        }
+    }
+
+    pub(super) async fn share(&self, cell: CellId) -> Option<Duration> {
+        let apps = &self.host.apps;
+        let mut app = self.replicated(cell).await?;
+        let mut action = self.handover(&app)?;
+        if app.leader != Some(apps.me) {
+            sleep(TURN).await;
+            app = self.replicated(cell).await?;
+            action = self.handover(&app)?;
+        }
+        let _ = apps.report(&app, action).await;
+        Some(TURN)
+    }
+
+    fn handover(&self, app: &Description) -> Option<HostAction> {
+        let apps = &self.host.apps;
+        let needs_voucher = |node: &_| app.authority.as_ref().is_some_and(|it| it.needs_voucher(apps.me, *node));
+        if let Some(node) = app.members.iter().map(|member| member.node).find(needs_voucher) {
+            return Some(HostAction::Vouch(node));
+        }
+        let (expected, before) = (app.annotation(ANNOTATION)?.version, Certificates::of(app));
+        let mut after = before.clone();
+        after.retain(|name| self.setup.is_in_zone(name) || app.domains.contains(name));
+        after.share(&apps.keys, &holders(app));
+        (after != before).then(|| HostAction::Annotate {
+            key: ANNOTATION.into(),
+            expected,
+            value: codec::encode(&after),
+        })
+    }
+
+    /// The app, if this node is a member and can annotate it.
+    pub(super) async fn replicated(&self, cell: CellId) -> Option<Arc<Description>> {
+        let app = self.host.apps.get(cell).await?;
+        let is_member = app.members.iter().any(|member| member.node == self.host.apps.me);
+        (is_member && app.has_begun() && app.removed.is_none() && app.rules >= RULES_OF_HOSTING).then_some(app)
+    }
+
+    /// Commits a change to the app's certificates. `change` runs again after a conflict.
+    pub(crate) async fn update(
+        &self,
+        cell: CellId,
+        change: impl Fn(&mut Certificates, &Description),
+    ) -> Result<(), Refusal> {
+        let mut result = Err(Refusal::definite(Code::Unreachable, "the app has no quorum: try again"));
+        for _ in 0..UPDATE_TRIES_MAX {
+            let Some(app) = self.host.apps.current(cell).await else { break };
+            let mut certificates = Certificates::of(&app);
+            change(&mut certificates, &app);
+            if certificates == Certificates::of(&app) {
+                return Ok(());
+            }
+            result = self.host.apps.annotate(&app, ANNOTATION, codec::encode(&certificates).to_vec()).await;
+            if !result.as_ref().is_err_and(|refusal| refusal.code == Code::Conflict) {
+                break;
+            }
+        }
+        result
+    }
+}

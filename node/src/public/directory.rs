@@ -1,0 +1,67 @@
+//! The addresses that DNS gives for the mesh's zone.
+
+use std::{net::IpAddr, time::Duration};
+
+use bocage_dns::{BoxFuture, Directory, Lookup};
+use bocage_protocol::{command::Command, placement::Policy, refusal::Code, route::AppRoute};
+
+use super::{
+    Public,
+    survey::{HEALTH_AGE_MAX, Report},
+};
+use crate::handle::Ask;
+
+/// The wait for an unknown hostname's route. Resolvers soon give up, and their retry finds it.
+const RESOLVE_MAX: Duration = Duration::from_millis(700);
+/// Edges in one answer.
+const EDGES_MAX: usize = 5;
+/// Addresses of one edge in an answer.
+const EDGE_ADDRESSES_MAX: usize = 4;
+
+impl Directory for Public {
+    fn lookup(&self, name: &str, _: IpAddr) -> BoxFuture<'_, Lookup> {
+        let name = name.to_owned();
+        Box::pin(async move {
+            match name.strip_suffix(&self.setup.zone.name).map(|labels| labels.matches('.').count()) {
+                // The apex and tenants' labels are the parents of apps' names.
+                Some(0 | 1) => Lookup::Addresses(Vec::new()),
+                Some(2) => self.addresses_of(&name).await,
+                _ => Lookup::Missing,
+            }
+        })
+    }
+}
+
+impl Public {
+    pub(crate) async fn addresses_of(&self, host: &str) -> Lookup {
+        let node = &self.host.apps.node;
+        if node.table().route(host).is_none()
+            && let Err(refusal) = node.ask(Ask::within(RESOLVE_MAX), Command::Resolve { host: host.into() }).await
+        {
+            return if refusal.code == Code::NotFound { Lookup::Missing } else { Lookup::Unavailable };
+        }
+        let Some(route) = node.table().route(host).cloned() else { return Lookup::Missing };
+        let addresses = self.edges_of(&route).await;
+        if addresses.is_empty() { Lookup::Unavailable } else { Lookup::Addresses(addresses) }
+    }
+
+    /// The app's own public nodes. Without any, edges in its home forward to it and never get its key.
+    async fn edges_of(&self, route: &AppRoute) -> Vec<IpAddr> {
+        let reports = self.survey_app(route, HEALTH_AGE_MAX).await;
+        let own = best(reports.iter().map(|(_, report)| report));
+        let Some((_, report)) = reports.first().filter(|_| own.is_empty()) else { return own };
+        let policy = Policy { home: report.home.clone(), away: report.away.clone(), ..Policy::default() };
+        let (neighbours, places) = self.survey_neighbours().await;
+        let at_home = neighbours.iter().filter(|(node, _)| places.get(node).is_some_and(|it| policy.is_home(*it)));
+        best(at_home.map(|(_, report)| report))
+    }
+}
+
+/// Prefers edges that reach an instance, and then those with HTTPS.
+fn best<'a>(reports: impl Iterator<Item = &'a Report> + Clone) -> Vec<IpAddr> {
+    let public = reports.filter(|report| !report.addresses.is_empty());
+    let defects = |report: &Report| (report.is_cut_off, report.endpoints.is_empty());
+    let fewest = public.clone().map(defects).min();
+    let edges = public.filter(|report| Some(defects(report)) == fewest).take(EDGES_MAX);
+    edges.flat_map(|report| report.addresses.iter().take(EDGE_ADDRESSES_MAX)).copied().collect()
+}

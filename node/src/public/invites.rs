@@ -1,0 +1,213 @@
+//! Admission of tenants to the public endpoints.
+//!
+//! A hoster's node signs an invite, and any endpoint exchanges it for a pass in one tenant's name. Both carry their
+//! node's certificate, so every endpoint can check them while that node is down.
+
+use std::{fs, io, os::unix::fs::DirBuilderExt as _, path::Path, sync::Mutex, time::Duration};
+
+use bocage_protocol::{
+    codec,
+    command::Command,
+    id::{ContentHash, MeshId, NodeId, TenantId},
+    identity::{NodeCertificate, Signed, Statement},
+    refusal::{Code, Refusal},
+    time::Timestamp,
+};
+use data_encoding::BASE64URL_NOPAD;
+use futures::future::join_all;
+use minicbor::{Decode, Encode};
+
+use super::{Public, lock, survey::Call};
+use crate::{
+    durable,
+    hosting::blocking,
+    settings::{Folder, wall},
+};
+
+/// The longest life of an invite, and how long its use is remembered.
+pub const INVITE_LIFETIME_MAX: Duration = Duration::from_hours(90 * 24);
+/// Used invites that one node remembers. At the limit it redeems no more.
+const REDEEMED_MAX: usize = 100_000;
+/// Endpoints in an invite or login.
+pub const ENDPOINTS_MAX: usize = 12;
+/// Longer text is no invite, pass or token.
+const TEXT_BYTES_MAX: usize = 64 << 10;
+
+/// A public endpoint. The node's id is also the key of its TLS certificate.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Endpoint {
+    #[n(0)]
+    pub node: NodeId,
+    /// `host:port`.
+    #[n(1)]
+    pub address: String,
+}
+
+/// All that a client needs to reach a mesh.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Access {
+    #[n(0)]
+    pub mesh: MeshId,
+    #[n(1)]
+    pub zone: String,
+    #[n(2)]
+    pub endpoints: Vec<Endpoint>,
+    #[n(3)]
+    pub pass: Pass,
+}
+
+/// A member's word that its bearer, or one tenant, is welcome.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Pass {
+    #[n(0)]
+    certificate: Signed<NodeCertificate>,
+    #[n(1)]
+    welcome: Signed<Welcome>,
+}
+
+#[derive(Debug, Encode, Decode)]
+struct Welcome {
+    #[n(0)]
+    issued: Timestamp,
+    #[n(1)]
+    guest: Guest,
+}
+
+impl Statement for Welcome {
+    const DOMAIN: &'static str = "bocage/v1/tenant-welcome";
+}
+
+#[derive(Debug, PartialEq, Eq, Encode, Decode)]
+enum Guest {
+    #[n(0)]
+    Bearer {
+        #[n(0)]
+        nonce: u64,
+        #[n(1)]
+        expires: Timestamp,
+    },
+    #[n(1)]
+    Tenant(#[n(0)] TenantId),
+}
+
+/// One word of text.
+pub fn to_text(prefix: &str, value: &impl Encode<()>) -> String {
+    format!("{prefix}{}", BASE64URL_NOPAD.encode(&codec::encode(value)))
+}
+
+/// The inverse of [`to_text`]. It ignores the line breaks and quotes that copying adds.
+#[must_use]
+pub fn from_text<T: for<'b> Decode<'b, ()>>(prefix: &str, text: &str) -> Option<T> {
+    let is_padding = |c: char| c.is_whitespace() || "\"'`\u{feff}".contains(c);
+    let text = (text.len() <= TEXT_BYTES_MAX).then(|| text.replace(is_padding, ""))?;
+    codec::decode("token", &BASE64URL_NOPAD.decode(text.strip_prefix(prefix)?.as_bytes()).ok()?).ok()
+}
+
+fn refuse(why: impl std::fmt::Display) -> Refusal {
+    Refusal::definite(Code::Unauthorised, format!("{why}: ask a hoster for an invite, then run bocage login INVITE"))
+}
+
+impl Public {
+    pub(crate) async fn invite(&self, lifetime: Duration) -> Result<Access, Refusal> {
+        if lifetime.is_zero() || lifetime > INVITE_LIFETIME_MAX {
+            return Err(Refusal::definite(Code::Invalid, "an invite must expire within 90 days"));
+        }
+        let nonce = getrandom::u64().expect("the operating system gives randomness");
+        self.welcome(Guest::Bearer { nonce, expires: wall() + lifetime }).await
+    }
+
+    /// Uses up an invite here and at the endpoints that this node reaches. Its first tenant may use it again.
+    pub(crate) async fn redeem(&self, invite: Pass, tenant: TenantId) -> Result<Access, Refusal> {
+        let used = || refuse("this invite was already used by another tenant");
+        if self.record_use(&invite, tenant).await? != tenant {
+            return Err(used());
+        }
+        let (call, (neighbours, _)) = (Call::Redeem(invite, tenant), self.survey_neighbours().await);
+        let calls: Vec<_> = neighbours.iter().map(|(node, _)| self.call::<TenantId>(*node, &call)).collect();
+        if join_all(calls).await.into_iter().flatten().any(|first| first != tenant) {
+            return Err(used());
+        }
+        self.welcome(Guest::Tenant(tenant)).await
+    }
+
+    pub(crate) async fn check_pass(&self, pass: Option<Pass>, tenant: TenantId) -> Result<(), Refusal> {
+        match pass {
+            Some(pass) if self.verify(&pass).await? == Guest::Tenant(tenant) => Ok(()),
+            _ => Err(refuse("this endpoint admits only invited tenants")),
+        }
+    }
+
+    /// One address of each node before any node's second.
+    pub(crate) async fn endpoints(&self) -> Vec<Endpoint> {
+        let (reports, _) = self.survey_neighbours().await;
+        let nth = |n| reports.iter().filter_map(move |(node, it)| Some((*node, it.endpoints.get::<usize>(n)?.clone())));
+        nth(0).chain(nth(1)).take(ENDPOINTS_MAX).map(|(node, address)| Endpoint { node, address }).collect()
+    }
+
+    /// Returns the tenant that used the invite first.
+    pub(super) async fn record_use(&self, invite: &Pass, tenant: TenantId) -> Result<TenantId, Refusal> {
+        let Guest::Bearer { expires, .. } = self.verify(invite).await? else { return Err(refuse("invalid invite")) };
+        if expires <= wall() {
+            return Err(refuse("this invite has expired"));
+        }
+        let (directory, id) = (self.host.folder.join("invites"), ContentHash(invite.welcome.hash()));
+        let first = blocking(move || first_use(&directory, id, tenant)).await;
+        first.map_err(|error| Refusal::definite(Code::DiskFailed, format!("cannot record the invite's use: {error}")))
+    }
+
+    async fn welcome(&self, guest: Guest) -> Result<Access, Refusal> {
+        let endpoints = self.endpoints().await;
+        if endpoints.is_empty() {
+            let detail =
+                "no reachable node has a public endpoint: set public.addresses and public.https in bocage.toml";
+            return Err(Refusal::definite(Code::Conflict, detail));
+        }
+        // Read again, because the certificate is renewed while the node runs.
+        let (path, issued) = (self.host.folder.clone(), wall());
+        let folder = blocking(move || Folder::open(&path, issued)).await;
+        let identity = folder.map_err(|error| Refusal::definite(Code::DiskFailed, error.to_string()))?.identity;
+        let welcome = identity.seal(&Welcome { issued, guest });
+        let pass = Pass { certificate: identity.signed_certificate().clone(), welcome };
+        Ok(Access { mesh: self.mesh_id, zone: self.setup.zone.name.clone(), endpoints, pass })
+    }
+
+    /// A pass outlives its node's certificate, but not a revocation, its operator's key or that one's membership.
+    async fn verify(&self, Pass { certificate, welcome }: &Pass) -> Result<Guest, Refusal> {
+        let void = |why: &dyn std::fmt::Display| refuse(format!("your invite is not valid here ({why})"));
+        let Welcome { issued, guest } = welcome.verify().map_err(|error| void(&error))?.into_inner();
+        certificate.verify().map_err(|error| void(&error))?;
+        let issuer = NodeCertificate::accept(certificate, self.mesh_id, issued).map_err(|error| void(&error))?;
+        if welcome.key() != issuer.node.into() {
+            return Err(void(&"another node signed it"));
+        }
+        self.host.apps.node.keyring().counts(&issuer, certificate.key()).map_err(|error| void(&error))?;
+        match self.host.apps.ask(Command::AuthoriseOperator(issuer.operator_id())).await {
+            Err(refusal) if refusal.code == Code::Unauthorised => Err(void(&refusal.detail)),
+            result => result.map(|_| guest),
+        }
+    }
+}
+
+/// Each used invite is a file that names its tenant.
+fn first_use(directory: &Path, invite: ContentHash, tenant: TenantId) -> io::Result<TenantId> {
+    static WRITING: Mutex<()> = Mutex::new(());
+    let _writing = lock(&WRITING);
+    let path = directory.join(invite.to_string());
+    if path.try_exists()? {
+        return fs::read_to_string(path)?.parse().map_err(io::Error::other);
+    }
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    let mut kept = 0;
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.metadata()?.modified()?.elapsed().is_ok_and(|age| age > INVITE_LIFETIME_MAX) {
+            fs::remove_file(entry.path())?;
+        } else {
+            kept += 1;
+        }
+    }
+    if kept >= REDEEMED_MAX {
+        return Err(io::ErrorKind::QuotaExceeded.into());
+    }
+    durable::write(&path, tenant.to_string()).map(|()| tenant)
+}

@@ -1,0 +1,118 @@
+//! The node's face to the internet: certificates, DNS and invited tenants. See `docs/design/hostnames.md`.
+//!
+//! An app's certificates are one annotation in its cell (`certificates`). `custody` opens and shares their keys, and
+//! `issuer` orders them. `survey` asks an app's nodes what they serve, for redirects, challenges and the DNS
+//! `directory`. `ownership` checks domains for the router, and [`invites`] admits tenants.
+
+mod setup;
+pub(crate) mod certificates;
+mod custody;
+mod issuer;
+mod survey;
+mod directory;
+mod ownership;
+pub mod invites;
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use bocage_edge::PeerClient;
+use bocage_protocol::{
+    capacity::Capabilities,
+    id::{CellId, MeshId},
+};
+use prometheus_client::{
+    metrics::{counter::Counter, family::Family, gauge::Gauge},
+    registry::Registry,
+};
+use tokio::sync::{Notify, Semaphore};
+
+use crate::{hosting::Host, leaving::Leaving};
+pub use certificates::Sealed;
+pub use ownership::proof_token;
+pub(crate) use setup::{Ca, Setup};
+
+/// Names in `public.addresses` are resolved again after this, for dynamic DNS.
+const RESOLVE_AGAIN: Duration = Duration::from_secs(30);
+/// ACME orders that one node runs at once.
+const ORDERS_MAX: usize = 4;
+
+pub(crate) struct Public {
+    pub(crate) host: Arc<Host>,
+    pub(crate) setup: Setup,
+    mesh_id: MeshId,
+    leaving: Leaving,
+    peers: PeerClient,
+    addresses: Mutex<BTreeMap<String, Vec<IpAddr>>>,
+    held: Mutex<BTreeMap<CellId, Arc<custody::Held>>>,
+    surveys: survey::Surveys,
+    /// Wakes `ownership`.
+    claims_changed: Notify,
+    orders: Semaphore,
+    expiry: Family<[(&'static str, String); 2], Gauge>,
+    failures: Counter,
+}
+
+impl Public {
+    pub(crate) fn new(
+        host: Arc<Host>,
+        setup: Setup,
+        mesh_id: MeshId,
+        leaving: Leaving,
+        registry: &mut Registry,
+    ) -> Self {
+        let capability = Capabilities::PUBLIC_EDGE.when(!setup.public.addresses.is_empty());
+        host.conditions.send_modify(|conditions| conditions.capabilities = conditions.capabilities | capability);
+        let (expiry, failures) = (Family::default(), Counter::default());
+        let help = "When the first of an app's certificates expires";
+        registry.register("bocage_certificate_expiry_timestamp_seconds", help, expiry.clone());
+        registry.register("bocage_certificate_failures", "Failed certificate orders", failures.clone());
+        Self {
+            peers: PeerClient::new(host.mesh.clone()),
+            addresses: Mutex::default(),
+            held: Mutex::default(),
+            surveys: survey::Surveys::default(),
+            claims_changed: Notify::new(),
+            orders: Semaphore::new(ORDERS_MAX),
+            host,
+            setup,
+            mesh_id,
+            leaving,
+            expiry,
+            failures,
+        }
+    }
+
+    /// The background work, which never ends.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let apps = &self.host.apps;
+        // Separate loops, so that a slow CA or a lost quorum never delays loading a key or a challenge.
+        tokio::join!(
+            apps.reconcile(|cell| self.load(cell)),
+            apps.reconcile(|cell| self.share(cell)),
+            apps.reconcile(|cell| self.renew(cell)),
+            self.check_ownership(),
+            self.resolve_addresses(),
+        );
+    }
+
+    async fn resolve_addresses(&self) {
+        while !self.setup.public.addresses.is_empty() {
+            for name in &self.setup.public.addresses {
+                match tokio::net::lookup_host((name.as_str(), 0)).await {
+                    Ok(found) => drop(lock(&self.addresses).insert(name.clone(), found.map(|it| it.ip()).collect())),
+                    Err(error) => tracing::warn!(%error, name, "cannot resolve a name in public.addresses"),
+                }
+            }
+            tokio::time::sleep(RESOLVE_AGAIN).await;
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,84 @@
+//! The settings for HTTPS and DNS, checked and with their files read.
+
+use std::{net::IpAddr, path::Path};
+
+use bocage_dns::{Prover, Zone};
+use bocage_tls::{Acme, LocalCa};
+
+use crate::settings::{AcmeSettings, Hosting, PublicSettings};
+
+pub(crate) struct Setup {
+    pub(crate) public: PublicSettings,
+    pub(crate) zone: Zone,
+    pub(crate) serves_dns: bool,
+    pub(crate) invited_only: bool,
+    pub(crate) ca: Option<Ca>,
+    /// `None` on a node that is not set up for the internet, which makes no DNS queries.
+    pub(crate) prover: Option<Prover>,
+}
+
+pub(crate) enum Ca {
+    Acme(Acme),
+    Local(LocalCa),
+}
+
+impl Setup {
+    /// The error names the setting.
+    pub(crate) fn read(folder: &Path, zone: &str, settings: &Hosting) -> Result<Self, String> {
+        let Hosting { public, acme, dns, control, .. } = settings;
+        let nameservers = dns.nameservers.clone().into_iter().collect();
+        let zone = Zone { name: zone.to_owned(), nameservers, caa: dns.caa.clone(), ttl: dns.ttl };
+        if dns.listen.is_some() {
+            zone.check().map_err(|error| format!("[dns]: {error}"))?;
+        }
+        let ca = match (acme, &public.local_ca) {
+            (Some(_), Some(_)) => return Err("both [acme] and public.local_ca are set\nRemove one of them.".into()),
+            (Some(acme), None) => Some(read_acme(folder, acme).map_err(|error| format!("[acme]: {error}"))?),
+            (None, Some(dir)) => Some(read_ca(&folder.join(dir)).map_err(|error| format!("public.local_ca: {error}"))?),
+            (None, None) => None,
+        };
+        let is_loopback = |address: &String| address.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let resolves = !dns.resolvers.is_empty() || acme.is_some() || !public.addresses.iter().all(is_loopback);
+        Ok(Self {
+            public: public.clone(),
+            serves_dns: dns.listen.is_some(),
+            invited_only: control.invited_only,
+            prover: resolves.then(|| Prover::new(&dns.resolvers)),
+            zone,
+            ca,
+        })
+    }
+
+    /// The port that visitors use for HTTPS.
+    pub(crate) fn https_port(&self) -> Option<u16> {
+        self.public.https.map(|address| self.public.https_port.unwrap_or(address.port()))
+    }
+
+    pub(crate) fn is_in_zone(&self, host: &str) -> bool {
+        host.strip_suffix(&self.zone.name).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+    }
+}
+
+fn read_acme(folder: &Path, settings: &AcmeSettings) -> Result<Ca, String> {
+    let AcmeSettings { directory, contact, root, external_key_id, external_key } = settings.clone();
+    if external_key_id.is_some() != external_key.is_some() {
+        return Err("external_key_id and external_key must be set together".into());
+    }
+    let acme = Acme {
+        directory: if directory.eq_ignore_ascii_case("letsencrypt") { Acme::LETS_ENCRYPT.into() } else { directory },
+        root_pem: root.map(|root| read(&folder.join(root))).transpose()?,
+        external_account: external_key_id.zip(external_key),
+        contact,
+    };
+    acme.check().map_err(|error| error.to_string())?;
+    Ok(Ca::Acme(acme))
+}
+
+fn read_ca(directory: &Path) -> Result<Ca, String> {
+    let (certificate, key) = (read(&directory.join("ca.pem"))?, read(&directory.join("ca.key"))?);
+    LocalCa::from_pem(&certificate, &key).map(Ca::Local).map_err(|error| error.to_string())
+}
+
+fn read(path: &Path) -> Result<Vec<u8>, String> {
+    std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+}
