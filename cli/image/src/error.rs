@@ -5,9 +5,9 @@ use std::{fmt::Display, io, path::Path};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}\n{help}")]
 pub struct Error {
-    /// One of `image_reference`, `image_not_found`, `image_architecture`, `image_digest`, `image_invalid`,
-    /// `image_unsafe`, `image_too_large`, `image_io`, `registry_auth`, `registry_rate_limit`, `registry_unreachable`,
-    /// `no_builder` and `build_failed`.
+    /// One of `image-reference`, `image-not-found`, `image-architecture`, `image-digest`, `image-invalid`,
+    /// `image-unsafe`, `image-too-large`, `image-io`, `registry-auth`, `registry-rate-limit`, `registry-unreachable`,
+    /// `no-builder` and `build-failed`.
     pub code: &'static str,
     pub message: String,
     pub help: String,

@@ -24,7 +24,7 @@ use crate::{
     say,
     tenant::Tenant,
     upload::Content,
-    verb::{deploy, secrets::set as secrets, volumes::Replica},
+    verb::{deploy, domains::report, secrets::set as secrets, volumes::Replica},
 };
 
 /// Where an import says how far it is: `HASH BATCHES`.
@@ -82,7 +82,8 @@ impl Import {
             deploy::until_answered(&edge, &host, "/").await?;
         }
         let (app, release) = (import.release.app.clone(), current(&status));
-        let url = deploy::url(&host, &edge);
+        let url = report::https_url(&control, cell, report::FIRST_CERTIFICATE_MAX).await;
+        let url = url.unwrap_or_else(|| deploy::url(&host, &edge));
         let live = deploy::Live { app, cell: cell.to_string(), release, host, url };
         let data = match status.volumes.len() {
             0 => say::counted(bundle.capture.keys(), "key"),

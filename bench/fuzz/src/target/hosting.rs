@@ -20,7 +20,8 @@ pub(super) const RUNNER: Target =
     target("runner", "app descriptions, user files and exec frames", runner, runner_seeds);
 pub(super) const VOLUME: Target =
     target("volume", "volume messages, log entries and snapshots", bocage_volume::fuzz, volume_seeds);
-pub(super) const WEB: Target = target("web", "a site's request headers, hostnames and PEM files", web, web_seeds);
+pub(super) const WEB: Target =
+    target("web", "a site's request headers, hostnames, addresses, invites and PEM files", web, web_seeds);
 
 const fn target(name: &'static str, about: &'static str, run: fn(&[u8]), seeds: fn() -> Seeds) -> Target {
     Target { name, about, run, seeds, bytes_max: 16 << 10, heap: None }
@@ -122,6 +123,8 @@ fn web(bytes: &[u8]) {
         bocage_site::parse_ranges(text, 1_000).into_iter().flatten().all(|it| it.start < it.end && it.end <= 1_000)
     );
     assert!(bocage_dns::hostname(text).into_iter().all(|name| name.is_ascii() && name.len() <= 253));
+    let _ = (bocage_node::transport::parse_addresses(text), bocage_node::hoster::Conditions::parse(bytes));
+    let _ = bocage_node::public::invites::from_text::<bocage_node::public::invites::Access>("", text);
     let _ = bocage_tls::Identity::from_pem(bytes, bytes);
 }
 
@@ -129,6 +132,7 @@ fn web_seeds() -> Seeds {
     named(&[
         ("path", b"/a%20b/../%C3%A9"),
         ("encodings", b"br;q=0.5, *;q=0"),
+        ("address", b"[2001:db8::1]:4001"),
         ("tags", b"W/\"b\", \"a\""),
         ("ranges", b"bytes=0-9, -5, 990-"),
         ("hostname", "https://Bücher.example./".as_bytes()),

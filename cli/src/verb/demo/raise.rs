@@ -100,8 +100,18 @@ pub(super) async fn again(mut record: Record, farm: &mut Farm, at: &Invocation) 
         return Ok(record);
     };
     let control = control(&record.nodes, &tenant, at);
-    let cell = until_found(&control, &tenant, &app.name).await?;
-    finish(&mut record, &control, &app.name, &app.host, cell).await?;
+    let cell = match until_found(&control, &tenant, &app.name).await {
+        Err(failure) if failure.exit == Exit::NotFound => None,
+        found => Some(found?),
+    };
+    // The user may have deleted or stopped the sample app, and still wants the others.
+    if let Some(cell) = cell
+        && !control.app_status(cell).await.is_ok_and(|it| it.removed_ms.is_some() || it.scale_max == 0)
+    {
+        finish(&mut record, &control, &app.name, &app.host, cell).await?;
+    } else {
+        record.app = None;
+    }
     Ok(record)
 }
 

@@ -24,10 +24,16 @@ const STOP_MAX: Duration = Duration::from_secs(25);
 pub(super) fn start(exe: &Path, nodes: &mut [NodeRecord]) -> io::Result<()> {
     let Some(first) = nodes.first() else { return Ok(()) };
     let config = Config { allow_rootless: true, ..Config::new(first.dir.join(DIRECTORY), first.dir.join(SOCKET)) };
-    let missing = bocage_container::probe(&config).missing;
+    let bocage_container::Report { missing, warnings, rootless } = bocage_container::probe(&config);
     if !missing.is_empty() {
         say::warning(format!("this demo runs sites and components, but no containers: {}", missing.join("; ")));
         return Ok(());
+    }
+    warnings.iter().filter(|_| rootless).for_each(say::warning);
+    if let Err(error) = File::options().read(true).write(true).open("/dev/fuse") {
+        say::warning(format!(
+            "this demo has no volumes: cannot open /dev/fuse ({error}). Install fuse3, or run as root"
+        ));
     }
     for node in nodes.iter_mut().filter(|node| node.living_runner().is_none()) {
         let log = File::options().create(true).append(true).open(node.dir.join("runner.log"))?;

@@ -74,6 +74,9 @@ fn snapshots_and_archives_restore_a_volume() {
     mesh.sh("bocage volumes import notes data in.tar --yes");
     mesh.await_page(0, host, "/note", "three");
     assert_eq!(mesh.get(0, &mesh.live("bocage import notes.tar --name copy"), "/note").unwrap(), "two");
+
+    mesh.sh("bocage rm guestbook --yes; bocage demo stop; bocage demo --detach --dir ~/demo");
+    mesh.await_page(0, host, "/note", "three");
 }
 
 #[test]
