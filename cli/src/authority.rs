@@ -13,6 +13,7 @@ use crate::{
     invocation::Invocation,
     say,
     tenant::Tenant,
+    verb::billing,
 };
 
 /// A tenant's app, and the node to ask about it.
@@ -61,8 +62,11 @@ impl Owned {
 
 /// Part of every deploy, which works without it.
 pub(crate) async fn claim(control: &Control, tenant: &Tenant, cell: CellId, status: &AppStatus) {
+    let app = Owned { tenant: tenant.clone(), control: control.clone(), cell };
+    billing::view::warn(&status.app, &status.billing);
+    billing::terms::confirm(&app).await;
     if tenant.delegation.is_none()
-        && let Err(failure) = (Owned { tenant: tenant.clone(), control: control.clone(), cell }).claim(status).await
+        && let Err(failure) = app.claim(status).await
         && failure.code != too_old().code
     {
         say::warning(format!("cannot sign the app's hostnames, so the next deploy will: {}", failure.what));

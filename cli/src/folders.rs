@@ -64,3 +64,8 @@ pub(crate) fn become_owner(node: &Path) -> Result<(), Failure> {
 pub(crate) fn images() -> Result<PathBuf, Failure> {
     Ok(xdg()?.cache_dir().join("bocage/images"))
 }
+
+/// Where a tenant's signed statements are kept.
+pub(crate) fn statements() -> Result<PathBuf, Failure> {
+    Ok(xdg()?.data_dir().join("bocage/statements"))
+}

@@ -17,14 +17,13 @@ pub(crate) fn prefix(cell: CellId, node: &str) -> String {
     format!("/v1/cells/{cell}/nodes/{node}")
 }
 
-/// The node of the given instance, or of the newest running one.
+/// The node of the given instance, or of the newest running or parked one.
 pub(crate) async fn of_container(control: &Control, cell: CellId, instance: Option<u64>) -> Result<String, Failure> {
     let status = control.app_status(cell).await?;
     if status.kind != "container" {
         return Err(Failure::new(Exit::Usage, "no-containers", format!("{} does not run containers", status.app)));
     }
-    let chosen =
-        status.instances.iter().rfind(|it| it.state == "running" && instance.is_none_or(|number| it.number == number));
+    let chosen = status.instances.iter().rfind(|it| it.serves() && instance.is_none_or(|number| it.number == number));
     chosen.map(|it| prefix(cell, &it.node_id)).ok_or_else(|| {
         let which = instance.map(|number| format!(" {number}")).unwrap_or_default();
         Failure::new(Exit::NotFound, "not-running", format!("{} has no running instance{which}", status.app))

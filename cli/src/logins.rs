@@ -35,6 +35,9 @@ pub(crate) struct Login {
     pub(crate) access: Access,
     #[n(2)]
     pub(crate) made: Timestamp,
+    /// Makes the inviting hoster the billing hoster of new apps.
+    #[n(3)]
+    pub(crate) sponsorship: Option<bocage_protocol::cell::billing::Sponsorship>,
 }
 
 /// The value of `BOCAGE_TOKEN`.

@@ -14,6 +14,8 @@ pub(crate) enum Format {
     Table,
     /// One JSON document with backward-compatible fields.
     Json,
+    /// Comma-separated values, for bill, earnings and settle.
+    Csv,
 }
 
 /// When to use colour.
@@ -64,7 +66,7 @@ impl Say {
     pub(crate) fn result<T: Serialize>(self, value: &T, shown: impl FnOnce(&T) -> String) {
         match self.format {
             Format::Json => json(value),
-            Format::Table => to_stdout(&shown(value)),
+            Format::Table | Format::Csv => to_stdout(&shown(value)),
         }
     }
 
@@ -72,7 +74,7 @@ impl Say {
     pub(crate) fn done<T: Serialize>(self, value: &T, happened: impl std::fmt::Display) {
         match self.format {
             Format::Json => json(value),
-            Format::Table => self.step(happened),
+            Format::Table | Format::Csv => self.step(happened),
         }
     }
 

@@ -43,10 +43,10 @@ impl Goal {
     }
 
     fn is_ready(self, instance: &Instance) -> bool {
-        instance.state == "running"
+        instance.serves()
             && match self {
                 Self::Release(number) | Self::Restart(number) => instance.release.is_none_or(|it| it >= number),
-                Self::AtHome(_) => true,
+                Self::AtHome(_) => instance.state == "running",
             }
     }
 }
@@ -123,7 +123,7 @@ impl Watch {
         let (wanted, progress) = match goal {
             Goal::AtHome(wanted) => (wanted, format!("{} of {wanted} running", ready.len())),
             Goal::Release(_) | Goal::Restart(_) => {
-                (usize::from(status.scale_min > 0), format!("running at {}", operators(&ready)))
+                (usize::from(status.is_started()), format!("running at {}", operators(&ready)))
             }
         };
         if ready.len() > self.most_ready {

@@ -119,6 +119,10 @@ pub(crate) enum Verb {
     /// Manage an app's deploy tokens, for CI
     #[command(subcommand)]
     Tokens(verb::tokens::Tokens),
+    /// Show what your apps cost, and export or verify signed statements
+    Bill(verb::billing::bill::Bill),
+    /// Show or set an app's monthly budget
+    Budget(verb::billing::budget::Budget),
     /// Delete an app
     Rm(verb::rm::Rm),
     /// Export an app and its state to a signed file
@@ -138,7 +142,7 @@ pub(crate) enum Verb {
     /// Create a mesh and invite operators
     #[command(subcommand)]
     Mesh(verb::mesh::Mesh),
-    /// Invite and block tenants, and set their quotas
+    /// Invite, suspend and block tenants, and set their quotas
     #[command(subcommand)]
     Tenant(verb::tenant::Tenant),
     /// List, admit and exclude operators
@@ -153,6 +157,12 @@ pub(crate) enum Verb {
     /// Show and change the resources and prices that a node offers
     #[command(subcommand)]
     Offer(verb::offer::Offer),
+    /// Show what you have earned as an operator
+    Earnings(verb::billing::earnings::Earnings),
+    /// Issue an EN 16931 invoice to a tenant, as UBL and a printable page
+    Invoice(verb::billing::invoice::Invoice),
+    /// Net what hosters owe each other for a month
+    Settle(verb::billing::settle::Settle),
     /// Diagnose a node's connectivity and health
     Doctor(verb::doctor::Doctor),
     /// Run the deterministic mesh simulator

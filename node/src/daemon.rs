@@ -24,6 +24,7 @@ use tokio::{
 };
 
 use crate::{
+    billing::Billing,
     clock::{self, Clock},
     content::{self, Contents},
     control::{self, Control, auth::Door},
@@ -216,6 +217,7 @@ impl Daemon {
         );
         let (leave, leaving) = leaving::begin();
         let hoster = Arc::new(Hoster::open(&folder, host.clone(), runtime.clone(), leaving.clone(), &mut registry)?);
+        let billing = Arc::new(Billing::open(&folder, host.clone()).map_err(io("the billing directory"))?);
         let transfers = Transfers::start_with(
             mesh.clone(),
             contents.clone(),
@@ -272,7 +274,7 @@ impl Daemon {
             leaves,
         });
         let peers_control = control.clone();
-        let services = control::Services { public: public.clone(), hoster: hoster.clone() };
+        let services = control::Services { public: public.clone(), hoster: hoster.clone(), billing: billing.clone() };
         let https = https.map(|(listener, kept)| {
             let (peers, unnamed) =
                 (edge::PeerClient::new(mesh.clone()), control::access::endpoint(control.clone(), &services));
@@ -287,6 +289,7 @@ impl Daemon {
         let mut tasks = vec![
             tokio::spawn(public.run()),
             tokio::spawn(hoster.run()),
+            tokio::spawn(billing.run()),
             tokio::spawn(edge::serve(edge_port, edge_kept, entry, leaving)),
             tokio::spawn(porch.serve(mesh.clone())),
             tokio::spawn(control::serve_with(control, Some(services), socket, control_port)),

@@ -21,6 +21,7 @@ pub mod content;
 pub mod runtime;
 pub mod hosting;
 pub mod hoster;
+pub mod billing;
 pub mod public;
 pub mod sockets;
 pub mod control;

@@ -348,6 +348,10 @@ impl Cells {
         self.open.values().filter(|replica| replica.can_hand_over()).count() + resting
     }
 
+    pub(crate) const fn linked(&self) -> &BTreeSet<NodeId> {
+        &self.linked
+    }
+
     /// The cells with a replica here.
     pub fn ids(&self) -> impl Iterator<Item = CellId> {
         self.open.keys().chain(self.resting.keys()).copied()

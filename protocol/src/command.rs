@@ -208,6 +208,9 @@ pub enum Command {
     /// Whether an operator is a member now. Answered with `Done`, or `Unauthorised`.
     #[n(29)]
     AuthoriseOperator(#[n(0)] OperatorId),
+    /// Answered with `Estimates` or `Done`.
+    #[n(30)]
+    Meter(#[n(0)] crate::metering::Order),
 }
 
 /// The answer to a [`Command`].
@@ -262,6 +265,8 @@ pub enum Reply {
     Needed(BTreeSet<ContentHash>),
     /// To `Contested`.
     Contested(BTreeSet<DomainClaim>),
+    /// To `Meter`.
+    Estimates(Vec<crate::metering::Estimate>),
 }
 
 /// How far a drain is.
@@ -349,6 +354,10 @@ pub struct PlanShown {
     pub price_per_hour: u64,
     /// Nodes that were left out, and why.
     pub rejected: Vec<(NodeId, String)>,
+    /// `None` when nothing is placed.
+    pub currency: Option<crate::resources::Currency>,
+    /// The part of `price_per_hour` for each instance.
+    pub instance_prices: Vec<u64>,
 }
 
 /// A replica or instance as planned.

@@ -303,6 +303,9 @@ pub enum InstanceChange {
     /// It no longer serves and cannot be restarted here, and why.
     #[n(3)]
     Lost(#[n(0)] String),
+    /// A sample from its [`crate::lease::Meter`]. Any but 0 wakes a parked instance.
+    #[n(4)]
+    Load(#[n(0)] u32),
 }
 
 /// Why bytes did not come.
@@ -494,6 +497,8 @@ pub enum Order {
     Seal(Box<Seal>),
     /// What this node knows of the app may have changed: see [`Command::Cells`].
     Reconcile(CellId),
+    /// Free what an idle instance uses, but go on metering its requests, and hold them until it has started again.
+    Park { instance: InstanceId, generation: u64 },
 }
 
 /// What to seal, and for whom.

@@ -27,6 +27,7 @@ pub mod away;
 pub mod converge;
 pub mod departure;
 pub mod survey;
+pub mod metering;
 pub mod bundle;
 
 pub mod cells;

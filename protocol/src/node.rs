@@ -10,6 +10,7 @@
 //! ```
 mod abroad;
 mod admitting;
+mod billing;
 mod calling;
 mod converging;
 mod departing;
@@ -56,6 +57,7 @@ use crate::{
     lease::{self, Leases},
     machine::{Deadline, Machine, Outbox},
     membership::{self, Membership},
+    metering::Metering,
     random::Seed,
     reach::{self, Reach, Wanter},
     record::{Keyring, Kind, Shared},
@@ -87,9 +89,10 @@ enum Part {
     Converge,
     Departure,
     Surveyor,
+    Metering,
 }
 
-const PARTS: [Part; 14] = [
+const PARTS: [Part; 15] = [
     Part::Reach,
     Part::Membership,
     Part::Roll,
@@ -104,6 +107,7 @@ const PARTS: [Part; 14] = [
     Part::Converge,
     Part::Departure,
     Part::Surveyor,
+    Part::Metering,
 ];
 
 /// What one part says to another.
@@ -123,6 +127,7 @@ enum HandOver {
     Converge(converge::Input),
     Departure(departure::Input),
     Surveyor(survey::Input),
+    Metering(billing::Event),
     /// The copy of a cell here answers, so old at most.
     Look {
         request: RequestId,
@@ -164,6 +169,9 @@ pub struct Node {
     /// `None` until the driver sets it.
     admission: Option<Box<capacity::Admission>>,
     driver_peers: BTreeSet<NodeId>,
+    /// `None` until the driver starts it.
+    metering: Option<Box<Metering>>,
+    billing_peers: BTreeSet<NodeId>,
     writes: Writes,
     fetches: Fetches,
     loads: Loads,
@@ -219,6 +227,8 @@ impl Node {
             handed_over: Ties::default(),
             admission: None,
             driver_peers: BTreeSet::new(),
+            metering: None,
+            billing_peers: BTreeSet::new(),
             writes: Writes::default(),
             fetches: Fetches::default(),
             loads: Loads::default(),
@@ -392,6 +402,7 @@ impl Node {
             Command::AuthoriseOperator(operator) => {
                 self.reply(context.request, self.check_member(operator).map(|()| Reply::Done))
             }
+            Command::Meter(order) => self.hand(HandOver::Metering(billing::Event::Order(context.request, order))),
             Command::Needed => self.tell_needed(context.request),
             Command::Word(word) => {
                 self.hand(HandOver::Membership(membership::Input::Word { request: context.request, word }));
@@ -575,6 +586,7 @@ impl Node {
                 self.hand(HandOver::Host(HostInput::Opened { cell, result }));
             }
             cells::Output::Closed(cell) => {
+                self.tell_meters(billing::Event::Changed(cell));
                 self.writes.forget(Writer::Replica(cell));
                 let write = self.writes.number();
                 let batch = WriteBatch { ops: vec![StoreOp::DropCell { cell }] };
@@ -607,6 +619,7 @@ impl Node {
                 self.hand(HandOver::Caller(caller::Input::Answers { from, request, result }));
             }
             cell::Output::Described(description) => {
+                self.tell_meters(billing::Event::Changed(cell));
                 self.app_changed(cell);
                 self.want_members(&description);
                 self.tell_stores(&description);

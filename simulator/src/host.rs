@@ -181,6 +181,8 @@ pub(crate) struct Running {
     /// The bytes that it runs.
     pub(crate) component: Option<ContentHash>,
     pub(crate) serves: bool,
+    /// Requests are held until it has started again.
+    pub(crate) parked: bool,
 }
 
 /// What came of one step of a machine.

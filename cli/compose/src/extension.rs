@@ -109,7 +109,7 @@ impl Translator<'_> {
             Value::Null => return Err(node.error(format!("`{path}` has no value"), "Give it one, or remove it.")),
             Value::Text(text) if LISTS.contains(&path) => text.split(',').map(str::trim).collect::<Vec<_>>().into(),
             Value::List(_) if LISTS.contains(&path) => node.strings()?.into(),
-            Value::Text(text) if path.starts_with("env.") => text.as_str().into(),
+            Value::Text(text) if path.starts_with("env.") || path.starts_with("cron.") => text.as_str().into(),
             Value::Text(_) if matches!(path, "place.allow_degraded" | "http.retry_keyed") => node.boolean()?.into(),
             Value::Text(text) => match (text.to_lowercase().parse::<bool>(), text.parse::<i64>()) {
                 (Ok(boolean), _) => boolean.into(),

@@ -105,6 +105,7 @@ impl Draft {
             }
         }
         self.app.check().map_err(|error| Failure::new(Exit::Usage, "container", error.0))?;
+        manifest.policy.cron.iter().try_for_each(|job| super::jobs::check_target(job, &self.app))?;
         self.reserve(&mut manifest.policy)?;
         let mut tree = Builder::new(owner);
         tree.add_bytes(APP_FILE, self.app.encode().into())?;

@@ -2,6 +2,7 @@
 
 mod compose;
 mod containers;
+mod jobs;
 mod single;
 
 use std::{collections::BTreeMap, fs, path::Path};
@@ -86,11 +87,7 @@ impl What {
     pub(crate) fn read(&self, name: Option<&str>) -> Result<Project, Failure> {
         let (found, draft) = self.find()?;
         let mut found = found.named(name)?;
-        if found.manifest.policy.scale.min == 0 {
-            let what =
-                "min = 0 in [scale]: scaling from zero is not supported yet, so the app could not serve requests";
-            return Err(Failure::new(Exit::Usage, "no-instance", what).next("set min = 1"));
-        }
+        found.manifest.policy.cron.iter().try_for_each(jobs::check_schedule)?;
         if self.port.is_some() && (draft.is_some() || found.container.is_none()) {
             return Err(Failure::new(Exit::Usage, "port", "--port applies only to a single container")
                 .next("remove it; in a compose file, set x-bocage.public to \"SERVICE:PORT\""));

@@ -11,8 +11,12 @@ use std::{
 
 use bocage_node::control::api::{App, AppStatus, Deployed, Problem};
 use bocage_protocol::{
-    cell::{TenantAction, state::RULES_OF_HTTP},
+    cell::{
+        TenantAction,
+        state::{RULES_OF_HTTP, RULES_OF_USAGE},
+    },
     id::CellId,
+    placement::Policy,
 };
 use clap::Args;
 use serde::{Deserialize, Serialize};
@@ -86,9 +90,7 @@ impl Deploy {
         } else if !package.secrets.is_empty() {
             say::warning("a deploy token cannot set secrets, so the app keeps its current ones");
         }
-        if package.manifest.policy.http.is_some() {
-            warn_of_old_nodes(&control, &deployed).await;
-        }
+        check_old_nodes(&control, cell, &package.manifest.policy).await?;
         let edge = edge_of(&control).await?;
         let mut live = live(&deployed, &edge);
         if !self.no_wait {
@@ -132,11 +134,31 @@ async fn roll_back(control: &Control, tenant: &Tenant, cell: CellId, release: u6
     }
 }
 
-async fn warn_of_old_nodes(control: &Control, deployed: &Deployed) {
-    let cell = deployed.cell.parse().expect("a node names cells by their ids");
-    if control.app_status(cell).await.is_ok_and(|status| status.cells.iter().any(|cell| cell.rules < RULES_OF_HTTP)) {
-        say::warning("[http] is ignored because some of the app's nodes are too old: deploy again after they upgrade");
+/// Reports the settings that the app's cell is too old for.
+async fn check_old_nodes(control: &Control, cell: CellId, policy: &Policy) -> Result<(), Failure> {
+    let Ok(status) = control.app_status(cell).await else { return Ok(()) };
+    let is_tuned =
+        policy.scale.target_concurrency != Policy::default().scale.target_concurrency || policy.cooldown_ms.is_some();
+    for (name, is_set, rules) in [
+        ("[http]", policy.http.is_some(), RULES_OF_HTTP),
+        ("[[cron]]", !policy.cron.is_empty(), RULES_OF_USAGE),
+        ("autoscaling", is_tuned || policy.scale.parks(), RULES_OF_USAGE),
+    ] {
+        if is_set && status.cells.iter().any(|cell| cell.rules < rules) {
+            say::warning(format!(
+                "{name} is ignored because some of the app's nodes are too old: deploy again after they upgrade"
+            ));
+        }
     }
+    if policy.scale.parks() && status.scaling.is_none() && status.instances.is_empty() {
+        return Err(Failure::new(
+            Exit::Partial,
+            "no-instance",
+            "the release is committed, but its nodes cannot scale from zero",
+        )
+        .next("set min = 1 in [scale]"));
+    }
+    Ok(())
 }
 
 /// Whether no other tenant has a domain of the app's manifest.

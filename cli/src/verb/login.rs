@@ -89,8 +89,9 @@ async fn redeem(at: &Invocation, tenant: &Tenant, invite: &Access) -> Result<Acc
     let mut access: Access =
         control::decode(&control.call(Method::POST, "/v1/login", codec::encode(&invite.pass).0).await?)?;
     access.endpoints = logins::merge(access.endpoints, &invite.endpoints);
+    let sponsorship = super::billing::terms::accept(invite, tenant, at.say)?;
     all.retain(|login| (login.tenant, login.access.mesh) != (tenant.id(), access.mesh));
-    all.insert(0, logins::Login { tenant: tenant.id(), access: access.clone(), made: wall() });
+    all.insert(0, logins::Login { tenant: tenant.id(), access: access.clone(), made: wall(), sponsorship });
     logins::save(&all).map(|()| access)
 }
 

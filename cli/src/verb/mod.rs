@@ -21,6 +21,7 @@ pub(crate) mod kv;
 pub(crate) mod secrets;
 pub(crate) mod domains;
 pub(crate) mod tokens;
+pub(crate) mod billing;
 pub(crate) mod rm;
 pub(crate) mod export;
 pub(crate) mod import;
@@ -55,6 +56,13 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
             Failure::new(Exit::Usage, "node", what).next("pass the address of a running node: --node HOST:PORT")
         );
     }
+    if at.say.format == crate::say::Format::Csv
+        && !matches!(cli.verb, Verb::Bill(_) | Verb::Earnings(_) | Verb::Settle(_))
+    {
+        return Err(
+            Failure::new(Exit::Usage, "output", "only bill, earnings and settle write CSV").next("use --output json")
+        );
+    }
     match cli.verb {
         Verb::Node(node) => node.run(&at),
         Verb::Mesh(mesh) => mesh.run(&at),
@@ -84,6 +92,11 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Domains(domains) => wait(domains.run(&at)),
         Verb::Tokens(tokens) => wait(tokens.run(&at)),
         Verb::Tenant(tenant) => wait(tenant.run(&at)),
+        Verb::Bill(bill) => wait(bill.run(&at)),
+        Verb::Budget(budget) => wait(budget.run(&at)),
+        Verb::Earnings(earnings) => wait(earnings.run(&at)),
+        Verb::Invoice(invoice) => wait(invoice.run(&at)),
+        Verb::Settle(settle) => wait(settle.run(&at)),
         Verb::Rm(rm) => wait(rm.run(&at)),
         Verb::Export(export) => wait(export.run(&at)),
         Verb::Import(import) => wait(import.run(&at)),

@@ -2,14 +2,15 @@
 use std::fmt::Write as _;
 
 use bocage_node::control::api::Plan as Shown;
-use bocage_protocol::{placement::estimated_round_trip, time::millis};
+use bocage_protocol::{
+    cell::billing::Amount,
+    placement::{Policy, estimated_round_trip},
+    time::millis,
+};
 use clap::Args;
 
 use super::status::survives;
-use crate::{failure::Failure, invocation::Invocation, say};
-
-/// Hours of a month, as prices count them.
-const MONTH_HOURS: u128 = 730;
+use crate::{control::Control, failure::Failure, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
@@ -33,7 +34,11 @@ impl Plan {
             at.say.step("The price excludes the storage of images and site files, which a plan does not read.");
         }
         let fsync_ms = fsync_ms(&plan).filter(|_| policy.has_volumes());
-        at.say.result(&Planned { plan, fsync_ms }, shown);
+        let quote = quote(&control, policy, &plan).await;
+        let [month_min_micros, month_max_micros] = [0, 1].map(|bound| quote.map(|it| it[bound].micros));
+        at.say.result(&Planned { plan, fsync_ms, month_min_micros, month_max_micros }, |it| {
+            shown(it, &cost(policy, &it.plan, quote))
+        });
         Ok(())
     }
 }
@@ -44,6 +49,32 @@ struct Planned {
     plan: Shown,
     #[serde(skip_serializing_if = "Option::is_none")]
     fsync_ms: Option<u64>,
+    month_min_micros: Option<u64>,
+    month_max_micros: Option<u64>,
+}
+
+/// A month at `min` and at `max`. Each further instance counts at the highest price among the nodes that could run one.
+async fn quote(control: &Control, policy: &Policy, plan: &Shown) -> Option<[Amount; 2]> {
+    let currency = plan.currency.as_ref()?.parse().ok()?;
+    let max_price = Some(bocage_protocol::resources::Money { minor: u64::MAX, currency });
+    let mut widest = Policy { allow_degraded: true, max_price, ..policy.clone() };
+    widest.scale.min = widest.scale.max;
+    let further = control.plan(&widest).await.map(|it| it.instance_prices_micro).unwrap_or_default();
+    let each = further.iter().chain(&plan.instance_prices_micro).max().copied().unwrap_or(0);
+    let added = u64::from(policy.scale.max).saturating_sub(plan.instance_prices_micro.len() as u64);
+    let [min, max] = [0, added]
+        .map(|count| Amount::monthly(plan.price_per_hour_micro.saturating_add(each.saturating_mul(count)), currency));
+    Some([min, policy.max_price.map(Amount::from).filter(|limit| limit.micros < max.micros).unwrap_or(max)])
+}
+
+fn cost(policy: &Policy, plan: &Shown, quote: Option<[Amount; 2]>) -> String {
+    let Some([least, most]) = quote else {
+        // An older node does not name the currency.
+        let amount = Amount::monthly(plan.price_per_hour_micro, super::offer::set::euro()).decimal(2);
+        return format!("{amount} per month, in the currency of the offers");
+    };
+    let limit = if policy.max_price.map(Amount::from) == Some(most) { " (limited by max_price)" } else { "" };
+    format!("{least} per month at min = {}, and up to {most} at max = {}{limit}", policy.scale.min, policy.scale.max)
 }
 
 /// The estimated round trip from the instance to the nearest quorum.
@@ -60,7 +91,7 @@ fn fsync_ms(plan: &Shown) -> Option<u64> {
     round_trips.get(round_trips.len() / 2).copied()
 }
 
-fn shown(Planned { plan, fsync_ms }: &Planned) -> String {
+fn shown(Planned { plan, fsync_ms, .. }: &Planned, cost: &str) -> String {
     let mut text = say::table(
         ["ROLE", "OPERATOR", "JURISDICTION", "SITE", "NODE", "REASON"],
         plan.placed.iter().map(|placed| {
@@ -74,10 +105,8 @@ fn shown(Planned { plan, fsync_ms }: &Planned) -> String {
             ]
         }),
     );
-    let micro = u128::from(plan.price_per_hour_micro) * MONTH_HOURS;
-    let cents = micro.div_ceil(1_000_000);
     let _ = writeln!(text, "\nsurvives {}", survives(&plan.grade));
-    let _ = writeln!(text, "costs {}.{:02} per month, in the currency of the offers", cents / 100, cents % 100);
+    let _ = writeln!(text, "costs {cost}");
     if let Some(ms) = fsync_ms {
         let _ =
             writeln!(text, "each fsync takes about {ms} ms more than on a local disk, estimated from the countries");

@@ -30,7 +30,7 @@ impl Restart {
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), app).await?;
         let status = control.app_status(cell).await?;
-        if status.scale_max == 0 || (status.scale_min == 0 && status.instances.is_empty()) {
+        if status.scale_max == 0 || (!status.is_started() && status.instances.is_empty()) {
             return Err(Failure::new(
                 Exit::Conflict,
                 "stopped",

@@ -26,6 +26,7 @@ impl Rm {
             confirm(&self.app)?;
         }
         let applied = control.submit(cell, &tenant.command(Some(cell), TenantAction::Remove)).await?;
+        super::billing::books::keep_final(&control, tenant.id(), &self.app).await;
         at.say.done(
             &applied,
             format!("Deleted {}. Its nodes erase any volumes now, and the remaining data in 7 days.", self.app),

@@ -1,4 +1,5 @@
 //! `bocage scale APP`: how many instances run, from now on and without a new release.
+use bocage_node::control::api::Instance;
 use bocage_protocol::{cell::TenantAction, id::CellId};
 use clap::Args;
 
@@ -13,7 +14,7 @@ use crate::{
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true, id = "bounds")]
 pub(crate) struct Bounds {
-    /// Minimum instances in the home jurisdictions; with 0, the last instance keeps running but is not replaced
+    /// Minimum instances in the home jurisdictions; with 0, an idle app is parked until its next request
     #[arg(long, value_name = "N")]
     min: Option<u32>,
     /// Maximum instances, including remote ones and replacements; 0 stops the app and keeps its data
@@ -50,11 +51,18 @@ impl Scale {
         if !self.detach && status::running_at_home(&now) < min as usize {
             until_grown(&control, cell, min as usize).await?;
         }
+        let parks = min == 0 && max > 0;
+        if !self.detach && parks && now.scaling.is_some() && !now.instances.iter().any(Instance::serves) {
+            let release = now.releases.iter().find(|it| it.current).map_or(0, |it| it.number);
+            super::deploy::until_running(&control, cell, release).await?;
+        }
         at.say.done(&applied, format!("Scaled {}: {min} to {max} instances.", self.app));
-        if min == 0 && max > 0 && status::running_at_home(&now) > 0 {
-            at.say.step(
-                "One instance keeps running, because scaling from zero is not supported yet. Use `--max 0` to stop it.",
-            );
+        if parks {
+            at.say.step(if now.scaling.is_some() {
+                "When it is idle, it is parked until its next request."
+            } else {
+                "Some of the app's nodes are too old to scale to or from zero, so it is not parked or woken."
+            });
         }
         Ok(())
     }

@@ -23,6 +23,7 @@ impl Status {
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
         let status = control.app_status(cell).await?;
+        super::billing::view::warn(&status.app, &status.billing);
         let running = status.instances.iter().filter(|it| status.kind == "container" && it.state == "running");
         let asked = running.take(SHOWN_INSTANCES_MAX).map(async |it| {
             let services: Option<Vec<_>> =
@@ -130,10 +131,50 @@ fn shown(status: &AppStatus) -> String {
         let few = format!("only {running} of {wanted} home instances are running");
         let _ = writeln!(text, "\n{}: {}", say::red(&few), why_too_few(status));
     }
+    text.extend(load(status));
+    text.extend(jobs(status));
     if !status.secrets.is_empty() {
         let _ = writeln!(text, "\nsecrets: {}", status.secrets.join(", "));
     }
     text
+}
+
+fn load(status: &AppStatus) -> Option<String> {
+    let scaling = status.scaling.as_ref()?;
+    if !status.instances.is_empty() && status.instances.iter().all(|it| it.state == "parked") {
+        return Some("\nidle: the next request starts an instance\n".into());
+    }
+    let mut text = format!(
+        "\nload: about {} requests in flight, target {} per instance; {} needed\n",
+        scaling.concurrency,
+        scaling.target_concurrency,
+        say::counted(scaling.needed as usize, "instance")
+    );
+    if let Some(limit) = &scaling.limited_by {
+        let fix = match &limit[..] {
+            "max" if !status.volumes.is_empty() => "an app with volumes runs one instance, so raise its resources",
+            "max" => "raise scale.max",
+            "max_price" => "raise place.max_price",
+            "budget" => "raise the monthly budget",
+            _ => "no other node in place.home has had room for an instance within max_price",
+        };
+        let _ = writeln!(text, "{}: {fix}", say::red(&format!("growth is limited by {limit}")));
+    }
+    (scaling.needed > 0).then_some(text)
+}
+
+fn jobs(status: &AppStatus) -> Option<String> {
+    let time = |ms: Option<u64>| ms.map_or_else(|| "never".to_owned(), say::time);
+    let rows = status.cron.iter().map(|job| {
+        [
+            job.name.clone(),
+            job.schedule.clone(),
+            time(job.next_ms),
+            time(job.last_ms),
+            say::printable(job.result.as_deref().unwrap_or_default()),
+        ]
+    });
+    (!status.cron.is_empty()).then(|| format!("\n{}", say::table(["JOB", "SCHEDULE", "NEXT", "LAST", "RESULT"], rows)))
 }
 
 /// How many instances serve that count towards `scale.min`.

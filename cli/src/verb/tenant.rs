@@ -22,10 +22,12 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Tenant {
-    /// Print an invite that lets one tenant use the mesh's public endpoints
+    /// Print an invite that lets one tenant use the mesh, with you as their billing hoster
     Invite(Invite),
     #[command(flatten)]
     Conditions(Tenants),
+    #[command(flatten)]
+    Suspension(super::billing::suspend::Suspension),
 }
 
 #[derive(Debug, Args)]
@@ -41,6 +43,7 @@ impl Tenant {
     pub(crate) async fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
         match self {
             Self::Invite(invite) => invite.run(at).await.map(|()| ExitCode::SUCCESS),
+            Self::Suspension(suspension) => suspension.run(at).await,
             Self::Conditions(conditions) => conditions.run(at).await,
         }
     }

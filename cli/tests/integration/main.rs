@@ -1,5 +1,6 @@
 //! Tests of the `bocage` binary, with real processes. They share one executable, so they are linked once.
 mod common;
+mod billing;
 mod converging;
 mod demo;
 mod disks;

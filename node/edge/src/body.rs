@@ -19,6 +19,11 @@ pub fn full(bytes: impl Into<Bytes>) -> Body {
     Full::new(bytes.into()).map_err(|never| match never {}).boxed_unsync()
 }
 
+/// The same body, which drops `kept` when it is dropped.
+pub fn keeping(body: Body, kept: impl Send + Unpin + 'static) -> Body {
+    Body::new(Keeping::new(body, kept))
+}
+
 /// Any body, boxed.
 pub(super) fn boxed<B>(body: B) -> Body
 where

@@ -39,7 +39,7 @@ use hyper_util::{
 };
 use tokio::net::{TcpListener, TcpStream};
 
-pub use body::{Body, full};
+pub use body::{Body, full, keeping};
 pub use entry::Entry;
 pub use frontend::{Frontend, PeerClient};
 pub use idempotency::Idempotent;

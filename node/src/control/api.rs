@@ -1,6 +1,6 @@
 //! What the control API says, in JSON: the names are promises. Fields are only ever added.
 use bocage_protocol::{
-    cell::{Description, InstanceState, TenantCommand},
+    cell::{Description, GrowthLimit, InstanceState, TenantCommand},
     command::{KeysShown, NodeStatus, PlanShown},
     id::{CellId, NodeId, OperatorId},
     identity::{Endorsed, Genesis, Signed, Succession},
@@ -109,7 +109,7 @@ pub struct Instance {
     pub jurisdiction: String,
     /// The place that fails together.
     pub site: String,
-    /// `starting`, `running`, `stopping` or `failed`.
+    /// `starting`, `running`, `parked`, `stopping` or `failed`.
     pub state: String,
     /// The release that it serves, where its host says so: an earlier one while the current one starts, or if that does not.
     pub release: Option<u64>,
@@ -176,6 +176,42 @@ pub struct AppStatus {
     /// Hosters that have asked for the app to be moved, each with its reason.
     #[serde(default)]
     pub evictions: Vec<String>,
+    /// Absent if some of the app's voters are too old to scale on load.
+    #[serde(default)]
+    pub scaling: Option<Scaling>,
+    /// Its scheduled jobs.
+    #[serde(default)]
+    pub cron: Vec<CronJob>,
+    /// Its billing hoster, budget and suspension.
+    #[serde(default)]
+    pub billing: crate::billing::Standing,
+}
+
+/// What the autoscaler sees and wants.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Scaling {
+    /// Requests in flight on all instances, as last reported. Hosts do not report small changes.
+    pub concurrency: u64,
+    /// Per instance.
+    pub target_concurrency: u32,
+    /// Home instances that this load needs, whatever the limits.
+    pub needed: u32,
+    /// Home instances that the cell aims for, running or parked.
+    pub desired: u32,
+    /// What keeps it from growing: `max`, `max_price`, `budget` or `capacity`.
+    pub limited_by: Option<String>,
+}
+
+/// A scheduled job. Times are in milliseconds since the Unix epoch.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CronJob {
+    pub name: String,
+    pub schedule: String,
+    pub next_ms: Option<u64>,
+    /// The tick of its last run.
+    pub last_ms: Option<u64>,
+    /// `ok`, `running`, `interrupted`, or what went wrong.
+    pub result: Option<String>,
 }
 
 /// A plan.
@@ -189,6 +225,12 @@ pub struct Plan {
     pub placed: Vec<Placed>,
     /// Nodes left out, and why.
     pub rejected: Vec<Rejected>,
+    /// Of the prices.
+    #[serde(default)]
+    pub currency: Option<String>,
+    /// The part of the price for each instance.
+    #[serde(default)]
+    pub instance_prices_micro: Vec<u64>,
 }
 
 /// A replica or instance as planned.
@@ -441,7 +483,21 @@ pub fn grade(grade: Grade) -> String {
     .to_owned()
 }
 
+impl Instance {
+    /// Whether it takes requests: it runs, or starts on the first one.
+    #[must_use]
+    pub fn serves(&self) -> bool {
+        matches!(&self.state[..], "running" | "parked")
+    }
+}
+
 impl AppStatus {
+    /// Whether its cell keeps at least one lease.
+    #[must_use]
+    pub fn is_started(&self) -> bool {
+        self.scale_min > 0 || (self.scale_max > 0 && self.scaling.is_some())
+    }
+
     /// As a cell describes it.
     #[must_use]
     pub fn of(description: &Description) -> Self {
@@ -485,6 +541,9 @@ impl AppStatus {
             }
             .to_owned(),
             volumes: policy.volumes.iter().map(|volume| volume.name.clone()).collect(),
+            billing: description.account().map(Into::into).unwrap_or_default(),
+            scaling: (description.rules >= bocage_protocol::cell::state::RULES_OF_USAGE).then(|| scaling(description)),
+            cron: crate::hosting::cron::status(description),
             last_failure: crate::hosting::last_failure(description),
             evictions: description
                 .hosting
@@ -497,10 +556,28 @@ impl AppStatus {
     }
 }
 
+fn scaling(app: &Description) -> Scaling {
+    let (scale, state) = (app.policy.scale, app.scaling.clone().unwrap_or_default());
+    let name = |limit| match limit {
+        GrowthLimit::Max => "max",
+        GrowthLimit::Price => "max_price",
+        GrowthLimit::Budget => "budget",
+        GrowthLimit::Capacity => "capacity",
+    };
+    Scaling {
+        concurrency: app.leases.iter().map(|lease| u64::from(lease.concurrency_milli())).sum::<u64>().div_ceil(1_000),
+        target_concurrency: scale.target_concurrency,
+        needed: state.needed,
+        desired: state.desired.max(scale.min).max(scale.parks().into()),
+        limited_by: state.limit.map(name).map(str::to_owned),
+    }
+}
+
 fn instance(lease: &bocage_protocol::cell::LeaseInfo, policy: &bocage_protocol::placement::Policy) -> Instance {
     let (state, reason) = match &lease.state {
         InstanceState::Starting if lease.retired.is_some() => ("stopping", None),
         InstanceState::Starting => ("starting", None),
+        InstanceState::Running if lease.is_parked() => ("parked", None),
         InstanceState::Running => ("running", lease.served.as_ref().and_then(|served| served.stuck.clone())),
         InstanceState::Failed(why) => ("failed", Some(why.clone())),
     };
@@ -542,6 +619,8 @@ impl From<PlanShown> for Plan {
         Self {
             grade: grade(plan.grade),
             price_per_hour_micro: plan.price_per_hour,
+            currency: plan.currency.map(|it| it.to_string()),
+            instance_prices_micro: plan.instance_prices,
             placed: plan
                 .placed
                 .into_iter()

@@ -1,6 +1,6 @@
 //! A tenant's access to running containers, and to a release's files.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     Json, Router,
@@ -19,7 +19,10 @@ use super::{
     trees::Hosted,
     tunnel::{App, Upgrade},
 };
-use crate::hosting::pod::Pod;
+use crate::hosting::{activator::InUse, pod::Pod};
+
+/// A pod that has just started or woken gets this long to open a private port.
+const LISTEN_MAX: Duration = Duration::from_secs(5);
 
 #[derive(OpenApi)]
 #[openapi(paths(services, settled, exec, connect, download))]
@@ -52,6 +55,11 @@ async fn running<'a>(host: &'a Hosted, app: &App) -> Result<(&'a Client, Arc<Pod
     host.runner().ok().map(|runner| &runner.pods).zip(pod).ok_or_else(absent)
 }
 
+/// Starts a parked instance, and keeps it running for a session.
+async fn wake(host: &Hosted, app: &App) -> Option<InUse> {
+    host.instances.enter(app.leases.iter().find(|lease| lease.node == host.apps.me)?.instance).await
+}
+
 /// List the services of the app's instance on a node, with their state, restarts and resource use.
 #[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/services",
     params(("cell" = String, Path), ("node" = String, Path)),
@@ -78,8 +86,9 @@ async fn settled(host: Hosted, app: App) -> Json<bool> {
     responses((status = 101)))]
 async fn exec(host: Hosted, app: App, upgrade: Upgrade, body: Bytes) -> Result<Response, No> {
     let exec = serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))?;
+    let in_use = wake(&host, &app).await;
     let (client, pod) = running(&host, &app).await?;
-    Ok(upgrade.pipe(client.exec(&pod.name, exec).await?))
+    Ok(upgrade.pipe_keeping(client.exec(&pod.name, exec).await?, in_use))
 }
 
 #[derive(Deserialize)]
@@ -94,10 +103,18 @@ struct Port {
         ("service" = Option<String>, Query)),
     responses((status = 101)))]
 async fn connect(host: Hosted, app: App, upgrade: Upgrade, Query(to): Query<Port>) -> Result<Response, No> {
+    let in_use = wake(&host, &app).await;
     let (client, pod) = running(&host, &app).await?;
-    let stream = client.connect(&pod.name, to.service.as_deref(), to.port).await?;
+    let stream = loop {
+        match client.connect(&pod.name, to.service.as_deref(), to.port).await {
+            Err(error) if error.kind == ErrorKind::Refused && pod.created.elapsed() < LISTEN_MAX => {
+                tokio::time::sleep(Duration::from_millis(50)).await
+            }
+            result => break result?,
+        }
+    };
     let _ = stream.set_nodelay(true);
-    Ok(upgrade.pipe(stream))
+    Ok(upgrade.pipe_keeping(stream, in_use))
 }
 
 #[derive(Deserialize)]

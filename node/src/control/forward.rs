@@ -76,7 +76,7 @@ pub(super) async fn to_member(
     })
 }
 
-async fn send(mesh: &Mesh, peer: NodeId, mut request: Request) -> Result<Response, BoxError> {
+pub(crate) async fn send(mesh: &Mesh, peer: NodeId, mut request: Request) -> Result<Response, BoxError> {
     let stream = mesh.open(peer, Purpose::Control).await?;
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
@@ -89,7 +89,8 @@ pub(super) async fn serve(router: Router, mesh: &Mesh) {
     let Some(mut incoming) = mesh.incoming(Purpose::Control) else { return };
     let mut server = hyper::server::conn::http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(HEADERS_MAX).max_buf_size(HEADER_BYTES_MAX as usize);
-    while let Some((_, stream)) = incoming.recv().await {
-        tokio::spawn(server.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router.clone())));
+    while let Some((peer, stream)) = incoming.recv().await {
+        let router = router.clone().layer(axum::Extension(peer));
+        tokio::spawn(server.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router)));
     }
 }

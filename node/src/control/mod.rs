@@ -9,7 +9,8 @@ mod bodies;
 pub mod doctor;
 pub mod drain;
 pub mod export;
-mod forward;
+mod billing;
+pub(crate) mod forward;
 mod hoster;
 mod keys;
 mod logs;
@@ -143,6 +144,7 @@ pub async fn serve(control: Arc<Control>, unix: UnixListener, tcp: TcpListener) 
 pub(crate) struct Services {
     pub(crate) public: Arc<Public>,
     pub(crate) hoster: Arc<Hoster>,
+    pub(crate) billing: Arc<crate::billing::Billing>,
 }
 
 impl Services {
@@ -151,6 +153,7 @@ impl Services {
             .layer(axum::Extension(self.public.host.clone()))
             .layer(axum::Extension(self.public.clone()))
             .layer(axum::Extension(self.hoster.clone()))
+            .layer(axum::Extension(self.billing.clone()))
     }
 }
 

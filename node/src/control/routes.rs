@@ -27,7 +27,7 @@ use super::{
     Control, access,
     api::{self, AppStatus},
     auth::{Caller, Via},
-    containers,
+    billing, containers,
     doctor::{self, Around, Health, Relaying},
     domains, forward,
     hoster::{self, Managed},
@@ -108,6 +108,7 @@ fn openapi() -> utoipa::openapi::OpenApi {
         access::Api::openapi(),
         domains::Api::openapi(),
         hoster::Api::openapi(),
+        billing::Api::openapi(),
         containers::Api::openapi(),
         volumes::Api::openapi(),
     ]
@@ -145,6 +146,7 @@ pub(super) fn guarded(control: &Shared, via: Via) -> Router<Shared> {
         .merge(trees::routes())
         .merge(access::routes())
         .merge(hoster::routes())
+        .merge(billing::routes())
         .merge(on_one_node(control))
         .merge(private_reads().route_layer(middleware::from_fn_with_state(Arc::clone(control), forward::to_member)))
         .route_layer(middleware::from_fn_with_state((Arc::clone(control), via), enter))
@@ -175,6 +177,7 @@ fn private_reads() -> Router<Shared> {
         .route("/v1/cells/{cell}/capture/{content}", get(super::export::piece))
         .route("/v1/cells/{cell}/components/{content}", get(super::export::component))
         .route("/v1/cells/{cell}/logs", get(super::logs::logs))
+        .route("/v1/cells/{cell}/terms", get(billing::terms))
         .merge(domains::routes())
 }
 
@@ -182,7 +185,9 @@ fn private_reads() -> Router<Shared> {
 pub(super) fn peer_router(control: Shared) -> Router {
     private_reads()
         .merge(on_one_node(&control))
+        .route("/v1/bill", post(billing::bill))
         .route_layer(middleware::from_fn_with_state((Arc::clone(&control), Via::Peer), enter))
+        .route(crate::billing::PEER_PATH, post(billing::from_peer))
         .with_state(control)
 }
 

@@ -123,7 +123,19 @@ impl Upgrade {
             .into_response()
     }
 
-    pub(super) fn pipe(self, mut other: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Response {
-        self.accept(|mut client| async move { copy_bidirectional(&mut client, &mut other).await })
+    pub(super) fn pipe(self, other: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Response {
+        self.pipe_keeping(other, ())
+    }
+
+    /// Drops `kept` when the session ends.
+    pub(super) fn pipe_keeping(
+        self,
+        mut other: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        kept: impl Send + 'static,
+    ) -> Response {
+        self.accept(|mut client| async move {
+            let _kept = kept;
+            copy_bidirectional(&mut client, &mut other).await
+        })
     }
 }

@@ -101,7 +101,7 @@ impl Hoster {
             connected.count() < app.policy.voters as usize
         });
         set(&gauges.under_replicated, short.count());
-        for state in ["starting", "running", "stopping", "failed"] {
+        for state in ["starting", "running", "parked", "stopping", "failed"] {
             let leases = apps.iter().flat_map(|app| self.leases(app)).filter(|lease| usage::state(lease) == state);
             set(&gauges.instances.get_or_create(&[("state", state)]), leases.count());
         }

@@ -77,9 +77,7 @@ impl Hoster {
 
     fn describe(&self, app: &Description, tenant_alias: Option<String>, used: Measured) -> HostedApp {
         let replica = self.role(app);
-        let of_replica = replica.map(|_| app.policy.replica).unwrap_or_default();
-        let Resources { cpu_millis, memory_bytes, disk_bytes } =
-            self.leases(app).fold(of_replica, |sum, _| sum.plus(&app.policy.instance));
+        let Resources { cpu_millis, memory_bytes, disk_bytes } = app.reserved_on(self.host.apps.me);
         HostedApp {
             app: app.app.clone(),
             cell: app.cell.to_string(),
@@ -103,7 +101,7 @@ impl Hoster {
         groups: Option<&[bocage_volume::Status]>,
     ) -> Measured {
         let of_instance = |lease: &LeaseInfo| {
-            let Some(pod) = self.host.instances.pod(lease.instance) else {
+            let Some(Some(pod)) = futures::FutureExt::now_or_never(self.host.instances.pod(lease.instance)) else {
                 let (cpu, memory) = self.wasm.used(lease.instance).unwrap_or_default();
                 return Some((u64::try_from(cpu.as_micros()).unwrap_or(u64::MAX), memory));
             };
@@ -178,6 +176,7 @@ pub(super) fn state(lease: &LeaseInfo) -> &'static str {
     match lease.state {
         _ if lease.retired.is_some() => "stopping",
         InstanceState::Starting => "starting",
+        InstanceState::Running if lease.is_parked() => "parked",
         InstanceState::Running => "running",
         InstanceState::Failed(_) => "failed",
     }

@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use bocage_edge::{Idempotent, problem};
+use bocage_edge::{Idempotent, keeping, problem};
 use bocage_protocol::{
     id::InstanceId,
     io::Start,
@@ -15,7 +15,13 @@ use futures::future::BoxFuture;
 use http::{Request, Response};
 use tokio::sync::watch;
 
-use super::{Host, lock, pod::Pod, supervisor::Supervisor};
+use super::{
+    Host,
+    activator::{Activator, InUse},
+    lock,
+    pod::Pod,
+    supervisor::Supervisor,
+};
 use crate::{
     handle::NodeHandle,
     runtime::{Body, RequestContext, RunError, Runtime, WasmRuntime},
@@ -24,20 +30,29 @@ use crate::{
 pub(crate) struct Instances {
     pub(super) wasm: Arc<WasmRuntime>,
     components: Idempotent,
+    node: NodeHandle,
+    /// One for each lease.
+    activators: Mutex<BTreeMap<InstanceId, Arc<Activator>>>,
     /// Sites and containers. Removing a slot stops its instance.
     slots: Mutex<BTreeMap<InstanceId, Slot>>,
 }
 
 struct Slot {
-    wanted: watch::Sender<Start>,
+    wanted: watch::Sender<Wanted>,
     serving: watch::Receiver<Serving>,
+}
+
+#[derive(Clone)]
+pub(super) struct Wanted {
+    pub(super) start: Start,
+    pub(super) is_parked: bool,
 }
 
 #[derive(Clone)]
 pub(super) enum Serving {
     /// An earlier release may still serve as a component.
     Nothing,
-    /// Requests wait while an app with volumes restarts.
+    /// Requests wait while the instance is parked, or an app with volumes restarts.
     Held,
     Site(Arc<bocage_site::Site>),
     Pod(Arc<Pod>),
@@ -45,26 +60,61 @@ pub(super) enum Serving {
 
 impl Instances {
     pub(super) fn new(node: NodeHandle, wasm: Arc<WasmRuntime>) -> Self {
-        Self { components: Idempotent::new(node, wasm.clone()), wasm, slots: Mutex::default() }
+        Self {
+            components: Idempotent::new(node.clone(), wasm.clone()),
+            node,
+            activators: Mutex::default(),
+            wasm,
+            slots: Mutex::default(),
+        }
+    }
+
+    pub(super) fn activator(&self, instance: InstanceId, generation: u64) -> Arc<Activator> {
+        let new = || Arc::new(Activator::new(self.node.clone(), instance, generation));
+        lock(&self.activators).entry(instance).or_insert_with(new).clone()
+    }
+
+    /// Wakes the instance if it is parked. `None`: it has no lease here.
+    pub(crate) async fn enter(&self, instance: InstanceId) -> Option<InUse> {
+        let activator = lock(&self.activators).get(&instance)?.clone();
+        Some(activator.enter().await)
+    }
+
+    pub(super) fn park(&self, instance: InstanceId, generation: u64) {
+        self.activator(instance, generation).hold();
+        self.wasm.stop(instance, generation);
+        if let Some(slot) = lock(&self.slots).get(&instance) {
+            slot.wanted.send_modify(|wanted| wanted.is_parked = true);
+        }
+    }
+
+    /// Stops whatever runs. Held requests go to another instance.
+    pub(super) fn end(&self, instance: InstanceId, generation: u64) {
+        self.stop(instance, u64::MAX);
+        self.wasm.stop(instance, generation);
+        if let Some(activator) = lock(&self.activators).remove(&instance) {
+            activator.open();
+        }
     }
 
     /// Starts a site or container, or rolls it to a new release.
     pub(super) fn start(&self, host: &Arc<Host>, start: Start) {
-        let mut slots = lock(&self.slots);
-        if let Some(slot) = slots.get(&start.instance) {
-            slot.wanted.send_replace(start);
+        let (instance, activator) = (start.instance, self.activator(start.instance, start.generation));
+        let (order, mut slots) = (Wanted { start, is_parked: false }, lock(&self.slots));
+        if let Some(slot) = slots.get(&instance) {
+            slot.wanted.send_replace(order);
             return;
         }
-        let (instance, (wanted, orders)) = (start.instance, watch::channel(start));
+        let (wanted, orders) = watch::channel(order);
         let (serves, serving) = watch::channel(Serving::Nothing);
         slots.insert(instance, Slot { wanted, serving });
-        tokio::spawn(Supervisor::new(host.clone(), instance, serves).run(orders));
+        tokio::spawn(Supervisor::new(host.clone(), instance, activator, serves).run(orders));
     }
 
     /// Stops a site or container, unless it was ordered to run `release` or a later one.
     pub(super) fn stop(&self, instance: InstanceId, release: u64) {
         let mut slots = lock(&self.slots);
-        if slots.get(&instance).is_some_and(|slot| slot.wanted.borrow().release < release) {
+        if slots.get(&instance).is_some_and(|slot| slot.wanted.borrow().start.release < release) {
             slots.remove(&instance);
         }
     }
@@ -77,23 +127,22 @@ impl Instances {
     pub(crate) fn is_settled(&self, instance: InstanceId, secrets: u64) -> bool {
         lock(&self.slots).get(&instance).is_some_and(|slot| {
             let wanted = slot.wanted.borrow();
-            wanted.secrets.key_generation >= secrets
-                && matches!(&*slot.serving.borrow(), Serving::Pod(pod) if pod.name == super::launch::pod_name(&wanted))
+            wanted.start.secrets.key_generation >= secrets
+                && matches!(&*slot.serving.borrow(), Serving::Pod(pod) if pod.name == super::launch::pod_name(&wanted.start))
         })
     }
 
     /// The pod that serves, once any restart is over.
     pub(crate) async fn pod(&self, instance: InstanceId) -> Option<Arc<Pod>> {
+        lock(&self.activators).get(&instance).filter(|it| !it.is_parked())?;
         let mut serving = lock(&self.slots).get(&instance)?.serving.clone();
         match &*serving.wait_for(|it| !matches!(it, Serving::Held)).await.ok()? {
             Serving::Pod(pod) => Some(pod.clone()),
             _ => None,
         }
     }
-}
 
-impl Runtime for Instances {
-    fn serve(
+    fn dispatch(
         &self,
         instance: InstanceId,
         request: Request<Body>,
@@ -112,6 +161,21 @@ impl Runtime for Instances {
                 _ if self.wasm.runs(instance) => self.components.serve(instance, request, context).await,
                 _ => Err(RunError::NotRunning),
             }
+        })
+    }
+}
+
+impl Runtime for Instances {
+    fn serve(
+        &self,
+        instance: InstanceId,
+        request: Request<Body>,
+        context: RequestContext,
+    ) -> BoxFuture<'_, Result<Response<Body>, RunError>> {
+        Box::pin(async move {
+            let entered = tokio::time::timeout_at(context.deadline.into(), self.enter(instance)).await;
+            let in_use = entered.ok().flatten().ok_or(RunError::NotRunning)?;
+            Ok(self.dispatch(instance, request, context).await?.map(|body| keeping(body, in_use)))
         })
     }
 }

@@ -31,7 +31,7 @@ struct Failure {
     message: String,
 }
 
-fn read<T: DeserializeOwned>(app: &Description, key: &str) -> Option<T> {
+pub(super) fn read<T: DeserializeOwned>(app: &Description, key: &str) -> Option<T> {
     serde_json::from_slice(&app.annotation(key)?.value).ok()
 }
 
@@ -49,7 +49,7 @@ pub(super) fn back_off(app: &Description) -> Duration {
 }
 
 impl Apps {
-    async fn write(&self, app: &Description, key: &str, value: impl Serialize) -> bool {
+    pub(super) async fn write(&self, app: &Description, key: &str, value: impl Serialize) -> bool {
         self.annotate(app, key, serde_json::to_vec(&value).unwrap_or_default()).await.is_ok()
     }
 

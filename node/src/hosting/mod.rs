@@ -2,9 +2,12 @@
 //!
 //! `orders` takes the machine's orders, and `instances` routes requests to components, sites and pods. A `supervisor`
 //! rolls one instance from release to release. `upkeep` and `volumes` keep the node in line with each app's committed
-//! state. [`runner`] is the other, privileged process.
+//! state. An `activator` meters and wakes an instance, and [`cron`] runs scheduled jobs.
+//! [`runner`] is the other, privileged process.
 
+pub(crate) mod activator;
 pub(crate) mod apps;
+pub mod cron;
 pub(crate) mod instances;
 mod launch;
 mod ledger;
@@ -98,7 +101,7 @@ impl Host {
 
     /// The background work, which never ends.
     pub(crate) async fn run(self: Arc<Self>) {
-        tokio::join!(upkeep::run(&self), volumes::run(&self));
+        tokio::join!(upkeep::run(&self), volumes::run(&self), cron::run(&self));
     }
 
     pub(crate) fn runner(&self) -> Result<&Runner, &'static str> {

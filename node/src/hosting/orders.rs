@@ -9,8 +9,14 @@ use bocage_protocol::{
     io::{Input, InstanceChange, Order, Seal, Start},
 };
 
-use super::Host;
-use crate::{content::Contents, effects::Runtime, inbox::Inlet, runtime::Source, sealing};
+use super::{Host, lock};
+use crate::{
+    content::Contents,
+    effects::Runtime,
+    inbox::Inlet,
+    runtime::{Source, StartError},
+    sealing,
+};
 
 pub(super) const UNDECRYPTABLE: &str = "cannot decrypt the app's secrets: if this persists, set all of them again, starting with bocage secrets set --anew";
 
@@ -35,11 +41,11 @@ impl Runtime for Orders {
             }
             Order::Reconcile(cell) => self.host.apps.changed(Some(cell)),
             Order::Stop { instance, generation } => {
-                super::lock(&self.host.admitted).remove(&instance);
-                self.host.instances.stop(instance, u64::MAX);
-                self.host.instances.wasm.stop(instance, generation);
+                lock(&self.host.admitted).remove(&instance);
+                self.host.instances.end(instance, generation);
                 self.report(instance, generation, InstanceChange::Stopped);
             }
+            Order::Park { instance, generation } => self.host.instances.park(instance, generation),
             Order::Seal(seal) => self.seal(*seal),
         }
     }
@@ -48,37 +54,52 @@ impl Runtime for Orders {
 impl Orders {
     fn start(&self, mut start: Start) {
         let (instance, generation, release) = (start.instance, start.generation, start.release);
-        let Ok(secrets) = sealing::open_all(&start.secrets, &self.host.apps.keys) else {
-            return self.report(instance, generation, InstanceChange::Failed { release, why: UNDECRYPTABLE.into() });
-        };
-        let text = |value: Vec<u8>| String::from_utf8_lossy(&value).into_owned();
-        start.env.extend(secrets.into_iter().map(|(name, value)| (name, text(value))));
-        let source = match start.workload.content() {
-            Some((content, _)) => Source::Path(self.contents.path(content)),
-            None => Source::Bytes(bytes::Bytes::new()),
-        };
-        let update = start.clone();
-        let started = self.host.instances.wasm.start(start, source);
+        let activator = self.host.instances.activator(instance, generation);
+        let was_parked = activator.is_parked();
+        // Orders count from their creation, so the fallback comes first and yields to every later one.
+        let fallback = lock(&activator.component).as_ref().filter(|_| was_parked).map(|last| self.load(last));
+        let started = sealing::open_all(&start.secrets, &self.host.apps.keys).ok().map(|secrets| {
+            let text = |value: Vec<u8>| String::from_utf8_lossy(&value).into_owned();
+            start.env.extend(secrets.into_iter().map(|(name, value)| (name, text(value))));
+            self.load(&start)
+        });
         let (inlet, host) = (self.inlet.clone(), self.host.clone());
         self.tasks.spawn(async move {
             follow_offer(&host).await;
-            let start = async {
-                host.check_update(&update).await.map_err(crate::runtime::StartError::Mismatch)?;
-
-                started.await
+            let checked = async {
+                let Some(started) = started else { return Err(None) };
+                host.check_update(&start).await.map_err(StartError::Mismatch)?;
+                started.await.map_err(Some)
             };
-            let change = match start.await {
+            let change = match checked.await {
                 Ok(()) => {
                     host.instances.stop(instance, release);
+                    *lock(&activator.component) = Some(start);
                     InstanceChange::Started(release)
                 }
-                Err(crate::runtime::StartError::Superseded) => return,
-                Err(error) => InstanceChange::Failed { release, why: error.to_string() },
+                Err(Some(StartError::Superseded)) => return,
+                Err(error) => {
+                    let why = error.map_or_else(|| UNDECRYPTABLE.into(), |error| error.to_string());
+                    let is_down = match fallback {
+                        Some(fallback) => fallback.await.is_err_and(|error| error != StartError::Superseded),
+                        None => was_parked,
+                    };
+                    if is_down { InstanceChange::Lost(why) } else { InstanceChange::Failed { release, why } }
+                }
             };
+            activator.open();
             let input = Input::Instance { id: instance, generation, change };
             // An error says that the driver has stopped.
             let _ = inlet.input(Urgency::Request, input).await;
         });
+    }
+
+    fn load(&self, start: &Start) -> impl Future<Output = Result<(), StartError>> + Send + use<> {
+        let source = match start.workload.content() {
+            Some((content, _)) => Source::Path(self.contents.path(content)),
+            None => Source::Bytes(bytes::Bytes::new()),
+        };
+        self.host.instances.wasm.start(start.clone(), source)
     }
 
     /// Away from the machine's thread: a data key may be wrapped for a thousand nodes.

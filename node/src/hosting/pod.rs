@@ -1,6 +1,10 @@
 //! One release of an instance, in the runner.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    io,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use bocage_container::{Client, PodStatus};
 use bocage_edge::Upstream;
@@ -37,6 +41,7 @@ impl Label {
 
 pub(crate) struct Pod {
     pub(crate) name: String,
+    pub(crate) created: Instant,
     pub(super) label: Label,
     pub(super) upstream: Option<Upstream>,
     client: Client,
@@ -54,7 +59,7 @@ impl Pod {
             };
             Upstream::new(connect, http2)
         });
-        let pod = Arc::new(Self { name, label, upstream, client: client.clone() });
+        let pod = Arc::new(Self { name, created: Instant::now(), label, upstream, client: client.clone() });
         tokio::spawn(pod.clone().copy_logs(logs.clone()));
         pod
     }

@@ -15,10 +15,12 @@ use bocage_site::Site;
 use tokio::{sync::watch, task::JoinHandle, time::sleep};
 
 use super::{
-    Host, blocking,
-    instances::Serving,
+    Host,
+    activator::Activator,
+    blocking,
+    instances::{Serving, Wanted},
     launch::{Failed, pod_name},
-    ledger,
+    ledger, lock,
     pod::{Label, Pod},
 };
 
@@ -30,6 +32,7 @@ const WRITER_DRAIN_MAX: Duration = Duration::from_secs(3);
 pub(super) struct Supervisor {
     host: Arc<Host>,
     instance: InstanceId,
+    activator: Arc<Activator>,
     serving: watch::Sender<Serving>,
     /// Starts the last healthy release again.
     fallback: Option<(Launch, Label)>,
@@ -40,10 +43,16 @@ pub(super) struct Supervisor {
 }
 
 impl Supervisor {
-    pub(super) fn new(host: Arc<Host>, instance: InstanceId, serving: watch::Sender<Serving>) -> Self {
+    pub(super) fn new(
+        host: Arc<Host>,
+        instance: InstanceId,
+        activator: Arc<Activator>,
+        serving: watch::Sender<Serving>,
+    ) -> Self {
         Self {
             host,
             instance,
+            activator,
             serving,
             fallback: None,
             retiring: BTreeMap::new(),
@@ -53,14 +62,17 @@ impl Supervisor {
     }
 
     /// Each order cancels the work on the one before. The end of `orders` stops the instance.
-    pub(super) async fn run(mut self, mut orders: watch::Receiver<Start>) {
-        let first = orders.borrow().clone();
+    pub(super) async fn run(mut self, mut orders: watch::Receiver<Wanted>) {
+        let first = orders.borrow().start.clone();
         self.adopt(&first).await;
         loop {
-            let start = orders.borrow_and_update().clone();
+            let Wanted { start, is_parked } = orders.borrow_and_update().clone();
+            if is_parked {
+                self.switch(Serving::Held);
+            }
             let changed = tokio::select! {
                 changed = orders.changed() => changed,
-                () = Box::pin(self.follow(&start)) => orders.changed().await,
+                () = Box::pin(self.follow(&start)), if !is_parked => orders.changed().await,
             };
             if changed.is_err() {
                 break;
@@ -85,9 +97,19 @@ impl Supervisor {
 
     async fn follow(&mut self, start: &Start) {
         let (host, release) = (self.host.clone(), start.release);
+        let was_parked = self.activator.is_parked();
+        // If this node has filled up meanwhile, the cell places the app elsewhere.
+        if was_parked
+            && matches!(start.workload, Workload::Container { .. })
+            && let Err(why) = host.check_wake(start).await
+        {
+            self.switch(Serving::Nothing);
+            return self.report(start, InstanceChange::Lost(why)).await;
+        }
         match self.roll(start).await {
             Ok(()) => {
                 host.instances.wasm.stop(self.instance, start.generation);
+                *lock(&self.activator.component) = None;
                 self.report(start, InstanceChange::Started(release)).await;
                 host.apps.record_failure(start, None).await;
                 if std::mem::take(&mut self.has_migrated) {
@@ -96,7 +118,7 @@ impl Supervisor {
             }
             Err(failed) => {
                 let was_stopped = matches!(*self.serving.borrow(), Serving::Held);
-                let is_down = was_stopped && self.fall_back().await.is_err();
+                let is_down = if was_stopped { self.fall_back().await.is_err() } else { was_parked };
                 if let Failed::App(message) = &failed {
                     host.apps.record_failure(start, Some(message)).await;
                 }
@@ -240,6 +262,7 @@ impl Supervisor {
     }
 
     async fn report(&self, start: &Start, change: InstanceChange) {
+        self.activator.open();
         let _ = self
             .host
             .apps

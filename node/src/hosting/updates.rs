@@ -1,6 +1,6 @@
 //! A later release gets no new grant, so the host checks it against the hoster's conditions before it starts.
 
-use bocage_protocol::{capacity::Usage, id::TenantId, io::Start};
+use bocage_protocol::{capacity::Usage, cell::PARKED, io::Start};
 
 use super::{Host, lock};
 
@@ -17,7 +17,7 @@ impl Host {
             }
         }
         if !admitted.covers(&start.resources) {
-            let usage = self.usage(start.tenant).await;
+            let usage = self.usage(start).await;
             self.conditions.borrow().check_quota(start.tenant, &usage).map_err(|refusal| refusal.detail)?;
             if self.offer().await.is_some_and(|(total, used)| !total.covers(&used)) {
                 let wanted = start.resources;
@@ -30,12 +30,18 @@ impl Host {
         Ok(())
     }
 
-    async fn usage(&self, tenant: TenantId) -> Usage {
+    /// A parked lease reserves next to nothing, so waking it is growth.
+    pub(super) async fn check_wake(&self, start: &Start) -> Result<(), String> {
+        lock(&self.admitted).insert(start.instance, PARKED);
+        self.check_update(start).await
+    }
+
+    async fn usage(&self, start: &Start) -> Usage {
         let mut usage = Usage::default();
-        for app in self.apps.all().await.iter().filter(|app| app.tenant == tenant && app.removed.is_none()) {
-            let replica = app.members.iter().find(|it| it.node == self.apps.me).map(|_| app.policy.replica);
-            let instance = app.leases.iter().find(|it| it.node == self.apps.me).map(|_| app.policy.instance);
-            usage.resources = usage.resources.plus(&replica.unwrap_or_default()).plus(&instance.unwrap_or_default());
+        for app in self.apps.all().await.iter().filter(|app| app.tenant == start.tenant && app.removed.is_none()) {
+            let reserved =
+                app.reserved_with(self.apps.me, |lease| lease.is_parked() && lease.instance != start.instance);
+            usage.resources = usage.resources.plus(&reserved);
         }
         usage
     }

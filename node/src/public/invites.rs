@@ -6,22 +6,23 @@
 use std::{fs, io, os::unix::fs::DirBuilderExt as _, path::Path, sync::Mutex, time::Duration};
 
 use bocage_protocol::{
+    cell::billing::{Acceptance, Invitation, Sponsorship},
     codec,
     command::Command,
     id::{ContentHash, MeshId, NodeId, TenantId},
-    identity::{NodeCertificate, Signed, Statement},
+    identity::{Keypair, NodeCertificate, Signed, Statement},
     refusal::{Code, Refusal},
     time::Timestamp,
 };
 use data_encoding::BASE64URL_NOPAD;
 use futures::future::join_all;
-use minicbor::{Decode, Encode};
+use minicbor::{Decode, Encode, bytes::ByteArray};
 
 use super::{Public, lock, survey::Call};
 use crate::{
     durable,
     hosting::blocking,
-    settings::{Folder, wall},
+    settings::{Folder, Hosting, wall},
 };
 
 /// The longest life of an invite, and how long its use is remembered.
@@ -54,6 +55,19 @@ pub struct Access {
     pub endpoints: Vec<Endpoint>,
     #[n(3)]
     pub pass: Pass,
+    /// In an invite: its node's offer to bill the tenant, and the secret that accepts it.
+    #[n(4)]
+    billing: Option<(Signed<Invitation>, ByteArray<32>)>,
+}
+
+impl Access {
+    /// Accepts an invite's offer of billing for this tenant.
+    #[must_use]
+    pub fn sponsorship(&self, tenant: TenantId) -> Option<Sponsorship> {
+        let (invitation, secret) = self.billing.clone()?;
+        let acceptance = Signed::seal(&Keypair::from_secret(&secret), &Acceptance { tenant });
+        Some(Sponsorship { certificate: self.pass.certificate.clone(), invitation, acceptance })
+    }
 }
 
 /// A member's word that its bearer, or one tenant, is welcome.
@@ -113,7 +127,13 @@ impl Public {
             return Err(Refusal::definite(Code::Invalid, "an invite must expire within 90 days"));
         }
         let nonce = getrandom::u64().expect("the operating system gives randomness");
-        self.welcome(Guest::Bearer { nonce, expires: wall() + lifetime }).await
+        let access = self.welcome(Guest::Bearer { nonce, expires: wall() + lifetime }).await?;
+        let (folder, mut secret) = (self.host.folder.clone(), [0; 32]);
+        getrandom::fill(&mut secret).expect("the operating system gives randomness");
+        let settings = blocking(move || Hosting::read(&folder)).await;
+        let notice = settings.map_err(|error| Refusal::definite(Code::Invalid, error.to_string()))?.billing.notice;
+        let invitation = Invitation { key: Keypair::from_secret(&secret).public(), notice, issued: wall() };
+        Ok(Access { billing: Some((Signed::seal(&self.host.apps.keys, &invitation), secret.into())), ..access })
     }
 
     /// Uses up an invite here and at the endpoints that this node reaches. Its first tenant may use it again.
@@ -168,7 +188,7 @@ impl Public {
         let identity = folder.map_err(|error| Refusal::definite(Code::DiskFailed, error.to_string()))?.identity;
         let welcome = identity.seal(&Welcome { issued, guest });
         let pass = Pass { certificate: identity.signed_certificate().clone(), welcome };
-        Ok(Access { mesh: self.mesh_id, zone: self.setup.zone.name.clone(), endpoints, pass })
+        Ok(Access { mesh: self.mesh_id, zone: self.setup.zone.name.clone(), endpoints, pass, billing: None })
     }
 
     /// A pass outlives its node's certificate, but not a revocation, its operator's key or that one's membership.

@@ -21,6 +21,7 @@ pub struct Hosting {
     pub acme: Option<AcmeSettings>,
     pub dns: DnsSettings,
     pub control: ControlSettings,
+    pub billing: bocage_billing::Seller,
 }
 
 /// `[runner]`. The section's presence opts in to containers and volumes.
@@ -147,7 +148,7 @@ fn resolvers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<SocketAdd
 impl Hosting {
     /// Reads the settings file in a node's directory.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
-        let Document { edge, wasm, runner, public, acme, dns, control, .. } = Document::read(path)?;
-        Ok(Self { edge, wasm, runner, public, acme, dns, control })
+        let Document { edge, wasm, runner, public, acme, dns, control, billing, .. } = Document::read(path)?;
+        Ok(Self { edge, wasm, runner, public, acme, dns, control, billing })
     }
 }

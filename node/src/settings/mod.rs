@@ -97,6 +97,8 @@ struct Document {
     dns: DnsSettings,
     #[serde(default)]
     control: ControlSettings,
+    #[serde(default)]
+    billing: bocage_billing::Seller,
 }
 
 impl From<Document> for Settings {

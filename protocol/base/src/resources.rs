@@ -139,6 +139,17 @@ impl Resources {
     }
 }
 
+impl fmt::Display for Money {
+    /// As `0.85 EUR`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (unit, currency) = (10_u64.pow(self.currency.minor_digits()), self.currency);
+        match currency.minor_digits() as usize {
+            0 => write!(f, "{} {currency}", self.minor),
+            places => write!(f, "{}.{:0places$} {currency}", self.minor / unit, self.minor % unit),
+        }
+    }
+}
+
 impl Price {
     /// What `use_` costs for an hour, in micro-units of the minor unit; saturates.
     #[must_use]
@@ -160,6 +171,17 @@ impl Jurisdiction {
 }
 
 impl Currency {
+    /// Decimal places of the currency's minor unit, from ISO 4217.
+    #[must_use]
+    pub fn minor_digits(self) -> u32 {
+        match self.as_str() {
+            "BIF" | "CLP" | "DJF" | "GNF" | "ISK" | "JPY" | "KMF" | "KRW" | "PYG" | "RWF" | "UGX" | "UYI" | "VND"
+            | "VUV" | "XAF" | "XOF" | "XPF" => 0,
+            "BHD" | "IQD" | "JOD" | "KWD" | "LYD" | "OMR" | "TND" => 3,
+            _ => 2,
+        }
+    }
+
     /// The three letters.
     #[must_use]
     pub fn as_str(&self) -> &str {

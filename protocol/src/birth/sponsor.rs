@@ -734,6 +734,8 @@ fn shown(plan: &Plan) -> PlanShown {
         placed: voters.chain(instances).collect(),
         grade: plan.grade,
         price_per_hour: plan.price_per_hour,
+        currency: plan.currency,
+        instance_prices: plan.instances.iter().map(|it| it.price_per_hour).collect(),
         rejected: plan.rejected.iter().map(|(node, reason)| (*node, reason.to_string())).collect(),
     }
 }

@@ -1,7 +1,7 @@
 //! One lease that is held here.
 use std::time::Duration;
 
-use super::{AGAIN, custody::Wait};
+use super::{AGAIN, custody::Wait, elastic::Load};
 use crate::{
     cell::{Description, InstanceState, LeaseInfo, Secrets, Served, Workload, state::RULES_OF_DATA_KEYS},
     codec::Blob,
@@ -25,6 +25,10 @@ pub(super) enum Phase {
     Starting,
     /// Serves.
     Running,
+    /// Idle and stopped. It counts as serving, because a request starts it.
+    Parked,
+    /// Stopped after `hold_for`, until the cell confirms the lease.
+    Lapsed,
     /// Does not start, and why.
     Failed(String),
 }
@@ -49,6 +53,10 @@ pub(super) struct Held {
     pub(super) wait: Option<Wait>,
     /// The release that runs, or is being started.
     pub(super) release: Option<u64>,
+    pub(super) load: Load,
+    pub(super) hold_for: Duration,
+    /// When the first renewal since the last accepted one was sent.
+    pub(super) unconfirmed_since: Option<Instant>,
 }
 
 /// All that an instance is given, but its bounds: when any of it changes, it is started anew.
@@ -96,6 +104,9 @@ impl Held {
             was_renewed: false,
             wait: None,
             release: None,
+            load: Load::default(),
+            hold_for: Duration::MAX,
+            unconfirmed_since: None,
         }
     }
 
@@ -108,6 +119,8 @@ impl Held {
         self.line = description.line;
         self.writer = description.writer;
         self.duration = lease.duration;
+        self.hold_for = description.policy.cut.hold_for;
+        self.load.follow(description, lease);
         if same {
             return;
         }
@@ -144,7 +157,12 @@ impl Held {
     pub(super) fn served(&self) -> Option<Served> {
         let stuck = match &self.phase {
             Phase::Failed(why) => Some(why.clone()),
-            Phase::Locked | Phase::Fetching { .. } | Phase::Starting | Phase::Running => None,
+            Phase::Locked
+            | Phase::Fetching { .. }
+            | Phase::Starting
+            | Phase::Running
+            | Phase::Parked
+            | Phase::Lapsed => None,
         };
         Some(Served { release: self.serving?, stuck })
     }
@@ -202,7 +220,13 @@ pub(super) fn until_renewal(wall: Timestamp, cell: CellId, every: Duration) -> D
 
 /// A lease without what every renewal changes: what is worth writing to disk again.
 pub(super) fn without_renewals(lease: LeaseInfo) -> LeaseInfo {
-    LeaseInfo { renewed: Timestamp(0), state: InstanceState::Starting, served: None, ..lease }
+    LeaseInfo {
+        renewed: Timestamp(0),
+        state: InstanceState::Starting,
+        served: None,
+        load: lease.load.filter(|load| load.parked),
+        ..lease
+    }
 }
 
 #[cfg(test)]

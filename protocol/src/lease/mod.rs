@@ -1,8 +1,11 @@
 //! The right to run an instance, as its holder keeps it: fetch the bytes, start, renew, stop when the cell says so.
 //!
-//! Only the cell counts how long a lease lasts, and it takes no write under one that it has ended. Silence ends nothing here: an
-//! instance is stopped only because a cell says that the lease is over, or its founders that it never began (`unborn`).
+//! Only the cell counts how long a lease lasts, and it takes no write under one that it has ended.
+//! An instance is stopped because the cell says that the lease is over, its founders say that the cell never began
+//! (`unborn`), or it is idle or cut off for too long (`elastic`).
 mod held;
+mod elastic;
+mod meter;
 mod search;
 mod sleep;
 #[cfg(test)]
@@ -21,6 +24,7 @@ use std::{
 pub use custody::KEY_WAIT;
 use custody::Turn;
 use held::{Held, Phase};
+pub use meter::Meter;
 use search::Searches;
 pub(crate) use unborn::FOUNDER_ASKED;
 use unborn::Unborn;
@@ -240,6 +244,8 @@ enum Due {
     Key(InstanceId),
     /// They are asked about a cell that has not begun.
     Founders(CellId),
+    /// An idle instance's cooldown ends.
+    Park(InstanceId),
 }
 
 /// What is known of a cell with leases or a replica here.
@@ -357,14 +363,17 @@ impl Leases {
         }
         for lease in description.leases.iter().filter(|lease| lease.node == me) {
             let held = self.held.entry(lease.instance).or_insert_with(|| Held::new(now.instant));
+            let is_new = held.release.is_none();
             held.take(before.as_deref(), &description, lease);
+            if is_new {
+                self.restore_parked(lease);
+            }
         }
         let is_member = description.members.iter().any(|member| member.node == me);
         let content = description.release().and_then(|release| release.workload.stored());
         self.keep(&description, !mine.is_empty() && !local);
         let concerns = local || !mine.is_empty();
-        let replica = Some(description.policy.replica).filter(|_| concerns && is_member);
-        let uses = mine.iter().fold(replica.unwrap_or_default(), |sum, _| sum.plus(&description.policy.instance));
+        let uses = if concerns { self.reserved(&description) } else { Resources::default() };
         self.count_used(cell, &uses);
         self.watch_birth(now, cell, concerns && !description.has_begun());
         if concerns && !local {
@@ -388,6 +397,7 @@ impl Leases {
         for instance in mine {
             self.let_go_if_others_serve(now, instance);
             self.wait_for_key(now, instance);
+            self.park_or_wake(now, instance);
             self.arm(instance);
         }
         self.care(now, cell);
@@ -441,6 +451,7 @@ impl Leases {
             time: crate::time::Timestamp(0),
             leader: None,
             progress: Vec::new(),
+            scaling: None,
             leases: description.leases.iter().cloned().map(held::without_renewals).collect(),
             ..description.clone()
         };
@@ -456,6 +467,7 @@ impl Leases {
         let Some(held) = self.held.remove(&instance) else { return };
         self.agenda.set(Due::Instance(instance), None);
         self.agenda.set(Due::Key(instance), None);
+        self.agenda.set(Due::Park(instance), None);
         self.outbox.push(Output::Run(Order::Stop { instance, generation: held.generation }));
         if held.serving.is_some() {
             self.outbox.push(Output::Serving { instance, running: false });
@@ -533,7 +545,9 @@ impl Leases {
             InstanceChange::Started(release) => {
                 held.serves(release);
                 self.changed(now, id, "serves".to_owned());
+                self.on_started(now, id);
             }
+            InstanceChange::Load(sample) => self.on_load(now, id, sample),
             InstanceChange::Failed { release, why } if held.starts(release) => self.fail(now, id, why),
             InstanceChange::Lost(why) => {
                 held.serving = None;
@@ -573,6 +587,7 @@ impl Leases {
     }
 
     fn renew(&mut self, now: Now, instance: InstanceId) {
+        self.enforce_hold(now, instance);
         let Some(held) = self.held.get_mut(&instance) else { return };
         held.serial = held.serial.saturating_add(1).max(now.wall.0);
         held.renew_at = now.instant + held::until_renewal(now.wall, instance.cell, held.duration / RENEWALS_PER_LEASE);
@@ -584,6 +599,7 @@ impl Leases {
             serial: held.serial,
             served: held.served(),
             knows: held.release,
+            load: held.reported_load(),
         };
         let generation = held.generation;
         let deadline = now.instant + held.duration;
@@ -632,7 +648,14 @@ impl Leases {
                     return;
                 };
                 match result {
-                    Ok(Answer::Applied(applied)) if applied.outcome == Outcome::Done => held.was_renewed = true,
+                    Ok(Answer::Applied(applied)) if applied.outcome == Outcome::Done => {
+                        held.was_renewed = true;
+                        // No later renewal would put the parked lease on this node's disk.
+                        if held.phase == Phase::Parked {
+                            self.look(now, instance.cell);
+                        }
+                        self.on_confirmed(instance);
+                    }
                     Ok(Answer::Applied(Applied { outcome: Outcome::Refused(refusal), .. }))
                         if refusal.code == Code::Conflict =>
                     {
@@ -734,6 +757,7 @@ impl Machine for Leases {
                         self.outbox.push(Output::Fetch { from: self.identity.node(), content, size_bytes });
                     }
                 }
+                Due::Park(instance) => self.park_or_wake(now, instance),
                 Due::Secrets(cell) => self.take_turn(now, cell),
                 Due::Key(instance) => self.wait_on(now, instance),
                 Due::Founders(cell) => self.ask_founders(now, cell),

@@ -70,6 +70,9 @@ impl Leases {
                 let anew = now.instant + held::until_renewal(now.wall, cell, every);
                 held.renew_at = if was_a_nap { held.renew_at.max(now.instant) } else { anew };
             }
+            if on.is_some() {
+                self.on_confirmed(instance);
+            }
             self.arm(instance);
         }
         self.care(now, cell);

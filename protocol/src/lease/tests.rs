@@ -119,6 +119,7 @@ fn a_host_whose_clock_was_ahead_before_it_started_renews_at_once_all_the_same() 
         serial: at(365 * 86_400_000).wall.0,
         served: None,
         knows: None,
+        load: None,
     };
     let entry = fixture::entry(&state, Command::Renew(leases.identity.seal(&earlier)));
     assert_eq!(state.apply(state.applied() + 1, &entry).outcome, Outcome::Done);
@@ -211,4 +212,83 @@ fn a_founder_lets_go_of_a_cell_that_has_not_begun_once_too_few_are_left_for_a_ma
         step(&mut leases, 61_001, Input::Closed(cell));
         assert_eq!(leases.used() == Resources::default() && leases.poll_timeout().is_none(), !begins);
     }
+}
+
+fn orders(outputs: Vec<Output>) -> Vec<Order> {
+    outputs.into_iter().filter_map(|output| if let Output::Run(order) = output { Some(order) } else { None }).collect()
+}
+
+fn tell(leases: &mut Leases, ms: u64, change: InstanceChange) -> Vec<Output> {
+    let (&id, &Held { generation, .. }) = leases.held.first_key_value().unwrap();
+    step(leases, ms, Input::Instance { id, generation, change })
+}
+
+/// A host whose instance runs by the newest rules, with this `scale.min` and a `hold_for` of ten minutes.
+fn running(min: u32) -> (Leases, State, Description) {
+    let (mut leases, state, _) = host();
+    let mut app = Description { rules: cell::state::RULES_MAX, ..state.description() };
+    (app.policy.scale.min, app.policy.cut.hold_for) = (min, Duration::from_mins(10));
+    step(&mut leases, 0, Input::Described { description: Arc::new(app.clone()), local: false });
+    step(&mut leases, 0, Input::Fetched { content: state.contents().next().unwrap().0, here: true });
+    tell(&mut leases, 0, InstanceChange::Started(1));
+    (leases, state, app)
+}
+
+#[test]
+fn an_idle_instance_parks_and_wakes_without_an_answer_from_its_cell() {
+    let (mut leases, _, app) = running(0);
+    tell(&mut leases, 1, InstanceChange::Load(1_000));
+    renewals(&mut leases, 60_000);
+    tell(&mut leases, 60_001, InstanceChange::Load(0));
+    renewals(&mut leases, 89_000);
+    assert_eq!(leases.used(), app.policy.instance);
+    renewals(&mut leases, 91_000);
+    assert_eq!(leases.used(), cell::PARKED);
+    assert!(matches!(orders(tell(&mut leases, 91_001, InstanceChange::Load(Meter::IN_USE)))[..], [Order::Start(_)]));
+    assert_eq!(leases.used(), app.policy.instance);
+}
+
+#[test]
+fn a_restarted_host_leaves_a_lease_parked_until_min_rises() {
+    let (before, state, mut app) = running(0);
+    app.leases[1].load = Some(cell::InstanceLoad { concurrency_milli: 0, parked: true });
+    app.leases[1].served = Some(cell::Served { release: 1, stuck: None });
+    let mut leases = Leases::open(before.identity, &[(key_of(app.cell), codec::encode(&app))].into(), at(0));
+    assert!(matches!(orders(std::iter::from_fn(|| leases.poll_output()).collect())[..], [Order::Park { .. }]));
+    assert_eq!(step(&mut leases, 1, Input::Fetched { content: state.contents().next().unwrap().0, here: true }), []);
+    app.policy.scale.min = 1;
+    let outputs = step(&mut leases, 2, Input::Described { description: Arc::new(app), local: false });
+    assert!(matches!(orders(outputs)[..], [Order::Start(_)]));
+}
+
+#[test]
+fn light_or_steady_load_is_not_reported() {
+    let (mut leases, ..) = running(1);
+    let reports =
+        [1, 9, 0, 80, 80, 85, 75, 0].map(|load| !tell(&mut leases, 1, InstanceChange::Load(load * 1_000)).is_empty());
+    assert_eq!(reports, [false, false, false, true, true, false, false, true]);
+}
+
+#[test]
+fn a_partitioned_host_stops_its_instance_after_hold_for_and_starts_it_when_the_lease_is_confirmed() {
+    let (mut leases, mut state, _) = running(1);
+    let phase = |leases: &Leases| leases.held.values().next().unwrap().phase.clone();
+    taken(&mut leases, &mut state, 100_000, 1);
+    renewals(&mut leases, 695_000);
+    assert_eq!(phase(&leases), Phase::Running);
+    renewals(&mut leases, 710_000);
+    assert_eq!((phase(&leases), leases.used()), (Phase::Lapsed, cell::PARKED));
+    taken(&mut leases, &mut state, 715_000, 1);
+    assert_eq!(phase(&leases), Phase::Starting);
+}
+
+#[test]
+fn the_meter_weights_requests_by_time_and_stops_when_idle() {
+    let mut meter = Meter::default();
+    assert_eq!([0, 250].map(|ms| meter.begin(at(ms).instant)), [true, false]);
+    assert_eq!(meter.sample(at(500).instant), 1_500);
+    meter.end(at(500).instant);
+    meter.end(at(600).instant);
+    assert_eq!([1_000, 1_500].map(|ms| meter.sample(at(ms).instant)), [200, 0]);
+    assert!(meter.begin(at(9_000).instant));
 }

@@ -32,7 +32,7 @@ impl Node {
         }
     }
 
-    fn hand_to_replica(&mut self, to: NodeId, cell: CellId, context: Context, message: cell::Message) {
+    pub(super) fn hand_to_replica(&mut self, to: NodeId, cell: CellId, context: Context, message: cell::Message) {
         if to != self.identity.node() {
             return self.send(to, Frame::Cell { cell, message });
         }

@@ -49,6 +49,9 @@ impl Node {
                 Part::Market
             }
             HandOver::Cells(input) => {
+                if let crate::cells::Input::Link { node, up } = input {
+                    self.tell_meters(super::billing::Event::Link(node, up));
+                }
                 self.cells.handle_input(now, input);
                 Part::Cells
             }
@@ -101,6 +104,10 @@ impl Node {
                 self.surveyor.handle_input(now, input);
                 Part::Surveyor
             }
+            HandOver::Metering(event) => {
+                self.meter(now, event);
+                Part::Metering
+            }
             HandOver::Look { request, cell, queries, age, stale } => {
                 let gone =
                     || Refusal::definite(Code::Unreachable, "the local read replica was just removed; try again");
@@ -140,6 +147,7 @@ impl Node {
             Part::Away => self.away.handle_timeout(now),
             Part::Converge => self.converge.handle_timeout(now),
             Part::Departure => self.departure.handle_timeout(now),
+            Part::Metering => self.time_out_meters(now),
             Part::Surveyor => self.surveyor.handle_timeout(now),
         }
     }
@@ -224,6 +232,7 @@ impl Node {
                 }
                 self.departure.poll_timeout()
             }
+            Part::Metering => self.metering.as_ref().and_then(|it| it.poll_timeout()),
             Part::Surveyor => {
                 while let Some(output) = self.surveyor.poll_output() {
                     self.on_surveyor(output);

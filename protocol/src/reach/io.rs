@@ -39,6 +39,8 @@ pub enum Wanter {
     HandOver(CellId),
     /// The driver opens streams to it.
     Driver,
+    /// The driver has statements for it.
+    Billing,
 }
 
 /// Input of reach.

@@ -120,6 +120,7 @@ impl Wanter {
             Self::Cells
             | Self::Routes
             | Self::Driver
+            | Self::Billing
             | Self::Survey(_)
             | Self::HandOver(_)
             | Self::Transfer(_)

@@ -106,6 +106,7 @@ fn commands() -> Vec<Command> {
         Command::Ingress(crate::route::Ingress::default()),
         Command::Contested,
         Command::AuthoriseOperator(crate::id::OperatorId::default()),
+        Command::Meter(crate::metering::Order::Start(crate::metering::Schedule::default())),
     ]
 }
 
@@ -141,6 +142,7 @@ const fn place_of_command(command: &Command) -> usize {
         Command::Ingress(_) => 27,
         Command::Contested => 28,
         Command::AuthoriseOperator(_) => 29,
+        Command::Meter(_) => 30,
     }
 }
 
@@ -296,7 +298,7 @@ fn every_input_is_read_from_a_tape_as_it_was() {
             Record::decode(&Record::step(now(), Some(&input))).unwrap_or_else(|error| panic!("{input:?}: {error}"));
         assert_eq!(read, Record::Step { now: now(), input: Some(input) });
     }
-    assert_eq!((places.len(), changes.len(), commands.len()), (12, 16, 30), "a variant is not tested");
+    assert_eq!((places.len(), changes.len(), commands.len()), (12, 16, 31), "a variant is not tested");
     assert_eq!(kinds.iter().filter(|kind| kind.starts_with("frame")).count(), 8, "{kinds:?}");
     assert_eq!(Record::decode(&Record::step(now(), None)).unwrap(), Record::Step { now: now(), input: None });
 }

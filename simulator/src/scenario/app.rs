@@ -66,6 +66,15 @@ pub struct App {
     /// How long the component is.
     #[serde(default = "component_bytes")]
     pub component_bytes: usize,
+    /// Requests in flight per instance that the autoscaler aims for. Left out: 50.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_concurrency: Option<u32>,
+    /// How long load must stay low before an instance is retired or parked. Left out: 30.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cooldown_s: Option<u64>,
+    /// Requests that drive the autoscaler.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load: Option<super::Load>,
 }
 
 /// Under which laws an app is to stand.
@@ -127,7 +136,12 @@ impl App {
             voters: self.voters,
             allow_degraded: self.allow_degraded,
             max_staleness: Duration::from_secs(self.max_staleness_s),
-            scale: Scale { min: self.min, max: self.max, ..default.scale },
+            scale: Scale {
+                min: self.min,
+                max: self.max,
+                target_concurrency: self.target_concurrency.unwrap_or(default.scale.target_concurrency),
+            },
+            cooldown_ms: self.cooldown_s.map(|seconds| seconds.saturating_mul(1_000)),
             cut: CutContract {
                 away: self.cut_away,
                 stale_for_max: Duration::from_secs(self.stale_for_max_s),
@@ -164,6 +178,9 @@ impl App {
             converging: false,
             secrets: false,
             component_bytes: component_bytes(),
+            target_concurrency: None,
+            cooldown_s: None,
+            load: None,
         }
     }
 }

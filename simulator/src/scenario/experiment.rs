@@ -306,6 +306,7 @@ fn read(source: &Source, tables: &Spanned<DeTable<'_>>) -> Result<(Scenario, Has
     surplus::refuse(source, "", &said, &scenario.to_json())?;
     let places = Places::new(source, tables.get_ref());
     let matrix = scenario.survey(&places)?;
+    let traces = scenario.read_loads(&places)?;
     scenario.validate(&places)?;
-    Ok((scenario, source.hashes().into_iter().chain(matrix).collect()))
+    Ok((scenario, source.hashes().into_iter().chain(matrix).chain(traces).collect()))
 }

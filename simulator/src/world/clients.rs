@@ -374,6 +374,7 @@ impl World {
         if !self.runs(node) || !self.network.linked(edge, node) {
             return self.client_next(client, SILENCE_AT_EDGE, edge, ClientStep::Lost);
         }
+        self.note_visit(self.clients[client as usize].app, node, instance, generation);
         let running = self.hosts[node as usize].instances.get(&instance);
         if !running.is_some_and(|running| running.serves && running.generation == generation) {
             self.tally.count("requests_to_absent_instances");

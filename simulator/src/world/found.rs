@@ -251,6 +251,7 @@ impl World {
         self.plan_faults();
         self.plan_watch();
         self.plan_probe();
+        self.plan_load();
     }
 
     fn add_clients(&mut self, app: u32) {
@@ -289,7 +290,19 @@ impl App {
 
     /// Whether its tenant wants it to answer anybody.
     pub(super) fn is_wanted(&self) -> bool {
-        self.spec.min > 0 && self.end == End::Not
+        self.spec.max > 0 && self.end == End::Not
+    }
+
+    pub(super) const fn parks(&self) -> bool {
+        self.spec.min == 0 && self.spec.max > 0
+    }
+
+    pub(super) const fn load(&self) -> Option<&scenario::Load> {
+        self.spec.load.as_ref()
+    }
+
+    pub(super) fn target_concurrency(&self) -> u32 {
+        self.spec.target_concurrency.unwrap_or(bocage_protocol::placement::Policy::default().scale.target_concurrency)
     }
 
     /// Whether it has a converging store.

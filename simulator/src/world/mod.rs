@@ -15,6 +15,7 @@ mod runtime;
 mod found;
 mod herald;
 mod clients;
+mod load;
 mod availability;
 mod faults;
 mod power;
@@ -353,6 +354,7 @@ pub(crate) struct World {
     by_cell: FxHashMap<CellId, u32>,
     launches: Vec<launch::Launch>,
     clients: Vec<Client>,
+    loads: load::Loads,
     faults: Vec<Fault>,
     /// Of the report; what they touched is counted by each fault.
     lines: Vec<FaultShown>,
@@ -446,6 +448,7 @@ impl World {
             by_cell: FxHashMap::default(),
             launches: Vec::new(),
             clients: Vec::new(),
+            loads: load::Loads::new(stream("load")),
             faults: Vec::new(),
             liars: Liars::new(stream("liars")),
             lines: Vec::new(),

@@ -134,11 +134,18 @@ impl World {
                     return;
                 }
                 let serves = instances.get(&id).is_some_and(|running| running.serves);
-                let running = Running { generation, component, serves };
+                let parked = instances.get(&id).is_some_and(|running| running.parked);
+                let running = Running { generation, component, serves, parked };
                 instances.insert(id, running);
                 let [least, most] = START_MS;
                 let after = least * MILLI + self.streams.runtime.below((most - least) * MILLI);
                 self.instance_later(node, after, InstanceTurn { life, id, generation, release, bad });
+            }
+            Order::Park { instance, generation } => {
+                self.tally.count("instances_parked");
+                self.host(node)
+                    .instances
+                    .insert(instance, Running { generation, component: None, serves: false, parked: true });
             }
             Order::Stop { instance, generation } => {
                 let instances = &mut self.host(node).instances;
@@ -167,6 +174,8 @@ impl World {
             let Some(running) = host.instances.get_mut(&id).filter(|running| running.generation == generation) else {
                 return;
             };
+            // If a new release fails, the parked one serves again.
+            running.serves |= std::mem::take(&mut running.parked);
             let here = running.component.is_some_and(|hash| host.content.contains_key(&hash));
             let why = if bad { "it traps when it starts" } else { "its bytes are not in the content store" };
             change = if here && !bad {

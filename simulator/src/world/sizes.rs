@@ -69,12 +69,14 @@ impl World {
             lease.state == InstanceState::Running && !is_away && node.is_some_and(|node| self.runs(node))
         };
         let at_home = |node: &&u32| app.residence().is_home(self.network.place(**node).jurisdiction);
-        let wanted = honest.iter().filter(at_home).take(min as usize).count();
+        let wanted = honest.iter().filter(at_home).take(min.max(app.parks().into()) as usize).count();
         let there = newest.leases.iter().filter(serves).count();
         // What a move has left behind stays for lack of a successor. And where frames are lost at random, a host may have been missed just now.
         let home =
             newest.leases.iter().filter(serves).filter(|lease| app.residence().is_home(lease.jurisdiction)).count();
-        if home > min.max(1) as usize && newest.rules >= RULES_OF_RETIREMENT && !self.loses_at_random() {
+        // A long cooldown outlasts the run.
+        let desired = newest.scaling.as_ref().map_or(0, |it| it.desired);
+        if home > min.max(1).max(desired) as usize && newest.rules >= RULES_OF_RETIREMENT && !self.loses_at_random() {
             return Some(format!("{home} instances serve at home, where {min} would do"));
         }
         (there < wanted).then(|| format!("{there} of {wanted} instances serve at home"))

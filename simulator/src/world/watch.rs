@@ -113,6 +113,8 @@ pub(super) enum Beat {
     CompareAt { app: u32, node: u32 },
     /// What is asked of this world and of real processes.
     Probe(super::probe::Step),
+    /// Open-loop load goes on.
+    Load(super::load::Step),
     /// The end.
     Over,
 }
@@ -337,6 +339,7 @@ impl World {
             Beat::Compare { app } => self.compare(app),
             Beat::CompareAt { app, node } => self.compare_at(app, node),
             Beat::Probe(step) => self.probe(step),
+            Beat::Load(step) => self.load_step(step),
             Beat::Over => self.end(),
         }
     }
@@ -643,6 +646,7 @@ impl World {
         measures.note("read_p50_ms", tally.reads.percentile_ms(500));
         measures.note("read_p99_ms", tally.reads.percentile_ms(990));
         self.measure_waits(&mut measures);
+        self.loads.measure(&mut measures);
         measures.note("deploy_p50_ms", tally.deploys.percentile_ms(500));
         measures.note("deploy_max_ms", tally.deploys.percentile_ms(1_000));
         let deaths = self.deaths.samples();

@@ -11,7 +11,8 @@ pub(crate) fn parsed(text: &str) -> Scenario {
 
 /// A scenario that ships.
 pub(crate) fn shipped(name: &str) -> Scenario {
-    shipped_with(name, "")
+    let path = format!("{}/scenarios/{name}.toml", env!("CARGO_MANIFEST_DIR"));
+    Scenario::load(path.as_ref()).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// The same, and `more` befalls it.

@@ -2,10 +2,12 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+mod billing;
 mod converge;
 mod crowd;
 mod placing_crowd;
 mod cut;
+mod elastic;
 mod engine;
 mod experiments;
 mod far;

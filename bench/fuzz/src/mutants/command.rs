@@ -277,6 +277,7 @@ impl Commands {
             serial: self.serial + 1 + rng.below(100),
             served: None,
             knows: None,
+            load: None,
         };
         let wrong = |right: u64, rng: &mut Rng| {
             if rng.chance(500) { right.wrapping_add(1 + rng.below(9)) } else { right.wrapping_sub(1) }

@@ -16,6 +16,7 @@ mod tape;
 mod control;
 mod door;
 mod papers;
+mod billing;
 mod hosting;
 mod world;
 mod vectors;
@@ -54,7 +55,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 23] = [
+pub const ALL: [Target; 24] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
@@ -72,6 +73,7 @@ pub const ALL: [Target; 23] = [
     control::TARGET,
     door::TARGET,
     papers::TARGET,
+    billing::TARGET,
     hosting::BLOB,
     hosting::COMPOSE,
     hosting::IMAGE,

@@ -55,6 +55,7 @@ pub(super) fn lay_out(dir: &Path, count: usize, mixed_wire: bool) -> Result<Vec<
     for (number, (folder, ..)) in nodes.iter().enumerate() {
         let others = (1..=BOOTSTRAP).map(|step| nodes[(number + step) % count].3.clone());
         edit::enable_wasi_0_3(folder)?;
+        add_billing_details(folder, &plants[number])?;
         edit::enable_runner(folder, super::runners::SOCKET)?;
         edit::bootstrap(folder, &others.collect::<Vec<_>>())?;
     }
@@ -106,6 +107,21 @@ fn settings(plant: &Plant, founding: &Founding) -> std::io::Result<Settings> {
         offer: Some(OfferSettings { cpu_millis: 4_000, memory_mib: 16 << 10, disk_gib: 100, ..modest() }),
         relay: None,
     })
+}
+
+/// Placeholders, so that invoices and suspensions can be tried at once.
+fn add_billing_details(folder: &Path, plant: &Plant) -> Result<(), Failure> {
+    let details = [
+        ("name", format!("{} (demo)", plant.operator)),
+        ("street", "1 Example Street".into()),
+        ("city", plant.site.into()),
+        ("country", plant.jurisdiction.into()),
+        ("vat_id", format!("{}000000000", plant.jurisdiction)),
+        ("vat_rate", "20%".into()),
+        ("invoice_prefix", format!("{}-", plant.operator.to_uppercase())),
+        ("notice", "1m".into()),
+    ];
+    edit::change(folder, |settings| settings["billing"] = toml_edit::Item::Table(details.into_iter().collect()))
 }
 
 fn no_folder(error: &SettingsError) -> Failure {

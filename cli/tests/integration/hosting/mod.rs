@@ -2,6 +2,7 @@
 
 mod cluster;
 mod containers;
+mod elastic;
 mod fire;
 mod heavy;
 mod sites;

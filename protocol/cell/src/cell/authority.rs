@@ -11,6 +11,7 @@ use bocage_base::{
     time::Timestamp,
 };
 use bocage_membership::identity::{Genesis, Lineage, PublicKey, Signed, Statement};
+use bocage_scheduling::placement::Policy;
 use minicbor::{Decode, Encode};
 
 use super::{Description, HostAction, HostReport, Release, TenantAction, TenantCommand, Workload};
@@ -173,7 +174,7 @@ impl ReleaseProof {
 
 impl Release {
     pub(super) fn digest(&self) -> ContentHash {
-        digest(&self.workload, &self.env, &self.policy.outbound)
+        digest(&self.workload, &self.env, &self.policy)
     }
 }
 
@@ -194,13 +195,17 @@ impl Description {
     }
 
     fn release_digest(&self) -> Option<ContentHash> {
-        Some(digest(&self.release()?.workload, &self.env, &self.policy.outbound))
+        Some(digest(&self.release()?.workload, &self.env, &self.policy))
     }
 }
 
 /// Covers what an instance runs and may reach. Scale and volumes change without a release.
-fn digest(workload: &Workload, env: &[(String, String)], outbound: &[String]) -> ContentHash {
-    ContentHash::of(&codec::encode(&(workload, env, outbound)))
+fn digest(workload: &Workload, env: &[(String, String)], policy: &Policy) -> ContentHash {
+    let mut bytes = codec::encode(&(workload, env, &policy.outbound)).to_vec();
+    for job in &policy.cron {
+        bytes.extend_from_slice(&codec::encode(job));
+    }
+    ContentHash::of(&bytes)
 }
 
 fn ends_with(lineage: &Lineage, tenant: TenantId, key: PublicKey) -> bool {

@@ -359,6 +359,9 @@ pub struct Renewal {
     /// the failure of a release that is no longer current is not kept.
     #[n(6)]
     pub knows: Option<u64>,
+    /// `None`: it is not parked, and has little or no load. Kept from rules 21 on.
+    #[n(7)]
+    pub load: Option<super::InstanceLoad>,
 }
 
 /// The release that an instance serves: an earlier one than the current while that one starts, or because it did not start.

@@ -102,6 +102,9 @@ pub struct Description {
     /// Of the current release. `None` if that predates the claim, and for nodes outside the app.
     #[n(25)]
     pub proof: Option<Box<super::ReleaseProof>>,
+    /// `None` until a host reports load or `scale.min` is 0.
+    #[n(26)]
+    pub scaling: Option<Box<super::Scaling>>,
 }
 
 /// A member of a cell.
@@ -199,6 +202,9 @@ pub struct LeaseInfo {
     /// sends it anything new.
     #[n(13)]
     pub retired: Option<Timestamp>,
+    /// From its last renewal.
+    #[n(14)]
+    pub load: Option<super::InstanceLoad>,
 }
 
 impl Member {

@@ -49,6 +49,9 @@ pub enum HostAction {
     /// The signer endorses this member to publish signed bindings. From rules 20 on.
     #[n(3)]
     Vouch(#[n(0)] NodeId),
+    /// From rules 21 on. Each action has its own signers.
+    #[n(4)]
+    Billing(#[n(0)] Box<super::billing::Action>),
 }
 
 /// A node's request to be replaced. It keeps its data and serves until then. Naming nothing withdraws it.
@@ -93,6 +96,9 @@ pub struct Hosting {
     /// The voters at the time of the first volume: the initial members of the volumes' Raft group.
     #[n(3)]
     pub volume_founders: Vec<(ReplicaId, NodeId)>,
+    /// `None` until a voter starts the meters.
+    #[n(4)]
+    pub account: Option<Box<super::billing::Account>>,
 }
 
 impl Description {

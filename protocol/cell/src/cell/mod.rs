@@ -8,7 +8,9 @@ mod genesis;
 mod description;
 mod told;
 mod hosting;
+mod scaling;
 mod authority;
+pub mod billing;
 mod secrets;
 mod capture;
 mod recovery;
@@ -33,6 +35,7 @@ pub use recovery::{
 };
 pub use replica::{Dormant, Kept, PIECE_BYTES_MAX, Replica, Slumber, Standing};
 pub use replica::{MEMBER_ASKED, asks_who_leads, declined};
+pub use scaling::{GrowthLimit, InstanceLoad, PARKED, Scaling};
 pub use secrets::{Care, Custody, DataKey, Rewrap, Secrets, Wrapping};
 pub use state::fixture;
 pub use state::{Effects, Membership, REMOVAL_GRACE, State};

@@ -69,7 +69,7 @@ pub(super) struct Section {
     platform: Option<String>,
     #[serde(alias = "internal_port")]
     port: Option<Spanned<Written<u32>>>,
-    public: Option<bool>,
+    pub(super) public: Option<bool>,
     http2: bool,
     entrypoint: Option<CommandLine>,
     command: Option<CommandLine>,

@@ -37,6 +37,7 @@ pub(super) struct Document {
     pub(super) recovery: Option<Recovery>,
     pub(super) domains: Option<Domains>,
     pub(super) state: Option<BTreeMap<String, Spanned<StateSection>>>,
+    pub(super) cron: Option<Vec<Spanned<super::cron::Section>>>,
     pub(super) checks: Option<Vec<Spanned<container::CheckSection>>>,
     pub(super) volumes: Option<BTreeMap<String, Spanned<container::VolumeSection>>>,
 }
@@ -80,6 +81,7 @@ pub(super) struct ScaleSection {
     pub(super) min: Option<Count>,
     pub(super) max: Option<Count>,
     pub(super) target_concurrency: Option<Count>,
+    pub(super) cooldown: Option<Period>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -43,9 +43,46 @@ fn doubtful_values_get_one_warning() {
         ("place.away = ['EU']", "AT, BE, BG"),
         ("cut.home_cut = 'EU'\nplace.home = ['EU']", "literal code EU"),
         ("resources.memory = '2Gi'", "1 GiB"),
+        ("scale = { max = 1, target_concurrency = 5 }", "scale.target_concurrency has no effect"),
+        ("scale = { max = 1, cooldown = '5s' }", "scale.cooldown has no effect"),
+        ("cut.away = 'stale'", "place.away is empty"),
+        ("cut.stale_for_max = '1h'\nplace.away = ['CN']", "cut.away is \"stop\""),
+        ("place.away = ['CN']\nscale.min = 0", "no instance runs"),
     ] {
         let (_, warnings) = parse(body).unwrap();
         assert!(matches!(&warnings[..], [one] if one.line == 3 && one.message.contains(expected)), "{warnings:?}");
     }
     assert!(parse("resources.memory = '1Gi'").unwrap().1.is_empty());
+}
+
+#[test]
+fn keys_of_another_kind_of_app_get_a_warning() {
+    for body in [
+        "site.path = '.'\n[env]\nA = 1",
+        "container.image = 'a'\n[state.a]",
+        "container = { image = 'a', public = false, http2 = true }",
+    ] {
+        let (_, warnings) = Manifest::parse_with_warnings(&format!("app = 'a'\n{body}")).unwrap();
+        assert!(matches!(&warnings[..], [one] if one.message.contains("has no effect")), "{body}: {warnings:?}");
+    }
+}
+
+#[test]
+fn jobs_are_checked() {
+    let job = |schedule: &str, rest: &str| parse(&format!("[[cron]]\nschedule = '{schedule}'\n{rest}"));
+    for schedule in ["30 3 * * mon-fri", " */5  * * * * ", "0/15 * * * *", "*/2 * * * * *", "@daily"] {
+        assert_eq!(job(schedule, "path = '/a?b=c'\nmethod = 'post'").unwrap().0.policy.cron[0].name, "job-1");
+    }
+    for schedule in ["", "* * *", "61 * * * *", "*/0 * * * *", "@reboot", "é * * * *"] {
+        assert_eq!(job(schedule, "path = '/'").unwrap_err().line, 4, "{schedule}");
+    }
+    for (rest, expected) in [
+        ("", "exactly one"),
+        ("command = 'ls'", "only containers"),
+        ("path = 'a b'", "invalid path"),
+        ("path = '/'\nservice = 'db'", "public service"),
+        ("path = '/'\n[[cron]]\nname = 'job-1'\nschedule = '@daily'", "two jobs"),
+    ] {
+        assert!(job("@daily", rest).unwrap_err().message.contains(expected), "{rest}");
+    }
 }

@@ -17,8 +17,10 @@ mod error;
 mod quantity;
 mod document;
 mod container;
+mod cron;
 mod regions;
 mod warnings;
+mod unused;
 
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
@@ -34,6 +36,7 @@ use toml::Spanned;
 use crate::cell::{RECOVERERS_MAX, state::STORE_BYTES_MAX};
 
 pub use container::{CommandLine, Container, HealthCheck};
+pub use cron::schedule;
 pub use error::ManifestError;
 pub use warnings::REQUEST_MEMORY_BYTES_MAX;
 
@@ -228,6 +231,8 @@ impl Check<'_> {
             policy.allow_degraded = place.allow_degraded.unwrap_or(policy.allow_degraded);
         }
         policy.scale = self.scale(document, policy.scale)?;
+        policy.cooldown_ms = self.cooldown(document)?;
+        policy.cron = self.cron(document)?;
         policy.http = document.http.as_ref().map(|http| self.http(http)).transpose()?;
         policy.outbound = self.outbound(document)?;
         policy.cut = self.cut(document, &policy)?;
@@ -279,6 +284,14 @@ impl Check<'_> {
             self.ensure(some, target.span(), message, &format!("use 1 to {CONCURRENCY_MAX} requests in flight"))?;
         }
         Ok(scale)
+    }
+
+    fn cooldown(&self, document: &Document) -> Result<Option<u64>, ManifestError> {
+        let Some(written) = document.scale.as_ref().and_then(|scale| scale.cooldown.as_ref()) else { return Ok(None) };
+        let cooldown = written.get_ref().0;
+        let allowed = (Duration::from_secs(1)..=Duration::from_hours(24)).contains(&cooldown);
+        self.ensure(allowed, written.span(), || "cooldown is out of range".into(), "use \"1s\" to \"24h\"")?;
+        Ok(Some(bocage_base::time::millis(cooldown)))
     }
 
     fn http(&self, written: &document::Http) -> Result<HttpPolicy, ManifestError> {

@@ -65,7 +65,7 @@ fn money(text: &str) -> Result<(Money, bool), String> {
         (name, "") | ("", name) => currency_code(name)?,
         _ => return Err("expected one currency, before or after the amount".into()),
     };
-    let places = minor_digits(currency);
+    let places = currency.minor_digits();
     // Trailing zeros count: "1.200 EUR" means 1200 in much of Europe.
     if number.places() > places {
         return Err(format!("{currency} has {places} decimal places, and thousands separators are not supported"));
@@ -84,14 +84,4 @@ fn currency_code(name: &str) -> Result<Currency, String> {
         code => code,
     };
     code.parse().map_err(|_| format!("unknown currency {:?}", excerpt(name)))
-}
-
-/// Decimal places of the currency's minor unit, from ISO 4217.
-fn minor_digits(currency: Currency) -> u32 {
-    match currency.as_str() {
-        "BIF" | "CLP" | "DJF" | "GNF" | "ISK" | "JPY" | "KMF" | "KRW" | "PYG" | "RWF" | "UGX" | "UYI" | "VND"
-        | "VUV" | "XAF" | "XOF" | "XPF" => 0,
-        "BHD" | "IQD" | "JOD" | "KWD" | "LYD" | "OMR" | "TND" => 3,
-        _ => 2,
-    }
 }

@@ -8,7 +8,7 @@ use std::{
 use bocage_base::{
     id::{NodeId, OperatorId},
     refusal::{Code, Refusal},
-    resources::{Currency, Jurisdiction, VoterPlace},
+    resources::{Currency, Jurisdiction, Money, VoterPlace},
 };
 
 use super::{
@@ -218,9 +218,10 @@ pub(super) fn no_copy(law: Jurisdiction) -> Unplaceable {
 
 pub(super) fn too_dear(limit: u64, price_per_hour: u64, currency: Currency) -> Unplaceable {
     let month = u128::from(price_per_hour) * u128::from(super::HOURS_A_MONTH);
-    let cost = month.div_ceil(u128::from(super::MICRO));
+    let cost = u64::try_from(month.div_ceil(u128::from(super::MICRO))).unwrap_or(u64::MAX);
+    let [cost, limit] = [cost, limit].map(|minor| Money { minor, currency });
     let message = format!(
-        "the cheapest plan found costs {cost} minor units of {currency} a month, max_price is {limit}: raise \
+        "the cheapest plan found costs {cost} a month, max_price is {limit}: raise \
          max_price, lower scale.min or voters, or lower [resources]"
     );
     Unplaceable { rule: Rule::Price, message }

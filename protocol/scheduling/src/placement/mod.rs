@@ -10,6 +10,7 @@
 //! `check` re-reads a finished plan from what was signed, and says whether it keeps its policy.
 mod policy;
 mod http;
+mod job;
 mod grade;
 mod request;
 mod plan;
@@ -29,6 +30,7 @@ pub use explain::{Rule, Unplaceable};
 pub use feasible::Reason;
 pub use grade::{grade, grade_of};
 pub use http::HttpPolicy;
+pub use job::{JOB_BYTES_MAX, JOBS_MAX, Job};
 pub use placing::{Placing, plan_by};
 pub use plan::{HOURS_A_MONTH, MICRO, plan, plan_ranked};
 pub use policy::{AwayInCut, CutContract, Grade, Policy, Recovery, STORES_MAX, Scale, Volume};

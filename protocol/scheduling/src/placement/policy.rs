@@ -10,7 +10,7 @@ use bocage_base::{
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
-use super::HttpPolicy;
+use super::{HttpPolicy, Job};
 use crate::capacity::Capabilities;
 
 /// A tenant's policy for one app.
@@ -70,6 +70,14 @@ pub struct Policy {
     #[cbor(n(15), skip_if = "Vec::is_empty")]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<Volume>,
+    /// See [`Policy::cooldown`]. Cells below rules 21 drop it.
+    #[n(16)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cooldown_ms: Option<u64>,
+    /// Cells below rules 21 drop them.
+    #[cbor(n(17), skip_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cron: Vec<Job>,
 }
 
 /// A replicated directory.
@@ -88,7 +96,7 @@ pub struct Volume {
 /// How many instances run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
 pub struct Scale {
-    /// So many run at home. With 0 the last one stays; once that is lost nobody is answered, for no request starts one.
+    /// At least this many run at home. With 0, an idle app keeps one parked lease.
     #[n(0)]
     pub min: u32,
     /// At most so many.
@@ -126,7 +134,7 @@ pub struct CutContract {
     /// After this a silent instance's lease ends for good.
     #[cbor(n(3), with = "codec::duration_ms")]
     pub lost_after: Duration,
-    /// Its host keeps it so long.
+    /// A host stops an instance whose lease it has been unable to renew for this long.
     #[cbor(n(4), with = "codec::duration_ms")]
     pub hold_for: Duration,
 }
@@ -160,7 +168,21 @@ pub enum Grade {
     Jurisdiction,
 }
 
+impl Scale {
+    /// Whether the last instance stops when the app is idle, and starts on a request.
+    #[must_use]
+    pub const fn parks(&self) -> bool {
+        self.min == 0 && self.max > 0
+    }
+}
+
 impl Policy {
+    /// How long load must stay low before an instance is retired or parked.
+    #[must_use]
+    pub fn cooldown(&self) -> Duration {
+        Duration::from_millis(self.cooldown_ms.unwrap_or(30_000).clamp(1_000, 24 * 3_600_000))
+    }
+
     /// What a node must support to run an instance.
     #[must_use]
     pub fn instance_needs(&self) -> Capabilities {
@@ -269,6 +291,8 @@ impl Default for Policy {
             http: None,
             needs: None,
             volumes: Vec::new(),
+            cooldown_ms: None,
+            cron: Vec::new(),
         }
     }
 }

@@ -244,7 +244,7 @@ fn a_price_that_only_the_cheapest_plan_meets_gives_up_spread_not_safety() {
     assert_eq!(at(4).unwrap().grade, Grade::Jurisdiction);
     let refused = at(1).unwrap_err();
     assert_eq!(refused.rule, Rule::Price);
-    insta::assert_snapshot!(refused, @"the cheapest plan found costs 2 minor units of EUR a month, max_price is 1: raise max_price, lower scale.min or voters, or lower [resources]");
+    insta::assert_snapshot!(refused, @"the cheapest plan found costs 0.02 EUR a month, max_price is 0.01 EUR: raise max_price, lower scale.min or voters, or lower [resources]");
 }
 
 #[test]

@@ -410,6 +410,9 @@ impl Project {
         if self.policy.uses_blobs() && cell.rules < RULES_OF_HOSTING {
             return Some("some of the app's voters are too old for sites and containers: use another app name".into());
         }
+        if !self.policy.cron.is_empty() && cell.rules < crate::cell::state::RULES_OF_USAGE {
+            return Some("some of the app's voters are too old for [[cron]]: deploy again after they upgrade".into());
+        }
         if !self.policy.converging.is_empty() && cell.rules < RULES_OF_CONVERGING {
             return Some(format!(
                 "CRDT stores require state machine version {RULES_OF_CONVERGING}, but the cell is on {}; deploy \

@@ -10,7 +10,7 @@ use crate::{
     bundle::{BUNDLE_FORMAT, BundleHead, Part},
     cell::{
         AppClaim, Base, Carried, Command, DataKey, Delegation, HostAction, HostReport, InstanceState, Missed, Recovery,
-        Rewrap, Role, SetBack, State, Support, Wrapping, fixture,
+        Rewrap, Role, SetBack, State, Support, Wrapping, billing, fixture,
     },
     codec,
     id::{ContentHash, ReplicaId},
@@ -50,6 +50,7 @@ pub(super) fn statements() -> Value {
     add(&mut list, &Signed::seal(&key(1), &claim));
     let delegation = Delegation { cell: state.cell(), key: key(2).public(), name: "ci".into(), expires: from };
     add(&mut list, &Signed::seal(&key(1), &delegation));
+    add_billing(&mut list, &founding, &state);
     let alive = Alive { process: 7, at: NOW, addresses: vec!["/ip4/192.0.2.1/udp/4001/quic-v1".to_owned()] };
     add(&mut list, &Signed::seal(&key(1), &alive));
     let wrapping = Wrapping::Wraps(vec![(hosts[1].node(), "wrapped".into())]);
@@ -180,4 +181,26 @@ fn plus_order(s: &mut [u8]) {
         *byte = sum.to_le_bytes()[0];
         carry = sum >> 8;
     }
+}
+
+fn add_billing(list: &mut Vec<Value>, founding: &fixture::Founding, state: &State) {
+    let (host, cell) = (&founding.voters[0], state.cell());
+    let sponsorship = host.sponsor(state.tenant_id());
+    add(list, &sponsorship.invitation);
+    add(list, &sponsorship.acceptance);
+    let terms = billing::Terms {
+        cell,
+        serial: 1,
+        voters: vec![host.operator.operator_id()],
+        budget: None,
+        sponsorship: Some(sponsorship),
+    };
+    add(list, &founding.tenant.mandate(&terms).terms);
+    add(list, &Signed::seal(&host.keys, &billing::Approval { statement: ContentHash::of(b"statement") }));
+    let reading = billing::Reading {
+        vote: billing::Vote { round: 1, wall: NOW, is_due: false },
+        totals_ms: [(1, 3_600_000)].into(),
+    };
+    let action = HostAction::Billing(Box::new(billing::Action::Read(reading)));
+    add(list, &Signed::seal(&host.keys, &HostReport { cell, line: 1, action }));
 }

@@ -1,4 +1,5 @@
-//! What a leader does so that as many instances run as the tenant wants, and where: `scale.min` at home, and no more than `scale.max` in all.
+//! What a leader does so that as many instances run at home as `scale.min` and the autoscaler want, and no more than
+//! `scale.max` in all.
 //!
 //! A lost instance gets a stand-in at once; its own lease ends only when it has run out, and takes room until then. What stands on a draining
 //! node is replaced likewise, but goes on until the stand-in serves. So does what stands under a law that a new release has left, and what
@@ -17,6 +18,8 @@ use crate::cell::{
 /// An instance that is retired, or on a draining node, has taken nothing new for so long before its lease ends: less than between two
 /// renewals, and long enough for most requests that it had begun.
 pub(super) const LET_GO_FOR: Duration = Duration::from_secs(2);
+/// A retired instance that still has requests keeps its lease this long.
+const DRAIN_MAX: Duration = Duration::from_mins(1);
 
 /// The leases that nothing ends by itself, each by what is to become of it.
 #[derive(Debug, Default)]
@@ -40,17 +43,24 @@ struct Census<'a> {
 /// What is to be done about leases.
 pub(super) fn mend(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
     let census = Census::take(state, seen, steps);
-    let scale = state.policy().scale;
-    let max = scale.max as usize;
+    let max = state.policy().scale.max as usize;
     // An app that served from where it must go goes on serving, whatever its lower bound.
     let is_going = !census.leaving.is_empty() || !census.misplaced.is_empty();
-    let enough = if state.removed().is_some() { 0 } else { (scale.min as usize).max(usize::from(is_going)) };
+    let enough = if state.removed().is_some() { 0 } else { state.instances_min().max(usize::from(is_going)) };
     if census.live.len() < enough && census.held() < max + usize::from(census.can_relieve(state)) {
         return steps.push(Step::Seek(Need::instance()));
     }
+    // No node may have room for what the load needs, so nothing else waits for it.
+    let desired = enough.max(state.instances_desired());
+    if census.live.len() < desired && census.held() < max {
+        steps.push(Step::Seek(Need::instance()));
+    }
+    if state.is_scaling() && !census.live.is_empty() {
+        steps.push(Step::StayAwake);
+    }
     // Those that failed make room once enough others live, or when there is no room for another try.
     steps.extend(census.unwanted.iter().map(|lease| let_go(state, lease)));
-    let left = census.thin_out(state, seen, enough, steps);
+    let left = census.thin_out(state, seen, desired, steps);
     let beyond = (left + census.away.len()).saturating_sub(max);
     if census.serving() >= enough {
         steps.extend(census.drained(seen));
@@ -82,7 +92,8 @@ impl<'a> Census<'a> {
                 this.unwanted.push(lease);
             } else if let Some(retired) = lease.retired {
                 this.retired += 1;
-                let has_had_its_time = lease.renewed > retired + LET_GO_FOR;
+                let drain = if lease.concurrency_milli() > 0 { DRAIN_MAX } else { LET_GO_FOR };
+                let has_had_its_time = lease.renewed > retired + drain;
                 steps.push(if has_had_its_time { end_lease(lease, Evidence::Policy) } else { Step::StayAwake });
             } else if state.policy().scale.max == 0 || state.is_stuck(lease) {
                 this.unwanted.push(lease);
@@ -100,7 +111,7 @@ impl<'a> Census<'a> {
         }
         this.live.sort_by_key(|lease| {
             let release = lease.served.as_ref().map(|served| served.release);
-            (lease.state == InstanceState::Running, release, Reverse(lease.instance.number))
+            (lease.state == InstanceState::Running, release, !lease.is_parked(), Reverse(lease.instance.number))
         });
         this
     }
@@ -129,7 +140,7 @@ impl<'a> Census<'a> {
     /// Lets go of those at home beyond `enough`: all, once so many are known to serve, and else those in excess. How many of the living are left.
     fn thin_out(&self, state: &State, seen: &Seen<'_>, enough: usize, steps: &mut Vec<Step>) -> usize {
         let retires = state.rules() >= RULES_OF_RETIREMENT;
-        // Nothing starts an instance for a request, so the last one stays.
+        // The last lease stays, because only its host can start an instance for a request.
         let kept = enough.max(usize::from(retires));
         let (spare, best) = self.live.split_at(self.live.len().saturating_sub(kept));
         let is_served = retires && self.serving() >= kept;
@@ -188,8 +199,8 @@ mod tests {
 
     use super::*;
     use crate::cell::{
-        Command, Outcome, Renewal, Repair, Role, TenantAction,
-        state::{RULES_MAX, RULES_OF_RETIRING_ALL, fixture},
+        Command, GrowthLimit, InstanceLoad, Outcome, Renewal, Repair, Role, TenantAction,
+        state::{RULES_MAX, RULES_OF_RETIRING_ALL, RULES_OF_USAGE, fixture},
     };
 
     /// The host that stands away.
@@ -266,6 +277,22 @@ mod tests {
                 fixture::entry(&self.state, self.hosts[host].renewal(&self.state, index, InstanceState::Running));
             entry.stamp = entry.stamp + after;
             assert_eq!(self.state.apply(index, &entry).outcome, Outcome::Done);
+        }
+
+        fn carries(&mut self, host: usize, requests: u32, after_s: u64) {
+            let (host, index) = (&self.hosts[host], self.state.applied() + 1);
+            let Command::Renew(plain) = host.renewal(&self.state, index, InstanceState::Running) else {
+                unreachable!()
+            };
+            let load = Some(InstanceLoad { concurrency_milli: requests * 1_000, parked: false });
+            let renewal = Signed::seal(&host.keys, &Renewal { load, ..plain.open().unwrap() });
+            let mut entry = fixture::entry(&self.state, Command::Renew(renewal));
+            entry.stamp = entry.stamp + Duration::from_secs(after_s);
+            assert_eq!(self.state.apply(index, &entry).outcome, Outcome::Done);
+        }
+
+        fn limit(&self) -> Option<GrowthLimit> {
+            self.state.description().scaling?.limit
         }
 
         fn starts(&mut self, host: usize) {
@@ -472,6 +499,39 @@ mod tests {
         cell.starts(AWAY);
         cell.scale(0, 1);
         assert_eq!(cell.mended(), (false, vec![0]));
+    }
+
+    #[test]
+    fn load_adds_instances_up_to_the_limit_and_they_drain_before_they_end() {
+        let mut cell = Cell::new(1, 3);
+        cell.starts(AWAY);
+        cell.carries(0, 500, 0);
+        assert_eq!((cell.mended().0, cell.limit()), (true, Some(GrowthLimit::Capacity)));
+        cell.starts(1);
+        assert_eq!((cell.mended(), cell.limit()), ((false, vec![0, 1, AWAY]), Some(GrowthLimit::Max)));
+        cell.carries(0, 1, 1);
+        cell.carries(0, 1, 29);
+        assert_eq!((cell.mended(), cell.limit()), ((false, vec![0, 1, AWAY]), None));
+        for (requests, held) in [(1, 3), (1, 3), (1, 3), (0, 2)] {
+            cell.carries(1, requests, 5);
+            assert_eq!((cell.mended(), cell.held()), ((false, vec![0, AWAY]), held));
+        }
+    }
+
+    #[test]
+    fn max_price_limits_growth_and_older_rules_ignore_load() {
+        let mut cell = Cell::new(1, 9);
+        cell.releases(|policy| {
+            policy.max_price = crate::quantity::monthly_price("0.01 EUR/month")
+                .ok()
+                .map(|it| bocage_base::resources::Money { minor: 0, ..it })
+        });
+        cell.carries(0, 500, 0);
+        assert_eq!((cell.limit(), cell.grants(1)), (Some(GrowthLimit::Price), false));
+
+        let mut older = Cell::on(RULES_OF_USAGE - 1, 1, 9);
+        older.carries(0, 500, 0);
+        assert_eq!((older.mended(), older.state.description().scaling), ((false, vec![0]), None));
     }
 
     #[test]

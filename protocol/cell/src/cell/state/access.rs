@@ -31,12 +31,14 @@ impl Description {
     }
 
     /// Answers a node that may not read the app's data.
-    pub(in crate::cell) fn answer_non_member(self, queries: &[Query]) -> Result<Vec<Answer>, Refusal> {
+    pub(in crate::cell) fn answer_non_member(mut self, queries: &[Query]) -> Result<Vec<Answer>, Refusal> {
         if queries != [Query::Describe] {
             let detail = "this node does not host the app, so it cannot read the app's data: upgrade the node and the \
                           bocage CLI, or use a node that `bocage status` lists";
             return Err(no(Code::Unauthorised, detail));
         }
+        // A job's path or command may contain a token.
+        self.policy.cron.clear();
         // The key generation is reset too, so that an update based on these empty secrets is rejected as outdated.
         Ok(vec![Answer::Description(Box::new(Self {
             env: Vec::new(),

@@ -28,7 +28,7 @@ use super::State;
 use crate::cell::{
     AppClaim, AuthorityAction, Base, Candidate, CellGenesis, Command, DataBatch, Entry, Founder, Grant, InstanceState,
     LeaseInfo, Receipt, Recovery, RecoveryPapers, Release, Renewal, Role, Served, Support, TenantAction, TenantCommand,
-    Workload, Write,
+    Workload, Write, billing,
 };
 
 /// When all cells here are founded.
@@ -124,6 +124,12 @@ impl Party {
         TenantAction::Authority(Box::new(AuthorityAction::Claim { tenant: self.genesis.clone(), claim }))
     }
 
+    /// A tenant's signed billing terms.
+    #[must_use]
+    pub fn mandate(&self, terms: &billing::Terms) -> billing::Mandate {
+        billing::Mandate { tenant: Lineage::first(self.genesis.clone()), terms: Signed::seal(&self.keys, terms) }
+    }
+
     /// What a tenant signs.
     #[must_use]
     pub fn sign(
@@ -168,6 +174,18 @@ impl Host {
         };
         let certificate = Signed::seal(&operator.keys, &certificate);
         Self { operator, keys, certificate, price: price() }
+    }
+
+    /// Makes this node the tenant's billing hoster, with one minute's notice.
+    #[must_use]
+    pub fn sponsor(&self, tenant: TenantId) -> billing::Sponsorship {
+        let key = Keypair::from_secret(&tenant.0);
+        let invitation = billing::Invitation { key: key.public(), notice: Duration::from_mins(1), issued: FOUNDED };
+        billing::Sponsorship {
+            certificate: self.certificate.clone(),
+            invitation: Signed::seal(&self.keys, &invitation),
+            acceptance: Signed::seal(&key, &billing::Acceptance { tenant }),
+        }
     }
 
     /// The node.
@@ -278,8 +296,16 @@ impl Host {
     #[must_use]
     pub fn renewal(&self, state: &State, serial: u64, says: InstanceState) -> Command {
         let LeaseInfo { instance, generation, .. } = *self.lease(state);
-        let renewal =
-            Renewal { instance, generation, line: state.line(), state: says, serial, served: None, knows: None };
+        let renewal = Renewal {
+            instance,
+            generation,
+            line: state.line(),
+            state: says,
+            serial,
+            served: None,
+            knows: None,
+            load: None,
+        };
         Command::Renew(Signed::seal(&self.keys, &renewal))
     }
 
@@ -289,7 +315,10 @@ impl Host {
         let LeaseInfo { instance, generation, .. } = *self.lease(state);
         let served = Some(Served { release, stuck: stuck.map(str::to_owned) });
         let (line, knows, state) = (state.line(), Some(state.releases.current().info.number), InstanceState::Running);
-        Command::Renew(Signed::seal(&self.keys, &Renewal { instance, generation, line, state, serial, served, knows }))
+        Command::Renew(Signed::seal(
+            &self.keys,
+            &Renewal { instance, generation, line, state, serial, served, knows, load: None },
+        ))
     }
 
     /// Unsigned writes of its instance under its lease.

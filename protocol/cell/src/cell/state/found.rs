@@ -103,6 +103,7 @@ impl State {
             responses: None,
             hosting: None,
             authority: None,
+            scaling: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
         };

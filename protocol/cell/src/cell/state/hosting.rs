@@ -21,6 +21,9 @@ pub const VOLUMES_MAX: usize = 64;
 
 /// Makes a policy what a replica of older rules decodes.
 pub(super) fn downgrade(policy: &mut Policy, rules: u32) {
+    if rules < super::RULES_OF_USAGE {
+        (policy.cooldown_ms, policy.cron) = (None, Vec::new());
+    }
     if rules < RULES_OF_HOSTING {
         (policy.needs, policy.volumes) = (None, Vec::new());
     }
@@ -65,6 +68,9 @@ impl State {
             return Err(no(Code::Invalid, "a host's report cannot be read"));
         }
         let by = NodeId(signed.key().0);
+        if let HostAction::Billing(action) = &report.action {
+            return self.bill(by, &report, action);
+        }
         let member = self.members().find(|member| member.node == by).map(|member| &member.operator_name);
         let operator = member.or(self.leases.on(by).map(|lease| &lease.operator_name));
         let Some(operator) = operator.filter(|_| report.cell == self.cell) else {
@@ -72,6 +78,7 @@ impl State {
         };
         self.on_this_line(report.line)?;
         match report.action {
+            HostAction::Billing(_) => unreachable!("handled above"),
             HostAction::Vouch(node) => self.vouch(node, signed),
             HostAction::Ready(replica) => {
                 if self.joining().is_none_or(|(learner, _)| learner != replica) || self.node_of(replica) != Some(by) {

@@ -72,6 +72,10 @@ impl Leases {
         self.by_number.values().map(|held| &held.info)
     }
 
+    pub(super) fn costs_mut(&mut self) -> impl Iterator<Item = &mut Cost> {
+        self.by_number.values_mut().map(|held| &mut held.cost)
+    }
+
     pub(super) fn costs(&self) -> impl Iterator<Item = Cost> {
         self.by_number.values().map(|held| held.cost)
     }
@@ -143,6 +147,7 @@ impl Leases {
             sealing: place.sealing,
             served: None,
             retired: None,
+            load: None,
         };
         self.by_number.insert(instance.number, Held { info, serial: 0, cost });
     }
@@ -208,9 +213,11 @@ impl State {
                 *retired = now;
             }
         }
-        let head_changed = held.info.state != state || held.info.served != served;
+        let load = renewal.load.filter(|_| self.rules >= super::RULES_OF_USAGE);
+        let head_changed = held.info.load != load || held.info.state != state || held.info.served != served;
         held.info.state = state;
         held.info.served = served;
+        held.info.load = load;
         held.info.renewed = now;
         held.serial = renewal.serial;
         Ok(Effects { outcome: Outcome::Done, head_changed })

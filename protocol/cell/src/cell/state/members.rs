@@ -87,6 +87,10 @@ impl Members {
         self.iter().filter(|member| member.votes)
     }
 
+    pub(super) fn costs_mut(&mut self) -> impl Iterator<Item = &mut Cost> {
+        self.by_id.values_mut().map(|seat| &mut seat.cost)
+    }
+
     pub(super) fn costs(&self, without: [Option<ReplicaId>; 2]) -> impl Iterator<Item = Cost> {
         self.by_id.iter().filter(move |(id, _)| !without.contains(&Some(**id))).map(|(_, seat)| seat.cost)
     }

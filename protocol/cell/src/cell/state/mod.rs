@@ -19,10 +19,13 @@ mod responses;
 mod access;
 mod hosting;
 mod authority;
+mod billing;
+mod tariffs;
 mod members;
 mod misses;
 mod set_back;
 mod leases;
+mod scaling;
 mod copies;
 mod drain;
 mod recovery;
@@ -84,7 +87,8 @@ pub use sessions::{SESSION_KEPT, SESSION_RESULTS_MAX, SESSIONS_BYTES_MAX, SESSIO
 /// 18: reads are authorised, responses are recorded, and a policy has HTTP settings.
 /// 19: sites, containers, volumes and hosts' reports.
 /// 20: tenants' claims, added domains and deploy tokens.
-pub const RULES_MAX: u32 = 20;
+/// 21: autoscaling, parked leases, scheduled jobs and billing.
+pub const RULES_MAX: u32 = 21;
 /// From these rules on there are `Command::Succeed` and `Evidence::Revoked`: replicas of an earlier version cannot read them.
 pub const RULES_OF_KEYS: u32 = 2;
 /// From these rules on there are `Evidence::Drain` and a relief in `Repair::GrantLease`, and all voters let their leader hand
@@ -140,6 +144,8 @@ pub const RULES_OF_HOSTING: u32 = 19;
 
 /// From these rules on there are `TenantAction::Authority` and `HostAction::Vouch`.
 pub const RULES_OF_AUTHORITY: u32 = 20;
+/// From these rules on the cell scales on [`super::Renewal::load`], keeps [`Policy::cron`] and accrues charges.
+pub const RULES_OF_USAGE: u32 = 21;
 /// A follower takes no new entry stamped further ahead of its own wall clock: one fast clock must not move cell time. Where that is
 /// further ahead all the same, voters set it back.
 pub const STAMP_AHEAD_MAX: Duration = Duration::from_secs(30);
@@ -225,6 +231,9 @@ pub struct State {
     /// `None` until the tenant claims the app.
     #[n(28)]
     authority: Option<Box<super::Authority>>,
+    /// `None` until a host reports load or `scale.min` is 0.
+    #[n(29)]
+    scaling: Option<Box<super::Scaling>>,
 }
 
 /// What applying an entry did.
@@ -255,7 +264,13 @@ impl State {
         self.advance(index);
         self.go_on_to(entry.stamp);
         let effects = self.in_force(entry).and_then(|()| self.obey(index, &entry.command));
-        let effects = effects.unwrap_or_else(Effects::refused);
+        let mut effects = effects.unwrap_or_else(Effects::refused);
+        if effects.head_changed || (matches!(entry.command, Command::Renew(_)) && effects.outcome == Outcome::Done) {
+            effects.head_changed |= self.autoscale();
+        }
+        if effects.head_changed {
+            self.update_meters();
+        }
         self.chain(index, &codec::encode(entry), &mark(&effects.outcome));
         effects
     }
@@ -436,7 +451,7 @@ impl State {
             index: self.applied,
             time: self.time,
             release: Release {
-                policy: self.policy.clone(),
+                policy: self.unsuspended_policy(),
                 domains: self.domains().map(|(domain, _)| domain.clone()).take(DOMAINS_MAX).collect(),
                 ..current.release.clone()
             },
@@ -476,6 +491,7 @@ impl State {
             hosting: self.hosting.clone(),
             authority: self.authority.clone(),
             proof: current.proof.clone(),
+            scaling: self.scaling.clone(),
         }
     }
 

@@ -8,7 +8,7 @@ use bocage_base::{
     id::{ContentHash, MeshId, NodeId, OperatorId, TenantId},
     planted::{self, Planted},
     refusal::Code,
-    resources::{Currency, Jurisdiction, Resources, Site, VoterPlace},
+    resources::{Currency, Jurisdiction, Money, Price, Resources, Site, VoterPlace},
     time::Timestamp,
 };
 use bocage_membership::{
@@ -21,7 +21,7 @@ use bocage_scheduling::{
     placement::{Grade, Policy, grade},
 };
 
-use super::{RULES_OF_CREDENTIALS, RULES_OF_MOVES, Refusal, no};
+use super::{RULES_OF_CREDENTIALS, RULES_OF_MOVES, RULES_OF_USAGE, Refusal, no};
 use crate::cell::{Candidate, Grant, Receipt, Role, Workload};
 
 /// An operator's name has at most so many bytes (the bound of `identity::Genesis`).
@@ -55,6 +55,9 @@ pub(super) struct Cost {
     pub(super) per_hour: u64,
     #[n(1)]
     pub(super) currency: Currency,
+    /// The unit prices behind it. Recorded from rules 21 on.
+    #[n(2)]
+    pub(super) price: Option<Price>,
 }
 
 /// What a candidate is wanted for.
@@ -162,7 +165,11 @@ impl Wanted<'_> {
             operator_name: certificate.operator.name,
             site: certificate.site,
             jurisdiction: certificate.jurisdiction,
-            cost: Cost { per_hour: grant.price_per_hour, currency: offer.price.currency },
+            cost: Cost {
+                per_hour: grant.price_per_hour,
+                currency: offer.price.currency,
+                price: (self.rules >= RULES_OF_USAGE).then_some(offer.price),
+            },
             sealing: certificate.sealing,
             charter,
         })
@@ -240,8 +247,8 @@ pub(super) fn affordable(policy: &Policy, costs: impl IntoIterator<Item = Cost>)
     }
     let (month, bound) = (per_hour * MONTH_HOURS, u128::from(max.minor) * MICRO);
     if month > bound {
-        let detail =
-            format!("a month would cost {} of at most {} minor units of {}", month / MICRO, max.minor, max.currency);
+        let cost = Money { minor: u64::try_from(month.div_ceil(MICRO)).unwrap_or(u64::MAX), ..max };
+        let detail = format!("a month would cost {cost}, but max_price is {max}");
         return Err(no(Code::Unplaceable, detail));
     }
     Ok(())

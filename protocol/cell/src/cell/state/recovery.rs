@@ -61,6 +61,7 @@ impl State {
         let recovered = Recovered { papers, carried: seal(&carried) };
         next.chain(next.applied, &codec::encode(&recovered), b"");
         next.recovered = Some(Box::new(recovered));
+        next.restart_account();
         Ok(next)
     }
 

@@ -7,7 +7,7 @@ use bocage_base::{
     resources::Jurisdiction,
     time::Timestamp,
 };
-use bocage_scheduling::placement::{Policy, STORES_MAX};
+use bocage_scheduling::placement::{JOB_BYTES_MAX, JOBS_MAX, Policy, STORES_MAX};
 use minicbor::{Decode, Encode};
 
 use super::{Refusal, STORE_BYTES_MAX, no};
@@ -155,6 +155,12 @@ fn check_policy(policy: &Policy) -> Result<(), Refusal> {
     check_scale(policy.scale.min, policy.scale.max)?;
     if policy.scale.target_concurrency == 0 {
         return invalid("must let an instance have at least 1 request in flight");
+    }
+    if policy.cron.len() > JOBS_MAX
+        || !are_names(policy.cron.iter().map(|job| &job.name))
+        || policy.cron.iter().any(|job| bocage_base::codec::encode(job).len() > JOB_BYTES_MAX)
+    {
+        return invalid(&format!("may have {JOBS_MAX} scheduled jobs of {JOB_BYTES_MAX} bytes, with distinct names"));
     }
     if !are_few_and_distinct(&policy.home) || !are_few_and_distinct(&policy.away) {
         return invalid("names a jurisdiction twice, or more than 64");

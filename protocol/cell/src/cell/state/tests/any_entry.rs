@@ -132,7 +132,8 @@ fn command() -> impl Strategy<Value = Command> {
             let served = Some(Served { release: serial, stuck: (serial == 1).then(|| why.clone()) });
             let state = if serial == 2 { InstanceState::Failed(why) } else { InstanceState::Running };
             let instance = InstanceId { cell, number };
-            let renewal = Renewal { instance, generation, line: 1, state, serial, served, knows: Some(number) };
+            let renewal =
+                Renewal { instance, generation, line: 1, state, serial, served, knows: Some(number), load: None };
             Command::Renew(Signed::seal(&host.keys, &renewal))
         });
     let support = (host(), number(), number()).prop_map(move |(host, replica, rules)| {

@@ -16,7 +16,7 @@ use super::{
 use crate::cell::{Command, Eviction, Evidence, HostAction, HostReport, Outcome, Repair, Role, TenantAction, Workload};
 
 impl Story {
-    fn containers(&mut self, volume: Option<u64>, receipts: usize) -> Outcome {
+    pub(super) fn containers(&mut self, volume: Option<u64>, receipts: usize) -> Outcome {
         let mut release = self.founding.release.clone();
         release.workload = Workload::containers(ContentHash([7; 32]), 3 << 30);
         release.policy.needs = Some(Capabilities::BLOBS | Capabilities::AMD64);

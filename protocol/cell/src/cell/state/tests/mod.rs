@@ -11,6 +11,7 @@ mod standing;
 mod draining;
 mod hosting;
 mod authority;
+mod billing;
 mod encoding;
 mod any_entry;
 

@@ -1,0 +1,63 @@
+//! `bocage bill [APP]`: what a tenant owes each operator.
+
+use std::process::ExitCode;
+
+use clap::{Args, Subcommand};
+
+use super::{
+    books::Books,
+    verify::Verify,
+    view::{self, View},
+};
+use crate::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  bocage bill
+  bocage bill guestbook --period last -o csv
+  bocage bill --export statements.json
+  bocage bill verify statements.json")]
+pub(crate) struct Bill {
+    #[command(subcommand)]
+    offline: Option<Offline>,
+    /// App name, also of a deleted app [default: all]
+    app: Option<String>,
+    #[command(flatten)]
+    view: View,
+}
+
+#[derive(Debug, Subcommand)]
+enum Offline {
+    /// Check exported statements, without a node or a key
+    Verify(Verify),
+}
+
+impl Bill {
+    pub(crate) async fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
+        if let Some(Offline::Verify(verify)) = self.offline {
+            return verify.run(at).map(|()| ExitCode::SUCCESS);
+        }
+        let tenant = at.tenant()?;
+        let mut books = Books::of_tenant(at.control(&tenant)?, tenant.id(), self.app.clone()).await?;
+        self.view.sign(&mut books).await?;
+        let mut ledger =
+            books.archive.as_ref().expect("a tenant has one").load(self.view.period.0, Some(tenant.id()))?;
+        if let Some(app) = &self.app {
+            ledger.retain(|it| it.app == *app);
+            if ledger.entries().len() == 0 && books.estimates.is_empty() && books.problems.is_empty() {
+                return Err(Failure::new(
+                    Exit::NotFound,
+                    "not-found",
+                    format!("you have no app {app:?} in this period"),
+                )
+                .next("list all billed apps: bocage bill --period all"));
+            }
+        }
+        let code = self.view.show(&books, ledger, None)?;
+        books.estimates.values().for_each(|it| view::warn(&it.statement.app, &it.into()));
+        Ok(code)
+    }
+}

@@ -1,0 +1,86 @@
+//! `bocage settle`: what hosters owe each other for a month.
+
+use std::path::PathBuf;
+
+use bocage_billing::{Ledger, Settlement, text::plain};
+use bocage_node::settings::wall;
+use bocage_protocol::{
+    cell::billing::{Amount, Month},
+    quantity,
+    resources::Currency,
+};
+use clap::Args;
+
+use super::{
+    books::{Books, earning_node},
+    view,
+};
+use crate::{
+    failure::Failure,
+    invocation::Invocation,
+    say::{self, Format},
+    verb::offer::Whose,
+};
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  bocage settle --period 2027-01 -o json > 2027-01.json
+  bocage settle --period 2027-02 --previous 2027-01.json
+  bocage settle mine.json theirs.json --period last")]
+pub(crate) struct Settle {
+    /// Exported statements, which may overlap [default: those on your node]
+    #[arg(value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Month in UTC, such as 2027-01, or `current` or `last`
+    #[arg(long, alias = "month", default_value = "current", value_name = "MONTH", value_parser = view::month)]
+    period: Month,
+    /// JSON output for an earlier month, whose late statements then roll forward (repeatable)
+    #[arg(long, value_name = "FILE")]
+    previous: Vec<PathBuf>,
+    /// Include only amounts in this currency
+    #[arg(long, value_name = "CODE", value_parser = quantity::currency)]
+    currency: Option<Currency>,
+    #[command(flatten)]
+    whose: Whose,
+}
+
+impl Settle {
+    pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let previous =
+            self.previous.iter().map(|path| super::read(path, Settlement::parse)).collect::<Result<Vec<_>, _>>()?;
+        let mut ledger = if self.files.is_empty() {
+            Books::of_operator(earning_node(&self.whose, at).await?, previous.is_empty().then_some(self.period))
+                .await?
+                .fetched
+        } else {
+            super::read_statements(&self.files, Ledger::merge)?
+        };
+        let settlement = Settlement::new(&ledger, self.period, &previous, self.currency)?;
+        ledger.retain(|it| settlement.statements.contains(&it.id));
+        super::warn_of_unconfirmed(&ledger);
+        if self.period >= Month::of(wall()) {
+            at.say.step(format!("{} is not over, so more statements will follow.", self.period));
+        }
+        at.say.result(&settlement, if at.say.format == Format::Csv { Settlement::to_csv } else { table });
+        Ok(())
+    }
+}
+
+fn table(Settlement { period, currency, transfers, statements, late, .. }: &Settlement) -> String {
+    let Some(currency) = currency.filter(|_| !transfers.is_empty()) else {
+        return format!(
+            "Nothing to settle for {period}: no signed statement is of a tenant that another hoster invited.\n"
+        );
+    };
+    let rows = transfers.iter().map(|it| {
+        let [amount, offset] =
+            [it.amount_micros, it.offset_micros].map(|micros| Amount { micros, currency }.to_string());
+        [plain(&it.from), plain(&it.to), amount, offset, it.digest.short()]
+    });
+    let table = say::table(["FROM", "TO", "AMOUNT", "AFTER OFFSETTING", "DIGEST"], rows);
+    format!(
+        "{table}\n{period}: {}, {} rolled forward, before VAT\n",
+        say::counted(statements.len(), "statement"),
+        late.len()
+    )
+}

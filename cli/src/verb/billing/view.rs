@@ -1,0 +1,157 @@
+//! The flags and output that `bill` and `earnings` share.
+
+use std::{fmt::Write as _, path::PathBuf, process::ExitCode, str::FromStr};
+
+use bocage_billing::{Ledger, Report, Selection, file, text::plain};
+use bocage_node::{billing::Standing, durable, settings::wall};
+use bocage_protocol::{
+    cell::billing::{Amount, Month},
+    id::OperatorId,
+    quantity,
+    resources::Currency,
+};
+use clap::Args;
+use serde_json::json;
+
+use super::books::Books;
+use crate::{
+    failure::{Exit, Failure},
+    say::{self, Format},
+};
+
+/// The share of a budget, in percent, from which it warns.
+const BUDGET_WARNING: u128 = 80;
+
+#[derive(Debug, Args)]
+pub(super) struct View {
+    /// Month in UTC, such as 2027-01, or `current`, `last` or `all`
+    #[arg(long, alias = "month", default_value = "current", value_name = "MONTH")]
+    pub(super) period: Period,
+    /// First have the voters sign a statement for the use until now
+    #[arg(long)]
+    sign: bool,
+    /// Write the signed statements to a file (implies --sign, except for a past month)
+    #[arg(long, value_name = "FILE")]
+    export: Option<PathBuf>,
+    /// Include only amounts in this currency
+    #[arg(long, value_name = "CODE", value_parser = quantity::currency)]
+    currency: Option<Currency>,
+}
+
+/// `None`: all months.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Period(pub(super) Option<Month>);
+
+impl FromStr for Period {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text.eq_ignore_ascii_case("all") { Ok(Self(None)) } else { month(text).map(|it| Self(Some(it))) }
+    }
+}
+
+pub(super) fn month(text: &str) -> Result<Month, &'static str> {
+    match text.to_ascii_lowercase().as_str() {
+        "current" => Ok(Month::of(wall())),
+        "last" => Ok(Month::of(wall()).previous()),
+        text => text.parse(),
+    }
+}
+
+impl View {
+    pub(super) async fn sign(&self, books: &mut Books) -> Result<(), Failure> {
+        books.sign(|it| self.sign || (self.export.is_some() && self.includes(it.month()))).await
+    }
+
+    fn includes(&self, month: Month) -> bool {
+        self.period.0.is_none_or(|period| period == month)
+    }
+
+    pub(super) fn show(
+        &self,
+        books: &Books,
+        mut ledger: Ledger,
+        operator: Option<OperatorId>,
+    ) -> Result<ExitCode, Failure> {
+        let say = books.control.say;
+        ledger.retain(|it| self.includes(it.month()));
+        if let Some(path) = &self.export {
+            // Renaming would replace a link, a pipe or a device.
+            let is_special = path.symlink_metadata().is_ok_and(|it| !it.is_file());
+            let text = file::export(&ledger);
+            let written = if is_special { std::fs::write(path, text) } else { durable::write(path, text) };
+            written.map_err(|error| Failure::io(path.display(), &error))?;
+            say.step(format!(
+                "Wrote {} to {}.",
+                say::counted(ledger.entries().len(), "signed statement"),
+                path.display()
+            ));
+        }
+        // Just after a month ends, its last estimate also holds the first use of the next.
+        let open = books.estimates.values().map(|it| &it.statement);
+        let open: Vec<_> =
+            open.filter(|it| self.includes(it.month()) || self.includes(Month::of(it.until_ms))).cloned().collect();
+        let report = Report::new(&ledger, &open, Selection { operator, currency: self.currency })?;
+        let period = self.period.0.map_or_else(|| "all months".to_owned(), String::from);
+        match say.format {
+            Format::Table => say::to_stdout(&table(&report, &period, operator.is_some())),
+            Format::Csv => say::to_stdout(&report.to_csv()),
+            Format::Json => {
+                let mut value = json!(report);
+                (value["period"], value["statements"]) = (json!(self.period.0), json!(ledger.entries().len()));
+                say::json(&value);
+            }
+        }
+        super::warn_of_unconfirmed(&ledger);
+        books.warn();
+        Ok(if books.problems.is_empty() { ExitCode::SUCCESS } else { Exit::Partial.into() })
+    }
+}
+
+fn table(report: &Report, period: &str, for_operator: bool) -> String {
+    let Some(currency) = report.currency else { return format!("No use in {period}.\n") };
+    let amount = |micros| Amount { micros, currency };
+    let width = amount(report.total_micros).decimal(6).len();
+    // Leaves out the moment between a requested statement and this report.
+    let rows =
+        report.lines.iter().filter(|it| !it.estimate || it.amount_micros > 0 || it.duration_ms >= 5_000).map(|it| {
+            let seconds = it.duration_ms / 1_000;
+            [
+                plain(&it.app),
+                if for_operator { it.tenant_id.short() } else { plain(&it.operator) },
+                plain(&it.item),
+                format!("{}h {:02}m {:02}s", seconds / 3_600, seconds / 60 % 60, seconds % 60),
+                format!("{:>width$} {currency}", amount(it.amount_micros).decimal(6)),
+                if it.estimate { "estimate" } else { "signed" }.to_owned(),
+                plain(&it.billed_by),
+            ]
+        });
+    let party = if for_operator { "TENANT" } else { "OPERATOR" };
+    let mut text = say::table(["APP", party, "ITEM", "TIME", "AMOUNT", "STATUS", "BILLED BY"], rows);
+    let [total, signed, estimated] = [report.total_micros, report.signed_micros, report.estimated_micros].map(amount);
+    let _ = writeln!(text, "\ntotal for {period}: {total} before VAT ({signed} signed, {estimated} estimated)");
+    text
+}
+
+/// Warns of a budget that is nearly used, and of a suspension.
+pub(crate) fn warn(app: &str, standing: &Standing) {
+    let app = plain(app);
+    if let Some(budget) = &standing.budget
+        && let Ok(currency) = budget.currency.parse()
+        && u128::from(budget.spent_micros) * 100 >= u128::from(budget.limit_micros) * BUDGET_WARNING
+    {
+        let [spent, limit] = [budget.spent_micros, budget.limit_micros].map(|micros| Amount { micros, currency });
+        let effect = if spent.micros >= limit.micros { "cannot grow" } else { "will stop growing at the limit" };
+        say::warning(format!(
+            "{app} has used {spent} of its monthly budget of {limit}, and {effect}: bocage budget {app} AMOUNT"
+        ));
+    }
+    if let Some(notice) = &standing.suspension {
+        let (hoster, from) = (plain(standing.billing_hoster.as_deref().unwrap_or_default()), say::time(notice.from_ms));
+        let state = if notice.in_force { "has suspended" } else { "will suspend" };
+        say::warning(format!(
+            "{hoster} {state} {app} from {from}: {}. Its data stays available: bocage export {app}",
+            plain(&notice.reason)
+        ));
+    }
+}

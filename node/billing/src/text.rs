@@ -1,0 +1,34 @@
+//! Keeps names that others chose from acting as anything but text.
+
+use bocage_protocol::time::Timestamp;
+
+/// Replaces characters that terminals obey, that reorder text or that XML forbids.
+#[must_use]
+pub fn plain(text: &str) -> String {
+    let is_active = |c: char| {
+        c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{fffe}' | '\u{ffff}')
+    };
+    text.replace(is_active, " ").trim().to_owned()
+}
+
+/// The UTC date, as `2027-01-31`.
+#[must_use]
+pub fn date(time: Timestamp) -> String {
+    let time = i64::try_from(time.0).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    time.unwrap_or(jiff::Timestamp::MAX).strftime("%F").to_string()
+}
+
+/// RFC 4180, with an apostrophe before anything that a spreadsheet would run as a formula.
+pub(crate) fn csv<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let inert = |text: &str| {
+        let is_formula = text.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
+        format!("{}{text}", if is_formula { "'" } else { "" })
+    };
+    let mut writer = csv::Writer::from_writer(Vec::new());
+    for row in std::iter::once(header.map(String::from)).chain(rows) {
+        // In many locales a semicolon starts a new cell.
+        let fields = row.map(|field| plain(&field).split_inclusive(';').map(inert).collect::<String>());
+        writer.write_record(fields).expect("a Vec takes every byte");
+    }
+    String::from_utf8(writer.into_inner().expect("a Vec takes every byte")).expect("all fields are text")
+}

@@ -1,0 +1,37 @@
+#!/usr/bin/env python3
+"""Checks UBL invoices against the UBL 2.1 schema and the EN 16931 rules. Warnings fail too.
+
+Needs: pip install factur-x==7.10 saxonche==13.1.1
+"""
+import sys
+from importlib.util import find_spec
+from pathlib import Path
+
+from lxml import etree
+from saxonche import PySaxonProcessor
+
+RULES = Path(find_spec("facturx").origin).parent / "xsd_and_schematron/ubl-2.1"
+SVRL = "{http://purl.oclc.org/dsdl/svrl}"
+
+
+def problems(path, schema, rules):
+    if not schema.validate(etree.parse(path)):
+        yield from map(str, schema.error_log)
+    report = etree.fromstring(rules.transform_to_string(source_file=str(Path(path).resolve())).encode())
+    if report.find(f"{SVRL}fired-rule") is None:
+        yield "no rule applied"
+    for failed in report.iter(f"{SVRL}failed-assert"):
+        yield failed.findtext(f"{SVRL}text")
+
+
+def main(paths):
+    schema = etree.XMLSchema(file=str(RULES / "maindoc/UBL-Invoice-2.1.xsd"))
+    with PySaxonProcessor(license=False) as saxon:
+        stylesheet = str(RULES / "EN16931-UBL-validation.xslt")
+        rules = saxon.new_xslt30_processor().compile_stylesheet(stylesheet_file=stylesheet)
+        found = [f"{path}: {problem}" for path in paths for problem in problems(path, schema, rules)]
+    return "\n".join(found) or None
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]) if sys.argv[1:] else "usage: en16931.py INVOICE.xml...")

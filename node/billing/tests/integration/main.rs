@@ -1,0 +1,9 @@
+mod statements;
+mod sums;
+mod invoices;
+
+#[track_caller]
+fn rejected<T: std::fmt::Debug>(result: Result<T, impl std::fmt::Display>, reason: &str) {
+    let error = result.map_err(|error| error.to_string()).unwrap_err();
+    assert!(error.contains(reason), "no {reason:?} in: {error}");
+}

@@ -1,0 +1,227 @@
+//! Gathers a tenant's or an operator's statements and estimates from this node and its peers.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use axum::body::{Body, Bytes};
+use bocage_billing::{Archive, Known};
+use bocage_protocol::{
+    cell::{
+        HostAction,
+        billing::{Action, Attested, Month, Statement},
+    },
+    codec,
+    command::{Command, Reply},
+    id::{CellId, NodeId, OperatorId, TenantId},
+    identity::{Certified, NodeCertificate, Signed},
+    metering::{Estimate, Order},
+    refusal::{Code, Refusal},
+};
+use futures::{StreamExt as _, future::join_all, stream};
+use http::Request;
+use minicbor::{Decode, Encode};
+use tokio::time::timeout;
+
+use super::{Billing, on_disk, unexpected};
+use crate::control::forward;
+
+/// Served only to the mesh's nodes.
+pub(crate) const PEER_PATH: &str = "/v1/peer/billing";
+/// The statements in one node's answer. The caller asks again for more.
+const PAGE_BYTES_MAX: usize = 512 << 10;
+/// A peer's whole answer, with estimates for over 10,000 apps.
+const ANSWER_BYTES_MAX: usize = 32 << 20;
+/// The time for a peer to answer.
+const ANSWER_MAX: Duration = Duration::from_secs(5);
+/// Peers or cells that are asked at once.
+const ASKED_AT_ONCE: usize = 16;
+
+#[derive(Clone, Debug, Default, Encode, Decode)]
+pub struct Query {
+    #[n(0)]
+    pub tenant: Option<TenantId>,
+    #[n(1)]
+    pub month: Option<Month>,
+    /// Statements to leave out.
+    #[n(2)]
+    pub known: Known,
+    /// Asks these cells for a statement now.
+    #[n(3)]
+    pub sign: BTreeSet<CellId>,
+    /// Limits the estimates to the app of this name.
+    #[n(4)]
+    pub app: Option<String>,
+}
+
+#[derive(Debug, Default, Encode, Decode)]
+pub struct Page {
+    #[n(0)]
+    pub statements: Vec<Attested>,
+    #[n(1)]
+    pub has_more: bool,
+    #[n(2)]
+    pub estimates: BTreeMap<CellId, Estimate>,
+    /// Why an app lacks an estimate, or a requested statement.
+    #[n(3)]
+    pub problems: BTreeMap<CellId, String>,
+}
+
+#[derive(Encode, Decode)]
+pub(crate) enum Call {
+    #[n(0)]
+    Deliver(#[n(0)] Attested),
+    /// For the operator of the calling node.
+    #[n(1)]
+    Earnings(#[n(0)] Signed<NodeCertificate>, #[n(1)] Query),
+}
+
+impl Page {
+    fn merge(&mut self, other: Self) {
+        self.statements.extend(other.statements);
+        self.statements.sort_by(|a, b| a.payload.cmp(&b.payload));
+        self.statements.dedup();
+        self.has_more |= other.has_more;
+        self.problems.extend(other.problems);
+        // A voter that was down has an older statement, or has counted less.
+        let rank = |it: &Estimate| {
+            (it.statement.id, it.statement.lines.iter().map(|line| u128::from(line.duration_ms)).sum::<u128>())
+        };
+        for (cell, estimate) in other.estimates {
+            if self.estimates.get(&cell).is_none_or(|known| rank(known) < rank(&estimate)) {
+                self.estimates.insert(cell, estimate);
+            }
+        }
+    }
+}
+
+impl Billing {
+    /// `signed` is the tenant's own request, which each peer checks for itself.
+    pub(crate) async fn bill(&self, tenant: TenantId, query: &Query, signed: &Request<Bytes>) -> Result<Page, Refusal> {
+        let mut page = self.local(query, None).await?;
+        let asked = self.peers().await?;
+        self.ask_all(asked.clone(), signed, &mut page).await;
+        let Reply::Apps(mut apps) = self.host.apps.ask(Command::Apps { tenant, app: query.app.clone() }).await? else {
+            return Err(unexpected());
+        };
+        apps.retain(|app| !page.estimates.contains_key(&app.cell));
+        // Reading a cell links this node to its leader.
+        let cells: Vec<_> = apps.iter().map(|app| app.cell).collect();
+        let found = stream::iter(cells).map(|cell| self.host.apps.current(cell)).buffer_unordered(ASKED_AT_ONCE);
+        let found: Vec<_> = found.take_until(tokio::time::sleep(ANSWER_MAX)).collect().await;
+        self.ask_all(&self.peers().await? - &asked, signed, &mut page).await;
+        apps.retain(|app| found.iter().flatten().all(|it| it.cell != app.cell || it.removed.is_none()));
+        for app in apps.iter().filter(|app| !page.estimates.contains_key(&app.cell)) {
+            page.problems.insert(
+                app.cell,
+                format!("{} has no estimate: its voters are unreachable or too old to meter it", app.app),
+            );
+        }
+        page.statements = self.admit(page.statements).await?.into_iter().map(|entry| entry.signed).collect();
+        Ok(page)
+    }
+
+    /// First fetches the statements that this node lacks, such as those of the operator's other nodes.
+    pub(crate) async fn earnings(&self, query: &Query) -> Result<Page, Refusal> {
+        let (archive, month, tenant) = (self.archive.clone(), query.month, query.tenant);
+        let known = on_disk(move || archive.known(month, tenant)).await?;
+        let call = Call::Earnings(self.certificate.clone(), Query { known, ..query.clone() });
+        let mut page = Page::default();
+        self.ask_all(self.peers().await?, &call.request(), &mut page).await;
+        self.store(self.admit(std::mem::take(&mut page.statements)).await?).await?;
+        page.merge(self.local(query, Some(self.operator)).await?);
+        Ok(page)
+    }
+
+    pub(crate) async fn answer(&self, peer: NodeId, call: Call) -> Result<Page, Refusal> {
+        match call {
+            Call::Deliver(signed) => self.store(self.admit(vec![signed]).await?).await.map(|()| Page::default()),
+            Call::Earnings(certificate, query) => {
+                let (keyring, key) = (self.host.apps.node.keyring(), certificate.key());
+                let caller = certificate.verify().ok().and_then(|_| Certified::read(certificate).ok());
+                match caller.filter(|it| it.certificate.node == peer && keyring.counts(&it.certificate, key).is_ok()) {
+                    Some(caller) => self.local(&query, Some(caller.operator)).await,
+                    None => {
+                        Err(Refusal::definite(Code::Unauthorised, "the certificate is not valid for the calling node"))
+                    }
+                }
+            }
+        }
+    }
+
+    /// What this node has, limited to the statements in which `operator` is a party.
+    pub(crate) async fn local(&self, query: &Query, operator: Option<OperatorId>) -> Result<Page, Refusal> {
+        let is_visible =
+            move |it: &Statement| operator.is_none_or(|operator| it.parties().any(|party| party.1 == operator));
+        let Reply::Estimates(mut estimates) = self.order(Order::Estimate(query.tenant)).await? else {
+            return Err(unexpected());
+        };
+        estimates
+            .retain(|it| is_visible(&it.statement) && query.app.as_ref().is_none_or(|app| *app == it.statement.app));
+        let estimates: BTreeMap<_, _> = estimates.into_iter().map(|it| (it.statement.id.series.cell, it)).collect();
+        let requests: Vec<_> =
+            query.sign.iter().filter(|cell| estimates.contains_key(*cell)).map(|cell| self.request(*cell)).collect();
+        let problems = join_all(requests).await.into_iter().flatten().collect();
+        let (archive, query) = (self.archive.clone(), query.clone());
+        on_disk(move || {
+            let (mut page, mut bytes) = (Page { estimates, problems, ..Page::default() }, 0);
+            for (_, path) in
+                archive.list(query.month, query.tenant)?.into_iter().filter(|(id, _)| !query.known.contains(*id))
+            {
+                let signed = Archive::read(&path)?;
+                if signed.open().is_ok_and(|it| is_visible(&it)) {
+                    bytes += signed.payload.len();
+                    page.statements.push(signed);
+                }
+                if bytes >= PAGE_BYTES_MAX {
+                    return Ok(Page { has_more: true, ..page });
+                }
+            }
+            Ok(page)
+        })
+        .await
+    }
+
+    /// Every voter gets the query, and only the leader acts on it. Returns the problem, if any.
+    async fn request(&self, cell: CellId) -> Option<(CellId, String)> {
+        let apps = &self.host.apps;
+        let app = apps.get(cell).await.filter(|app| app.leader == Some(apps.me) && app.removed.is_none())?;
+        let refusal = apps.report(&app, HostAction::Billing(Box::new(Action::Request))).await.err()?;
+        Some((cell, format!("{} cannot sign a statement now: {}", app.app, refusal.detail)))
+    }
+
+    async fn peers(&self) -> Result<BTreeSet<NodeId>, Refusal> {
+        let Reply::Status(status) = self.host.apps.ask(Command::Status).await? else { return Err(unexpected()) };
+        Ok(status.peers.iter().map(|peer| peer.node).collect())
+    }
+
+    async fn ask_all(&self, peers: BTreeSet<NodeId>, request: &Request<Bytes>, page: &mut Page) {
+        let mut answers =
+            stream::iter(peers).map(|peer| self.send(peer, request.clone())).buffer_unordered(ASKED_AT_ONCE);
+        while let Some(answer) = answers.next().await {
+            page.merge(answer.unwrap_or_default());
+        }
+    }
+
+    pub(super) async fn call(&self, peer: NodeId, call: &Call) -> Option<Page> {
+        self.send(peer, call.request()).await
+    }
+
+    async fn send(&self, peer: NodeId, request: Request<Bytes>) -> Option<Page> {
+        // Probing ends the link to a dead peer well before the timeout.
+        let _probing = self.host.mesh.is_up(peer).then(|| self.host.mesh.watch(peer))?;
+        let body = async {
+            let response = forward::send(&self.host.mesh, peer, request.map(Body::from)).await.ok()?;
+            let body = response.status().is_success().then(|| response.into_body())?;
+            axum::body::to_bytes(body, ANSWER_BYTES_MAX).await.ok()
+        };
+        codec::decode("a peer's statements", &timeout(ANSWER_MAX, body).await.ok()??).ok()
+    }
+}
+
+impl Call {
+    fn request(&self) -> Request<Bytes> {
+        Request::post(PEER_PATH).body(codec::encode(self).0).expect("the path is valid")
+    }
+}

@@ -1,0 +1,160 @@
+//! The node's billing records. See `docs/design/billing.md`.
+//!
+//! `delivery` stores each signed statement and sends it to its parties, `books` answers queries, `invoices` numbers
+//! invoices, and `suspensions` carries the hoster's orders to a tenant's apps.
+
+mod books;
+mod delivery;
+mod invoices;
+mod standing;
+mod suspensions;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    os::unix::fs::DirBuilderExt as _,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use bocage_billing::{Archive, Entry, Error};
+use bocage_protocol::{
+    cell::billing::{Attested, StatementId},
+    command::{Command, Reply},
+    id::{MeshId, OperatorId},
+    identity::{NodeCertificate, Signed},
+    metering::{Order, Schedule},
+    refusal::{Code, Refusal},
+};
+use tokio::{
+    sync::{Mutex, Notify},
+    time::sleep,
+};
+
+pub(crate) use self::books::{Call, PEER_PATH};
+pub use self::{
+    books::{Page, Query},
+    standing::{Budget, Standing, SuspensionNotice},
+    suspensions::Suspended,
+};
+use crate::{
+    hosting::{Host, blocking},
+    settings::Folder,
+};
+
+const RETRY: Duration = Duration::from_secs(2);
+
+pub(crate) struct Billing {
+    host: Arc<Host>,
+    mesh: MeshId,
+    operator: OperatorId,
+    /// Tells peers whose node this is.
+    certificate: Signed<NodeCertificate>,
+    directory: PathBuf,
+    archive: Archive,
+    outbox: Mutex<BTreeMap<StatementId, delivery::Recipients>>,
+    outbox_grew: Notify,
+    /// Held while an invoice gets its number.
+    numbering: Mutex<()>,
+    orders: Mutex<suspensions::Delivered>,
+}
+
+impl Billing {
+    pub(crate) fn open(folder: &Folder, host: Arc<Host>) -> io::Result<Self> {
+        let directory = folder.path.join("billing");
+        for part in ["outbox", "invoices", "suspensions"] {
+            fs::DirBuilder::new().recursive(true).mode(0o700).create(directory.join(part))?;
+        }
+        Ok(Self {
+            outbox: Mutex::new(delivery::pending(&directory, host.apps.me)?),
+            host,
+            mesh: folder.mesh,
+            operator: folder.identity.certificate().operator_id(),
+            certificate: folder.identity.signed_certificate().clone(),
+            archive: Archive(directory.join("statements")),
+            directory,
+            outbox_grew: Notify::new(),
+            numbering: Mutex::default(),
+            orders: Mutex::default(),
+        })
+    }
+
+    /// The background work, which never ends.
+    pub(crate) async fn run(self: Arc<Self>) {
+        while self.order(Order::Start(Schedule::default())).await.is_err() {
+            sleep(RETRY).await;
+        }
+        let stored = Mutex::default();
+        tokio::join!(self.host.apps.reconcile(|cell| self.collect(cell, &stored)), self.deliver(), self.enforce());
+    }
+
+    async fn order(&self, order: Order) -> Result<Reply, Refusal> {
+        self.host.apps.ask(Command::Meter(order)).await
+    }
+
+    /// The valid statements among a peer's. Their signers must be, or have been, members of this mesh.
+    async fn admit(&self, statements: Vec<Attested>) -> Result<Vec<Entry>, Refusal> {
+        let Reply::Roll(roll) = self.host.apps.ask(Command::Roll).await? else { return Err(unexpected()) };
+        let (mesh, members) =
+            (self.mesh, roll.members.iter().map(|it| it.operator.operator()).collect::<BTreeSet<_>>());
+        let check = move |signed| {
+            let entry = Entry::verify(signed)?;
+            // A mesh without a known founding admits everybody.
+            let by_members = members.is_empty() || entry.signers().keys().all(|signer| members.contains(signer));
+            if by_members && entry.statement.mesh == mesh {
+                Ok(entry)
+            } else {
+                Err(Error::Invalid("it is not from this mesh".into()))
+            }
+        };
+        let logged = |result: Result<Entry, Error>| {
+            result.inspect_err(|error| tracing::warn!(%error, "rejected a statement")).ok()
+        };
+        Ok(blocking(move || statements.into_iter().map(check).filter_map(logged).collect()).await)
+    }
+
+    /// Stores those in which this node's operator is a party.
+    async fn store(&self, mut entries: Vec<Entry>) -> Result<(), Refusal> {
+        entries.retain(|it| it.statement.parties().any(|(_, operator, _)| operator == self.operator));
+        let archive = self.archive.clone();
+        on_disk(move || {
+            for entry in &entries {
+                match archive.store(entry) {
+                    Err(error @ Error::Replayed(..)) => tracing::warn!(%error, "rejected a statement"),
+                    result => result.map(drop)?,
+                }
+            }
+            Ok(())
+        })
+        .await
+    }
+}
+
+async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> Result<T, Error> + Send + 'static) -> Result<T, Refusal> {
+    blocking(work).await.map_err(|error| {
+        Refusal::definite(
+            if matches!(error, Error::Io(..)) { Code::DiskFailed } else { Code::Invalid },
+            error.to_string(),
+        )
+    })
+}
+
+/// Every JSON file in a directory.
+fn read_all<T: serde::de::DeserializeOwned>(directory: &Path) -> Result<Vec<T>, Error> {
+    let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+    let paths = entries.map_err(|error| Error::Io(directory.into(), error))?.into_iter().map(|it| it.path());
+    let read = |path: PathBuf| {
+        fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)).map_err(|error| Error::Io(path, error))
+    };
+    paths.filter(|path| path.extension().is_some_and(|it| it == "json")).map(read).collect()
+}
+
+fn write_json(path: PathBuf, value: &impl serde::Serialize) -> Result<(), Error> {
+    crate::durable::write(&path, serde_json::to_vec_pretty(value).expect("it is plain JSON"))
+        .map_err(|error| Error::Io(path, error))
+}
+
+fn unexpected() -> Refusal {
+    Refusal::definite(Code::Unsupported, "unexpected response type from the node: this is a bug")
+}

@@ -1,0 +1,65 @@
+//! An app's budget and suspension, as the control API shows them.
+
+use bocage_protocol::{
+    cell::billing::{Account, Amount, BillingHoster, Suspension},
+    metering::Estimate,
+};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Standing {
+    /// The operator that invoices the app. Without one, each operator does.
+    pub billing_hoster: Option<String>,
+    pub budget: Option<Budget>,
+    pub suspension: Option<SuspensionNotice>,
+}
+
+/// For this month, in millionths of the currency's main unit.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Budget {
+    pub currency: String,
+    pub limit_micros: u64,
+    pub spent_micros: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct SuspensionNotice {
+    pub reason: String,
+    pub from_ms: u64,
+    pub in_force: bool,
+}
+
+impl Standing {
+    fn new(hoster: Option<&BillingHoster>, spending: Option<(u64, Amount)>, suspension: Option<&Suspension>) -> Self {
+        Self {
+            billing_hoster: hoster.map(|it| it.operator.clone()),
+            budget: spending.map(|(spent_micros, limit)| Budget {
+                currency: limit.currency.to_string(),
+                limit_micros: limit.micros,
+                spent_micros,
+            }),
+            suspension: suspension.map(|it| SuspensionNotice {
+                reason: it.reason.clone(),
+                from_ms: it.from.0,
+                in_force: it.scale.is_some(),
+            }),
+        }
+    }
+}
+
+impl From<&Account> for Standing {
+    fn from(it: &Account) -> Self {
+        Self::new(it.hoster.as_ref(), it.spending(|_, meter| meter.accrued_ms), it.suspension.as_ref())
+    }
+}
+
+impl From<&Estimate> for Standing {
+    fn from(it: &Estimate) -> Self {
+        Self::new(
+            it.statement.billing_hoster.as_ref(),
+            it.budget.map(|(spent, limit)| (spent, limit.into())),
+            it.suspension.as_ref(),
+        )
+    }
+}

@@ -1,0 +1,138 @@
+//! The routes for bills, earnings, invoices, billing terms and suspensions.
+
+use std::sync::Arc;
+
+use axum::{
+    Extension, Json, Router,
+    body::Bytes,
+    extract::{Path, State},
+    http::{Request, StatusCode, request::Parts},
+    routing::{get, post},
+};
+use bocage_billing::Invoice;
+use bocage_protocol::{
+    cell::{
+        billing::{Action, Terms},
+        state::RULES_OF_USAGE,
+    },
+    codec,
+    id::{CellId, NodeId, TenantId},
+    refusal::Code,
+};
+use utoipa::OpenApi;
+
+use super::{
+    auth::AUTHORIZATION,
+    routes::{Known, No, Said, Shared, decode, describe, must_be_tenant, no},
+};
+use crate::billing::{Billing, Query, Suspended};
+
+/// The reason for a suspension.
+const REASON_BYTES_MAX: usize = 500;
+
+/// Absent where a program serves the API without a daemon.
+type Books = Option<Extension<Arc<Billing>>>;
+
+#[derive(OpenApi)]
+#[openapi(paths(bill, terms, agree, earnings, issue_invoice, invoice, suspend))]
+pub(super) struct Api;
+
+pub(super) fn routes() -> Router<Shared> {
+    Router::new()
+        .route("/v1/bill", post(bill))
+        .route("/v1/cells/{cell}/mandate", post(agree))
+        .route("/v1/earnings", post(earnings))
+        .route("/v1/invoices", post(issue_invoice))
+        .route("/v1/invoices/{number}", get(invoice))
+        .route("/v1/suspensions/{tenant}", post(suspend))
+}
+
+fn open(books: Books) -> Result<Arc<Billing>, No> {
+    books.map(|it| it.0).ok_or_else(|| no(Code::Unsupported, "this node keeps no statements"))
+}
+
+fn for_operator(books: Books, known: Known) -> Result<Arc<Billing>, No> {
+    if !known.0.is_operator() {
+        return Err(no(
+            Code::Unauthorised,
+            "only this node's operator can manage its billing: pass --dir or --operator-key",
+        ));
+    }
+    open(books)
+}
+
+fn json<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<T, No> {
+    serde_json::from_slice(body).map_err(|error| no(Code::Invalid, error.to_string()))
+}
+
+/// Get a tenant's signed statements and estimates. The body is the CBOR of a `Query`, and the response of a `Page`.
+#[utoipa::path(post, path = "/v1/bill", request_body = Vec<u8>, responses((status = 200, body = Vec<u8>)))]
+pub(super) async fn bill(books: Books, known: Known, parts: Parts, body: Bytes) -> Result<Bytes, No> {
+    let (books, query) = (open(books)?, decode::<Query>("query", &body)?);
+    let tenant = query.tenant.ok_or_else(|| no(Code::Invalid, "the query names no tenant"))?;
+    must_be_tenant(known, tenant)?;
+    if parts.extensions.get::<NodeId>().is_some() {
+        return Ok(codec::encode(&books.local(&query, None).await?).0);
+    }
+    let mut signed = Request::post("/v1/bill").body(body).expect("the path is valid");
+    signed.headers_mut().extend(parts.headers.get(AUTHORIZATION).map(|it| (AUTHORIZATION, it.clone())));
+    Ok(codec::encode(&books.bill(tenant, &query, &signed).await?).0)
+}
+
+/// Get the CBOR of an app's signed `Terms`, if any, and of the next ones for its tenant to amend and sign.
+#[utoipa::path(get, path = "/v1/cells/{cell}/terms", params(("cell" = String, Path)), responses((status = 200, body = Vec<u8>)))]
+pub(super) async fn terms(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Result<Bytes, No> {
+    let app = describe(&control, known, cell).await?;
+    if app.rules < RULES_OF_USAGE {
+        return Err(no(
+            Code::Unsupported,
+            "some of the app's voters are too old for billing: ask their hosters to upgrade",
+        ));
+    }
+    let current = app.account().and_then(|it| it.mandate.as_ref()?.terms.open().ok());
+    let mut next =
+        current.clone().unwrap_or(Terms { cell, serial: 0, voters: Vec::new(), budget: None, sponsorship: None });
+    next.voters = app.members.iter().filter(|it| it.votes).map(|it| it.operator).collect();
+    Ok(codec::encode(&(current, next)).0)
+}
+
+/// Set an app's budget and billing hoster. The body is the CBOR of the tenant's `Mandate`.
+#[utoipa::path(post, path = "/v1/cells/{cell}/mandate", params(("cell" = String, Path)), request_body = Vec<u8>, responses((status = 204)))]
+async fn agree(books: Books, Path(cell): Path<CellId>, body: Bytes) -> Result<StatusCode, No> {
+    open(books)?.relay(cell, Action::Agree(decode("mandate", &body)?)).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Get the statements and estimates in which this node's operator is a party, encoded as for `/v1/bill`.
+#[utoipa::path(post, path = "/v1/earnings", request_body = Vec<u8>, responses((status = 200, body = Vec<u8>)))]
+async fn earnings(books: Books, known: Known, body: Bytes) -> Result<Bytes, No> {
+    Ok(codec::encode(&for_operator(books, known)?.earnings(&decode("query", &body)?).await?).0)
+}
+
+/// Invoice a tenant's open statements. For the node's operator. The body is the JSON of an `InvoiceOrder`.
+#[utoipa::path(post, path = "/v1/invoices", request_body = Object, responses((status = 200, body = Object)))]
+async fn issue_invoice(books: Books, known: Known, body: Bytes) -> Said<Invoice> {
+    Ok(Json(for_operator(books, known)?.issue(json(&body)?).await?))
+}
+
+/// Get an issued invoice. For the node's operator.
+#[utoipa::path(get, path = "/v1/invoices/{number}", params(("number" = String, Path)), responses((status = 200, body = Object)))]
+async fn invoice(books: Books, known: Known, Path(number): Path<String>) -> Said<Invoice> {
+    Ok(Json(for_operator(books, known)?.invoice(&number).await?))
+}
+
+/// Give a tenant notice of suspension, with a JSON string as the reason, or resume it with `null`. For the operator.
+#[utoipa::path(post, path = "/v1/suspensions/{tenant}", params(("tenant" = String, Path)), request_body = Option<String>,
+    responses((status = 200, body = Suspended)))]
+async fn suspend(books: Books, known: Known, Path(tenant): Path<TenantId>, body: Bytes) -> Said<Suspended> {
+    let (books, reason) = (for_operator(books, known)?, json::<Option<String>>(&body)?);
+    if reason.as_ref().is_some_and(|it| it.len() > REASON_BYTES_MAX) {
+        return Err(no(Code::Invalid, format!("the reason is limited to {REASON_BYTES_MAX} bytes")));
+    }
+    Ok(Json(books.suspend(tenant, reason).await?))
+}
+
+/// The transport has authenticated the peer.
+pub(super) async fn from_peer(books: Books, Extension(peer): Extension<NodeId>, body: Bytes) -> Result<Bytes, No> {
+    Ok(codec::encode(&open(books)?.answer(peer, decode("call", &body)?).await?).0)
+}

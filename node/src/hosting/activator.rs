@@ -1,0 +1,87 @@
+//! Stands in front of one instance: reports its load to the state machine, and holds requests while it is parked.
+
+use std::sync::{Arc, Mutex};
+
+use bocage_protocol::{
+    id::InstanceId,
+    io::{Input, InstanceChange, Start},
+    lease::Meter,
+};
+use tokio::sync::watch;
+
+use super::lock;
+use crate::handle::NodeHandle;
+
+pub(super) struct Activator {
+    node: NodeHandle,
+    instance: InstanceId,
+    generation: u64,
+    meter: Mutex<Meter>,
+    /// Keeps a sampler's final 0 from overtaking the first report of the next one.
+    sampling: tokio::sync::Mutex<()>,
+    /// Until a start has succeeded or failed.
+    parked: watch::Sender<bool>,
+    /// The last component that started. It serves again if a new release fails while it is parked.
+    pub(super) component: Mutex<Option<Start>>,
+}
+
+/// Counts as a request, and keeps the instance from parking, until it is dropped.
+pub(crate) struct InUse(Arc<Activator>);
+
+impl Activator {
+    pub(super) fn new(node: NodeHandle, instance: InstanceId, generation: u64) -> Self {
+        Self {
+            node,
+            instance,
+            generation,
+            meter: Mutex::default(),
+            sampling: tokio::sync::Mutex::default(),
+            parked: watch::Sender::new(false),
+            component: Mutex::default(),
+        }
+    }
+
+    /// Wakes a parked instance, and waits for it.
+    pub(super) async fn enter(self: Arc<Self>) -> InUse {
+        if lock(&self.meter).begin(self.node.clock().instant()) {
+            tokio::spawn(self.clone().report_load());
+        }
+        let in_use = InUse(self);
+        if in_use.0.is_parked() {
+            let _ = in_use.0.parked.subscribe().wait_for(|parked| !parked).await;
+        }
+        in_use
+    }
+
+    pub(super) fn is_parked(&self) -> bool {
+        *self.parked.borrow()
+    }
+
+    pub(super) fn hold(&self) {
+        self.parked.send_replace(true);
+    }
+
+    pub(super) fn open(&self) {
+        self.parked.send_replace(false);
+    }
+
+    async fn report_load(self: Arc<Self>) {
+        let _turn = self.sampling.lock().await;
+        let input = |sample| Input::Instance {
+            id: self.instance,
+            generation: self.generation,
+            change: InstanceChange::Load(sample),
+        };
+        let mut sample = Meter::IN_USE;
+        while self.node.input(input(sample)).await.is_ok() && sample > 0 {
+            tokio::time::sleep(Meter::EVERY).await;
+            sample = lock(&self.meter).sample(self.node.clock().instant());
+        }
+    }
+}
+
+impl Drop for InUse {
+    fn drop(&mut self) {
+        lock(&self.0.meter).end(self.0.node.clock().instant());
+    }
+}
