@@ -103,7 +103,7 @@ impl Hoster {
         groups: Option<&[bocage_volume::Status]>,
     ) -> Measured {
         let of_instance = |lease: &LeaseInfo| {
-            let Some(pod) = self.host.instances.pod(lease.instance) else {
+            let Some(Some(pod)) = futures::FutureExt::now_or_never(self.host.instances.pod(lease.instance)) else {
                 let (cpu, memory) = self.wasm.used(lease.instance).unwrap_or_default();
                 return Some((u64::try_from(cpu.as_micros()).unwrap_or(u64::MAX), memory));
             };
