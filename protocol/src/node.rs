@@ -646,7 +646,12 @@ impl Node {
 
     fn on_leases(&mut self, output: lease::Output) {
         match output {
-            lease::Output::Run(order) => self.outbox.push(Output::Run(order)),
+            lease::Output::Run(order) => {
+                if let crate::io::Order::Park { instance, .. } = &order {
+                    self.hand(HandOver::Host(HostInput::Parked(instance.cell)));
+                }
+                self.outbox.push(Output::Run(order));
+            }
             lease::Output::Call { call, context, cell, what } => self.call(Owner::Leases(call), context, cell, what),
             lease::Output::Submit { context, cell, command } => {
                 self.call(Owner::Person(context.request), context, cell, What::Submit(command));

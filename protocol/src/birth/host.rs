@@ -69,6 +69,8 @@ pub enum Input {
     Terms(Option<Terms>),
     /// What its leases and replicas use.
     Used(Resources),
+    /// A lease of this cell is parked here, so the grant that it came from holds nothing any more.
+    Parked(CellId),
     /// A cell seems to have gone on without its replica here, or does so no more.
     Behind {
         /// Which cell.
@@ -443,6 +445,11 @@ impl Machine for Host {
             Input::Behind { cell, is_behind: true } => drop(self.behind.insert(cell)),
             Input::Behind { cell, is_behind: false } => drop(self.behind.remove(&cell)),
             Input::Used(used) => self.used = used,
+            Input::Parked(cell) => {
+                for granted in self.granted.iter_mut().filter(|granted| granted.purpose == ContentHash(cell.0)) {
+                    granted.roles.retain(|(role, _)| *role != Role::Instance);
+                }
+            }
             Input::Fetched { what, here } => self.on_fetched(now, what, here),
             Input::Opened { cell, result } => {
                 for (to, request) in self.opening.remove(&cell).unwrap_or_default() {

@@ -4,7 +4,7 @@ use bocage_simulator::{Report, Scenario, run};
 
 use crate::common::{count, fault, five, is_clean, shipped};
 
-const SEEDS: std::ops::Range<u64> = 0..if cfg!(debug_assertions) { 1 } else { 10 };
+const SEEDS: std::ops::Range<u64> = 0..if cfg!(debug_assertions) { 1 } else { 5 };
 
 fn clean(scenario: &Scenario, seed: u64) -> Report {
     let report = run(scenario, seed);

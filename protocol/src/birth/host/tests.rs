@@ -154,3 +154,15 @@ fn the_next_try_of_a_deploy_voids_the_grants_of_the_last() {
     assert!(!is_granted(NodeId([8; 32]), b"fourth", "shop"), "nobody voids what another asked for");
     assert_eq!(host.granted.iter().map(|granted| granted.purpose).collect::<Vec<_>>(), [ContentHash::of(b"second")]);
 }
+
+#[test]
+fn parking_frees_what_the_grant_of_the_lease_held() {
+    let mut host = started(&fixture::hosts(1)[0]);
+    let grants = |host: &mut Host, cell: u8| {
+        let roles = [(Role::Instance, Resources { cpu_millis: 5_000, ..Resources::default() })];
+        host.grant(NOW, SPONSOR, ContentHash([cell; 32]), TenantId::default(), &roles, None).is_ok()
+    };
+    assert!(grants(&mut host, 1) && !grants(&mut host, 2));
+    host.handle_input(NOW, Input::Parked(CellId([1; 32])));
+    assert!(grants(&mut host, 2));
+}
