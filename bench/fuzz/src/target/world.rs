@@ -613,7 +613,7 @@ pub(super) fn all_frames() -> Named<Frame> {
             "candidates",
             Birth::Candidates {
                 context: context(1),
-                ask: capacity::Ask { jurisdiction: law, need, count: 3, salt: None, only: None },
+                ask: capacity::Ask { jurisdiction: law, need, count: 3, salt: None, only: None, prefers: None },
             },
         ),
         (
@@ -640,7 +640,13 @@ pub(super) fn all_frames() -> Named<Frame> {
         ("granted", Birth::Granted { request: RequestId(1), result: Ok(vec![host.grant_to(&state, Role::Learn)]) }),
         (
             "store",
-            Birth::Store { context: context(1), content: ContentHash([4; 32]), size_bytes: 9, holder: host.node() },
+            Birth::Store {
+                context: context(1),
+                content: ContentHash([4; 32]),
+                size_bytes: 9,
+                holder: host.node(),
+                demand: None,
+            },
         ),
         ("stored", Birth::Stored { request: RequestId(1), result: Ok(host.receipt(workload)) }),
         ("found", Birth::Found { context: context(1), genesis: Box::new(founding.genesis()), places: None }),
