@@ -384,7 +384,7 @@ impl Node {
             Command::Cells(of) => self.reply(context.request, Ok(Reply::Cells(self.leases.descriptions(of).collect()))),
             Command::AuthoriseFetch { content, peer } => self.authorise_fetch(context.request, content, peer, None),
             Command::AuthoriseTree { root, peer, owner } => {
-                self.authorise_fetch(context.request, root, peer, Some(owner))
+                self.authorise_fetch(context.request, root, peer, Some(owner));
             }
             Command::Admit(admission) => {
                 self.admit(admission);
@@ -400,7 +400,7 @@ impl Node {
             }
             Command::Contested => self.reply(context.request, Ok(Reply::Contested(self.router.contested()))),
             Command::AuthoriseOperator(operator) => {
-                self.reply(context.request, self.check_member(operator).map(|()| Reply::Done))
+                self.reply(context.request, self.check_member(operator).map(|()| Reply::Done));
             }
             Command::Meter(order) => self.hand(HandOver::Metering(billing::Event::Order(context.request, order))),
             Command::Needed => self.tell_needed(context.request),

@@ -363,11 +363,12 @@ pub(crate) async fn edge_of(control: &Control) -> Result<String, Failure> {
     let edge = status.edge.unwrap_or_else(|| "127.0.0.1:80".to_owned());
     let (host, port) = edge.rsplit_once(':').unwrap_or((&edge, "80"));
     let is_any = matches!(host, "0.0.0.0" | "[::]");
+    let host_of = |address: &str| address.rsplit_once(':').map_or(host, |(host, _)| host).to_owned();
     let reached = match &control.target {
-        Target::Tcp(address) if is_any => address.rsplit_once(':').map_or(host, |(host, _)| host),
-        Target::Https(remote) => &remote.address().rsplit_once(':').map_or(host, |(host, _)| host).to_owned(),
-        Target::Unix(_) if is_any => "127.0.0.1",
-        Target::Tcp(_) | Target::Unix(_) => host,
+        Target::Tcp(address) if is_any => host_of(address),
+        Target::Https(remote) => host_of(&remote.address()),
+        Target::Unix(_) if is_any => "127.0.0.1".to_owned(),
+        Target::Tcp(_) | Target::Unix(_) => host.to_owned(),
     };
     Ok(format!("{reached}:{port}"))
 }

@@ -99,7 +99,7 @@ impl Known {
     pub fn insert(&mut self, id: StatementId) {
         match self.0.range_mut(..=id).next_back() {
             Some((first, last)) if first.series == id.series && id.number <= last.saturating_add(1) => {
-                *last = id.number.max(*last)
+                *last = id.number.max(*last);
             }
             _ => drop(self.0.insert(id, id.number)),
         }

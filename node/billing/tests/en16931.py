@@ -3,6 +3,7 @@
 
 Needs: pip install factur-x==7.10 saxonche==13.1.1
 """
+
 import sys
 from importlib.util import find_spec
 from pathlib import Path

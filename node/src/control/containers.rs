@@ -108,7 +108,7 @@ async fn connect(host: Hosted, app: App, upgrade: Upgrade, Query(to): Query<Port
     let stream = loop {
         match client.connect(&pod.name, to.service.as_deref(), to.port).await {
             Err(error) if error.kind == ErrorKind::Refused && pod.created.elapsed() < LISTEN_MAX => {
-                tokio::time::sleep(Duration::from_millis(50)).await
+                tokio::time::sleep(Duration::from_millis(50)).await;
             }
             result => break result?,
         }

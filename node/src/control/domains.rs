@@ -156,7 +156,7 @@ async fn look_up(public: &Public, app: &Description, domain: &mut Domain) {
     match public.prove(&domain.name, app.tenant, &app.app).await {
         Proof::Proven if domain.proven == Some(true) => {}
         Proof::Proven => {
-            (domain.proven, domain.problem, domain.retry_ms, domain.failures) = (Some(true), None, None, 0)
+            (domain.proven, domain.problem, domain.retry_ms, domain.failures) = (Some(true), None, None, 0);
         }
         Proof::Absent(why) => (domain.proven, domain.problem) = (Some(false), Some(why)),
         Proof::Unknown(why) => (domain.proven, domain.problem) = (None, Some(why)),

@@ -98,7 +98,7 @@ impl Public {
             Ca::Local(ca) => {
                 match ca.issue(&names) {
                     Ok(it) => {
-                        certificates.install(Certificate::new(&it, &names, Source::Local, apps.me, &holders(app)))
+                        certificates.install(Certificate::new(&it, &names, Source::Local, apps.me, &holders(app)));
                     }
                     Err(error) => pause(&mut certificates, &names, &error.to_string()),
                 }

@@ -97,7 +97,7 @@ impl Header {
                 }
             }
             Layout::Invocations { end, duration } => {
-                spread((cell(*end)? - cell(*duration)?).max(0.0).floor(), 1.0, 1.0)
+                spread((cell(*end)? - cell(*duration)?).max(0.0).floor(), 1.0, 1.0);
             }
             Layout::Rates { time, rate } => {
                 if rates.insert(cell(*time)?.to_bits(), cell(*rate)?).is_some() {

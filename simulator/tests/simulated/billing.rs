@@ -68,7 +68,7 @@ impl Billed {
             while let Some(output) = self.node.poll_output() {
                 match &output {
                     Output::Reply { request: OWN, result: Ok(Reply::Cells(apps)) } => {
-                        commands.extend(apps.iter().filter_map(|app| self.look(app)))
+                        commands.extend(apps.iter().filter_map(|app| self.look(app)));
                     }
                     Output::Notice(Notice::Applied { cell, .. }) => commands.push(Command::Cells(Some(*cell))),
                     Output::Run(Order::Stop { instance, .. }) => self.runs(instance.cell, "instance", false),

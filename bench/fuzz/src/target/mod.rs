@@ -8,6 +8,7 @@ mod letter;
 mod node;
 mod segment;
 mod blocks;
+mod load;
 mod manifest;
 mod quantity;
 mod sealed;
@@ -55,7 +56,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 24] = [
+pub const ALL: [Target; 25] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
@@ -80,6 +81,7 @@ pub const ALL: [Target; 24] = [
     hosting::RUNNER,
     hosting::VOLUME,
     hosting::WEB,
+    load::TARGET,
 ];
 
 /// The target of that name.

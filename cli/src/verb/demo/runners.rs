@@ -59,7 +59,7 @@ pub(super) async fn stop(nodes: &[NodeRecord]) {
         }
     }
     for node in nodes.iter().filter(|node| node.runner_pid.is_some()) {
-        if let Err(error) = bocage_container::clean(&node.dir.join(DIRECTORY)) {
+        if let Err(error) = bocage_container::clean(node.dir.join(DIRECTORY)) {
             say::warning(format!("cannot clean up after the runner of {}: {error}", node.operator));
         }
     }

@@ -179,7 +179,7 @@ impl Cluster {
     /// Kills a machine and deletes everything but its keys and settings.
     pub(super) fn burn(&self, node: usize) {
         self.signal("KILL", &[node], &[DAEMON, RUNNER]);
-        bocage_container::clean(&self.dir(node).join("runner")).unwrap();
+        bocage_container::clean(self.dir(node).join("runner")).unwrap();
         run(Command::new("rm")
             .arg("-rf")
             .args(["disk", "content", "blobs", "volumes", "runner"])

@@ -55,6 +55,7 @@ fn load_takes_an_app_to_several_operators_and_back_and_the_bill_shows_it() {
     let mesh = &Cluster::start(4);
     let host = &deploy_probe(mesh, "[scale]\nmax = 4\ntarget_concurrency = 4\ncooldown = '5s'");
     mesh.nodes().for_each(|node| mesh.await_page(node, host, "/", "ok"));
+    mesh.sh("bocage budget shop 0 EUR");
     // POST, because an edge would repeat a GET that failed.
     let post = |client: usize, path: &str| drop(mesh.request(client % 4, host, &format!("POST {path}"), 90).unwrap());
     let running = |status: &Value| states(status).iter().filter(|it| **it == "running").count();
@@ -66,6 +67,9 @@ fn load_takes_an_app_to_several_operators_and_back_and_the_bill_shows_it() {
                 32,
                 |client| post(client, "/sleep/500"),
                 || {
+                    let held = await_status(mesh, "the budget holds it", |it| it["scaling"]["limited_by"] == "budget");
+                    assert_eq!(states(&held), ["running"]);
+                    mesh.sh("bocage budget shop none");
                     timed("first added instance", || await_status(mesh, "it grows", |it| running(it) > 1));
                     eventually("status names the limit", || mesh.sh("bocage status shop").contains("limited by max"));
                     await_status(mesh, "four instances run", |it| running(it) == 4)

@@ -524,7 +524,7 @@ mod tests {
         cell.releases(|policy| {
             policy.max_price = crate::quantity::monthly_price("0.01 EUR/month")
                 .ok()
-                .map(|it| bocage_base::resources::Money { minor: 0, ..it })
+                .map(|it| bocage_base::resources::Money { minor: 0, ..it });
         });
         cell.carries(0, 500, 0);
         assert_eq!((cell.limit(), cell.grants(1)), (Some(GrowthLimit::Price), false));

@@ -49,7 +49,7 @@ impl State {
             Action::Open | Action::Draft => seat.map(drop)?,
             Action::Request => seat.and_then(|_| request(&mut account))?,
             Action::Sign(attestation) => {
-                seat.and_then(|_| account.sign(attestation.clone()).map_err(|why| no(Code::Conflict, why)))?
+                seat.and_then(|_| account.sign(attestation.clone()).map_err(|why| no(Code::Conflict, why)))?;
             }
             Action::Read(reading) => {
                 let (seat, round) = (seat?, reading.vote.round);
