@@ -58,7 +58,7 @@ async fn pump(stream: impl AsyncRead + AsyncWrite, local: DuplexStream) -> io::R
         }
         credit.close();
         drop(received);
-        std::future::pending().await;
+        std::future::pending::<()>().await;
     };
     let deliver = async {
         while let Some(piece) = undelivered.recv().await.filter(|piece| !piece.is_empty()) {

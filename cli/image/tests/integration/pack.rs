@@ -3,7 +3,7 @@ use bocage_image::{pack_bytes, pack_files};
 use crate::{Home, fails};
 
 #[test]
-fn packing_keeps_only_names_content_links_and_executable_bits() {
+fn packing_keeps_only_names_content_links_file_times_and_executable_bits() {
     let home = Home::new();
     home.sh(
         "umask 077; mkdir -p a/.git; cd a; printf hi > text; echo > run; chmod u+x run; ln -s ../out link; mkfifo pipe
@@ -20,7 +20,10 @@ fn packing_keeps_only_names_content_links_and_executable_bits() {
         "-rw-r--r-- 0/0 data/text",
     ];
     assert_eq!(listing.lines().collect::<Vec<_>>(), expected);
-    assert_eq!(pack("a/text").unwrap(), pack_bytes(b"hi", &home.path("cache")).unwrap());
+    let undated = pack_bytes(b"hi", &home.path("cache")).unwrap();
+    assert_ne!(pack("a/text").unwrap(), undated);
+    home.sh("touch -d 1970-01-02 a/text");
+    assert_eq!(pack("a/text").unwrap(), undated);
     assert_eq!(pack("").unwrap(), pack("").unwrap(), "the cache is not packed into itself");
     fails(pack("a/pipe"), "image-io", "not a regular file");
 }
