@@ -6,8 +6,8 @@ use std::io::{self, Read, Seek, SeekFrom};
 use crate::tree::truncated;
 use crate::{Chunk, Error, Owner, Result};
 
-/// One upload request, and one pack file.
-pub const BATCH_BYTES_MAX: usize = 8 << 20;
+/// One upload request, and one pack file. It just fits the largest chunk, because it sets a transfer's memory use.
+pub const BATCH_BYTES_MAX: usize = crate::tree::CHUNK_BYTES_MAX + 1024;
 /// Keeps index transactions and transfer requests small.
 pub(crate) const BATCH_CHUNKS_MAX: usize = 2048;
 /// The magic and the version.

@@ -53,6 +53,12 @@ impl Bodies {
                 return Err(invalid(format!("the body is longer than {BODY_BYTES_MAX} bytes")));
             }
             memory.merge(self.room(piece.len())?);
+            // Doubling would leave twice the body's size in freed buffers. The stated length alone is not trusted.
+            let received = whole.len() + piece.len();
+            let rest = usize::try_from(axum::body::HttpBody::size_hint(&body).lower()).unwrap_or(usize::MAX);
+            if (1..=16 * received).contains(&rest) && received + rest <= BODY_BYTES_MAX {
+                whole.reserve_exact(piece.len() + rest);
+            }
             whole.extend_from_slice(&piece);
         }
     }

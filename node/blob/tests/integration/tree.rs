@@ -80,7 +80,7 @@ fn batches_are_bounded_and_their_total_is_known() {
     let ((_dir, store), local) = (store(), local(OWNER, &[(1, 17 * MIB)]));
     let missing = store.begin(local.tree().clone()).unwrap();
     let sizes: Vec<_> = local.batches(&missing).map(|batch| batch.unwrap().len()).collect();
-    assert!(sizes.len() == 3 && sizes.iter().all(|size| *size <= BATCH_BYTES_MAX));
+    assert!(sizes.len() == 5 && sizes.iter().all(|size| *size <= BATCH_BYTES_MAX));
     assert_eq!(sizes.iter().sum::<usize>() as u64, local.upload_bytes(&missing));
 }
 
