@@ -44,7 +44,7 @@ async fn a_transfer_reports_progress_and_leaves_the_stream_usable() {
     });
     tokio::try_join!(server, puller).unwrap();
     let done: Vec<_> = reports.try_iter().map(|progress| progress.done_bytes).collect();
-    assert!(done.is_sorted() && done.len() == 6 && done[3] == size, "{done:?}");
+    assert!(done.is_sorted() && done.len() == 6 && done[5] == size, "{done:?}");
 }
 
 #[tokio::test]
