@@ -16,7 +16,7 @@ pub mod invites;
 use std::{
     collections::BTreeMap,
     net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -31,6 +31,7 @@ use prometheus_client::{
 };
 use tokio::sync::{Notify, Semaphore};
 
+use crate::hosting::lock;
 use crate::{hosting::Host, leaving::Leaving};
 pub use certificates::Sealed;
 pub use ownership::proof_token;
@@ -111,8 +112,4 @@ impl Public {
             tokio::time::sleep(RESOLVE_AGAIN).await;
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
