@@ -504,6 +504,7 @@ impl Cells {
             | CellInput::Verdict { .. }
             | CellInput::Drain { .. }
             | CellInput::Depart
+            | CellInput::Transfer(_)
             | CellInput::ClockOff(_)
             | CellInput::Keys(_)
             | CellInput::Counted(_)

@@ -211,6 +211,18 @@ pub enum Command {
     /// Answered with `Estimates` or `Done`.
     #[n(30)]
     Meter(#[n(0)] crate::metering::Order),
+    /// What each operator in the mesh holds.
+    #[n(31)]
+    Shares,
+    /// Publishes a claim or its revocation. Answered with `Done` once it is durable.
+    #[n(32)]
+    Attest {
+        #[n(0)]
+        claim: Box<Signed<crate::claims::Attestation>>,
+        /// Accept an attestor that the charter does not name.
+        #[n(1)]
+        unlisted: bool,
+    },
 }
 
 /// The answer to a [`Command`].
@@ -267,6 +279,8 @@ pub enum Reply {
     Contested(BTreeSet<DomainClaim>),
     /// To `Meter`.
     Estimates(Vec<crate::metering::Estimate>),
+    /// To `Shares`.
+    Shares(Box<crate::shares::MeshView>),
 }
 
 /// How far a drain is.
@@ -335,11 +349,13 @@ pub struct AppShown {
     pub hosts: Vec<String>,
     /// Those that its release names, and that are another tenant's.
     pub taken: Vec<String>,
+    /// Its voters and then its read replicas, if its binding has arrived.
+    pub replicas: Vec<NodeId>,
 }
 
 impl AppShown {
     pub(crate) fn new(app: &str, cell: CellId) -> Self {
-        Self { app: app.to_owned(), shadowed: false, cell, hosts: Vec::new(), taken: Vec::new() }
+        Self { app: app.to_owned(), shadowed: false, cell, hosts: Vec::new(), taken: Vec::new(), replicas: Vec::new() }
     }
 }
 

@@ -15,8 +15,8 @@ pub use bocage_base::{
 };
 use bocage_base::{flat, kept, status};
 pub use bocage_cell::{caller, cell, manifest, quantity, text};
-pub use bocage_membership::{charter, identity, membership, record, vigil};
-pub use bocage_scheduling::{capacity, placement, policies};
+pub use bocage_membership::{charter, claims, identity, membership, record, vigil};
+pub use bocage_scheduling::{capacity, placement, policies, shares};
 pub use bocage_store::store;
 
 pub mod reach;
@@ -28,6 +28,7 @@ pub mod converge;
 pub mod departure;
 pub mod survey;
 pub mod metering;
+mod balance;
 pub mod bundle;
 
 pub mod cells;

@@ -10,6 +10,8 @@
 //! ```
 mod abroad;
 mod admitting;
+mod balancing;
+mod attesting;
 mod billing;
 mod calling;
 mod converging;
@@ -39,12 +41,14 @@ use self::{
 use crate::{
     agenda::Timetable,
     away::{self, Away},
+    balance::{self, Balance},
     birth::{Goal, Host, HostInput, Sponsor, SponsorInput},
     caller::{self, Caller, Owner, What},
     capacity::{self, Market},
     cell,
     cells::{self, Cells},
     charter::{self, Roll},
+    claims,
     command::{Command, Reply},
     config::Config,
     context::Context,
@@ -78,6 +82,7 @@ enum Part {
     Reach,
     Membership,
     Roll,
+    Attestations,
     Market,
     Cells,
     Caller,
@@ -90,12 +95,14 @@ enum Part {
     Departure,
     Surveyor,
     Metering,
+    Balance,
 }
 
-const PARTS: [Part; 15] = [
+const PARTS: [Part; 17] = [
     Part::Reach,
     Part::Membership,
     Part::Roll,
+    Part::Attestations,
     Part::Market,
     Part::Cells,
     Part::Caller,
@@ -108,6 +115,7 @@ const PARTS: [Part; 15] = [
     Part::Departure,
     Part::Surveyor,
     Part::Metering,
+    Part::Balance,
 ];
 
 /// What one part says to another.
@@ -116,6 +124,7 @@ enum HandOver {
     Reach(reach::Input),
     Membership(membership::Input),
     Roll(charter::Input),
+    Attestations(claims::Input),
     Market(capacity::Input),
     Cells(cells::Input),
     Caller(caller::Input),
@@ -128,6 +137,7 @@ enum HandOver {
     Departure(departure::Input),
     Surveyor(survey::Input),
     Metering(billing::Event),
+    Balance(balance::Event),
     /// The copy of a cell here answers, so old at most.
     Look {
         request: RequestId,
@@ -150,6 +160,7 @@ pub struct Node {
     reach: Reach,
     membership: Membership,
     roll: Roll,
+    attestations: claims::Registry,
     market: Market,
     cells: Cells,
     caller: Caller,
@@ -161,6 +172,7 @@ pub struct Node {
     converge: Converge,
     departure: Departure,
     surveyor: Surveyor,
+    balance: Balance,
     ties: Ties,
     /// Whose presences the cells here listen to: their members and hosts.
     watched: Ties,
@@ -210,6 +222,7 @@ impl Node {
         let mut this = Self {
             reach: Reach::open(seed.split("reach"), id(), mesh, (disk, boots), reach),
             membership: Membership::open(membership, seed.split("membership"), id(), mesh, &keyed, disk, boots, now),
+            attestations: claims::Registry::open(seed.split("claims"), me, mesh, roll.trust(), &keyed, now),
             roll,
             market: Market::open(seed.split("market"), id(), mesh, offer, now),
             cells: Cells::open(cell, seed.split("cells"), id(), cells, &keyed, now),
@@ -222,6 +235,7 @@ impl Node {
             converge: Converge::open(me, seed.split("converge"), &keyed, &rot, (disk, boots), now),
             departure: Departure::open(&keyed, offer),
             surveyor: Surveyor::new(me, mesh, identity.certificate().jurisdiction),
+            balance: Balance::new(seed.split("balance"), now),
             ties: Ties::default(),
             watched: Ties::default(),
             handed_over: Ties::default(),
@@ -246,7 +260,9 @@ impl Node {
         for kind in [Kind::OPERATOR, Kind::CHARTER] {
             this.membership.demand(kind, charter::rule);
         }
+        this.membership.demand(Kind::CLAIM, claims::rule);
         this.membership.demand(Kind::BINDING, route::SignedBinding::rule);
+        this.membership.demand(Kind::HOLDINGS, crate::shares::Holdings::rule);
         this.membership.take_for_renewals(Kind::OFFER, capacity::Offer::is_like);
         this.membership.demand_of_outsiders(charter::rule_for_outsiders);
         for part in PARTS {
@@ -355,6 +371,7 @@ impl Node {
             Command::Resolve { host } => self.hand(HandOver::Router(route::Input::Resolve { context, host })),
             Command::Offer(terms) => {
                 self.hand(HandOver::Departure(departure::Input::Terms(terms)));
+                self.hand(HandOver::Balance(balance::Event::Mesh));
                 self.reply(context.request, Ok(Reply::Done));
             }
             Command::Drain(order) => {
@@ -403,6 +420,8 @@ impl Node {
                 self.reply(context.request, self.check_member(operator).map(|()| Reply::Done));
             }
             Command::Meter(order) => self.hand(HandOver::Metering(billing::Event::Order(context.request, order))),
+            Command::Shares => self.show_shares(context.request),
+            Command::Attest { claim, unlisted } => self.attest(context.request, *claim, unlisted),
             Command::Needed => self.tell_needed(context.request),
             Command::Word(word) => {
                 self.hand(HandOver::Membership(membership::Input::Word { request: context.request, word }));
@@ -495,8 +514,12 @@ impl Node {
                 self.hand(HandOver::Market(capacity::Input::Expired(record.clone())));
                 if record.body.kind.carries_statements() {
                     self.hand(HandOver::Roll(charter::Input::Expired(record)));
+                } else if record.body.kind == Kind::CLAIM {
+                    self.hand(HandOver::Attestations(claims::Input::Expired(record)));
                 } else if record.body.kind == Kind::BINDING {
                     self.hand(HandOver::Router(route::Input::Expired(record)));
+                } else if record.body.kind == Kind::HOLDINGS {
+                    self.hand(HandOver::Balance(balance::Event::Expired(record)));
                 } else if record.body.kind == Kind::PRESENCE {
                     let node = NodeId(record.signer().0);
                     self.hand(HandOver::Reach(reach::Input::Relays { peer: node, willing: false }));
@@ -506,6 +529,7 @@ impl Node {
             membership::Output::Verdict { about, state, evidence } => {
                 let down = state != membership::Liveness::Alive;
                 self.hand(HandOver::Market(capacity::Input::Verdict { about, down }));
+                self.hand(HandOver::Balance(balance::Event::Mesh));
                 self.hand(HandOver::Cells(cells::Input::Verdict { node: about, down, evidence }));
             }
             membership::Output::Keep { key, value } => self.keep(key, value),
@@ -536,6 +560,7 @@ impl Node {
     fn say_anew(&mut self) {
         self.hand(HandOver::Market(capacity::Input::SayAnew));
         self.hand(HandOver::Router(route::Input::SayAnew));
+        self.hand(HandOver::Balance(balance::Event::Republish));
     }
 
     fn on_learned(&mut self, record: Shared) {
@@ -549,6 +574,12 @@ impl Node {
             self.hand(HandOver::Reach(reach::Input::Relays { peer, willing }));
             let signed = presence.draining.map(|_| Box::new(record.record.signed.clone()));
             self.hand(HandOver::Cells(cells::Input::Drain { node: peer, presence: signed }));
+        }
+        if record.body.kind == Kind::HOLDINGS {
+            return self.hand(HandOver::Balance(balance::Event::Learned(record)));
+        }
+        if record.body.kind == Kind::CLAIM {
+            return self.hand(HandOver::Attestations(claims::Input::Learned(record)));
         }
         if record.body.kind == Kind::BINDING {
             return self.hand(HandOver::Router(route::Input::Learned(record)));
@@ -593,6 +624,7 @@ impl Node {
                 self.outbox.push(Output::Persist { write, batch });
                 self.need_nobody(cell);
                 self.hand(HandOver::Leases(lease::Input::Closed(cell)));
+                self.hand(HandOver::Balance(balance::Event::Cell(cell)));
                 self.hand(HandOver::Router(route::Input::Closed(cell)));
             }
         }
@@ -717,6 +749,8 @@ impl Node {
     }
 
     fn start(&mut self, context: Context, goal: Goal) {
+        let shares = self.with_balance(Balance::shares);
+        self.sponsor.steer_by(shares);
         self.hand(HandOver::Sponsor(SponsorInput::Start { context, goal: Box::new(goal) }));
     }
 

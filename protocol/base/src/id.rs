@@ -148,6 +148,8 @@ ids! {
     TenantId: "a tenant id";
     /// An operator or tenant, where it does not matter which: the hash of its genesis statement.
     PartyId: "a party's id";
+    /// An attestor: its Ed25519 public key.
+    AttestorId: "an attestor id";
     /// A cell: the hash of its genesis entry.
     CellId: "a cell id";
     /// A mesh: the hash of its founding statement.

@@ -88,6 +88,25 @@ impl fmt::Debug for Instant {
 }
 
 impl Timestamp {
+    /// The year, month and day in UTC, up to the end of 9999. Date libraries can read clocks, which this crate must not.
+    #[must_use]
+    pub fn civil(self) -> (u64, u64, u64) {
+        const LAST_DAY: u64 = 2_932_896;
+        // Counted from 1 March of year 0, so that each leap day ends a year (Neri and Schneider, 2022).
+        let quarter_days = 4 * ((self.0 / 86_400_000).min(LAST_DAY) + 719_468) + 3;
+        let (century, rest) = (quarter_days / 146_097, (quarter_days % 146_097) | 3);
+        let (year, fifth_days) = (100 * century + rest / 1_461, 5 * (rest % 1_461 / 4) + 2);
+        let months = 12 * year + fifth_days / 153 + 2;
+        (months / 12, months % 12 + 1, fifth_days % 153 / 5 + 1)
+    }
+
+    /// The day in UTC, such as `2027-01-04`.
+    #[must_use]
+    pub fn date(self) -> String {
+        let (year, month, day) = self.civil();
+        format!("{year}-{month:02}-{day:02}")
+    }
+
     /// Time since `earlier`; zero if `earlier` is later.
     #[must_use]
     pub const fn since(self, earlier: Self) -> Duration {

@@ -4,3 +4,4 @@
 pub mod capacity;
 pub mod placement;
 pub mod policies;
+pub mod shares;

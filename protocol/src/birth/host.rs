@@ -306,6 +306,13 @@ impl Host {
     /// Whether what is known here of keys lets this genesis stand: its founders count, and none has
     /// contradicted itself; and its tenant's key is the current one.
     fn heed(&self, genesis: &CellGenesis) -> Result<(), Refusal> {
+        if genesis.rules < crate::cell::state::RULES_OF_SOVEREIGNTY
+            && let Ok(crate::cell::TenantAction::Release(release)) = genesis.release.open().map(|it| it.action)
+            && release.policy.requires.is_some()
+        {
+            let why = "the node that coordinates this deploy is too old for [require]: deploy through another node";
+            return Err(Refusal::definite(Code::Unsupported, why));
+        }
         let descent = genesis.lineage().and_then(|lineage| lineage.descent().ok());
         if descent.is_none_or(|descent| !self.keyring.speaks_for(&descent, genesis.release.key())) {
             let why = "the release is not signed by the tenant's current key: deploy with the current key file";

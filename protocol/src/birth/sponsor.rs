@@ -8,6 +8,7 @@
 //! ```
 //!
 //! A sponsor can delay, but not forge: each step is signed by whom it concerns and checked again by every member.
+mod declines;
 mod project;
 
 use std::{
@@ -16,6 +17,7 @@ use std::{
     time::Duration,
 };
 
+use declines::Declines;
 pub use project::Goal;
 use project::{Project, Stage};
 
@@ -41,6 +43,7 @@ use crate::{
     record::Keyring,
     refusal::{Code, Refusal},
     resources::{Jurisdiction, Resources},
+    shares::Shares,
     time::Now,
 };
 
@@ -191,6 +194,8 @@ pub struct Sponsor {
     agenda: Agenda<u64>,
     last: u64,
     keyring: Arc<Keyring>,
+    shares: Arc<Shares>,
+    declines: Declines,
     outbox: Outbox<Output>,
 }
 
@@ -209,8 +214,15 @@ impl Sponsor {
             agenda: Agenda::default(),
             last: 0,
             keyring: Arc::default(),
+            shares: Arc::default(),
+            declines: Declines::default(),
             outbox: Outbox::default(),
         }
+    }
+
+    /// Sets the shares and claims by which plans are made.
+    pub(crate) fn steer_by(&mut self, shares: Arc<Shares>) {
+        self.shares = shares;
     }
 
     fn start(&mut self, now: Now, context: Context, goal: Goal) {
@@ -270,6 +282,7 @@ impl Sponsor {
                 salt,
                 only,
                 prefers: project.policy.needs,
+                requires: project.policy.requires.clone(),
             };
             if jurisdiction == here {
                 asks.push(Output::AskHere { request: RequestId(id), ask });
@@ -322,13 +335,23 @@ impl Sponsor {
     fn plan(&mut self, now: Now, id: u64) {
         let Some(project) = self.projects.get_mut(&id) else { return };
         project.rounds += 1;
-        let plan = match project.plan(now, self.placing.as_deref()) {
+        for operator in project.new_declines() {
+            self.declines.note(operator, now.instant);
+        }
+        let unreliable = self.declines.unreliable(now.instant).chain(project.declined.iter().copied()).collect();
+        let steering =
+            placement::Steering { shares: &self.shares, unreliable: &unreliable, rebalances: project.rebalances() };
+        let plan = match project.plan(now, self.placing.as_deref(), steering) {
             Ok(plan) => plan,
             Err(_) if project.pass_over() => return self.gather(now, id),
             Err(unplaceable) => return self.end(id, Err(unplaceable.into())),
         };
         match &project.goal {
-            Goal::Plan { .. } => self.end(id, Ok(Reply::Planned(Box::new(shown(&plan))))),
+            Goal::Plan { .. } => {
+                let mut shown = shown(&plan);
+                shown.rejected.extend(project.unqualified(steering));
+                self.end(id, Ok(Reply::Planned(Box::new(shown))));
+            }
             Goal::Deploy { .. } | Goal::Seek { .. } => self.ask_grants(now, id, plan),
             Goal::Release { .. } => unreachable!("a release of a living cell is placed where the cell is"),
         }
@@ -364,6 +387,7 @@ impl Sponsor {
 
     fn on_granted(&mut self, now: Now, from: NodeId, id: u64, result: Result<Vec<Signed<Grant>>, Refusal>) {
         let Some(project) = self.projects.get_mut(&id) else { return };
+        let is_too_old = result.as_ref().is_ok_and(|given| project.would_drop_requirements(given));
         let as_planned = result.as_ref().is_ok_and(|given| project.is_as_planned(now, from, given));
         let Stage::Granting { pending, grants, .. } = &mut project.stage else { return };
         let Some(asked) = pending.get(&from) else { return };
@@ -377,6 +401,7 @@ impl Sponsor {
         }
         pending.remove(&from);
         let why = match result {
+            Ok(_) if is_too_old => format!("node {} is too old for [require]", from.short()),
             Ok(given) if as_planned => {
                 grants.insert(from, given);
                 if pending.is_empty() {
@@ -564,6 +589,8 @@ impl Sponsor {
                 cell::Answer::Value(_)
                 | cell::Answer::Keys { .. }
                 | cell::Answer::Captured(_)
+                | cell::Answer::Events(_)
+                | cell::Answer::Ledger(_)
                 | cell::Answer::Piece(_) => None,
             }),
             Ok(Answer::Applied(_)) => None,

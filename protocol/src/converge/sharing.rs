@@ -513,7 +513,12 @@ impl Sharing {
     fn read(&self, request: RequestId, guest: bool, queries: &[Query], description: &Description) -> Output {
         let answer = |query: &Query| match query {
             Query::Describe => Ok(Answer::Description(Box::new(description.clone()))),
-            Query::Get { .. } | Query::List { .. } | Query::Capture | Query::Piece { .. } => self.stores.answer(query),
+            Query::Get { .. }
+            | Query::List { .. }
+            | Query::Capture
+            | Query::Piece { .. }
+            | Query::Events(_)
+            | Query::Ledger => self.stores.answer(query),
         };
         let answers = queries.iter().map(answer).collect::<Result<_, _>>();
         match answers {

@@ -134,7 +134,7 @@ impl Stores {
                 let keys = there.by_ref().take((*limit).min(LIST_KEYS_MAX) as usize).cloned().collect();
                 Ok(Answer::Keys { keys, more: there.next().is_some() })
             }
-            Query::Describe | Query::Capture | Query::Piece { .. } => {
+            Query::Describe | Query::Capture | Query::Piece { .. } | Query::Events(_) | Query::Ledger => {
                 Err(no(Code::Invalid, "a CRDT store supports only key queries"))
             }
         }

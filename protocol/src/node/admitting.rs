@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{HandOver, Node};
 use crate::{
+    balance,
     birth::{Demand, Message},
     capacity::{self, Admission, Usage},
     id::{CellId, NodeId, OperatorId, TenantId},
@@ -17,6 +18,7 @@ use crate::{
 impl Node {
     pub(super) fn admit(&mut self, admission: Box<Admission>) {
         self.hand(HandOver::Market(capacity::Input::Capabilities(admission.capabilities)));
+        self.hand(HandOver::Balance(balance::Event::Mesh));
         self.admission = Some(admission);
     }
 
@@ -35,6 +37,7 @@ impl Node {
     }
 
     pub(super) fn app_changed(&mut self, cell: CellId) {
+        self.hand(HandOver::Balance(balance::Event::Cell(cell)));
         if self.admission.is_some() {
             self.outbox.push(Output::Run(Order::Reconcile(cell)));
         }

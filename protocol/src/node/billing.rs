@@ -87,15 +87,15 @@ impl Node {
                 continue;
             };
             let Some((leader, action)) = metering.review(now, &app, &self.identity) else { continue };
-            let report = HostReport { cell, line: app.line, action: HostAction::Billing(Box::new(action)) };
-            let command = Box::new(cell::Command::Report(self.identity.seal(&report)));
-            let context = Context::until(RequestId::default(), now.instant + REPORT_MAX);
-            self.hand_to_replica(
-                leader,
-                cell,
-                context,
-                cell::Message::Propose { context: context.to_wire(now), command },
-            );
+            self.propose_report(now, leader, &app, HostAction::Billing(Box::new(action)));
         }
+    }
+
+    pub(super) fn propose_report(&mut self, now: Now, leader: NodeId, app: &cell::Description, action: HostAction) {
+        let report = HostReport { cell: app.cell, line: app.line, action };
+        let command = Box::new(cell::Command::Report(self.identity.seal(&report)));
+        let context = Context::until(RequestId::default(), now.instant + REPORT_MAX);
+        let message = cell::Message::Propose { context: context.to_wire(now), command };
+        self.hand_to_replica(leader, app.cell, context, message);
     }
 }

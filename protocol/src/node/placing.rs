@@ -15,7 +15,7 @@ impl Node {
         use birth::Message;
         match message {
             Message::Candidates { context, ask } => {
-                self.send(from, Frame::Birth(Message::naming(context.request, self.market.answer(&ask))));
+                self.send(from, Frame::Birth(Message::naming(context.request, self.name_candidates(&ask))));
             }
             Message::Grant { context, tenant, app: Some(ref app), .. }
                 if let Err(taken) = self.router.is_unused(tenant, app) =>
@@ -53,7 +53,7 @@ impl Node {
     pub(super) fn on_sponsor(&mut self, output: SponsorOutput) {
         match output {
             SponsorOutput::AskHere { request, ask } => {
-                let named = self.market.answer(&ask);
+                let named = self.name_candidates(&ask);
                 self.hand(HandOver::Sponsor(SponsorInput::Candidates { request, named }));
             }
             SponsorOutput::Introduce { request, operators } => {

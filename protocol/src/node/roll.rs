@@ -1,6 +1,7 @@
 //! Who counts, told to every part that meets strangers.
 use super::{HandOver, Node};
 use crate::{
+    balance,
     birth::{HostInput, SponsorInput},
     capacity, cells, charter,
     io::Output,
@@ -12,6 +13,7 @@ impl Node {
         match output {
             charter::Output::Say(draft) => self.hand(HandOver::Membership(membership::Input::Say(draft))),
             charter::Output::Counted { admitted, dominance_permille } => {
+                self.update_trust();
                 self.outbox.push(Output::Counted(admitted.clone()));
                 self.hand(HandOver::Reach(reach::Input::Counted(admitted.clone())));
                 self.hand(HandOver::Membership(membership::Input::Counted(admitted.clone())));
@@ -20,6 +22,7 @@ impl Node {
                 self.hand(HandOver::Cells(cells::Input::Counted(admitted.clone())));
                 self.hand(HandOver::Host(HostInput::Counted(admitted)));
                 self.hand(HandOver::Market(capacity::Input::DominanceCap(dominance_permille)));
+                self.hand(HandOver::Balance(balance::Event::Mesh));
             }
             charter::Output::Named(names) => self.hand(HandOver::Router(route::Input::Named(names))),
             charter::Output::Credentials(statements) => {

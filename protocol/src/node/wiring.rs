@@ -44,6 +44,10 @@ impl Node {
                 self.roll.handle_input(now, input);
                 Part::Roll
             }
+            HandOver::Attestations(input) => {
+                self.attestations.handle_input(now, input);
+                Part::Attestations
+            }
             HandOver::Market(input) => {
                 self.market.handle_input(now, input);
                 Part::Market
@@ -104,6 +108,10 @@ impl Node {
                 self.surveyor.handle_input(now, input);
                 Part::Surveyor
             }
+            HandOver::Balance(event) => {
+                self.with_balance(|balance, parts| balance.handle(now, event, parts));
+                Part::Balance
+            }
             HandOver::Metering(event) => {
                 self.meter(now, event);
                 Part::Metering
@@ -137,6 +145,7 @@ impl Node {
             Part::Reach => self.reach.handle_timeout(now),
             Part::Membership => self.membership.handle_timeout(now),
             Part::Roll => self.roll.handle_timeout(now),
+            Part::Attestations => self.attestations.handle_timeout(now),
             Part::Market => self.market.handle_timeout(now),
             Part::Cells => self.cells.handle_timeout(now),
             Part::Caller => self.caller.handle_timeout(now),
@@ -147,6 +156,7 @@ impl Node {
             Part::Away => self.away.handle_timeout(now),
             Part::Converge => self.converge.handle_timeout(now),
             Part::Departure => self.departure.handle_timeout(now),
+            Part::Balance => self.time_out_balance(now),
             Part::Metering => self.time_out_meters(now),
             Part::Surveyor => self.surveyor.handle_timeout(now),
         }
@@ -171,6 +181,12 @@ impl Node {
                     self.on_roll(output);
                 }
                 self.roll.poll_timeout()
+            }
+            Part::Attestations => {
+                while let Some(output) = self.attestations.poll_output() {
+                    self.on_attestations(output);
+                }
+                self.attestations.poll_timeout()
             }
             Part::Market => {
                 while let Some(output) = self.market.poll_output() {
@@ -232,6 +248,7 @@ impl Node {
                 }
                 self.departure.poll_timeout()
             }
+            Part::Balance => self.balance.poll_timeout(),
             Part::Metering => self.metering.as_ref().and_then(|it| it.poll_timeout()),
             Part::Surveyor => {
                 while let Some(output) = self.surveyor.poll_output() {

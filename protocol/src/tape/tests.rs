@@ -107,7 +107,24 @@ fn commands() -> Vec<Command> {
         Command::Contested,
         Command::AuthoriseOperator(crate::id::OperatorId::default()),
         Command::Meter(crate::metering::Order::Start(crate::metering::Schedule::default())),
+        Command::Shares,
+        Command::Attest {
+            claim: Box::new(crate::identity::Signed::seal(&tenant.keys, &attestation())),
+            unlisted: true,
+        },
     ]
+}
+
+fn attestation() -> crate::claims::Attestation {
+    crate::claims::Attestation {
+        mesh: fixture::mesh(),
+        operator: crate::id::OperatorId::default(),
+        site: None,
+        fact: crate::claims::Fact::Certification("HDS".into()),
+        issued: fixture::FOUNDED,
+        expires: fixture::FOUNDED,
+        revoked: false,
+    }
 }
 
 const fn place_of_command(command: &Command) -> usize {
@@ -143,6 +160,8 @@ const fn place_of_command(command: &Command) -> usize {
         Command::Contested => 28,
         Command::AuthoriseOperator(_) => 29,
         Command::Meter(_) => 30,
+        Command::Shares => 31,
+        Command::Attest { .. } => 32,
     }
 }
 
@@ -298,7 +317,7 @@ fn every_input_is_read_from_a_tape_as_it_was() {
             Record::decode(&Record::step(now(), Some(&input))).unwrap_or_else(|error| panic!("{input:?}: {error}"));
         assert_eq!(read, Record::Step { now: now(), input: Some(input) });
     }
-    assert_eq!((places.len(), changes.len(), commands.len()), (12, 16, 31), "a variant is not tested");
+    assert_eq!((places.len(), changes.len(), commands.len()), (12, 16, 33), "a variant is not tested");
     assert_eq!(kinds.iter().filter(|kind| kind.starts_with("frame")).count(), 8, "{kinds:?}");
     assert_eq!(Record::decode(&Record::step(now(), None)).unwrap(), Record::Step { now: now(), input: None });
 }

@@ -640,6 +640,12 @@ pub enum Query {
         #[n(1)]
         offset: u64,
     },
+    /// The events with a higher id than this. Only to a cell on rules 22 or later, like the next.
+    #[n(5)]
+    Events(#[n(0)] u64),
+    /// Which nodes have held the app.
+    #[n(6)]
+    Ledger,
 }
 
 /// The answer to a [`Query`].
@@ -667,6 +673,12 @@ pub enum Answer {
     /// Of `Piece`: at most 512 KiB, and none at its end. `None`: it is not held here any more.
     #[n(4)]
     Piece(#[n(0)] Option<Blob>),
+    /// Of `Events`, oldest first.
+    #[n(5)]
+    Events(#[n(0)] Vec<super::history::Event>),
+    /// Of `Ledger`, with the changes of voters since the tenant's last claim.
+    #[n(6)]
+    Ledger(#[n(0)] Option<Box<(super::history::Ledger, Vec<super::history::Handover>)>>),
 }
 
 /// A value with the version that compare-and-swap names: the index of the entry that wrote it.
@@ -741,7 +753,7 @@ impl Query {
     pub fn store(&self) -> Option<&str> {
         match self {
             Self::Get { store, .. } | Self::List { store, .. } => Some(store),
-            Self::Describe | Self::Capture | Self::Piece { .. } => None,
+            Self::Describe | Self::Capture | Self::Piece { .. } | Self::Events(_) | Self::Ledger => None,
         }
     }
 }

@@ -52,6 +52,23 @@ pub enum HostAction {
     /// From rules 21 on. Each action has its own signers.
     #[n(4)]
     Billing(#[n(0)] Box<super::billing::Action>),
+    /// Replaces the signer's earlier objections. From rules 22 on.
+    #[n(5)]
+    Object(#[n(0)] super::Objections),
+    /// Adds to the timeline. From rules 22 on, like the next two.
+    #[n(6)]
+    Note(#[n(0)] super::history::Note),
+    /// A voter has lost or regained its connection to one of the app's nodes. Repairs do not depend on it.
+    #[n(7)]
+    Reachability {
+        #[n(0)]
+        node: NodeId,
+        #[n(1)]
+        is_reachable: bool,
+    },
+    /// The signer confirms that these nodes, in ascending order, are the voters.
+    #[n(8)]
+    Endorse(#[n(0)] Vec<NodeId>),
 }
 
 /// A node's request to be replaced. It keeps its data and serves until then. Naming nothing withdraws it.
@@ -99,6 +116,12 @@ pub struct Hosting {
     /// `None` until a voter starts the meters.
     #[n(4)]
     pub account: Option<Box<super::billing::Account>>,
+    /// By voter.
+    #[cbor(n(5), skip_if = "BTreeMap::is_empty")]
+    pub objections: BTreeMap<NodeId, super::Objections>,
+    /// From rules 22 on.
+    #[n(6)]
+    pub history: Option<super::history::HistoryHead>,
 }
 
 impl Description {

@@ -120,6 +120,8 @@ pub enum Input {
     },
     /// Too few of its founders hold anything of the cell for a majority: the replica ends, unless it holds more than the genesis.
     Stillborn,
+    /// Transfers leadership to this voter, if this replica leads and the voter has caught up.
+    Transfer(ReplicaId),
 }
 
 /// Output of a replica.

@@ -8,9 +8,11 @@ mod genesis;
 mod description;
 mod told;
 mod hosting;
+mod objection;
 mod scaling;
 mod authority;
 pub mod billing;
+pub mod history;
 mod secrets;
 mod capture;
 mod recovery;
@@ -29,6 +31,7 @@ pub use description::{Description, LeaseInfo, Member, ReleaseInfo};
 pub use genesis::{Candidate, CellGenesis, Founder, Grant, Receipt, Role};
 pub use hosting::{Annotation, Eviction, HostAction, HostReport, Hosting};
 pub use io::{Brief, CellConfig, Input, Need, Output, Seeking};
+pub use objection::{Cause, OBJECTIONS_MAX, Objection, Objections, Placement};
 pub use recovery::{
     Base, Carried, Holding, KeptLine, Line, RECOVERERS_MAX, RECOVERY_VALID_MAX, Recovered, Recovery, RecoveryPapers,
     Report,

@@ -163,7 +163,7 @@ impl Description {
     fn reserved_by_replica(&self) -> Resources {
         let full = self.policy.replica;
         // Volumes and CRDT stores stay in use while the cell is on disk only.
-        let unloads = !self.policy.has_volumes() && self.policy.converging.is_empty();
+        let unloads = !self.policy.has_volumes() && !self.policy.is_bucket() && self.policy.converging.is_empty();
         let Some(keys) = self.scaling.as_ref().and_then(|it| it.parked_bytes).filter(|_| unloads) else { return full };
         let contents = self.releases.iter().map(|release| &release.workload).filter_map(Workload::stored);
         let stored = contents.map(|(_, size)| size).chain([keys]).fold(PARKED_LOG_BYTES, u64::saturating_add);

@@ -18,7 +18,10 @@ mod quantity;
 mod document;
 mod container;
 mod cron;
+mod events;
+mod bucket;
 mod regions;
+mod require;
 mod warnings;
 mod unused;
 
@@ -35,9 +38,11 @@ use toml::Spanned;
 
 use crate::cell::{RECOVERERS_MAX, state::STORE_BYTES_MAX};
 
+pub use bucket::Attachment;
 pub use container::{CommandLine, Container, HealthCheck};
 pub use cron::schedule;
 pub use error::ManifestError;
+pub use events::{WEBHOOK_BYTES_MAX, webhook_url};
 pub use warnings::REQUEST_MEMORY_BYTES_MAX;
 
 /// A manifest is no longer than this, in bytes.
@@ -109,6 +114,8 @@ pub struct Parsed {
     pub container: Option<Container>,
     /// A site answers unknown paths with its index page.
     pub spa: bool,
+    /// The `[bucket]` section.
+    pub bucket: Option<Attachment>,
     /// Values that are valid but probably mistakes.
     pub warnings: Vec<ManifestError>,
 }
@@ -137,7 +144,8 @@ impl Manifest {
         let container = Check { text }.container(&document)?;
         let manifest = Check { text }.manifest(&document)?;
         let warnings = Check { text }.warnings(&document, &manifest.policy);
-        Ok(Parsed { manifest, container, spa: document.site.is_some_and(|site| site.get_ref().spa), warnings })
+        let bucket = Check { text }.bucket(&document)?;
+        Ok(Parsed { manifest, bucket, container, spa: document.site.is_some_and(|site| site.get_ref().spa), warnings })
     }
 
     /// The path of the component, for whoever deploys.
@@ -232,6 +240,8 @@ impl Check<'_> {
         }
         policy.scale = self.scale(document, policy.scale)?;
         policy.cooldown_ms = self.cooldown(document)?;
+        policy.requires = self.requirements(document.require.as_ref())?;
+        policy.webhook = self.webhook(document)?;
         policy.cron = self.cron(document)?;
         policy.http = document.http.as_ref().map(|http| self.http(http)).transpose()?;
         policy.outbound = self.outbound(document)?;

@@ -32,6 +32,9 @@ pub struct Ask {
     /// Nodes with these capabilities are named first.
     #[n(5)]
     pub prefers: Option<super::Capabilities>,
+    /// So are nodes that meet these requirements.
+    #[n(6)]
+    pub requires: Option<Box<bocage_membership::claims::Requirements>>,
 }
 
 /// Who is there.
@@ -39,7 +42,6 @@ pub struct Ask {
 pub struct Named {
     /// Candidates and where they are reached, best first. At most [`super::ANSWER_MAX`].
     pub candidates: Vec<(Candidate, Vec<Address>)>,
-    /// Nodes that have room, of operators that would hold more than the charter lets one hold. Told for people's sake: it
-    /// changes no plan. At most [`WITHHELD_MAX`].
+    /// Nodes that a gateway of an earlier release omitted for the dominance cap. At most [`WITHHELD_MAX`].
     pub withheld: Vec<NodeId>,
 }

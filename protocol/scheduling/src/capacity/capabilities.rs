@@ -23,8 +23,12 @@ impl Capabilities {
     pub const VOLUME: Self = Self(1 << 6);
     pub const WASI_0_3: Self = Self(1 << 7);
     pub const PUBLIC_EDGE: Self = Self(1 << 8);
+    /// Stores buckets and runs their S3 gateways.
+    pub const BUCKET: Self = Self(1 << 9);
+    /// Connects an instance to its attached bucket.
+    pub const BUCKET_ACCESS: Self = Self(1 << 10);
 
-    const NAMES: [(Self, &str); 9] = [
+    const NAMES: [(Self, &str); 11] = [
         (Self::COMPONENT, "components"),
         (Self::OUTBOUND, "outbound access"),
         (Self::BLOBS, "blob storage"),
@@ -34,6 +38,8 @@ impl Capabilities {
         (Self::VOLUME, "volumes"),
         (Self::WASI_0_3, "WASI 0.3"),
         (Self::PUBLIC_EDGE, "a public edge"),
+        (Self::BUCKET, "buckets"),
+        (Self::BUCKET_ACCESS, "attached buckets"),
     ];
 
     /// Containers of an architecture, as OCI names it.

@@ -12,12 +12,13 @@ use bocage_base::{
     time::Timestamp,
 };
 use bocage_membership::{
+    claims::Claims,
     identity::Certified,
     membership::{Address, Presence},
     record::{Keyring, Kind, Known, Scope, Shared, Subject},
 };
 
-use super::{Ask, Named, Offer, WITHHELD_MAX, dominance::dominating, summary::ADDRESS_BYTES_MAX};
+use super::{Ask, Named, Offer, summary::ADDRESS_BYTES_MAX};
 use crate::capacity::Candidate;
 
 /// Nodes known of each tier; those beyond it are turned away until others expire. Jurisdictions are not split into districts
@@ -152,7 +153,13 @@ impl Inventory {
         }
     }
 
-    /// No operator is named who would get more than so many thousandths of what a jurisdiction offers; `None`: there is no cap.
+    /// The charter's cap in thousandths. `None` while no charter is known.
+    #[must_use]
+    pub const fn dominance_cap(&self) -> Option<u32> {
+        self.dominance_permille
+    }
+
+    /// Sets [`Self::dominance_cap`].
     pub const fn cap_dominance(&mut self, permille: Option<u32>) {
         self.dominance_permille = permille;
     }
@@ -294,28 +301,31 @@ impl Inventory {
     }
 
     /// What a gate answers: nodes of the asked jurisdiction that are up and have so much free, the cheapest for it
-    /// first and equal ones by lot, but one of each operator before a second of any; and none of an operator that would hold too much.
+    /// first and equal ones by lot, but one of each operator before a second of any.
     #[must_use]
     pub fn answer(&self, ask: &Ask) -> Named {
+        self.answer_by(ask, &Claims::default())
+    }
+
+    /// As [`Self::answer`]. Nodes that meet the app's requirements by these claims are named first.
+    #[must_use]
+    pub fn answer_by(&self, ask: &Ask, claims: &Claims) -> Named {
         // A gate is asked for each deploy, and knows thousands: nothing of them is copied before they are chosen.
         let is_there = |present: &Present| present.by.standing.jurisdiction == ask.jurisdiction;
         let standing =
             self.offering().filter(|(_, present, offered)| is_there(present) && self.stands(present, offered));
         let there: Vec<(OperatorId, &Offer)> =
             standing.filter_map(|(_, present, offered)| Some((present.by.operator, offered.says()?))).collect();
-        // An app with volumes can restart only on one of its replicas, so the cap must not hide that node.
-        let is_failover = ask.only.is_some() && ask.prefers.is_some_and(|it| it.contains(super::Capabilities::VOLUME));
-        let cap = self.dominance_permille.filter(|_| !is_failover);
-        let over = cap.map(|cap| dominating(&there, &ask.need, cap)).unwrap_or_default();
         let fits = |(_, offer): &&(OperatorId, &Offer)| {
             ask.only.is_none_or(|node| offer.node == node)
                 && !self.is_down(offer.node)
                 && offer.free().covers(&ask.need)
         };
-        let (withheld, mut fitting): (Vec<_>, Vec<_>) =
-            there.iter().filter(fits).partition(|(operator, _)| over.contains(operator));
+        let mut fitting: Vec<_> = there.iter().filter(fits).collect();
         let salt = ask.salt.unwrap_or(0);
-        let is_unfit = |offer: &Offer| ask.prefers.is_some_and(|needs| !offer.supports(needs));
+        let objection = |node| claims.objection(Some(ask.requires.as_deref()?), &self.present.get(&node)?.by.standing);
+        let is_unfit =
+            |offer: &Offer| ask.prefers.is_some_and(|needs| !offer.supports(needs)) || objection(offer.node).is_some();
         fitting
             .sort_by_cached_key(|(_, offer)| (is_unfit(offer), offer.price.per_hour(&ask.need), lot(offer.node, salt)));
         let count = usize::try_from(ask.count).unwrap_or(usize::MAX).min(ANSWER_MAX);
@@ -325,7 +335,7 @@ impl Inventory {
         let best_first = firsts.into_iter().chain(seconds).take(count).filter_map(|(_, it)| self.capacity(it.node));
         Named {
             candidates: best_first.map(|it| (it.candidate(), it.addresses.to_vec())).collect(),
-            withheld: withheld.into_iter().take(WITHHELD_MAX).map(|(_, offer)| offer.node).collect(),
+            withheld: Vec::new(),
         }
     }
 

@@ -16,6 +16,7 @@ fn ask(count: u32) -> Ask {
         salt: None,
         only: None,
         prefers: None,
+        requires: None,
     }
 }
 
@@ -115,31 +116,6 @@ fn a_measured_round_trip_is_shown_whenever_it_came() {
     assert_eq!(early.capacity(ada.id()).unwrap().round_trip, Some(Duration::from_millis(7)));
     early.measure(ada.id(), Duration::from_millis(9));
     assert_eq!(early.capacity(ada.id()).unwrap().round_trip, Some(Duration::from_millis(9)));
-}
-
-#[test]
-fn from_four_operators_on_nobody_gets_more_than_the_charters_share() {
-    let node = |operator: &str, cpu_millis: u64| {
-        let mut node = TestNode::new(operator, &format!("{operator}-1"), operator, "FR");
-        node.offer.total.cpu_millis = 100_000;
-        node.offer.used.cpu_millis = cpu_millis;
-        node
-    };
-    let mesh = [node("ada", 159_900 / 2), node("bob", 0), node("cem", 0), node("dot", 0)];
-    let named = |nodes: &[TestNode], permille: Option<u32>, need: u64| {
-        let mut here = inventory(nodes);
-        here.cap_dominance(permille);
-        let need = Resources { cpu_millis: need, memory_bytes: 0, disk_bytes: 0 };
-        let ask = Ask { need, ..ask(8) };
-        let named = here.answer(&ask);
-        let is_named = named.candidates.iter().any(|(candidate, _)| *candidate == mesh[0].candidate());
-        assert_eq!(named.withheld, if is_named { vec![] } else { vec![mesh[0].id()] }, "and whoever asks is told why");
-        is_named
-    };
-    assert!(named(&mesh, None, 100), "no charter, no cap");
-    assert!(named(&mesh, Some(200), 50), "just as much as a fifth of 400 cores");
-    assert!(!named(&mesh, Some(200), 51), "one thousandth of a core more");
-    assert!(named(&mesh[..3], Some(200), 51), "three operators must be able to live");
 }
 
 #[test]

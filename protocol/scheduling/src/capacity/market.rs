@@ -94,7 +94,7 @@ pub enum Input {
     },
     /// A link measured a round trip to a peer.
     RoundTrip(NodeId, Duration),
-    /// So many thousandths of what its jurisdiction offers one operator may hold; `None`: no charter is known.
+    /// So many thousandths of what is placed in a jurisdiction one operator may hold; `None`: no charter is known.
     DominanceCap(Option<u32>),
     /// What is known of keys changed.
     Keys(Arc<Keyring>),
@@ -263,6 +263,12 @@ impl Market {
     #[must_use]
     pub fn offer(&self) -> Option<(Terms, Resources)> {
         self.terms.map(|terms| (terms, self.used))
+    }
+
+    /// The offer that this node last published.
+    #[must_use]
+    pub fn published(&self) -> Option<&Offer> {
+        self.offered.as_ref().map(|(offer, _)| offer)
     }
 
     fn jurisdiction(&self) -> Jurisdiction {
@@ -543,7 +549,8 @@ impl Machine for Market {
             Input::Keys(keyring) => self.inventory.heed(keyring),
             Input::Capabilities(new) => {
                 if self.capabilities.replace(new) != Some(new) {
-                    self.announce_soon(now);
+                    // Without delay: until then, planners would choose this node for work that it no longer takes.
+                    self.announce(now);
                 }
             }
             Input::SayAnew => self.say_all_anew(now),

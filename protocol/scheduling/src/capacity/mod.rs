@@ -1,14 +1,13 @@
 //! Signed offers, and the inventory that is made of them. *Capacity is not health.*
 //!
 //! Read in this order: what a node offers (`offer`), what a jurisdiction offers in sum (`summary`), who sums up
-//! (`rendezvous`), who holds too much already (`dominance`), what is known of all that here (`inventory`), the machine that
+//! (`rendezvous`), what is known of all that here (`inventory`), the machine that
 //! keeps it and publishes its own share (`market`), what a sponsor asks and is told (`ask`), what it keeps of that (`shortlist`),
 //! and what a host says when it is asked itself (`accept`).
 mod offer;
 mod candidate;
 mod summary;
 mod rendezvous;
-mod dominance;
 mod inventory;
 mod market;
 mod ask;
@@ -19,12 +18,12 @@ mod capabilities;
 #[doc(hidden)]
 pub mod fixture;
 
+pub use crate::shares::OPERATORS_MIN as DOMINANCE_OPERATORS_MIN;
 pub use accept::{ROLES_MAX, accept};
 pub use admission::{Admission, Usage};
 pub use ask::{Ask, Named, WITHHELD_MAX};
 pub use candidate::{Candidate, Role};
 pub use capabilities::Capabilities;
-pub use dominance::OPERATORS_MIN as DOMINANCE_OPERATORS_MIN;
 pub use inventory::{ANSWER_MAX, Capacity, Health, Inventory, NODES_MAX, Unusable};
 pub use market::{Gates, Input, Market, Output};
 pub use offer::{Offer, Terms};

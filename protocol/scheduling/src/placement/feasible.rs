@@ -122,7 +122,7 @@ fn examine<'a>(request: &Request, capacity: &'a Capacity) -> Result<Feasible<'a>
     if !capacity.offer.supports(policy.replica_needs()) {
         return Err(Reason::Lacks(policy.replica_needs().without(capacity.offer.capabilities.unwrap_or_default())));
     }
-    let standby = if policy.has_volumes() { policy.instance } else { Resources::default() };
+    let standby = if policy.has_volumes() || policy.is_bucket() { policy.instance } else { Resources::default() };
     let votes = home && free.covers(&policy.replica.plus(&standby));
     let copies = !home && free.covers(&policy.replica);
     let hosts = free.covers(&policy.instance) && capacity.offer.supports(policy.instance_needs());
@@ -165,7 +165,7 @@ impl fmt::Display for Reason {
             Self::HasReplica => f.write_str("it has a replica already"),
             Self::SameOperator => f.write_str("its operator already has a voter"),
             Self::SameSite => f.write_str("its site already has a voter"),
-            Self::Dominant => f.write_str("its operator would hold more than the charter's share: bocage charter show"),
+            Self::Dominant => f.write_str("its operator would hold more than the charter's share: bocage mesh status"),
             Self::NotNeeded => f.write_str("not needed: the chosen ones are better placed, cheaper or nearer"),
         }
     }

@@ -22,6 +22,7 @@ mod matching;
 mod explain;
 mod check;
 mod placing;
+mod steering;
 #[cfg(test)]
 mod tests;
 
@@ -36,3 +37,4 @@ pub use plan::{HOURS_A_MONTH, MICRO, plan, plan_ranked};
 pub use policy::{AwayInCut, CutContract, Grade, Policy, Recovery, STORES_MAX, Scale, Volume};
 pub use proximity::estimated_round_trip;
 pub use request::{Current, INSTANCES_MAX, Placed, Plan, REJECTED_MAX, Request, WHY_BYTES_MAX, Want};
+pub use steering::Steering;

@@ -13,6 +13,7 @@ use super::{
     grade, proximity,
     rank::{self, Aim, Ranked},
     spread::{self, Loads},
+    steering::Barred,
 };
 use crate::capacity::{Capacity, Role};
 
@@ -27,7 +28,7 @@ pub const MICRO: u64 = 1_000_000;
 /// # Errors
 /// When nobody could keep it, with the rule that failed and what would make it work.
 pub fn plan<'a>(request: &Request, inventory: impl IntoIterator<Item = &'a Capacity>) -> Result<Plan, Unplaceable> {
-    planned(request, inventory, Aim::Best)
+    planned(request, inventory, Aim::Best, &Barred::default())
 }
 
 /// As [`plan`], with the same rules, but among those who may serve whoever is ranked lowest comes first, and jurisdictions
@@ -40,18 +41,23 @@ pub fn plan_ranked<'a>(
     inventory: impl IntoIterator<Item = &'a Capacity>,
     rank: &dyn Fn(&Capacity) -> u64,
 ) -> Result<Plan, Unplaceable> {
-    planned(request, inventory, Aim::By(rank))
+    planned(request, inventory, Aim::By(rank), &Barred::default())
 }
 
-fn planned<'a>(
+pub(super) fn planned<'a>(
     request: &Request,
     inventory: impl IntoIterator<Item = &'a Capacity>,
     aim: Aim<'_>,
+    barred: &Barred,
 ) -> Result<Plan, Unplaceable> {
     if let Some(message) = contradiction(&request.policy) {
         return Err(Unplaceable { rule: Rule::Policy, message });
     }
     let mut sifted = feasible::sift(request, inventory);
+    for candidate in &mut sifted.feasible {
+        candidate.votes &= !barred.votes.contains(&candidate.capacity.offer.node);
+        candidate.hosts &= !barred.instances.contains(&candidate.capacity.offer.node);
+    }
     if let Want::Replica { replaces } | Want::Copy { replaces, .. } = request.want {
         leave_out_members(request, replaces.map(|replica| replica.0), &mut sifted);
     }
@@ -142,7 +148,8 @@ impl<'a> Draft<'a> {
         }
         let hosts = rank::hosts(&sifted.feasible, aim, request.salt);
         let wanted = usize::try_from(policy.scale.min).unwrap_or(usize::MAX);
-        let has_data = |host: &Ranked<'_>| !policy.has_volumes() || voters.iter().any(|it| it.node() == host.node());
+        let is_stateful = policy.has_volumes() || policy.is_bucket();
+        let has_data = |host: &Ranked<'_>| !is_stateful || voters.iter().any(|it| it.node() == host.node());
         let at_home = hosts.iter().filter(|host| host.of.home && has_data(host)).copied();
         let mut instances = spread::instances(at_home, &policy.instance, &mut loads, wanted);
         let degraded = policy.allow_degraded && !instances.is_empty();

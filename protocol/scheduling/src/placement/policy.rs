@@ -7,6 +7,7 @@ use bocage_base::{
     id::OperatorId,
     resources::{Jurisdiction, Money, Resources},
 };
+use bocage_membership::claims::Requirements;
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
@@ -78,6 +79,14 @@ pub struct Policy {
     #[cbor(n(17), skip_if = "Vec::is_empty")]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cron: Vec<Job>,
+    /// Which operators may hold the app. A release with this is not sent to a cell below rules 22.
+    #[n(18)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requires: Option<Box<Requirements>>,
+    /// The URL that receives the app's events. Cells below rules 22 drop it.
+    #[n(19)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub webhook: Option<String>,
 }
 
 /// A replicated directory.
@@ -192,7 +201,17 @@ impl Policy {
     /// What a node must support to hold a replica. With volumes, any replica may have to run the instance.
     #[must_use]
     pub fn replica_needs(&self) -> Capabilities {
-        if self.has_volumes() { self.instance_needs() } else { Capabilities::BLOBS.when(self.uses_blobs()) }
+        if self.has_volumes() || self.is_bucket() {
+            self.instance_needs()
+        } else {
+            Capabilities::BLOBS.when(self.uses_blobs())
+        }
+    }
+
+    /// Whether the app is a bucket: its replicas store objects, and its instances are S3 gateways.
+    #[must_use]
+    pub fn is_bucket(&self) -> bool {
+        self.instance_needs().contains(Capabilities::BUCKET)
     }
 
     /// Whether the app is a site or runs containers.
@@ -293,6 +312,8 @@ impl Default for Policy {
             volumes: Vec::new(),
             cooldown_ms: None,
             cron: Vec::new(),
+            webhook: None,
+            requires: None,
         }
     }
 }

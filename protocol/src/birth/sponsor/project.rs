@@ -12,13 +12,13 @@ use super::{
 use crate::{
     capacity::{Named, Shortlist, WITHHELD_MAX},
     cell::{
-        Brief, TenantCommand,
+        Brief, Cause, Placement, TenantCommand,
         state::{RULES_MAX, RULES_OF_CONVERGING, RULES_OF_CREDENTIALS, RULES_OF_HOSTING},
     },
     charter::Credentials,
     id::{CellId, ContentHash, MeshId, NodeId, OperatorId, TenantId},
     identity::{Admitted, Endorsed, Genesis, Lineage, Succession},
-    placement::{Current, Placing, Unplaceable},
+    placement::{Current, Placing, Rule, Steering, Unplaceable},
     record::Keyring,
     refusal::Code,
     resources::VoterPlace,
@@ -121,6 +121,8 @@ pub(super) struct Project {
     pub(super) rounds: u32,
     /// Who said no, and why.
     pub(super) exclude: BTreeMap<NodeId, String>,
+    /// Their operators.
+    pub(super) declined: BTreeSet<OperatorId>,
     /// What the last host said who knows an app of this name. Any host can say so: it counts as a no like another.
     name_taken: Option<Refusal>,
     /// By what those who were asked are members.
@@ -206,6 +208,7 @@ impl Project {
             cell: None,
             rounds: 0,
             exclude: BTreeMap::new(),
+            declined: BTreeSet::new(),
             name_taken: None,
             credentials: BTreeMap::new(),
             shortlist: Shortlist::new(mesh, keyring, admitted),
@@ -326,8 +329,42 @@ impl Project {
         }
     }
 
+    /// Operators that have declined since the last call. A duplicate name is the tenant's mistake, and not counted.
+    pub(super) fn new_declines(&mut self) -> Vec<OperatorId> {
+        let nodes = self.shortlist.candidates().filter(|it| self.exclude.contains_key(&it.offer.node));
+        nodes.map(|it| it.by.operator).filter(|it| self.declined.insert(*it) && self.name_taken.is_none()).collect()
+    }
+
+    /// The operator that this search relieves, if the dominance cap is its only reason.
+    pub(super) fn rebalances(&self) -> Option<OperatorId> {
+        let Goal::Seek { description: app, need, brief } = &self.goal else { return None };
+        if need.node.is_some() || brief.unlinked.iter().any(|node| app.is_hosted_by(*node)) {
+            return None;
+        }
+        app.moves().filter(|(it, _)| it.cause == Cause::Cap).find_map(|(it, node)| match it.placement {
+            Placement::Replica(replica) if need.replaces == Some(replica) => {
+                app.members.iter().find(|member| member.node == node).map(|member| member.operator)
+            }
+            Placement::Instance(_) if need.role == Seeking::Instance => {
+                app.leases.iter().find(|lease| lease.node == node).map(|lease| lease.operator)
+            }
+            Placement::Replica(_) | Placement::Instance(_) => None,
+        })
+    }
+
+    /// Candidates that do not meet the app's requirements, and why.
+    pub(super) fn unqualified(&self, steering: Steering<'_>) -> Vec<(NodeId, String)> {
+        let nodes = self.shortlist.candidates();
+        nodes.filter_map(|node| Some((node.offer.node, steering.objection(&self.policy, node)?))).collect()
+    }
+
     /// Whom to ask, by what was gathered.
-    pub(super) fn plan(&self, now: Now, placing: Option<&dyn Placing>) -> Result<Plan, Unplaceable> {
+    pub(super) fn plan(
+        &self,
+        now: Now,
+        placing: Option<&dyn Placing>,
+        steering: Steering<'_>,
+    ) -> Result<Plan, Unplaceable> {
         let (want, current) = match &self.goal {
             Goal::Seek { description, need, brief } => {
                 let want = match (need.role, need.law, need.node) {
@@ -363,10 +400,16 @@ impl Project {
         };
         let without = |tried: &BTreeSet<NodeId>| {
             let may_serve = |node| rejoins.is_none_or(|it| it == node) && Some(node) != goes && !tried.contains(&node);
-            placement::plan_by(placing, &request, self.shortlist.candidates().filter(|it| may_serve(it.offer.node)))
+            steering.plan(placing, &request, self.shortlist.candidates().filter(|it| may_serve(it.offer.node)))
         };
         let plan =
             without(tried).or_else(|nobody| if tried.is_empty() { Err(nobody) } else { without(&BTreeSet::new()) })?;
+        if steering.rebalances.is_some()
+            && !plan.voters.is_empty()
+            && matches!(&self.goal, Goal::Seek { description, .. } if plan.grade < description.grade)
+        {
+            return Err(Unplaceable { rule: Rule::Voters, message: "the move would lower fault tolerance".into() });
+        }
         if self.needs_two_voters() {
             without(&plan.voters.iter().map(|voter| voter.node).collect())?;
         }
@@ -405,10 +448,21 @@ impl Project {
         grants.iter().all(|signed| signed.key() == host.into() && signed.open().is_ok_and(fits))
     }
 
+    /// Whether the node that gave these grants would ignore the app's requirements.
+    pub(super) fn would_drop_requirements(&self, grants: &[Signed<Grant>]) -> bool {
+        self.policy.requires.is_some() && self.rules(grants.iter()) < crate::cell::state::RULES_OF_SOVEREIGNTY
+    }
+
     /// Why a living cell cannot become what this release says, if it cannot.
     pub(super) fn cannot_become(&self, cell: &Description) -> Option<String> {
         if self.policy.uses_blobs() && cell.rules < RULES_OF_HOSTING {
             return Some("some of the app's voters are too old for sites and containers: use another app name".into());
+        }
+        if self.policy.requires.is_some() && cell.rules < crate::cell::state::RULES_OF_SOVEREIGNTY {
+            return Some("some of the app's voters are too old for [require]: deploy again after they upgrade".into());
+        }
+        if self.policy.webhook.is_some() && cell.rules < crate::cell::state::RULES_OF_EVENTS {
+            return Some("some of the app's voters are too old for [events]: deploy again after they upgrade".into());
         }
         if !self.policy.cron.is_empty() && cell.rules < crate::cell::state::RULES_OF_USAGE {
             return Some("some of the app's voters are too old for [[cron]]: deploy again after they upgrade".into());

@@ -21,6 +21,7 @@ impl Router {
                 found.entry(cell).or_insert_with(|| AppShown::new(&binding.app, cell));
             }
             let shown = found.entry(binding.cell).or_insert_with(|| AppShown::new(&binding.app, binding.cell));
+            shown.replicas = binding.voters.iter().map(|(node, _)| *node).collect();
             let hosts = if *has { &mut shown.hosts } else { &mut shown.taken };
             hosts.push(binding.host.clone());
         }
@@ -36,7 +37,8 @@ impl Router {
             let hosts = self.names.hosts(&known.app, tenant, &update.hosts).into_iter().map(|host| (*host).to_owned());
             let hosts = hosts.filter(is_its).collect();
             let taken = update.hosts.into_iter().filter(is_taken).collect();
-            found.insert(*cell, AppShown { hosts, taken, ..AppShown::new(&known.app, *cell) });
+            let replicas = found.remove(cell).map(|shown| shown.replicas).unwrap_or_default();
+            found.insert(*cell, AppShown { hosts, taken, replicas, ..AppShown::new(&known.app, *cell) });
         }
         let mut apps: Vec<AppShown> = found.into_values().collect();
         for shown in &mut apps {

@@ -301,6 +301,7 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
                 context: context(),
                 ask: Ask {
                     prefers: None,
+                    requires: None,
                     jurisdiction: "FR".parse().unwrap(),
                     need: Resources::default(),
                     count: 4,

@@ -1,13 +1,10 @@
-//! Calendar months in UTC. Date libraries can read clocks and time zone files, which protocol code must not.
+//! Calendar months in UTC.
 
 use std::{fmt, str::FromStr};
 
 use bocage_base::time::Timestamp;
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
-
-/// The last day with a four-digit year, counted from 1970.
-const LAST_DAY: u64 = 2_932_896;
 
 /// Written as `2027-01`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
@@ -18,11 +15,8 @@ pub struct Month(#[n(0)] u64);
 impl Month {
     #[must_use]
     pub fn of(time: Timestamp) -> Self {
-        // Counted from 1 March of year 0, so that each leap day ends a year (Neri and Schneider, 2022).
-        let quarter_days = 4 * ((time.0 / 86_400_000).min(LAST_DAY) + 719_468) + 3;
-        let (century, rest) = (quarter_days / 146_097, (quarter_days % 146_097) | 3);
-        let (year, day) = (100 * century + rest / 1_461, rest % 1_461 / 4);
-        Self(12 * year + (5 * day + 2) / 153 + 2)
+        let (year, month, _) = time.civil();
+        Self(12 * year + month - 1)
     }
 
     #[must_use]

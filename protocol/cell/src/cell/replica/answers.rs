@@ -293,7 +293,7 @@ impl Replica {
             Query::Capture => self.capture(),
             Query::Piece { content, offset } => self.piece(*content, *offset),
             Query::Describe => Answer::Description(Box::new(self.described().expect("there is a state"))),
-            Query::Get { .. } | Query::List { .. } => state.answer(query),
+            Query::Get { .. } | Query::List { .. } | Query::Events(_) | Query::Ledger => state.answer(query),
         }
     }
 
@@ -387,6 +387,7 @@ impl Replica {
             | Input::Verdict { .. }
             | Input::Drain { .. }
             | Input::Depart
+            | Input::Transfer(_)
             | Input::ClockOff(_)
             | Input::Keys(_)
             | Input::Counted(_)

@@ -130,7 +130,9 @@ impl Kept {
         let answer = |query: &Query| match query {
             Query::Capture => capture(&mut self.captured, &self.state, now),
             Query::Piece { content, offset } => piece(&mut self.captured, *content, *offset, now),
-            Query::Get { .. } | Query::List { .. } | Query::Describe => self.state.answer(query),
+            Query::Get { .. } | Query::List { .. } | Query::Describe | Query::Events(_) | Query::Ledger => {
+                self.state.answer(query)
+            }
         };
         match in_one_frame(queries.iter().take(QUERIES_MAX).map(answer)) {
             Ok(answers) => Reached::Yes(Answered { index: self.state.applied(), answers }),

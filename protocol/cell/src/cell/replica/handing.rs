@@ -10,7 +10,7 @@
 use bocage_base::{id::ReplicaId, time::Instant};
 use raft::eraftpb::{Message, MessageType};
 
-use super::{Replica, letter};
+use super::{Replica, letter, mend::CAUGHT_UP_WITHIN};
 use crate::cell::RaftMessage;
 
 /// A voter that did not take over is not asked again for so many election timeouts.
@@ -38,6 +38,16 @@ impl Replica {
     pub(super) fn hand_over(&mut self, to: ReplicaId) {
         if self.handing.is_none() && self.is_leader() {
             self.handing = Some(Handing { to, until: self.now.instant + self.election_timeout(), told: false });
+        }
+    }
+
+    pub(super) fn transfer_to(&mut self, to: ReplicaId) {
+        let raft = &self.raw.raft;
+        let has_caught_up =
+            raft.prs().get(to.0).is_some_and(|it| it.matched + CAUGHT_UP_WITHIN >= raft.raft_log.committed);
+        if self.is_leader() && to != self.id && raft.prs().conf().voters().contains(to.0) && has_caught_up {
+            self.wake();
+            self.hand_over(to);
         }
     }
 

@@ -288,6 +288,7 @@ impl Replica {
                 self.wake_to_mend();
             }
             Input::ClockOff(off) => self.judged_clock(off),
+            Input::Transfer(to) => self.transfer_to(to),
             Input::Depart => {
                 self.leading.depart();
                 self.wake_to_mend();

@@ -37,8 +37,9 @@ impl Description {
                           bocage CLI, or use a node that `bocage status` lists";
             return Err(no(Code::Unauthorised, detail));
         }
-        // A job's path or command may contain a token.
+        // A job's path or command, or the webhook's URL, may contain a token.
         self.policy.cron.clear();
+        self.policy.webhook = None;
         // The key generation is reset too, so that an update based on these empty secrets is rejected as outdated.
         Ok(vec![Answer::Description(Box::new(Self {
             env: Vec::new(),

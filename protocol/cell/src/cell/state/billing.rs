@@ -200,7 +200,7 @@ impl State {
     }
 
     /// `None` if the action leaves the policy alone.
-    fn policy_after(&self, action: &TenantAction) -> Option<Policy> {
+    pub(super) fn policy_after(&self, action: &TenantAction) -> Option<Policy> {
         let mut policy = match action {
             TenantAction::Release(release) => release.policy.clone(),
             TenantAction::Rollback { to } => self.releases.numbered(*to)?.release.policy.clone(),

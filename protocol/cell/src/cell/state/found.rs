@@ -104,10 +104,12 @@ impl State {
             hosting: None,
             authority: None,
             scaling: None,
+            history: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
         };
         state.begin_volumes();
+        state.record_creation();
         Ok(state)
     }
 }

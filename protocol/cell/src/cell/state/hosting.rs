@@ -8,7 +8,9 @@ use bocage_membership::identity::Signed;
 use bocage_scheduling::placement::Policy;
 
 use super::{Effects, RULES_OF_AUTHORITY, RULES_OF_HOSTING, Refusal, State, leases, no};
-use crate::cell::{Annotation, Eviction, HostAction, HostReport, LeaseInfo, Member, Outcome, Release, Workload};
+use crate::cell::{
+    Annotation, Eviction, HostAction, HostReport, LeaseInfo, Member, Outcome, Placement, Release, Workload,
+};
 
 /// Annotations of one app.
 const ANNOTATIONS_MAX: usize = 128;
@@ -21,6 +23,8 @@ pub const VOLUMES_MAX: usize = 64;
 
 /// Makes a policy what a replica of older rules decodes.
 pub(super) fn downgrade(policy: &mut Policy, rules: u32) {
+    policy.webhook.take_if(|_| rules < super::RULES_OF_EVENTS);
+    policy.requires.take_if(|_| rules < super::RULES_OF_SOVEREIGNTY);
     if rules < super::RULES_OF_USAGE {
         (policy.cooldown_ms, policy.cron) = (None, Vec::new());
     }
@@ -67,6 +71,14 @@ impl State {
         if matches!(report.action, HostAction::Vouch(_)) && self.rules < RULES_OF_AUTHORITY {
             return Err(no(Code::Invalid, "a host's report cannot be read"));
         }
+        if matches!(report.action, HostAction::Object(_)) && self.rules < super::RULES_OF_SOVEREIGNTY {
+            return Err(no(Code::Invalid, "a host's report cannot be read"));
+        }
+        if matches!(report.action, HostAction::Note(_) | HostAction::Reachability { .. } | HostAction::Endorse(_))
+            && self.rules < super::RULES_OF_EVENTS
+        {
+            return Err(no(Code::Invalid, "a host's report cannot be read"));
+        }
         let by = NodeId(signed.key().0);
         if let HostAction::Billing(action) = &report.action {
             return self.bill(by, &report, action);
@@ -79,7 +91,11 @@ impl State {
         self.on_this_line(report.line)?;
         match report.action {
             HostAction::Billing(_) => unreachable!("handled above"),
+            HostAction::Note(note) => self.note(by, note),
+            HostAction::Reachability { node, is_reachable } => self.observe(by, node, is_reachable),
+            HostAction::Endorse(voters) => self.endorse(&voters, signed),
             HostAction::Vouch(node) => self.vouch(node, signed),
+            HostAction::Object(objections) => self.object(by, objections),
             HostAction::Ready(replica) => {
                 if self.joining().is_none_or(|(learner, _)| learner != replica) || self.node_of(replica) != Some(by) {
                     return Err(no(Code::Conflict, "this node is not joining the app"));
@@ -132,10 +148,12 @@ impl State {
 
     pub(in crate::cell) fn evicts_member(&self, member: &Member) -> bool {
         self.eviction(member.node).is_some_and(|it| it.replica == Some(member.replica))
+            || self.upheld(Placement::Replica(member.replica), member.node).is_some()
     }
 
     pub(super) fn evicts_lease(&self, lease: &LeaseInfo) -> bool {
         self.eviction(lease.node).is_some_and(|it| it.instance == Some(lease.instance.number))
+            || self.upheld(Placement::Instance(lease.instance.number), lease.node).is_some()
     }
 
     /// Whether a learner has the data that is stored outside the log.

@@ -176,7 +176,7 @@ fn size(store: &str, key: &str, value: &Versioned) -> u64 {
     (store.len() + key.len() + value.value.len()) as u64 + KEY_OVERHEAD_BYTES
 }
 
-fn integer(value: &[u8]) -> Option<i64> {
+pub(super) fn integer(value: &[u8]) -> Option<i64> {
     std::str::from_utf8(value).ok()?.parse().ok()
 }
 

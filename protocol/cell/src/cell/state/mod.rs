@@ -18,9 +18,12 @@ mod sessions;
 mod responses;
 mod access;
 mod hosting;
+mod bucket;
+mod objections;
 mod authority;
 mod billing;
 mod tariffs;
+mod history;
 mod members;
 mod misses;
 mod set_back;
@@ -65,8 +68,10 @@ use super::{
     Release, ReleaseInfo, Repair, Role, Secrets,
 };
 
+pub use bucket::{BUCKET_BYTES_KEY, BUCKET_STORE};
 pub use copies::COPIES_MAX;
 pub use found::{ROUND_TRIP_MAX, WHY_BYTES_MAX};
+pub use history::{EVENTS_MAX, HANDOVERS_MAX};
 pub use hosting::{VOLUMES_MAX, is_volume_name};
 pub use keys::{BATCH_WRITES_MAX, KEY_BYTES_MAX, LIST_KEYS_MAX, STATE_BYTES_MAX, STORE_BYTES_MAX, VALUE_BYTES_MAX};
 pub use leases::{FAILURE_BYTES_MAX, LEASE, SILENCE_MARGIN, VERDICTS_MAX};
@@ -88,7 +93,10 @@ pub use sessions::{SESSION_KEPT, SESSION_RESULTS_MAX, SESSIONS_BYTES_MAX, SESSIO
 /// 19: sites, containers, volumes and hosts' reports.
 /// 20: tenants' claims, added domains and deploy tokens.
 /// 21: autoscaling, parked leases, scheduled jobs and billing.
-pub const RULES_MAX: u32 = 21;
+/// 22: required claims, objections, buckets and the timeline.
+pub const RULES_MAX: u32 = 22;
+/// From these rules on there are `HostAction::Object` and [`Policy::requires`].
+pub const RULES_OF_SOVEREIGNTY: u32 = 22;
 /// From these rules on there are `Command::Succeed` and `Evidence::Revoked`: replicas of an earlier version cannot read them.
 pub const RULES_OF_KEYS: u32 = 2;
 /// From these rules on there are `Evidence::Drain` and a relief in `Repair::GrantLease`, and all voters let their leader hand
@@ -146,6 +154,11 @@ pub const RULES_OF_HOSTING: u32 = 19;
 pub const RULES_OF_AUTHORITY: u32 = 20;
 /// From these rules on the cell scales on [`super::Renewal::load`], keeps [`Policy::cron`] and accrues charges.
 pub const RULES_OF_USAGE: u32 = 21;
+/// From these rules on the cell keeps its [history](super::history) and [`Policy::webhook`].
+pub const RULES_OF_EVENTS: u32 = 22;
+
+/// From these rules on a cell can be a bucket, whose objects count in its reservation and on its bill.
+pub const RULES_OF_BUCKETS: u32 = 22;
 /// A follower takes no new entry stamped further ahead of its own wall clock: one fast clock must not move cell time. Where that is
 /// further ahead all the same, voters set it back.
 pub const STAMP_AHEAD_MAX: Duration = Duration::from_secs(30);
@@ -234,6 +247,9 @@ pub struct State {
     /// `None` until a host reports load or `scale.min` is 0.
     #[n(29)]
     scaling: Option<Box<super::Scaling>>,
+    /// `None` before rules 22.
+    #[n(30)]
+    history: Option<Box<history::History>>,
 }
 
 /// What applying an entry did.
@@ -265,11 +281,14 @@ impl State {
         self.go_on_to(entry.stamp);
         let effects = self.in_force(entry).and_then(|()| self.obey(index, &entry.command));
         let mut effects = effects.unwrap_or_else(Effects::refused);
+        let is_report = effects.head_changed && matches!(entry.command, Command::Report(_));
+        effects.head_changed |= self.reserve_objects(is_report);
         if effects.head_changed || (matches!(entry.command, Command::Renew(_)) && effects.outcome == Outcome::Done) {
             effects.head_changed |= self.autoscale();
         }
         if effects.head_changed {
             self.update_meters();
+            self.record_entry(&entry.command);
         }
         self.chain(index, &codec::encode(entry), &mark(&effects.outcome));
         effects
@@ -432,6 +451,8 @@ impl State {
                 Answer::Keys { keys, more }
             }
             Query::Describe => Answer::Description(Box::new(self.description())),
+            Query::Events(after) => Answer::Events(self.events_after(*after)),
+            Query::Ledger => self.answer_ledger(),
             // Of what a replica holds, not of a state.
             Query::Capture => Answer::Captured(None),
             Query::Piece { .. } => Answer::Piece(None),

@@ -152,6 +152,9 @@ impl Wanted<'_> {
         if grant.price_per_hour != offer.price.per_hour(&grant.resources) {
             return wrong("at another price than its offer's");
         }
+        if let Some(why) = self.policy.requires.as_ref().and_then(|it| it.bars(certificate.operator_id())) {
+            return Err(no(Code::Unplaceable, format!("node {node:?} may not hold the app: {why}")));
+        }
         let law = certificate.jurisdiction;
         let lawful = if self.copy { self.policy.is_away(law) } else { allows(self.policy, self.rules, self.role, law) };
         if !lawful {

@@ -81,13 +81,15 @@ impl Releases {
         naming.last().unwrap_or(self.current()).info.deployed
     }
 
-    /// The numbers of those that have another home than the current one, or are away elsewhere.
+    /// The numbers of those that differ from the current one in `home`, `away` or their requirements.
     pub(super) fn elsewhere(&self) -> impl Iterator<Item = u64> {
         let is_same = |ours: &[Jurisdiction], theirs: &[Jurisdiction]| {
             ours.len() == theirs.len() && ours.iter().all(|law| theirs.contains(law))
         };
         let now = &self.current().release.policy;
-        let differs = move |then: &Policy| !is_same(&now.home, &then.home) || !is_same(&now.away, &then.away);
+        let differs = move |then: &Policy| {
+            !is_same(&now.home, &then.home) || !is_same(&now.away, &then.away) || now.requires != then.requires
+        };
         self.0.iter().filter(move |retained| differs(&retained.release.policy)).map(|retained| retained.info.number)
     }
 
@@ -162,6 +164,9 @@ fn check_policy(policy: &Policy) -> Result<(), Refusal> {
     {
         return invalid(&format!("may have {JOBS_MAX} scheduled jobs of {JOB_BYTES_MAX} bytes, with distinct names"));
     }
+    if policy.requires.as_ref().is_some_and(|it| !it.is_within_limits()) {
+        return invalid("has too many requirements, or an invalid certification name");
+    }
     if !are_few_and_distinct(&policy.home) || !are_few_and_distinct(&policy.away) {
         return invalid("names a jurisdiction twice, or more than 64");
     }
@@ -169,6 +174,9 @@ fn check_policy(policy: &Policy) -> Result<(), Refusal> {
         && !policy.home.contains(&side)
     {
         return invalid("gives the quorum of a cut to a jurisdiction that is not at home");
+    }
+    if policy.webhook.as_ref().is_some_and(|url| url.len() > crate::manifest::WEBHOOK_BYTES_MAX) {
+        return invalid("has too long a webhook URL");
     }
     let readable = |text: &String| text.parse::<Destination>().is_ok();
     if policy.outbound.len() > DESTINATIONS_MAX || !policy.outbound.iter().all(readable) {

@@ -33,7 +33,8 @@ impl State {
         let policy = &self.policy;
         let code = self.releases.current().release.workload.stored().map_or(0, |(_, size)| size);
         let volumes = policy.volumes.iter().map(|volume| volume.size_bytes).fold(0, u64::saturating_add);
-        let stored = code.saturating_add(self.bytes()).div_ceil(STORAGE_STEP_BYTES).saturating_mul(STORAGE_STEP_BYTES);
+        let stored = code.saturating_add(self.bytes()).saturating_add(self.reserved_object_bytes());
+        let stored = stored.div_ceil(STORAGE_STEP_BYTES).saturating_mul(STORAGE_STEP_BYTES);
         let disk = |disk_bytes| Resources { disk_bytes, ..Resources::default() };
         let of_replica = [
             (Item::Replica, Resources { disk_bytes: 0, ..policy.replica }),

@@ -53,6 +53,7 @@ impl State {
         receipts: &[Signed<Receipt>],
     ) -> Result<Effects, Refusal> {
         self.not_removed()?;
+        self.check_bucket(&action)?;
         self.check_spending(&action)?;
         match action {
             TenantAction::Release(release) => self.release(*release, self.proof_of(signed)?, receipts),

@@ -116,3 +116,24 @@ fn annotations_are_swapped_by_the_apps_nodes_only() {
     assert_eq!(story.report(&story.host(1), put(0, 1)), Outcome::Conflict { version });
     definite(&refusal(story.report(&story.host(1), put(version, 1 << 20))), Code::Full);
 }
+
+#[test]
+fn a_placement_moves_while_a_quorum_objects_or_its_own_node_does_for_the_cap() {
+    use crate::cell::{Cause, Objection, Objections, Placement};
+    let (mut story, hosts) = (Story::of(3).by_the_newest_rules(), fixture::hosts(4));
+    let action = |cause: Option<Cause>, made| {
+        let objection = |cause| Objection { placement: Placement::Replica(ReplicaId(1)), cause, reason: "why".into() };
+        HostAction::Object(Objections { against: cause.map(objection).into_iter().collect(), made: Timestamp(made) })
+    };
+    let (cap, claim) = (Some(Cause::Cap), Some(Cause::Claim));
+    let steps =
+        [(1, claim, false), (2, cap, false), (2, claim, true), (1, None, false), (0, cap, true), (0, None, false)];
+    for (made, (by, cause, moves)) in (1..).zip(steps) {
+        assert_eq!(story.report(&hosts[by], action(cause, made)), Outcome::Done);
+        assert_eq!(story.state.should_bring_home(story.state.members().next().unwrap()), moves, "step {made}");
+        assert_eq!(story.state.description().moves().count(), usize::from(moves));
+    }
+    definite(&refusal(story.report(&hosts[1], action(claim, 1))), Code::Conflict);
+    definite(&refusal(story.report(&hosts[3], action(claim, 9))), Code::Unauthorised);
+    definite(&refusal(Story::of(3).by_rules(21).report(&hosts[0], action(cap, 1))), Code::Invalid);
+}

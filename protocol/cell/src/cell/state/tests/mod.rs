@@ -10,8 +10,10 @@ mod mending;
 mod standing;
 mod draining;
 mod hosting;
+mod bucket;
 mod authority;
 mod billing;
+mod history;
 mod encoding;
 mod any_entry;
 
