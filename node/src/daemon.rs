@@ -7,6 +7,7 @@ use std::{
 };
 
 use bocage_protocol::{
+    capacity::Capabilities,
     cell::{Applied, Query, Write},
     command::{Command, Reply},
     config::Config,
@@ -252,6 +253,11 @@ impl Daemon {
         let entry = edge::Entry::new(me, node.clone(), mesh.clone(), host.instances.clone());
 
         let public = Arc::new(Public::new(host.clone(), setup, folder.mesh, leaving.clone(), &mut registry));
+        // Before any request is served, so that no deploy is planned on an offer without the hoster's conditions.
+        let mut conditions = host.conditions.borrow().clone();
+        let needing_runner = Capabilities::AMD64 | Capabilities::ARM64 | Capabilities::VOLUME;
+        conditions.capabilities = conditions.capabilities.without(needing_runner);
+        let _ = node.ask(Ask::within(Duration::from_secs(5)), Command::Admit(Box::new(conditions))).await;
         let entry = entry.trusting(hosting.edge.trusted_proxies).with_frontend(public.clone());
         let entry = Arc::new(entry.with_metrics(&mut registry));
         let porch = Arc::new(edge::Porch::new(me, host.instances.clone(), leaving.clone()).with_entry(entry.clone()));
