@@ -56,6 +56,17 @@ impl Electors {
         ballots
     }
 
+    /// Amends the dominance cap, and returns the motion with all the ballots that carry it.
+    pub(crate) fn set_cap(&mut self, dominance_permille: u32, at: Timestamp) -> Papers {
+        // The short notice lets a later `amend` take effect within the run.
+        let values = Values { dominance_permille, notice: NOTICE, ..self.charter.values };
+        let charter = self.charter.next(self.charter.electorate.clone(), values, at);
+        let motion = self.motion(&self.keys[0], Matter::Amend(Box::new(charter.clone())), at);
+        let statements = std::iter::once(motion.envelope().clone()).chain(self.ballots(&motion, at)).collect();
+        self.charter = charter;
+        Papers { statements, founding: None }
+    }
+
     fn majority(&self) -> impl Iterator<Item = (&Seat, &Keypair)> {
         self.charter.electorate.iter().zip(&self.keys).take(self.charter.needed())
     }

@@ -10,6 +10,11 @@ pub(crate) const NAMES: &[&str] = &[
     "read_p99_ms",
     "silent_app_max_ms",
     "availability_percent",
+    "home_availability_percent",
+    "largest_vote_share_percent",
+    "largest_leader_share_percent",
+    "largest_instance_share_percent",
+    "cost_cents_per_hour",
     "load_p50_ms",
     "load_p99_ms",
     "load_failed_percent",
@@ -61,6 +66,7 @@ pub(crate) fn unit(name: &str) -> &'static str {
         () if name.ends_with("_percent") => "%",
         () if name.ends_with("_bytes_per_node_s") => "B/s",
         () if name.ends_with("_per_node_s") => "1/s",
+        () if name.ends_with("_cents_per_hour") => "{cent}/h",
         () => "1",
     }
 }

@@ -7,6 +7,7 @@ use bocage_protocol::resources::Jurisdiction;
 use crate::{
     detection::Living,
     measure::{ms, ratio},
+    report::{Availability, Holding},
     results::Row,
     timeline::Due,
     traffic::Sent,
@@ -38,6 +39,8 @@ pub(crate) struct Observer {
     attempts: BTreeMap<(u64, Jurisdiction), (u64, u64)>,
     /// Frames and bytes that each node sent: in all, and until the interval began.
     sent: Vec<[(u64, u64); 2]>,
+    /// The votes, leaders and instances last recorded for each operator.
+    held: BTreeMap<String, [u64; 3]>,
 }
 
 /// How much each party has of something.
@@ -58,11 +61,17 @@ impl Observer {
             fetched: BTreeMap::new(),
             attempts: BTreeMap::new(),
             sent: Vec::new(),
+            held: BTreeMap::new(),
         }
     }
 
-    /// The rows, and how many more there were.
-    pub(crate) fn into_rows(self) -> (Vec<Row>, u64) {
+    /// The rows, and how many more there were. Rows about a node get the name of its `operator`.
+    pub(crate) fn into_rows(mut self, operator: impl Fn(u32) -> String) -> (Vec<Row>, u64) {
+        for row in &mut self.rows {
+            if let Some(node) = row.node {
+                row.operator = Some(operator(node).into());
+            }
+        }
         (self.rows, self.left_out)
     }
 
@@ -118,9 +127,17 @@ impl Observer {
     }
 
     /// A client has its answer, from an edge there. `tried_at`: when the attempt began that was answered.
-    pub(crate) fn acknowledged(&mut self, at: u64, kind: &'static str, law: Jurisdiction, began: u64, tried_at: u64) {
+    pub(crate) fn acknowledged(
+        &mut self,
+        at: u64,
+        app: &str,
+        kind: &'static str,
+        law: Jurisdiction,
+        began: u64,
+        tried_at: u64,
+    ) {
         if began < self.healed {
-            self.keep(self.row(at, "operation_ms", ms(at - began)).of(kind).within(law));
+            self.keep(self.row(at, "operation_ms", ms(at - began)).of(kind).within(law).about(Some(app)));
         }
         *self.acknowledged.entry((kind, law)).or_default() += 1;
         self.tried(tried_at..at, law, true);
@@ -133,9 +150,17 @@ impl Observer {
     }
 
     /// A client lets go of an operation that was never answered. `tried_at`: when its last attempt began.
-    pub(crate) fn abandoned(&mut self, at: u64, kind: &'static str, law: Jurisdiction, began: u64, tried_at: u64) {
+    pub(crate) fn abandoned(
+        &mut self,
+        at: u64,
+        app: &str,
+        kind: &'static str,
+        law: Jurisdiction,
+        began: u64,
+        tried_at: u64,
+    ) {
         if began < self.healed {
-            self.keep(self.row(at, "abandoned_ms", ms(at - began)).of(kind).within(law));
+            self.keep(self.row(at, "abandoned_ms", ms(at - began)).of(kind).within(law).about(Some(app)));
         }
         self.tried(tried_at..at, law, false);
     }
@@ -185,13 +210,13 @@ impl Observer {
     }
 
     /// A cell elected a leader anew.
-    pub(crate) fn leader_changed(&mut self, at: u64) {
-        self.keep(self.row(at, "leader_change", 1.0));
+    pub(crate) fn leader_changed(&mut self, at: u64, app: Option<&str>, leader: Option<u32>) {
+        self.keep(Row { node: leader, ..self.row(at, "leader_change", 1.0).about(app) });
     }
 
     /// A replica was opened to mend a cell.
-    pub(crate) fn repaired(&mut self, at: u64, node: u32, law: Jurisdiction) {
-        self.keep(self.row(at, "repair", 1.0).on(node).within(law));
+    pub(crate) fn repaired(&mut self, at: u64, app: Option<&str>, node: u32, law: Jurisdiction) {
+        self.keep(self.row(at, "repair", 1.0).on(node).within(law).about(app));
     }
 
     /// Told in the end, when all that it touched is known; so it is kept however many rows there are.
@@ -211,6 +236,33 @@ impl Observer {
     /// The same, of one node.
     pub(crate) fn sample_of(&mut self, at: u64, measure: &'static str, nanos: u64, node: u32, law: Jurisdiction) {
         self.keep(self.row(at, measure, ms(nanos)).on(node).within(law));
+    }
+
+    pub(crate) fn stale_read(&mut self, at: u64, app: &str, age: u64, edge: u32, law: Jurisdiction) {
+        self.keep(self.row(at, "stale_read_ms", ms(age)).on(edge).within(law).about(Some(app)));
+    }
+
+    pub(crate) fn app_availability(&mut self, at: u64, of: Availability) {
+        let row = self.row(at, "app_availability", of.percent / 100.0).about(Some(&of.app));
+        self.keep(Row { jurisdiction: Some(of.country.into()), ..row });
+    }
+
+    /// Records only the counts that changed, because a row per operator and interval would swamp a large run.
+    pub(crate) fn placed(&mut self, at: u64, holdings: Vec<Holding>, cost: Option<f64>) {
+        let mut now: BTreeMap<_, _> = self.held.keys().map(|operator| (operator.clone(), [0; 3])).collect();
+        now.extend(holdings.into_iter().map(|it| (it.operator, [it.votes, it.leaders, it.instances])));
+        for (operator, counts) in &now {
+            let before = self.held.get(operator).copied().unwrap_or_default();
+            for ((kind, count), before) in ["votes", "leaders", "instances"].into_iter().zip(*counts).zip(before) {
+                if count != before {
+                    self.keep(self.row(at, "held", count_of(count)).of(kind).held_by(Some(operator)));
+                }
+            }
+        }
+        self.held = now;
+        if let Some(cost) = cost {
+            self.keep(self.row(at, "cost_cents_per_hour", cost));
+        }
     }
 
     /// The interval is over. `living`: nodes that run there, with their numbers.
@@ -244,7 +296,10 @@ impl Observer {
         for (kind, by, shares) in shares {
             let Some(concentration) = Concentration::of(shares) else { continue };
             let Concentration { largest, herfindahl, nakamoto } = concentration;
-            let values = [("largest_share", largest), ("herfindahl", herfindahl), ("nakamoto", count_of(nakamoto))];
+            let top = shares.iter().rev().max_by_key(|(_, share)| **share).map(|(name, _)| name.as_str());
+            let operator = top.filter(|_| *by == "operator");
+            self.keep(self.row(at, "largest_share", largest).of(*kind).by(*by).held_by(operator));
+            let values = [("herfindahl", herfindahl), ("nakamoto", count_of(nakamoto))];
             for (measure, value) in values {
                 self.keep(self.row(at, measure, value).of(*kind).by(*by));
             }
@@ -326,10 +381,16 @@ mod tests {
         let (mut observer, law) = (Observer::new(1, every_ms * MS), "FR".parse().expect("it is one"));
         observer.begin(0);
         for Range { start, end } in answered_ms {
-            observer.acknowledged(end * MS, "write", law, start * MS, start * MS);
+            observer.acknowledged(end * MS, "shop", "write", law, start * MS, start * MS);
         }
         observer.end(5_000 * MS, &[]);
-        observer.into_rows().0.iter().filter(|row| row.measure == "availability").map(|row| row.value).collect()
+        observer
+            .into_rows(|node| node.to_string())
+            .0
+            .iter()
+            .filter(|row| row.measure == "availability")
+            .map(|row| row.value)
+            .collect()
     }
 
     #[test]

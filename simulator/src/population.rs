@@ -4,7 +4,6 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use bocage_protocol::{
     cell::CellConfig,
     charter::{Charter, ELECTORS_MAX, Invite, InviteId, Matter, Papers, Seat, Token},
-    command::Terms,
     config::Config,
     id::{MeshId, NodeId, OperatorId},
     identity::{
@@ -13,7 +12,7 @@ use bocage_protocol::{
     membership,
     placement::Placing,
     random::{Rng, Seed},
-    resources::{Price, Resources, Site},
+    resources::Site,
     time::Timestamp,
     wire::{WIRE_NEWEST, WireRange},
 };
@@ -62,14 +61,6 @@ const YEAR: Duration = Duration::from_hours(365 * 24);
 
 /// Parties and certificates were made a day before the world begins, so that no node's wrong clock comes before them.
 const MADE: Timestamp = Timestamp(EPOCH_MS - 24 * 3_600 * 1_000);
-
-/// What every node offers.
-pub(crate) fn terms() -> Terms {
-    let total = Resources { cpu_millis: 16_000, memory_bytes: 32 << 30, disk_bytes: 1 << 40 };
-    let currency = "EUR".parse().expect("EUR is a currency");
-    let price = Price { currency, cpu_core_hour: 1_000_000, memory_gib_hour: 300_000, disk_gib_hour: 5_000 };
-    Terms { total, price }
-}
 
 /// Whom a node knows when it starts: so many of those who started before.
 const ACQUAINTANCES: usize = 3;
@@ -180,6 +171,17 @@ impl Population {
         self.electors.as_mut().expect(HAS_A_CHARTER).amend(seated.collect(), made)
     }
 
+    /// `None` without a charter.
+    pub(crate) fn cap_permille(&self) -> Option<u32> {
+        self.electors.as_ref().map(|electors| electors.charter.values.dominance_permille)
+    }
+
+    /// The carried amendment that sets the scenario's dominance cap. Its day of notice ends as the run begins.
+    pub(crate) fn cap_amendment(&mut self) -> Option<Papers> {
+        let permille = self.knobs.dominance_cap_percent? * 10;
+        Some(self.electors.as_mut().filter(|it| !it.charter.electorate.is_empty())?.set_cap(permille, MADE))
+    }
+
     pub(crate) fn operator_id(&self, operator: u32) -> OperatorId {
         self.operators[operator as usize].lineage.genesis.operator()
     }
@@ -267,7 +269,7 @@ impl Population {
             announce: if place.at_home { Vec::new() } else { vec![address(number)] },
             // Where nobody is at home nobody needs a relay.
             relays: !place.at_home && self.seating.places.iter().any(|place| place.at_home),
-            offer: Some(terms()),
+            offer: Some(self.seating.terms(place)),
             cell,
             wire: self.wire(number, life),
             membership: self.membership(),

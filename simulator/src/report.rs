@@ -43,7 +43,40 @@ pub struct Report {
     pub faults: Vec<FaultShown>,
     /// Declared liars, and what they did.
     pub liars: Vec<LiarsShown>,
+    /// The operators that host anything at the end of the run, by jurisdiction and number.
+    pub operators: Vec<Holding>,
+    /// Availability by app and client country.
+    pub availability: Vec<Availability>,
 }
+
+/// The work placed on one operator's running nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Holding {
+    /// Such as `FR-1`.
+    pub operator: String,
+    /// Voting replicas.
+    pub votes: u64,
+    /// Cells that it leads.
+    pub leaders: u64,
+    /// Serving and parked instances.
+    pub instances: u64,
+}
+
+/// How available one app was to the clients in one country.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Availability {
+    /// The app's name.
+    pub app: String,
+    /// A jurisdiction of the population.
+    pub country: String,
+    /// The share of the clients' time there, within `duration_s`, in which they were not kept waiting.
+    pub percent: f64,
+}
+
+/// The text report lists this many operators and availabilities. JSON has all.
+const LISTED_MAX: usize = 20;
 
 /// Declared liars and what they did.
 #[derive(Clone, Debug, Serialize)]
@@ -190,6 +223,20 @@ impl Report {
         serde_json::to_string_pretty(self).expect("a report holds nothing that JSON cannot")
     }
 
+    /// Lines for the lowest availabilities and the largest operators.
+    fn breakdown(&self) -> Vec<String> {
+        let mut lowest: Vec<_> = self.availability.iter().collect();
+        lowest.sort_by(|a, b| a.percent.total_cmp(&b.percent));
+        let lowest =
+            lowest.iter().map(|it| format!("{:>10.3} % available: {} from {}", it.percent, it.app, it.country));
+        let mut largest: Vec<_> = self.operators.iter().collect();
+        largest.sort_by_key(|it| std::cmp::Reverse(it.votes + it.instances));
+        let largest = largest.iter().map(|Holding { operator, votes, leaders, instances }| {
+            format!("{operator:>12} {votes:>6} votes {leaders:>6} leaders {instances:>6} instances")
+        });
+        listed(lowest).chain(listed(largest)).collect()
+    }
+
     /// For people.
     #[must_use]
     pub fn to_text(&self) -> String {
@@ -205,6 +252,7 @@ impl Report {
         );
         let mut line = |shown: std::fmt::Arguments| writeln!(text, "{shown}").expect("a String takes every line");
         self.measures.iter().for_each(|(name, value)| line(format_args!("  {name:32} {value:>12.3}")));
+        self.breakdown().iter().for_each(|shown| line(format_args!("  {shown}")));
         self.counts.iter().for_each(|(name, count)| line(format_args!("  {name:32} {count:>12}")));
         for (kind, Sent { frames, bytes }) in &self.traffic {
             line(format_args!("  {frames:>12} frames, {bytes:>13} bytes  {kind}"));
@@ -234,6 +282,11 @@ pub(crate) fn peak_rss_bytes() -> u64 {
     kib.unwrap_or(0) << 10
 }
 
+fn listed(lines: impl ExactSizeIterator<Item = String>) -> impl Iterator<Item = String> {
+    let more = lines.len().saturating_sub(LISTED_MAX);
+    lines.take(LISTED_MAX).chain((more > 0).then(|| format!("{more:>12} more with --output json")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -257,6 +310,8 @@ mod tests {
             remarks: BTreeMap::new(),
             faults: Vec::new(),
             liars: Vec::new(),
+            operators: Vec::new(),
+            availability: Vec::new(),
         };
         assert_eq!(report.exit_code(), 0);
         let violation = |property| Violation { property, at_s: 1.0, node: None, what: "seen".into() };

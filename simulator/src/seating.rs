@@ -1,10 +1,13 @@
 //! Where the nodes stand that a mesh starts with, and what their operators and sites are called. It follows from the scenario alone.
 use std::collections::BTreeMap;
 
-use bocage_protocol::resources::{Jurisdiction, Site};
+use bocage_protocol::{
+    command::Terms,
+    resources::{Jurisdiction, Site},
+};
 
 use crate::{
-    geo::{self, Access},
+    geo::{self, Access, Atlas},
     scenario::{Population, Seat, Select},
 };
 
@@ -16,7 +19,7 @@ pub(crate) struct Place {
     pub(crate) site: u32,
     /// Nobody can dial it.
     pub(crate) at_home: bool,
-    /// By number in the table of cities.
+    /// By number in the [`Atlas`].
     pub(crate) city: Option<u16>,
     pub(crate) access: Option<Access>,
 }
@@ -33,16 +36,20 @@ impl Place {
 pub(crate) struct Seating {
     /// The name of each, and whether the electorate admitted it.
     pub(crate) operators: Vec<(String, bool)>,
+    /// The offer of each operator's nodes.
+    terms: Vec<Terms>,
     sites: Vec<String>,
+    atlas: Atlas,
     /// By the nodes' numbers.
     pub(crate) places: Vec<Place>,
 }
 
 impl Seating {
     pub(crate) fn new(groups: &[Population]) -> Self {
-        let (mut this, mut counts) = (Self::default(), BTreeMap::<Jurisdiction, u32>::new());
+        let (mut this, mut counts) =
+            (Self { atlas: Atlas::new(groups), ..Self::default() }, BTreeMap::<Jurisdiction, u32>::new());
         for group in groups {
-            let cities: Vec<u16> = group.cities().filter_map(|city| geo::find(city.get_ref()).ok()).collect();
+            let cities: Vec<u16> = group.cities().filter_map(|city| this.atlas.number(city.get_ref())).collect();
             let count = counts.entry(group.jurisdiction).or_default();
             for _ in 0..group.operators {
                 *count += 1;
@@ -60,6 +67,7 @@ impl Seating {
             (u32::try_from(self.sites.len()).expect("sites are fewer than numbers"), group.sites.max(1));
         self.sites.extend((1..=sites).map(|site| format!("{name}/{site}")));
         self.operators.push((name, group.admitted));
+        self.terms.push(group.terms());
         for site in (0..group.nodes).map(|node| node % sites) {
             let city = cities.get(site as usize % cities.len().max(1)).copied();
             self.places.push(Place { jurisdiction, operator, site: first + site, at_home, city, access });
@@ -78,6 +86,7 @@ impl Seating {
             .map(|count| u32::try_from(count).expect("they are fewer than numbers"));
         self.sites.push(format!("{name}/1"));
         self.operators.push((name, true));
+        self.terms.push(self.terms(place));
         Place { operator, site, ..*place }
     }
 
@@ -95,20 +104,24 @@ impl Seating {
         &self.operators[place.operator as usize].0
     }
 
+    pub(crate) fn terms(&self, place: &Place) -> Terms {
+        self.terms[place.operator as usize]
+    }
+
     pub(crate) fn site_name(&self, place: &Place) -> &str {
         &self.sites[place.site as usize]
     }
 
     /// Whether the node with this number at this place is among those selected, `any` aside.
     pub(crate) fn matches(&self, select: &Select, number: u32, place: &Place) -> bool {
-        let city = place.city.map(|city| &geo::cities()[usize::from(city)]);
+        let city = place.city.and_then(|city| geo::cities().get(usize::from(city)));
         select.node.is_none_or(|node| node == number)
             && select.nodes.is_none_or(|[first, last]| (first..=last).contains(&number))
             && select.operator.as_ref().is_none_or(|name| name == self.operator_name(place))
             && select.site.as_ref().is_none_or(|name| name == self.site_name(place))
             && select.jurisdiction.is_none_or(|jurisdiction| jurisdiction == place.jurisdiction)
             && select.access.is_none_or(|access| place.access == Some(access))
-            && select.city.as_ref().is_none_or(|name| city.is_some_and(|city| city.name == *name))
+            && select.city.as_ref().is_none_or(|name| place.city.is_some_and(|city| self.atlas.name(city) == name))
             && select.country.as_ref().is_none_or(|code| city.is_some_and(|city| city.country == *code))
     }
 

@@ -123,3 +123,37 @@ fn a_hunt_answers_in_numbers_and_its_capsule_plays_back() {
     let measured = person.asks(&["sim", "bench", "--pending", "1000", "--events", "10000", "--runs", "1"]);
     assert!(measured["events_per_s"].as_f64().unwrap() > 0.0);
 }
+
+#[test]
+fn built_in_scenarios_are_listed_and_copied_without_overwriting() {
+    let person = Person::new();
+    let listed = person.asks(&["sim", "list"]);
+    assert!(listed.as_array().unwrap().iter().any(|it| it["name"] == "three" && it["nodes"] == 3), "{listed}");
+    assert_eq!(person.asks(&["sim", "new", "three"])["scenario"], "three.toml");
+    assert_eq!(person.asks(&["sim", "run", "three.toml"])["scenario"], "three");
+    person.has("three.toml", "edited");
+    person.types(&["sim", "new", "three"]).failed(4, &["already exists", "--out"]);
+    assert_eq!(fs::read_to_string(person.path("three.toml")).unwrap(), "edited");
+    person.types(&["sim", "new", "thre"]).failed(2, &["did you mean \"three\""]);
+    person.asks(&["sim", "new", "azure-trace", "--out", "lab/mine.toml"]);
+    assert!(person.path("lab/azure-functions.csv").is_file());
+}
+
+#[test]
+fn concurrent_shards_merge_into_the_results_of_one_machine() {
+    let person = Person::new();
+    person.has("lab.toml", swept());
+    let sweep = |more: &[&'static str]| [&["sim", "sweep", "lab.toml", "--seeds", "2", "-q", "--out"], more].concat();
+    let shards = ["1/3", "2/3", "3/3"].map(|shard| person.command(&sweep(&["parts", "--shard", shard])).spawn());
+    assert_eq!(shards.map(|shard| shard.unwrap().wait().unwrap().code()), [Some(0); 3]);
+    person.types(&["sim", "report", "parts"]).failed(2, &["without --shard"]);
+    let (merged, whole) = (person.asks(&sweep(&["parts"])), person.asks(&sweep(&["whole"])));
+    assert_eq!((&merged["found"], &merged["variants"]), (&4.into(), &whole["variants"]));
+    for file in ["measures.csv", "measures.parquet", "runs.csv"] {
+        let [parts, whole] = ["parts", "whole"].map(|out| fs::read(person.path(out).join(file)).unwrap());
+        assert!(parts == whole, "{file} differs");
+    }
+    for wrong in ["0/3", "4/3", "1/0", "2"] {
+        person.types(&sweep(&["parts", "--shard", wrong])).failed(2, &["K from 1 to N"]);
+    }
+}

@@ -1,7 +1,10 @@
 //! The simulator within Python: runs a scenario with some seeds on all cores, and gives what `bocage sim run` keeps. What
 //! researchers call stands in `python/bocage/`; these are the few functions below it.
+mod sweep;
+
 use std::{
     num::NonZero,
+    ops::Range,
     path::PathBuf,
     sync::atomic::{AtomicBool, Ordering},
     thread,
@@ -32,6 +35,8 @@ type Answer<'py> = (Bound<'py, PyBytes>, Vec<(String, String)>, Vec<String>);
 
 #[pymodule]
 mod _bocage {
+    #[pymodule_export]
+    use super::sweep::{Study, run_job};
     #[pymodule_export]
     use super::{commit, run_file, run_text, schema, toml_of_json};
 }
@@ -95,12 +100,8 @@ fn run<'py>(
     threads: Option<NonZero<usize>>,
     out: Option<PathBuf>,
 ) -> PyResult<Answer<'py>> {
-    let end = seed.checked_add(seeds.get()).filter(|_| seeds.get() <= SEEDS_MAX);
-    let too_many = || PyValueError::new_err(format!("at most {SEEDS_MAX} seeds, all below 2**64 - 1"));
-    let range = seed..end.ok_or_else(too_many)?;
-    for warning in experiment.warnings() {
-        py.import("warnings")?.call_method1("warn", (warning.to_string(),))?;
-    }
+    let range = seed_range(seed, seeds.get())?;
+    warn(py, experiment)?;
     let threads = threads.or_else(|| thread::available_parallelism().ok()).unwrap_or(NonZero::<usize>::MIN);
     let enough = AtomicBool::new(false);
     let gathered = thread::scope(|scope| {
@@ -119,6 +120,19 @@ fn run<'py>(
         gathered.map_err(|error| unkept(&error))?.expect("nobody said that it is enough");
     let told = runs.iter().map(|(manifest, report)| (manifest.to_json(), report.to_json()));
     Ok((PyBytes::new(py, &parquet), told.collect(), missed))
+}
+
+fn seed_range(first: u64, count: u64) -> PyResult<Range<u64>> {
+    let end = first.checked_add(count).filter(|_| count <= SEEDS_MAX);
+    let too_many = || PyValueError::new_err(format!("at most {SEEDS_MAX} seeds, all below 2**64 - 1, please"));
+    Ok(first..end.ok_or_else(too_many)?)
+}
+
+fn warn(py: Python<'_>, experiment: &Experiment) -> PyResult<()> {
+    for warning in experiment.warnings() {
+        py.import("warnings")?.call_method1("warn", (warning.to_string(),))?;
+    }
+    Ok(())
 }
 
 /// A scenario that cannot be run, as the exception of `python/bocage/errors.py`.

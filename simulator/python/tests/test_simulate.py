@@ -75,7 +75,7 @@ def test_the_table_says_its_units_and_every_number_has_one(file: pathlib.Path) -
     table = bocage.simulate(file)
     assert isinstance(table, pa.Table)
     assert table.column_names == [
-        "time_s", "seed", "variant", "measure", "unit", "jurisdiction", "node", "kind", "by", "value",
+        "time_s", "seed", "variant", "measure", "unit", "jurisdiction", "node", "kind", "by", "value", "operator", "app",
     ]  # fmt: skip
     assert table.schema.field("time_s").metadata[b"unit"] == b"s"
     assert table.schema.metadata[b"operation_ms"].startswith(b"[ms] ")

@@ -1,6 +1,7 @@
 //! Eviction: no honest node that lives and is linked is called down by a quorum, as any honest node counts it, and none
 //! loses its vote in a cell. Verdicts that came while a node was down, stalled or cut off may stand for a while after:
 //! the world says who is well. A vote may move to the side of home that is to keep the quorum (`home_cut`), while that lacks it.
+//! It may also move away from an operator that exceeds the dominance cap.
 use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::{

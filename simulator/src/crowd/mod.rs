@@ -129,7 +129,8 @@ pub(crate) fn run(
         }
         let found = programme.findings(&mut crowd);
         let mut report = crowd.report(scenario, found, seed, began.elapsed());
-        let (rows, rows_left_out) = crowd.observer.take().map(Observer::into_rows).unwrap_or_default();
+        let operator = |node| crowd.roster.certificate(node).certificate.operator.name.clone();
+        let (rows, rows_left_out) = crowd.observer.take().map(|it| it.into_rows(operator)).unwrap_or_default();
         match options.allocated {
             Some(allocated) => {
                 report.measures.extend(crowd.weigh(allocated).map(|bytes| ("membership_bytes_per_node", bytes)));
@@ -327,6 +328,8 @@ impl Crowd {
             remarks: BTreeMap::new(),
             faults,
             liars: Vec::new(),
+            operators: Vec::new(),
+            availability: Vec::new(),
         }
     }
 }

@@ -37,6 +37,7 @@ pub(super) struct Roster {
     pub(super) members: Vec<u32>,
     seats: Vec<Seat>,
     identities: Vec<NodeIdentity>,
+    terms: Vec<Terms>,
     numbers: FxHashMap<NodeId, u32>,
     /// What all are told: its number, and when it was said.
     pub(super) said: BTreeMap<Subject, (u32, u64)>,
@@ -98,6 +99,7 @@ impl Roster {
             members,
             numbers: identities.iter().map(NodeIdentity::node).zip(0..).collect(),
             identities,
+            terms: places.iter().map(|place| population.seating.terms(place)).collect(),
             said: BTreeMap::new(),
         }
     }
@@ -131,6 +133,10 @@ impl Roster {
 
     pub(super) fn id(&self, node: u32) -> NodeId {
         self.certificate(node).certificate.node
+    }
+
+    pub(super) fn terms(&self, node: u32) -> Terms {
+        self.terms[node as usize]
     }
 
     pub(super) fn law(&self, node: u32) -> Jurisdiction {

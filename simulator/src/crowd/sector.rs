@@ -30,7 +30,7 @@ use crate::{
     host::UNARMED,
     memo::Memo,
     network::{Network, Sent},
-    population::{acquaintances, address, terms},
+    population::{acquaintances, address},
     queue::Queue,
     trace::{FrameMark, Trace, Way},
     traffic::{self, Traffic},
@@ -303,7 +303,7 @@ impl Turn<'_> {
         let (node, roster) = (self.node, self.roster);
         if !self.runs() {
             let disk = self.sector.disks.remove(&node).unwrap_or_default();
-            self.sector.members[self.member] = Some(roster.open(node, self.sector.at, disk, Some(terms())));
+            self.sector.members[self.member] = Some(roster.open(node, self.sector.at, disk, Some(roster.terms(node))));
         }
         self.give(Input::Addresses(vec![address(node)]));
         let mut peers = acquaintances(&mut self.sector.rng, node);

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     clock::Clock,
-    population::{address, terms},
+    population::address,
     world::{SECOND, heard_in},
 };
 
@@ -41,7 +41,7 @@ pub(super) fn members(roster: &Roster, count: u32) -> impl Iterator<Item = Membe
         member.machines.give(now, Input::Addresses(vec![address(member.number)]), effects);
     });
     go_round(&mut all, now, |member, effects| {
-        member.machines.give_market(now, capacity::Input::Terms(Some(terms())), effects);
+        member.machines.give_market(now, capacity::Input::Terms(Some(roster.terms(member.number))), effects);
         member.machines.wake_market(now, effects);
     });
     let now = Clock::default().now(TAKES);

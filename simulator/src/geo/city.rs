@@ -34,13 +34,21 @@ pub(crate) fn cities() -> &'static [City] {
 
 /// Its number in the table; if there is none of that name, what to write instead.
 pub(crate) fn find(name: &str) -> Result<u16, String> {
-    let found = cities().binary_search_by(|city| city.name.as_str().cmp(name)).ok();
-    found.and_then(|number| u16::try_from(number).ok()).ok_or_else(|| {
+    number(name).ok_or_else(|| {
         let names: Vec<&str> = cities().iter().map(|city| city.name.as_str()).collect();
         let best = nearest(name, &names);
         // All of them at once would say nothing.
-        if best.starts_with("did") { best } else { "the names are those of simulator/data/cities.csv".to_owned() }
+        if best.starts_with("did") {
+            best
+        } else {
+            "use a name from simulator/data/cities.csv, or define the place in network.matrix".to_owned()
+        }
     })
+}
+
+/// Its number in the table.
+pub(crate) fn number(name: &str) -> Option<u16> {
+    u16::try_from(cities().binary_search_by(|city| city.name.as_str().cmp(name)).ok()?).ok()
 }
 
 impl City {

@@ -46,11 +46,11 @@ impl Figures {
     }
 
     /// By how much a frame between two cities is late on average, in nanoseconds: always the same for a pair, and least within a city.
-    pub(crate) fn jitter(&self, a: &City, b: &City) -> u64 {
+    pub(crate) fn jitter(&self, a: &str, b: &str) -> u64 {
         if a == b {
             return self.jitter_us[0] * 1_000;
         }
-        let mut ends = [a.name.as_str(), b.name.as_str()];
+        let mut ends = [a, b];
         ends.sort_unstable();
         self.jitter_us[mean::tenth(ends)] * 1_000
     }

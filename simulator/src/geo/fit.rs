@@ -277,8 +277,7 @@ impl Figures {
 
 fn read_matrix(path: &Path) -> Result<Matrix, FitError> {
     let spoilt = |Spoilt { line, cell, what }| FitError::Matrix { path: path.to_owned(), line, cell, what };
-    let text = std::fs::read_to_string(path)
-        .map_err(|why| spoilt(Spoilt { line: 1, cell: 1, what: format!("cannot be read: {why}") }))?;
+    let text = Matrix::text(path).map_err(spoilt)?;
     let read = if text.trim_start().starts_with('{') { cloudping(&text) } else { Matrix::parse(&text) };
     read.map_err(spoilt)
 }

@@ -1,14 +1,19 @@
 //! Round trips between cities, as measurements are published: a square CSV whose first row and first column are names, with
 //! milliseconds in between and nothing where nothing was measured.
-use std::{collections::HashMap, path::Path};
+use std::{collections::HashMap, fs::File, io::Read as _, path::Path};
+
+use super::sheet::{Line, Sheet, is_missing, key};
+use crate::scenario::nearest;
 
 /// Round trips by pair of names.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Matrix {
     /// In the order of the first row.
     pub(crate) names: Vec<String>,
-    /// Of each row: its line in the file, and microseconds to each of `names`.
-    rows: HashMap<String, (u64, Vec<Option<u64>>)>,
+    /// The index in `names`, by [`key`].
+    indices: HashMap<String, usize>,
+    /// Of each row, by that index: its line in the file, and microseconds to each of `names`.
+    rows: HashMap<usize, (u64, Vec<Option<u64>>)>,
 }
 
 /// What is wrong with a matrix, and where.
@@ -22,48 +27,110 @@ pub(crate) struct Spoilt {
 }
 
 /// No two places are further apart.
-const ROUND_TRIP_MS_MAX: u64 = 60_000;
+const ROUND_TRIP_MS_MAX: f64 = 60_000.0;
+/// The size of a latency matrix file.
+const MATRIX_BYTES_MAX: u64 = 64 << 20;
+/// Its lines.
+const MATRIX_LINES_MAX: usize = 20_000;
+
+/// Reads a latency matrix in CSV, and returns each measured pair of places with its round trip in microseconds.
+pub fn round_trips_us(bytes: &[u8]) -> Result<Vec<(String, String, u64)>, String> {
+    let matrix = Matrix::parse(&decode(bytes)).map_err(|it| format!("line {}: the matrix {}", it.line, it.what))?;
+    Ok(matrix.pairs().map(|(a, b, micros)| (a.to_owned(), b.to_owned(), micros)).collect())
+}
+
+/// Falls back to Latin-1, which covers the letters that Western spreadsheets save by default.
+fn decode(bytes: &[u8]) -> String {
+    let text = bocage_protocol::text::decode(bytes).unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect());
+    text.replace("\r\n", "\n").replace('\r', "\n")
+}
+
+impl Spoilt {
+    fn file(what: String) -> Self {
+        Self { line: 1, cell: 1, what }
+    }
+
+    fn at(line: &Line, column: usize, what: String) -> Self {
+        Self { line: line.number, cell: column + 1, what }
+    }
+}
 
 impl Matrix {
     pub(crate) fn read(path: &Path) -> Result<Self, Spoilt> {
-        let unreadable = |why: std::io::Error| Spoilt { line: 1, cell: 1, what: format!("cannot be read: {why}") };
-        Self::parse(&std::fs::read_to_string(path).map_err(unreadable)?)
+        Self::parse(&Self::text(path)?)
+    }
+
+    pub(crate) fn text(path: &Path) -> Result<String, Spoilt> {
+        let mut bytes = Vec::new();
+        match File::open(path).and_then(|file| file.take(MATRIX_BYTES_MAX + 1).read_to_end(&mut bytes)) {
+            Err(why) => Err(Spoilt::file(format!("cannot be read: {why}"))),
+            Ok(size) if size as u64 > MATRIX_BYTES_MAX => {
+                Err(Spoilt::file(format!("exceeds {} MiB", MATRIX_BYTES_MAX >> 20)))
+            }
+            Ok(_) if bytes.starts_with(b"PK\x03\x04") => Err(Spoilt::file("is a workbook: save it as CSV".into())),
+            Ok(_) => Ok(decode(&bytes)),
+        }
     }
 
     pub(crate) fn parse(text: &str) -> Result<Self, Spoilt> {
-        let mut lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
-        let spoilt = |line, cell, what: &str| Spoilt { line, cell, what: what.to_owned() };
-        let (_, head) = lines.next().ok_or_else(|| spoilt(1, 1, "is empty"))?;
-        let names: Vec<String> = head.split(',').skip(1).map(|name| name.trim().to_owned()).collect();
-        let mut rows = HashMap::new();
-        for (number, line) in lines {
-            let mut cells = line.split(',').map(str::trim);
-            let name = cells.next().unwrap_or_default().to_owned();
-            let mut values = Vec::with_capacity(names.len());
-            for (cell, text) in (2..).zip(cells) {
-                let value = if text.is_empty() { None } else { Some(micros(text)) };
-                let wrong = || spoilt(number, cell, &format!("{text:?} is not a number of milliseconds"));
-                let value = value.map(|value| value.ok_or_else(wrong)).transpose()?;
-                // Between two places nothing takes no time: so tools write what they have not measured.
-                values.push(value.filter(|micros| *micros > 0 || names.get(values.len()) == Some(&name)));
+        if text.lines().count() > MATRIX_LINES_MAX {
+            return Err(Spoilt::file(format!("has more than {MATRIX_LINES_MAX} lines")));
+        }
+        let sheet = Sheet::parse(text).ok_or_else(|| Spoilt::file("is empty".into()))?;
+        let (mut this, mut columns) = (Self::default(), Vec::new());
+        for (column, name) in (sheet.shift..).zip(sheet.header.cells()) {
+            if name.is_empty() || sheet.labels == Some(column) {
+                continue;
             }
-            if values.len() != names.len() {
-                let what = format!("has {} values where the first line has {} names", values.len(), names.len());
-                return Err(spoilt(number, 1, &what));
+            if this.indices.insert(key(name), columns.len()).is_some() {
+                return Err(Spoilt::at(&sheet.header, column, format!("names the column {name:?} a second time")));
             }
-            if rows.insert(name, (number, values)).is_some() {
-                return Err(spoilt(number, 1, "names a row a second time"));
+            this.names.push(name.to_owned());
+            columns.push(column);
+        }
+        let remarks: Vec<_> = columns.iter().map(|column| sheet.is_remarks(*column)).collect();
+        let parsed: Vec<_> =
+            sheet.rows.iter().map(|row| values(&sheet, row, &columns, &remarks)).collect::<Result<_, _>>()?;
+        for (position, (row, mut values)) in sheet.rows.iter().zip(parsed).enumerate() {
+            let index = sheet.labels.map_or(Ok(position), |column| this.name_row(row, column))?;
+            // Some tools write 0 for a pair that they did not measure.
+            for (other, value) in values.iter_mut().enumerate() {
+                value.take_if(|micros| *micros == 0 && other != index);
+            }
+            if this.rows.insert(index, (row.number, values)).is_some() {
+                return Err(Spoilt::at(row, 0, "names a row a second time".into()));
             }
         }
-        Ok(Self { names, rows })
+        Ok(this)
+    }
+
+    /// Returns the index of a row's place, and adopts its spelling: tools alter only the names of columns.
+    fn name_row(&mut self, row: &Line, column: usize) -> Result<usize, Spoilt> {
+        let name = row.get(column).unwrap_or_default();
+        let Some(index) = self.index(name) else {
+            let names: Vec<_> = self.names.iter().map(String::as_str).collect();
+            let hint = Some(nearest(name, &names)).filter(|hint| hint.starts_with("did"));
+            let hint = hint.as_deref().unwrap_or("rows and columns must name the same places");
+            return Err(Spoilt::at(row, column, format!("has a row {name:?} but no such column: {hint}")));
+        };
+        name.clone_into(&mut self.names[index]);
+        Ok(index)
+    }
+
+    fn index(&self, name: &str) -> Option<usize> {
+        self.indices.get(&key(name)).copied()
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.index(name).is_some()
     }
 
     /// Microseconds from one to the other and back: the mean of both ways, or that of one if only it was measured. If neither,
     /// where one would stand.
     pub(crate) fn round_trip_us(&self, a: &str, b: &str) -> Result<u64, Spoilt> {
         let cell = |from: &str, to: &str| {
-            let column = self.names.iter().position(|name| name == to)?;
-            let (line, values) = self.rows.get(from)?;
+            let column = self.index(to)?;
+            let (line, values) = self.rows.get(&self.index(from)?)?;
             Some((*line, column, values[column]))
         };
         let (there, back) = (cell(a, b), cell(b, a));
@@ -90,26 +157,72 @@ impl Matrix {
 
     /// What was measured from one to the other.
     pub(crate) fn one_way(&self, from: &str, to: &str) -> Option<u64> {
-        let column = self.names.iter().position(|name| name == to)?;
-        self.rows.get(from)?.1[column]
+        let column = self.index(to)?;
+        self.rows.get(&self.index(from)?)?.1[column]
     }
 }
 
-/// Decimal milliseconds as microseconds, without a float.
-fn micros(text: &str) -> Option<u64> {
-    let (whole, part) = text.split_once('.').unwrap_or((text, ""));
-    let numeric = |text: &str| text.bytes().all(|digit| digit.is_ascii_digit());
-    if whole.is_empty() || whole.len() > 5 || !numeric(whole) || !numeric(part) {
-        return None;
+/// The microseconds in the named `columns` of a row, except in those that hold `remarks`.
+fn values(sheet: &Sheet, row: &Line, columns: &[usize], remarks: &[bool]) -> Result<Vec<Option<u64>>, Spoilt> {
+    // Unnamed columns further left hold a data frame's row numbers.
+    let first = sheet.labels.or(columns.first().copied()).unwrap_or(0);
+    let is_value = |&(at, cell): &(usize, &str)| columns.binary_search(&at).is_ok() || (at > first && !cell.is_empty());
+    let count = row.cells().enumerate().filter(is_value).count();
+    if count != columns.len() {
+        return Err(Spoilt::at(row, 0, format!("has {count} values where the header has {} names", columns.len())));
     }
-    let thousandths: String = part.chars().chain("000".chars()).take(3).collect();
-    let whole: u64 = whole.parse().ok()?;
-    (whole <= ROUND_TRIP_MS_MAX).then_some(whole * 1_000 + thousandths.parse::<u64>().ok()?)
+    let value = |(index, column): (usize, &usize)| {
+        let Some(cell) = row.get(*column).filter(|cell| !remarks[index] && !is_missing(cell)) else { return Ok(None) };
+        sheet.number(cell).and_then(micros).map(Some).map_err(|what| Spoilt::at(row, *column, what))
+    };
+    columns.iter().enumerate().map(value).collect()
+}
+
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the range is checked")]
+fn micros(ms: f64) -> Result<u64, String> {
+    if !(0.0..=ROUND_TRIP_MS_MAX).contains(&ms) {
+        return Err(format!("has a round trip of {ms} ms: it must be 0 to {ROUND_TRIP_MS_MAX}"));
+    }
+    Ok((ms * 1e6).round() as u64 / 1_000)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn files_of_r_pandas_and_spreadsheets_give_the_same_matrix() {
+        for text in [
+            "\"\",\"Paris\",\"Sao Paulo\"\n\"Paris\",0,1201.25\n\"Sao Paulo\",NA,0\n",
+            "\"\";\"Paris\";\"Sao.Paulo\"\n\"Paris\";0;1201,25\n\"Sao Paulo\";NA;0\n",
+            "\"Paris\" \"Sao.Paulo\"\n\"Paris\" 0 1.20125e+03\n\"Sao Paulo\" NA 0\n",
+            ",source,Paris,Sao Paulo\n0,Paris,0.0,1201.25\n1,Sao Paulo,,0.0\n",
+            ",Paris,Sao Paulo,Note\nParis,0,1201.25,checked\nSao Paulo,,0,\n",
+            "Paris,Sao Paulo\n0,1201.25\nNaN,0\n",
+            "to,Paris,Sao Paulo\nfrom,,\nSao Paulo,1201.25,\nParis,,\n",
+            "\u{feff}sep=;\r\nRound trips, in ms;;;\r\n;;;\r\n;Paris;Sao Paulo;\r\nParis;-;1.201,25;\r\nMeasured in May\r\n",
+            "from\tParis\tSao Paulo\rParis\t0\t1,201.25 ms\rSao Paulo\t#N/A\t0\r",
+        ] {
+            let expected = vec![("Paris".to_owned(), "Sao Paulo".to_owned(), 1_201_250)];
+            assert_eq!(round_trips_us(text.as_bytes()), Ok(expected), "{text}");
+        }
+        let latin = round_trips_us(b";Z\xfcrich;b\nZ\xfcrich;0;14,253").unwrap();
+        assert_eq!(latin, [("Zürich".to_owned(), "b".to_owned(), 14_253)]);
+    }
+
+    #[test]
+    fn a_doubtful_row_is_rejected_with_its_line() {
+        for (row, expected) in [
+            ("Pariss,0,14.25", "did you mean \"Paris\""),
+            ("Paris,0,\"1,201\"", "ambiguous"),
+            ("Paris,0,14,25", "3 values"),
+            ("Paris,14", "1 values"),
+            ("Paris,0,1e9", "must be 0 to"),
+        ] {
+            let error = round_trips_us(format!(",Paris,Zurich\r\n\r\n{row}\r\nZurich,14.75,0").as_bytes()).unwrap_err();
+            assert!(error.starts_with("line 3: ") && error.contains(expected), "{row}: {error}");
+        }
+    }
 
     #[test]
     fn a_pair_has_the_mean_of_its_ways_and_a_missing_one_its_place() {

@@ -17,7 +17,7 @@ use bocage_protocol::{
 };
 
 use super::{Act, Lie, Stage};
-use crate::population;
+use crate::scenario::machine::default_terms;
 
 /// One in so many frames of a leader is answered with a repair.
 const ONE_IN: u64 = 8;
@@ -54,7 +54,7 @@ impl Accomplice {
             successions: None,
             ..own.clone()
         };
-        let (node, terms, resources, expires) = (keys.node(), population::terms(), policy.instance, now + LASTING);
+        let (node, terms, resources, expires) = (keys.node(), default_terms(), policy.instance, now + LASTING);
         let offer =
             Offer { node, total: terms.total, used: Resources::default(), price: terms.price, capabilities: None };
         let offer = RecordBody {

@@ -4,7 +4,7 @@ use rustc_hash::FxHashMap;
 use toml::Spanned;
 
 use crate::{
-    geo::{self, Access, City, Line},
+    geo::{self, Access, Atlas, Line},
     scenario,
     seating::Place,
 };
@@ -32,25 +32,29 @@ pub(super) struct Ground {
 impl Ground {
     /// None if nobody stands in a city or has a line.
     pub(super) fn new(population: &[scenario::Population], settings: &scenario::Network) -> Option<Self> {
+        let atlas = Atlas::new(population);
         let mut cities: Vec<u16> = population
             .iter()
             .flat_map(scenario::Population::cities)
-            .filter_map(|city| geo::find(city.get_ref()).ok())
+            .filter_map(|city| atlas.number(city.get_ref()))
             .collect();
         cities.sort_unstable();
         cities.dedup();
         if cities.is_empty() && population.iter().all(|group| group.access.is_none()) {
             return None;
         }
-        let city = |number: &u16| &geo::cities()[usize::from(*number)];
-        let pairs = || cities.iter().flat_map(|a| cities.iter().map(move |b| (city(a), city(b))));
+        let city = |number: u16| geo::cities().get(usize::from(number));
+        let pairs = || cities.iter().flat_map(|a| cities.iter().map(move |b| (*a, *b)));
         let routes: FxHashMap<(&str, &str), u64> = settings.route.iter().flat_map(both_ways).collect();
-        let said = |a: &City, b: &City| routes.get(&(a.name.as_str(), b.name.as_str())).copied();
-        let between = |a: &City, b: &City| said(a, b).unwrap_or_else(|| settings.figures.delay(a, b));
+        let said = |a: u16, b: u16| routes.get(&(atlas.name(a), atlas.name(b))).copied();
+        // A place without coordinates has a route to every other, so it needs this only for itself.
+        let fixed = settings.figures.fixed_us * 1_000;
+        let modelled = |a, b| city(a).zip(city(b)).map_or(fixed, |(a, b)| settings.figures.delay(a, b));
+        let between = |a: u16, b: u16| said(a, b).unwrap_or_else(|| modelled(a, b));
         // Next door is no further than another city.
-        let within = |a: &City| said(a, a).or_else(|| cities.iter().map(|b| between(a, city(b))).min());
+        let within = |a: u16| said(a, a).or_else(|| cities.iter().map(|b| between(a, *b)).min());
         let delay = pairs().map(|(a, b)| if a == b { within(a).unwrap_or_default() } else { between(a, b) }).collect();
-        let jitter = pairs().map(|(a, b)| settings.figures.jitter(a, b)).collect();
+        let jitter = pairs().map(|(a, b)| settings.figures.jitter(atlas.name(a), atlas.name(b))).collect();
         let said =
             |class: &Access| settings.access.iter().map(|line| *line.get_ref()).find(|line| line.class == *class);
         let lines = Access::ALL.iter().map(|class| said(class).unwrap_or_else(|| class.line())).collect();
@@ -154,7 +158,9 @@ mod tests {
         let near = ground("[[network.route]]\ncities = [\"New York\", \"Paris\"]\ndelay_us = 900\n");
         assert_eq!(near.delay(0, 0), Some(900_000));
         let figures = geo::Figures::default();
-        assert!(geo::cities().iter().all(|city| figures.jitter(city, city) == figures.jitter_us[0] * 1_000));
+        assert!(
+            geo::cities().iter().all(|city| figures.jitter(&city.name, &city.name) == figures.jitter_us[0] * 1_000)
+        );
     }
 
     #[test]

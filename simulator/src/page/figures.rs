@@ -67,6 +67,11 @@ pub(crate) fn all(variants: &[OfVariant]) -> Vec<Figure> {
             y: axis("nodes", "1"),
             ..figure
         }),
+        over_time(variants, "cost", "Cost of all apps", "cost_cents_per_hour", Label::Law, &marks).map(|figure| Figure {
+            caption: "The price of the replicas and leases on running nodes; mean over the runs.".into(),
+            y: axis("cost", "cents/h"),
+            ..figure
+        }),
         counted(variants, "leaders", "Leader changes", "leader_change", "leader changes", &marks),
         counted(variants, "repairs", "Replicas opened to mend or move cells", "repair", "repairs", &marks),
         over_time(variants, "recovery", "Recovery bandwidth", "recovery_bytes_per_s", Label::Law, &marks).map(|figure| Figure {
@@ -84,7 +89,7 @@ pub(crate) fn all(variants: &[OfVariant]) -> Vec<Figure> {
         ),
         over_time(variants, "largest-share", "Concentration: the largest share", "largest_share", Label::Held, &marks)
             .map(|figure| Figure {
-                caption: "Of nodes, votes and leases, how much the largest operator and the largest jurisdiction hold.".into(),
+                caption: "Of nodes, votes, leaders and leases, how much the largest operator and the largest jurisdiction hold.".into(),
                 y: SHARE,
                 ..figure
             }),

@@ -14,6 +14,8 @@ pub(crate) mod row;
 pub(crate) mod table;
 pub(crate) mod runs;
 pub(crate) mod study;
+mod shard;
+mod job;
 pub(crate) mod compare;
 pub(crate) mod gathered;
 
@@ -22,10 +24,12 @@ use std::path::Path;
 pub use compare::{Compared, Comparison, OneSided, compare};
 pub use folder::ResultsError;
 pub use gathered::{Gathered, gather};
+pub use job::Job;
 pub use manifest::{Manifest, Program};
 pub use row::{MEASURES, Row, unit};
 pub use runs::{Kept, kept};
-pub use study::{OfVariant, Progress, Swept, sweep_into};
+pub use shard::Shard;
+pub use study::{OfVariant, Progress, Study, Swept, sweep_into};
 
 use crate::{Options, Report, Spectator, scenario::Experiment};
 use bocage_protocol::node::Node;

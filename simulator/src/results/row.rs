@@ -22,17 +22,42 @@ pub struct Row {
     pub by: Option<Cow<'static, str>>,
     /// The number.
     pub value: f64,
+    /// The operator of `node`, or the one that holds a count or the largest share.
+    pub operator: Option<Cow<'static, str>>,
+    /// The app, if the row is about a single one.
+    pub app: Option<Cow<'static, str>>,
 }
 
 impl Row {
     /// A number without labels; those follow.
     pub(crate) fn new(seed: u64, time_s: f64, measure: &'static str, value: f64) -> Self {
         debug_assert!(unit(measure).is_some(), "{measure} stands in MEASURES");
-        Self { time_s, seed, measure: measure.into(), jurisdiction: None, node: None, kind: None, by: None, value }
+        Self {
+            time_s,
+            seed,
+            measure: measure.into(),
+            jurisdiction: None,
+            node: None,
+            kind: None,
+            by: None,
+            value,
+            operator: None,
+            app: None,
+        }
     }
 
     pub(crate) fn within(mut self, jurisdiction: Jurisdiction) -> Self {
         self.jurisdiction = Some(jurisdiction.to_string().into());
+        self
+    }
+
+    pub(crate) fn held_by(mut self, operator: Option<&str>) -> Self {
+        self.operator = operator.map(|name| name.to_owned().into());
+        self
+    }
+
+    pub(crate) fn about(mut self, app: Option<&str>) -> Self {
+        self.app = app.map(|name| name.to_owned().into());
         self
     }
 
@@ -53,7 +78,7 @@ impl Row {
 }
 
 /// Every measure with its unit and what it says.
-pub const MEASURES: [(&str, &str, &str); 28] = [
+pub const MEASURES: [(&str, &str, &str); 31] = [
     (
         "operation_ms",
         "ms",
@@ -109,11 +134,18 @@ pub const MEASURES: [(&str, &str, &str); 28] = [
         "ms",
         "A copy that is cut off from its home answered a read: how old it said that it may be. One row each.",
     ),
-    ("largest_share", "1", "The largest party's share (kind: nodes, votes, leases; by: operator, jurisdiction)."),
+    (
+        "largest_share",
+        "1",
+        "The largest party's share (kind: nodes, votes, leaders, leases; by: operator, jurisdiction).",
+    ),
     ("herfindahl", "1", "The sum of the squares of all shares: 1 if one party has all."),
     ("nakamoto", "1", "How few parties together hold more than half."),
     ("fault_begins", "1", "A fault began (by: fault.0 and so on, or churn); the value is all that it touched."),
     ("fault_heals", "1", "A fault was over. Those that are for ever have none."),
+    ("app_availability", "1", "The share of duration_s in which an app served the clients in a jurisdiction."),
+    ("held", "1", "An operator's count (kind: votes, leaders, instances), whenever it has changed."),
+    ("cost_cents_per_hour", "{cent}/h", "The price of all replicas and leases on running nodes."),
 ];
 
 /// The unit of a measure, as UCUM has it; `None` of no measure.

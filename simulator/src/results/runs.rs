@@ -65,8 +65,12 @@ pub fn kept(path: &Path) -> Result<Vec<Kept>, ResultsError> {
         all.insert((in_order(&kept.manifest.variant), kept.manifest.seed), kept);
     }
     if all.is_empty() {
-        let what = "no results found: pass a directory written by sim run --out or sim sweep --out".to_owned();
-        return Err(ResultsError::Unreadable { path: path.to_owned(), what });
+        let what = if path.join(super::shard::SHARDS).is_dir() {
+            "its shards are not merged: repeat the sweep without --shard"
+        } else {
+            "no results found: pass a directory written by sim run --out or sim sweep --out"
+        };
+        return Err(ResultsError::Unreadable { path: path.to_owned(), what: what.to_owned() });
     }
     Ok(all.into_values().collect())
 }
@@ -98,7 +102,7 @@ pub(crate) fn counts<'r>(runs: impl Iterator<Item = &'r Kept> + Clone) -> impl I
     })
 }
 
-fn parquets(folder: &Path) -> Result<Vec<PathBuf>, ResultsError> {
+pub(super) fn parquets(folder: &Path) -> Result<Vec<PathBuf>, ResultsError> {
     let is_run = |path: &PathBuf| {
         let hidden = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));
         !hidden && path.extension().is_some_and(|extension| extension == "parquet")
@@ -106,7 +110,7 @@ fn parquets(folder: &Path) -> Result<Vec<PathBuf>, ResultsError> {
     Ok(entries(folder)?.into_iter().filter(is_run).collect())
 }
 
-fn entries(folder: &Path) -> Result<Vec<PathBuf>, ResultsError> {
+pub(super) fn entries(folder: &Path) -> Result<Vec<PathBuf>, ResultsError> {
     if !folder.is_dir() {
         return Ok(Vec::new());
     }

@@ -29,8 +29,8 @@ const UNSEALED: [u8; 64] = [b'0'; 64];
 const BATCH_ROWS: usize = 64 << 10;
 
 /// The columns, in the order of both kinds of file.
-pub(crate) const COLUMNS: [&str; 10] =
-    ["time_s", "seed", "variant", "measure", "unit", "jurisdiction", "node", "kind", "by", "value"];
+pub(crate) const COLUMNS: [&str; 12] =
+    ["time_s", "seed", "variant", "measure", "unit", "jurisdiction", "node", "kind", "by", "value", "operator", "app"];
 
 /// A table that cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -127,6 +127,8 @@ fn column(name: &str, variant: &str, rows: &[Row]) -> ArrayRef {
         "kind" => texts(rows, |row| row.kind.as_deref()),
         "by" => texts(rows, |row| row.by.as_deref()),
         "value" => Arc::new(rows.iter().map(|row| row.value).collect::<Float64Array>()),
+        "operator" => texts(rows, |row| row.operator.as_deref()),
+        "app" => texts(rows, |row| row.app.as_deref()),
         other => unreachable!("no column is called {other}"),
     }
 }
@@ -171,6 +173,8 @@ pub(crate) fn read(bytes: Vec<u8>) -> Result<Vec<Row>, TableError> {
         let seeds = column("seed")?.as_primitive_opt::<UInt64Type>().ok_or_else(|| not("seed"))?;
         let nodes = column("node")?.as_primitive_opt::<UInt32Type>().ok_or_else(|| not("node"))?;
         let (measures, kinds, by, laws) = (text("measure")?, text("kind")?, text("by")?, text("jurisdiction")?);
+        // Older files lack these columns.
+        let (operators, apps) = (text("operator").ok(), text("app").ok());
         let owned = |texts: &StringArray, at: usize| {
             texts.is_valid(at).then(|| Cow::<'static, str>::Owned(texts.value(at).to_owned()))
         };
@@ -183,6 +187,8 @@ pub(crate) fn read(bytes: Vec<u8>) -> Result<Vec<Row>, TableError> {
             kind: owned(kinds, at),
             by: owned(by, at),
             value: values.value(at),
+            operator: operators.and_then(|texts| owned(texts, at)),
+            app: apps.and_then(|texts| owned(texts, at)),
         }));
     }
     Ok(rows)
@@ -213,6 +219,8 @@ pub(crate) fn write_csv<W: std::io::Write>(
             &empty(&row.kind),
             &empty(&row.by),
             &value,
+            &empty(&row.operator),
+            &empty(&row.app),
         ])?;
     }
     writer.flush()
@@ -226,8 +234,8 @@ mod tests {
     fn what_was_written_is_read_again_with_its_run_and_csv_says_the_same() {
         let law = "FR".parse().unwrap();
         let rows = vec![
-            Row::new(7, 1.5, "operation_ms", 12.25).of("write").within(law),
-            Row::new(7, 2.0, "sent_bytes", 3.0).on(4).within(law),
+            Row::new(7, 1.5, "operation_ms", 12.25).of("write").within(law).about(Some("shop")),
+            Row::new(7, 2.0, "sent_bytes", 3.0).on(4).within(law).held_by(Some("FR-2")),
             Row::new(7, 2.0, "nakamoto", 2.0).of("votes").by("operator"),
         ];
         let bytes = Parquet::of_run("{\"seed\":7}".into(), "base", &rows).unwrap();
@@ -236,8 +244,11 @@ mod tests {
         let mut text = Vec::new();
         write_csv(&mut csv::Writer::from_writer(&mut text), true, "base", &rows).unwrap();
         let text = String::from_utf8(text).unwrap();
-        assert_eq!(text.lines().next(), Some("time_s,seed,variant,measure,unit,jurisdiction,node,kind,by,value"));
-        assert!(text.contains("1.5,7,base,operation_ms,ms,FR,,write,,12.25\n"), "{text}");
+        assert_eq!(
+            text.lines().next(),
+            Some("time_s,seed,variant,measure,unit,jurisdiction,node,kind,by,value,operator,app")
+        );
+        assert!(text.contains("1.5,7,base,operation_ms,ms,FR,,write,,12.25,,shop\n"), "{text}");
     }
 
     #[test]

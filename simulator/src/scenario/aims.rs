@@ -27,6 +27,7 @@ impl Scenario {
     pub(super) fn validate_aims(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
         self.validate_churn(places)?;
         self.validate_between(places)?;
+        self.validate_countries(places)?;
         if self.population.iter().all(|group| group.at_home) {
             let what = "all nodes are behind NATs, and none can dial another".into();
             return Err(places.wrong(
@@ -95,6 +96,21 @@ impl Scenario {
             )),
             any => Ok(any.map_or(matching, |any| any as usize)),
         }
+    }
+
+    fn validate_countries(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
+        let mut listed = BTreeSet::new();
+        for (number, country) in self.workload.countries.iter().enumerate() {
+            let what = if self.population.iter().all(|group| group.jurisdiction != *country) {
+                format!("the population has no node in {country}")
+            } else if !listed.insert(country) {
+                format!("{country} is listed twice")
+            } else {
+                continue;
+            };
+            return Err(places.wrong(&format!("workload.countries.{number}"), what, Some("correct or remove it")));
+        }
+        Ok(())
     }
 
     fn validate_churn(&self, places: &Places<'_>) -> Result<(), ScenarioError> {

@@ -56,6 +56,7 @@ impl Scenario {
     /// That all of it can be.
     pub(crate) fn validate(&self, places: &Places<'_>) -> Result<(), ScenarioError> {
         self.validate_population(places)?;
+        self.validate_machines(places)?;
         self.validate_crowd(places)?;
         if let Some(what) = self.starts_cold().filter(|_| self.start == Start::Warm) {
             let help = "a warm start requires honest, admitted members: omit start";
@@ -88,6 +89,7 @@ impl Scenario {
             ("records of non-members cannot be preloaded", self.population.iter().any(|group| !group.admitted)),
             ("members exchange admission credentials when they first connect", self.absent_founders > 0),
             ("governance decisions spread by gossip", self.faults_of(&OF_THE_CHARTER).next().is_some()),
+            ("dominance_cap_percent amends the charter by gossip", self.knobs.dominance_cap_percent.is_some()),
         ];
         reasons.into_iter().find(|(_, applies)| *applies).map(|(reason, _)| reason)
     }
@@ -132,12 +134,13 @@ impl Scenario {
         let accomplice = self.liar.iter().position(|liar| liar.get_ref().what == Lie::Accomplice);
         let key = (strangers.map(|number| format!("population.{number}.admitted")))
             .or_else(|| accomplice.map(|number| format!("liar.{number}.what")))
-            .or_else(|| self.faults_of(&OF_THE_CHARTER).next().map(|number| format!("fault.{number}.what")));
+            .or_else(|| self.faults_of(&OF_THE_CHARTER).next().map(|number| format!("fault.{number}.what")))
+            .or_else(|| self.knobs.dominance_cap_percent.map(|_| "knobs.dominance_cap_percent".to_owned()));
         let has_no_charter = self.absent_founders == 0 && founders > ELECTORS_MAX as u64 && !self.is_a_crowd();
         let Some(key) = key.filter(|_| has_no_charter) else { return Ok(()) };
         let what = format!(
             "{founders} operators are more than the {ELECTORS_MAX} that can create a mesh, so admission is not \
-             enforced"
+             enforced and there is no dominance cap"
         );
         Err(places.wrong(&key, what, Some("have a few admit them all: absent_founders = 3")))
     }
@@ -190,6 +193,7 @@ impl Scenario {
         }
         let of_gossip = |number: Option<usize>| number.map(|number| number as u64);
         let chosen = [
+            ("knobs.dominance_cap_percent", knobs.dominance_cap_percent.map(u64::from), 25..=100),
             ("knobs.tick_ms", knobs.tick_ms, 1..=1_000),
             ("knobs.snapshot_entries", knobs.snapshot_entries, SOME),
             ("knobs.active_max", of_gossip(knobs.active_max), 2..=64),
@@ -344,6 +348,11 @@ name = "a"
             ("[cpu.kind_us]\nhello = 2_000_000\n", "line 15, column 9: \"hello\" = 2000000: it must be at most"),
             ("[[fault]]\nat_s = 1\nwhat = \"clock-jump\"\n", "by_ms is missing"),
             ("[[fault]]\nat_s = 1\nwhat = \"clock-jump\"\nby_ms = -90_000_000\n", "at most a day"),
+            ("[knobs]\ndominance_cap_percent = 10\n", "line 15, column 25: dominance_cap_percent = 10: it must be 25"),
+            ("[[population]]\njurisdiction = \"DE\"\nprice = -1\n", "line 16, column 9: price = -1: it must be 0 to"),
+            ("[[population]]\njurisdiction = \"DE\"\ncores = nan\n", "line 16, column 9: cores = NaN"),
+            ("[workload]\ncountries = [\"DE\"]\n", "line 15, column 14: the population has no node in DE"),
+            ("[workload]\ncountries = [\"FR\", \"FR\"]\n", "line 15, column 20: FR is listed twice"),
             ("[knobs]\nactive_max = 0\n", "line 15, column 14: active_max = 0"),
             (
                 "[workload]\nreads_per_mille = 5_000\n",

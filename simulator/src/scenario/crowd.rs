@@ -45,6 +45,7 @@ impl Scenario {
         let of_all = [
             ("churn.model", self.churn.model.is_some()),
             ("cpu", !self.cpu.is_free()),
+            ("knobs.dominance_cap_percent", self.knobs.dominance_cap_percent.is_some()),
             ("liar", !self.liar.is_empty()),
             ("sometimes", !self.sometimes.is_empty()),
             ("validate", self.validate.is_some()),

@@ -182,9 +182,12 @@ fn is_everybody(who: &Select) -> bool {
 }
 
 impl Select {
-    /// What is wrong with it, whatever the population.
-    pub(super) fn validate(&self) -> Result<(), String> {
-        if let Some(city) = &self.city {
+    /// What is wrong with it, if anything.
+    pub(super) fn validate(&self, scenario: &Scenario) -> Result<(), String> {
+        let mut used = scenario.population.iter().flat_map(super::Population::cities);
+        if let Some(city) = &self.city
+            && !used.any(|used| used.get_ref() == city)
+        {
             geo::find(city).map_err(|help| format!("there is no city \"{city}\" in the table ({help})"))?;
         }
         let country = self.country.as_ref();
@@ -380,8 +383,8 @@ impl Fault {
         if self.what == What::Crowd && self.who != Select::default() {
             return Err("a crowd affects all clients: remove who".into());
         }
-        self.who.validate()?;
-        self.from.as_ref().map_or(Ok(()), Select::validate)?;
+        self.who.validate(scenario)?;
+        self.from.as_ref().map_or(Ok(()), |from| from.validate(scenario))?;
         if self.what.is_a_wish() && (self.who != Select::default() || self.for_s.is_some()) {
             return Err(format!("{} affects all apps at once: remove who and for_s", self.what.name()));
         }

@@ -16,6 +16,9 @@ use super::{
 };
 use crate::geo::{self, Matrix};
 
+/// Distinct cities and other places in one scenario. Each pair has a delay.
+const PLACES_MAX: usize = 2_000;
+
 impl Population {
     /// The city of each operator's sites, in turn; none if they stand in none.
     pub(crate) fn cities(&self) -> impl Iterator<Item = &Spanned<String>> {
@@ -31,10 +34,12 @@ impl Scenario {
         let used = self.used_cities(source)?;
         self.survey_lines(places)?;
         let said = self.survey_routes(&used, source)?;
-        let Some(matrix) = self.network.matrix.take() else { return Ok(None) };
+        let Some(matrix) = self.network.matrix.take() else {
+            return check_own_places(&used, &said, source).map(|()| None);
+        };
         let path = source.beside(&matrix)?;
         let read = Matrix::read(&path).map_err(|spoilt| in_matrix(&path, &spoilt, None))?;
-        if let Some((city, span)) = used.iter().find(|(city, _)| !read.names.iter().any(|name| name == *city)) {
+        if let Some((city, span)) = used.iter().find(|(city, _)| !read.has(city)) {
             let names: Vec<&str> = read.names.iter().map(String::as_str).collect();
             let best = Some(nearest(city, &names)).filter(|best| best.starts_with("did"));
             let help = best.unwrap_or_else(|| "add its row and column, or leave the key matrix out".into());
@@ -57,6 +62,14 @@ impl Scenario {
                 self.network.route.push(Spanned::new(matrix.span(), route));
             }
         }
+        // The resolved scenario has no matrix, so only a route can declare a sole place of its own.
+        if let [only] = names[..]
+            && self.network.route.is_empty()
+            && geo::number(only).is_none()
+        {
+            let route = Route { cities: pair(only, only), delay_us: self.network.figures.fixed_us };
+            self.network.route.push(Spanned::new(matrix.span(), route));
+        }
         let bytes = std::fs::read(&path).map_err(|why| ScenarioError::Unreadable { path: path.clone(), why })?;
         Ok(Some((path.display().to_string(), blake3::hash(&bytes).to_hex().to_string())))
     }
@@ -72,8 +85,8 @@ impl Scenario {
             let wrong = |what: String, help: &str| Err(source.mistake(route.span(), what, Some(help.into())));
             let Route { cities: cities @ [a, b], delay_us } = route.get_ref();
             for city in cities {
-                geo::find(city).map_err(|help| unknown(source, route.span(), city, help))?;
                 if !used.contains_key(city) {
+                    geo::find(city).map_err(|help| unknown(source, route.span(), city, help))?;
                     return wrong(
                         format!("no node is in {city}"),
                         "use a city of the population, or remove this entry",
@@ -107,9 +120,14 @@ impl Scenario {
                 return Err(source.mistake(city.span(), what, help));
             }
             for city in group.cities() {
-                let name = city.get_ref();
-                geo::find(name).map_err(|help| unknown(source, city.span(), name, help))?;
-                used.entry(name.clone()).or_insert_with(|| city.span());
+                used.entry(city.get_ref().clone()).or_insert_with(|| city.span());
+                if used.len() > PLACES_MAX {
+                    return Err(source.mistake(
+                        city.span(),
+                        format!("a scenario has at most {PLACES_MAX} places"),
+                        None,
+                    ));
+                }
             }
         }
         Ok(used)
@@ -129,6 +147,26 @@ impl Scenario {
     }
 }
 
+/// Without a matrix, a place that is not a built-in city needs a route to every other.
+fn check_own_places(
+    used: &BTreeMap<String, Range<usize>>,
+    routes: &BTreeSet<[String; 2]>,
+    source: &Source,
+) -> Result<(), ScenarioError> {
+    for (place, span) in used {
+        let Err(help) = geo::find(place) else { continue };
+        let is_routed = |other: &String| routes.contains(&pair(place, other));
+        if !used.keys().any(is_routed) {
+            return Err(unknown(source, span.clone(), place, help));
+        }
+        if let Some(other) = used.keys().find(|other| *other != place && !is_routed(other)) {
+            let what = format!("{place} is not a built-in city, and its delay to {other} is not set");
+            return Err(source.mistake(span.clone(), what, Some("add a [[network.route]], or use a matrix".into())));
+        }
+    }
+    Ok(())
+}
+
 fn pair(a: &str, b: &str) -> [String; 2] {
     [a.min(b), a.max(b)].map(str::to_owned)
 }
@@ -140,7 +178,7 @@ fn unknown(source: &Source, at: Range<usize>, city: &str, help: String) -> Scena
 /// A mistake in a matrix, at its cell.
 fn in_matrix(path: &Path, spoilt: &geo::Spoilt, help: Option<String>) -> ScenarioError {
     // The file was read a moment ago; one that cannot be read has no text to show.
-    let text = std::fs::read_to_string(path).unwrap_or_default();
+    let text = Matrix::text(path).unwrap_or_default();
     let mut start = 0;
     let mut line = "";
     for (number, text) in (1..).zip(text.split_inclusive('\n')) {
@@ -150,8 +188,9 @@ fn in_matrix(path: &Path, spoilt: &geo::Spoilt, help: Option<String>) -> Scenari
         }
         start += text.len();
     }
-    let before: usize = line.split(',').take(spoilt.cell.saturating_sub(1)).map(|cell| cell.len() + 1).sum();
-    let len = line.split(',').nth(spoilt.cell.saturating_sub(1)).map_or(0, str::len);
+    let delimiter = ['\t', ';', '|', ','].into_iter().find(|it| line.contains(*it)).unwrap_or(' ');
+    let before: usize = line.split(delimiter).take(spoilt.cell.saturating_sub(1)).map(|cell| cell.len() + 1).sum();
+    let len = line.split(delimiter).nth(spoilt.cell.saturating_sub(1)).map_or(0, str::len);
     let at = (start + before).min(text.len());
     let what = format!("the matrix {}", spoilt.what);
     let mistake = Mistake::at(Some(path.to_owned()), &text, at..at + len, what, help);

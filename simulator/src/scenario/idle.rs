@@ -45,8 +45,8 @@ impl Scenario {
     fn without_effect(&self) -> BTreeMap<String, &'static str> {
         let Self { churn, population, .. } = self;
         let (no_app, broadcasts) = (self.app.iter().all(|app| app.count == 0), self.broadcast.is_some());
-        let clients =
-            "workload.clients workload.think_ms workload.reads_per_mille workload.attempt_ms_max workload.keeps_edge";
+        let clients = "workload.clients workload.think_ms workload.reads_per_mille workload.attempt_ms_max workload.keeps_edge \
+             workload.countries";
         let cells = "knobs.tick_ms knobs.snapshot_entries";
         let in_cities = population.iter().any(|group| group.cities().next().is_some());
         let one_law = population.windows(2).all(|pair| pair[0].jurisdiction == pair[1].jurisdiction);
@@ -63,11 +63,11 @@ impl Scenario {
                     "knobs.detector knobs.placement knobs.previous_wire_per_mille workload.offer_changes_per_minute absent_founders",
                 ],
             ),
-            (no_app, "there is no app", &[clients, cells, "knobs.placement"]),
+            (no_app, "there is no app", &[clients, cells, "knobs.placement knobs.dominance_cap_percent"]),
             (
                 self.workload.clients == 0,
                 "there are no clients",
-                &["workload.reads_per_mille workload.attempt_ms_max workload.keeps_edge"],
+                &["workload.reads_per_mille workload.attempt_ms_max workload.keeps_edge workload.countries"],
             ),
         ];
         let keys = |keys: &[&str]| keys.iter().flat_map(|keys| keys.split(' ')).map(str::to_owned).collect();

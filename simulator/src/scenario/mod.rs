@@ -13,9 +13,11 @@ mod fault;
 mod liar;
 mod load;
 pub mod load_trace;
+pub mod shipped;
 mod sometimes;
 mod ground;
 mod model;
+pub(crate) mod machine;
 mod tables;
 mod validate;
 

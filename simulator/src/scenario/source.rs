@@ -55,7 +55,7 @@ impl Source {
 
     fn load_one(&mut self, path: &Path, within: &mut Vec<PathBuf>) -> Result<usize, ScenarioError> {
         let unreadable = |why| ScenarioError::Unreadable { path: path.to_owned(), why };
-        let text = std::fs::read_to_string(path).map_err(unreadable)?;
+        let text = std::fs::read(path).and_then(|bytes| bocage_protocol::text::decode(&bytes)).map_err(unreadable)?;
         let number = self.add(Some(path.to_owned()), &text)?;
         within.push(path.canonicalize().map_err(unreadable)?);
         for (named, span) in self.included(number)? {

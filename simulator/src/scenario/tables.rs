@@ -6,7 +6,10 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
-use super::model::{Family, Model};
+use super::{
+    machine,
+    model::{Family, Model},
+};
 use crate::{
     geo::{Access, Figures, Line},
     measure::{self, Measures},
@@ -33,7 +36,7 @@ pub struct Population {
     #[serde(default)]
     pub at_home: bool,
     /// Where all their sites are: a city of `simulator/data/cities.csv`. Delays to other cities follow from the distance, or from
-    /// the network's `matrix`. Left out: delays follow from the jurisdiction.
+    /// the network's `matrix`, which may also name places of its own. Left out: delays follow from the jurisdiction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub city: Option<Spanned<String>>,
@@ -47,6 +50,18 @@ pub struct Population {
     /// The electorate admitted them. Those who are not are Sybils: they are never counted among the honest.
     #[serde(default = "yes")]
     pub admitted: bool,
+    /// A multiple of the reference price: per hour, 1 cent a core, 0.3 a GiB of memory and 0.005 a GiB of disk.
+    #[serde(default = "machine::price")]
+    pub price: f64,
+    /// CPU cores that each node offers.
+    #[serde(default = "machine::cores")]
+    pub cores: f64,
+    /// Memory that each node offers.
+    #[serde(default = "machine::memory_gib")]
+    pub memory_gib: f64,
+    /// Disk space that each node offers.
+    #[serde(default = "machine::disk_gib")]
+    pub disk_gib: f64,
 }
 
 impl Population {
@@ -62,6 +77,10 @@ impl Population {
             cities: Vec::new(),
             access: None,
             admitted: yes(),
+            price: machine::price(),
+            cores: machine::cores(),
+            memory_gib: machine::memory_gib(),
+            disk_gib: machine::disk_gib(),
         }
     }
 
@@ -252,8 +271,13 @@ impl Default for Clocks {
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Workload {
-    /// Of each app.
+    /// Of each app, and in each of `countries`.
     pub clients: u32,
+    /// Where clients live. They use only their own country's edges while any of those runs. Left out: clients roam
+    /// over all edges, even across a partition.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<String>")]
+    pub countries: Vec<Jurisdiction>,
     /// Between an answer and the next operation: this on average.
     pub think_ms: u64,
     /// Of operations; the others write.
@@ -271,6 +295,7 @@ impl Default for Workload {
     fn default() -> Self {
         Self {
             clients: 1,
+            countries: Vec::new(),
             think_ms: 1_000,
             reads_per_mille: 200,
             attempt_ms_max: 15_000,
@@ -344,6 +369,8 @@ pub struct Knobs {
     pub previous_wire_per_mille: u32,
     /// Those of them that are started again speak all versions: an upgrade under way.
     pub upgraded_at_restart: bool,
+    /// The charter's cap on one operator's share of votes, leaders and instances, from 25. 100 turns it off.
+    pub dominance_cap_percent: Option<u32>,
 }
 
 impl Default for Knobs {
@@ -361,6 +388,7 @@ impl Default for Knobs {
             repair_ms: None,
             previous_wire_per_mille: 0,
             upgraded_at_restart: false,
+            dominance_cap_percent: None,
         }
     }
 }

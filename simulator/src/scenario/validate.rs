@@ -9,7 +9,7 @@ use bocage_protocol::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{App, Churn, Experiment, Knobs, Network, Scenario, ScenarioError, source::Places};
+use super::{App, Churn, Experiment, Knobs, Network, Scenario, ScenarioError, machine::default_terms, source::Places};
 use crate::{network, seating::Seating};
 
 /// Real processes of one machine: fewer make no mesh that is worth asking, more wait for each other's cores.
@@ -169,6 +169,9 @@ impl Scenario {
                 help,
             ));
         }
+        if !workload.countries.is_empty() {
+            return Err(unlike("workload.countries", "validation chooses its client's edge itself", "remove it"));
+        }
         match asked.question {
             Question::Failover if workload.clients != 1 || workload.reads_per_mille > 0 => {
                 let help = "write clients = 1 and reads_per_mille = 0";
@@ -193,6 +196,10 @@ impl Scenario {
         if !NODES.contains(&nodes) {
             let what = format!("{nodes} nodes: validation supports meshes of {} to {}", NODES.start(), NODES.end());
             return Some(unlike(word, what, "change operators or nodes"));
+        }
+        if self.population.iter().any(|group| group.terms() != default_terms()) {
+            let help = "remove price, cores, memory_gib and disk_gib";
+            return Some(unlike(word, "real processes all make the same offer", help));
         }
         let at_home = self.population.iter().any(|group| group.at_home);
         if at_home {

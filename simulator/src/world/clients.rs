@@ -13,10 +13,13 @@ use bocage_protocol::{
     command::{Command, Reply},
     id::{CellId, InstanceId, OpId, SessionId},
     refusal::{Code, Refusal},
+    resources::Jurisdiction,
     route::{Attempt, Decision, RequestFacts, Target},
 };
 
-use super::{Bug, Event, MILLI, WORLD, Waiting, World, early::Concerns, offers::WELL_AFTER, sizes::End};
+use super::{
+    Bug, Event, MILLI, WORLD, Waiting, World, countries::Stay, early::Concerns, offers::WELL_AFTER, sizes::End,
+};
 use crate::{
     check::{
         cut_contract::{Link, NOTICED},
@@ -66,6 +69,9 @@ pub(super) struct Client {
     pub(super) app: u32,
     /// Among the app's clients.
     pub(super) number: u32,
+    /// The country that it lives in, unless it roams.
+    home: Option<Jurisdiction>,
+    pub(super) stay: Option<Stay>,
     /// It speaks to this edge only. Left out: to one drawn for each attempt.
     edge: Option<u32>,
     /// The edge that answered its last operation, if it stays with that.
@@ -74,7 +80,7 @@ pub(super) struct Client {
     last_edge: u32,
     count: u64,
     /// Since when it waits, which is what is measured. Its operation begins later if no node runs.
-    wanted: Option<u64>,
+    pub(super) wanted: Option<u64>,
     current: Option<Current>,
     /// Raised by each step: events of an older one are stale.
     ticket: u32,
@@ -100,10 +106,12 @@ struct Current {
 }
 
 impl Client {
-    pub(super) const fn new(app: u32, number: u32) -> Self {
+    pub(super) const fn new(app: u32, number: u32, home: Option<Jurisdiction>) -> Self {
         Self {
             app,
             number,
+            home,
+            stay: None,
             edge: None,
             kept: None,
             last_edge: 0,
@@ -117,7 +125,7 @@ impl Client {
 
     /// One that speaks to one edge only.
     pub(super) fn at(edge: u32, app: u32, number: u32) -> Self {
-        Self { edge: Some(edge), ..Self::new(app, number) }
+        Self { edge: Some(edge), ..Self::new(app, number, None) }
     }
 
     /// Whether it has no operation under way.
@@ -194,7 +202,13 @@ impl World {
     fn edge_for(&mut self, client: u32) -> Option<u32> {
         let kept = self.clients[client as usize].kept.take().filter(|edge| self.runs(*edge));
         self.clients[client as usize].edge.or(kept).or_else(|| {
-            let running = self.members();
+            let mut running = self.members();
+            if let Some(home) = self.clients[client as usize].home {
+                let is_local = |node: &u32| self.network.place(*node).jurisdiction == home;
+                if running.iter().any(is_local) {
+                    running.retain(is_local);
+                }
+            }
             self.streams.clients.index(running.len()).map(|index| running[index])
         })
     }
@@ -211,6 +225,7 @@ impl World {
             }
             return self.client_later(client, 500 * MILLI);
         };
+        self.enter_country(client, self.clients[client as usize].home.unwrap_or(self.network.place(edge).jurisdiction));
         let (at, edge_life) = (self.at, self.hosts[edge as usize].life);
         let this = &mut self.clients[client as usize];
         this.last_edge = edge;
@@ -626,7 +641,8 @@ impl World {
         self.measure_operation(client, true);
         if let Some((observer, age)) = self.observer.as_mut().zip(stale) {
             let age = u64::try_from(age.as_nanos()).unwrap_or(u64::MAX);
-            observer.sample_of(self.at, "stale_read_ms", age, edge, self.network.place(edge).jurisdiction);
+            let app = &self.apps[self.clients[client as usize].app as usize].name;
+            observer.stale_read(self.at, app, age, edge, self.network.place(edge).jurisdiction);
         }
         self.finish(client);
     }
@@ -644,11 +660,14 @@ impl World {
         }
         if let Some(observer) = &mut self.observer {
             let tell = if is_answered { Observer::acknowledged } else { Observer::abandoned };
-            tell(observer, self.at, kind, self.network.place(current.edge).jurisdiction, wanted, current.attempt_began);
+            let app = &self.apps[self.clients[client as usize].app as usize].name;
+            let law = self.network.place(current.edge).jurisdiction;
+            tell(observer, self.at, app, kind, law, wanted, current.attempt_began);
         }
     }
 
     fn end_wait(&mut self, client: u32) {
+        self.count_wait(client);
         let measured = self.time_of_faults();
         let this = &mut self.clients[client as usize];
         if let Some(wanted) = this.wanted.take() {

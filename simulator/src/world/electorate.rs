@@ -132,6 +132,13 @@ impl World {
         operators.len() as u64
     }
 
+    /// Publishes the scenario's dominance cap at `at`, if it sets one.
+    pub(super) fn plan_cap(&mut self, at: u64) {
+        let Some(papers) = self.population.cap_amendment() else { return };
+        self.queue.push(at, WORLD, Event::Beat(Beat::Cast { ballot: self.electorate.ballots.len() }));
+        self.electorate.ballots.push(Ballot { papers, kept_by: None });
+    }
+
     /// The operators of these nodes who are members.
     fn members_among(&self, nodes: &[u32]) -> BTreeSet<u32> {
         let is_member =
@@ -194,7 +201,7 @@ impl World {
         let coming =
             roll.cases.iter().filter(|case| case.effective > Some(wall)).filter_map(|case| match &case.motion.matter {
                 Matter::Admit { operator, .. } => Some(operator),
-                Matter::Exclude { .. } | Matter::Amend(_) | Matter::Alias { .. } => None,
+                Matter::Exclude { .. } | Matter::Amend(_) | Matter::Alias { .. } | Matter::Attestor { .. } => None,
             });
         let counted = members.chain(coming).map(|operator| operator.name.clone()).collect();
         let version = roll.versions.last().map_or(0, |newest| newest.charter.version);

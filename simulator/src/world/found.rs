@@ -100,6 +100,7 @@ impl World {
             self.add_apps(&spec);
         }
         let begin = last + SETTLE + if self.scenario.absent_founders > 0 { ADMISSIONS_KNOWN_AFTER } else { 0 };
+        self.plan_cap(begin - SETTLE / 2);
         let apart = DEPLOY_APART.min(DEPLOYS_MAX / (self.apps.len() as u64).max(1));
         for app in 0..u32::try_from(self.apps.len()).expect("apps are fewer than numbers") {
             let at = begin + u64::from(app) * apart;
@@ -259,9 +260,16 @@ impl World {
         if self.probe.is_some() {
             return;
         }
-        for number in 0..self.scenario.workload.clients {
+        let workload = &self.scenario.workload;
+        let roaming = workload.countries.is_empty().then_some(None);
+        let homes = workload.countries.iter().copied().map(Some).chain(roaming);
+        let homes: Vec<_> = homes.flat_map(|home| std::iter::repeat_n(home, workload.clients as usize)).collect();
+        for (number, home) in (0..).zip(homes) {
             let client = u32::try_from(self.clients.len()).expect("clients are fewer than numbers");
-            self.clients.push(Client::new(app, number));
+            self.clients.push(Client::new(app, number, home));
+            if let Some(country) = home {
+                self.enter_country(client, country);
+            }
             let after = self.streams.clients.below(self.scenario.workload.think_ms * MILLI + 1);
             self.client_later(client, after);
         }

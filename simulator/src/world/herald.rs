@@ -18,7 +18,6 @@ use super::{Beat, Event, MILLI, SECOND, WORLD, Waiting, World, watch::ASK_MAX};
 use crate::{
     host::{Daemon, Stepped},
     memo::Carried,
-    population::terms,
     trace::FrameMark,
 };
 
@@ -83,7 +82,7 @@ impl World {
         let offer = |this: &mut Self, node| {
             // Who offers before it knows among how many does so anew in a minute.
             if this.at == FIRST {
-                this.ask(node, Waiting::Offered, None, Command::Offer(Some(terms())), ASK_MAX);
+                this.ask(node, Waiting::Offered, None, Command::Offer(Some(this.terms(node))), ASK_MAX);
             }
         };
         self.give_each(&nodes, |this, node| told[&this.network.place(node).jurisdiction].clone(), offer);

@@ -39,7 +39,7 @@ pub(super) struct Launch {
     is_done: bool,
     refusal: Option<String>,
     /// The newest that was heard of that cell, and who holds a part of it in the end.
-    newest: Option<Arc<Description>>,
+    pub(super) newest: Option<Arc<Description>>,
     holders: BTreeSet<u32>,
 }
 

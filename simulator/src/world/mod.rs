@@ -36,6 +36,9 @@ mod secrets;
 mod offers;
 mod liars;
 mod observed;
+mod holdings;
+mod excess;
+mod countries;
 mod probe;
 mod seen;
 mod testimony;
@@ -354,6 +357,7 @@ pub(crate) struct World {
     by_cell: FxHashMap<CellId, u32>,
     launches: Vec<launch::Launch>,
     clients: Vec<Client>,
+    countries: countries::Countries,
     loads: load::Loads,
     faults: Vec<Fault>,
     /// Of the report; what they touched is counted by each fault.
@@ -389,6 +393,7 @@ pub(crate) struct World {
     hearings: Hearings,
     tally: Tally,
     turns: Turns,
+    excess: excess::Excess,
     observer: Option<Box<Observer>>,
     probe: Option<Box<Probe>>,
     recorder: Option<Recorder>,
@@ -448,6 +453,7 @@ impl World {
             by_cell: FxHashMap::default(),
             launches: Vec::new(),
             clients: Vec::new(),
+            countries: countries::Countries::default(),
             loads: load::Loads::new(stream("load")),
             faults: Vec::new(),
             liars: Liars::new(stream("liars")),
@@ -472,6 +478,7 @@ impl World {
             hearings: Hearings::of(scenario),
             tally: Tally::default(),
             turns: Turns::default(),
+            excess: excess::Excess::default(),
             observer,
             probe: scenario
                 .validate
@@ -667,6 +674,8 @@ impl World {
             remarks: self.remarks(),
             faults: self.faults_shown(),
             liars: self.liars.shown.clone(),
+            operators: self.holdings(),
+            availability: self.availability(),
         };
         (report, self.taped.and_then(|(_, tape)| tape))
     }

@@ -59,7 +59,8 @@ impl Turns {
 impl World {
     /// What an observer has written down; empty without one.
     pub(crate) fn take_rows(&mut self) -> (Vec<Row>, u64) {
-        self.observer.take().map(|observer| observer.into_rows()).unwrap_or_default()
+        let operator = |node| self.population.seating.operator_name(self.network.place(node)).to_owned();
+        self.observer.take().map(|observer| observer.into_rows(operator)).unwrap_or_default()
     }
 
     /// Intervals that ended before `at`.
@@ -67,8 +68,10 @@ impl World {
         while let Some(ended) = self.observer.as_ref().map(|observer| observer.next()).filter(|next| *next <= at) {
             self.count_pulses(ended);
             let living = self.living();
-            let shares = self.shares();
+            let (mut shares, holdings, cost) = (self.shares(), self.holdings(), self.cost_cents_per_hour());
+            shares.push(("leaders", "operator", holdings.iter().map(|it| (it.operator.clone(), it.leaders)).collect()));
             let Some(observer) = &mut self.observer else { return };
+            observer.placed(ended, holdings, cost);
             observer.interval(&living, &shares);
         }
     }
@@ -158,7 +161,9 @@ impl World {
                 }
                 if changed && self.stood.is_some() {
                     self.tally.count("leaders_changed");
-                    self.observer.iter_mut().for_each(|observer| observer.leader_changed(at));
+                    let app = self.by_cell.get(cell).map(|app| self.apps[*app as usize].name.as_str());
+                    let leader = self.numbers.get(leader).copied();
+                    self.observer.iter_mut().for_each(|observer| observer.leader_changed(at, app, leader));
                 }
             }
             Notice::CellOpened { cell, replica } => {
@@ -166,7 +171,8 @@ impl World {
                 let law = self.network.place(by).jurisdiction;
                 if is_new && self.stood.is_some() {
                     self.tally.count("replicas_repaired");
-                    self.observer.iter_mut().for_each(|observer| observer.repaired(at, by, law));
+                    let app = self.by_cell.get(cell).map(|app| self.apps[*app as usize].name.as_str());
+                    self.observer.iter_mut().for_each(|observer| observer.repaired(at, app, by, law));
                 }
             }
             Notice::Verdict { about, state } => {
@@ -233,6 +239,9 @@ impl World {
             if let Some(began) = fault.began {
                 observer.fault(&fault.due, began, fault.healed, touched);
             }
+        }
+        for availability in self.availability() {
+            observer.app_availability(self.time_of_faults().end, availability);
         }
         let laws: Vec<Jurisdiction> =
             (0u32..).zip(&self.hosts).map(|(it, _)| self.network.place(it).jurisdiction).collect();

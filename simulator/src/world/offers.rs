@@ -13,7 +13,6 @@ use crate::{
     check::{attribution::Readers, offers::Spread},
     measure::{Measures, Samples, ms, ratio},
     policy,
-    population::terms,
     report::Property,
     scenario::What,
 };
@@ -52,13 +51,18 @@ pub(super) struct OfferChange {
 }
 
 impl World {
+    /// The size and price that the scenario gives a node.
+    pub(super) fn terms(&self, node: u32) -> bocage_protocol::command::Terms {
+        self.population.seating.terms(self.network.place(node))
+    }
+
     pub(super) fn change_offer(&mut self) {
         let mut nodes = self.honest();
         let late = self.tally.offers.iter().rev().take_while(|change| change.at + APART > self.at);
         let just_now: Vec<u32> = late.map(|change| change.node).collect();
         nodes.retain(|node| !just_now.contains(node));
         let Some(node) = self.streams.runtime.index(nodes.len()).map(|index| nodes[index]) else { return };
-        let mut terms = terms();
+        let mut terms = self.terms(node);
         terms.price.cpu_core_hour += 1 + self.streams.runtime.below(1_000_000);
         let law = self.network.place(node).jurisdiction;
         let mut listeners = self.honest();
@@ -240,7 +244,8 @@ impl World {
             self.hosts[node as usize].drained_until.is_some_and(|until| until.saturating_add(STEADY_AFTER) > self.at)
         };
         let app = self.by_cell.get(&description.cell).map(|app| &self.apps[*app as usize]);
-        let left = |node: u32| app.is_some_and(|app| self.may_move_from(app, node));
+        let left =
+            |node: u32| app.is_some_and(|app| self.may_move_from(app, node)) || self.sheds_excess(description, node);
         let steady = |node: NodeId| {
             let number = self.numbers.get(&node).copied().filter(|_| self.stood.is_some());
             number.is_some_and(|node| self.is_well(node, STEADY_AFTER) && !drained(node) && !left(node))

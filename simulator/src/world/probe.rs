@@ -16,7 +16,6 @@ use super::{
     watch::{ASK_MAX, Beat},
 };
 use crate::{
-    population::terms,
     scenario::{Question, Validate},
     validate::{ANSWERS_A_MESH, BACK, PHASE, QUIET, REST, WATCH, WRITES_BEFORE, pause, policy_of_all, price_asked},
 };
@@ -212,7 +211,7 @@ impl World {
 
     fn ask_price(&mut self, of: fn(u64) -> u64) {
         let Some(whom) = self.probe.as_ref().map(|probe| probe.whom) else { return };
-        let mut terms = terms();
+        let mut terms = self.terms(whom);
         terms.price.cpu_core_hour = of(terms.price.cpu_core_hour);
         self.ask(whom, Waiting::Offered, None, Command::Offer(Some(terms)), ASK_MAX);
     }

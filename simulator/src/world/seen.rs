@@ -138,8 +138,8 @@ impl Areas {
         let degrees = |millionths: i64| f64::from(i32::try_from(millionths).unwrap_or_default()) / 1e6;
         let all = self.all.iter().map(|(jurisdiction, city)| AreaSeen {
             jurisdiction: jurisdiction.to_string(),
-            city: city.map(|city| {
-                let geo::City { name, at, .. } = &geo::cities()[usize::from(city)];
+            city: city.and_then(|city| geo::cities().get(usize::from(city))).map(|city| {
+                let geo::City { name, at, .. } = city;
                 CitySeen { name: name.clone(), latitude: degrees(at.latitude), longitude: degrees(at.longitude) }
             }),
         });

@@ -281,6 +281,7 @@ impl World {
             Beat::Herald => self.go_round(),
             Beat::Describe => {
                 self.have_described();
+                self.note_excess();
                 if self.healed.is_some() {
                     self.hear_all();
                 }
@@ -646,6 +647,8 @@ impl World {
         measures.note("read_p50_ms", tally.reads.percentile_ms(500));
         measures.note("read_p99_ms", tally.reads.percentile_ms(990));
         self.measure_waits(&mut measures);
+        measures.note("home_availability_percent", self.home_availability());
+        self.measure_holdings(&mut measures);
         self.loads.measure(&mut measures);
         measures.note("deploy_p50_ms", tally.deploys.percentile_ms(500));
         measures.note("deploy_max_ms", tally.deploys.percentile_ms(1_000));

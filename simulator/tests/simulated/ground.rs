@@ -451,3 +451,31 @@ fn a_dial_that_meets_a_link_which_is_coming_fails_with_it() {
     );
     clean(&run(&scenario, 2_178));
 }
+
+#[test]
+fn a_matrix_may_name_its_own_places() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("ms.csv"), ",eu-west-3,Lyon\neu-west-3,0,300\nLyon,300,0\n").unwrap();
+    let load = |second: &str| {
+        let text = format!(
+            "name = 'regions'\nduration_s = 10\nsettle_s = 45\nnetwork.matrix = 'ms.csv'
+            population = [
+                {{ jurisdiction = 'FR', operators = 3, city = 'eu-west-3' }},
+                {{ jurisdiction = 'DE', city = '{second}' }},
+            ]
+            app = [{{ name = 'shop', home = ['FR'] }}]
+            workload.countries = ['DE']
+            fault = [{{ at_s = 9, what = 'crash', who = {{ city = 'eu-west-3', any = 1 }} }}]"
+        );
+        fs::write(folder.path().join("lab.toml"), text).unwrap();
+        Scenario::load(&folder.path().join("lab.toml")).map(|scenario| scenario.to_toml())
+    };
+    for (second, expected_ms) in [("Lyon", 300.0..400.0), ("eu-west-3", 1.0..50.0)] {
+        let report = run(&parsed(&load(second).unwrap()), 1);
+        clean(&report);
+        assert!(expected_ms.contains(&report.measures["write_p50_ms"]), "{}", report.to_text());
+    }
+    assert!(load("eu-west3").unwrap_err().to_string().contains("did you mean \"eu-west-3\""));
+    let unrouted = load("Lyon").unwrap() + "[[population]]\njurisdiction = 'FR'\ncity = 'Paris'";
+    assert!(complaint(&unrouted).contains("its delay to Paris is not set"));
+}

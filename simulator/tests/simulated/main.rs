@@ -4,9 +4,11 @@ mod common;
 
 mod billing;
 mod converge;
+mod countries;
 mod crowd;
 mod placing_crowd;
 mod cut;
+mod dominance;
 mod elastic;
 mod engine;
 mod experiments;
@@ -25,11 +27,13 @@ mod mixed;
 #[cfg(any(debug_assertions, feature = "planted"))]
 mod planted;
 mod policies;
+mod prices;
 mod recover;
 mod releases;
 mod results;
 mod scenarios;
 mod secrets;
+mod shards;
 mod sleepers;
 mod validate;
 

@@ -1,4 +1,6 @@
 //! `bocage sim`: experiments in the simulator, where whole nodes run the same protocol as real ones. One verb a file.
+mod list;
+mod new;
 mod run;
 mod live;
 mod sweep;
@@ -25,6 +27,10 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Sim {
+    /// List the built-in example scenarios
+    List,
+    /// Copy a built-in scenario to a file, to run or edit
+    New(new::New),
     /// Run a scenario
     Run(run::Run),
     /// Run a scenario and watch it in the browser
@@ -54,6 +60,8 @@ pub(crate) enum Sim {
 impl Sim {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
         match self {
+            Self::List => Ok(list::run(at)),
+            Self::New(new) => new.run(at),
             Self::Run(run) => run.run(at),
             Self::Live(live) => live.run(at),
             Self::Sweep(sweep) => sweep.run(at),
@@ -102,7 +110,7 @@ fn wrong(path: &Path, error: &ScenarioError) -> Failure {
     match error {
         ScenarioError::Unreadable { path, why } => {
             let what = format!("cannot read the scenario {}: {why}", path.display());
-            Failure::new(Exit::Usage, "scenario", what).next("see simulator/scenarios/ for examples")
+            Failure::new(Exit::Usage, "scenario", what).next("start from an example: bocage sim list")
         }
         ScenarioError::Wrong(mistake) => {
             let bocage_simulator::Mistake { path: file, text, span, line, column, message, help } = &**mistake;

@@ -12,7 +12,7 @@ use crate::{failure::Failure, invocation::Invocation, say};
 /// Runs are deterministic: the same scenario and seed produce the same events and trace hash.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  bocage sim run simulator/scenarios/three.toml --seed 7
+  bocage sim new three && bocage sim run three.toml --seed 7
   bocage sim run lab.toml --out results/lab-1       write measures.parquet, measures.csv, scenario.toml, manifest.json
 
 Exit codes: 0 no violations, 1 a property was violated, 2 invalid scenario or results not saved, 3 a node crashed.")]

@@ -13,6 +13,7 @@ use crate::{failure::Failure, invocation::Invocation};
 #[command(after_help = "Examples:
   bocage sim sweep lab.toml --out results/lab                 use the grid and seeds in [sweep]
   bocage sim sweep lab.toml --out results/lab --seeds 100     add seeds, skipping completed runs
+  bocage sim sweep lab.toml --out results/lab --shard 3/16    run one part, as a task of a job array
 
 Exit codes: 0 no violations, 1 a property was violated or an expected mean was missed,
 2 invalid scenario or results not saved, 3 a node crashed.")]
@@ -32,11 +33,14 @@ pub(crate) struct Sweep {
     /// Number of threads [default: all cores]
     #[arg(long, value_name = "N")]
     threads: Option<NonZero<usize>>,
+    /// Run only part K of N, counted from 1; to merge the parts, repeat the command without --shard
+    #[arg(long, value_name = "K/N")]
+    shard: Option<results::Shard>,
 }
 
 impl Sweep {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        let Self { scenario: path, out, seeds, seed, threads } = self;
+        let Self { scenario: path, out, seeds, seed, threads, shard } = self;
         let experiment = load(&path)?;
         let variants = experiment.variants().map_err(|error| wrong(&path, &error))?;
         let grid = &experiment.scenario().sweep;
@@ -53,7 +57,8 @@ impl Sweep {
             bar.set_position(done as u64);
         };
         let threads = threads.unwrap_or_else(cores);
-        let swept = results::sweep_into(&experiment, &variants, seeds, &out, threads, &told);
+        let swept = results::Study::open(&experiment, &variants, seeds, shard, &out)
+            .and_then(|study| study.run(threads, &told).and_then(|()| study.finish()));
         bar.finish_and_clear();
         let swept = swept.map_err(|error| unkept(&error))?;
         at.say.result(&swept, |swept| {
@@ -73,7 +78,13 @@ impl Sweep {
             lines.extend(missed.map(|(name, what)| format!("MISSED by {name}: {what}")));
             lines.join("\n") + "\n"
         });
-        at.say.step(format!("results saved in {0}. To generate a report: bocage sim report {0}", out.display()));
+        at.say.step(match shard {
+            Some(shard) => format!(
+                "shard saved in {}. To merge all shards, repeat the command without --shard",
+                shard.directory(&out).display()
+            ),
+            None => format!("results saved in {0}. To generate a report: bocage sim report {0}", out.display()),
+        });
         Ok(u8::from(swept.ended()).into())
     }
 }

@@ -12,5 +12,6 @@ the measures are: docs/simulator/ in the repository.
 from ._bocage import commit, schema
 from .errors import ScenarioError, ViolationWarning
 from .run import Run, Violation, run, simulate
+from .sweeps import Sweep, sweep
 
-__all__ = ["Run", "ScenarioError", "Violation", "ViolationWarning", "commit", "run", "schema", "simulate"]
+__all__ = ["Run", "ScenarioError", "Sweep", "Violation", "ViolationWarning", "commit", "run", "schema", "simulate", "sweep"]

@@ -112,11 +112,7 @@ def run(
 
     Ctrl-C ends it.
     """
-    for name, number in (("seeds", seeds), ("threads", threads)):
-        if number is not None and number < 1:
-            raise ValueError(f"{name} is {number}: at least 1, please")
-    if not 0 <= seed < 2**64 - (seeds or 1):
-        raise ValueError(f"seed is {seed}: from 0 up, and the last one below 2**64 - 1, please")
+    _check(seed, seeds, threads)
     given, start = _given(scenario)
     parquet, told, missed = start(given, seed, seeds or 1, threads, None if out is None else os.fspath(out))
     manifests = tuple(json.loads(manifest) for manifest, _ in told)
@@ -142,3 +138,11 @@ def _given(scenario: Scenario) -> tuple[str, Any]:
     if isinstance(scenario, str) and "\n" in scenario:
         return scenario, _bocage.run_text
     return os.fspath(scenario), _bocage.run_file
+
+
+def _check(seed: int, seeds: int | None, threads: int | None = None) -> None:
+    for name, number in (("seeds", seeds), ("threads", threads)):
+        if number is not None and number < 1:
+            raise ValueError(f"{name} is {number}: at least 1, please")
+    if not 0 <= seed < 2**64 - (seeds or 1):
+        raise ValueError(f"seed is {seed}: from 0 up, and the last one below 2**64 - 1, please")
