@@ -1,4 +1,5 @@
-//! `bocage apps`: the tenant's apps, as their bindings say.
+//! `bocage apps`: the tenant's apps, and their health.
+use bocage_node::control::api::App;
 use clap::Args;
 
 use crate::{failure::Failure, invocation::Invocation, say};
@@ -9,15 +10,23 @@ pub(crate) struct Apps {}
 impl Apps {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let tenant = at.tenant()?;
-        let apps = at.control(&tenant)?.apps(tenant.id(), None).await?;
+        let apps: Vec<App> = at.control(&tenant)?.get(&format!("/v1/apps?tenant={}&health=true", tenant.id())).await?;
         at.say.result(&apps, |apps| {
             say::table(
-                ["APP", "CELL", "HOSTNAMES"],
+                ["APP", "CELL", "KIND", "HEALTH", "HOSTNAMES"],
                 apps.iter().map(|app| {
                     let taken = app.taken.iter().map(|host| say::red(&format!("{host} (owned by another tenant)")));
                     let shadowed = app.shadowed.then(|| say::red("(shadowed by a newer cell with this name)"));
                     let hosts: Vec<_> = app.hosts.iter().cloned().chain(taken).chain(shadowed).collect();
-                    [app.app.clone(), say::short(&app.cell), hosts.join(" ")]
+                    let (kind, health) =
+                        app.summary.as_ref().map_or(("-", "unknown"), |it| (&it.kind[..], &it.health.state[..]));
+                    [
+                        app.app.clone(),
+                        say::short(&app.cell),
+                        say::printable(kind),
+                        say::printable(health),
+                        hosts.join(" "),
+                    ]
                 }),
             )
         });

@@ -1,4 +1,6 @@
 //! `bocage logs APP`: what an app prints, on all its hosts.
+mod since;
+
 use bytes::{Buf as _, BytesMut};
 use clap::Args;
 use http_body_util::BodyExt as _;
@@ -10,6 +12,10 @@ use crate::{
     say,
 };
 
+pub(super) use since::Since;
+
+/// Output that is sorted by time before it is printed. More is sorted in parts.
+const SORTED_BYTES_MAX: usize = 64 << 20;
 /// A line longer than this is not one of ours.
 const LINE_BYTES_MAX: usize = 1 << 20;
 
@@ -21,6 +27,9 @@ pub(crate) struct Logs {
     /// Stream new lines until interrupted
     #[arg(long, short)]
     follow: bool,
+    /// Start at a time (02:14, 2027-03-10) or this long ago (10m, 2d) [default: each node's last 1,000 lines]
+    #[arg(long, value_name = "TIME")]
+    since: Option<Since>,
 }
 
 /// A line, as far as people look at it.
@@ -43,10 +52,12 @@ impl Logs {
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
         let follow = self.follow;
-        let mut body = control.stream(&format!("/v1/cells/{cell}/logs?follow={follow}")).await?.into_body();
-        let mut text = BytesMut::new();
+        let since = self.since.map(|since| format!("&since={}", since.0)).unwrap_or_default();
+        let mut body = control.stream(&format!("/v1/cells/{cell}/logs?follow={follow}{since}")).await?.into_body();
+        let (mut text, mut sorted) = (BytesMut::new(), Sorted::default());
         while let Some(frame) = body.frame().await {
             let frame = frame.map_err(|error| {
+                sorted.print();
                 Failure::new(Exit::Failed, "lost", format!("the log stream was interrupted: {error}"))
                     .next(format!("try another node: bocage logs {} --node CONTROL", self.app))
             })?;
@@ -54,25 +65,49 @@ impl Logs {
                 text.extend_from_slice(data);
             }
             while let Some(end) = text.iter().position(|byte| *byte == b'\n') {
-                print(&text[..end], at.say.is_json());
+                // Older nodes ignore `since`.
+                let (time, line) = render(&text[..end], at.say.is_json());
+                if time >= self.since.unwrap_or_default().0 {
+                    sorted.bytes += line.len();
+                    sorted.lines.push((time, line));
+                }
                 text.advance(end + 1);
+            }
+            if follow || sorted.bytes > SORTED_BYTES_MAX {
+                sorted.print();
             }
             if text.len() > LINE_BYTES_MAX {
                 text.clear();
             }
         }
+        sorted.print();
         Ok(())
     }
 }
 
-fn print(line: &[u8], json: bool) {
-    let text = String::from_utf8_lossy(line);
+/// Lines from several nodes, with their times.
+#[derive(Default)]
+struct Sorted {
+    lines: Vec<(u64, String)>,
+    bytes: usize,
+}
+
+impl Sorted {
+    fn print(&mut self) {
+        let mut lines = std::mem::take(self).lines;
+        lines.sort_by_key(|(time, _)| *time);
+        say::to_stdout(&lines.into_iter().map(|(_, line)| line).collect::<String>());
+    }
+}
+
+fn render(line: &[u8], json: bool) -> (u64, String) {
     match serde_json::from_slice::<Line>(line) {
         Ok(line) if !json => {
             let mark = if line.stream == "stderr" { say::red("!") } else { " ".to_owned() };
             let head = say::dim(&format!("{} #{}", say::time(line.at), line.instance.number));
-            say::to_stdout(&format!("{head}{mark} {}\n", line.text));
+            let text = say::printable(&anstream::adapter::strip_str(&line.text).to_string());
+            (line.at, format!("{head}{mark} {text}\n"))
         }
-        Ok(_) | Err(_) => say::to_stdout(&format!("{text}\n")),
+        parsed => (parsed.map_or(u64::MAX, |line| line.at), format!("{}\n", String::from_utf8_lossy(line))),
     }
 }

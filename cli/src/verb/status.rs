@@ -1,5 +1,5 @@
 //! `bocage status APP`: each replica and instance with operator, jurisdiction and site, and why it was placed there.
-use std::{collections::BTreeSet, fmt::Write as _};
+use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 
 use bocage_node::control::{
     api::{AppStatus, Cell},
@@ -22,7 +22,7 @@ impl Status {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
-        let status = control.app_status(cell).await?;
+        let status = current(&control, cell).await?;
         super::billing::view::warn(&status.app, &status.billing);
         let running = status.instances.iter().filter(|it| status.kind == "container" && it.state == "running");
         let asked = running.take(SHOWN_INSTANCES_MAX).map(async |it| {
@@ -35,6 +35,57 @@ impl Status {
         at.say.result(&Report { status, services, domains }, |report| shown(&report.status) + &details(report));
         Ok(())
     }
+}
+
+/// After this long without an answer, a single voter is asked.
+const SLOW: Duration = Duration::from_secs(2);
+
+/// Without a quorum this fails, after it has shown what one voter knows.
+async fn current(control: &Control, cell: CellId) -> Result<AppStatus, Failure> {
+    let path = format!("/v1/cells/{cell}/last-status");
+    let warn = async {
+        tokio::time::sleep(SLOW).await;
+        if let Some(last) = control.probe::<AppStatus>(&path).await.filter(|it| it.health.state == "down") {
+            control.say.step(format!("{} Waiting for a quorum.", verdict(&last)));
+        }
+        std::future::pending().await
+    };
+    let result = tokio::select! {
+        result = control.app_status(cell) => result,
+        never = warn => never,
+    };
+    let failure = match result {
+        Err(failure) if failure.is_passing() => failure,
+        result => return result,
+    };
+    let Some(last) = control.probe::<AppStatus>(&path).await.filter(|it| it.health.state == "down") else {
+        return Err(failure);
+    };
+    control.say.step(format!("\nAs one voter last saw it:\n{}", shown(&last)));
+    let what = format!("{} ({})", verdict(&last), failure.what);
+    Err(Failure { what, ..failure }
+        .next(format!("wait for its nodes to return, or see what is left: bocage recover {} --look", last.app)))
+}
+
+fn verdict(AppStatus { app, health, .. }: &AppStatus) -> String {
+    let state = say::printable(&health.state);
+    let state = match &state[..] {
+        "healthy" | "idle" => say::green(&state),
+        "degraded" | "down" => say::red(&state),
+        "unknown" => "of unknown health".into(),
+        _ => state,
+    };
+    format!("{} is {state}. {}", say::bold(app), say::printable(&health.summary))
+}
+
+fn moves(status: &AppStatus) -> Option<String> {
+    let rows = status
+        .moves
+        .iter()
+        .map(|it| [&it.placement, &it.operator, &it.site, &it.cause, &it.reason].map(|text| say::printable(text)));
+    let table = say::table(["TO MOVE", "OPERATOR", "SITE", "CAUSE", "REASON"], rows);
+    let hint = "A move that stays here means that no qualifying node has taken the work. See why: bocage plan";
+    (!status.moves.is_empty()).then(|| format!("\n{table}{hint}\n"))
 }
 
 /// Instances whose services `status` lists.
@@ -77,6 +128,12 @@ fn details(Report { status, services, domains }: &Report) -> String {
     if !status.volumes.is_empty() {
         let _ = writeln!(text, "\nvolumes: {}", status.volumes.join(", "));
     }
+    if status.kind == "bucket" {
+        let _ = writeln!(text, "\nFor its objects and endpoint, see: bocage bucket list");
+    }
+    if let Some(error) = &status.webhook_error {
+        let _ = writeln!(text, "\n{}: {}", say::red("the webhook is failing"), say::printable(error));
+    }
     for eviction in &status.evictions {
         let _ = writeln!(text, "\nevicted by {}", say::printable(eviction));
     }
@@ -87,7 +144,7 @@ fn details(Report { status, services, domains }: &Report) -> String {
 }
 
 fn shown(status: &AppStatus) -> String {
-    let mut text = say::bold(&status.app);
+    let mut text = format!("{}\n\n{}", verdict(status), say::bold(&status.app));
     let current = status.releases.iter().find(|release| release.current);
     if let Some(current) = current {
         let _ = write!(text, "  release {} (deployed {})", current.number, say::time(current.deployed_ms));
@@ -131,6 +188,7 @@ fn shown(status: &AppStatus) -> String {
         let few = format!("only {running} of {wanted} home instances are running");
         let _ = writeln!(text, "\n{}: {}", say::red(&few), why_too_few(status));
     }
+    text.extend(moves(status));
     text.extend(load(status));
     text.extend(jobs(status));
     if !status.secrets.is_empty() {
@@ -229,7 +287,7 @@ fn of_cell(cell: &Cell) -> String {
             let leads = cell.leader.as_ref() == Some(&replica.node_id);
             let role = if leads { "leader" } else { &replica.role };
             [
-                role.to_owned(),
+                if replica.reachable == Some(false) { format!("{role} (unreachable)") } else { role.to_owned() },
                 replica.operator.clone(),
                 replica.jurisdiction.clone(),
                 replica.site.clone(),

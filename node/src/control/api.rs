@@ -10,6 +10,9 @@ use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::events::{AppHealth, AppSummary, Move};
+use crate::history::{health::View, webhook};
+
 /// What founds a cell, as signed: CBOR, not JSON.
 #[derive(Clone, Debug, Encode, Decode)]
 pub struct Founding {
@@ -39,6 +42,9 @@ pub struct App {
     /// A later cell of the same name answers in its place.
     #[serde(default)]
     pub shadowed: bool,
+    /// With `health=true`, if one of its voters answered.
+    #[serde(default)]
+    pub summary: Option<AppSummary>,
 }
 
 /// An app that was deployed.
@@ -94,6 +100,9 @@ pub struct Replica {
     /// The current release has no place for it under that law: it stays until it has a successor.
     #[serde(default)]
     pub misplaced: bool,
+    /// Whether its node responds. Older nodes do not say.
+    #[serde(default)]
+    pub reachable: Option<bool>,
 }
 
 /// A running copy of an app.
@@ -109,7 +118,7 @@ pub struct Instance {
     pub jurisdiction: String,
     /// The place that fails together.
     pub site: String,
-    /// `starting`, `running`, `parked`, `stopping` or `failed`.
+    /// `starting`, `running`, `parked`, `stopping`, `failed` or `unreachable`.
     pub state: String,
     /// The release that it serves, where its host says so: an earlier one while the current one starts, or if that does not.
     pub release: Option<u64>,
@@ -164,7 +173,7 @@ pub struct AppStatus {
     pub scale_max: u32,
     /// When the tenant ended it.
     pub removed_ms: Option<u64>,
-    /// `component`, `site` or `container`.
+    /// `component`, `site`, `container` or `bucket`.
     #[serde(default)]
     pub kind: String,
     /// The names of its volumes.
@@ -185,6 +194,14 @@ pub struct AppStatus {
     /// Its billing hoster, budget and suspension.
     #[serde(default)]
     pub billing: crate::billing::Standing,
+    #[serde(default)]
+    pub health: AppHealth,
+    /// Replicas and instances that wait for another node.
+    #[serde(default)]
+    pub moves: Vec<Move>,
+    /// Why the last delivery to its webhook failed.
+    #[serde(default)]
+    pub webhook_error: Option<String>,
 }
 
 /// What the autoscaler sees and wants.
@@ -359,6 +376,8 @@ pub struct Node {
     pub edge: Option<String>,
     /// The port on which visitors reach its HTTPS listener.
     pub https_port: Option<u16>,
+    /// The newest state machine version that it supports. Absent before 22.
+    pub rules: Option<u32>,
 }
 
 /// How guests' reads and writes went where their apps are away, since the node started.
@@ -501,7 +520,11 @@ impl AppStatus {
     /// As a cell describes it.
     #[must_use]
     pub fn of(description: &Description) -> Self {
-        let policy = &description.policy;
+        Self::seen(&View::of_leader(description))
+    }
+
+    pub(crate) fn seen(view: &View<'_>) -> Self {
+        let (description, policy) = (view.app, &view.app.policy);
         let progress = |replica| description.progress.iter().find(|(known, _)| *known == replica).map(|(_, at)| *at);
         let cell = Cell {
             cell: description.cell.to_string(),
@@ -522,24 +545,23 @@ impl AppStatus {
                     applied: progress(member.replica),
                     why: member.why.clone(),
                     misplaced: member.is_misplaced(policy),
+                    reachable: Some(view.reaches(member.node)),
                 })
                 .collect(),
         };
         Self {
             app: description.app.clone(),
             cells: vec![cell],
-            instances: description.leases.iter().map(|lease| instance(lease, policy)).collect(),
+            instances: description.leases.iter().map(|lease| instance(lease, view)).collect(),
             releases: description.releases.iter().map(|release| self::release(release, description)).collect(),
             secrets: description.secrets.values.iter().map(|(name, _)| name.clone()).collect(),
             scale_min: policy.scale.min,
             scale_max: policy.scale.max,
             removed_ms: description.removed.map(|removed| removed.0),
-            kind: match description.release().map(|release| &release.workload) {
-                Some(bocage_protocol::cell::Workload::Site { .. }) => "site",
-                Some(bocage_protocol::cell::Workload::Container { .. }) => "container",
-                _ => "component",
-            }
-            .to_owned(),
+            kind: kind(description).to_owned(),
+            health: view.health(),
+            moves: view.moves(),
+            webhook_error: webhook::error(description),
             volumes: policy.volumes.iter().map(|volume| volume.name.clone()).collect(),
             billing: description.account().map(Into::into).unwrap_or_default(),
             scaling: (description.rules >= bocage_protocol::cell::state::RULES_OF_USAGE).then(|| scaling(description)),
@@ -553,6 +575,15 @@ impl AppStatus {
                 .map(|it| it.reason.clone())
                 .collect(),
         }
+    }
+}
+
+pub(crate) fn kind(app: &Description) -> &'static str {
+    match app.release().map(|release| &release.workload) {
+        _ if app.policy.is_bucket() => "bucket",
+        Some(bocage_protocol::cell::Workload::Site { .. }) => "site",
+        Some(bocage_protocol::cell::Workload::Container { .. }) => "container",
+        _ => "component",
     }
 }
 
@@ -573,8 +604,10 @@ fn scaling(app: &Description) -> Scaling {
     }
 }
 
-fn instance(lease: &bocage_protocol::cell::LeaseInfo, policy: &bocage_protocol::placement::Policy) -> Instance {
+fn instance(lease: &bocage_protocol::cell::LeaseInfo, view: &View<'_>) -> Instance {
+    let policy = &view.app.policy;
     let (state, reason) = match &lease.state {
+        _ if !view.reaches(lease.node) => ("unreachable", None),
         InstanceState::Starting if lease.retired.is_some() => ("stopping", None),
         InstanceState::Starting => ("starting", None),
         InstanceState::Running if lease.is_parked() => ("parked", None),
@@ -692,6 +725,7 @@ impl Node {
             mesh: mesh.to_owned(),
             edge: None,
             https_port: None,
+            rules: Some(bocage_protocol::cell::state::RULES_MAX),
         }
     }
 }

@@ -48,7 +48,7 @@ pub(super) async fn capture(State(control): State<Shared>, known: Known, Path(ce
             Ok(Json(Captured { content: content.to_string(), size_bytes }))
         }
         Answer::Captured(None) => Err(no(Code::Full, "another export snapshot was just taken: try again in a second")),
-        Answer::Value(_) | Answer::Keys { .. } | Answer::Description(_) | Answer::Piece(_) => Err(unexpected()),
+        _ => Err(unexpected()),
     }
 }
 
@@ -74,7 +74,7 @@ pub(super) async fn piece(
         Answer::Piece(None) => {
             Err(no(Code::NotFound, "the export snapshot is no longer available: restart the export"))
         }
-        Answer::Value(_) | Answer::Keys { .. } | Answer::Description(_) | Answer::Captured(_) => Err(unexpected()),
+        _ => Err(unexpected()),
     }
 }
 

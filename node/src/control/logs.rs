@@ -17,17 +17,20 @@ use minicbor::{Decode, Encode};
 use serde::Deserialize;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
-    sync::{broadcast::error::RecvError, mpsc},
+    sync::{Semaphore, broadcast::error::RecvError, mpsc},
+    time::timeout,
 };
 
 use super::{
     Control,
     auth::AUTHORIZATION,
-    routes::{Known, No, describe},
+    routes::{Known, No, describe, hosted, must_be_tenant},
 };
 use crate::{
     handle::Ask,
-    runtime::{LogLine, Logs},
+    history::logs::{missing, stored},
+    hosting::blocking,
+    runtime::LogLine,
     settings::wall,
     transport::{Mesh, MeshStream, Purpose},
 };
@@ -39,10 +42,20 @@ const LINE_BYTES_MAX: u64 = 64 << 10;
 /// A peer that does not answer so long is left out.
 const PEER_MAX: Duration = Duration::from_secs(3);
 
-#[derive(Deserialize)]
+/// Lines that each node sends unless a start time is given.
+const TAIL_LINES_MAX: usize = 1_000;
+/// Readers that hold an app's stored lines in memory at once, with a start time and as many without. Others wait.
+const READERS_MAX: usize = 8;
+/// Separate, so that slow readers of long logs do not hold up those of the last lines.
+static READERS: [Semaphore; 2] = [const { Semaphore::const_new(READERS_MAX) }; 2];
+/// A reader that takes longer over its stored lines is cut off.
+const READER_MAX: Duration = Duration::from_mins(2);
+
+#[derive(Clone, Copy, Deserialize)]
 pub(super) struct How {
     #[serde(default)]
     follow: bool,
+    since: Option<u64>,
 }
 
 /// Lines of an app, one JSON object each.
@@ -57,21 +70,26 @@ pub(super) async fn logs(
     let asked = codec::encode(&Asked {
         cell,
         follow: how.follow,
+        since: how.since,
         path: uri.path_and_query().map_or_else(String::new, ToString::to_string),
         authorization: headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok().map(str::to_owned)),
     });
-    let description = describe(&control, known, cell).await?;
-    // A container that failed has lost its lease, but its node is usually a voter and still has the output.
-    let former = description
-        .voters()
-        .filter(|node| description.policy.uses_blobs() && (*node == control.me || control.mesh.is_up(*node)));
+    // Logs matter most in an outage, so a node of the app does not wait for a quorum.
+    let description = match (timeout(PEER_MAX, describe(&control, known, cell)).await, hosted(&control, cell).await?) {
+        (Ok(Ok(current)), _) => Arc::new(current),
+        (_, Some(last)) => last,
+        (_, None) => Arc::new(describe(&control, known, cell).await?),
+    };
+    must_be_tenant(known, description.tenant)?;
+    // An instance that failed or moved has lost its lease, but its node is usually a voter and still has the output.
+    let former = description.voters().filter(|node| *node == control.me || control.mesh.is_up(*node));
     let hosts: BTreeSet<NodeId> = description.leases.iter().map(|lease| lease.node).chain(former).collect();
     let (lines, mut gathered) = mpsc::channel::<Bytes>(LINES_MAX);
     for host in hosts {
         let lines = lines.clone();
         if host == control.me {
-            let logs = Arc::clone(&control.logs);
-            tokio::spawn(async move { own(&logs, cell, how.follow, &lines).await });
+            let control = Arc::clone(&control);
+            tokio::spawn(async move { own(&control, cell, how, &lines).await });
         } else {
             let (mesh, asked) = (control.mesh.clone(), asked.clone());
             tokio::spawn(async move { of_peer(&mesh, host, &asked, &lines).await });
@@ -82,20 +100,25 @@ pub(super) async fn logs(
     Ok(([("content-type", "application/jsonl")], Body::from_stream(body)).into_response())
 }
 
-async fn own(logs: &Logs, cell: CellId, follow: bool, lines: &mpsc::Sender<Bytes>) {
-    if !follow {
-        for line in logs.tail(cell) {
-            if lines.send(json(&line)).await.is_err() {
-                return;
-            }
+async fn own(control: &Control, cell: CellId, how: How, lines: &mpsc::Sender<Bytes>) {
+    let (turn, folder) = (READERS[usize::from(how.since.is_some())].acquire().await, control.folder.clone());
+    let mut past = blocking(move || stored(&folder, cell)).await;
+    let (tail, mut news) = control.logs.follow(cell);
+    past.extend(missing(tail, &past));
+    let skipped = if how.since.is_some() { 0 } else { past.len().saturating_sub(TAIL_LINES_MAX) };
+    let past: Vec<_> =
+        past.into_iter().skip(skipped).filter(|line| Some(line.at.0) >= how.since).map(|line| json(&line)).collect();
+    let turn = (past.len() > TAIL_LINES_MAX).then_some(turn);
+    let send = async {
+        for line in past {
+            lines.send(line).await.ok()?;
         }
+        Some(())
+    };
+    let sent = if turn.is_some() { timeout(READER_MAX, send).await.ok().flatten() } else { send.await };
+    drop(turn);
+    if sent.is_none() || !how.follow {
         return;
-    }
-    let (tail, mut news) = logs.follow(cell);
-    for line in tail {
-        if lines.send(json(&line)).await.is_err() {
-            return;
-        }
     }
     loop {
         let line = tokio::select! {
@@ -133,6 +156,9 @@ struct Asked {
     /// The tenant's signature; none when he asked through his own node's socket.
     #[n(3)]
     authorization: Option<String>,
+    /// Milliseconds since the Unix epoch.
+    #[n(4)]
+    since: Option<u64>,
 }
 
 /// A request is no longer.
@@ -140,7 +166,7 @@ const ASKED_BYTES_MAX: usize = 4 << 10;
 
 /// Fetches a peer's lines until either side closes.
 async fn of_peer(mesh: &Mesh, host: NodeId, asked: &Blob, lines: &mpsc::Sender<Bytes>) {
-    let Ok(Ok(mut stream)) = tokio::time::timeout(PEER_MAX, mesh.open(host, Purpose::Logs)).await else { return };
+    let Ok(Ok(mut stream)) = timeout(PEER_MAX, mesh.open(host, Purpose::Logs)).await else { return };
     let Ok(len) = u16::try_from(asked.len()) else { return };
     let sent = async {
         stream.write_all(&len.to_be_bytes()).await?;
@@ -176,7 +202,7 @@ pub async fn serve_peers(control: Arc<Control>) {
 }
 
 async fn answer(from: NodeId, mut stream: MeshStream, control: &Control) -> std::io::Result<()> {
-    let asked = tokio::time::timeout(PEER_MAX, async {
+    let asked = timeout(PEER_MAX, async {
         let len = usize::from(stream.read_u16().await?);
         let mut asked = vec![0; len.min(ASKED_BYTES_MAX)];
         stream.read_exact(&mut asked).await?;
@@ -187,7 +213,7 @@ async fn answer(from: NodeId, mut stream: MeshStream, control: &Control) -> std:
         return stream.shutdown().await;
     }
     let (lines, mut gathered) = mpsc::channel(LINES_MAX);
-    let source = own(&control.logs, asked.cell, asked.follow, &lines);
+    let source = own(control, asked.cell, How { follow: asked.follow, since: asked.since }, &lines);
     tokio::pin!(source);
     let mut ended = false;
     loop {

@@ -1,5 +1,5 @@
 //! The paths of the control API. Each handler reads, asks the machine, and says what came of it.
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use axum::{
     Json, Router,
@@ -29,7 +29,7 @@ use super::{
     auth::{Caller, Via},
     billing, containers,
     doctor::{self, Around, Health, Relaying},
-    domains, forward,
+    domains, events, evidence, forward,
     hoster::{self, Managed},
     trees::{self, Hosted},
     tunnel, volumes,
@@ -107,10 +107,15 @@ fn openapi() -> utoipa::openapi::OpenApi {
         trees::Api::openapi(),
         access::Api::openapi(),
         domains::Api::openapi(),
+        super::sovereignty::Api::openapi(),
+        events::Api::openapi(),
+        evidence::Api::openapi(),
         hoster::Api::openapi(),
         billing::Api::openapi(),
         containers::Api::openapi(),
         volumes::Api::openapi(),
+        super::buckets::Api::openapi(),
+        super::traffic::Api::openapi(),
     ]
     .into_iter()
     .fold(Api::openapi(), utoipa::openapi::OpenApi::merge_from)
@@ -120,6 +125,7 @@ fn openapi() -> utoipa::openapi::OpenApi {
 fn on_one_node(control: &Shared) -> Router<Shared> {
     containers::routes()
         .merge(volumes::routes())
+        .merge(super::traffic::routes())
         .route_layer(middleware::from_fn_with_state(Arc::clone(control), tunnel::to_node))
 }
 
@@ -147,7 +153,9 @@ pub(super) fn guarded(control: &Shared, via: Via) -> Router<Shared> {
         .merge(access::routes())
         .merge(hoster::routes())
         .merge(billing::routes())
+        .merge(super::sovereignty::routes())
         .merge(on_one_node(control))
+        .merge(events::routes().route_layer(middleware::from_fn_with_state(Arc::clone(control), events::to_voter)))
         .merge(private_reads().route_layer(middleware::from_fn_with_state(Arc::clone(control), forward::to_member)))
         .route_layer(middleware::from_fn_with_state((Arc::clone(control), via), enter))
         // `enter` has read the body within its own bounds.
@@ -178,16 +186,21 @@ fn private_reads() -> Router<Shared> {
         .route("/v1/cells/{cell}/components/{content}", get(super::export::component))
         .route("/v1/cells/{cell}/logs", get(super::logs::logs))
         .route("/v1/cells/{cell}/terms", get(billing::terms))
+        .merge(super::buckets::routes())
         .merge(domains::routes())
+        .merge(super::sovereignty::app_routes())
 }
 
 /// The paths that peers may forward. Requests must be signed, and are not forwarded again.
 pub(super) fn peer_router(control: Shared) -> Router {
     private_reads()
         .merge(on_one_node(&control))
+        .merge(events::routes())
+        .route("/v1/apps", get(events::for_peer))
         .route("/v1/bill", post(billing::bill))
         .route_layer(middleware::from_fn_with_state((Arc::clone(&control), Via::Peer), enter))
         .route(crate::billing::PEER_PATH, post(billing::from_peer))
+        .route(evidence::PEER_PATH, get(evidence::for_peer))
         .with_state(control)
 }
 
@@ -272,18 +285,28 @@ async fn health(hoster: Option<Managed>, State(control): State<Shared>) -> Said<
 struct WhichApps {
     tenant: TenantId,
     app: Option<String>,
+    #[serde(default)]
+    health: bool,
 }
 
 /// List a tenant's apps, or look up one.
-#[utoipa::path(get, path = "/v1/apps", params(("tenant" = String, Query), ("app" = Option<String>, Query)),
+#[utoipa::path(get, path = "/v1/apps", params(("tenant" = String, Query), ("app" = Option<String>, Query),
+        ("health" = Option<bool>, Query)),
     responses((status = 200, body = Vec<api::App>)))]
-async fn apps(State(control): State<Shared>, known: Known, Query(which): Query<WhichApps>) -> Said<Vec<api::App>> {
+async fn apps(
+    State(control): State<Shared>,
+    known: Known,
+    Query(which): Query<WhichApps>,
+    parts: Parts,
+) -> Said<Vec<api::App>> {
     must_be_tenant(known, which.tenant)?;
     let command = Command::Apps { tenant: which.tenant, app: which.app };
     let Reply::Apps(apps) = ask(&control, COMMAND_MAX, command).await? else { return Err(unexpected()) };
+    let mut summaries =
+        if which.health { events::summaries(&control, which.tenant, &apps, &parts).await? } else { BTreeMap::new() };
     let shown = |app: AppShown| {
-        let AppShown { app, shadowed, cell, hosts, taken } = app;
-        api::App { app, cell: cell.to_string(), hosts, taken, shadowed }
+        let AppShown { app, shadowed, cell, hosts, taken, .. } = app;
+        api::App { app, cell: cell.to_string(), hosts, taken, shadowed, summary: summaries.remove(&cell) }
     };
     Ok(Json(apps.into_iter().map(shown).collect()))
 }
@@ -388,7 +411,7 @@ async fn read_key(
             Ok(Json(api::Value { value, version: versioned.version }))
         }
         Answer::Value(None) => Err(no(Code::NotFound, format!("there is no key {key:?}"))),
-        Answer::Keys { .. } | Answer::Description(_) | Answer::Captured(_) | Answer::Piece(_) => Err(unexpected()),
+        _ => Err(unexpected()),
     }
 }
 
@@ -426,7 +449,7 @@ async fn list_keys(
     let query = cell::Query::List { store, prefix: which.prefix, after: which.after, limit };
     match read(&control, known, cell, query).await? {
         Answer::Keys { keys, more } => Ok(Json(api::Keys { keys, more })),
-        Answer::Value(_) | Answer::Description(_) | Answer::Captured(_) | Answer::Piece(_) => Err(unexpected()),
+        _ => Err(unexpected()),
     }
 }
 

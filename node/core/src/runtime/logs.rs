@@ -8,8 +8,8 @@ use bocage_protocol::{
     id::{CellId, InstanceId},
     time::Timestamp,
 };
-use serde::{Serialize, Serializer};
-use tokio::sync::broadcast;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use tokio::sync::{Notify, broadcast};
 
 /// Lines kept of each app; the oldest go first.
 const LINES_MAX: usize = 1_000;
@@ -24,10 +24,13 @@ const BEHIND_MAX: usize = 256;
 pub trait LogSink: Send + Sync {
     /// One line, without its end.
     fn line(&self, line: LogLine);
+
+    /// A request ended because the component crashed.
+    fn crashed(&self, _cell: CellId, _error: &str) {}
 }
 
 /// One line that an instance printed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogLine {
     /// When its end was printed.
     pub at: Timestamp,
@@ -38,7 +41,7 @@ pub struct LogLine {
     /// On which stream.
     pub stream: Stream,
     /// What. Longer lines are split.
-    #[serde(serialize_with = "text")]
+    #[serde(serialize_with = "text", deserialize_with = "shared")]
     pub text: Arc<str>,
 }
 
@@ -46,8 +49,12 @@ fn text<S: Serializer>(text: &Arc<str>, s: S) -> Result<S::Ok, S::Error> {
     s.serialize_str(text)
 }
 
+fn shared<'de, D: Deserializer<'de>>(d: D) -> Result<Arc<str>, D::Error> {
+    String::deserialize(d).map(Arc::from)
+}
+
 /// One of a program's two outputs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Stream {
     /// What it has to say.
@@ -60,6 +67,7 @@ pub enum Stream {
 #[derive(Default)]
 pub struct Logs {
     apps: Mutex<Apps>,
+    printed: Notify,
 }
 
 #[derive(Default)]
@@ -67,6 +75,8 @@ struct Apps {
     by_cell: BTreeMap<CellId, Tail>,
     /// Counts lines of all apps: orders apps by when they last printed.
     printed: u64,
+    /// The first crash of each app since they were last taken.
+    crashes: BTreeMap<CellId, String>,
 }
 
 #[derive(Default)]
@@ -74,6 +84,8 @@ struct Tail {
     lines: VecDeque<LogLine>,
     bytes: usize,
     last_printed: u64,
+    /// Lines since the last [`Logs::take_new`], including those that were dropped.
+    new: usize,
     /// Made when somebody first follows.
     feed: Option<broadcast::Sender<LogLine>>,
 }
@@ -101,6 +113,27 @@ impl Logs {
         })
     }
 
+    /// Resolves once [`Self::take_new`] may have lines. For one waiter.
+    pub async fn printed(&self) {
+        self.printed.notified().await;
+    }
+
+    /// Each app's lines since the last call, and how many before them were dropped.
+    #[must_use]
+    pub fn take_new(&self) -> Vec<(Vec<LogLine>, usize)> {
+        let take = |tail: &mut Tail| {
+            let (new, kept) = (std::mem::take(&mut tail.new), tail.lines.len());
+            (tail.lines.range(kept.saturating_sub(new)..).cloned().collect(), new.saturating_sub(kept))
+        };
+        self.with(|apps| apps.by_cell.values_mut().filter(|tail| tail.new > 0).map(take).collect())
+    }
+
+    /// The first crash of each app since the last call.
+    #[must_use]
+    pub fn take_crashes(&self) -> BTreeMap<CellId, String> {
+        self.with(|apps| std::mem::take(&mut apps.crashes))
+    }
+
     fn with<T>(&self, look: impl FnOnce(&mut Apps) -> T) -> T {
         // Every change leaves the map whole, so a panic elsewhere under the lock does not spoil it.
         look(&mut self.apps.lock().unwrap_or_else(PoisonError::into_inner))
@@ -110,6 +143,15 @@ impl Logs {
 impl LogSink for Logs {
     fn line(&self, line: LogLine) {
         self.with(|apps| apps.tail(line.instance.cell).push(line));
+        self.printed.notify_one();
+    }
+
+    fn crashed(&self, cell: CellId, error: &str) {
+        self.with(|apps| {
+            if apps.crashes.len() < APPS_MAX {
+                apps.crashes.entry(cell).or_insert_with(|| error.to_owned());
+            }
+        });
     }
 }
 
@@ -132,6 +174,7 @@ impl Tail {
         if self.feed.as_ref().is_some_and(|feed| feed.send(line.clone()).is_err()) {
             self.feed = None;
         }
+        self.new += 1;
         self.bytes += line.text.len();
         self.lines.push_back(line);
         while self.lines.len() > LINES_MAX || self.bytes > BYTES_MAX {

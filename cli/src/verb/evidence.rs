@@ -1,0 +1,177 @@
+//! `bocage evidence APP`: exports, and verifies offline, the signed history of who held an app's data.
+
+use std::{collections::BTreeSet, fs::File, io::Read as _, path::PathBuf};
+
+use bocage_node::{
+    durable,
+    history::evidence::{self, EVIDENCE_BYTES_MAX, Proof, Report},
+};
+use bocage_protocol::id::TenantId;
+use clap::{Args, Subcommand};
+
+use crate::{
+    authority::{self, Owned},
+    control,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    say,
+};
+
+const SINGLE_OPERATOR: &str = "one operator could have produced these signatures alone";
+
+#[derive(Debug, Args)]
+#[command(
+    subcommand_negates_reqs = true,
+    after_help = "Examples:
+  bocage evidence shop --out shop-2027.json
+  bocage evidence verify shop-2027.json"
+)]
+pub(crate) struct Evidence {
+    #[command(subcommand)]
+    offline: Option<Offline>,
+    /// App name
+    #[arg(required = true)]
+    app: Option<String>,
+    /// The file to create [default: APP-evidence-TIME.json]
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// First confirm the voters that `bocage status` lists, as a deploy does
+    #[arg(long)]
+    confirm: bool,
+}
+
+#[derive(Debug, Subcommand)]
+enum Offline {
+    /// Check an evidence file, without a node or a key
+    Verify(Verify),
+}
+
+#[derive(Debug, Args)]
+struct Verify {
+    /// A file from `bocage evidence APP`
+    file: PathBuf,
+    /// Require this tenant, by the ID that its `bocage whoami` shows
+    #[arg(long, value_name = "ID")]
+    tenant: Option<TenantId>,
+    /// Also accept evidence that rests on one operator, as that of an app with one voter does
+    #[arg(long)]
+    allow_single_operator: bool,
+}
+
+impl Evidence {
+    pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        if let Some(Offline::Verify(verify)) = self.offline {
+            return verify.run(at);
+        }
+        let name = self.app.unwrap_or_default();
+        let now = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%3fZ");
+        let path = self.out.unwrap_or_else(|| format!("{name}-evidence-{now}.json").into());
+        // An earlier export may cover a period that the app no longer has.
+        if path.symlink_metadata().is_ok() {
+            return Err(Failure::new(Exit::Conflict, "exists", format!("{} already exists", path.display()))
+                .next("choose another file with --out"));
+        }
+        let app = Owned::find(at, &name).await?;
+        if self.confirm {
+            authority::claim(&app.control, &app.tenant, app.cell, &app.control.app_status(app.cell).await?).await;
+        }
+        let (proof, report) = fetch(&app, &name).await?;
+        durable::write(&path, evidence::write_file(&proof, &report))
+            .map_err(|error| Failure::io(format!("cannot write {}", path.display()), &error))?;
+        let mut value = serde_json::json!(report);
+        value["file"] = path.to_string_lossy().into();
+        at.say.result(&value, |_| shown(&report));
+        at.say.step(format!(
+            "Wrote {}. Anyone can check it with: bocage evidence verify FILE --tenant {}",
+            path.display(),
+            report.tenant
+        ));
+        Ok(())
+    }
+}
+
+async fn fetch(app: &Owned, name: &str) -> Result<(Proof, Report), Failure> {
+    let bytes =
+        app.control.octets(&format!("/v1/cells/{}/evidence", app.cell)).await.map_err(|failure| {
+            match failure.exit {
+                Exit::Conflict => failure
+                    .next(format!("check them in `bocage status {name}`, then run: bocage evidence {name} --confirm")),
+                _ => authority::explain_old_node(failure),
+            }
+        })?;
+    let proof: Proof = control::decode(&bytes)?;
+    let wrong = |why: String| {
+        invalid(format!("the node returned invalid evidence: {why}")).next("try another node with --node")
+    };
+    let report = proof.verify().map_err(wrong)?;
+    if (report.tenant, report.cell) != (app.tenant.id(), app.cell) {
+        return Err(wrong("it is for another app".into()));
+    }
+    Ok((proof, report))
+}
+
+impl Verify {
+    fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let (name, mut bytes) = (self.file.display(), Vec::new());
+        File::open(&self.file)
+            .and_then(|file| file.take(EVIDENCE_BYTES_MAX + 1).read_to_end(&mut bytes))
+            .map_err(|error| Failure::io(format!("cannot read {name}"), &error))?;
+        let report = if bytes.len() as u64 > EVIDENCE_BYTES_MAX {
+            Err("it is too large".into())
+        } else {
+            evidence::read_file(&bytes)
+        };
+        let report = report.map_err(|why| {
+            invalid(format!("{name} is not valid: {why}")).next("ask for the file that `bocage evidence APP` wrote")
+        })?;
+        if self.tenant.is_some_and(|tenant| tenant != report.tenant) {
+            return Err(invalid(format!("{name} is about an app of another tenant, {}", report.tenant))
+                .next("check the ID, and where the file came from"));
+        }
+        if report.single_operator && !self.allow_single_operator {
+            return Err(Failure::new(Exit::Failed, "unconfirmed", format!("{name}: {SINGLE_OPERATOR}"))
+                .next("if the app is known to have had only one, pass --allow-single-operator"));
+        }
+        at.say.result(&report, |report| format!("The signatures are valid.\n{}", shown(report)));
+        if self.tenant.is_none() {
+            say::warning("anyone can create a tenant, so compare its ID with the one you expect, or pass --tenant ID");
+        }
+        Ok(())
+    }
+}
+
+fn invalid(what: String) -> Failure {
+    Failure::new(Exit::Failed, "invalid", what)
+}
+
+fn shown(report: &Report) -> String {
+    let time = |rfc3339: &str| format!("{rfc3339:.19}").replace('T', " ");
+    let origin = match &report.origin[..] {
+        "created" => "when the app was created",
+        "upgraded" => "when its voters began to keep this history",
+        "recovered" => "when the app was recovered from one copy",
+        _ => "before which entries were dropped",
+    };
+    let rows = report.holders.iter().map(|it| {
+        [
+            it.role.clone() + if it.intermittent { " (at times)" } else { "" },
+            it.operator.clone(),
+            it.jurisdiction.clone(),
+            it.site.clone(),
+            it.node_id.short(),
+            time(&it.from),
+            it.until.as_deref().map_or_else(|| "still held".into(), time),
+        ]
+    });
+    let jurisdictions: BTreeSet<_> = report.holders.iter().map(|it| &it.jurisdiction[..]).collect();
+    let mut lines = vec![
+        format!("App {} (cell {}) of tenant {}", report.app, report.cell.short(), report.tenant),
+        format!("Complete from {}, {origin}, to {} (UTC).", time(&report.complete_since), time(&report.as_of)),
+        format!("Held in {}.\n", Vec::from_iter(jurisdictions).join(", ")),
+        say::table(["ROLE", "OPERATOR", "JURISDICTION", "SITE", "NODE", "FROM", "UNTIL"], rows),
+        format!("Signed by {} of {}:", report.signers.len(), say::counted(report.voters, "voter")),
+    ];
+    lines.extend(report.signers.iter().map(|it| format!("  {} ({})", it.operator_id, it.operator)));
+    lines.extend(report.single_operator.then(|| say::red(&format!("Note that {SINGLE_OPERATOR}."))));
+    say::lines(&lines)
+}

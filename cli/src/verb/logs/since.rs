@@ -1,0 +1,62 @@
+//! The value of `--since`.
+
+use std::str::FromStr;
+
+use bocage_protocol::quantity;
+use jiff::{Timestamp, ToSpan as _, Zoned, civil};
+
+/// Milliseconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Since(pub(crate) u64);
+
+impl FromStr for Since {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let time = parse(text.trim(), &Zoned::now())
+            .ok_or("use a duration such as 10m or 2d, or a time such as 02:14, 2027-03-10 or 2027-03-10T02:14:00Z")?;
+        Ok(Self(time.as_millisecond().try_into().unwrap_or(0)))
+    }
+}
+
+/// A time without a zone is local, and one without a date is its last occurrence.
+fn parse(text: &str, now: &Zoned) -> Option<Timestamp> {
+    if let Ok(ago) = quantity::duration(text.trim_end_matches(" ago")) {
+        return now.timestamp().saturating_sub(ago).ok();
+    }
+    if let Ok(time) = text.parse() {
+        return Some(time);
+    }
+    let local = match text {
+        "today" => now.date().into(),
+        "yesterday" => now.date().yesterday().ok()?.into(),
+        _ => text.parse::<civil::DateTime>().ok().or_else(|| {
+            let time = ["%H:%M", "%H:%M:%S"].into_iter().find_map(|format| civil::Time::strptime(format, text).ok())?;
+            now.date().to_datetime(time).checked_sub(i64::from(time > now.time()).days()).ok()
+        })?,
+    };
+    now.time_zone().to_timestamp(local).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_and_times_are_read_as_people_type_them() {
+        let now: Zoned = "2027-03-10T12:00+01:00[+01:00]".parse().unwrap();
+        for (text, utc) in [
+            ("10m", "10T10:50"),
+            ("2 hours ago", "10T09:00"),
+            ("2:14", "10T01:14"),
+            ("23:00", "09T22:00"),
+            ("yesterday", "08T23:00"),
+            ("2027-03-09", "08T23:00"),
+            ("2027-03-10 02:14:00", "10T01:14"),
+            ("2027-03-10T02:14:00.000Z", "10T02:14"),
+        ] {
+            assert_eq!(parse(text, &now), Some(format!("2027-03-{utc}Z").parse().unwrap()), "{text}");
+        }
+        assert!(["", "10", "25:00", "2027-02-30"].iter().all(|text| parse(text, &now).is_none()));
+    }
+}

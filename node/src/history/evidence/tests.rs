@@ -1,0 +1,53 @@
+use bocage_protocol::cell::fixture::hosts;
+
+use super::{fixture::proof, *};
+
+#[track_caller]
+fn rejects(proof: &Proof, reason: &str) {
+    let error = proof.verify().unwrap_err();
+    assert!(error.contains(reason), "{error}");
+}
+
+#[test]
+fn one_member_cannot_name_itself_or_its_own_nodes_the_voters() {
+    let hosts = hosts(5);
+    let (claimed, alone) = (&hosts[..3], &hosts[2..3]);
+    for voters in [alone, &hosts[2..]] {
+        rejects(&proof(claimed, &[], voters), "the history is signed by 1 of 3");
+        for endorsers in [voters, &[alone, alone].concat()[..]] {
+            rejects(&proof(claimed, endorsers, voters), "a change of voters is signed by 1 of 3");
+        }
+    }
+    let mut forged = proof(alone, &[], alone);
+    forged.claim = Signed::seal(&alone[0].keys, &forged.claim.open().unwrap());
+    rejects(&forged, "not confirmed by its tenant");
+}
+
+#[test]
+fn a_chain_through_a_single_node_is_marked() {
+    let hosts = hosts(4);
+    assert!(proof(&hosts[..1], &hosts[..1], &hosts[1..]).verify().unwrap().single_operator);
+    assert!(!proof(&hosts[..3], &hosts[..2], &hosts[1..]).verify().unwrap().single_operator);
+}
+
+#[test]
+fn signatures_do_not_transfer_to_another_history() {
+    let hosts = hosts(5);
+    let (real, other) = (proof(&hosts[..3], &hosts[..2], &hosts[1..4]), proof(&hosts[..3], &hosts[..2], &hosts[2..]));
+    rejects(&Proof { ledger: other.ledger, ..real.clone() }, "the history is not the one");
+    rejects(&Proof { handovers: other.handovers, ..real.clone() }, "a change of voters is not the one");
+    rejects(
+        &Proof { handovers: Vec::new(), attestations: real.attestations[..2].to_vec(), ..real },
+        "does not lead to",
+    );
+}
+
+#[test]
+fn a_file_survives_an_editor_but_not_an_edit() {
+    let proof = proof(&hosts(3), &[], &hosts(3));
+    let report = proof.verify().unwrap();
+    let file = write_file(&proof, &report);
+    assert_eq!(read_file(format!("\u{feff}{}", file.replace('\n', "\r\n")).as_bytes()), Ok(report));
+    assert!(read_file(file.replace("\"DE\"", "\"FR\"").as_bytes()).unwrap_err().contains("altered"));
+    assert!(read_file(file.replace("evidence/1", "evidence/2").as_bytes()).unwrap_err().contains("this version reads"));
+}

@@ -1,0 +1,220 @@
+//! An app's health in one word and one sentence.
+
+use std::collections::BTreeSet;
+
+use bocage_protocol::{
+    cell::{Cause, Description, InstanceState, LeaseInfo, Placement, history::Location},
+    id::NodeId,
+};
+
+use super::wording::{clause, copies, instances, place, plain};
+use crate::control::{
+    api,
+    events::{AppHealth, AppSummary, Move},
+};
+
+/// An app, and which of its nodes do not respond.
+pub(crate) struct View<'a> {
+    pub(crate) app: &'a Description,
+    lost: BTreeSet<NodeId>,
+}
+
+impl<'a> View<'a> {
+    /// For a description that the leader has just made.
+    pub(crate) fn of_leader(app: &'a Description) -> Self {
+        let has_progress = |replica| app.progress.iter().any(|(known, _)| *known == replica);
+        Self::new(
+            app,
+            app.members.iter().filter(|_| !app.progress.is_empty()).map(|it| (it.node, has_progress(it.replica))),
+        )
+    }
+
+    /// For a voter's own description, with the state of its connections.
+    pub(crate) fn of_voter(app: &'a Description, is_up: impl Fn(NodeId) -> bool) -> Self {
+        Self::new(app, app.voters().map(|node| (node, is_up(node))))
+    }
+
+    /// What is `seen` now overrides the recorded outages.
+    fn new(app: &'a Description, seen: impl Iterator<Item = (NodeId, bool)>) -> Self {
+        let mut lost: BTreeSet<_> = app.history().iter().flat_map(|it| &it.unreachable).copied().collect();
+        for (node, is_up) in seen {
+            if is_up {
+                lost.remove(&node);
+            } else {
+                lost.insert(node);
+            }
+        }
+        Self { app, lost }
+    }
+
+    pub(crate) fn reaches(&self, node: NodeId) -> bool {
+        !self.lost.contains(&node)
+    }
+
+    pub(crate) fn has_quorum(&self) -> bool {
+        self.reachable_voters() > self.app.voters().count() / 2
+    }
+
+    fn reachable_voters(&self) -> usize {
+        self.app.voters().filter(|voter| self.reaches(*voter)).count()
+    }
+
+    fn leases(&self) -> impl Iterator<Item = &LeaseInfo> {
+        self.app.leases.iter().filter(|it| it.retired.is_none() && self.reaches(it.node))
+    }
+
+    fn serving(&self) -> impl Iterator<Item = &LeaseInfo> {
+        self.leases().filter(|it| it.state == InstanceState::Running)
+    }
+
+    fn locations(&self) -> impl Iterator<Item = Location> {
+        self.app.members.iter().map(Location::from).chain(self.app.leases.iter().map(Location::from))
+    }
+
+    pub(crate) fn health(&self) -> AppHealth {
+        let (state, summary) =
+            self.not_serving().or_else(|| Some(("degraded", self.problem()?))).unwrap_or_else(|| {
+                let data = copies(self.reachable_voters() as u64);
+                match self.serving().filter(|it| !it.is_parked()).count() {
+                    0 => ("idle", format!("The next request starts an instance. The data has {data}.")),
+                    count => ("healthy", format!("Serving from {}, with {data} of the data.", instances(count))),
+                }
+            });
+        AppHealth { state: state.into(), summary: plain(&summary) }
+    }
+
+    fn not_serving(&self) -> Option<(&'static str, String)> {
+        let app = self.app;
+        let suspension = app.account().and_then(|it| it.suspension.as_ref()).filter(|it| it.scale.is_some());
+        Some(if app.removed.is_some() {
+            ("deleted", "The app was deleted.".into())
+        } else if !self.has_quorum() {
+            let (reachable, all) = (self.reachable_voters(), app.voters().count());
+            ("down", format!("Only {reachable} of {all} copies can be reached, too few for writes or repairs."))
+        } else if let Some(suspension) = suspension {
+            ("stopped", format!("Suspended by the billing hoster: {}.", clause(&suspension.reason)))
+        } else if app.policy.scale.max == 0 {
+            ("stopped", "The maximum is 0 instances. The data is kept.".into())
+        } else if self.serving().next().is_some() {
+            return None;
+        } else if let Some(error) = self.failure().map(str::to_owned).or_else(|| crate::hosting::last_failure(app)) {
+            ("down", format!("No instance is running: {}.", clause(&error)))
+        } else if let Some(lease) = self.leases().next() {
+            ("starting", format!("An instance is starting at {}.", place(&lease.into())))
+        } else {
+            ("down", "No instance is running, and no node has taken a new one yet.".into())
+        })
+    }
+
+    fn failure(&self) -> Option<&str> {
+        self.leases().find_map(|lease| match &lease.state {
+            InstanceState::Failed(error) => Some(error.as_str()),
+            _ => lease.served.as_ref()?.stuck.as_deref(),
+        })
+    }
+
+    /// The worst thing about an app that serves.
+    fn problem(&self) -> Option<String> {
+        let (app, reachable) = (self.app, self.reachable_voters());
+        let (wanted, min) = (app.policy.voters as usize, app.policy.scale.min as usize);
+        let at_home = self.serving().filter(|it| !app.policy.is_away(it.jurisdiction)).count();
+        let problem = if let Some(at) = self.locations().find(|it| !self.reaches(it.node)) {
+            format!("{} is not responding; {reachable} of {} copies can be reached", place(&at), app.voters().count())
+        } else if let Some(error) = self.failure() {
+            format!("release {} failed to start on a node: {}", app.current, clause(error))
+        } else if reachable < wanted {
+            format!("the data has only {reachable} of {wanted} copies")
+        } else if at_home < min {
+            format!("from only {at_home} of {}", instances(min))
+        } else if app.moves().any(|(it, _)| it.cause == Cause::Claim)
+            || app.members.iter().any(|it| it.is_misplaced(&app.policy))
+            || self.leases().any(|it| !app.policy.allows(it.jurisdiction))
+        {
+            "partly on nodes that the placement rules no longer allow".into()
+        } else {
+            return None;
+        };
+        Some(format!("Serving, but {problem}."))
+    }
+
+    pub(crate) fn moves(&self) -> Vec<Move> {
+        let moves = self.app.moves().filter_map(|(objection, node)| {
+            let at = self.locations().find(|it| it.node == node)?;
+            let placement = match objection.placement {
+                Placement::Replica(_) => "replica",
+                Placement::Instance(_) => "instance",
+            };
+            let cause = match objection.cause {
+                Cause::Cap => "cap",
+                Cause::Claim => "claim",
+            };
+            Some(Move {
+                placement: placement.into(),
+                node_id: node.to_string(),
+                operator: plain(&at.operator),
+                site: plain(&at.site.0),
+                cause: cause.into(),
+                reason: plain(&objection.reason),
+            })
+        });
+        moves.collect()
+    }
+
+    pub(crate) fn summary(&self) -> AppSummary {
+        let distinct =
+            |name: fn(Location) -> String| self.locations().map(name).collect::<BTreeSet<_>>().into_iter().collect();
+        AppSummary {
+            health: self.health(),
+            kind: api::kind(self.app).into(),
+            release: self.app.current,
+            instances: self.serving().filter(|it| !it.is_parked()).count(),
+            jurisdictions: distinct(|it| it.jurisdiction.to_string()),
+            sites: distinct(|it| it.site.0),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bocage_protocol::cell::{InstanceLoad, Objection, Objections, State, fixture};
+
+    use super::*;
+
+    fn state(lost: &[usize], change: impl FnOnce(&mut Description)) -> String {
+        let hosts = fixture::hosts(3);
+        let mut app = State::found(&fixture::genesis(&hosts)).unwrap().description();
+        app.leases[0].state = InstanceState::Running;
+        change(&mut app);
+        View::of_voter(&app, |node| lost.iter().all(|it| hosts[*it].node() != node)).health().state
+    }
+
+    #[test]
+    fn the_verdict_follows_nodes_and_instances() {
+        assert_eq!(
+            [&[][..], &[2], &[0], &[1, 2]].map(|lost| state(lost, |_| {})),
+            ["healthy", "degraded", "down", "down"]
+        );
+        assert_eq!(state(&[], |app| app.leases[0].state = InstanceState::Starting), "starting");
+        assert_eq!(state(&[], |app| app.leases[0].state = InstanceState::Failed("no".into())), "down");
+        assert_eq!(
+            state(&[], |app| app.leases[0].load = Some(InstanceLoad { concurrency_milli: 0, parked: true })),
+            "idle"
+        );
+        assert_eq!(state(&[], |app| app.policy.scale.min = 2), "degraded");
+        assert_eq!(state(&[], |app| app.policy.scale.max = 0), "stopped");
+    }
+
+    #[test]
+    fn a_lapsed_claim_degrades_an_app_and_the_cap_does_not() {
+        for (cause, expected) in [(Cause::Cap, "healthy"), (Cause::Claim, "degraded")] {
+            let against = vec![Objection { placement: Placement::Instance(1), cause, reason: "why".into() }];
+            let objections = Objections { against, made: fixture::FOUNDED };
+            let object = |app: &mut Description| {
+                app.hosting.get_or_insert_default().objections =
+                    app.voters().map(|it| (it, objections.clone())).collect();
+                assert_eq!(View::of_leader(app).moves()[0].site, "site 1");
+            };
+            assert_eq!(state(&[], object), expected);
+        }
+    }
+}

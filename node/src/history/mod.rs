@@ -1,0 +1,56 @@
+//! What happened to an app: its events, health, logs and the evidence of where it was held.
+//!
+//! The cell derives most events itself. `witness` and `crashes` add what only a daemon sees, `wording` turns events
+//! into sentences, and `webhook` delivers them.
+
+mod crashes;
+pub mod evidence;
+pub(crate) mod health;
+pub mod logs;
+pub(crate) mod webhook;
+mod witness;
+pub(crate) mod wording;
+
+use std::{sync::Arc, time::Duration};
+
+use bocage_protocol::{
+    cell::{Answer, Barrier, Query, history::Event},
+    command::{Command, Reply},
+    id::CellId,
+    refusal::{Code, Refusal},
+};
+
+use crate::{
+    handle::{Ask, NodeHandle},
+    hosting::Host,
+    runtime::{Logs, WasmRuntime},
+};
+
+/// The time for a read from any one replica.
+const READ_MAX: Duration = Duration::from_secs(10);
+
+/// The background work, which never ends.
+pub(crate) async fn run(host: Arc<Host>, output: Arc<Logs>, runtime: Arc<WasmRuntime>) {
+    tokio::join!(
+        witness::run(&host),
+        crashes::run(&host, &output),
+        webhook::run(&host, &runtime),
+        logs::run(&host, &output)
+    );
+}
+
+/// Reads from one replica, this node's if it votes. It needs no quorum, and may be stale.
+pub(crate) async fn read(node: &NodeHandle, cell: CellId, query: Query) -> Result<Answer, Refusal> {
+    let read = Command::Read { cell, barrier: Barrier::AtLeast(0), queries: vec![query] };
+    let Reply::Answered(mut answered) = node.ask(Ask::within(READ_MAX), read).await? else { return Err(unexpected()) };
+    answered.answers.pop().ok_or_else(unexpected)
+}
+
+pub(crate) async fn events(node: &NodeHandle, cell: CellId, after: u64) -> Result<Vec<Event>, Refusal> {
+    let Answer::Events(events) = read(node, cell, Query::Events(after)).await? else { return Err(unexpected()) };
+    Ok(events)
+}
+
+fn unexpected() -> Refusal {
+    Refusal::definite(Code::Unsupported, "unexpected response type from the app's replica")
+}
