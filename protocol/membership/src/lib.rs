@@ -6,3 +6,4 @@ pub mod record;
 pub mod membership;
 pub mod vigil;
 pub mod charter;
+pub mod claims;

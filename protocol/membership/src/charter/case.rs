@@ -17,6 +17,7 @@ use super::{
     motion::TEXT_BYTES_MAX,
 };
 use crate::{
+    claims::is_label,
     identity::{Envelope, Founding, Genesis, Party, Signed, Statement},
     record::CONTENT_BYTES_MAX,
 };
@@ -134,7 +135,7 @@ impl Case {
         let asks = match &motion.matter {
             Matter::Admit { operator, .. } => Some(operator.key),
             Matter::Alias { tenant, .. } => Some(check_tenant(tenant).map_err(Void::Unlawful)?),
-            Matter::Exclude { .. } | Matter::Amend(_) => None,
+            Matter::Exclude { .. } | Matter::Amend(_) | Matter::Attestor { .. } => None,
         };
         if asks.is_some_and(|key| key != signed.key()) {
             return Err(Void::Signer);
@@ -242,7 +243,7 @@ impl Case {
     pub fn invite(&self) -> Option<InviteId> {
         match &self.motion.matter {
             Matter::Admit { invite, .. } => *invite,
-            Matter::Exclude { .. } | Matter::Amend(_) | Matter::Alias { .. } => None,
+            Matter::Exclude { .. } | Matter::Amend(_) | Matter::Alias { .. } | Matter::Attestor { .. } => None,
         }
     }
 
@@ -251,7 +252,7 @@ impl Case {
     pub fn newcomer(&self) -> Option<&Genesis> {
         match &self.motion.matter {
             Matter::Admit { operator, .. } => Some(operator),
-            Matter::Exclude { .. } | Matter::Amend(_) | Matter::Alias { .. } => None,
+            Matter::Exclude { .. } | Matter::Amend(_) | Matter::Alias { .. } | Matter::Attestor { .. } => None,
         }
     }
 
@@ -260,7 +261,7 @@ impl Case {
     pub fn alias(&self) -> Option<(&str, &Genesis)> {
         match &self.motion.matter {
             Matter::Alias { name, tenant } => Some((name, &tenant.genesis)),
-            Matter::Admit { .. } | Matter::Exclude { .. } | Matter::Amend(_) => None,
+            Matter::Admit { .. } | Matter::Exclude { .. } | Matter::Amend(_) | Matter::Attestor { .. } => None,
         }
     }
 
@@ -372,7 +373,10 @@ fn lawful(motion: &Motion) -> Result<(), Void> {
         Matter::Exclude { reason, .. } if reason.len() > TEXT_BYTES_MAX => {
             return Err(Void::Unlawful("the reason is longer than 256 bytes"));
         }
-        Matter::Exclude { .. } => {}
+        Matter::Attestor { name, .. } if !is_label(name) => {
+            return Err(Void::Unlawful("the attestor's name is empty, too long or has control characters"));
+        }
+        Matter::Exclude { .. } | Matter::Attestor { .. } => {}
         Matter::Alias { name, .. } => check_alias(name).map_err(Void::Unlawful)?,
         Matter::Amend(charter) => {
             if charter.mesh != motion.mesh || charter.previous != motion.charter {

@@ -14,8 +14,8 @@ use bocage_base::{
 };
 use minicbor::{Decode, Encode};
 
-use super::{Matter, Papers, Register, Version, Void};
-use crate::identity::{Envelope, Envelopes, Founding};
+use super::{Matter, Motion, Papers, Register, Version, Void};
+use crate::identity::{Envelope, Envelopes, Founding, Signed};
 
 /// Whoever judges remembers so much of what it was shown, so that it need not be shown again; the rest is shown each time.
 pub const KEPT_BYTES_MAX: usize = 64 << 10;
@@ -67,6 +67,11 @@ impl Credentials {
         register.found(founding.clone())?;
         let amendments = known.amendments.iter().chain(&self.amendments);
         for statements in amendments.clone().chain(&self.admission) {
+            // Older replicas cannot decode such a proposal, and all replicas must reach the same result.
+            let motion = statements.first().and_then(|first| Signed::<Motion>::from(first.clone()).open().ok());
+            if motion.is_some_and(|motion| matches!(motion.matter, Matter::Attestor { .. })) {
+                return Err(Void::NoMotion.into());
+            }
             register.take(Papers { statements: statements.clone(), founding: None })?;
         }
         register.count(at);
@@ -126,7 +131,7 @@ impl Register {
     fn carried(&self, before: &Version, version: &Version) -> Option<Vec<Envelope>> {
         let amends = self.cases().filter(|case| match &case.motion.matter {
             Matter::Amend(charter) => case.motion.charter == before.hash && charter.hash() == version.hash,
-            Matter::Admit { .. } | Matter::Exclude { .. } | Matter::Alias { .. } => false,
+            Matter::Admit { .. } | Matter::Exclude { .. } | Matter::Alias { .. } | Matter::Attestor { .. } => false,
         });
         let carried = amends.filter_map(|case| Some((case.decided(&before.electors)?, case.id, case)));
         let (_, _, case) = carried.min_by_key(|(at, id, _)| (*at, *id))?;

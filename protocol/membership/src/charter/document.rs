@@ -28,7 +28,7 @@ pub struct Values {
     /// Operators admitted in any 24 hours; whoever comes later waits his turn. At least 1.
     #[n(1)]
     pub admissions_per_day: u32,
-    /// From four operators on, none gets more than so many thousandths of what its jurisdiction offers.
+    /// The cap on one owner's share of the work placed in a jurisdiction, in thousandths.
     #[n(2)]
     pub dominance_permille: u32,
     /// A new version is in force so long after it was carried: time to read it, and to leave.

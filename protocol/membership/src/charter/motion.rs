@@ -9,7 +9,7 @@
 //!   Stamp    the witness counts: together with the invite it is the ballot of each elector who signed the invite
 //! ```
 use bocage_base::{
-    id::{MeshId, NodeId, OperatorId},
+    id::{AttestorId, MeshId, NodeId, OperatorId},
     time::Timestamp,
 };
 use minicbor::{Decode, Encode};
@@ -80,6 +80,18 @@ pub enum Matter {
         /// Who asks; its key signs the motion.
         #[n(1)]
         tenant: Box<Lineage>,
+    },
+    /// Appoints or dismisses an attestor. This is not a field of [`Charter`], which older nodes would drop before they
+    /// hash it, and which their electors would approve unseen.
+    #[n(4)]
+    Attestor {
+        #[n(0)]
+        id: AttestorId,
+        /// For display only.
+        #[n(1)]
+        name: String,
+        #[n(2)]
+        appointed: bool,
     },
 }
 

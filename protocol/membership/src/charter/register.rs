@@ -6,7 +6,7 @@ use std::{
 };
 
 use bocage_base::{
-    id::{MeshId, OperatorId, TenantId},
+    id::{AttestorId, MeshId, OperatorId, TenantId},
     time::Timestamp,
 };
 
@@ -90,6 +90,7 @@ pub struct Register {
     members: BTreeMap<OperatorId, Member>,
     admitted: Admitted,
     aliases: BTreeMap<String, Alias>,
+    attestors: BTreeMap<AttestorId, String>,
     next: Option<Timestamp>,
 }
 
@@ -106,6 +107,7 @@ impl Register {
             members: BTreeMap::new(),
             admitted: Admitted::everybody(),
             aliases: BTreeMap::new(),
+            attestors: BTreeMap::new(),
             next: None,
         }
     }
@@ -137,6 +139,12 @@ impl Register {
     #[must_use]
     pub const fn aliases(&self) -> &BTreeMap<String, Alias> {
         &self.aliases
+    }
+
+    /// The appointed attestors and their names, as of the last [`Register::count`].
+    #[must_use]
+    pub const fn attestors(&self) -> &BTreeMap<AttestorId, String> {
+        &self.attestors
     }
 
     /// The versions of the charter, oldest first; the last may not be in force yet.
@@ -283,7 +291,7 @@ impl Register {
     pub(super) fn restore(&mut self, mut cases: Vec<Case>, wall: Timestamp) {
         let version = |case: &Case| match &case.motion.matter {
             Matter::Amend(charter) => charter.version,
-            Matter::Admit { .. } | Matter::Exclude { .. } | Matter::Alias { .. } => u64::MAX,
+            Matter::Admit { .. } | Matter::Exclude { .. } | Matter::Alias { .. } | Matter::Attestor { .. } => u64::MAX,
         };
         cases.sort_by_key(|case| (version(case), case.id));
         for case in cases {
@@ -335,8 +343,12 @@ impl Register {
         let admitted = Admitted::these(belongs(false), belongs(true));
         let next = versions.iter().map(|version| version.from).filter(|from| *from > wall).chain(coming).min();
         let aliases = self.names(&decided, wall);
-        let changed = admitted != self.admitted || versions != self.versions || aliases != self.aliases;
-        self.aliases = aliases;
+        let attestors = self.appointed(&decided, wall);
+        let changed = attestors != self.attestors
+            || admitted != self.admitted
+            || versions != self.versions
+            || aliases != self.aliases;
+        (self.aliases, self.attestors) = (aliases, attestors);
         (self.versions, self.decided, self.members) = (versions, decided, members);
         (self.admitted, self.next) = (admitted, next);
         changed
@@ -385,7 +397,7 @@ impl Register {
             match case.motion.matter {
                 Matter::Admit { .. } => admissions.push((at, case.id, rate)),
                 Matter::Alias { .. } => names.push((at, case.id, rate)),
-                Matter::Exclude { .. } | Matter::Amend(_) => {
+                Matter::Exclude { .. } | Matter::Amend(_) | Matter::Attestor { .. } => {
                     decided.insert(case.id, at);
                 }
             }
@@ -402,6 +414,21 @@ impl Register {
             Some((*at, *id, name, tenant))
         });
         holders(carried)
+    }
+
+    /// The attestors at `wall`. The last decision on each applies.
+    fn appointed(&self, decided: &BTreeMap<MotionId, Timestamp>, wall: Timestamp) -> BTreeMap<AttestorId, String> {
+        let passed: BTreeSet<_> = decided.iter().filter(|(_, at)| **at <= wall).map(|(id, at)| (at, id)).collect();
+        let mut attestors = BTreeMap::new();
+        for (_, motion) in passed {
+            let Matter::Attestor { id, name, appointed } = &self.cases[motion].motion.matter else { continue };
+            if *appointed {
+                attestors.insert(*id, name.clone());
+            } else {
+                attestors.remove(id);
+            }
+        }
+        attestors
     }
 
     /// Who is and was a member at `wall`, and what is about to change.
@@ -434,7 +461,7 @@ impl Register {
                         member.excluded.get_or_insert(at);
                     }
                 }
-                Matter::Amend(_) | Matter::Alias { .. } => {}
+                Matter::Amend(_) | Matter::Alias { .. } | Matter::Attestor { .. } => {}
             }
         }
         (members, coming)

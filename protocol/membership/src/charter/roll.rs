@@ -26,6 +26,7 @@ use super::{
     witness::{Count, Witness},
 };
 use crate::{
+    claims::Trust,
     identity::{Admitted, Envelope, Founding, NodeCertificate, NodeIdentity},
     membership::Draft,
     record::{CONTENT_BYTES_MAX, Keyring, Kind, Known, Scope, Shared, Subject},
@@ -241,6 +242,12 @@ impl Roll {
     #[must_use]
     pub const fn admitted(&self) -> &Admitted {
         self.register.admitted()
+    }
+
+    /// The members and attestors. [`Output::Counted`] follows each change.
+    #[must_use]
+    pub fn trust(&self) -> Trust {
+        Trust { admitted: self.admitted().clone(), attestors: self.register.attestors().clone() }
     }
 
     /// By what these operators are members, for whoever keeps no register.
@@ -504,7 +511,7 @@ impl Roll {
     fn bring(&mut self, now: Now, id: MotionId) {
         let Some(case) = self.register.case(&id) else { return };
         let kind = match case.motion.matter {
-            Matter::Amend(_) | Matter::Alias { .. } => Kind::CHARTER,
+            Matter::Amend(_) | Matter::Alias { .. } | Matter::Attestor { .. } => Kind::CHARTER,
             Matter::Admit { .. } | Matter::Exclude { .. } => Kind::OPERATOR,
         };
         let content = codec::encode(&case.papers());

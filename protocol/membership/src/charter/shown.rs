@@ -1,7 +1,10 @@
 //! What a person is shown of the roll.
 use std::collections::BTreeMap;
 
-use bocage_base::{id::OperatorId, time::Timestamp};
+use bocage_base::{
+    id::{AttestorId, OperatorId},
+    time::Timestamp,
+};
 
 use super::{Alias, Case, Charter, Counted, Member, Motion, MotionId, Papers, Register, Version};
 use crate::{
@@ -24,6 +27,8 @@ pub struct RollShown {
     pub new_keys: BTreeMap<OperatorId, PublicKey>,
     /// Whose each short name is.
     pub aliases: BTreeMap<String, Alias>,
+    /// The appointed attestors and their names.
+    pub attestors: BTreeMap<AttestorId, String>,
     /// Motions.
     pub cases: Vec<CaseShown>,
     /// Whether this node's own operator is a member.
@@ -64,6 +69,7 @@ impl RollShown {
             members: register.members().map(|(_, member)| member.clone()).collect(),
             new_keys: register.members().filter_map(|(member, _)| new_key(*member)).collect(),
             aliases: register.aliases().clone(),
+            attestors: register.attestors().clone(),
             cases: register.cases().map(|case| CaseShown::of(case, register)).collect(),
             counts: register.admitted().counts(&operator),
         }

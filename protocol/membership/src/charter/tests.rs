@@ -617,3 +617,20 @@ fn of_what_a_peer_shows_only_an_admission_that_was_carried_is_taken() {
     assert_eq!(cases_after(vec![request.envelope().clone()]), 0);
     assert_eq!(cases_after(vec![request.envelope().clone(), story.ballot(&request, "alder", true)]), 1);
 }
+
+#[test]
+fn a_majority_appoints_and_dismisses_an_attestor_without_changing_the_charters_hash() {
+    let mut story = Story::of(&["alder", "birch", "cornel"]);
+    let before = story.charter().hash();
+    for appointed in [true, false] {
+        let matter = Matter::Attestor { id: bocage_base::id::AttestorId([1; 32]), name: "audit".into(), appointed };
+        assert_eq!(story.take(&story.motion("mallow", matter.clone()), Vec::new()), Err(Void::Signer));
+        let motion = story.motion("alder", matter);
+        story.carried(&motion, &["alder", "mallow"]);
+        assert_eq!(story.register.attestors().is_empty(), appointed);
+        story.carried(&motion, &["birch"]);
+        assert_eq!(story.register.attestors().is_empty(), !appointed);
+        story.later(1);
+    }
+    assert_eq!(story.charter().hash(), before);
+}

@@ -199,7 +199,7 @@ impl Membership {
         (self.own.version, self.own.stored.floor) = (now.wall.0, 0);
         for record in taken {
             match record.body.kind {
-                Kind::OPERATOR | Kind::CHARTER => self.ended(now, record),
+                Kind::OPERATOR | Kind::CHARTER | Kind::CLAIM => self.ended(now, record),
                 _ => self.verdict_expired(now, &record),
             }
         }

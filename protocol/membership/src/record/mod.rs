@@ -61,6 +61,11 @@ impl Kind {
     pub const OPERATOR: Self = Self(6);
     /// The founding of the mesh, or a motion about the charter. Content: `charter::Papers`.
     pub const CHARTER: Self = Self(7);
+    /// The placements that a node witnesses, from which operators' shares are computed. Its content is in `shares`.
+    pub const HOLDINGS: Self = Self(8);
+    /// An attestor's claim. Content: `claims::Publication`. Older nodes relay this kind and the previous one unread, so
+    /// both keep the limits of unknown kinds.
+    pub const CLAIM: Self = Self(9);
     /// A party has changed its key. Content: [`KeyWord`], as of the next two. Published by whoever holds it.
     pub const LINEAGE: Self = Self(16);
     /// An operator has revoked a node, or explained what it said.
@@ -86,6 +91,8 @@ impl std::fmt::Debug for Kind {
             Self::BINDING => "Binding",
             Self::OPERATOR => "Operator",
             Self::CHARTER => "Charter",
+            Self::HOLDINGS => "Holdings",
+            Self::CLAIM => "Claim",
             Self::LINEAGE => "Lineage",
             Self::RULING => "Ruling",
             Self::CONTRADICTION => "Contradiction",
