@@ -1,5 +1,10 @@
 import js from '@eslint/js';
 import globals from 'globals';
 
-// Components see the globals of a service worker.
-export default [js.configs.recommended, { languageOptions: { globals: globals.serviceworker } }];
+export default [
+  js.configs.recommended,
+  // Components see the globals of a service worker.
+  { ignores: ['cli/dashboard/**'], languageOptions: { globals: globals.serviceworker } },
+  { files: ['cli/dashboard/assets/**/*.js'], languageOptions: { globals: globals.browser } },
+  { files: ['cli/dashboard/**/*.mjs'], languageOptions: { globals: globals.nodeBuiltin } },
+];

@@ -54,6 +54,14 @@ pub(crate) struct Session {
 }
 
 impl Remote {
+    /// The first endpoint as `--node` accepts it, with the node's id if that is pinned.
+    pub(crate) fn to_argument(&self) -> String {
+        match self.endpoints.first() {
+            Some((address, Some(node))) => format!("https://{node}@{address}"),
+            _ => self.to_string(),
+        }
+    }
+
     pub(crate) fn of(endpoints: &[Endpoint]) -> Self {
         let endpoints = endpoints.iter().take(ENDPOINTS_MAX).map(|it| (it.address.clone(), Some(it.node))).collect();
         Self { endpoints, state: Mutex::default() }

@@ -80,6 +80,15 @@ impl Target {
         Self::Unix(if path.is_dir() { socket_of(path) } else { path.to_owned() })
     }
 
+    /// As `--node` accepts it.
+    pub(crate) fn to_argument(&self) -> String {
+        match self {
+            Self::Unix(path) => format!("unix:{}", path.display()),
+            Self::Tcp(address) => address.clone(),
+            Self::Https(remote) => remote.to_argument(),
+        }
+    }
+
     pub(crate) fn mesh(access: &Access) -> Self {
         Self::Https(Arc::new(Remote::of(&access.endpoints)))
     }

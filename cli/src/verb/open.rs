@@ -13,6 +13,7 @@ use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
     manifest::Found,
+    say::Say,
 };
 
 #[derive(Debug, Args)]
@@ -54,20 +55,19 @@ impl Open {
         };
         let address = Address { app, host, url };
         at.say.result(&address, |address| format!("{}\n", address.url));
-        if self.no_browser {
-            return Ok(());
-        }
-        let browser = std::env::var_os("BROWSER").filter(|it| !it.is_empty()).unwrap_or_else(|| "xdg-open".into());
-        // Not awaited, because a browser may run until its window closes.
-        let started = Command::new(&browser)
-            .arg(&address.url)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn();
-        if let Err(error) = started {
-            at.say.step(format!("Cannot start {}: {error}. Open the URL yourself, or set BROWSER.", browser.display()));
+        if !self.no_browser {
+            in_browser(&address.url, at.say);
         }
         Ok(())
+    }
+}
+
+pub(super) fn in_browser(url: &str, say: Say) {
+    let browser = std::env::var_os("BROWSER").filter(|it| !it.is_empty()).unwrap_or_else(|| "xdg-open".into());
+    // Not awaited, because a browser may run until its window closes.
+    let started =
+        Command::new(&browser).arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+    if let Err(error) = started {
+        say.step(format!("Cannot start {}: {error}. Open the URL yourself, or set BROWSER.", browser.display()));
     }
 }

@@ -4,7 +4,7 @@ use std::{
     fs,
     io::{Read as _, Seek as _, SeekFrom},
     path::{Path, PathBuf},
-    process::Stdio,
+    process::{ExitStatus, Stdio},
     time::{Duration, Instant},
 };
 
@@ -68,21 +68,10 @@ impl Farm {
         }))
     }
 
-    /// The next node that ends, and how.
-    pub(super) async fn next_death(&mut self) -> (usize, String) {
-        loop {
-            for (number, grown) in self.children.iter_mut().enumerate().filter(|(_, grown)| !grown.gone) {
-                if let Ok(Some(status)) = grown.child.try_wait() {
-                    grown.gone = true;
-                    return (number, status.to_string());
-                }
-            }
-            tokio::time::sleep(LOOK_EVERY * 5).await;
-        }
-    }
-
-    pub(super) fn living(&self) -> usize {
-        self.children.iter().filter(|grown| !grown.gone).count()
+    /// Collects a node that has ended, and says how it did.
+    pub(super) fn reap(&mut self, number: usize) -> Option<ExitStatus> {
+        let grown = self.children.get_mut(number).filter(|grown| !grown.gone)?;
+        grown.child.try_wait().ok()?.inspect(|_| grown.gone = true)
     }
 
     /// Stops all, in order if they let us.
@@ -158,15 +147,15 @@ fn tail(log: &Path) -> String {
     text
 }
 
-/// What ends a demo in the foreground.
-pub(super) struct Interrupts {
+/// What ends a demo or a dashboard in the foreground.
+pub(crate) struct Interrupts {
     interrupt: unix::Signal,
     terminate: unix::Signal,
     hang_up: unix::Signal,
 }
 
 impl Interrupts {
-    pub(super) fn listen() -> Result<Self, Failure> {
+    pub(crate) fn listen() -> Result<Self, Failure> {
         let listen = |kind| signal(kind).map_err(|error| Failure::io("cannot install signal handlers", &error));
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,
@@ -176,7 +165,7 @@ impl Interrupts {
     }
 
     /// Waits for one.
-    pub(super) async fn next(&mut self) {
+    pub(crate) async fn next(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}

@@ -10,19 +10,23 @@ mod farm;
 mod runners;
 mod raise;
 pub(crate) mod record;
+pub(super) mod dashboard;
+mod site;
 mod stop;
 
 use std::{
     fmt::Write as _,
     fs,
     path::{Path, PathBuf},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use bocage_node::settings::wall;
 use clap::{Args, Subcommand};
 use farm::Farm;
-use record::Record;
+pub(super) use farm::Interrupts;
+use record::{NodeRecord, Record};
+use serde::Serialize;
 
 use crate::{
     failure::{Exit, Failure},
@@ -38,6 +42,7 @@ use crate::{
     after_help = "Examples:
   bocage demo                                  run until Ctrl-C
   bocage demo --detach --dir /tmp/demo         run in the background
+  bocage demo stop-site paris                  watch the app move
   bocage demo stop --dir /tmp/demo"
 )]
 pub(crate) struct Demo {
@@ -51,6 +56,24 @@ pub(crate) struct Demo {
 enum Then {
     /// Stop a demo and keep its data, so that `bocage demo --dir` can resume it
     Stop(stop::Stop),
+    /// Kill the nodes of one site, as a power cut would
+    StopSite(site::Site),
+    /// Start a site's stopped nodes again
+    StartSite(site::Site),
+}
+
+/// The record, and the link that is too private to be saved in it.
+#[derive(Serialize)]
+struct Running<'a> {
+    #[serde(flatten)]
+    record: &'a Record,
+    dashboard: Option<String>,
+}
+
+impl Running<'_> {
+    fn link(&self) -> String {
+        self.dashboard.as_ref().map(|url| format!("\nDashboard: {}\n", say::bold(url))).unwrap_or_default()
+    }
 }
 
 #[derive(Debug, Args)]
@@ -74,6 +97,8 @@ impl Demo {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         match self.then {
             Some(Then::Stop(stop)) => stop.run(at).await,
+            Some(Then::StopSite(site)) => site.stop(at).await,
+            Some(Then::StartSite(site)) => site.start(at).await,
             None => self.start.run(at).await,
         }
     }
@@ -85,9 +110,10 @@ impl Start {
         let dir = self.place()?;
         let before = Record::load(&dir)?;
         if let Some(before) = before.as_ref().filter(|before| before.is_running()) {
-            return self.runs_already(before, at);
+            return self.runs_already(before, at).await;
         }
-        let mut interrupted = farm::Interrupts::listen()?;
+        dashboard::stop(&dir);
+        let mut interrupted = Interrupts::listen()?;
         let mut farm = Farm::default();
         let raised = tokio::select! {
             raised = async {
@@ -105,11 +131,12 @@ impl Start {
                 return Err(failure);
             }
         };
+        let running = Running { record: &record, dashboard: dashboard::ensure(&record.dir, at).await };
         let took = began.elapsed().as_secs_f64();
         if at.say.is_json() {
-            say::json(&record);
+            say::json(&running);
         } else {
-            say::to_stdout(&welcome(&record, took));
+            say::to_stdout(&(welcome(&record, took) + &running.link()));
             at.say.step(say::dim(&try_this(&record)));
         }
         if self.detach {
@@ -120,8 +147,12 @@ impl Start {
             return Ok(());
         }
         at.say.step("Press Ctrl-C to stop.");
-        stay(&record, &mut farm, &mut interrupted, at.say).await;
-        farm.stop().await;
+        tokio::select! {
+            () = stay(&record, &mut farm, at.say) => {}
+            () = interrupted.next() => {}
+        }
+        dashboard::stop(&record.dir);
+        farm::stop_all(&record.reloaded().nodes).await;
         let dir = record.dir.display();
         at.say.step(format!("Stopped.\nTo resume: bocage demo --dir {dir}\nTo delete: rm -r {dir}"));
         Err(interruption())
@@ -144,7 +175,7 @@ impl Start {
         Ok(dir)
     }
 
-    fn runs_already(&self, record: &Record, at: &Invocation) -> Result<(), Failure> {
+    async fn runs_already(&self, record: &Record, at: &Invocation) -> Result<(), Failure> {
         let dir = record.dir.display();
         if !self.detach {
             let what = format!("a demo is already running in {dir}");
@@ -153,10 +184,11 @@ impl Start {
             )));
         }
         at.say.step(format!("A demo is already running in {dir}."));
-        at.say.result(record, table);
+        let running = Running { record, dashboard: dashboard::ensure(&record.dir, at).await };
+        at.say.result(&running, |running| table(record) + &running.link());
         for node in record.nodes.iter().filter(|node| !node.is_alive()) {
             let name = &node.operator;
-            at.say.step(format!("{name} is down. To restart it: bocage node run --dir {dir}/{name}"));
+            at.say.step(format!("{name} is down. To restart it: bocage demo start-site {name} --dir {dir}"));
         }
         Ok(())
     }
@@ -166,25 +198,25 @@ fn interruption() -> Failure {
     Failure::new(Exit::Interrupted, "interrupted", "the demo has stopped")
 }
 
-/// Says which node died, and goes on, until the person has had enough.
-async fn stay(record: &Record, farm: &mut Farm, interrupted: &mut farm::Interrupts, say: Say) {
-    loop {
-        let (number, how) = tokio::select! {
-            died = farm.next_death() => died,
-            () = interrupted.next() => return,
-        };
-        let left = farm.living();
-        let Some(node) = record.nodes.get(number) else { continue };
-        say.step(format!(
-            "{} ({}, {}) exited: {how}. {} still running. Check the app: bocage status guestbook",
-            say::bold(&node.operator),
-            node.jurisdiction,
-            node.site,
-            say::counted(left, "node"),
-        ));
-        if left == 0 {
-            return;
+/// Reports each node that exits, until none is left.
+async fn stay(record: &Record, farm: &mut Farm, say: Say) {
+    let mut before = vec![true; record.nodes.len()];
+    while before.contains(&true) {
+        tokio::time::sleep(Duration::from_millis(250)).await;
+        let now: Vec<_> = record.reloaded().nodes.iter().map(NodeRecord::is_alive).collect();
+        for (number, node) in record.nodes.iter().enumerate() {
+            if before.get(number) > now.get(number) {
+                say.step(format!(
+                    "{} ({}, {}) exited{}. {} still running. Check the app: bocage status guestbook",
+                    say::bold(&node.operator),
+                    node.jurisdiction,
+                    node.site,
+                    farm.reap(number).map(|how| format!(": {how}")).unwrap_or_default(),
+                    say::counted(now.iter().filter(|alive| **alive).count(), "node"),
+                ));
+            }
         }
+        before = now;
     }
 }
 

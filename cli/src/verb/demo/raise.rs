@@ -121,8 +121,12 @@ async fn start(record: &mut Record, farm: &mut Farm) -> Result<(), Failure> {
     // From here on `demo stop` finds them.
     record.save()?;
     record::remember(&record.dir);
+    until_ready(&record.nodes, farm).await
+}
+
+pub(super) async fn until_ready(nodes: &[NodeRecord], farm: &mut Farm) -> Result<(), Failure> {
     let began = Instant::now();
-    for (number, node) in record.nodes.iter().enumerate() {
+    for (number, node) in nodes.iter().enumerate() {
         while !is_ready(node).await {
             if let Some(failure) = farm.failed(number)? {
                 return Err(failure);

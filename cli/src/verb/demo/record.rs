@@ -75,6 +75,11 @@ impl Record {
         })
     }
 
+    /// With the processes that `demo start-site` has started since.
+    pub(super) fn reloaded(&self) -> Self {
+        Self::load(&self.dir).ok().flatten().unwrap_or_else(|| self.clone())
+    }
+
     pub(super) fn save(&self) -> Result<(), Failure> {
         let text = serde_json::to_string_pretty(self).expect("a record is plain JSON");
         let path = self.dir.join(FILE);
@@ -103,7 +108,7 @@ impl NodeRecord {
     }
 }
 
-fn runs_in(pid: u32, dir: &Path) -> bool {
+pub(super) fn runs_in(pid: u32, dir: &Path) -> bool {
     let told = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     told.split(|byte| *byte == 0).any(|word| word == dir.as_os_str().as_encoded_bytes())
 }

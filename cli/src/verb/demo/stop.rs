@@ -5,7 +5,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::{
-    farm,
+    dashboard, farm,
     record::{self, Record},
 };
 use crate::{
@@ -22,16 +22,21 @@ pub(crate) struct Stop {
 }
 
 impl Stop {
-    pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let record = match &self.dir {
+    pub(super) fn find(&self) -> Result<Record, Failure> {
+        match &self.dir {
             Some(dir) => Record::load(dir)?.ok_or_else(|| {
                 Failure::new(Exit::NotFound, "no-demo", format!("no demo found in {}", dir.display()))
-                    .next("pass the demo's directory with --dir, or omit the flag to stop the newest running demo")
-            })?,
+                    .next("pass the demo's directory with --dir, or omit the flag to use the newest running demo")
+            }),
             None => record::newest_running().ok_or_else(|| {
                 Failure::new(Exit::NotFound, "no-demo", "no demo is running").next("start one: bocage demo")
-            })?,
-        };
+            }),
+        }
+    }
+
+    pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let record = self.find()?;
+        dashboard::stop(&record.dir);
         let stopped = farm::stop_all(&record.nodes).await;
         let dir = record.dir.display().to_string();
         let said = format!("{} stopped. To resume: bocage demo --dir {dir}", say::counted(stopped, "node"));

@@ -1,0 +1,48 @@
+// Numbers and times as the pages show them.
+
+const HOURS_PER_MONTH = 730;
+const regions = new Intl.DisplayNames('en', { type: 'region' });
+const dates = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium' });
+const clocks = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+
+export const number = (value, digits = 0) => value.toLocaleString('en', { maximumFractionDigits: digits });
+export const counted = (count, noun) => `${number(count)} ${noun}${count === 1 ? '' : 's'}`;
+export const percent = (fraction) => `${number(fraction * 100, 1)}%`;
+export const cores = (millis) => `${number(millis / 1000, 3)} ${millis === 1000 ? 'core' : 'cores'}`;
+export const short = (id) => id.slice(0, 8);
+export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+export const country = (code) => (/^[A-Z]{2}$/.test(code) ? regions.of(code) : code);
+export const date = (ms) => dates.format(ms);
+export const clock = (ms) => clocks.format(ms);
+export const time = (ms) => `${date(ms)}, ${clock(ms)}`;
+export const sum = (items, value) => items.reduce((total, item) => total + value(item), 0);
+export const distinct = (items) => [...new Set(items)];
+export const appLink = (name, tab = '') => `#/apps/${encodeURIComponent(name)}${tab && `/${tab}`}`;
+
+export function latency(ms) {
+  if (ms === null) return '–';
+  return ms < 1000 ? `${number(ms, ms < 10 ? 1 : 0)} ms` : `${number(ms / 1000, 1)} s`;
+}
+
+export function bytes(value) {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
+  const power = Math.min(Math.floor(Math.log2(value || 1) / 10), units.length - 1);
+  return `${number(value / 1024 ** power, 1)} ${units[power]}`;
+}
+
+export function duration(ms) {
+  if (ms < 60_000) return `${number(ms / 1000)} s`;
+  return ms < 3_600_000 ? `${number(ms / 60_000)} min` : `${number(ms / 3_600_000, 1)} h`;
+}
+
+/** `micros` are millionths of the main unit. Small amounts keep their digits, so that they do not look free. */
+export function money(micros, currency) {
+  const digits = micros < 100_000 && { maximumFractionDigits: 6 };
+  return (micros / 1e6).toLocaleString('en', { style: 'currency', currency, ...digits });
+}
+
+/** An offer's hourly price, in millionths of the minor unit, as the monthly price that `offer set` accepts. */
+export function monthlyPrice(hourly, currency) {
+  const digits = new Intl.NumberFormat('en', { style: 'currency', currency }).resolvedOptions().maximumFractionDigits;
+  return `${(Math.round((hourly * HOURS_PER_MONTH) / 1e6) / 10 ** digits).toFixed(digits)} ${currency}`;
+}

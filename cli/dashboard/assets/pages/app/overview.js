@@ -1,0 +1,97 @@
+// An app's health, and where it runs and why.
+import { html } from '../../vendor/libraries.min.js';
+import { bytes, capital, distinct, time } from '../../lib/format.js';
+import { useQuery } from '../../lib/hooks.js';
+import { Card, Empty, Notice, mono, muted, place, prose } from '../../ui/basics.js';
+import { SiteMap } from '../../ui/map.js';
+import { stateBadge, toneOf } from '../../ui/state.js';
+import { Table } from '../../ui/table.js';
+import { sitesOf } from '../mesh.js';
+import { RecentEvents } from './events.js';
+import { Traffic } from './traffic.js';
+
+const SURVIVES = {
+  nothing: 'This placement survives no failure.',
+  operator: 'Placed to survive the loss of any one operator.',
+  site: 'Placed to survive the loss of any one operator or site.',
+  jurisdiction: 'Placed to survive the loss of any one operator, site or country.',
+};
+const LEGEND = { good: 'Serves', info: 'Holds a copy', idle: 'Unused', bad: 'Down' };
+
+const WHY = ['Why here', (it) => muted(capital(it.why)), 'wide'];
+const INSTANCES = [
+  ['Operator', place, 'narrow'],
+  ['Instance', (it) => `#${it.number}${it.release ? `, release ${it.release}` : ''}`, 'narrow'],
+  ['State', (it) => html`${stateBadge(it.state)}<small>${it.reason}</small>`],
+  WHY,
+];
+const SERVICES = [
+  ['Service', (it) => `${it.name} #${it.instance}`],
+  ['State', (it) => stateBadge(it.state)],
+  ['Last exit', (it) => it.last_exit],
+  ['Memory', (it) => bytes(it.memory_bytes), 'end'],
+  ['Restarts', (it) => it.restarts, 'end'],
+];
+const JOBS = [
+  ['Job', (it) => it.name],
+  ['Schedule', (it) => mono(it.schedule)],
+  ['Next run', (it) => it.next_ms && time(it.next_ms)],
+  ['Last result', (it) => it.result],
+];
+
+function PlacementMap({ instances, replicas }) {
+  const mesh = useQuery({ command: 'mesh status' }, 5000).data?.nodes ?? [];
+  const isServing = (it) => ['running', 'parked'].includes(it.state);
+  const marks = [
+    ...instances.map((it) => ({ ...it, tone: it.state === 'unreachable' ? 'bad' : isServing(it) ? 'good' : 'info' })),
+    ...replicas.map((it) => ({ ...it, tone: it.reachable === false ? 'bad' : 'info' })),
+    ...mesh.map((it) => ({ ...it, tone: it.down ? 'bad' : 'idle' })),
+  ];
+  const sites = sitesOf(marks).map((site) => ({ ...site, tone: site.nodes[0].tone }));
+  return html`<${Card} title="Where it runs"><${SiteMap} sites=${sites} legend=${LEGEND} /><//>`;
+}
+
+function Verdict({
+  status: {
+    health,
+    last_failure,
+    evictions,
+    billing: { suspension },
+  },
+}) {
+  const warnings = [
+    ...distinct(evictions).map((it) => `Evicted by ${it}`),
+    ...(suspension ? [`Suspended from ${time(suspension.from_ms)}: ${suspension.reason}`] : []),
+  ];
+  return html`
+    ${health && html`<${Notice} tone=${toneOf(health.state)}>${prose(health.summary)}<//>`}
+    ${last_failure && html`<${Notice} tone="bad" title="The last start failed"><pre>${last_failure}</pre><//>`}
+    ${warnings.map((it) => html`<${Notice} tone="warn">${it}<//>`)}`;
+}
+
+const optional = (title, columns, rows) =>
+  rows.length > 0 && html`<${Card} title=${title}><${Table} columns=${columns} rows=${rows} /><//>`;
+
+export function Overview({ status }) {
+  const [cell] = status.cells;
+  const replicas = [
+    ['Operator', place, 'narrow'],
+    ['Role', (it) => (it.node_id === cell.leader ? 'Leader' : capital(it.role)), 'narrow'],
+    ['State', (it) => stateBadge(it.reachable === false ? 'unreachable' : 'up')],
+    WHY,
+  ];
+  const none = html`<${Empty} icon="power" title="No instances" text="Use Scale to start a stopped app." />`;
+  return html`
+    <${Verdict} status=${status} />
+    <div class="split">
+      <${PlacementMap} instances=${status.instances} replicas=${cell.replicas} />
+      <${RecentEvents} app=${status.app} />
+    </div>
+    <${Traffic} app=${status.app} />
+    <${Card} title="Instances"><${Table} columns=${INSTANCES} rows=${status.instances} empty=${none} /><//>
+    ${optional('Services', SERVICES, status.services)}
+    <${Card} title="Copies of its data" hint=${SURVIVES[cell.grade]}>
+      <${Table} columns=${replicas} rows=${cell.replicas} />
+    <//>
+    ${optional('Scheduled jobs', JOBS, status.cron)}`;
+}

@@ -1,0 +1,213 @@
+// The dashboard as its users see it, against a real demo. Containers and volumes need root.
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import {
+  act,
+  assertServes,
+  audit,
+  background,
+  bocage,
+  busybox,
+  button,
+  card,
+  cleanUp,
+  dialog,
+  eventually,
+  json,
+  openDashboard,
+  page,
+  problems,
+  see,
+  submit,
+  visit,
+  write,
+} from './harness.mjs';
+
+const MARKUP = '<b id=markup>"&amp;</b>';
+let demo;
+
+before(async () => (demo = await json('demo', '--detach', '--dir=demo')));
+after(cleanUp);
+
+function scenario(name, steps) {
+  test(name, async () => {
+    await page.goto(demo.dashboard);
+    await steps();
+    assert.deepEqual(problems.splice(0), []);
+  });
+}
+
+async function assertMarkupIsText() {
+  await see(MARKUP);
+  assert.equal(await page.locator('#markup').count(), 0);
+}
+
+async function tabTo(target) {
+  await target.waitFor();
+  for (let presses = 0; !(await target.evaluate((it) => it.matches(':focus'))); presses++) {
+    assert(presses < 40, 'Tab reaches it');
+    await page.keyboard.press('Tab');
+  }
+}
+
+scenario('a site is uploaded, replaced and rolled back', async () => {
+  write('my site/été #1/a+b.txt', 'nested');
+  for (const text of ['one', 'two']) {
+    const fields = { Directory: write('my site/index.html', text), 'App name': 'blog' };
+    await act('Upload a site', fields, "bocage deploy 'my site' --name blog");
+    await assertServes('blog', '', text);
+  }
+  await assertServes('blog', `${encodeURIComponent('été #1')}/a+b.txt`, 'nested');
+  await page.getByRole('link', { name: 'blog' }).click();
+  await page.getByRole('link', { name: 'Releases' }).click();
+  await act('Roll back to release 1', {}, 'bocage rollback blog --to 1');
+  await assertServes('blog', '', 'one');
+  await see('Rollback to 1');
+  await audit('releases');
+});
+
+scenario('an image is deployed after a mistake, and gets a secret', async () => {
+  const Image = await busybox();
+  await submit('Deploy an image', { Image, 'App name': MARKUP }, `--name '${MARKUP}'`);
+  await dialog.getByRole('alert').waitFor();
+  await audit('dialog');
+  await page.keyboard.press('Escape');
+  await act('Deploy an image', { Image, 'App name': 'web' }, `bocage deploy --image ${Image} --name web`);
+  await assertServes('web', '', 'hello');
+  await visit('apps/web/secrets');
+  await act('Set a secret', { Name: 'TOKEN', Value: 'a $b\né' }, /^bocage secrets set web TOKEN$/);
+  assert.equal(await bocage('exec', 'web', '--', 'sh', '-c', 'printf %s "$TOKEN"'), 'a $b\né');
+  await see('TOKEN');
+  await audit('secrets');
+  await submit('Restart web', {}, 'bocage restart web');
+  await page.keyboard.press('Escape');
+  await eventually(async () => assert.equal((await json('status', 'web')).releases.length, 2));
+});
+
+scenario('logs are live, and a snapshot is restored', async () => {
+  const container = `image = '${await busybox()}'\ncommand = '>/tmp/log; tail -f /tmp/log & exec httpd -vvf -h /www'`;
+  write('notes.toml', `app = 'notes'\n[container]\n${container}\n[volumes.data]\npath = '/www'\nsize = '8 MiB'`);
+  await bocage('deploy', 'notes.toml');
+  await visit('apps/notes/volumes');
+  const [id] = (await act('Take a snapshot', {}, 'bocage volumes snapshot notes')).match(/\d+/);
+  await visit('apps/notes/logs');
+  await see('response:200');
+  await bocage('exec', 'notes', '--', 'sh', '-c', `echo '${MARKUP}' | tee /tmp/log /www/index.html`);
+  await assertServes('notes', '', MARKUP);
+  await assertMarkupIsText();
+  await audit('logs');
+  await visit('apps/notes/volumes');
+  await act(`Restore snapshot ${id}`, {}, `bocage volumes restore notes ${id} --yes`);
+  await assertServes('notes', '', 'hello');
+  await audit('volumes');
+  await visit('apps/notes');
+  await see('Running', card('Services'));
+});
+
+scenario('an app is scaled with the keyboard alone', async () => {
+  for (const target of [page.getByRole('link', { name: 'guestbook' }), button('Scale guestbook')]) {
+    await tabTo(target);
+    await page.keyboard.press('Enter');
+  }
+  await tabTo(dialog.getByLabel('Maximum'));
+  await page.keyboard.type('9\n');
+  await see('Done', dialog);
+  await page.keyboard.press('Escape');
+  await button('Scale guestbook').and(page.locator(':focus')).waitFor();
+  await see('3 to 9 instances');
+});
+
+scenario('an app moves when its site stops', async () => {
+  const { site } = (await json('status', 'guestbook')).instances.find((it) => it.jurisdiction === 'FR');
+  await visit('apps/guestbook');
+  await submit(`Stop ${site}`, {}, `bocage demo stop-site ${site}`);
+  await page.getByRole('img', { name: `${site}: Down` }).waitFor();
+  await see('Running', card('Instances').getByRole('row', { name: site === 'paris' ? 'lyon' : 'paris' }));
+  await assertServes('guestbook', 'entries', '[]');
+  await page.getByRole('img', { name: /Requests over time. Overall: [1-9]/ }).waitFor();
+  await audit('overview');
+  await visit('apps/guestbook/events');
+  await see(new RegExp(`${site}.*stopped responding`));
+  await audit('events');
+  await visit('mesh');
+  await submit(`Restore ${site}`, {}, `bocage demo start-site ${site}`);
+  await see('5 of 5');
+  await see('cap of 40%');
+  await audit('mesh');
+});
+
+scenario('the reports show the mesh’s data', async () => {
+  await visit('buckets');
+  await see('bocage bucket create');
+  await bocage('bucket', 'create', 'photos');
+  for (const [path, text] of Object.entries({
+    apps: 'Healthy',
+    'apps/guestbook/domains': 'Bocage local CA',
+    'apps/guestbook/cost': '€',
+    buckets: 'photos',
+    bill: 'guestbook',
+    earnings: 'By tenant',
+    diagnostics: 'falkenstein, Germany',
+  })) {
+    await visit(path);
+    await see(text);
+    await audit(path.split('/').pop());
+  }
+});
+
+scenario('a hoster changes the offer, invites and votes', async () => {
+  await visit('node');
+  await page.getByLabel('Act as operator').selectOption('cornel');
+  await see('cornel · falkenstein');
+  await act('Change the offer', { 'Price per core': '4.50 EUR' }, "bocage offer set --cpu-price '4.50 EUR' --dir");
+  await see('4.50 EUR per core');
+  assert.match(await act('Invite a tenant', {}, 'bocage tenant invite'), /bocage login bocage-tenant-/);
+  await audit('node');
+  await bocage('charter', 'amend', '--admissions=7', '--dir=demo/birch');
+  await visit('governance');
+  await see('Admissions per day: from 24 to 7');
+  await audit('governance');
+  await act('Vote yes: Amend the charter', {}, 'bocage charter vote');
+  await see('2 of 3 needed');
+  assert.match(await act('Invite an operator', {}, 'bocage mesh invite'), /bocage node join bocage-invite-/);
+});
+
+scenario('a lone node is unreachable, starts and drains, and its names stay text', async () => {
+  const listeners = ['--port=0', '--edge=127.0.0.1:0', '--control=127.0.0.1:0'];
+  await bocage(
+    'node',
+    'init',
+    '--dir=lone',
+    '--found=lone',
+    `--name=${MARKUP}`,
+    '--jurisdiction=FR',
+    '--site=hall',
+    ...listeners,
+  );
+  await openDashboard('--dir=lone');
+  await see('The node is unreachable');
+  await see('bocage node run');
+  await audit('unreachable');
+  background('node', 'run', '--dir=lone');
+  await see('No apps yet');
+  await audit('empty');
+  for (const path of [`apps/${encodeURIComponent(MARKUP)}`, 'mesh', 'governance', 'node']) {
+    await visit(path);
+    await page.reload();
+    await assertMarkupIsText();
+  }
+  await act('Drain', {}, 'bocage node drain --deadline 10m --dir lone');
+  await see('Draining since');
+  await act('End the drain', {}, 'bocage node drain --undo');
+  await see('CPU reserved');
+});
+
+scenario('on a phone, a tenant without a node is told what to do', async () => {
+  const server = await openDashboard('--node=./absent.sock');
+  await page.setViewportSize({ width: 360, height: 800 });
+  await button('Menu').click();
+  await page.getByRole('link', { name: 'Earnings' }).click();
+  await see('bocage node join INVITE');
+  server.kill();
+  await see('The dashboard is no longer running');
+});

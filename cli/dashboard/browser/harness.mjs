@@ -1,0 +1,141 @@
+// A fresh home directory, the real binary ($BOCAGE) and Chromium ($CHROMIUM, or the one on PATH).
+// With $SCREENSHOTS set to a directory, every audited page is saved there.
+import assert from 'node:assert/strict';
+import { execFile, execSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import AxeBuilder from '@axe-core/playwright';
+import { chromium } from 'playwright-core';
+
+const PATIENCE_MS = 90_000;
+const VIEWS = { phone: [360, 'light'], dark: [1360, 'dark'], light: [1360, 'light'] };
+
+const inRepository = (path) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
+const binary = process.env.BOCAGE ?? inRepository('target/debug/bocage');
+const home = mkdtempSync(join(tmpdir(), 'bocage-browser-'));
+const { PATH, BOCAGE_DASHBOARD_ASSETS, SCREENSHOTS } = process.env;
+const asUser = { cwd: home, env: { PATH, BOCAGE_DASHBOARD_ASSETS, HOME: home, XDG_DATA_HOME: join(home, 'data') } };
+const execute = async (program, args) => (await promisify(execFile)(program, args, asUser)).stdout;
+const children = [];
+
+export const bocage = (...args) => execute(binary, args);
+export const json = async (...args) => JSON.parse(await bocage(...args, '--output=json'));
+
+export function background(...args) {
+  children.push(spawn(binary, args, { ...asUser, stdio: ['ignore', 'pipe', 'ignore'] }));
+  return children.at(-1);
+}
+
+/** Returns the file's directory. */
+export function write(name, text) {
+  const path = join(home, name);
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text);
+  return dirname(path);
+}
+
+export async function busybox() {
+  await execute(inRepository('cli/tests/images/build'), ['images', 'busybox']);
+  return `oci:${home}/images/busybox:latest`;
+}
+
+export async function eventually(check) {
+  for (const deadline = Date.now() + PATIENCE_MS; ; await sleep(500)) {
+    try {
+      return await check();
+    } catch (error) {
+      if (Date.now() > deadline) throw error;
+    }
+  }
+}
+
+export async function assertServes(app, path, expected) {
+  await eventually(async () => {
+    const { url } = await json('open', app, '--no-browser');
+    assert.equal((await execute('curl', ['-sf', '-m10', '--noproxy', '*', url + path])).trim(), expected);
+  });
+}
+
+const browser = await chromium.launch({
+  executablePath: process.env.CHROMIUM ?? String(execSync('command -v chromium')).trim(),
+  args: [
+    '--disable-background-networking',
+    '--disable-component-update',
+    '--disable-sync',
+    '--disable-quic',
+    '--disable-gpu',
+  ],
+});
+const context = await browser.newContext({ viewport: { width: 1360, height: 800 }, reducedMotion: 'reduce' });
+export const page = await context.newPage();
+page.setDefaultTimeout(PATIENCE_MS);
+
+/** Failed audits, script errors, CSP violations and requests to anything but the dashboard. */
+export const problems = [];
+page.on('pageerror', (error) => problems.push(error.stack));
+page.on('console', (it) => it.type() === 'error' && !it.text().includes('net::ERR_') && problems.push(it.text()));
+page.on('request', (it) => it.url().startsWith('http://127.0.0.1:') || problems.push(it.url()));
+
+export async function openDashboard(...args) {
+  const child = background('dashboard', '--no-open', ...args);
+  await page.goto(String(await once(child.stdout, 'data')).trim());
+  return child;
+}
+
+export async function cleanUp() {
+  await browser.close();
+  children.forEach((child) => child.kill('SIGKILL'));
+  await bocage('demo', 'stop', '--dir=demo');
+  rmSync(home, { recursive: true, maxRetries: 5 });
+}
+
+export const visit = (path) => page.goto(`${page.url().split('#')[0]}#/${path}`);
+export const button = (name) => page.getByRole('button', { name, exact: true });
+export const card = (name) => page.locator('section', { has: page.getByRole('heading', { name, exact: true }) });
+export const dialog = page.getByRole('dialog');
+export const see = (text, within = page.getByRole('main')) => within.getByText(text).first().waitFor();
+
+/** Opens an action, fills in its fields, checks its CLI equivalent and submits it. */
+export async function submit(name, fields, command) {
+  await button(name).click();
+  for (const [label, value] of Object.entries(fields)) {
+    const field = dialog.getByLabel(label, { exact: true });
+    await (label === 'Directory' ? field.setInputFiles(value) : field.fill(value));
+  }
+  await see(command, dialog);
+  await dialog.locator('[type=submit]').click();
+}
+
+/** Also waits for success, and returns what the dialog then says. */
+export async function act(name, fields, command) {
+  await submit(name, fields, command);
+  const outcome = await dialog.locator('.notice').innerText();
+  assert.match(outcome, /^Done/);
+  await button('Close').click();
+  return outcome;
+}
+
+/** Checks the page with axe, and that nothing is cut off, at phone width and in both themes. */
+export async function audit(name) {
+  await page.locator('.loading').first().waitFor({ state: 'detached' });
+  for (const [view, [width, colorScheme]] of Object.entries(VIEWS)) {
+    await page.setViewportSize({ width, height: 800 });
+    await page.emulateMedia({ colorScheme });
+    await page.locator(`html[style*=${colorScheme}]`).waitFor();
+    const { violations } = await new AxeBuilder({ page }).options({ preload: false }).setLegacyMode().analyze();
+    const found = violations.flatMap((it) => it.nodes.map((node) => `${node.html} ${node.failureSummary}`));
+    const cut = await page
+      .locator('html, .card, dialog')
+      .evaluateAll((all) =>
+        all.filter((it) => it.scrollWidth > it.clientWidth).map((it) => `too wide: ${it.innerText.slice(0, 40)}`),
+      );
+    problems.push(...[...found, ...cut].map((it) => `${name} (${view}): ${it}`));
+    if (SCREENSHOTS)
+      await page.screenshot({ path: join(SCREENSHOTS, `${name}-${view}.png`), fullPage: true, caret: 'initial' });
+  }
+}
