@@ -19,6 +19,6 @@ pub use batch::{BATCH_BYTES_MAX, verify_batch};
 pub use error::{Error, Result};
 pub use hash::{Hash, Owner};
 pub use local::{Builder, Local};
-pub use store::{Quota, Reader, Store, Writer};
+pub use store::{ChunkSet, Collection, Quota, Reader, Store, Writer};
 pub use transfer::{Progress, STALL_MAX, pull, pull_for, serve};
 pub use tree::{CHUNK_BYTES_MAX, Chunk, FILES_MAX, File, PATH_BYTES_MAX, TREE_BYTES_MAX, Tree};

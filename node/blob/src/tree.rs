@@ -176,7 +176,8 @@ impl File {
 impl Chunk {
     pub(crate) const ENCODED_BYTES: usize = 36;
 
-    pub(crate) fn of(owner: Owner, data: &[u8]) -> Self {
+    #[must_use]
+    pub fn of(owner: Owner, data: &[u8]) -> Self {
         let size = u32::try_from(data.len()).expect("chunks are bounded");
         Self { hash: Hash(blake3::keyed_hash(&owner.0, data).into()), size }
     }

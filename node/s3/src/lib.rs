@@ -1,0 +1,53 @@
+//! S3 buckets over a replicated key-value index and replicated chunks. See `docs/design/buckets.md`.
+//!
+//! ```text
+//!   HTTP ─► Endpoint ──Call──► Gateway ─┬─► Cell: the index
+//!                                       └──Message──► a Replica on each voter: the chunks
+//! ```
+//!
+//! The daemon supplies consensus and transport through [`Cell`] and [`Backend`].
+#![forbid(unsafe_code)]
+
+mod api;
+mod client;
+mod gateway;
+mod replica;
+mod cell;
+mod wire;
+mod model;
+mod checksum;
+mod lifecycle;
+mod policy;
+mod status;
+pub mod error;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub use api::{Body, Credential, Endpoint, REGION, access_key_id, error_response, peek_form};
+pub use cell::{Cell, Members, Node, Row, Value};
+pub use error::{Error, Result};
+pub use gateway::{Gateway, INDEX_BYTES_MAX, Limits};
+pub use replica::{Health, Replica};
+pub use s3s::path::check_bucket_name as is_bucket_name;
+pub use status::{Summary, summarise};
+pub use wire::{Backend, Call, Data, MESSAGE_BYTES_MAX, Message, Reply};
+
+/// Runs this crate's own parsers on untrusted bytes, and returns whether any accepts them.
+#[doc(hidden)]
+#[must_use]
+pub fn fuzz(bytes: &[u8]) -> bool {
+    [
+        wire::decode::<Call>(bytes).is_ok(),
+        wire::decode::<Message>(bytes).is_ok(),
+        wire::decode::<Reply>(bytes).is_ok(),
+        policy::Policy::parse("bucket", bytes).is_ok(),
+        api::form::Form::parse(bytes).key_id.is_some(),
+    ]
+    .contains(&true)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

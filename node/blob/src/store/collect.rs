@@ -29,7 +29,7 @@ impl Collector {
         pins
     }
 
-    fn active_pins(&self, owner: Owner) -> Vec<Arc<Mutex<Marks>>> {
+    pub(super) fn active_pins(&self, owner: Owner) -> Vec<Arc<Mutex<Marks>>> {
         lock(&self.writers).iter().filter(|(other, _)| *other == owner).filter_map(|(_, pins)| pins.upgrade()).collect()
     }
 }
@@ -102,7 +102,7 @@ impl Sweep<'_> {
         }
         let mut candidates = Vec::new();
         for pack in shared.packs.list(self.owner)? {
-            candidates.extend(self.survivors(pack)?.map(|live| (batch::size_bytes(&live), pack)));
+            candidates.extend(self.store.survivors(pack, &self.marks)?.map(|live| (batch::size_bytes(&live), pack)));
         }
         // The emptiest packs go first, to make room for rewriting the others.
         candidates.sort_unstable();
@@ -114,7 +114,7 @@ impl Sweep<'_> {
             if !self.mark()? {
                 return Ok(false);
             }
-            if let Some(live) = self.survivors(pack)? {
+            if let Some(live) = self.store.survivors(pack, &self.marks)? {
                 *freed += shared.packs.compact(pack, &live)?;
             }
         }
@@ -131,12 +131,14 @@ impl Sweep<'_> {
         }
         Ok(true)
     }
+}
 
+impl Store {
     /// The pack's live chunks, if it is worth compacting.
-    fn survivors(&self, pack: PackId) -> Result<Option<Vec<Chunk>>> {
-        let (bytes, mut live) = self.store.0.packs.contents(pack)?;
-        let pins = self.store.0.collector.active_pins(self.owner);
-        live.retain(|chunk| self.marks.contains(chunk) || pins.iter().any(|pins| lock(pins).contains(chunk)));
+    pub(super) fn survivors(&self, pack: PackId, marks: &Marks) -> Result<Option<Vec<Chunk>>> {
+        let (bytes, mut live) = self.0.packs.contents(pack)?;
+        let pins = self.0.collector.active_pins(pack.owner);
+        live.retain(|chunk| marks.contains(chunk) || pins.iter().any(|pins| lock(pins).contains(chunk)));
         let garbage = bytes.saturating_sub(batch::size_bytes(&live) as u64);
         Ok((live.is_empty() || garbage * 100 >= bytes * GARBAGE_PERCENT_MIN).then_some(live))
     }

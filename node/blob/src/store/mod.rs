@@ -7,6 +7,7 @@ mod upload;
 mod reader;
 mod writer;
 mod collect;
+mod set;
 mod catalog;
 mod packs;
 mod index;
@@ -24,6 +25,7 @@ use self::collect::Collector;
 use self::layout::Layout;
 use self::packs::Packs;
 pub use self::reader::Reader;
+pub use self::set::{ChunkSet, Collection};
 pub use self::writer::Writer;
 use crate::{Chunk, Hash, Owner, Result, Tree};
 

@@ -38,6 +38,10 @@ impl Packs {
         self.epoch.load(Ordering::SeqCst)
     }
 
+    pub(super) fn last_number(&self) -> u64 {
+        self.last_number.load(Ordering::Relaxed)
+    }
+
     /// The chunks that are not stored, in order and without repetitions.
     pub(super) fn missing(&self, owner: Owner, chunks: impl Iterator<Item = Chunk>) -> Result<Vec<Chunk>> {
         self.with(|index| {

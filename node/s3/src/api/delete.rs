@@ -1,0 +1,84 @@
+//! `DeleteObject` and `DeleteObjects`.
+
+use futures::{StreamExt as _, stream};
+use s3s::{S3Request, dto};
+
+use super::Api;
+use crate::{
+    Result,
+    cell::ROWS_MAX,
+    client::Client,
+    error::ensure,
+    gateway::{Condition, Mutation},
+    model::{self, Version},
+};
+
+/// Keys in one `DeleteObjects`, as in S3.
+const DELETES_MAX: usize = 1_000;
+
+pub(super) async fn delete_object(
+    api: &Api,
+    S3Request { input, .. }: S3Request<dto::DeleteObjectInput>,
+) -> Result<dto::DeleteObjectOutput> {
+    let target = dto::ObjectIdentifier {
+        key: input.key,
+        version_id: input.version_id,
+        e_tag: input.if_match.and_then(dto::ETagCondition::into_etag),
+        last_modified_time: input.if_match_last_modified_time,
+        size: input.if_match_size,
+    };
+    let deleted = delete(&api.client(&input.bucket), target, input.bypass_governance_retention == Some(true)).await?;
+    Ok(dto::DeleteObjectOutput {
+        delete_marker: deleted.delete_marker,
+        version_id: deleted.version_id.or(deleted.delete_marker_version_id),
+        ..Default::default()
+    })
+}
+
+pub(super) async fn delete_objects(
+    api: &Api,
+    S3Request { input, .. }: S3Request<dto::DeleteObjectsInput>,
+) -> Result<dto::DeleteObjectsOutput> {
+    let (client, bypass) = (&api.client(&input.bucket), input.bypass_governance_retention == Some(true));
+    let dto::Delete { objects, quiet } = input.delete;
+    ensure!((1..=DELETES_MAX).contains(&objects.len()), MalformedXML, "Name 1 to {DELETES_MAX} objects.");
+    client.bucket().await?;
+    let each = |target: dto::ObjectIdentifier| async move { (delete(client, target.clone(), bypass).await, target) };
+    let (mut results, mut deleted, mut errors) =
+        (stream::iter(objects).map(each).buffered(ROWS_MAX), Vec::new(), Vec::new());
+    while let Some((result, dto::ObjectIdentifier { key, version_id, .. })) = results.next().await {
+        match result {
+            Ok(object) => deleted.push(object),
+            Err(error) => errors.push(dto::Error {
+                code: Some(error.code().as_str().into()),
+                message: error.message().map(Into::into),
+                key: Some(key),
+                version_id,
+            }),
+        }
+    }
+    Ok(dto::DeleteObjectsOutput {
+        deleted: (quiet != Some(true)).then_some(deleted),
+        errors: Some(errors),
+        ..Default::default()
+    })
+}
+
+async fn delete(client: &Client, target: dto::ObjectIdentifier, bypass: bool) -> Result<dto::DeletedObject> {
+    let dto::ObjectIdentifier { key, version_id, e_tag, last_modified_time, size } = target;
+    let condition = Condition {
+        matches: e_tag.map(dto::ETag::into_value),
+        size,
+        modified_ms: last_modified_time.as_ref().map(model::millis),
+        ..Condition::default()
+    };
+    let version = Version::parse(version_id.as_deref())?;
+    let object = client.mutate(Mutation::Delete { key: key.clone(), version, condition, bypass }).await?;
+    let marker = object.filter(|it| it.is_marker).map(|it| it.version_id());
+    Ok(dto::DeletedObject {
+        delete_marker: marker.is_some().then_some(true),
+        delete_marker_version_id: marker,
+        key: Some(key),
+        version_id,
+    })
+}

@@ -1,0 +1,221 @@
+//! `GetObject`, `HeadObject` and `GetObjectAttributes`.
+
+use std::ops::Range;
+
+use futures::TryStreamExt as _;
+use http::{HeaderMap, StatusCode};
+use s3s::{S3Request, dto, s3_error};
+
+use super::{Api, list::page_size, lock, pairs, set, text};
+use crate::{
+    Result,
+    checksum::fields,
+    client::Client,
+    error::{self, ensure},
+    lifecycle::Rules,
+    model::{self, Bucket, Content, Object, Version},
+    policy::Policy,
+};
+
+/// The conditional headers of a read, or of a copy's source.
+pub(super) struct Conditions {
+    pub(super) matches: Option<dto::ETagCondition>,
+    pub(super) none_match: Option<dto::ETagCondition>,
+    pub(super) modified_since: Option<dto::Timestamp>,
+    pub(super) unmodified_since: Option<dto::Timestamp>,
+}
+
+/// Moves fields between two `s3s` types that share them.
+macro_rules! convert {
+    ($from:ident => $to:ident: $($field:ident)+) => {
+        dto::$to { $($field: $from.$field,)+ ..Default::default() }
+    };
+}
+
+pub(super) async fn get_object(api: &Api, request: S3Request<dto::GetObjectInput>) -> Result<dto::GetObjectOutput> {
+    let (client, version) = (api.client(&request.input.bucket), Version::parse(request.input.version_id.as_deref())?);
+    let (bucket, object) = client.object(&request.input.key, version).await?;
+    if request.credentials.is_none() {
+        check_public(&request, &bucket, object.as_ref())?;
+    }
+    let (object, input) = (existing(object, version)?, request.input);
+    let conditions = Conditions {
+        matches: input.if_match,
+        none_match: input.if_none_match,
+        modified_since: input.if_modified_since,
+        unmodified_since: input.if_unmodified_since,
+    };
+    if !conditions.is_modified(&object.content)? {
+        return Err(not_modified(&object));
+    }
+    let (content, size) = (object.content.clone(), object.content.extent.size);
+    let range = input.range.filter(|_| text(&request.headers, "if-range").is_none_or(|it| is_validator(it, &content)));
+    let part = select(&client, &content, range, input.part_number).await?;
+    let range = part.clone().unwrap_or(0..size);
+    let mut output = dto::GetObjectOutput {
+        content_length: Some((range.end - range.start).cast_signed()),
+        content_range: part.filter(|it| !it.is_empty()).map(|it| format!("bytes {}-{}/{size}", it.start, it.end - 1)),
+        parts_count: input.part_number.and(content.multipart).map(|(_, count)| count.into()),
+        version_id: bucket.versioning.map(|_| object.version_id()),
+        expiration: Rules::of(&bucket)?.header(&input.key, &object).filter(|_| version == Version::Current),
+        ..describe(object)
+    };
+    if input.checksum_mode.is_some() && range == (0..size) {
+        output.checksum_type = content.show_checksum(fields!(output));
+    }
+    if request.method != http::Method::HEAD {
+        let frames = client.read(content.extent, range).await?.map_ok(http_body::Frame::data);
+        output.body = Some(s3s::Body::http_body_unsync(http_body_util::StreamBody::new(frames)).into());
+    }
+    Ok(output)
+}
+
+pub(super) async fn head_object(api: &Api, request: S3Request<dto::HeadObjectInput>) -> Result<dto::HeadObjectOutput> {
+    let request = request.map_input(|input| {
+        convert!(input => GetObjectInput: bucket key version_id range part_number checksum_mode
+            if_match if_none_match if_modified_since if_unmodified_since)
+    });
+    let output = get_object(api, request).await?;
+    Ok(convert!(output => HeadObjectOutput: accept_ranges cache_control content_disposition content_encoding
+        content_language content_length content_range content_type e_tag expiration expires last_modified metadata
+        object_lock_legal_hold_status object_lock_mode object_lock_retain_until_date parts_count version_id
+        checksum_crc32 checksum_crc32c checksum_crc64nvme checksum_sha1 checksum_sha256 checksum_type))
+}
+
+pub(super) async fn get_object_attributes(
+    api: &Api,
+    S3Request { input, .. }: S3Request<dto::GetObjectAttributesInput>,
+) -> Result<dto::GetObjectAttributesOutput> {
+    let client = api.client(&input.bucket);
+    let (bucket, object) = find(&client, &input.key, input.version_id.as_deref()).await?;
+    let wants = |name| input.object_attributes.iter().any(|list| list.as_str().split(',').any(|it| it.trim() == name));
+    let (content, mut checksum, mut object_parts) = (&object.content, dto::Checksum::default(), None);
+    checksum.checksum_type = content.show_checksum(fields!(checksum));
+    if let Some((_, count)) = content.multipart.filter(|_| wants("ObjectParts")) {
+        let (after, limit) = (input.part_number_marker.unwrap_or(0), page_size(input.max_parts)?);
+        let parts = (1..).zip(client.children(content.extent).await?).filter(|(number, _)| *number > after).take(limit);
+        let parts: Vec<_> = parts
+            .map(|(number, it)| dto::ObjectPart {
+                part_number: Some(number),
+                size: Some(it.size.cast_signed()),
+                ..Default::default()
+            })
+            .collect();
+        let last = parts.last().and_then(|part| part.part_number);
+        object_parts = Some(dto::GetObjectAttributesParts {
+            is_truncated: Some(last.is_some_and(|last| last < count.into())),
+            max_parts: limit.try_into().ok(),
+            next_part_number_marker: last,
+            part_number_marker: Some(after),
+            parts: Some(parts),
+            total_parts_count: Some(count.into()),
+        });
+    }
+    Ok(dto::GetObjectAttributesOutput {
+        checksum: (wants("Checksum") && content.checksum.is_some()).then_some(checksum),
+        e_tag: wants("ETag").then(|| content.etag()),
+        object_size: wants("ObjectSize").then(|| content.size()),
+        storage_class: wants("StorageClass").then(super::list::standard),
+        last_modified: Some(content.modified()),
+        version_id: bucket.versioning.map(|_| object.version_id()),
+        object_parts,
+        ..Default::default()
+    })
+}
+
+/// A version that is not a delete marker.
+pub(super) async fn find(client: &Client, key: &str, version: Option<&str>) -> Result<(Bucket, Object)> {
+    let version = Version::parse(version)?;
+    let (bucket, object) = client.object(key, version).await?;
+    Ok((bucket, existing(object, version)?))
+}
+
+fn existing(object: Option<Object>, version: Version) -> Result<Object> {
+    let or_no_key = |error| if version == Version::Current { error::no_key() } else { error };
+    let object = object.ok_or_else(|| or_no_key(s3_error!(NoSuchVersion, "The specified version does not exist.")))?;
+    if !object.is_marker {
+        return Ok(object);
+    }
+    let (mut error, mut headers) =
+        (or_no_key(s3_error!(MethodNotAllowed, "The version is a delete marker.")), HeaderMap::new());
+    set(&mut headers, "content-type", "application/xml");
+    set(&mut headers, "x-amz-delete-marker", "true");
+    set(&mut headers, "x-amz-version-id", &object.version_id());
+    error.set_headers(headers);
+    Err(error)
+}
+
+fn check_public(request: &S3Request<dto::GetObjectInput>, bucket: &Bucket, object: Option<&Object>) -> Result {
+    let (input, policy) = (&request.input, Policy::of(&request.input.bucket, bucket));
+    let by_policy = input.version_id.is_none() && policy.may_read(&input.key);
+    ensure!(
+        by_policy || object.map_or(policy.lists, |it| it.attributes.is_public),
+        AccessDenied,
+        "The object is not public."
+    );
+    // Otherwise a link could have any public object served as HTML.
+    let overrides = pairs(request.uri.query().unwrap_or_default()).any(|(name, _)| name.starts_with("response-"));
+    ensure!(!overrides, InvalidRequest, "Only a signed request can override response headers.");
+    Ok(())
+}
+
+impl Conditions {
+    /// RFC 9110, 13.2.2.
+    pub(super) fn is_modified(&self, content: &Content) -> Result<bool> {
+        let is = |condition: &dto::ETagCondition| condition.as_etag().is_none_or(|etag| etag.weak_cmp(&content.etag()));
+        let is_unchanged = |since: &dto::Timestamp| content.modified() <= *since;
+        if self.matches.as_ref().map(is).or(self.unmodified_since.as_ref().map(is_unchanged)) == Some(false) {
+            return Err(error::precondition());
+        }
+        Ok(self.none_match.as_ref().map(is).or(self.modified_since.as_ref().map(is_unchanged)) != Some(true))
+    }
+}
+
+fn is_validator(text: &str, content: &Content) -> bool {
+    text.parse().ok() == Some(content.etag())
+        || dto::Timestamp::parse(dto::TimestampFormat::HttpDate, text).ok() == Some(content.modified())
+}
+
+fn not_modified(object: &Object) -> crate::Error {
+    let (mut error, mut headers) = (s3_error!(NotModified), HeaderMap::new());
+    set(&mut headers, "etag", &format!("\"{}\"", object.content.etag().value()));
+    if let Some(value) = &object.attributes.cache_control {
+        set(&mut headers, "cache-control", value);
+    }
+    error.set_headers(headers);
+    error
+}
+
+/// The requested bytes, or `None` for all.
+async fn select(
+    client: &Client,
+    content: &Content,
+    range: Option<dto::Range>,
+    part: Option<i32>,
+) -> Result<Option<Range<u64>>> {
+    let Some(number) = part else { return Ok(range.map(|range| range.check(content.extent.size)).transpose()?) };
+    ensure!(range.is_none(), InvalidRequest, "Give either Range or partNumber.");
+    let parts = if content.multipart.is_some() { client.children(content.extent).await? } else { vec![content.extent] };
+    let missing =
+        || error::custom(StatusCode::RANGE_NOT_SATISFIABLE, "InvalidPartNumber", "The object has no such part.");
+    let (part, before) =
+        usize::try_from(number).ok().and_then(|number| parts.get(..number)?.split_last()).ok_or_else(missing)?;
+    let start = before.iter().map(|it| it.size).sum();
+    Ok(Some(start..start + part.size))
+}
+
+fn describe(Object { content, attributes, .. }: Object) -> dto::GetObjectOutput {
+    dto::GetObjectOutput {
+        accept_ranges: Some("bytes".into()),
+        e_tag: Some(content.etag()),
+        last_modified: Some(content.modified()),
+        content_type: attributes.content_type.or_else(|| Some("binary/octet-stream".into())),
+        expires: attributes.expires_ms.map(model::timestamp),
+        metadata: Some(attributes.metadata.into_iter().collect()),
+        tag_count: attributes.tags.len().try_into().ok().filter(|count| *count > 0),
+        object_lock_legal_hold_status: attributes.legal_hold.map(lock::hold_status),
+        object_lock_mode: attributes.retention.map(lock::mode),
+        object_lock_retain_until_date: attributes.retention.map(|it| model::timestamp(it.until_ms)),
+        ..convert!(attributes => GetObjectOutput: cache_control content_disposition content_encoding content_language)
+    }
+}

@@ -1,0 +1,119 @@
+//! What a bucket needs from its cell and from the transport.
+
+use bocage_blob::{Chunk, Owner};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use minicbor::{Decode, Encode};
+use s3s::s3_error;
+
+use crate::{Data, Message, Reply, Result, error, model::Extent, wire::Query};
+
+/// Rows in one read or write of a cell.
+pub(crate) const ROWS_MAX: usize = 64;
+/// A page of a scan ends once its values exceed this.
+const PAGE_BYTES_MAX: usize = 1 << 20;
+
+pub type Node = [u8; 32];
+
+/// A key of the index.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct Row {
+    #[n(0)]
+    pub table: String,
+    #[n(1)]
+    pub key: String,
+}
+
+#[derive(Clone, Debug)]
+pub struct Value {
+    pub bytes: Bytes,
+    /// The log index of its last write.
+    pub version: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Members {
+    /// Nearest first.
+    pub voters: Vec<Node>,
+    pub learners: Vec<Node>,
+}
+
+/// Reads return their log index. They are at least as new as `seen`, and linearizable without it.
+pub trait Cell: Send + Sync + 'static {
+    /// Keys the chunks' hashes.
+    fn id(&self) -> [u8; 32];
+
+    fn get(&self, seen: Option<u64>, rows: Vec<Row>) -> BoxFuture<'_, Result<(u64, Vec<Option<Value>>)>>;
+
+    /// In order, up to `limit` keys of `prefix.table` that start with `prefix.key`.
+    fn list(
+        &self,
+        seen: Option<u64>,
+        prefix: Row,
+        after: Option<String>,
+        limit: u32,
+    ) -> BoxFuture<'_, Result<(u64, Vec<String>)>>;
+
+    /// Sets or deletes the rows atomically if the first has the version `expected`, and then returns their new version.
+    fn write(&self, expected: u64, rows: Vec<(Row, Option<Bytes>)>) -> BoxFuture<'_, Result<Option<u64>>>;
+
+    fn members(&self) -> Members;
+
+    /// Every node that may write, by a linearizable read.
+    fn gateways(&self) -> BoxFuture<'_, Result<Vec<Node>>>;
+
+    /// Must end in bounded time. `to` may be this node.
+    fn send(&self, to: Node, message: Message) -> BoxFuture<'_, Result<Reply>>;
+}
+
+impl dyn Cell {
+    pub(crate) async fn query(&self, seen: Option<u64>, query: Query) -> Result<Reply> {
+        match query {
+            Query::Get(rows) => {
+                let (index, values) = self.get(seen, rows).await?;
+                Ok(Reply::Values(index, values.into_iter().map(|it| Some(Data(it?.bytes))).collect()))
+            }
+            Query::Scan { prefix, after, limit } => self.scan(seen, prefix, after, limit).await,
+        }
+    }
+
+    async fn scan(&self, seen: Option<u64>, prefix: Row, after: Option<String>, limit: u32) -> Result<Reply> {
+        let (mut index, keys) = self.list(seen, prefix.clone(), after, limit).await?;
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        for keys in keys.chunks(ROWS_MAX) {
+            let wanted = keys.iter().map(|key| Row { table: prefix.table.clone(), key: key.clone() }).collect();
+            let (read_at, values) = self.get(Some(index), wanted).await?;
+            index = read_at;
+            for (key, value) in keys.iter().zip(values).filter_map(|(key, value)| Some((key, value?.bytes))) {
+                bytes += value.len();
+                rows.push((key.clone(), Data(value)));
+                if bytes > PAGE_BYTES_MAX {
+                    return Ok(Reply::Page { index, rows, next: Some(key.clone()) });
+                }
+            }
+        }
+        Ok(Reply::Page { index, rows, next: keys.last().filter(|_| keys.len() == limit as usize).cloned() })
+    }
+
+    /// The nearest intact copy. `None`: a quorum answered, and no node that answered has one.
+    pub(crate) async fn fetch(&self, extent: Extent) -> Result<Option<Bytes>> {
+        let Members { voters, learners } = self.members();
+        let mut answers = 0;
+        for node in voters.iter().chain(&learners) {
+            match self.send(*node, Message::Get(extent)).await {
+                Ok(Reply::Data(Data(data))) if Chunk::of(Owner(self.id()), &data) == extent.chunk() => {
+                    return Ok(Some(data));
+                }
+                Ok(_) => answers += usize::from(voters.contains(node)),
+                Err(_) => {}
+            }
+        }
+        if answers > voters.len() / 2 { Ok(None) } else { Err(error::unavailable("The bucket's nodes do not answer.")) }
+    }
+
+    pub(crate) async fn load(&self, extent: Extent) -> Result<Bytes> {
+        self.fetch(extent)
+            .await?
+            .ok_or_else(|| s3_error!(InternalError, "No reachable node has an intact copy of this object."))
+    }
+}

@@ -1,0 +1,81 @@
+//! Quorum writes of chunks.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
+
+use bocage_blob::{Chunk, Owner};
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use tokio::sync::Semaphore;
+
+use super::Gateway;
+use crate::{Data, Error, Members, Message, Node, Result, error, lock, model::Extent};
+
+/// Acknowledged chunks that a node is still sending to slower replicas. Beyond it, those fetch them later.
+const LAGGING_BYTES_MAX: usize = 16 << 20;
+/// What a small chunk counts for, so that their number is bounded too.
+const LAGGING_BYTES_MIN: u32 = 16 << 10;
+
+static LAGGING: Semaphore = Semaphore::const_new(LAGGING_BYTES_MAX);
+
+/// Marks a replica as behind if its copy fails or is cancelled.
+struct Pending {
+    node: Option<Node>,
+    hints: Arc<Mutex<BTreeMap<Node, bool>>>,
+}
+
+impl Drop for Pending {
+    fn drop(&mut self) {
+        lock(&self.hints).extend(self.node.map(|node| (node, true)));
+    }
+}
+
+impl Gateway {
+    pub(super) async fn store(&self, session: u64, data: Data) -> Result<Extent> {
+        let Chunk { hash, size } = Chunk::of(Owner(self.cell.id()), &data.0);
+        let extent = Extent { hash: hash.0, chunk_bytes: size, size: size.into(), depth: 0 };
+        self.pin(session, extent, true)?;
+        let Members { voters, learners } = self.cell.members();
+        let mut copies: FuturesUnordered<_> =
+            voters.iter().chain(&learners).map(|node| self.copy(*node, data.clone())).collect();
+        // Failures are reported only at the end, when a repair can find the chunk.
+        let (mut needed, mut failures) = (voters.len() / 2 + 1, Vec::new());
+        // While a learner joins, any voter may be about to leave, so every reachable node must have the chunk.
+        while (needed > 0 || !learners.is_empty())
+            && let Some(copied) = copies.next().await
+        {
+            match copied {
+                Ok(node) => needed = needed.saturating_sub(voters.contains(&node).into()),
+                Err(failure) => failures.push(failure),
+            }
+        }
+        if needed > 0 {
+            let full = failures.into_iter().map(|(error, _)| error).find(error::is_full);
+            return Err(full.unwrap_or_else(|| error::unavailable("Too few of the bucket's nodes stored the data.")));
+        }
+        if let Ok(room) = LAGGING.try_acquire_many(size.max(LAGGING_BYTES_MIN)) {
+            tokio::spawn(async move {
+                copies.count().await;
+                drop(room);
+            });
+        }
+        Ok(extent)
+    }
+
+    fn copy(
+        &self,
+        node: Node,
+        data: Data,
+    ) -> impl Future<Output = std::result::Result<Node, (Error, Pending)>> + use<> {
+        let (cell, pending) = (self.cell.clone(), Pending { node: Some(node), hints: self.hints.clone() });
+        async move {
+            let mut pending = pending;
+            if let Err(error) = cell.send(node, Message::Put(data)).await {
+                return Err((error, pending));
+            }
+            pending.node.take();
+            Ok(node)
+        }
+    }
+}

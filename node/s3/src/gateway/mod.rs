@@ -1,0 +1,210 @@
+//! A bucket's instance. It holds the lease, so every change to the index goes through it.
+
+mod chunks;
+mod commit;
+mod mutation;
+mod objects;
+mod uploads;
+mod transaction;
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering::SeqCst},
+    },
+    time::Duration,
+};
+
+use futures::future::{BoxFuture, join_all};
+use s3s::{S3ErrorCode, s3_error};
+use tokio::{
+    sync::{Notify, mpsc, oneshot},
+    time::{Instant, sleep, timeout},
+};
+
+pub(crate) use self::mutation::{Change, Condition, Mutation, Setting};
+pub use self::transaction::INDEX_BYTES_MAX;
+use crate::{
+    Backend, Call, Cell, Data, Members, Message, Node, Reply, Result,
+    client::Client,
+    error::{self, ensure},
+    lifecycle, lock,
+    model::{self, Bucket, Extent},
+};
+
+/// Mutations that wait for a commit. Further ones get `SlowDown`.
+const QUEUED_MAX: usize = 4_096;
+/// Uploads and large downloads at one gateway. Further ones get `SlowDown`.
+const SESSIONS_MAX: usize = 1_024;
+/// Chunks of one session: above those of the largest PUT.
+const PINS_MAX: usize = 8_192;
+/// A session that moves no chunk for this long is dropped, and its upload fails.
+const SESSION_IDLE_MAX: Duration = Duration::from_hours(1);
+const TICK: Duration = Duration::from_secs(1);
+/// Collecting garbage scans the index, so deletions are gathered for this many ticks.
+const GARBAGE_TICKS: u32 = 10;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    pub bytes: Option<u64>,
+    pub index_bytes: u64,
+    pub is_over_budget: bool,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { bytes: None, index_bytes: INDEX_BYTES_MAX, is_over_budget: false }
+    }
+}
+
+pub struct Gateway {
+    cell: Arc<dyn Cell>,
+    /// The one bucket of a cell that was made for it. Any other cell takes `CreateBucket`.
+    dedicated: Option<String>,
+    limits: Mutex<Limits>,
+    queue: mpsc::Sender<commit::Job>,
+    sessions: Mutex<BTreeMap<u64, Session>>,
+    /// Replicas to send [`Message::Check`], and whether each has missed a chunk.
+    hints: Arc<Mutex<BTreeMap<Node, bool>>>,
+    has_garbage: AtomicBool,
+    rules_changed: Notify,
+    upload_ended: Notify,
+}
+
+struct Session {
+    pins: Vec<Extent>,
+    used: Instant,
+    /// It stored chunks that nothing refers to yet.
+    is_uncommitted: bool,
+}
+
+impl Gateway {
+    /// The gateway works while the returned future is polled.
+    pub fn new(cell: Arc<dyn Cell>, dedicated: Option<String>) -> (Arc<Self>, BoxFuture<'static, ()>) {
+        let (queue, jobs) = mpsc::channel(QUEUED_MAX);
+        let (limits, sessions, hints, has_garbage, rules_changed, upload_ended) = Default::default();
+        let this = Arc::new(Self {
+            cell,
+            dedicated,
+            limits,
+            queue,
+            sessions,
+            hints,
+            has_garbage,
+            rules_changed,
+            upload_ended,
+        });
+        (
+            this.clone(),
+            Box::pin(async move {
+                tokio::join!(commit::run(&this, jobs), this.send_hints(), this.apply_rules(), this.purge_parts());
+            }),
+        )
+    }
+
+    pub fn set_limits(&self, limits: Limits) {
+        *lock(&self.limits) = limits;
+    }
+
+    /// Answers [`Message::Pins`]. Afterwards, a chunk stored earlier is pinned, in the index, or never committed.
+    pub async fn pins(&self) -> Result<Reply> {
+        let pins = lock(&self.sessions).values().flat_map(|session| &session.pins).copied().collect();
+        self.mutate(0, 0, String::new(), Mutation::Fence).await?;
+        Ok(Reply::Pins(pins))
+    }
+
+    /// Applies the expiry rules as of this time.
+    pub async fn expire(self: &Arc<Self>, now_ms: u64) -> Result {
+        lifecycle::expire(&Client::new(self.clone(), ""), now_ms).await
+    }
+
+    async fn mutate(&self, session: u64, pins: usize, bucket: String, mutation: Mutation) -> Result<Reply> {
+        let (done, outcome) = oneshot::channel();
+        {
+            // Queued under the lock, so that a fence that does not see this session comes after its commit.
+            let sessions = lock(&self.sessions);
+            let is_intact = sessions.get(&session).map_or(0, |it| it.pins.len()) == pins;
+            ensure!(is_intact, ServiceUnavailable, "The upload stalled, or the bucket's gateway moved. Send it again.");
+            self.queue
+                .try_send(commit::Job { bucket, mutation, done })
+                .map_err(|_| s3_error!(SlowDown, "The bucket is busy."))?;
+        }
+        let object = outcome.await.map_err(|_| error::unavailable("The bucket's gateway stopped."))??;
+        lock(&self.sessions).entry(session).and_modify(|it| it.is_uncommitted = false);
+        Ok(Reply::Mutated(object.map(Box::new)))
+    }
+
+    fn pin(&self, id: u64, extent: Extent, is_new: bool) -> Result {
+        let (mut sessions, used) = (lock(&self.sessions), Instant::now());
+        let has_room = sessions.get(&id).map_or(sessions.len() < SESSIONS_MAX, |it| it.pins.len() < PINS_MAX);
+        ensure!(has_room, SlowDown, "A bucket serves {SESSIONS_MAX} transfers at once.");
+        let session = sessions.entry(id).or_insert(Session { pins: Vec::new(), used, is_uncommitted: is_new });
+        session.used = used;
+        session.pins.push(extent);
+        Ok(())
+    }
+
+    async fn send_hints(&self) {
+        for tick in (0..GARBAGE_TICKS).cycle() {
+            sleep(TICK).await;
+            lock(&self.sessions).retain(|_, session| session.used.elapsed() < SESSION_IDLE_MAX);
+            let has_garbage = tick == 0 && self.has_garbage.swap(false, SeqCst);
+            let (hints, Members { voters, learners }) = (std::mem::take(&mut *lock(&self.hints)), self.cell.members());
+            let due = voters.into_iter().chain(learners).filter(|node| has_garbage || hints.contains_key(node));
+            let sends: Vec<_> = due.map(|node| self.send_hint(node, hints.get(&node) == Some(&true))).collect();
+            join_all(sends).await;
+        }
+    }
+
+    async fn send_hint(&self, node: Node, is_behind: bool) {
+        if self.cell.send(node, Message::Check { is_behind }).await.is_err() {
+            *lock(&self.hints).entry(node).or_default() |= is_behind;
+        }
+    }
+
+    async fn apply_rules(self: &Arc<Self>) {
+        while let Some(name) = &self.dedicated {
+            match self.mutate(0, 0, name.clone(), Mutation::Create(Bucket::default())).await {
+                Err(error) if *error.code() != S3ErrorCode::BucketAlreadyOwnedByYou => sleep(TICK / 4).await,
+                _ => break,
+            }
+        }
+        loop {
+            let pause = if self.expire(model::now_ms()).await.is_ok() { Duration::from_hours(1) } else { TICK * 30 };
+            sleep(TICK).await;
+            let _ = timeout(pause, self.rules_changed.notified()).await;
+        }
+    }
+
+    async fn purge_parts(self: &Arc<Self>) {
+        loop {
+            self.upload_ended.notified().await;
+            // The hourly expiry makes up for a failure.
+            let _ = lifecycle::purge_parts(&Client::new(self.clone(), "")).await;
+            sleep(TICK).await;
+        }
+    }
+}
+
+impl Backend for Gateway {
+    fn call(&self, call: Call) -> BoxFuture<'_, Result<Reply>> {
+        Box::pin(async move {
+            match call {
+                Call::Query { seen, query } => self.cell.query(seen, query).await,
+                Call::Mutate { session, pins, bucket, mutation } => self.mutate(session, pins, bucket, *mutation).await,
+                Call::Store { session, data } => self.store(session, data).await.map(Reply::Stored),
+                Call::Pin { session, extent } => self.pin(session, extent, false).map(|()| Reply::Done),
+                Call::Load { session, extent } => {
+                    lock(&self.sessions).entry(session).and_modify(|it| it.used = Instant::now());
+                    Ok(Reply::Data(Data(self.cell.load(extent).await?)))
+                }
+                Call::Release { session } => {
+                    let has_failed = lock(&self.sessions).remove(&session).is_some_and(|it| it.is_uncommitted);
+                    self.has_garbage.fetch_or(has_failed, SeqCst);
+                    Ok(Reply::Done)
+                }
+            }
+        })
+    }
+}

@@ -1,0 +1,202 @@
+//! One node's copy of a bucket's chunks. It repairs, scrubs and collects by itself.
+
+mod pass;
+mod scrub;
+
+use std::{
+    path::PathBuf,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use bocage_blob::{ChunkSet, Owner};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http::StatusCode;
+use minicbor::{Decode, Encode};
+use tokio::{
+    sync::{Notify, mpsc, oneshot},
+    time::{Instant, sleep, sleep_until, timeout},
+};
+
+use crate::{Cell, Data, Message, Reply, Result, error, lock, model::Extent};
+
+/// Chunks that share one round of fsyncs.
+const GROUP_MAX: usize = 256;
+/// Repair and compaction of all buckets on a node.
+const REPAIR_BYTES_PER_SECOND_MAX: u32 = 64 << 20;
+/// Between two passes that nothing asked for.
+const PASS_PAUSE_MAX: Duration = Duration::from_hours(1);
+const PASS_PAUSE_MIN: Duration = Duration::from_secs(1);
+
+static REPAIR: Pace = Pace::new(REPAIR_BYTES_PER_SECOND_MAX);
+
+type Put = (Bytes, oneshot::Sender<Result>);
+
+pub struct Replica {
+    cell: Arc<dyn Cell>,
+    chunks: ChunkSet,
+    puts: mpsc::Sender<Put>,
+    health: Mutex<Health>,
+    due: Notify,
+}
+
+#[derive(Clone, Debug, Copy, Default, Encode, Decode)]
+pub struct Health {
+    /// Reasons to doubt that the copy is complete, such as a missed write, since the last finished pass began.
+    #[n(0)]
+    pub doubts: u64,
+    /// Chunks of which the last pass found no copy anywhere.
+    #[n(1)]
+    pub missing_chunks: u64,
+    /// Since the daemon started.
+    #[n(2)]
+    pub repaired_chunks: u64,
+    #[n(3)]
+    pub stored_bytes: u64,
+    /// The last pass had no room for committed data.
+    #[n(4)]
+    pub is_full: bool,
+}
+
+impl Replica {
+    /// The replica works while the returned future is polled.
+    pub async fn open(dir: PathBuf, cell: Arc<dyn Cell>) -> Result<(Arc<Self>, BoxFuture<'static, ()>)> {
+        let (owner, progress) = (Owner(cell.id()), dir.join("scrub"));
+        let chunks = blocking(move || ChunkSet::open(&dir, owner)).await?;
+        let (puts, queue) = mpsc::channel(GROUP_MAX);
+        let health = Mutex::new(Health { doubts: 1, ..Health::default() });
+        let this = Arc::new(Self { cell, chunks, puts, health, due: Notify::new() });
+        Ok((
+            this.clone(),
+            Box::pin(async move {
+                tokio::join!(this.write(queue), this.maintain(), this.scrub(&progress));
+            }),
+        ))
+    }
+
+    pub async fn answer(&self, message: Message) -> Result<Reply> {
+        match message {
+            Message::Put(data) => self.put(data.0).await?,
+            Message::Get(extent) => return Ok(self.get(extent).await?.map(Data).map_or(Reply::Done, Reply::Data)),
+            Message::Check { is_behind: true } => self.doubt(),
+            Message::Check { is_behind: false } => self.due.notify_one(),
+            Message::Health => return Ok(Reply::Health(self.health())),
+            Message::Pins => return Err(error::unexpected()),
+        }
+        Ok(Reply::Done)
+    }
+
+    /// Schedules a pass. Call it when the cell's members or gateways change.
+    pub fn doubt(&self) {
+        lock(&self.health).doubts += 1;
+        self.due.notify_one();
+    }
+
+    pub fn health(&self) -> Health {
+        Health { stored_bytes: self.chunks.stored_bytes(), ..*lock(&self.health) }
+    }
+
+    /// Bounds the bytes on disk, including garbage.
+    pub fn set_limit(&self, bytes: u64) {
+        self.chunks.set_limit(bytes);
+    }
+
+    async fn put(&self, data: Bytes) -> Result {
+        let (done, stored) = oneshot::channel();
+        self.puts.send((data, done)).await.map_err(error::unavailable)?;
+        stored.await.map_err(error::unavailable)?
+    }
+
+    async fn get(&self, extent: Extent) -> Result<Option<Bytes>> {
+        self.on_disk(move |chunks| chunks.get(&extent.chunk())).await
+    }
+
+    /// Schedules a repair if the work comes across corruption.
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&ChunkSet) -> bocage_blob::Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let (chunks, losses) = (self.chunks.clone(), self.chunks.losses());
+        let result = blocking(move || work(&chunks)).await;
+        if self.chunks.losses() != losses {
+            self.doubt();
+        }
+        result
+    }
+
+    async fn write(&self, mut queue: mpsc::Receiver<Put>) {
+        let mut group = Vec::new();
+        while queue.recv_many(&mut group, GROUP_MAX).await > 0 {
+            let (contents, waiting): (Vec<_>, Vec<_>) = group.drain(..).filter(|(_, done)| !done.is_closed()).unzip();
+            let result = self.on_disk(move |chunks| chunks.put(&contents)).await;
+            for done in waiting {
+                let _ = done.send(result.as_ref().copied().map_err(error::copy));
+            }
+        }
+    }
+
+    async fn maintain(&self) {
+        let mut retry = PASS_PAUSE_MIN;
+        loop {
+            let began = Instant::now();
+            let result =
+                self.pass().await.inspect_err(|error| tracing::debug!(%error, "a bucket's repair is incomplete"));
+            retry = if result.is_ok() { PASS_PAUSE_MIN } else { PASS_PAUSE_MAX.min(retry * 2) };
+            // Constant deletions must not keep a node scanning, but a repair cuts the rest short.
+            let rested = Instant::now() + PASS_PAUSE_MAX.min(began.elapsed() * 20);
+            sleep(PASS_PAUSE_MIN).await;
+            let _ = timeout(if result.is_ok() { PASS_PAUSE_MAX } else { retry }, self.due.notified()).await;
+            while self.health().doubts == 0 && result.is_ok() && Instant::now() < rested {
+                sleep(PASS_PAUSE_MIN).await;
+            }
+        }
+    }
+}
+
+/// A rate that all of a node's buckets share.
+struct Pace {
+    bytes_per_second: u32,
+    next: Mutex<Option<Instant>>,
+}
+
+impl Pace {
+    const fn new(bytes_per_second: u32) -> Self {
+        Self { bytes_per_second, next: Mutex::new(None) }
+    }
+
+    async fn spend(&self, bytes: u64) {
+        let (now, cost) = (Instant::now(), Duration::from_secs(bytes) / self.bytes_per_second);
+        let turn = {
+            let mut next = lock(&self.next);
+            let turn = next.map_or(now, |next| next.max(now));
+            *next = Some(turn + cost);
+            turn
+        };
+        if bytes > 0 && turn > now {
+            sleep_until(turn).await;
+        }
+    }
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> bocage_blob::Result<T> + Send + 'static) -> Result<T> {
+    use bocage_blob::Error::{DiskFull, Io, Quota};
+    let full = || {
+        error::custom(
+            StatusCode::INSUFFICIENT_STORAGE,
+            "InsufficientStorage",
+            "The disks of the bucket's nodes are full.",
+        )
+    };
+    tokio::task::spawn_blocking(work).await.map_err(error::unavailable)?.map_err(|error| match error {
+        Quota { .. } => {
+            error::quota("Your quota on the bucket's nodes is used up. Delete objects, or ask their hosters.")
+        }
+        DiskFull { .. } => full(),
+        Io { cause, .. } if cause.kind() == std::io::ErrorKind::StorageFull => full(),
+        error => {
+            tracing::warn!(%error, "a bucket's storage failed");
+            error::unavailable("A node's disk failed.")
+        }
+    })
+}

@@ -1,0 +1,53 @@
+//! What `bocage bucket status` shows of the index.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Cell, INDEX_BYTES_MAX, Result, Row,
+    client::Client,
+    model::{Bucket, Root, Usage},
+    policy::Policy,
+};
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Summary {
+    pub bucket: String,
+    pub created_ms: u64,
+    /// Including old versions and delete markers.
+    pub objects: u64,
+    /// Including the parts of open uploads.
+    pub bytes: u64,
+    /// Of the whole cell.
+    pub index_bytes: u64,
+    pub index_limit_bytes: u64,
+    /// `off`, `enabled` or `suspended`.
+    pub versioning: String,
+    /// By its policy or ACL. Single objects may be public regardless.
+    pub public: bool,
+    pub object_lock: bool,
+}
+
+/// The cell's buckets whose names start with `prefix`.
+pub async fn summarise(cell: Arc<dyn Cell>, prefix: &str) -> Result<Vec<Summary>> {
+    let client = Client::of_index(cell);
+    let root: Root = client.get(Row::root()).await?.unwrap_or_default();
+    let (mut buckets, mut all) = (client.scan(Row::bucket(prefix), None), Vec::new());
+    while let Some((name, bucket)) = buckets.next::<Bucket>().await? {
+        let Usage { objects, bytes } = client.get(Row::usage(&name)).await?.unwrap_or_default();
+        all.push(Summary {
+            created_ms: bucket.created_ms,
+            objects,
+            bytes,
+            index_bytes: root.index_bytes,
+            index_limit_bytes: INDEX_BYTES_MAX,
+            versioning: bucket.versioning.map_or("off", |on| if on { "enabled" } else { "suspended" }).into(),
+            public: Policy::of(&name, &bucket).is_public(),
+            object_lock: bucket.has_lock(),
+            bucket: name,
+        });
+    }
+    Ok(all)
+}

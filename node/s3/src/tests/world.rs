@@ -1,0 +1,141 @@
+//! Two gateways and three replicas on disk, around an index in memory whose timing the tests control.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+
+use crate::{
+    Cell, Gateway, Members, Message, Node, Replica, Reply, Result, Row, Value, cell::ROWS_MAX, client::Client, error,
+    gateway::Mutation, lock, model::Bucket,
+};
+
+type Write = (u64, Vec<(Row, Option<Bytes>)>);
+
+#[derive(Default)]
+pub(super) struct World(pub(super) Mutex<State>);
+
+#[derive(Default)]
+pub(super) struct State {
+    pub(super) rows: BTreeMap<Row, Value>,
+    pub(super) down: BTreeSet<u8>,
+    /// The next write of an object times out, and is kept in `delayed`.
+    pub(super) delays: bool,
+    pub(super) delayed: Option<Write>,
+    pub(super) gateways: Vec<Arc<Gateway>>,
+    replicas: Vec<Arc<Replica>>,
+    index: u64,
+}
+
+impl World {
+    pub(super) async fn start() -> (Arc<Self>, tempfile::TempDir) {
+        let (world, dir, mut works) = (Arc::new(Self::default()), tempfile::tempdir().unwrap(), Vec::new());
+        for node in 0..3 {
+            let (replica, work) = Replica::open(dir.path().join(node.to_string()), world.clone()).await.unwrap();
+            lock(&world.0).replicas.push(replica);
+            works.push(work);
+        }
+        for _ in 0..2 {
+            let (gateway, work) = Gateway::new(world.clone(), None);
+            lock(&world.0).gateways.push(gateway);
+            works.push(work);
+        }
+        tokio::spawn(futures::future::join_all(works));
+        world.client(0).mutate(Mutation::Create(Bucket::default())).await.unwrap();
+        (world, dir)
+    }
+
+    pub(super) fn gateway(&self, number: usize) -> Arc<Gateway> {
+        lock(&self.0).gateways[number % 2].clone()
+    }
+
+    pub(super) fn replica(&self, node: u8) -> Arc<Replica> {
+        lock(&self.0).replicas[usize::from(node)].clone()
+    }
+
+    pub(super) fn client(&self, gateway: usize) -> Client {
+        Client::new(self.gateway(gateway), "bucket")
+    }
+
+    /// Runs a pass on each replica, and returns the bytes that they store.
+    pub(super) async fn collect(&self) -> u64 {
+        for node in 0..3 {
+            let _ = self.replica(node).pass().await;
+        }
+        (0..3).map(|node| self.replica(node).health().stored_bytes).sum()
+    }
+
+    /// Lets other tasks run first, as a round trip would.
+    fn later<T>(&self, step: impl FnOnce(&mut State) -> Result<T> + Send + 'static) -> BoxFuture<'_, Result<T>> {
+        Box::pin(async {
+            tokio::task::yield_now().await;
+            step(&mut lock(&self.0))
+        })
+    }
+}
+
+impl Cell for World {
+    fn id(&self) -> [u8; 32] {
+        [7; 32]
+    }
+
+    fn get(&self, _: Option<u64>, rows: Vec<Row>) -> BoxFuture<'_, Result<(u64, Vec<Option<Value>>)>> {
+        assert!(rows.len() <= ROWS_MAX);
+        self.later(move |state| Ok((state.index, rows.iter().map(|row| state.rows.get(row).cloned()).collect())))
+    }
+
+    fn list(
+        &self,
+        _: Option<u64>,
+        prefix: Row,
+        after: Option<String>,
+        limit: u32,
+    ) -> BoxFuture<'_, Result<(u64, Vec<String>)>> {
+        self.later(move |state| {
+            let keys = state.rows.keys().filter(|row| row.table == prefix.table).map(|row| &row.key);
+            let keys = keys.filter(|key| key.starts_with(&prefix.key) && Some(*key) > after.as_ref());
+            Ok((state.index, keys.take(limit as usize).cloned().collect()))
+        })
+    }
+
+    fn write(&self, expected: u64, rows: Vec<(Row, Option<Bytes>)>) -> BoxFuture<'_, Result<Option<u64>>> {
+        assert!(rows.len() <= ROWS_MAX);
+        self.later(move |state| {
+            if state.rows.get(&rows[0].0).map_or(0, |it| it.version) != expected {
+                return Ok(None);
+            }
+            if rows.len() > 2 && std::mem::take(&mut state.delays) {
+                state.delayed = Some((expected, rows));
+                return Err(error::unavailable("timed out"));
+            }
+            state.index += 1;
+            for (row, value) in rows {
+                state.rows.remove(&row);
+                state.rows.extend(value.map(|bytes| (row, Value { bytes, version: state.index })));
+            }
+            Ok(Some(state.index))
+        })
+    }
+
+    fn members(&self) -> Members {
+        Members { voters: (0..3).map(|node| [node; 32]).collect(), learners: Vec::new() }
+    }
+
+    fn gateways(&self) -> BoxFuture<'_, Result<Vec<Node>>> {
+        self.later(|_| Ok(vec![[0; 32], [1; 32]]))
+    }
+
+    fn send(&self, [to, ..]: Node, message: Message) -> BoxFuture<'_, Result<Reply>> {
+        let is_down = lock(&self.0).down.contains(&to);
+        Box::pin(async move {
+            match message {
+                Message::Pins => self.gateway(to.into()).pins().await,
+                _ if is_down => Err(error::unavailable("down")),
+                message => self.replica(to).answer(message).await,
+            }
+        })
+    }
+}
