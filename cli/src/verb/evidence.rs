@@ -76,11 +76,10 @@ impl Evidence {
             authority::claim(&app.control, &app.tenant, app.cell, &app.control.app_status(app.cell).await?).await;
         }
         let (proof, report) = fetch(&app, &name).await?;
-        durable::write(&path, evidence::write_file(&proof, &report))
+        let file = evidence::write_file(&proof, &report);
+        durable::write(&path, &file)
             .map_err(|error| Failure::io(format!("cannot write {}", path.display()), &error))?;
-        let mut value = serde_json::json!(report);
-        value["file"] = path.to_string_lossy().into();
-        at.say.result(&value, |_| shown(&report));
+        say::to_stdout(&if at.say.is_json() { file } else { shown(&report) });
         at.say.step(format!(
             "Wrote {}. Anyone can check it with: bocage evidence verify FILE --tenant {}",
             path.display(),

@@ -15,6 +15,9 @@ use crate::{control::Control, failure::Failure, hosts, invocation::Invocation, s
 pub(crate) struct Status {
     /// App name
     app: String,
+    /// Without a quorum, show what one voter last saw instead of failing
+    #[arg(long)]
+    allow_stale: bool,
 }
 
 impl Status {
@@ -22,7 +25,7 @@ impl Status {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
-        let status = current(&control, cell).await?;
+        let status = current(&control, cell, self.allow_stale).await?;
         super::billing::view::warn(&status.app, &status.billing);
         let running = status.instances.iter().filter(|it| status.kind == "container" && it.state == "running");
         let asked = running.take(SHOWN_INSTANCES_MAX).map(async |it| {
@@ -41,18 +44,24 @@ impl Status {
 const SLOW: Duration = Duration::from_secs(2);
 
 /// Without a quorum this fails, after it has shown what one voter knows.
-async fn current(control: &Control, cell: CellId) -> Result<AppStatus, Failure> {
+async fn current(control: &Control, cell: CellId, allow_stale: bool) -> Result<AppStatus, Failure> {
     let path = format!("/v1/cells/{cell}/last-status");
     let warn = async {
-        tokio::time::sleep(SLOW).await;
-        if let Some(last) = control.probe::<AppStatus>(&path).await.filter(|it| it.health.state == "down") {
-            control.say.step(format!("{} Waiting for a quorum.", verdict(&last)));
+        let last = loop {
+            tokio::time::sleep(SLOW).await;
+            if let Some(last) = control.probe::<AppStatus>(&path).await.filter(|it| it.health.state == "down") {
+                break last;
+            }
+        };
+        if allow_stale {
+            return Ok(last);
         }
+        control.say.step(format!("{} Waiting for a quorum.", verdict(&last)));
         std::future::pending().await
     };
     let result = tokio::select! {
         result = control.app_status(cell) => result,
-        never = warn => never,
+        stale = warn => stale,
     };
     let failure = match result {
         Err(failure) if failure.is_passing() => failure,
@@ -245,7 +254,8 @@ pub(super) fn why_too_few(status: &AppStatus) -> &str {
     let at_home = |state| status.instances.iter().find(|it| !it.away && it.state == state);
     let failed = at_home("failed").and_then(|it| it.reason.as_deref());
     let starts = at_home("starting").map(|_| "more are starting");
-    failed.or(starts).unwrap_or("each needs a separate node with free capacity, within max_price")
+    let lost = at_home("unreachable").map(|_| "a node is not responding");
+    failed.or(starts).or(lost).unwrap_or("each needs a separate node with free capacity, within max_price")
 }
 
 /// What stands where the current release has no place for it, if anything does.

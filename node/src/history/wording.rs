@@ -138,9 +138,11 @@ fn noted(by: &Location, note: &Note) -> Worded {
         Note::CertificateFailed { hostname, error } => {
             ("certificate_failed", WARNING, format!("Cannot get a certificate for {hostname}: {}.", clause(error)))
         }
-        Note::JobFailed { job, error } => {
-            ("job_failed", ERROR, format!("Scheduled job {job} did not succeed: {}.", clause(error)))
-        }
+        Note::JobFailed { job, error } => (
+            "job_failed",
+            ERROR,
+            format!("Scheduled job {job} did not succeed: {}.", clause(error.trim_start_matches("failed: "))),
+        ),
     }
 }
 

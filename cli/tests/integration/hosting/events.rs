@@ -39,11 +39,6 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-fn deploy(mesh: &Cluster, more: &str) -> String {
-    mesh.write("bocage.toml", format!("app = 'shop'\ncomponent.path = 'exerciser.wasm'\n{more}"));
-    mesh.live("cp $ROOT/examples/fixtures/exerciser/exerciser.wasm .; bocage deploy")
-}
-
 fn await_event(mesh: &Cluster, kind: &str, text: &str) {
     let is_it = |event: &Value| event["kind"] == kind && event["message"].as_str().unwrap().contains(text);
     until(&format!("a {kind} event says {text:?}"), || list(&mesh.json("events shop")["events"]).iter().any(is_it));
@@ -72,18 +67,18 @@ fn a_lost_site_shows_in_the_timeline_the_webhook_and_the_evidence() {
     mesh.sh("ip addr add 11.0.0.1/32 dev lo");
     mesh.write("hook.py", RECEIVER);
     let _receiver = Process(mesh.shell("exec python3 hook.py >hook.out 2>hook.err").spawn().unwrap());
-    let manifest = "events.webhook = 'http://11.0.0.1:8000/in?token=1'";
-    deploy(&mesh, manifest);
+    mesh.write("bocage.toml", "app = 'shop'\nsite.path = 'www'\nevents.webhook = 'http://11.0.0.1:8000/in?token=1'");
+    mesh.sh("mkdir www; echo one >www/index.html; bocage deploy");
     mesh.sh("printf sesame | bocage secrets set shop BOCAGE_WEBHOOK_SECRET");
     until("the address is refused", || mesh.tries("bocage status shop").out.contains("this machine itself"));
     assert_eq!(mesh.sh("cat hook.out"), "");
     mesh.sh("ip addr del 11.0.0.1/32 dev lo; ip route add local 11.0.0.1 dev lo src 127.0.0.1");
-    deploy(&mesh, &format!("{manifest}\nenv.GREETING = 'hello'"));
+    mesh.sh("echo two >www/index.html; bocage deploy");
 
     for node in mesh.nodes() {
         await_health(&mesh, node, "healthy");
         assert!(
-            mesh.sh(&format!("bocage events shop --node {}", mesh.field(node, "control")))
+            mesh.sh(&format!("bocage events shop --since 1h --node {}", mesh.field(node, "control")))
                 .contains("Deployed release 1.")
         );
     }
@@ -134,7 +129,10 @@ fn check_evidence(file: &str, lost: &str) {
 #[test]
 fn logs_outlive_a_daemon_and_status_marks_it_while_it_is_down() {
     let mesh = Cluster::start(3);
-    let host = &deploy(&mesh, "");
+    mesh.write("bocage.toml", "app = 'shop'\ncomponent.path = 'exerciser.wasm'");
+    // A busy machine may take longer to compile it than a deploy waits.
+    let deploy = "cp $ROOT/examples/fixtures/exerciser/exerciser.wasm .; bocage deploy || bocage deploy";
+    let host = &mesh.live(deploy);
     until("it prints", || mesh.get(0, host, "/log").is_ok());
     until("it crashes", || mesh.get(0, host, "/panic").is_err_and(|response| response.contains(" 500 ")));
     await_event(&mesh, "crashed", "the app failed");
@@ -174,9 +172,9 @@ fn logs_outlive_a_daemon_and_status_marks_it_while_it_is_down() {
 
 #[test]
 #[ignore = "slow: .ci/full hosting"]
-fn a_containers_crashes_jobs_and_failover_are_recorded() {
+fn crashes_jobs_a_failover_and_a_recovery_are_recorded() {
     let busybox = image("busybox");
-    let mesh = Cluster::start(4);
+    let mesh = Cluster::start(3);
     mesh.write(
         "bocage.toml",
         format!(
@@ -190,7 +188,19 @@ fn a_containers_crashes_jobs_and_failover_are_recorded() {
     await_event(&mesh, "crashed", "status 9");
     await_event(&mesh, "job_failed", "sweep");
     await_event(&mesh, "budget", "EUR");
-    mesh.burn(mesh.host_of("shop"));
+    let first = mesh.host_of("shop");
+    mesh.burn(first);
     await_event(&mesh, "failover", "No committed data was lost.");
+
+    mesh.burn((first + 1) % 3);
+    await_health(&mesh, (first + 2) % 3, "down");
+    assert!(mesh.tries("bocage status shop").err.contains("shop is down. Only 1 of 3 copies"));
+    assert_eq!(mesh.json("status shop --allow-stale")["health"]["state"], "down");
+    until("it is recovered", || mesh.tries("bocage recover shop --yes --accept-fork").code == 0);
+    await_event(&mesh, "recovered", "are lost");
+    until("the survivor cannot sign alone", || mesh.tries("bocage evidence shop").err.contains("--confirm"));
+    mesh.sh("bocage evidence shop --confirm -o json >shop.json");
+    mesh.tries("bocage evidence verify shop.json").failed(1, &["one operator"]);
+    assert_eq!(mesh.json("evidence verify shop.json --allow-single-operator")["origin"], "recovered");
     println!("{}", mesh.sh("bocage events shop"));
 }

@@ -71,6 +71,12 @@ fn an_outside_node_needs_the_tenants_signature() {
         assert_eq!(hoster(method, &path, &sign(&tenant, "GET", &cell)).status, 403, "{path}");
         eventually(&path, || hoster(method, &path, &sign(&tenant, method, &path)).status == 200);
     }
+    for path in ["events", "last-status", "evidence"].map(|name| format!("{cell}/{name}")) {
+        for signature in [String::new(), sign(&stranger, "GET", &path), sign(&tenant, "GET", &cell)] {
+            assert_eq!(hoster("GET", &path, &signature).status, 403, "{path}");
+        }
+        eventually(&path, || hoster("GET", &path, &sign(&tenant, "GET", &path)).status == 200);
+    }
     let routing = hoster("GET", &cell, "");
     assert!(routing.status == 200 && !routing.body.contains("TOKEN"), "{routing:?}");
 }
