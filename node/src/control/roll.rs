@@ -37,6 +37,16 @@ pub struct Roll {
     pub aliases: Vec<Alias>,
     /// Motions, newest first.
     pub motions: Vec<Motion>,
+    /// The attestors that the electors have appointed.
+    #[serde(default)]
+    pub attestors: Vec<Attestor>,
+}
+
+/// A party whose claims the mesh trusts.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Attestor {
+    pub attestor_id: String,
+    pub name: String,
 }
 
 /// A version of the charter.
@@ -57,7 +67,7 @@ pub struct Charter {
     pub quorum_permille: u32,
     /// Operators admitted in any 24 hours.
     pub admissions_per_day: u32,
-    /// Thousandths of what its jurisdiction offers that one operator may hold, from four operators on.
+    /// The cap on one owner's share of the work placed in a jurisdiction, in thousandths.
     pub dominance_permille: u32,
     /// Between the vote and the day.
     pub notice_ms: u64,
@@ -114,11 +124,11 @@ pub struct Alias {
 pub struct Motion {
     /// Names it.
     pub id: String,
-    /// `admit`, `exclude`, `amend` or `alias`.
+    /// `admit`, `exclude`, `amend`, `alias`, `appoint` or `dismiss`.
     pub matter: String,
     /// Which operator it is about; of `amend` and `alias`: none.
     pub about: Option<Party>,
-    /// Why, of `exclude`; which version, of `amend`.
+    /// Why, of `exclude`; which version, of `amend`; which attestor, of `appoint` and `dismiss`.
     pub reason: Option<String>,
     /// Of `alias`: which name for whom.
     #[serde(default)]
@@ -170,7 +180,7 @@ impl Alias {
     fn asked(matter: &Matter) -> Option<Self> {
         match matter {
             Matter::Alias { name, tenant } => Some(Self::of(name, &tenant.genesis, None)),
-            Matter::Admit { .. } | Matter::Exclude { .. } | Matter::Amend(_) => None,
+            Matter::Admit { .. } | Matter::Exclude { .. } | Matter::Amend(_) | Matter::Attestor { .. } => None,
         }
     }
 }
@@ -213,6 +223,9 @@ impl Motion {
             Matter::Exclude { operator, reason } => ("exclude", Some(party(operator)), Some(reason.clone())),
             Matter::Amend(charter) => ("amend", None, Some(format!("version {}", charter.version))),
             Matter::Alias { .. } => ("alias", None, None),
+            Matter::Attestor { id, name, appointed } => {
+                (if *appointed { "appoint" } else { "dismiss" }, None, Some(format!("attestor {name} ({id})")))
+            }
         };
         let invite = case.stamp.map(|stamp| match stamp {
             Counted::Use(number) => format!("use {}", u64::from(number) + 1),
@@ -277,6 +290,11 @@ impl Roll {
             operators: operators.collect(),
             aliases: aliases.collect(),
             motions,
+            attestors: shown
+                .attestors
+                .iter()
+                .map(|(id, name)| Attestor { attestor_id: id.to_string(), name: name.clone() })
+                .collect(),
         }
     }
 }
@@ -284,8 +302,12 @@ impl Roll {
 /// Get the mesh's charter, members and proposals.
 #[utoipa::path(get, path = "/v1/roll", responses((status = 200, body = Roll)))]
 pub(super) async fn roll(State(control): State<Shared>) -> Said<Roll> {
-    let Reply::Roll(shown) = ask(&control, COMMAND_MAX, Command::Roll).await? else { return Err(unexpected()) };
-    Ok(Json(Roll::of(&shown)))
+    Ok(Json(Roll::of(&shown(&control).await?)))
+}
+
+pub(super) async fn shown(control: &super::Control) -> Result<RollShown, No> {
+    let Reply::Roll(shown) = ask(control, COMMAND_MAX, Command::Roll).await? else { return Err(unexpected()) };
+    Ok(*shown)
 }
 
 /// Submit a signed proposal, ballots or an invite. The body is the CBOR of `Papers`.

@@ -3,7 +3,10 @@
 use std::time::{Duration, Instant};
 
 use bocage_container::ServiceState;
-use bocage_protocol::{command::NodeStatus, refusal::Refusal};
+use bocage_protocol::{
+    command::{Command, NodeStatus, Reply},
+    refusal::Refusal,
+};
 use prometheus_client::{
     metrics::{family::Family, gauge::Gauge},
     registry::{Metric, Registry},
@@ -11,7 +14,7 @@ use prometheus_client::{
 use tokio::sync::Mutex;
 
 use super::{Hoster, usage};
-use crate::hosting::blocking;
+use crate::{control::sovereignty::ShareGauges, hosting::blocking};
 
 /// Scrapes within this time share one measurement, which reads every app's description.
 const FRESH: Duration = Duration::from_secs(2);
@@ -38,6 +41,7 @@ pub(super) struct Gauges {
     restarting: Gauge,
     volume_bytes: Gauge,
     volumes_behind: Gauge,
+    shares: ShareGauges,
 }
 
 impl Gauges {
@@ -62,6 +66,7 @@ impl Gauges {
             restarting: add(to, "containers_restarting", "Containers that wait to be restarted"),
             volume_bytes: add(to, "volume_used_bytes", "Data in all volume replicas"),
             volumes_behind: add(to, "volume_replicas_behind", "Volume replicas that are not up to date"),
+            shares: ShareGauges::register(to),
         }
     }
 
@@ -106,6 +111,9 @@ impl Hoster {
             set(&gauges.instances.get_or_create(&[("state", state)]), leases.count());
         }
         set(&gauges.evicting, apps.iter().filter_map(|app| self.eviction(app)).count());
+        if let Reply::Shares(view) = self.ask(Command::Shares).await? {
+            gauges.shares.update(&view);
+        }
         Ok(())
     }
 

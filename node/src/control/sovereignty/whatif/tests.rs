@@ -1,0 +1,83 @@
+use bocage_protocol::{
+    capacity::Capabilities,
+    placement::{AwayInCut, Policy},
+    resources::Site,
+};
+
+use super::{
+    Availability::{Down, ReadOnly, Writable},
+    *,
+};
+
+fn code(text: &str) -> Jurisdiction {
+    text.parse().unwrap()
+}
+
+/// Each of `COUNTRY/SITE` has its own operator.
+fn places(list: &str) -> Vec<VoterPlace> {
+    let place = |it: &str| VoterPlace {
+        operator: OperatorId::of(it.as_bytes()),
+        site: Site(it[3..].into()),
+        jurisdiction: code(&it[..2]),
+    };
+    list.split_whitespace().map(place).collect()
+}
+
+fn layout(instances: &str) -> Layout {
+    Layout {
+        policy: Policy { home: vec![code("FR"), code("DE")], away: vec![code("CN")], ..Policy::default() },
+        voter_count: 3,
+        voters: places("FR/Paris FR/lyon DE/bonn"),
+        instances: places(instances),
+        readers: places(instances).into_iter().filter(|it| it.jurisdiction == code("CN")).collect(),
+        spares: places("FR/lyon DE/bonn AU/perth BE/ghent"),
+    }
+}
+
+#[track_caller]
+fn check(layout: &Layout, survivors: Survivors<'_>, outcome: Availability, words: &str) {
+    let (side, remedies) = (layout.assess(survivors), advice::remedies(layout, survivors));
+    let text = remedies.iter().fold(side.reason, |text, remedy| text + " " + &remedy.text);
+    assert!(side.outcome == outcome && text.contains(words), "{:?}: {text}", side.outcome);
+}
+
+#[test]
+fn a_lost_instance_needs_a_node_and_room_below_the_maximum() {
+    let (mut app, fire) = (layout("FR/Paris"), Fault::fire("fr/paris"));
+    check(&app, Survivors::Outside(&Fault::fire("US/paris")), Writable, "an instance remain");
+    check(&app, Survivors::Outside(&fire), Writable, "scale.min to 2");
+    app.policy.scale.max = 1;
+    check(&app, Survivors::Outside(&fire), Down, "about 10m");
+    app.spares = places("BE/ghent");
+    check(&app, Survivors::Outside(&fire), Down, "widen place.home");
+}
+
+#[test]
+fn a_voter_that_is_already_down_counts_as_lost() {
+    let app = Layout { voters: places("FR/paris DE/bonn"), ..layout("DE/bonn") };
+    check(&app, Survivors::Outside(&Fault::fire("paris")), Down, "place.voters = 5");
+}
+
+#[test]
+fn each_side_of_a_partition_gets_its_own_advice() {
+    let mut app = layout("FR/lyon DE/bonn CN/wuhan");
+    check(&app, Survivors::Inside(code("FR")), Writable, "a quorum");
+    check(&app, Survivors::Outside(&Fault::Cut(code("FR"))), Down, "with BE added to place.home");
+    check(&app, Survivors::Inside(code("DE")), Down, "cut.home_cut = \"DE\"");
+    check(&app, Survivors::Inside(code("AU")), Down, "add it to place.away");
+    check(&app, Survivors::Inside(code("CN")), Down, "cut.away = \"stale\"");
+    app.policy.cut.away = AwayInCut::Stale;
+    check(&app, Survivors::Inside(code("CN")), ReadOnly, "in CN for up to 24h");
+}
+
+#[test]
+fn the_kind_of_app_decides_what_works_without_a_quorum() {
+    let (mut app, minority) = (layout("DE/bonn"), Survivors::Inside(code("DE")));
+    app.policy.converging = vec!["visits".into()];
+    check(&app, minority, Writable, "only its CRDT stores");
+    for (needs, outcome) in [(Capabilities::SITE, ReadOnly), (Capabilities::VOLUME, Down), (Capabilities::BUCKET, Down)]
+    {
+        app.policy.needs = Some(Capabilities::BLOBS | needs);
+        check(&app, minority, outcome, "no quorum");
+    }
+}
