@@ -68,7 +68,7 @@ impl Failure {
             "unauthorised" => Some("check your identity: bocage whoami".to_owned()),
             "unplaceable" => Some(
                 "request fewer resources, or relax home, voters, max_price or allow_degraded in the manifest's \
-                 [place]"
+                 [place], or its [require]"
                     .to_owned(),
             ),
             _ if exit == Exit::Indefinite => Some(

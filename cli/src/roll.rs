@@ -2,7 +2,7 @@
 use std::path::{Path, PathBuf};
 
 use bocage_node::{
-    control::roll::{Motion as MotionShown, Operator, Roll},
+    control::roll::{Attestor, Motion as MotionShown, Operator, Roll},
     keyfile::{KeyFile, Kind},
     settings::wall,
 };
@@ -227,4 +227,9 @@ pub(crate) fn told(about: &str, motion: &MotionShown) -> String {
         _ => String::new(),
     };
     format!("{about}: {}.{unheard}", stands(motion, wall().0))
+}
+
+/// The charter's attestors as a table.
+pub(crate) fn attestors(all: &[Attestor]) -> String {
+    crate::say::table(["ATTESTOR", "ID"], all.iter().map(|it| [it.name.clone(), it.attestor_id.clone()]))
 }

@@ -50,6 +50,8 @@ pub enum Kind {
     Node,
     /// Of an operator or tenant: replaces a lost or stolen key, together with others of its kind.
     Recovery,
+    /// An attestor's: signs claims about operators.
+    Attestor,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -262,7 +264,7 @@ impl KeyFile {
         let party = match self.kind {
             Kind::Operator => Party::Operator,
             Kind::Tenant => Party::Tenant,
-            Kind::Node | Kind::Recovery => return None,
+            Kind::Node | Kind::Recovery | Kind::Attestor => return None,
         };
         Some(Genesis::new(party, &self.name, self.keys.public(), self.created))
     }

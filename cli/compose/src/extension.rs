@@ -105,10 +105,11 @@ impl Translator<'_> {
     fn toml(&mut self, path: &str, node: &Node) -> Result<toml::Value> {
         self.variables.budget.spend(path.len(), &node.at)?;
         self.project.setting_locations.entry(path.into()).or_insert_with(|| node.at.clone());
+        let is_list = LISTS.contains(&path) || path.starts_with("require.");
         Ok(match &node.value {
             Value::Null => return Err(node.error(format!("`{path}` has no value"), "Give it one, or remove it.")),
-            Value::Text(text) if LISTS.contains(&path) => text.split(',').map(str::trim).collect::<Vec<_>>().into(),
-            Value::List(_) if LISTS.contains(&path) => node.strings()?.into(),
+            Value::Text(text) if is_list => text.split(',').map(str::trim).collect::<Vec<_>>().into(),
+            Value::List(_) if is_list => node.strings()?.into(),
             Value::Text(text) if path.starts_with("env.") || path.starts_with("cron.") => text.as_str().into(),
             Value::Text(_) if matches!(path, "place.allow_degraded" | "http.retry_keyed") => node.boolean()?.into(),
             Value::Text(text) => match (text.to_lowercase().parse::<bool>(), text.parse::<i64>()) {

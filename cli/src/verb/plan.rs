@@ -3,14 +3,19 @@ use std::fmt::Write as _;
 
 use bocage_node::control::api::Plan as Shown;
 use bocage_protocol::{
-    cell::billing::Amount,
+    cell::{billing::Amount, state::RULES_OF_SOVEREIGNTY},
     placement::{Policy, estimated_round_trip},
     time::millis,
 };
 use clap::Args;
 
 use super::status::survives;
-use crate::{control::Control, failure::Failure, invocation::Invocation, say};
+use crate::{
+    control::Control,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    say,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
@@ -24,6 +29,7 @@ impl Plan {
         let (app, policy) = project.outline();
         let tenant = at.tenant_at_first_use()?;
         let control = at.control(&tenant)?;
+        check_requirements(&control, policy).await?;
         let plan = control.plan(policy).await?;
         if control.apps(tenant.id(), Some(app)).await?.iter().any(|found| found.app == app) {
             at.say.step(format!(
@@ -41,6 +47,21 @@ impl Plan {
         });
         Ok(())
     }
+}
+
+/// An older node would drop `[require]` and place the app anywhere.
+pub(crate) async fn check_requirements(control: &Control, policy: &Policy) -> Result<(), Failure> {
+    if policy.requires.is_some() { require_sovereignty(control, "[require]").await } else { Ok(()) }
+}
+
+/// Fails unless the node knows shares and claims.
+pub(crate) async fn require_sovereignty(control: &Control, feature: &str) -> Result<(), Failure> {
+    let status: serde_json::Value = control.get("/v1/status").await?;
+    if status["rules"].as_u64() >= Some(RULES_OF_SOVEREIGNTY.into()) {
+        return Ok(());
+    }
+    Err(Failure::new(Exit::Conflict, "too-old", format!("the node at {} is too old for {feature}", control.target))
+        .next("choose an upgraded node with --node"))
 }
 
 #[derive(serde::Serialize)]

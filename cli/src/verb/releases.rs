@@ -24,7 +24,7 @@ impl Releases {
                         notes.push("current".to_owned());
                     }
                     notes.extend(release.rolled_back_to.map(|to| format!("rollback to {to}")));
-                    notes.extend(release.elsewhere.then(|| "different jurisdictions".to_owned()));
+                    notes.extend(release.elsewhere.then(|| "different jurisdictions or requirements".to_owned()));
                     [
                         release.number.to_string(),
                         say::time(release.deployed_ms),

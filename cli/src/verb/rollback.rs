@@ -15,7 +15,7 @@ pub(crate) struct Rollback {
     /// Release to roll back to [default: the one before the running release]
     #[arg(long, value_name = "N")]
     to: Option<u64>,
-    /// Allow the app and its data to move if that release uses different jurisdictions
+    /// Allow the app and its data to move if that release has different jurisdictions or requirements
     #[arg(long = "move")]
     may_move: bool,
     /// Return as soon as the rollback is committed, before an instance runs
@@ -41,7 +41,8 @@ impl Rollback {
         };
         if release.elsewhere && !self.may_move {
             let what = format!(
-                "release {to} would move {} and its data to different jurisdictions; nothing was changed",
+                "release {to} would move {} and its data to different jurisdictions, or change its [require]; \
+                 nothing was changed",
                 self.app
             );
             return Err(Failure::new(Exit::Conflict, "would-move", what).next(format!(

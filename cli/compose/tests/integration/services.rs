@@ -112,3 +112,10 @@ fn finishing_uses_the_images_health_check_and_volumes() {
     assert_eq!(project.app.services[0].healthcheck, Some(Healthcheck { retries: 9, ..check }));
     warns(&project, "VOLUME /data");
 }
+
+#[test]
+fn requirements_are_lists_of_text() {
+    let project = load(format!("{SHOP}  require: {{certifications: [HDS, 27001], owner_jurisdictions: NO}}"), &[]);
+    let expected: toml::Table = "certifications = ['HDS', '27001']\nowner_jurisdictions = ['NO']".parse().unwrap();
+    assert_eq!(project.unwrap().settings["require"].as_table(), Some(&expected));
+}

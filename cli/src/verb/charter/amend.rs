@@ -31,7 +31,7 @@ pub(crate) struct Amend {
     /// Maximum number of operators admitted in any 24 hours
     #[arg(long, value_name = "N")]
     admissions: Option<u32>,
-    /// Maximum share of offered capacity per operator, in thousandths (applies with four or more operators)
+    /// Maximum share of a jurisdiction's votes, leaders and instances per owner, in thousandths
     #[arg(long, value_name = "PERMILLE")]
     dominance: Option<u32>,
     /// Delay before a passed amendment takes effect, such as 24h

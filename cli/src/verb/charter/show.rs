@@ -36,6 +36,10 @@ fn shown(roll: &Roll) -> String {
     for charter in roll.charter.iter().chain(&roll.coming) {
         text += &version(charter, &format!("effective from {}", say::time(charter.from_ms)));
     }
+    if !roll.attestors.is_empty() {
+        text += "\n";
+        text += &crate::roll::attestors(&roll.attestors);
+    }
     // An elector reads what he is asked to say yes to.
     for motion in roll.motions.iter().filter(|motion| motion.effective_ms.is_none() && !motion.overtaken) {
         let moved = format!("proposal {}", say::short(&motion.id));

@@ -91,7 +91,9 @@ fn lineage_of(key: &KeyFile, path: &Path) -> Result<Lineage, Failure> {
                 "to replace a node key, revoke the node (`bocage keys revoke NODE`) and create a new one (`bocage \
                  node init`)",
             ),
-            Kind::Operator | Kind::Tenant | Kind::Recovery => failure.next("inspect the key: bocage keys show FILE"),
+            Kind::Operator | Kind::Tenant | Kind::Recovery | Kind::Attestor => {
+                failure.next("inspect the key: bocage keys show FILE")
+            }
         }
     })
 }

@@ -2,6 +2,7 @@
 use std::path::PathBuf;
 
 use bocage_node::keyfile::Kind;
+use bocage_protocol::id::AttestorId;
 use clap::Args;
 use serde_json::json;
 
@@ -21,19 +22,20 @@ impl Show {
         let genesis = key.genesis();
         let party = genesis.as_ref().map(|genesis| genesis.party_id().to_string());
         let node = (key.kind == Kind::Node).then(|| key.keys.node().to_string());
+        let attestor = (key.kind == Kind::Attestor).then(|| AttestorId(key.keys.public().0).to_string());
         let (recovery, threshold) = genesis.map_or((0, 0), |genesis| (genesis.recovery.len(), genesis.threshold));
         let kind = format!("{:?}", key.kind).to_lowercase();
         let card = card::of(&key);
         let said = json!({
             "card": card, "file": path, "kind": kind, "name": key.name, "party": party, "node": node,
-            "serial": key.successions.len(), "recovery_keys": recovery, "threshold": threshold,
+            "serial": key.successions.len(), "recovery_keys": recovery, "threshold": threshold, "attestor": attestor,
         });
         at.say.result(&said, |_| {
             let row = |name: &str, value: String| [name.to_owned(), value];
             let mut rows = vec![row("kind", kind.clone())];
-            rows.extend(party.clone().or(node).map(|id| row("id", id)));
+            rows.extend(party.clone().or(node).or(attestor).map(|id| row("id", id)));
             rows.extend((!key.name.is_empty()).then(|| row("name", key.name.clone())));
-            if key.kind != Kind::Node {
+            if party.is_some() {
                 rows.push(row("serial", format!("{} (number of key rotations)", key.successions.len())));
                 rows.push(row(
                     "recovery",

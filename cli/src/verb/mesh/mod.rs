@@ -1,8 +1,9 @@
-//! `bocage mesh`: found one, and invite others into it.
+//! `bocage mesh`: create a mesh, invite operators and show their shares.
 mod cosign;
 mod found;
 mod invite;
 pub(crate) mod invitation;
+pub(crate) mod status;
 
 use std::process::ExitCode;
 
@@ -20,6 +21,8 @@ pub(crate) enum Mesh {
     Invite(invite::Invite),
     /// Add your vote to another elector's invite
     Cosign(cosign::Cosign),
+    /// Show shares of the placed work by operator, owner and country
+    Status(status::Status),
 }
 
 impl Mesh {
@@ -27,6 +30,7 @@ impl Mesh {
         match self {
             Self::Found(found) => found.run(at),
             Self::Invite(invite) => wait(invite.run(at)),
+            Self::Status(status) => wait(status.run(at)),
             Self::Cosign(cosign) => wait(cosign.run(at)),
         }
     }

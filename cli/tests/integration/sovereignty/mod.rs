@@ -1,0 +1,71 @@
+//! Claims, shares and `whatif` on the demo.
+
+mod claims;
+mod whatif;
+
+use std::{
+    fmt::Debug,
+    process::Command,
+    time::{Duration, Instant},
+};
+
+use serde_json::Value;
+
+use crate::common::{Said, hedge::Demo, root};
+
+/// The deadline for gossip, failover or a move.
+const SETTLE_MAX: Duration = Duration::from_mins(3);
+
+fn ask(demo: &Demo, line: &str) -> Value {
+    demo.person.asks(&line.split_whitespace().collect::<Vec<_>>())
+}
+
+fn run(demo: &Demo, line: &str) -> Said {
+    demo.person.types(&line.split_whitespace().collect::<Vec<_>>())
+}
+
+/// Null if the command fails.
+fn poll(demo: &Demo, line: &str) -> Value {
+    serde_json::from_str(&run(demo, &format!("{line} -o json")).out).unwrap_or_default()
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn node<'a>(demo: &'a Demo, operator: &str) -> &'a Value {
+    demo.nodes().iter().find(|node| node["operator"] == operator).unwrap()
+}
+
+fn operator_id(demo: &Demo, name: &str) -> String {
+    text(&items(&ask(demo, "mesh status")["operators"]["shares"]).iter().find(|it| it["name"] == name).unwrap()["id"])
+}
+
+/// Writes `APP.toml` for a guestbook with these further keys.
+fn manifest(demo: &Demo, app: &str, keys: &str) {
+    let path = root().join("examples/guestbook/guestbook.wasm");
+    demo.person.has(&format!("{app}.toml"), format!("app = '{app}'\ncomponent.path = '{}'\n{keys}", path.display()));
+}
+
+fn curl(args: &[&str]) -> Option<String> {
+    let output = Command::new("curl").args(["--silent", "--fail"]).args(args).output().unwrap();
+    output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+}
+
+/// Polls until the value is accepted, and shows the last one otherwise.
+#[track_caller]
+fn settle<T: Debug>(mut read: impl FnMut() -> T, accept: impl Fn(&T) -> bool) -> T {
+    let began = Instant::now();
+    loop {
+        let value = read();
+        if accept(&value) {
+            return value;
+        }
+        assert!(began.elapsed() < SETTLE_MAX, "still {value:?}");
+        std::thread::sleep(Duration::from_millis(300));
+    }
+}
