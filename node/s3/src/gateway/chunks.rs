@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use bocage_blob::{Chunk, Owner};
@@ -16,6 +17,8 @@ use crate::{Data, Error, Members, Message, Node, Result, error, lock, model::Ext
 const LAGGING_BYTES_MAX: usize = 16 << 20;
 /// What a small chunk counts for, so that their number is bounded too.
 const LAGGING_BYTES_MIN: u32 = 16 << 10;
+/// A link that is briefly down should not fail a long upload.
+const RETRY_PAUSES_MS: [u64; 3] = [200, 1_000, 3_000];
 
 static LAGGING: Semaphore = Semaphore::const_new(LAGGING_BYTES_MAX);
 
@@ -36,6 +39,16 @@ impl Gateway {
         let Chunk { hash, size } = Chunk::of(Owner(self.cell.id()), &data.0);
         let extent = Extent { hash: hash.0, chunk_bytes: size, size: size.into(), depth: 0 };
         self.pin(session, extent, true)?;
+        for pause in RETRY_PAUSES_MS {
+            match self.replicate(&data, size).await {
+                Err(error) if !error::is_full(&error) => tokio::time::sleep(Duration::from_millis(pause)).await,
+                result => return result.map(|()| extent),
+            }
+        }
+        self.replicate(&data, size).await.map(|()| extent)
+    }
+
+    async fn replicate(&self, data: &Data, size: u32) -> Result {
         let Members { voters, learners } = self.cell.members();
         let mut copies: FuturesUnordered<_> =
             voters.iter().chain(&learners).map(|node| self.copy(*node, data.clone())).collect();
@@ -60,7 +73,7 @@ impl Gateway {
                 drop(room);
             });
         }
-        Ok(extent)
+        Ok(())
     }
 
     fn copy(

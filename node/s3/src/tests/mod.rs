@@ -154,8 +154,11 @@ async fn a_write_needs_two_copies_and_the_third_follows() {
     let ((world, _dir), body) = (World::start().await, data(0, 3 << 19));
     lock(&world.0).down = [1, 2].into();
     assert_eq!(code(world.client(0).put("a", body.clone()).await), "ServiceUnavailable");
-    lock(&world.0).down = [2].into();
-    world.client(0).put("a", body.clone()).await.unwrap();
+    let returns = async {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        lock(&world.0).down = [2].into();
+    };
+    tokio::join!(world.client(0).put("a", body.clone()), returns).0.unwrap();
     world.replica(2).pass().await.unwrap();
     lock(&world.0).down = [0, 1].into();
     assert!(world.client(0).bytes("a", Version::Current).await.unwrap() == body);
