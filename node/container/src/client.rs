@@ -83,7 +83,16 @@ impl Client {
 
     /// Connects to a service, or with `None` to the first that listens on the port.
     pub async fn connect(&self, pod: &str, service: Option<&str>, port: u16) -> Result<TcpStream> {
-        let stream = self.open(Request::Connect { pod: pod.into(), service: service.map(Into::into), port }).await?;
+        self.socket(Request::Connect { pod: pod.into(), service: service.map(Into::into), port }).await
+    }
+
+    /// Waits for the pod's next connection to [`crate::BUCKET_HOST`].
+    pub async fn accept(&self, pod: &str) -> Result<TcpStream> {
+        self.socket(Request::Accept { pod: pod.into() }).await
+    }
+
+    async fn socket(&self, request: Request) -> Result<TcpStream> {
+        let stream = self.open(request).await?;
         let ((), mut fds) = self.reply(&stream).await?;
         let socket = fds.pop().ok_or_else(|| Error::host("cannot receive a socket: too many open files"))?;
         TcpStream::from_std(socket.into()).or_cannot("register a socket")

@@ -25,5 +25,6 @@ pub use host::child::dispatch;
 pub use host::directory::clean;
 pub use host::privilege::enter;
 pub use host::probe::{Report, probe};
+pub use net::buckets::{BUCKET_HOST, has_bucket};
 pub use server::serve;
 pub use volumes::{Attached, Volumes};

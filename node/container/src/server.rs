@@ -117,6 +117,16 @@ async fn while_connected<T>(client: &UnixStream, future: impl Future<Output = T>
     }
 }
 
+async fn pass_socket(
+    client: &UnixStream,
+    socket: impl Future<Output = Result<std::os::fd::OwnedFd>>,
+) -> io::Result<()> {
+    match while_connected(client, socket).await? {
+        Ok(socket) => wire::send(client, &Result::<()>::Ok(()), &[socket]).await,
+        Err(error) => refuse(client, error).await,
+    }
+}
+
 fn no_pod(name: &str) -> Error {
     Error::new(ErrorKind::NotFound, format!("there is no pod {name:?}"))
 }
@@ -150,11 +160,9 @@ impl Runner {
                 reply(&client, self.blocking(list).await).await
             }
             Request::Connect { pod, service, port } => {
-                match while_connected(&client, self.connect(&pod, service.as_deref(), port)).await? {
-                    Ok(socket) => wire::send(&client, &Result::<()>::Ok(()), &[socket]).await,
-                    Err(error) => refuse(&client, error).await,
-                }
+                pass_socket(&client, self.connect(&pod, service.as_deref(), port)).await
             }
+            Request::Accept { pod } => pass_socket(&client, self.accept(&pod)).await,
             Request::Logs { pod } => while_connected(&client, self.logs(&pod, &client)).await?,
             Request::Exec { pod, exec } => self.exec(&pod, exec, &mut client).await,
         }
@@ -227,6 +235,11 @@ impl Runner {
             pod.gone.cancelled().await;
         }
         reply(client, Ok(())).await
+    }
+
+    async fn accept(&self, name: &str) -> Result<std::os::fd::OwnedFd> {
+        let pod = self.find(name)?;
+        pod.disconnect.run_until_cancelled(pod.buckets.accept()).await.ok_or_else(|| pod.stopped())?
     }
 
     async fn connect(&self, name: &str, service: Option<&str>, port: u16) -> Result<std::os::fd::OwnedFd> {

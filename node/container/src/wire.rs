@@ -40,6 +40,7 @@ pub(crate) enum Request {
     Kill { pod: String },
     List,
     Connect { pod: String, service: Option<String>, port: u16 },
+    Accept { pod: String },
     Logs { pod: String },
     Exec { pod: String, exec: Exec },
 }

@@ -21,7 +21,7 @@ use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
 use crate::{
-    Peers, TrustedProxy, admission,
+    Directed, Peers, Storage, TrustedProxy, admission,
     body::{self, Body, KEPT_BYTES_MAX, Keeping, Replay},
     forward::Forwarder,
     frontend::{self, Frontend},
@@ -49,6 +49,7 @@ pub struct Entry {
     load: Load,
     trusted: Vec<TrustedProxy>,
     pub(super) frontend: Option<Arc<dyn Frontend>>,
+    storage: Option<Box<dyn Storage>>,
     metrics: Option<Metrics>,
 }
 
@@ -76,6 +77,7 @@ impl Entry {
             load: Load::default(),
             trusted: Vec::new(),
             frontend: None,
+            storage: None,
             metrics: None,
         }
     }
@@ -97,24 +99,47 @@ impl Entry {
         Self { metrics: Some(Metrics::register(registry)), ..self }
     }
 
+    /// Enables S3 at the edge's own address.
+    #[must_use]
+    pub fn with_storage(self, storage: impl Storage + 'static) -> Self {
+        Self { storage: Some(Box::new(storage)), ..self }
+    }
+
     /// Answers one request.
     pub async fn answer(&self, request: Request<Incoming>, client: IpAddr) -> Response<Body> {
         let (method, version) = (request.method().clone(), request.version());
         let began = Instant::now();
-        let response = self.route(request.map(|body| Body::new(Upload::new(body, version))), client).await;
+        let request = request.map(|body| Body::new(Upload::new(body, version)));
+        let response = match self.storage.as_deref().filter(|storage| storage.recognises(&request)) {
+            Some(storage) => {
+                crate::storage::answer(storage, request, |request| Box::pin(self.route(request, client, true))).await
+            }
+            None => self.route(request, client, false).await,
+        };
         if let Some(metrics) = &self.metrics {
             metrics.observe(response.status(), began.elapsed());
         }
         body::for_method(&method, response)
     }
 
-    async fn route(&self, request: Request<Body>, client: IpAddr) -> Response<Body> {
+    async fn route(&self, request: Request<Body>, client: IpAddr, is_s3: bool) -> Response<Body> {
         let (mut parts, body) = request.into_parts();
         let upgrade = websocket::requested(&mut parts);
         let host = match admission::admit(&mut parts, client, &self.trusted) {
             Ok(host) => host,
             Err(rejected) => return rejected.response(),
         };
+        let request = Request::from_parts(parts, body);
+        let directed = match self.storage.as_deref().filter(|_| is_s3 || self.node.table().route(&host).is_none()) {
+            Some(storage) => storage.direct(&host, request).await,
+            None => Directed::Route(None, request),
+        };
+        let (bucket, (mut parts, body)) = match directed {
+            Directed::Route(bucket, request) => (bucket.filter(|bucket| *bucket != host), request.into_parts()),
+            Directed::Answered(response) => return response,
+        };
+        // A redirect to another hostname would break the request's signature.
+        let (may_redirect, host) = (bucket.is_none(), bucket.unwrap_or(host));
         let trace = headers::trace(&mut parts.headers);
         let policy = |table: &Table| table.route(&host).map(|route| route.http).unwrap_or_default();
         let mut attempt = Attempt::default();
@@ -125,7 +150,8 @@ impl Entry {
                 return problem(&refusal);
             }
         }
-        if parts.uri.scheme() == Some(&Scheme::HTTP)
+        if may_redirect
+            && parts.uri.scheme() == Some(&Scheme::HTTP)
             && let Some((frontend, route)) = self.frontend.as_deref().zip(self.known(&host))
             && let Some(response) = frontend::intercept(frontend, &route, &host, &parts).await
         {

@@ -49,7 +49,8 @@ impl PeerClient {
         read(self.send(peer, Request::builder().header(SERVICE, "call"), full(call)).await?).await
     }
 
-    pub(super) async fn send(&self, peer: NodeId, head: http::request::Builder, body: Body) -> Option<Body> {
+    /// A POST. Returns the body of a successful response.
+    pub async fn send(&self, peer: NodeId, head: http::request::Builder, body: Body) -> Option<Body> {
         let request = head.method("POST").uri("http://peer/").body(body).ok()?;
         let response = self.pool.sender(&*self.peers, peer).await.ok()?.send(request).await.ok()?;
         response.status().is_success().then(|| boxed(response.into_body()))

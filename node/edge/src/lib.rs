@@ -10,6 +10,7 @@
 mod tls;
 mod entry;
 mod frontend;
+mod storage;
 mod admission;
 mod upload;
 mod proxy;
@@ -47,6 +48,7 @@ pub use peers::{PeerStream, Peers};
 pub use porch::Porch;
 pub use problem::problem;
 pub use proxy::TrustedProxy;
+pub use storage::{Directed, Storage};
 pub use tls::{TlsEdge, Unnamed};
 pub use upstream::Upstream;
 

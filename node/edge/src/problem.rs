@@ -22,6 +22,7 @@ pub(super) fn with_status(status: StatusCode, refusal: &Refusal) -> Response<Bod
     });
     let mut response = Response::new(full(body.to_string()));
     *response.status_mut() = status;
+    response.extensions_mut().insert(refusal.clone());
     let kind = HeaderValue::from_static("application/problem+json");
     response.headers_mut().insert(header::CONTENT_TYPE, kind);
     if matches!(status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS) {

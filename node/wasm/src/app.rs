@@ -11,7 +11,7 @@ use std::{
 
 use bocage_node_core::runtime::{LogLine, LogSink, State, Stream};
 use bocage_protocol::{
-    id::{ContentHash, InstanceId},
+    id::{ContentHash, InstanceId, TenantId},
     io::{Reading, Start},
     time::Timestamp,
 };
@@ -26,6 +26,7 @@ use super::{
 /// A running instance.
 pub(super) struct App {
     pub(super) instance: InstanceId,
+    pub(super) tenant: TenantId,
     /// Of its lease: fences its writes.
     pub(super) generation: u64,
     release: u64,
@@ -67,6 +68,7 @@ impl App {
         let memory_bytes_max = order.resources.memory_bytes.min(bounds.memory_bytes_max);
         Self {
             instance: order.instance,
+            tenant: order.tenant,
             generation: order.generation,
             release: order.release,
             content,
@@ -92,6 +94,11 @@ impl App {
     /// Adds text to the app's log, split into lines as its stderr is.
     pub(super) fn report(self: &Arc<Self>, text: &str) {
         self.output(Stream::Stderr).print(text);
+    }
+
+    /// Adds to the app's timeline.
+    pub(super) fn crashed(&self, error: &str) {
+        self.logs.crashed(self.instance.cell, error);
     }
 
     /// Keeps a line that the guest printed.

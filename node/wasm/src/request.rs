@@ -107,6 +107,9 @@ impl Run {
         if let Err(error) = &ended {
             app.report(&format!("bocage: {method} {}: {error}", uri.path()));
         }
+        if let Err(error @ (RunError::Trapped(_) | RunError::Memory { .. } | RunError::Cpu { .. })) = &ended {
+            app.crashed(&error.to_string());
+        }
         // Set before the store is dropped, which ends the body.
         let _ = outcome.set(ended.clone());
         drop(self);

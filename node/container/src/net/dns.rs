@@ -100,7 +100,7 @@ impl Gateway {
             let ips =
                 named.map(|(index, _)| address(index)).chain((name == "localhost").then_some(Ipv4Addr::LOCALHOST));
             let is_private = !name.contains('.') || PRIVATE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
-            (ips.map(|ip| RData::A(A(ip))).collect(), is_private)
+            (ips.chain(self.sandbox.resolve_bucket(name)).map(|ip| RData::A(A(ip))).collect(), is_private)
         };
         if found.is_empty() {
             return is_private.then_some(Err(ResponseCode::NXDomain));

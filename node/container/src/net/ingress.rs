@@ -71,7 +71,7 @@ impl Sandbox {
         Ok(TcpSocket::from_std_stream(sockets.pop().expect("a batch is not empty").into()))
     }
 
-    async fn pair(&self) -> io::Result<(TcpStream, TcpStream)> {
+    pub(super) async fn pair(&self) -> io::Result<(TcpStream, TcpStream)> {
         let mut listener = self.ingress.relay.lock().await;
         if listener.is_none() {
             let socket = self.socket().await.map_err(io::Error::other)?;

@@ -4,5 +4,6 @@ pub(crate) mod topology;
 pub(crate) mod ingress;
 pub(crate) mod outbound;
 mod policy;
+pub(crate) mod buckets;
 mod dns;
 pub(crate) mod lease;

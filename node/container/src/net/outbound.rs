@@ -11,6 +11,7 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
+use super::buckets;
 use super::lease::reset_on_close;
 use super::policy::Policy;
 use crate::api::Context;
@@ -103,6 +104,9 @@ impl Gateway {
             return;
         }
         reset_on_close(&inside, true);
+        if target == buckets::ADDRESS && buckets::has_bucket(&self.sandbox.plan.launch.env) {
+            return self.sandbox.relay_to_bucket(inside).await;
+        }
         if let Err(reason) = self.policy.check(&self.sandbox.plan.services()[service], target) {
             return self.report(service, &format!("outbound connection to {target} refused: {reason}"));
         }

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::holder::Plan;
 use crate::holder::handle::Holder;
 use crate::host::cgroup::Cgroups;
+use crate::net::buckets::Backlog;
 use crate::net::ingress::Ingress;
 use crate::net::lease::Lease;
 use crate::{Error, ErrorKind, Launch, PodStatus, Result, ServiceState, ServiceStatus};
@@ -26,6 +27,7 @@ pub(crate) struct Pod {
     /// Starts the ids of its containers, and no other pod's.
     prefix: String,
     pub(crate) log: log::Log,
+    pub(crate) buckets: Backlog,
     state: watch::Sender<State>,
     sandbox: OnceLock<Weak<Sandbox>>,
     pub(crate) stop: CancellationToken,
@@ -78,6 +80,7 @@ impl Pod {
             log: log::Log::new(names.collect()),
             state: watch::Sender::new(State { services, ..State::default() }),
             sandbox: OnceLock::new(),
+            buckets: Backlog::default(),
             stop: kill.child_token(),
             disconnect: kill.child_token(),
             kill,

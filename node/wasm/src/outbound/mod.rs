@@ -15,12 +15,14 @@
 mod budget;
 mod exchange;
 mod idle;
+mod internal;
 mod network;
+mod post;
 mod refused;
 
 use std::{
     net::{IpAddr, SocketAddr},
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -34,6 +36,7 @@ use wasmtime_wasi_http::{DEFAULT_FORBIDDEN_HEADERS, Error as HttpError, RequestO
 use self::{budget::Budget, idle::Idle, refused::Refused};
 use super::app::App;
 
+pub use internal::Internal;
 pub use network::{Addresses, Connecting, Network, OwnAddress, SystemNetwork};
 
 /// Requests that guests of all apps have under way at once; one more fails with `connection-limit-reached`.
@@ -56,6 +59,7 @@ const BODY_CHUNK_BYTES_MAX: usize = 64 << 10;
 /// The way out of this host, shared by all instances.
 pub(super) struct Gate {
     network: Arc<dyn Network>,
+    internal: OnceLock<Box<dyn Internal>>,
     tls: TlsConnector,
     room: Arc<Semaphore>,
 }
@@ -95,7 +99,12 @@ impl Gate {
             .with_root_certificates(roots)
             .with_no_client_auth();
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
-        Self { network, tls: Arc::new(config).into(), room: Arc::new(Semaphore::new(OUTBOUND_MAX)) }
+        Self {
+            network,
+            internal: OnceLock::new(),
+            tls: Arc::new(config).into(),
+            room: Arc::new(Semaphore::new(OUTBOUND_MAX)),
+        }
     }
 
     /// A connection to the first of the target's addresses that may be reached and answers.
@@ -233,7 +242,11 @@ async fn judged(
     options: RequestOptions,
 ) -> Result<(http::Response<WasiBody>, Box<dyn Future<Output = Result<(), HttpError>> + Send>), Refused> {
     let leave = &app.outbound;
-    if !leave.allowed.iter().any(|allowed| allowed.covers(target.scheme, &target.host, target.port)) {
+    let is_plain = (target.scheme, target.port) == (Scheme::Http, 80);
+    let internal = gate.internal.get().filter(|it| is_plain && it.serves(&app.env, &target.host));
+    if internal.is_none()
+        && !leave.allowed.iter().any(|allowed| allowed.covers(target.scheme, &target.host, target.port))
+    {
         return Err(Refused::NotAllowed);
     }
     if request.method() == http::Method::CONNECT {
@@ -250,6 +263,8 @@ async fn judged(
     let origin = target.spelled();
     let sender = if let Some(sender) = leave.idle.take(&origin) {
         sender
+    } else if let Some(internal) = internal {
+        exchange::handshake(Box::new(internal.connect(app.tenant))).await?
     } else {
         let reach = async { exchange::handshake(gate.secure(target, gate.connect(leave, target).await?).await?).await };
         timeout(connect_max, reach).await.map_err(|_| Refused::TooSlow("be reached"))??

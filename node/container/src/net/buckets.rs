@@ -1,0 +1,60 @@
+//! Hands a pod's connections to its attached bucket over to the daemon. The runner itself connects to nothing.
+
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::os::fd::OwnedFd;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::sync::{Mutex, mpsc};
+
+use crate::Result;
+use crate::api::Context;
+use crate::pod::Sandbox;
+
+/// The name under which an app reaches its bucket. Names below it work too.
+pub const BUCKET_HOST: &str = "s3.bocage.internal";
+/// Outside the pod's subnet, so that connections to it are redirected like outbound ones.
+pub(super) const ADDRESS: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(10, 90, 0, 1), 80);
+/// A connection to a bucket waits this long for a daemon that is restarting.
+const HAND_OVER_MAX: Duration = Duration::from_secs(30);
+
+pub(crate) struct Backlog {
+    sender: mpsc::Sender<TcpStream>,
+    receiver: Mutex<mpsc::Receiver<TcpStream>>,
+}
+
+impl Default for Backlog {
+    fn default() -> Self {
+        let (sender, receiver) = mpsc::channel(1);
+        Self { sender, receiver: receiver.into() }
+    }
+}
+
+impl Backlog {
+    pub(crate) async fn accept(&self) -> Result<OwnedFd> {
+        let stream = self.receiver.lock().await.recv().await.expect("the backlog holds a sender");
+        Ok(stream.into_std().or_cannot("pass on a connection")?.into())
+    }
+}
+
+/// Whether an app with this environment has a bucket attached.
+#[must_use]
+pub fn has_bucket(env: &[(String, String)]) -> bool {
+    env.iter().any(|(name, value)| name == "AWS_ENDPOINT_URL_S3" && value.strip_prefix("http://") == Some(BUCKET_HOST))
+}
+
+impl Sandbox {
+    pub(super) fn resolve_bucket(&self, name: &str) -> Option<Ipv4Addr> {
+        let is_named = name.strip_suffix(BUCKET_HOST).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
+        (is_named && has_bucket(&self.plan.launch.env)).then(|| *ADDRESS.ip())
+    }
+
+    /// Relayed, so that it stops with the pod and pauses with its lease.
+    pub(super) async fn relay_to_bucket(&self, inside: TcpStream) {
+        if let Ok((outer, inner)) = self.pair().await
+            && self.pod.buckets.sender.send_timeout(outer, HAND_OVER_MAX).await.is_ok()
+        {
+            self.lease.relay(inside, inner).await;
+        }
+    }
+}
