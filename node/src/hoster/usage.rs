@@ -58,6 +58,9 @@ pub struct Measured {
     pub release_bytes: u64,
     /// Without snapshots.
     pub volume_bytes: Option<u64>,
+    /// A bucket's chunks, including garbage.
+    #[serde(default)]
+    pub object_bytes: u64,
 }
 
 impl Hoster {
@@ -116,6 +119,7 @@ impl Hoster {
         Measured {
             cpu_micros: instances.iter().map(|it| it.map(|(cpu, _)| cpu)).sum(),
             memory_bytes: instances.iter().map(|it| it.map(|(_, memory)| memory)).sum(),
+            object_bytes: self.host.buckets.health(app.cell).map_or(0, |health| health.stored_bytes),
             release_bytes: stored.into_values().fold(0, u64::saturating_add),
             volume_bytes: volume_bytes.or((!app.policy.has_volumes()).then_some(0)),
         }
@@ -166,6 +170,7 @@ impl Hoster {
 
 pub(super) fn kind(app: &Description) -> &'static str {
     match app.release().map(|release| &release.workload) {
+        _ if app.policy.is_bucket() => "bucket",
         Some(Workload::Component { .. }) | None => "component",
         Some(Workload::Site { .. }) => "site",
         Some(Workload::Container { .. }) => "container",

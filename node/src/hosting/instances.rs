@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
+    time::Instant,
 };
 
 use bocage_edge::{Idempotent, keeping, problem};
@@ -25,10 +26,12 @@ use super::{
 use crate::{
     handle::NodeHandle,
     runtime::{Body, RequestContext, RunError, Runtime, WasmRuntime},
+    traffic::Traffic,
 };
 
 pub(crate) struct Instances {
     pub(super) wasm: Arc<WasmRuntime>,
+    pub(crate) traffic: Traffic,
     components: Idempotent,
     node: NodeHandle,
     /// One for each lease.
@@ -55,6 +58,7 @@ pub(super) enum Serving {
     /// Requests wait while the instance is parked, or an app with volumes restarts.
     Held,
     Site(Arc<bocage_site::Site>),
+    Bucket(Arc<super::buckets::Instance>),
     Pod(Arc<Pod>),
 }
 
@@ -66,6 +70,7 @@ impl Instances {
             activators: Mutex::default(),
             wasm,
             slots: Mutex::default(),
+            traffic: Traffic::default(),
         }
     }
 
@@ -154,6 +159,7 @@ impl Instances {
             let released = async { slot.wait_for(|it| !matches!(it, Serving::Held)).await.map(|it| it.clone()) };
             match tokio::time::timeout_at(context.deadline.into(), released).await {
                 Ok(Ok(Serving::Site(site))) => Ok(site.serve(&request.into_parts().0).await),
+                Ok(Ok(Serving::Bucket(bucket))) => Ok(Box::pin(bucket.serve(request)).await),
                 Ok(Ok(Serving::Pod(pod))) => match &pod.upstream {
                     Some(upstream) => upstream.serve(request).await,
                     None => Ok(problem(&Refusal::definite(Code::NotFound, "this app has no public port"))),
@@ -173,9 +179,12 @@ impl Runtime for Instances {
         context: RequestContext,
     ) -> BoxFuture<'_, Result<Response<Body>, RunError>> {
         Box::pin(async move {
+            let began = Instant::now();
             let entered = tokio::time::timeout_at(context.deadline.into(), self.enter(instance)).await;
             let in_use = entered.ok().flatten().ok_or(RunError::NotRunning)?;
-            Ok(self.dispatch(instance, request, context).await?.map(|body| keeping(body, in_use)))
+            let result = self.dispatch(instance, request, context).await;
+            self.traffic.observe(instance.cell, began, &result);
+            Ok(result?.map(|body| keeping(body, in_use)))
         })
     }
 }

@@ -7,6 +7,7 @@
 
 pub(crate) mod activator;
 pub(crate) mod apps;
+pub mod buckets;
 pub mod cron;
 pub(crate) mod instances;
 mod launch;
@@ -51,6 +52,7 @@ pub(crate) struct Host {
     pub(crate) mesh: Mesh,
     pub(crate) folder: PathBuf,
     pub(crate) trees: Arc<Trees>,
+    pub(crate) buckets: buckets::Buckets,
     pub(crate) instances: Arc<Instances>,
     /// What the hoster allows. The offer lists those of its capabilities that the runner provides or that need none.
     pub(crate) conditions: watch::Sender<Admission>,
@@ -83,6 +85,8 @@ impl Host {
         let capabilities = Capabilities::default()
             | Capabilities::BLOBS
             | Capabilities::SITE
+            | Capabilities::BUCKET
+            | Capabilities::BUCKET_ACCESS
             | Capabilities::WASI_0_3.when(settings.wasm.wasi_0_3)
             | upkeep::needing_runner().when(runner.is_some());
         Ok(Self {
@@ -92,6 +96,7 @@ impl Host {
             folder: folder.to_owned(),
             site_cache: bocage_site::Cache::new(SITE_CACHE_BYTES_MAX),
             admitted: Mutex::default(),
+            buckets: buckets::Buckets::new(mesh.clone()),
             apps,
             mesh,
             runner,
@@ -101,7 +106,7 @@ impl Host {
 
     /// The background work, which never ends.
     pub(crate) async fn run(self: Arc<Self>) {
-        tokio::join!(upkeep::run(&self), volumes::run(&self), cron::run(&self));
+        tokio::join!(upkeep::run(&self), volumes::run(&self), cron::run(&self), buckets::run(&self));
     }
 
     pub(crate) fn runner(&self) -> Result<&Runner, &'static str> {

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use bocage_container::Launch;
+use bocage_container::{Launch, has_bucket};
 use bocage_protocol::{
     cell::{Description, Workload},
     id::InstanceId,
@@ -89,7 +89,11 @@ impl Supervisor {
         let (Some((name, label, _)), Ok(runner)) = (best, self.host.runner()) else { return };
         // The same release with other secrets must not be reported as started yet.
         let earlier = (label.release < start.release).then_some(label.release);
-        self.switch(Serving::Pod(Pod::follow(&runner.pods, &self.host.logs, name, label)));
+        let pod = Pod::follow(&runner.pods, &self.host.logs, name, label);
+        if has_bucket(&start.env) {
+            self.host.attach_bucket(start.tenant, &pod);
+        }
+        self.switch(Serving::Pod(pod));
         if let Some(release) = earlier {
             self.report(start, InstanceChange::Started(release)).await;
         }
@@ -151,6 +155,10 @@ impl Supervisor {
         host.check_update(start).await.map_err(Failed::Host)?;
 
         self.stop_strays(Some(&name)).await;
+        if app.policy.is_bucket() {
+            self.switch(Serving::Bucket(super::buckets::Instance::open(&host, &app, start)?));
+            return Ok(());
+        }
         if matches!(start.workload, Workload::Site { .. }) {
             let site = self.open_site(start).await?;
             self.switch(Serving::Site(Arc::new(site)));
@@ -203,6 +211,11 @@ impl Supervisor {
         }
         let client = &self.host.runner()?.pods;
         let pod = Pod::follow(client, &self.host.logs, launch.pod.clone(), label);
+        if has_bucket(&launch.env)
+            && let Ok(tenant) = launch.owner.parse()
+        {
+            self.host.attach_bucket(tenant, &pod);
+        }
         client.start(launch).await?;
         self.switch(Serving::Pod(pod));
         Ok(())

@@ -85,7 +85,7 @@ impl Host {
         let current = &app.release()?.workload;
         let is_ready = app.hosting.as_ref().is_some_and(|it| it.ready == Some(member.replica));
         if !member.votes && !is_ready && app.policy.is_home(member.jurisdiction) {
-            if self.bring(&app, current).await && self.has_volumes_of(&app).await {
+            if self.bring(&app, current).await && self.has_volumes_of(&app).await && self.buckets.has_objects_of(&app) {
                 // For rollbacks. An old release that no node has any more must not block a repair.
                 for release in &app.releases {
                     self.bring(&app, &release.workload).await;
@@ -93,6 +93,10 @@ impl Host {
                 let _ = self.apps.report(&app, HostAction::Ready(member.replica)).await;
             }
             return Some(AGAIN);
+        }
+        if app.policy.is_bucket() {
+            // A replica fills up without any change to the cell.
+            return Some(AGAIN * 60);
         }
         // A standby unpacks the images now, so that a failover does not have to.
         let runs_elsewhere = app.leases.iter().any(|it| it.node != self.apps.me && it.state == InstanceState::Running);
@@ -104,6 +108,8 @@ impl Host {
         let (me, conditions) = (self.apps.me, self.conditions.borrow());
         let (offered, objection) =
             (conditions.capabilities.without(missing), conditions.objection(app.tenant, app.cell));
+        let is_full = self.buckets.health(app.cell).is_some_and(|health| health.is_full);
+        let objection = objection.or(is_full.then_some("its node has no room for the bucket"));
         let refuses = |needs| objection.is_some() || !offered.contains(needs);
         let replica =
             app.members.iter().rfind(|it| it.node == me && refuses(app.policy.replica_needs())).map(|it| it.replica);

@@ -18,12 +18,13 @@ pub(crate) struct Accept {
 #[serde(try_from = "String")]
 struct Kind(Capabilities);
 
-fn kinds() -> [(&'static str, Kind); 4] {
+fn kinds() -> [(&'static str, Kind); 5] {
     [
         ("component", Kind(Capabilities::COMPONENT)),
         ("site", Kind(Capabilities::SITE)),
         ("container", Kind(Capabilities::AMD64 | Capabilities::ARM64)),
         ("volume", Kind(Capabilities::VOLUME)),
+        ("bucket", Kind(Capabilities::BUCKET)),
     ]
 }
 

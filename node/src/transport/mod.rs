@@ -168,6 +168,8 @@ pub enum Purpose {
     Volume,
     /// As `Control`, under [`with_credit`], for requests that stream.
     Tunnel,
+    /// Chunks and other requests between a bucket's nodes.
+    Bucket,
 }
 
 /// A stream from a peer that it opened.
@@ -200,6 +202,7 @@ struct IncomingReceivers {
     control: Option<mpsc::Receiver<Incoming>>,
     volume: Option<mpsc::Receiver<Incoming>>,
     tunnel: Option<mpsc::Receiver<Incoming>>,
+    bucket: Option<mpsc::Receiver<Incoming>>,
 }
 
 /// The transport has more dials and hangups to do than it may.
@@ -220,6 +223,7 @@ impl Mesh {
         let (control_sender, control) = mpsc::channel(INCOMING_MAX);
         let (volume_sender, volume) = mpsc::channel(INCOMING_MAX);
         let (tunnel_sender, tunnel) = mpsc::channel(INCOMING_MAX);
+        let (bucket_sender, bucket) = mpsc::channel(INCOMING_MAX);
         let shared = Arc::new(Shared {
             node: keys.node(),
             links: Links::default(),
@@ -233,6 +237,7 @@ impl Mesh {
                 control: Some(control),
                 volume: Some(volume),
                 tunnel: Some(tunnel),
+                bucket: Some(bucket),
             }),
             listening: Mutex::default(),
             relay: config.relay.map(relay::Relay::new),
@@ -247,6 +252,7 @@ impl Mesh {
             control: control_sender,
             volume: volume_sender,
             tunnel: tunnel_sender,
+            bucket: bucket_sender,
         };
         // A thread of its own: no guest, however busy, delays a heartbeat, and what arrives at an idle node wakes one thread,
         // where a pool of them would wake a second one to look for more.
@@ -361,6 +367,7 @@ impl Mesh {
             Purpose::Control => incoming.control.take(),
             Purpose::Volume => incoming.volume.take(),
             Purpose::Tunnel => incoming.tunnel.take(),
+            Purpose::Bucket => incoming.bucket.take(),
         }
     }
 

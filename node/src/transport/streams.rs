@@ -52,7 +52,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::Frames(Urgency::Control),
         Self::Frames(Urgency::Request),
         Self::Frames(Urgency::Bulk),
@@ -63,6 +63,7 @@ impl Kind {
         Self::For(Purpose::Control),
         Self::For(Purpose::Volume),
         Self::For(Purpose::Tunnel),
+        Self::For(Purpose::Bucket),
     ];
 
     /// What peers may open.
@@ -82,6 +83,7 @@ impl Kind {
             Self::For(Purpose::Control) => "/bocage/control/1",
             Self::For(Purpose::Volume) => "/bocage/volume/1",
             Self::For(Purpose::Tunnel) => "/bocage/tunnel/1",
+            Self::For(Purpose::Bucket) => "/bocage/bucket/1",
             Self::Hop => "/libp2p/circuit/relay/0.2.0/hop",
             Self::Stop => "/libp2p/circuit/relay/0.2.0/stop",
         })

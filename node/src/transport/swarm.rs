@@ -94,6 +94,7 @@ pub(super) struct IncomingSenders {
     pub(super) control: mpsc::Sender<IncomingStream>,
     pub(super) volume: mpsc::Sender<IncomingStream>,
     pub(super) tunnel: mpsc::Sender<IncomingStream>,
+    pub(super) bucket: mpsc::Sender<IncomingStream>,
 }
 
 /// The swarm and what belongs to it.
@@ -609,6 +610,7 @@ impl Task {
                     Purpose::Control => &self.incoming.control,
                     Purpose::Volume => &self.incoming.volume,
                     Purpose::Tunnel => &self.incoming.tunnel,
+                    Purpose::Bucket => &self.incoming.bucket,
                 };
                 let Some(opener) = self.swarm.behaviour().streams.opener(connection) else { return };
                 let stream = MeshStream::new(stream, &link, opener.hold(), Some(share));

@@ -1,0 +1,151 @@
+//! A bucket's index is its cell's key-value state.
+
+use std::{
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use bocage_protocol::{
+    cell::{Answer, Answered, Barrier, Description, Outcome, Query, Write},
+    command::{Command, Reply},
+    id::{CellId, InstanceId, NodeId, OpId, SessionId, TenantId},
+};
+use bocage_s3::{Members, Message, Node, Result, Row, Value, error::unavailable};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+
+use super::peers::Request;
+use crate::{handle::Ask, hosting::Host};
+
+/// One read or write of the index, which may have to outlast an election.
+const INDEX_ANSWER_MAX: Duration = Duration::from_secs(20);
+
+pub(super) struct Cell {
+    host: Weak<Host>,
+    id: CellId,
+    tenant: TenantId,
+    /// A gateway's instance and generation.
+    lease: Option<(InstanceId, u64)>,
+    session: SessionId,
+    writes: AtomicU64,
+}
+
+impl Cell {
+    pub(super) fn new(host: &Arc<Host>, app: &Description, lease: Option<(InstanceId, u64)>) -> Arc<Self> {
+        let mut session = SessionId([0; 16]);
+        getrandom::fill(&mut session.0).expect("the operating system gives randomness");
+        Arc::new(Self {
+            host: Arc::downgrade(host),
+            id: app.cell,
+            tenant: app.tenant,
+            lease,
+            session,
+            writes: 1.into(),
+        })
+    }
+
+    fn host(&self) -> Result<Arc<Host>> {
+        self.host.upgrade().ok_or_else(|| unavailable("The node is stopping."))
+    }
+
+    async fn ask(&self, op: Option<OpId>, command: Command) -> Result<Reply> {
+        let ask = Ask { op, tenant: Some(self.tenant), ..Ask::within(INDEX_ANSWER_MAX) };
+        self.host()?.apps.node.ask(ask, command).await.map_err(unavailable)
+    }
+
+    async fn read(&self, seen: Option<u64>, queries: Vec<Query>) -> Result<Answered> {
+        let (count, barrier) = (queries.len(), seen.map_or(Barrier::Linear, Barrier::AtLeast));
+        match self.ask(None, Command::Read { cell: self.id, barrier, queries }).await? {
+            Reply::Answered(answered) if answered.answers.len() == count => Ok(answered),
+            _ => Err(unexpected()),
+        }
+    }
+}
+
+fn unexpected() -> bocage_s3::Error {
+    unavailable("The bucket's cell sent an answer of the wrong type.")
+}
+
+impl bocage_s3::Cell for Cell {
+    fn id(&self) -> [u8; 32] {
+        self.id.0
+    }
+
+    fn get(&self, seen: Option<u64>, rows: Vec<Row>) -> BoxFuture<'_, Result<(u64, Vec<Option<Value>>)>> {
+        let queries = rows.into_iter().map(|row| Query::Get { store: row.table, key: row.key }).collect();
+        let value = |answer| match answer {
+            Answer::Value(value) => Ok(value.map(|it| Value { bytes: it.value.0, version: it.version })),
+            _ => Err(unexpected()),
+        };
+        Box::pin(async move {
+            let Answered { index, answers } = self.read(seen, queries).await?;
+            Ok((index, answers.into_iter().map(value).collect::<Result<_>>()?))
+        })
+    }
+
+    fn list(
+        &self,
+        seen: Option<u64>,
+        prefix: Row,
+        after: Option<String>,
+        limit: u32,
+    ) -> BoxFuture<'_, Result<(u64, Vec<String>)>> {
+        Box::pin(async move {
+            let mut read =
+                self.read(seen, vec![Query::List { store: prefix.table, prefix: prefix.key, after, limit }]).await?;
+            let Some(Answer::Keys { keys, .. }) = read.answers.pop() else { return Err(unexpected()) };
+            Ok((read.index, keys))
+        })
+    }
+
+    fn write(&self, expected: u64, rows: Vec<(Row, Option<Bytes>)>) -> BoxFuture<'_, Result<Option<u64>>> {
+        let writes = rows
+            .into_iter()
+            .enumerate()
+            .map(|(place, (Row { table: store, key }, value))| match value.map(Into::into) {
+                value if place == 0 => Write::Swap { store, key, expected, value },
+                Some(value) => Write::Set { store, key, value },
+                None => Write::Delete { store, key },
+            })
+            .collect();
+        Box::pin(async move {
+            let (instance, generation) = self.lease.ok_or_else(|| unavailable("This node has no lease."))?;
+            let op = OpId { session: self.session, seq: self.writes.fetch_add(1, Ordering::Relaxed) };
+            let Reply::Applied(applied) = self.ask(Some(op), Command::Write { instance, generation, writes }).await?
+            else {
+                return Err(unexpected());
+            };
+            match applied.outcome {
+                Outcome::Written { version, .. } => Ok(Some(version)),
+                Outcome::Conflict { .. } => Ok(None),
+                Outcome::Refused(refusal) => Err(unavailable(refusal)),
+                Outcome::Released(_) | Outcome::Done => Err(unexpected()),
+            }
+        })
+    }
+
+    fn members(&self) -> Members {
+        let Some((app, host)) = self.host.upgrade().and_then(|host| Some((host.buckets.app(self.id)?, host))) else {
+            return Members::default();
+        };
+        let mut voters: Vec<_> = app.voters().collect();
+        voters.sort_by_cached_key(|node| (*node != host.apps.me, host.mesh.round_trip(*node).unwrap_or(Duration::MAX)));
+        let learners = app.members.iter().filter(|member| !voters.contains(&member.node)).map(|member| member.node.0);
+        Members { learners: learners.collect(), voters: voters.iter().map(|node| node.0).collect() }
+    }
+
+    fn gateways(&self) -> BoxFuture<'_, Result<Vec<Node>>> {
+        Box::pin(async move {
+            let app =
+                self.host()?.apps.current(self.id).await.ok_or_else(|| unavailable("The bucket has no quorum."))?;
+            Ok(app.leases.iter().map(|lease| lease.node.0).collect())
+        })
+    }
+
+    fn send(&self, to: Node, message: Message) -> BoxFuture<'_, Result<bocage_s3::Reply>> {
+        Box::pin(async move { self.host()?.ask_peer(NodeId(to), Request::Member(self.id, message)).await })
+    }
+}

@@ -1,0 +1,101 @@
+//! A bucket's instance: its gateway, and the endpoint for its own keys.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use bocage_protocol::{
+    cell::{Description, billing::Account},
+    codec::Blob,
+    id::{InstanceId, NodeId},
+    io::Start,
+};
+use bocage_s3::{Credential, Endpoint, Gateway, Limits, error};
+use http::{Request, Response};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{
+    cell::Cell,
+    dedicated,
+    delegate::Grant,
+    keys::{Key, Keys, Scope},
+    routing, size_limit,
+};
+use crate::{
+    hosting::{Host, launch::Failed, lock, orders::UNDECRYPTABLE},
+    runtime::Body,
+    sealing,
+};
+
+pub(crate) struct Instance {
+    id: InstanceId,
+    pub(super) gateway: Arc<Gateway>,
+    /// The release and the generation of its keys.
+    pub(super) revision: (u64, u64),
+    host: std::sync::Weak<Host>,
+    keys: Keys,
+    endpoint: Arc<Endpoint>,
+    work: Arc<AbortOnDropHandle<()>>,
+}
+
+impl Instance {
+    /// New keys or a new release keep the running gateway, and so interrupt no upload.
+    pub(in crate::hosting) fn open(
+        host: &Arc<Host>,
+        app: &Arc<Description>,
+        start: &Start,
+    ) -> Result<Arc<Self>, Failed> {
+        let secrets = sealing::open_all(&start.secrets, &host.apps.keys).map_err(|_| UNDECRYPTABLE)?;
+        let keys = Keys::of(&secrets.into_iter().collect()).map_err(Failed::host)?;
+        lock(&host.buckets.apps).entry(app.cell).or_insert_with(|| app.clone());
+        let running = host.buckets.instance(app.cell).filter(|it| it.id == start.instance);
+        let (gateway, work) = if let Some(running) = running {
+            (running.gateway.clone(), running.work.clone())
+        } else {
+            let cell = Cell::new(host, app, Some((start.instance, start.generation)));
+            let (gateway, work) = Gateway::new(cell, dedicated(app).map(Into::into));
+            (gateway, Arc::new(AbortOnDropHandle::new(tokio::spawn(work))))
+        };
+        let endpoint = Arc::new(Endpoint {
+            owner: app.tenant.to_string(),
+            keys: keys.keys.iter().filter_map(|(id, key)| Some((id.clone(), credential(key)?))).collect(),
+            backend: gateway.clone(),
+            linked: BTreeMap::new(),
+        });
+        let revision = (start.release, start.secrets.key_generation);
+        let this =
+            Arc::new(Self { id: start.instance, gateway, revision, host: Arc::downgrade(host), keys, endpoint, work });
+        this.follow(app);
+        lock(&host.buckets.instances).insert(app.cell, Arc::downgrade(&this));
+        Ok(this)
+    }
+
+    pub(crate) async fn serve(&self, request: Request<Body>) -> Response<Body> {
+        let bucket = self.host.upgrade().and_then(|host| {
+            routing::virtual_bucket(&request, host.buckets.zone(), host.buckets.app(self.id.cell).as_deref())
+        });
+        self.endpoint.clone().serve(request, bucket).await
+    }
+
+    pub(super) fn follow(&self, app: &Description) {
+        let is_over_budget = app.account().is_some_and(Account::is_over_budget);
+        self.gateway.set_limits(Limits { bytes: size_limit(app), is_over_budget, ..Limits::default() });
+    }
+
+    pub(super) fn delegates_to(&self, node: NodeId) -> bool {
+        self.keys.keys.values().filter_map(Key::gateways).any(|gateways| gateways.contains_key(&node))
+    }
+
+    /// A tenant-wide key that names `node`, and its secret as sealed to that node.
+    pub(super) fn delegation(&self, node: NodeId, id: &str) -> bocage_s3::Result<(&Key, &Blob)> {
+        self.keys.keys.get(id).and_then(|key| Some((key, key.gateways()?.get(&node)?))).ok_or_else(error::unknown_key)
+    }
+
+    pub(super) fn grant(&self, node: NodeId, id: &str) -> bocage_s3::Result<Grant> {
+        let (key, sealed) = self.delegation(node, id)?;
+        Ok(Grant { sealed: sealed.clone(), read_only: key.read_only, linked: self.keys.linked.clone() })
+    }
+}
+
+fn credential(key: &Key) -> Option<Credential> {
+    let Scope::Bucket { bucket, secret } = key.scope.clone() else { return None };
+    Some(Credential { secret, bucket: Some(bucket), read_only: key.read_only })
+}

@@ -1,0 +1,148 @@
+//! Keeps a replica for each bucket of which this node is a member, within the tenant's quota.
+
+use std::{
+    collections::BTreeMap,
+    path::PathBuf,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use bocage_protocol::{
+    cell::Description,
+    id::{CellId, ReplicaId},
+};
+use bocage_s3::{Health, Replica};
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Buckets, INDEX_DISK_BYTES, cell::Cell};
+use crate::hosting::{Host, lock};
+
+/// Other apps change the room that is left without changing the bucket.
+const AGAIN: Duration = Duration::from_secs(30);
+/// A former member keeps its chunks for this long after the cell confirmed its replacement.
+const FORMER_MAX: Duration = Duration::from_hours(1);
+
+type Departures = Mutex<BTreeMap<CellId, Instant>>;
+
+pub(super) struct Held {
+    replica: Arc<Replica>,
+    roles: Roles,
+    _work: AbortOnDropHandle<()>,
+}
+
+/// The members and gateways. When they change, a write may have missed this replica without its being told.
+#[derive(PartialEq, Eq)]
+struct Roles(Vec<(ReplicaId, bool)>, Vec<u64>);
+
+impl Roles {
+    fn of(app: &Description) -> Self {
+        Self(
+            app.members.iter().map(|it| (it.replica, it.votes)).collect(),
+            app.leases.iter().map(|it| it.instance.number).collect(),
+        )
+    }
+}
+
+pub(super) async fn run(host: &Arc<Host>) {
+    let departures = &Departures::default();
+    let leftovers = async {
+        let Ok(mut entries) = tokio::fs::read_dir(host.folder.join("buckets")).await else { return };
+        while let Ok(Some(entry)) = entries.next_entry().await {
+            host.apps.changed(entry.file_name().to_string_lossy().parse().ok());
+        }
+    };
+    tokio::join!(host.apps.reconcile(|cell| host.follow_bucket(cell, departures)), leftovers);
+}
+
+impl Buckets {
+    pub(super) fn replica(&self, cell: CellId) -> Option<Arc<Replica>> {
+        lock(&self.replicas).get(&cell).map(|held| held.replica.clone())
+    }
+
+    pub(crate) fn health(&self, cell: CellId) -> Option<Health> {
+        self.replica(cell).map(|replica| replica.health())
+    }
+
+    /// Whether a learner has every chunk that can still be found.
+    pub(crate) fn has_objects_of(&self, app: &Description) -> bool {
+        let is_complete = |held: &Held| held.roles == Roles::of(app) && held.replica.health().doubts == 0;
+        !app.policy.is_bucket() || lock(&self.replicas).get(&app.cell).is_some_and(is_complete)
+    }
+}
+
+impl Host {
+    fn bucket_path(&self, cell: CellId) -> PathBuf {
+        self.folder.join("buckets").join(cell.to_string())
+    }
+
+    async fn follow_bucket(self: &Arc<Self>, cell: CellId, departures: &Departures) -> Option<Duration> {
+        let (app, buckets) = (self.apps.get(cell).await, &self.buckets);
+        if app.as_ref().is_some_and(|app| !app.policy.is_bucket()) {
+            return None;
+        }
+        let is_removed = app.as_ref().is_some_and(|app| app.removed.is_some());
+        if let Some(app) = app.filter(|app| !is_removed && app.is_hosted_by(self.apps.me)) {
+            lock(&buckets.apps).insert(cell, app.clone());
+            buckets.instance(cell).inspect(|instance| instance.follow(&app));
+            if app.members.iter().any(|member| member.node == self.apps.me) {
+                lock(departures).remove(&cell);
+                if let Err(error) = self.keep_replica(&app).await {
+                    tracing::warn!(%cell, %error, "cannot open a bucket's chunks");
+                }
+                return Some(AGAIN);
+            }
+        } else {
+            lock(&buckets.apps).remove(&cell);
+            lock(&buckets.instances).retain(|_, instance| instance.strong_count() > 0);
+        }
+        lock(&buckets.replicas).remove(&cell);
+        let path = Some(self.bucket_path(cell)).filter(|path| path.exists())?;
+        if is_removed || self.has_left(cell, departures).await {
+            lock(departures).remove(&cell);
+            let _ = tokio::fs::remove_dir_all(path).await;
+        }
+        Some(AGAIN * 10)
+    }
+
+    /// Data is never deleted because its bucket is unreachable.
+    async fn has_left(&self, cell: CellId, departures: &Departures) -> bool {
+        let Some(app) = self.apps.current(cell).await else { return false };
+        let is_replaced = app.members.iter().all(|member| member.node != self.apps.me);
+        app.removed.is_some()
+            || (is_replaced && lock(departures).entry(cell).or_insert_with(Instant::now).elapsed() > FORMER_MAX)
+    }
+
+    async fn keep_replica(self: &Arc<Self>, app: &Description) -> bocage_s3::Result {
+        let (room, roles) = (self.room_for(app).await, Roles::of(app));
+        if let Some(held) = lock(&self.buckets.replicas).get_mut(&app.cell) {
+            held.replica.set_limit(room);
+            if std::mem::replace(&mut held.roles, roles) != held.roles {
+                held.replica.doubt();
+            }
+            return Ok(());
+        }
+        let (replica, work) = Replica::open(self.bucket_path(app.cell), Cell::new(self, app, None)).await?;
+        replica.set_limit(room);
+        lock(&self.buckets.replicas)
+            .insert(app.cell, Held { replica, roles, _work: AbortOnDropHandle::new(tokio::spawn(work)) });
+        Ok(())
+    }
+
+    /// What the offer and the tenant's quota leave for this bucket's chunks.
+    async fn room_for(&self, bucket: &Description) -> u64 {
+        let reserved = |app: &Description| app.reserved_on(self.apps.me).disk_bytes;
+        let offered = self
+            .offer()
+            .await
+            .map(|(total, used)| total.disk_bytes.saturating_sub(used.disk_bytes.saturating_sub(reserved(bucket))));
+        let mut quota = self.conditions.borrow().quota_of(bucket.tenant).map_or(u64::MAX, |it| it.resources.disk_bytes);
+        for app in self.apps.all().await {
+            if app.tenant == bucket.tenant && app.cell != bucket.cell && app.removed.is_none() {
+                quota = quota
+                    .saturating_sub(reserved(&app).max(self.buckets.health(app.cell).map_or(0, |it| it.stored_bytes)));
+            }
+        }
+        offered.unwrap_or(u64::MAX).min(quota).saturating_sub(INDEX_DISK_BYTES)
+    }
+}
