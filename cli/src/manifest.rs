@@ -40,11 +40,12 @@ pub(crate) struct Found {
     pub(crate) file: Option<PathBuf>,
     pub(crate) container: Option<Container>,
     pub(crate) spa: bool,
+    pub(crate) bucket: Option<bocage_protocol::manifest::Attachment>,
 }
 
 impl Found {
-    pub(crate) fn of(Parsed { manifest, container, spa, .. }: Parsed, folder: PathBuf) -> Self {
-        Self { manifest, folder, file: None, container, spa }
+    pub(crate) fn of(Parsed { manifest, container, spa, bucket, .. }: Parsed, folder: PathBuf) -> Self {
+        Self { manifest, folder, file: None, container, spa, bucket }
     }
 
     /// Finds and reads what `path` names.

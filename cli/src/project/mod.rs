@@ -12,7 +12,7 @@ use bocage_protocol::{
     capacity::Capabilities,
     cell::Release,
     id::TenantId,
-    manifest::{Manifest, Source},
+    manifest::{Attachment, Manifest, Source},
     placement::Policy,
     text,
 };
@@ -85,8 +85,17 @@ impl Package {
 
 impl What {
     pub(crate) fn read(&self, name: Option<&str>) -> Result<Project, Failure> {
-        let (found, draft) = self.find()?;
-        let mut found = found.named(name)?;
+        self.read_with_bucket(name).map(|(project, _)| project)
+    }
+
+    /// Also returns the manifest's `[bucket]`.
+    pub(crate) fn read_with_bucket(&self, name: Option<&str>) -> Result<(Project, Option<Attachment>), Failure> {
+        let (mut found, draft) = self.find()?;
+        let bucket = found.bucket.take();
+        Ok((self.project(found.named(name)?, draft)?, bucket))
+    }
+
+    fn project(&self, mut found: Found, draft: Option<Draft>) -> Result<Project, Failure> {
         found.manifest.policy.cron.iter().try_for_each(jobs::check_schedule)?;
         if self.port.is_some() && (draft.is_some() || found.container.is_none()) {
             return Err(Failure::new(Exit::Usage, "port", "--port applies only to a single container")

@@ -78,10 +78,14 @@ pub(crate) struct Live {
 
 impl Deploy {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let project = self.what.read(self.name.as_deref())?;
+        let (project, bucket) = self.what.read_with_bucket(self.name.as_deref())?;
         let tenant = at.tenant_at_first_use()?;
         let control = at.control(&tenant)?;
-        let package = project.package(tenant.id(), at.say).await?;
+        let mut package = project.package(tenant.id(), at.say).await?;
+        if let Some(bucket) = bucket {
+            let account = super::bucket::Account { control: &control, tenant: &tenant };
+            Box::pin(super::bucket::attach::attach(account, &bucket, &mut package)).await?;
+        }
         let deployed = release(&control, &tenant, &package).await?;
         let cell = deployed.cell.parse().expect("release gave a cell's id");
         if tenant.delegation.is_none() {
@@ -141,6 +145,7 @@ async fn check_old_nodes(control: &Control, cell: CellId, policy: &Policy) -> Re
         policy.scale.target_concurrency != Policy::default().scale.target_concurrency || policy.cooldown_ms.is_some();
     for (name, is_set, rules) in [
         ("[http]", policy.http.is_some(), RULES_OF_HTTP),
+        ("[events]", policy.webhook.is_some(), bocage_protocol::cell::state::RULES_OF_EVENTS),
         ("[[cron]]", !policy.cron.is_empty(), RULES_OF_USAGE),
         ("autoscaling", is_tuned || policy.scale.parks(), RULES_OF_USAGE),
     ] {
@@ -179,6 +184,7 @@ pub(crate) async fn release(control: &Control, tenant: &Tenant, package: &Packag
     let say = control.say;
     let app = &package.manifest.app;
     let there = control.app(tenant.id(), app).await?;
+    super::plan::check_requirements(control, &package.manifest.policy).await?;
     package.content.upload(control).await?;
     if let Some(there) = there {
         return release_to(control, tenant, package, there).await;
@@ -230,7 +236,7 @@ async fn release_to(control: &Control, tenant: &Tenant, package: &Package, there
 }
 
 /// Says where the votes went, and why. The app stands whether or not a node can say so now.
-async fn tell_voters(control: &Control, deployed: &Deployed) {
+pub(super) async fn tell_voters(control: &Control, deployed: &Deployed) {
     let cell = deployed.cell.parse().expect("a node names cells by their ids");
     let Ok(status) = control.app_status(cell).await else { return };
     let replicas = status.cells.iter().flat_map(|cell| &cell.replicas);
@@ -270,6 +276,9 @@ async fn create(
     content: &Content,
     action: TenantAction,
 ) -> Result<Deployed, Failure> {
+    if let TenantAction::Release(release) = &action {
+        super::plan::check_requirements(control, &release.policy).await?;
+    }
     let command = tenant.command(None, action);
     let unknown = match content.while_copying(control, async || control.found(&tenant.key, command.clone()).await).await
     {

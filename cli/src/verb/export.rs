@@ -79,6 +79,10 @@ impl Export {
         };
         let coming = Coming::beside(&file)?;
         let (capture, state) = coming.state(&control, cell).await?;
+        if capture.release.policy.is_bucket() {
+            return Err(Failure::new(Exit::Usage, "unsupported", format!("{} is a bucket", self.app))
+                .next("copy its objects with an S3 client, such as rclone"));
+        }
         let (component, attachments) = match capture.release.workload {
             Workload::Component { hash, .. } => {
                 (Some((hash, coming.component(&control, cell, hash).await?)), Vec::new())

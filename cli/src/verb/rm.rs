@@ -11,10 +11,10 @@ use crate::{
 #[derive(Debug, Args)]
 pub(crate) struct Rm {
     /// App name
-    app: String,
+    pub(super) app: String,
     /// Skip the confirmation prompt
     #[arg(long, short)]
-    yes: bool,
+    pub(super) yes: bool,
 }
 
 impl Rm {
@@ -22,29 +22,38 @@ impl Rm {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
+        let is_bucket = control.app_status(cell).await.is_ok_and(|status| status.kind == "bucket");
         if !self.yes {
-            confirm(&self.app)?;
+            confirm(&self.app, is_bucket)?;
         }
+        if is_bucket {
+            Box::pin(super::bucket::Account { control: &control, tenant: &tenant }.unlink(&self.app)).await?;
+        }
+        let erased = if is_bucket { "its objects" } else { "any volumes" };
         let applied = control.submit(cell, &tenant.command(Some(cell), TenantAction::Remove)).await?;
         super::billing::books::keep_final(&control, tenant.id(), &self.app).await;
         at.say.done(
             &applied,
-            format!("Deleted {}. Its nodes erase any volumes now, and the remaining data in 7 days.", self.app),
+            format!("Deleted {}. Its nodes erase {erased} now, and the remaining data in 7 days.", self.app),
         );
         Ok(())
     }
 }
 
 /// Asks the person; without one, says which flag answers.
-fn confirm(app: &str) -> Result<(), Failure> {
+fn confirm(app: &str, is_bucket: bool) -> Result<(), Failure> {
     let unsure = |what: &str| {
         Failure::new(Exit::Usage, "unconfirmed", format!("{what}; nothing was changed"))
             .next(format!("to skip confirmation: bocage rm {app} --yes"))
     };
-    let question = format!(
-        "This stops {app} immediately and permanently deletes its state, volumes and snapshots. To back it up \
+    let question = if is_bucket {
+        format!("This permanently deletes all objects in {app}, even locked ones.\nType its name to confirm: ")
+    } else {
+        format!(
+            "This stops {app} immediately and permanently deletes its state, volumes and snapshots. To back it up \
          first: bocage export {app}\nType the app name to confirm: "
-    );
+        )
+    };
     match confirm::ask(&question, app)? {
         Answer::Yes => Ok(()),
         Answer::Other => Err(unsure("the name does not match")),

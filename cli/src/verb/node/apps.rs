@@ -59,6 +59,9 @@ fn row(app: &HostedApp) -> [String; 9] {
         if app.instances.is_empty() { "-".into() } else { app.instances.join(", ") },
         both(used.cpu_micros.map(seconds), cores(reserved.cpu_millis)),
         bytes(used.memory_bytes, reserved.memory_bytes),
-        bytes(used.volume_bytes.map(|it| it.saturating_add(used.release_bytes)), reserved.disk_bytes),
+        bytes(
+            used.volume_bytes.map(|it| it.saturating_add(used.release_bytes).saturating_add(used.object_bytes)),
+            reserved.disk_bytes,
+        ),
     ]
 }

@@ -19,7 +19,12 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::Level;
-use tracing_subscriber::{filter::Targets, fmt, layer::SubscriberExt as _, util::SubscriberInitExt as _};
+use tracing_subscriber::{
+    filter::{LevelFilter, Targets},
+    fmt,
+    layer::SubscriberExt as _,
+    util::SubscriberInitExt as _,
+};
 
 use super::{Folder, attempt::Attempt, init::refused, ports};
 use crate::{
@@ -239,7 +244,10 @@ pub(crate) fn log(format: LogFormat, verbose: u8) {
     let said = std::env::var("BOCAGE_LOG").ok().filter(|said| !said.is_empty()).map(|said| said.parse::<Targets>());
     let filter = match &said {
         Some(Ok(said)) => said.clone(),
-        None | Some(Err(_)) => Targets::new().with_default(Level::WARN).with_target("bocage", usual),
+        // s3s logs every rejected request as an error, with parts of its body.
+        None | Some(Err(_)) => {
+            Targets::new().with_default(Level::WARN).with_target("bocage", usual).with_target("s3s", LevelFilter::OFF)
+        }
     };
     let (log, layer) = (tracing_subscriber::registry().with(filter), fmt::layer().with_writer(io::stderr));
     match format {

@@ -104,7 +104,7 @@ pub(crate) async fn seal(
     Ok((applied, holders.len()))
 }
 
-pub(super) fn before(sealed: &Sealed) -> Result<Secrets, Failure> {
+pub(crate) fn before(sealed: &Sealed) -> Result<Secrets, Failure> {
     let unreadable =
         |why: String| Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {why}"));
     let bytes =

@@ -1,8 +1,10 @@
 //! Sites, containers and volumes on a demo with real runners. Each test has a network namespace of its own.
 
+mod buckets;
 mod cluster;
 mod containers;
 mod elastic;
+mod events;
 mod fire;
 mod heavy;
 mod sites;

@@ -1,0 +1,144 @@
+//! `bocage bucket create` and `update`. A bucket is deployed like an app, with a release that only holds settings.
+
+use std::time::Duration;
+
+use bocage_blob::{Builder, Owner};
+use bocage_node::hosting::buckets::{INDEX_DISK_BYTES, POOL, SIZE_VARIABLE};
+use bocage_protocol::{
+    capacity::Capabilities,
+    cell::{Release, TenantAction},
+    placement::{HttpPolicy, Policy},
+};
+use clap::Args;
+
+use super::{Account, keys, storage::Storage};
+use crate::{
+    failure::{Exit, Failure},
+    manifest,
+    quantity::Bytes,
+    upload::Content,
+    verb::{deploy, domains::report},
+};
+
+/// A server-side copy of 5 GiB sends the client nothing until it ends.
+const IDLE_TIMEOUT: Duration = Duration::from_mins(15);
+
+#[derive(Debug, Args)]
+pub(crate) struct Settings {
+    /// The bucket's name: 3 to 63 lowercase letters, digits and hyphens
+    pub(super) name: String,
+    /// The jurisdictions that may store it, such as FR,DE,BE or EU; a new bucket's default is any
+    #[arg(long, value_name = "CODES", value_delimiter = ',')]
+    pub(super) home: Vec<String>,
+    /// Refuse uploads beyond this total size, such as 50GiB; 0B removes the limit
+    #[arg(long, value_name = "SIZE")]
+    pub(super) size: Option<Bytes>,
+}
+
+impl Settings {
+    pub(super) async fn create(self, account: Account<'_>) -> Result<(), Failure> {
+        let name = &self.name;
+        if !bocage_s3::is_bucket_name(name) || name.contains('.') {
+            return Err(Failure::new(Exit::Usage, "name", format!("invalid bucket name {name:?}"))
+                .next("use 3 to 63 of a-z, 0-9 and -, with no - at either end"));
+        }
+        let pool = account.storage(POOL).await?;
+        if let Some(pool) = &pool
+            && pool.has(name).await?
+        {
+            return Err(taken(name));
+        }
+        let storage = self.found(account).await?;
+        let (id, secret) = storage.add_key(name, "default", false).await?;
+        keys::show(
+            account.control.say,
+            storage.endpoint(report::FIRST_CERTIFICATE_MAX).await?,
+            Some(name),
+            &id,
+            &secret,
+        );
+        match pool {
+            Some(pool) => keys::link(&pool, &[storage]).await,
+            None => Ok(()),
+        }
+    }
+
+    pub(super) async fn found<'a>(&self, account: Account<'a>) -> Result<Storage<'a>, Failure> {
+        let (Account { control, tenant }, app) = (account, self.name.clone());
+        let mut marker = Builder::new(Owner(tenant.id().0));
+        marker.add_bytes(".bocage/bucket", "1".into())?;
+        let content = Content::Site(marker.finish());
+        let mut policy = Policy { needs: Some(Capabilities::BLOBS | Capabilities::BUCKET), ..Policy::default() };
+        policy.http.get_or_insert_with(HttpPolicy::default).idle_timeout = IDLE_TIMEOUT;
+        policy.scale.max = 1;
+        let release = self.applied_to(Release {
+            app: app.clone(),
+            workload: content.workload(),
+            env: Vec::new(),
+            policy,
+            domains: Vec::new(),
+        })?;
+        if control.app(tenant.id(), &app).await?.is_some() {
+            return Err(taken(&app));
+        }
+        content
+            .upload(&crate::control::Control { say: crate::say::Say { quiet: true, ..control.say }, ..control.clone() })
+            .await?;
+        let deployed =
+            deploy::found(control, tenant, &app, &content, release).await.map_err(|failure| {
+                match failure.code.as_str() {
+                    "unplaceable" => {
+                        failure.next("a bucket needs three operators with room: widen --home, or ask for more quota")
+                    }
+                    _ => failure,
+                }
+            })?;
+        deploy::tell_voters(control, &deployed).await;
+        let cell = deployed.cell.parse().expect("a node names cells by their ids");
+        deploy::until_running(control, cell, deployed.release).await?;
+        Ok(Storage { account, app, cell, host: deployed.host })
+    }
+
+    pub(super) async fn update(self, account: Account<'_>) -> Result<(), Failure> {
+        let (Account { control, tenant }, name) = (account, &self.name);
+        if self.home.is_empty() && self.size.is_none() {
+            return Err(Failure::new(Exit::Usage, "bucket", "there is nothing to change").next("pass --home or --size"));
+        }
+        let storage = account.bucket(name).await?;
+        if storage.app != *name {
+            return Err(Failure::new(
+                Exit::Usage,
+                "bucket",
+                format!("{name} shares its settings with all buckets made with CreateBucket"),
+            )
+            .next(format!("change them together: bocage bucket update {POOL}")));
+        }
+        let release = self.applied_to(control.current_release(storage.cell).await?)?;
+        let applied = control.submit(storage.cell, &tenant.command(Some(storage.cell), release)).await?;
+        storage.settle().await?;
+        control.say.done(&applied, format!("Updated {name}. To see its copies, run: bocage bucket status {name}"));
+        Ok(())
+    }
+
+    fn applied_to(&self, mut release: Release) -> Result<TenantAction, Failure> {
+        if !self.home.is_empty() {
+            let home = toml::Value::from(self.home.iter().map(|code| code.trim()).collect::<Vec<_>>());
+            let parsed = manifest::parse("--home", &format!("place.home = {home}\napp = 'a'\nsite.path = '.'"));
+            release.policy.home = parsed.map_err(|failure| Failure { drawn: None, ..failure })?.policy.home;
+        }
+        if let Some(Bytes(size)) = self.size {
+            release.env = Vec::from_iter((size > 0).then(|| (SIZE_VARIABLE.into(), size.to_string())));
+        }
+        release.policy.replica.disk_bytes = INDEX_DISK_BYTES;
+        Ok(TenantAction::Release(Box::new(release)))
+    }
+}
+
+fn taken(name: &str) -> Failure {
+    let next = if name == POOL {
+        "tenant-wide keys need that name: deploy the app under another".into()
+    } else {
+        format!("choose another name, or get a key for the bucket: bocage bucket keys create {name}")
+    };
+    Failure::new(Exit::Conflict, "exists", format!("you already have a bucket or an app named {name}")).next(next)
+}

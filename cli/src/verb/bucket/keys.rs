@@ -1,0 +1,229 @@
+//! `bocage bucket keys`. A tenant-wide key is stored in the pool, and as a delegation in every other bucket's cell.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use bocage_node::hosting::buckets::{
+    POOL,
+    keys::{self, Key, KeyId, Scope},
+};
+use bocage_protocol::id::NodeId;
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+
+use super::{Account, create::Settings, storage::Storage};
+use crate::{
+    failure::{Exit, Failure},
+    say::{self, Say},
+    verb::deploy,
+};
+
+/// The name of an access key.
+const NAME_BYTES_MAX: usize = 100;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Keys {
+    /// Create a key for one bucket, or for all of them
+    Create(Create),
+    /// List keys, without their secrets
+    #[command(alias = "ls")]
+    List {
+        /// Only the keys that can reach this bucket
+        bucket: Option<String>,
+    },
+    /// Revoke a key, and the presigned URLs made with it
+    Revoke {
+        /// The access key id
+        id: String,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Create {
+    /// The bucket that the key is for
+    #[arg(required_unless_present = "tenant", conflicts_with_all = ["tenant", "gateway", "home"])]
+    bucket: Option<String>,
+    /// Make a tenant-wide key, which reaches all your buckets and can create more
+    #[arg(long)]
+    tenant: bool,
+    /// A node that you trust with the tenant-wide key; repeatable [default: the node that you are connected to]
+    #[arg(long, value_name = "NODE_ID", value_delimiter = ',')]
+    gateway: Vec<NodeId>,
+    /// With your first tenant-wide key: the jurisdictions for the buckets that such keys create
+    #[arg(long, value_name = "CODES", value_delimiter = ',')]
+    home: Vec<String>,
+    /// Deny all writes
+    #[arg(long)]
+    read_only: bool,
+    /// What the key is for
+    #[arg(long, default_value = "unnamed")]
+    name: String,
+}
+
+impl Keys {
+    pub(super) async fn run(self, account: Account<'_>) -> Result<(), Failure> {
+        match self {
+            Self::Create(create) => create.run(account).await,
+            Self::List { bucket } => list(account, bucket.as_deref()).await,
+            Self::Revoke { id } => revoke(account, id.trim()).await,
+        }
+    }
+}
+
+impl Create {
+    async fn run(self, account: Account<'_>) -> Result<(), Failure> {
+        if self.name.len() > NAME_BYTES_MAX {
+            return Err(Failure::new(Exit::Usage, "name", format!("a key's name has at most {NAME_BYTES_MAX} bytes")));
+        }
+        let Some(bucket) = &self.bucket else { return Box::pin(self.for_tenant(account)).await };
+        if bucket == POOL {
+            return Err(Failure::new(Exit::Usage, "bucket", format!("{POOL} is not one bucket"))
+                .next("name a bucket, or pass --tenant"));
+        }
+        let storage = account.bucket(bucket).await?;
+        let (id, secret) = storage.add_key(bucket, &self.name, self.read_only).await?;
+        show(account.control.say, storage.endpoint(Duration::ZERO).await?, Some(bucket), &id, &secret);
+        Ok(())
+    }
+
+    async fn for_tenant(self, account: Account<'_>) -> Result<(), Failure> {
+        let (control, secret) = (account.control, keys::new_secret());
+        let here: Vec<NodeId> = control.status().await?.node_id.parse().into_iter().collect();
+        let named = if self.gateway.is_empty() { &here } else { &self.gateway };
+        let sealed = named.iter().map(|node| Some((*node, keys::seal_to(*node, &secret)?))).collect::<Option<_>>();
+        let sealed =
+            sealed.ok_or_else(|| Failure::new(Exit::Usage, "gateway", "a gateway's id is not a node's key"))?;
+        let pool = match account.storage(POOL).await? {
+            Some(pool) if self.home.is_empty() => pool,
+            Some(_) => {
+                return Err(Failure::new(Exit::Usage, "home", "--home applies only to your first tenant-wide key")
+                    .next(format!("move those keys' buckets with: bocage bucket update {POOL} --home CODES")));
+            }
+            None => Settings { name: POOL.into(), home: self.home, size: None }.found(account).await?,
+        };
+        let (id, key) = (
+            keys::tenant_key_id(account.tenant.id(), &secret),
+            Key::new(self.name, self.read_only, Scope::Tenant(sealed)),
+        );
+        pool.change_keys(|keys| drop(keys.keys.insert(id.clone(), key.clone()))).await?;
+        link(&pool, &account.all().await?).await?;
+        let (edge, is_here) = (deploy::edge_of(control).await?, named.iter().any(|node| here.contains(node)));
+        show(control.say, is_here.then(|| format!("http://{edge}")), None, &id, &secret);
+        let named: Vec<_> = named.iter().map(|node| format!("node {}", node.short())).collect();
+        control
+            .say
+            .step(format!("It works only at the edge of {}, whose operator can use it too.", named.join(" or ")));
+        Ok(())
+    }
+}
+
+impl Storage<'_> {
+    /// Returns the id and the secret.
+    pub(super) async fn add_key(&self, bucket: &str, name: &str, read_only: bool) -> Result<(String, String), Failure> {
+        let (id, secret) = (keys::bucket_key_id(self.account.tenant.id(), &self.app), keys::new_secret());
+        let key = Key::new(name.into(), read_only, Scope::Bucket { bucket: bucket.into(), secret: secret.clone() });
+        self.change_keys(|keys| drop(keys.keys.insert(id.clone(), key.clone()))).await?;
+        Ok((id, secret))
+    }
+}
+
+/// Opens buckets to all tenant-wide keys. The pool lists them first, so that a revocation finds every delegation.
+pub(super) async fn link(pool: &Storage<'_>, buckets: &[Storage<'_>]) -> Result<(), Failure> {
+    let buckets = || buckets.iter().filter(|bucket| bucket.app != POOL);
+    pool.change_keys(|keys| keys.linked.extend(buckets().map(|bucket| bucket.app.clone()))).await?;
+    let mut delegations = pool.keys().await?.keys;
+    delegations.retain(|_, key| key.gateways().is_some());
+    for bucket in buckets() {
+        bucket.change_keys(|keys| keys.keys.extend(delegations.clone())).await?;
+    }
+    Ok(())
+}
+
+impl Account<'_> {
+    /// Goes on past a bucket that fails, so that it cannot keep the key alive in the others.
+    pub(super) async fn revoke_delegations(
+        self,
+        pool: &Storage<'_>,
+        is_revoked: impl Fn(&str) -> bool,
+    ) -> Result<(), Failure> {
+        let revoke = |keys: &mut keys::Keys| keys.keys.retain(|id, key| key.gateways().is_none() || !is_revoked(id));
+        let mut result = pool.change_keys(revoke).await;
+        for name in pool.keys().await?.linked {
+            result = result.and(match self.storage(&name).await {
+                Ok(Some(bucket)) => bucket.change_keys(revoke).await,
+                other => other.map(drop),
+            });
+        }
+        result.map_err(|failure| failure.next("repeat the command, so that every bucket drops the key"))
+    }
+}
+
+async fn revoke(account: Account<'_>, id: &str) -> Result<(), Failure> {
+    let unknown = || {
+        Failure::new(Exit::NotFound, "not-found", "you have no key with that id")
+            .next("use an id from: bocage bucket keys list")
+    };
+    let key = KeyId::parse(id).filter(|key| key.tenant == account.tenant.id()).ok_or_else(unknown)?;
+    let storage = account.storage(&key.app).await?.ok_or_else(unknown)?;
+    if !storage.keys().await?.keys.contains_key(id) && !gather(&account.all().await?).await?.contains_key(id) {
+        return Err(unknown());
+    }
+    if key.is_tenant_wide {
+        account.revoke_delegations(&storage, |other| other == id).await?;
+    } else {
+        storage.change_keys(|keys| drop(keys.keys.remove(id))).await?;
+    }
+    account.control.say.done(&json!({ "access_key_id": id }), "Revoked the key.");
+    Ok(())
+}
+
+async fn gather(cells: &[Storage<'_>]) -> Result<BTreeMap<String, Key>, Failure> {
+    let mut all = BTreeMap::new();
+    for storage in cells {
+        all.extend(storage.keys().await?.keys);
+    }
+    Ok(all)
+}
+
+async fn list(account: Account<'_>, bucket: Option<&str>) -> Result<(), Failure> {
+    let cells = if let Some(name) = bucket { vec![account.bucket(name).await?] } else { account.all().await? };
+    let mut all = gather(&cells).await?;
+    all.retain(|_, key| key.bucket().zip(bucket).is_none_or(|(own, wanted)| own == wanted));
+    let as_json = |(id, key): (&String, &Key)| {
+        let gateways: Vec<_> = key.gateways().into_iter().flat_map(BTreeMap::keys).map(NodeId::to_string).collect();
+        json!({
+            "access_key_id": id, "name": key.name, "bucket": key.bucket(), "read_only": key.read_only,
+            "gateways": gateways, "created_ms": key.created_ms,
+        })
+    };
+    let rows = all.iter().map(|(id, key)| {
+        let access = if key.read_only { "read" } else { "read, write" };
+        [
+            key.bucket().unwrap_or("(all)").into(),
+            say::printable(&key.name),
+            access.into(),
+            say::time(key.created_ms),
+            id.clone(),
+        ]
+    });
+    account.control.say.result(&all.iter().map(as_json).collect::<Value>(), |_| {
+        say::table(["BUCKET", "NAME", "ACCESS", "CREATED", "ID"], rows)
+    });
+    Ok(())
+}
+
+/// As text, the output is an environment file.
+pub(super) fn show(say: Say, endpoint: impl Into<Option<String>>, bucket: Option<&str>, id: &str, secret: &str) {
+    let endpoint = endpoint.into();
+    let fields = [
+        ("endpoint", "AWS_ENDPOINT_URL", endpoint.as_deref()),
+        ("region", "AWS_REGION", Some(bocage_s3::REGION)),
+        ("bucket", "BUCKET_NAME", bucket),
+        ("access_key_id", "AWS_ACCESS_KEY_ID", Some(id)),
+        ("secret_access_key", "AWS_SECRET_ACCESS_KEY", Some(secret)),
+    ];
+    let json: Value = fields.iter().map(|(name, _, value)| (*name, *value)).collect();
+    say.result(&json, |_| {
+        fields.iter().filter_map(|(_, name, value)| value.map(|it| format!("{name}={it}\n"))).collect()
+    });
+    say.step("Store the secret now: it is not shown again.");
+}

@@ -1,0 +1,64 @@
+//! `bocage bucket`: S3 buckets and their keys.
+
+pub(crate) mod attach;
+mod create;
+mod keys;
+mod status;
+mod storage;
+
+use clap::Subcommand;
+
+pub(crate) use self::storage::Account;
+use crate::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Bucket {
+    /// Create a bucket, and print its endpoint and a key
+    Create(create::Settings),
+    /// List your buckets
+    #[command(alias = "ls")]
+    List,
+    /// Show a bucket's size, settings and copies
+    Status {
+        /// The bucket's name
+        name: String,
+    },
+    /// Move a bucket to other jurisdictions, or change its size limit
+    Update(create::Settings),
+    /// Create, list and revoke access keys
+    #[command(subcommand)]
+    Keys(keys::Keys),
+    /// Delete a bucket with all its objects
+    Rm {
+        /// The bucket's name
+        name: String,
+        /// Do not ask for confirmation
+        #[arg(long, short)]
+        yes: bool,
+    },
+}
+
+impl Bucket {
+    pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let creates = matches!(self, Self::Create(_) | Self::Keys(keys::Keys::Create(_)));
+        let tenant = if creates { at.tenant_at_first_use() } else { at.tenant() }?;
+        let account = Account { control: &at.control(&tenant)?, tenant: &tenant };
+        match self {
+            Self::Create(settings) => Box::pin(settings.create(account)).await,
+            Self::Update(settings) => Box::pin(settings.update(account)).await,
+            Self::List => status::list(account).await,
+            Self::Status { name } => status::show(account, &name).await,
+            Self::Keys(keys) => Box::pin(keys.run(account)).await,
+            Self::Rm { name, yes } if account.bucket(&name).await?.app == name => {
+                Box::pin(super::rm::Rm { app: name, yes }.run(at)).await
+            }
+            Self::Rm { name, .. } => {
+                Err(Failure::new(Exit::Usage, "bucket", format!("{name} was made with CreateBucket"))
+                    .next(format!("delete it with a tenant-wide key: aws s3 rb --force s3://{name}")))
+            }
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! `bocage bucket list` and `status`.
+
+use std::time::Duration;
+
+use bocage_node::hosting::buckets::ReplicaStatus;
+use bocage_s3::Summary;
+use serde::Serialize;
+
+use super::{Account, storage::Storage};
+use crate::{
+    failure::{Exit, Failure},
+    say,
+};
+
+#[derive(Serialize)]
+struct Shown {
+    #[serde(flatten)]
+    summary: Summary,
+    app: String,
+    cell: String,
+    endpoint: String,
+    region: &'static str,
+    size_limit_bytes: Option<u64>,
+    replicas: Vec<ReplicaStatus>,
+}
+
+async fn read(storage: &Storage<'_>, prefix: &str) -> Result<Vec<Shown>, Failure> {
+    let (status, endpoint) = (storage.status(prefix).await?, storage.endpoint(Duration::ZERO).await?);
+    let show = |summary| Shown {
+        summary,
+        app: storage.app.clone(),
+        cell: storage.cell.to_string(),
+        endpoint: endpoint.clone(),
+        region: bocage_s3::REGION,
+        size_limit_bytes: status.size_limit_bytes,
+        replicas: status.replicas.clone(),
+    };
+    Ok(status.buckets.into_iter().map(show).collect())
+}
+
+pub(super) async fn list(account: Account<'_>) -> Result<(), Failure> {
+    let mut all = Vec::new();
+    for storage in account.all().await? {
+        match read(&storage, "").await {
+            Ok(buckets) => all.extend(buckets),
+            Err(failure) => say::warning(format!("skipping {}: {}", storage.app, failure.what)),
+        }
+    }
+    all.sort_by(|a, b| a.summary.bucket.cmp(&b.summary.bucket));
+    let rows = all.iter().map(|Shown { summary, replicas, endpoint, .. }| {
+        let copies = format!("{}/{}", replicas.iter().filter(|it| it.state == "complete").count(), replicas.len());
+        [
+            say::printable(&summary.bucket),
+            summary.objects.to_string(),
+            say::in_bytes(summary.bytes),
+            copies,
+            endpoint.clone(),
+        ]
+    });
+    account.control.say.result(&all, |_| say::table(["BUCKET", "OBJECTS", "SIZE", "COPIES", "ENDPOINT"], rows));
+    Ok(())
+}
+
+pub(super) async fn show(account: Account<'_>, name: &str) -> Result<(), Failure> {
+    let found = read(&account.bucket(name).await?, name).await?.into_iter().find(|it| it.summary.bucket == name);
+    let missing = || {
+        Failure::new(Exit::NotFound, "not-found", format!("you have no bucket {name:?}"))
+            .next("see: bocage bucket list")
+    };
+    account.control.say.result(&found.ok_or_else(missing)?, Shown::text);
+    Ok(())
+}
+
+impl Shown {
+    fn text(&self) -> String {
+        let Summary { bucket, objects, bytes, index_bytes, index_limit_bytes, versioning, public, object_lock, .. } =
+            &self.summary;
+        let limit = self.size_limit_bytes.map(|limit| format!(" of {}", say::in_bytes(limit))).unwrap_or_default();
+        let facts = [
+            format!("Bucket       {bucket}{}", if *public { " (public)" } else { "" }),
+            format!("Endpoint     {}", self.endpoint),
+            format!("Objects      {objects}"),
+            format!("Size         {}{limit}", say::in_bytes(*bytes)),
+            format!("Index        {} of {}", say::in_bytes(*index_bytes), say::in_bytes(*index_limit_bytes)),
+            format!("Versioning   {versioning}{}\n", if *object_lock { ", with object lock" } else { "" }),
+        ];
+        let rows = self.replicas.iter().map(|it| {
+            [
+                say::short(&it.node_id),
+                it.operator.clone(),
+                it.jurisdiction.clone(),
+                it.state.clone(),
+                say::in_bytes(it.stored_bytes),
+                it.missing_chunks.to_string(),
+            ]
+        });
+        say::printable(
+            &(say::lines(&facts) + &say::table(["NODE", "OPERATOR", "IN", "COPY", "ON DISK", "LOST CHUNKS"], rows)),
+        )
+    }
+}

@@ -1,0 +1,157 @@
+//! Finds the cells that hold a tenant's buckets, and changes their keys.
+
+use std::time::{Duration, Instant};
+
+use bocage_node::{
+    control::api::App,
+    hosting::buckets::{
+        POOL, Status,
+        keys::{Keys, SECRET},
+    },
+};
+use bocage_protocol::{codec, id::CellId};
+
+use crate::{
+    control::{Control, encode},
+    failure::{Exit, Failure},
+    say,
+    tenant::Tenant,
+    verb::{deploy, domains::report, secrets},
+};
+
+/// The wait for a bucket's gateways to take up a change.
+const SETTLE_MAX: Duration = Duration::from_mins(1);
+
+#[derive(Clone, Copy)]
+pub(crate) struct Account<'a> {
+    pub(crate) control: &'a Control,
+    pub(crate) tenant: &'a Tenant,
+}
+
+/// The cell of one bucket, or the tenant's pool.
+pub(super) struct Storage<'a> {
+    pub(super) account: Account<'a>,
+    pub(super) app: String,
+    pub(super) cell: CellId,
+    pub(super) host: String,
+}
+
+impl<'a> Account<'a> {
+    /// `None` if there is no such app, or it is not a bucket.
+    pub(super) async fn storage(self, app: &str) -> Result<Option<Storage<'a>>, Failure> {
+        let Some(app) = self.control.app(self.tenant.id(), app).await? else { return Ok(None) };
+        self.open(app).await
+    }
+
+    async fn open(self, App { app, cell, hosts, .. }: App) -> Result<Option<Storage<'a>>, Failure> {
+        let Ok(cell) = cell.parse() else { return Ok(None) };
+        let (status, host) = (self.control.app_status(cell).await?, hosts.into_iter().next().unwrap_or_default());
+        Ok((status.kind == "bucket" && status.removed_ms.is_none()).then_some(Storage {
+            account: self,
+            app,
+            cell,
+            host,
+        }))
+    }
+
+    /// Leaves out the apps that cannot be reached, with a warning.
+    pub(super) async fn all(self) -> Result<Vec<Storage<'a>>, Failure> {
+        let mut all = Vec::new();
+        for app in self.control.apps(self.tenant.id(), None).await?.into_iter().filter(|app| !app.shadowed) {
+            let name = app.app.clone();
+            match self.open(app).await {
+                Ok(storage) => all.extend(storage),
+                Err(failure) => say::warning(format!("skipping {name}: {}", failure.what)),
+            }
+        }
+        Ok(all)
+    }
+
+    pub(super) async fn bucket(self, name: &str) -> Result<Storage<'a>, Failure> {
+        if let Some(own) = self.storage(name).await? {
+            return Ok(own);
+        }
+        match self.storage(POOL).await? {
+            Some(pool) if pool.has(name).await? => Ok(pool),
+            _ => Err(Failure::new(Exit::NotFound, "not-found", format!("you have no bucket {name:?}"))
+                .next("see `bocage bucket list`, or create it with `bocage bucket create`")),
+        }
+    }
+
+    /// Before an app is deleted: takes a bucket from the tenant-wide keys, or with the pool, those from all buckets.
+    pub(crate) async fn unlink(self, app: &str) -> Result<(), Failure> {
+        let Some(pool) = self.storage(POOL).await? else { return Ok(()) };
+        if app == POOL {
+            return self.revoke_delegations(&pool, |_| true).await;
+        }
+        pool.change_keys(|keys| _ = keys.linked.remove(app)).await
+    }
+}
+
+impl Storage<'_> {
+    pub(super) async fn status(&self, prefix: &str) -> Result<Status, Failure> {
+        let status =
+            self.account.control.get(&format!("/v1/cells/{}/buckets?prefix={}", self.cell, encode(prefix))).await;
+        status.map_err(crate::authority::explain_old_node)
+    }
+
+    pub(super) async fn has(&self, bucket: &str) -> Result<bool, Failure> {
+        Ok(self.status(bucket).await?.buckets.iter().any(|it| it.bucket == bucket))
+    }
+
+    /// A demo's hostnames resolve only in browsers and curl, so there it is the edge's address.
+    pub(super) async fn endpoint(&self, certificate_wait: Duration) -> Result<String, Failure> {
+        let control = self.account.control;
+        let edge = deploy::edge_of(control).await?;
+        if self.host.ends_with(".localhost") {
+            return Ok(format!("http://{edge}"));
+        }
+        // That URL may be a custom domain's, which is not path-style.
+        let secure =
+            report::https_url(control, self.cell, certificate_wait).await.and_then(|url| url.parse::<http::Uri>().ok());
+        Ok(match secure.map(|url| url.port_u16()) {
+            Some(Some(port)) => format!("https://{}:{port}", self.host),
+            Some(None) => format!("https://{}", self.host),
+            None => deploy::url(&self.host, &edge).trim_end_matches('/').into(),
+        })
+    }
+
+    pub(super) async fn keys(&self) -> Result<Keys, Failure> {
+        self.decrypt(&secrets::set::before(&secrets::set::sealed(self.account.control, self.cell).await?)?)
+    }
+
+    fn decrypt(&self, sealed: &bocage_protocol::cell::Secrets) -> Result<Keys, Failure> {
+        Keys::of(&secrets::decrypt(self.account.tenant, &self.app, sealed)?).map_err(|error| {
+            Failure::new(Exit::Failed, "other-version", error.to_string()).next("upgrade the bocage CLI")
+        })
+    }
+
+    /// Returns once every gateway has the new keys.
+    pub(super) async fn change_keys(&self, change: impl Fn(&mut Keys)) -> Result<(), Failure> {
+        let changed = |mut keys| {
+            change(&mut keys);
+            keys
+        };
+        let before = self.keys().await?;
+        if changed(before.clone()) != before {
+            secrets::update(self.account.control, self.account.tenant, self.cell, |sealed| {
+                Ok([(SECRET.into(), codec::encode(&changed(self.decrypt(sealed)?)).to_vec())].into())
+            })
+            .await?;
+        }
+        self.settle().await
+    }
+
+    pub(super) async fn settle(&self) -> Result<(), Failure> {
+        let began = Instant::now();
+        while began.elapsed() < SETTLE_MAX {
+            let status = self.status(&self.app).await?;
+            if status.settled && (self.app == POOL || !status.buckets.is_empty()) {
+                return Ok(());
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        Err(Failure::new(Exit::Partial, "not-running", "the change is committed, but a gateway has not confirmed it")
+            .next(format!("check its instances: bocage status {}", self.app)))
+    }
+}

@@ -1,0 +1,237 @@
+//! Buckets on real daemons, with real S3 clients. The clients' side is in `cli/tests/buckets`.
+
+use std::{
+    fs,
+    process::Command,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    thread::sleep,
+    time::Duration,
+};
+
+use serde_json::Value;
+
+use super::{
+    Process,
+    cluster::{Cluster, DAEMON, PATIENCE},
+    image, under_load,
+};
+use crate::common::nodes::within;
+
+const CREATE: &str = "bocage bucket create photos -o json >photos.json";
+const CLIENTS: &str =
+    "export AWS_EC2_METADATA_DISABLED=true AWS_MAX_ATTEMPTS=10 no_proxy='*' PYTHONPATH=$ROOT/cli/tests/buckets";
+
+impl Cluster {
+    fn python(&self, arguments: &str) -> String {
+        self.sh(&format!("{CLIENTS}; /usr/bin/python3 -B {arguments}"))
+    }
+
+    fn workload(&self, name: &str, node: usize) -> String {
+        self.python(&format!("-m load {name} http://{}", self.field(node, "edge")))
+    }
+
+    /// The S3 error code, or 200, for listing `photos` with the key in this file.
+    fn listing(&self, file: &str, node: usize) -> String {
+        let bucket = format!("Bucket('{file}', bucket='photos', endpoint='http://{}')", self.field(node, "edge"));
+        self.python(&format!("-c \"from client import *; print({bucket}.signed('GET', '').code, end='')\""))
+    }
+
+    /// Waits for three complete copies of `photos` that pass the check, and returns their nodes.
+    fn await_replicas(&self, check: impl Fn(usize, &Value) -> bool) -> Vec<usize> {
+        let mut nodes = Vec::new();
+        within(PATIENCE * 2, "the bucket has three complete copies", || {
+            sleep(Duration::from_millis(300));
+            let replicas = self.json("bucket status photos")["replicas"].as_array().cloned().unwrap_or_default();
+            let node = |it: &Value| {
+                self.nodes().find(|node| it["node_id"] == self.field(*node, "node_id") && check(*node, it))
+            };
+            nodes = replicas.iter().filter(|it| it["state"] == "complete").filter_map(node).collect();
+            replicas.len() == 3 && nodes.len() == 3
+        });
+        nodes
+    }
+
+    fn destroy(&self, node: usize) {
+        self.burn(node);
+        fs::remove_dir_all(self.dir(node).join("buckets")).unwrap();
+    }
+
+    /// Flips a bit in each of the node's packs.
+    fn corrupt_packs(&self, node: usize) {
+        let bucket = fs::read_dir(self.dir(node).join("buckets")).unwrap().next().unwrap().unwrap().path();
+        for pack in fs::read_dir(bucket.join("packs")).unwrap().flatten() {
+            if let Ok(mut bytes) = fs::read(pack.path())
+                && let Some(last) = bytes.last_mut()
+            {
+                *last ^= 1;
+                fs::write(pack.path(), bytes).unwrap();
+            }
+        }
+    }
+}
+
+#[test]
+fn s3_clients_round_trip_and_keys_reach_only_their_buckets() {
+    let mesh = Cluster::start(4);
+    mesh.sh(CREATE);
+    mesh.sh("bocage bucket keys create photos --read-only -o json >reader.json
+        bocage bucket keys create --tenant -o json >tenant.json
+        bocage --key stranger.key bucket create photos -o json >stranger.json");
+    mesh.python("-m api");
+    mesh.sh(&format!("{CLIENTS}; set -a; eval \"$(bocage bucket create backups)\"; bash $PYTHONPATH/clients.sh"));
+    assert_eq!(mesh.listing("reader.json", 3), "200");
+    assert_eq!(mesh.listing("tenant.json", 3), "InvalidAccessKeyId", "the key names only the first node");
+    for file in ["reader.json", "tenant.json"] {
+        mesh.sh(&format!("bocage bucket keys revoke $(grep -oP 'B[KT]\\w{{60,}}' {file})"));
+        assert_eq!(mesh.listing(file, 0), "InvalidAccessKeyId");
+    }
+    assert_eq!(mesh.json("bucket keys list photos").as_array().unwrap().len(), 1);
+    mesh.tries("bocage bucket create photos").failed(4, &["already have"]);
+    mesh.tries("bocage bucket create My_Photos").failed(2, &["invalid bucket name"]);
+    mesh.tries("bocage deploy $ROOT/examples/site --name photos").failed(4, &["is a bucket"]);
+
+    let backups = &mesh.json("bucket list")[0];
+    assert!(backups["bucket"] == "backups" && backups["bytes"].as_u64() > Some(18_000_000), "{backups}");
+    mesh.sh("bocage bucket rm backups --yes");
+    within(PATIENCE, "its chunks are erased", || {
+        mesh.nodes().all(|node| !mesh.dir(node).join("buckets").join(backups["cell"].as_str().unwrap()).exists())
+    });
+}
+
+#[test]
+#[ignore = "waits for two repairs"]
+fn no_acknowledged_object_is_lost_with_two_nodes_flipped_bits_and_a_drain() {
+    let mesh = Cluster::start(6);
+    // The demo's own app would run out of nodes in its home, and block the drain.
+    mesh.sh(&format!("bocage rm guestbook --yes; {CREATE}"));
+    let (founders, first) = (mesh.await_replicas(|_, _| true), mesh.host_of("photos"));
+    let edge = mesh.nodes().find(|node| !founders.contains(node)).unwrap();
+    let others: Vec<_> = founders.into_iter().filter(|node| *node != first).collect();
+    mesh.write("acknowledged", "");
+    let write =
+        format!("{CLIENTS}; exec /usr/bin/python3 -Bm load write http://{} >acknowledged", mesh.field(edge, "edge"));
+    let mut writer = Process(mesh.shell(&write).spawn().unwrap());
+    let count = || fs::read_to_string(mesh.demo.person.path("acknowledged")).unwrap().lines().count();
+    for lost in [first, others[0]] {
+        let before = count();
+        within(PATIENCE, "writes are acknowledged", || count() > before + 20);
+        mesh.destroy(lost);
+        mesh.await_replicas(|node, _| node != lost);
+    }
+    mesh.sh(&format!("bocage node drain --dir {}", mesh.field(others[1], "dir")));
+    mesh.destroy(others[1]);
+    mesh.write("stop", "");
+    assert!(writer.0.wait().unwrap().success());
+    let holders = mesh.await_replicas(|node, _| node != others[1]);
+    mesh.workload("verify", edge);
+
+    // Each copy is corrupted in turn, so the last reads succeed only from repaired ones.
+    for node in holders {
+        mesh.signal("TERM", &[node], &[DAEMON]);
+        mesh.corrupt_packs(node);
+        mesh.restart(node, &[DAEMON]);
+        mesh.await_replicas(|other, it| other != node || it["repaired_chunks"].as_u64() > Some(0));
+        mesh.workload("verify", edge);
+        sleep(Duration::from_secs(5));
+        mesh.await_replicas(|_, _| true);
+    }
+    println!("{} objects survived", count());
+}
+
+/// A small file system over a directory, until it is dropped.
+struct SmallDisk(std::path::PathBuf);
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        let _ = Command::new("umount").arg("--lazy").arg(&self.0).status();
+    }
+}
+
+#[test]
+#[ignore = "mounts file systems, and waits for garbage collection"]
+fn size_limits_quotas_and_full_disks_refuse_uploads_and_stored_bytes_are_billed() {
+    let mesh = Cluster::start(3);
+    let disks: Vec<_> = mesh.nodes().map(|node| SmallDisk(mesh.dir(node).join("buckets"))).collect();
+    for SmallDisk(path) in &disks {
+        mesh.sh(&format!("mkdir {0}; mount -t tmpfs -o size=96m tmpfs {0}", path.display()));
+    }
+    let stored_mib = || mesh.json("bucket status photos")["bytes"].as_u64().unwrap() >> 20;
+    let set_quota = |disk| {
+        for node in mesh.nodes() {
+            mesh.sh(&format!("bocage tenant quota --dir {} --default --disk {disk}", mesh.field(node, "dir")));
+        }
+        sleep(Duration::from_secs(5));
+    };
+    mesh.sh(&format!("bocage rm guestbook --yes; {CREATE} --size 4MiB"));
+    assert_eq!((mesh.workload("overfill", 0).trim(), stored_mib()), ("QuotaExceeded", 3));
+    mesh.sh("bocage bucket update photos --size 0B");
+    set_quota("138MiB");
+    assert_eq!((mesh.workload("overfill", 0).trim(), stored_mib()), ("QuotaExceeded", 9));
+    set_quota("10GiB");
+    assert_eq!(mesh.workload("overfill", 0).trim(), "InsufficientStorage");
+
+    mesh.sh("sleep 2; bocage bill photos --period all --sign --export bill.json");
+    let billed = mesh.sh(r#"grep -oP '"disk_bytes": ?\K\d+' bill.json | sort -n | tail -1"#);
+    assert!(billed.trim().parse::<u64>().unwrap() >> 20 >= stored_mib() * 4 / 5, "{billed}");
+    mesh.python(
+        "-c \"from client import *; b = Bucket('photos.json'); [b.delete_object(Key=f'fill/{n}') for n in range(64)]\"",
+    );
+    mesh.await_replicas(|_, replica| replica["stored_bytes"] == 0);
+}
+
+#[test]
+fn containers_and_components_reach_their_attached_bucket() {
+    let (busybox, mesh) = (image("busybox"), Cluster::start(3));
+    let manifest = |name: &str, workload: String| {
+        mesh.write(&format!("{name}/bocage.toml"), format!("app = '{name}'\n{workload}\n[bucket]\nname = 'photos'"))
+    };
+    manifest("pod", format!("[container]\nimage = '{busybox}'\nallowed_outbound_hosts = []"));
+    manifest(
+        "wasm",
+        format!("component.path = '{}/examples/fixtures/exerciser/exerciser.wasm'", crate::common::root().display()),
+    );
+    mesh.tries("bocage deploy wasm").failed(3, &["no bucket"]);
+    mesh.sh(&format!("{CREATE}; bocage deploy pod"));
+    within(PATIENCE, "the pod has its key", || {
+        mesh.tries("bocage exec pod -- env | grep -E '^(AWS|BUCKET)_' | tee pod.env").out.contains("AWS_SECRET")
+    });
+    mesh.python("-c \"from client import *; Bucket('photos.json').put_object(Key='a', Body=b'hello')\"");
+    // Neither app has an S3 client, so the pod's variables sign a URL here. That makes no connection.
+    let url = mesh.sh(&format!(
+        "{CLIENTS}; set -a; . ./pod.env; aws --endpoint-url $AWS_ENDPOINT_URL s3 presign s3://$BUCKET_NAME/a"
+    ));
+    within(PATIENCE, "the pod reads the object", || {
+        mesh.tries(&format!("bocage exec pod -- wget -qO- '{}'", url.trim())).out == "hello"
+    });
+    let host = mesh.live("bocage deploy wasm");
+    for (url, expected) in [(url.trim(), "hello"), ("http://s3.bocage.internal/photos/a", "your own keys")] {
+        within(PATIENCE, expected, || {
+            mesh.get(0, &host, &format!("/fetch?{url}")).is_ok_and(|page| page.contains(expected))
+        });
+    }
+}
+
+#[test]
+#[ignore = "writes 15 GiB"]
+fn an_object_of_five_gibibytes_round_trips() {
+    let mesh = Cluster::start(3);
+    mesh.sh(CREATE);
+    let anonymous_kib = |node| {
+        let status = fs::read_to_string(format!("/proc/{}/status", mesh.pid(node, DAEMON))).unwrap();
+        status.split_once("RssAnon:").unwrap().1.split_whitespace().next().unwrap().parse::<u64>().unwrap()
+    };
+    let (before, growth) = ([0, 1, 2].map(anonymous_kib), [0; 3].map(AtomicU64::new));
+    let sample = |node: usize| _ = growth[node].fetch_max(anonymous_kib(node).saturating_sub(before[node]), Relaxed);
+    under_load(3, sample, || mesh.workload("large", mesh.host_of("photos")));
+    println!("peak growth of RssAnon by node, in KiB: {growth:?}");
+    mesh.await_replicas(|_, replica| replica["stored_bytes"].as_u64() > Some(5 << 30));
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn a_bucket_holds_a_hundred_thousand_objects() {
+    let mesh = Cluster::start(3);
+    mesh.sh(CREATE);
+    println!("{}{}", mesh.workload("many", mesh.host_of("photos")), mesh.sh("bocage bucket status photos"));
+    assert_eq!(mesh.json("bucket status photos")["objects"], 100_000);
+}
