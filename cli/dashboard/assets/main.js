@@ -68,6 +68,12 @@ function Content({ route: [path, name, tab], session, node }) {
       command: 'bocage node join INVITE',
     });
   }
+  if (page.group === 'Hoster' && session.demo && !session.nodes[node].running) {
+    const { operator, site } = session.nodes[node];
+    const text = 'Restore its site, or choose another operator in the menu.';
+    const command = `bocage demo start-site ${site}`;
+    return placeholder(page.name, { icon: 'power', title: `The node of ${operator} is stopped`, text, command });
+  }
   return html`<${(name && page.detail) || page.view} name=${name} tab=${tab} node=${node} />`;
 }
 

@@ -12,7 +12,6 @@ import {
   card,
   cleanUp,
   dialog,
-  eventually,
   json,
   openDashboard,
   page,
@@ -69,7 +68,7 @@ scenario('a site is uploaded, replaced and rolled back', async () => {
 scenario('an image is deployed after a mistake, and gets a secret', async () => {
   const Image = await busybox();
   await submit('Deploy an image', { Image, 'App name': MARKUP }, `--name '${MARKUP}'`);
-  await dialog.getByRole('alert').waitFor();
+  await see(/^Invalid app name "<b id/, dialog.getByRole('alert'));
   await audit('dialog');
   await page.keyboard.press('Escape');
   await act('Deploy an image', { Image, 'App name': 'web' }, `bocage deploy --image ${Image} --name web`);
@@ -79,9 +78,11 @@ scenario('an image is deployed after a mistake, and gets a secret', async () => 
   assert.equal(await bocage('exec', 'web', '--', 'sh', '-c', 'printf %s "$TOKEN"'), 'a $b\né');
   await see('TOKEN');
   await audit('secrets');
+  await page.route('**/api/run', (route) => dialog.waitFor({ state: 'hidden' }).then(() => route.continue()));
   await submit('Restart web', {}, 'bocage restart web');
-  await page.keyboard.press('Escape');
-  await eventually(async () => assert.equal((await json('status', 'web')).releases.length, 2));
+  await button('Continue in background').click();
+  await see('Restart web: done');
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
 });
 
 scenario('logs are live, and a snapshot is restored', async () => {
@@ -170,6 +171,21 @@ scenario('a hoster changes the offer, invites and votes', async () => {
   await act('Vote yes: Amend the charter', {}, 'bocage charter vote');
   await see('2 of 3 needed');
   assert.match(await act('Invite an operator', {}, 'bocage mesh invite'), /bocage node join bocage-invite-/);
+});
+
+scenario('an app without a quorum is shown as down, with its history', async () => {
+  const voters = (await json('status', 'guestbook')).cells[0].replicas.filter((it) => it.role === 'voter');
+  await visit('apps/guestbook');
+  await Promise.all(voters.slice(1).map((it) => bocage('demo', 'stop-site', it.site)));
+  await see('bocage recover guestbook --look');
+  await page.reload();
+  await page.getByRole('img', { name: `${voters[1].site}: Down` }).waitFor();
+  await card('What happened').getByRole('listitem').first().waitFor();
+  await page.getByRole('img', { name: 'Requests over time' }).waitFor();
+  await audit('down');
+  await visit('node');
+  await page.getByLabel('Act as operator').selectOption(voters[1].operator);
+  await see(`bocage demo start-site ${voters[1].site}`);
 });
 
 scenario('a lone node is unreachable, starts and drains, and its names stay text', async () => {

@@ -44,7 +44,7 @@ export async function busybox() {
   return `oci:${home}/images/busybox:latest`;
 }
 
-export async function eventually(check) {
+async function eventually(check) {
   for (const deadline = Date.now() + PATIENCE_MS; ; await sleep(500)) {
     try {
       return await check();

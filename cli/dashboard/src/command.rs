@@ -24,7 +24,7 @@ type Rule = (&'static str, Role, usize, &'static [&'static str]);
 const READS: &[Rule] = &[
     ("whoami", Role::Tenant, 0, &[]),
     ("apps", Role::Tenant, 0, &[]),
-    ("status", Role::Tenant, 1, &[]),
+    ("status", Role::Tenant, 1, &["allow-stale"]),
     ("open --no-browser", Role::Tenant, 1, &[]),
     ("metrics", Role::Tenant, 1, &["since"]),
     ("events", Role::Tenant, 1, &[]),

@@ -62,7 +62,11 @@ impl Metrics {
         let tenant = at.tenant()?;
         let control = &at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
-        let status = control.app_status(cell).await?;
+        // One voter's view needs no quorum, so the metrics stay readable in an outage.
+        let status = match control.probe(&format!("/v1/cells/{cell}/last-status")).await {
+            Some(status) => status,
+            None => control.app_status(cell).await?,
+        };
         // A replica's node may have run an instance earlier.
         let replicas = status.cells.iter().flat_map(|it| &it.replicas).map(|it| (&it.node_id, &it.operator));
         let nodes: BTreeMap<_, _> =

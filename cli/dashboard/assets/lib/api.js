@@ -27,7 +27,16 @@ export function lineSplitter() {
   };
 }
 
+/** A command's output before its error, which is plain or points at a line of a manifest. */
+export const progressOf = (stderr) => stderr.split(/^error[[:]|^\S*\s+× /m)[0];
+
 function parseFailure(stderr, exit) {
+  const drawn = stderr.match(/^ +× ([^╭]*)╭─\[([^:]*)/m);
+  if (drawn) {
+    const unwrap = (text) => text?.replace(/\s*\n[\s│]*/g, ' ').trim();
+    const message = drawn[2].startsWith('--') ? drawn[1].replace(/^line.*?: /, '') : drawn[1];
+    return failure(unwrap(message), { next: unwrap(stderr.split('  help: ')[1]), exit, stderr });
+  }
   const [, code, text] = stderr.match(/^error(?:\[([\w-]+)\])?: ([^]*)/m) ?? [null, null, stderr];
   const [message, next] = text.split(/\n+(?:Usage:|For more information)/)[0].split('\n  next: ');
   return failure(message.trim() || 'The command was interrupted.', { code, next: next?.trim(), exit, stderr });

@@ -1,6 +1,9 @@
 // Numbers and times as the pages show them.
 
 const HOURS_PER_MONTH = 730;
+// From ISO 4217, as in the CLI. Intl differs for currencies such as HUF.
+const NO_DECIMALS = 'BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX UYI VND VUV XAF XOF XPF';
+const THREE_DECIMALS = 'BHD IQD JOD KWD LYD OMR TND';
 const regions = new Intl.DisplayNames('en', { type: 'region' });
 const dates = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium' });
 const clocks = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
@@ -37,12 +40,12 @@ export function duration(ms) {
 
 /** `micros` are millionths of the main unit. Small amounts keep their digits, so that they do not look free. */
 export function money(micros, currency) {
-  const digits = micros < 100_000 && { maximumFractionDigits: 6 };
+  const digits = micros > 0 && micros < 10_000 && { minimumFractionDigits: 6 };
   return (micros / 1e6).toLocaleString('en', { style: 'currency', currency, ...digits });
 }
 
 /** An offer's hourly price, in millionths of the minor unit, as the monthly price that `offer set` accepts. */
 export function monthlyPrice(hourly, currency) {
-  const digits = new Intl.NumberFormat('en', { style: 'currency', currency }).resolvedOptions().maximumFractionDigits;
+  const digits = NO_DECIMALS.includes(currency) ? 0 : THREE_DECIMALS.includes(currency) ? 3 : 2;
   return `${(Math.round((hourly * HOURS_PER_MONTH) / 1e6) / 10 ** digits).toFixed(digits)} ${currency}`;
 }

@@ -1,6 +1,6 @@
 import { html, useState } from '../vendor/libraries.min.js';
 import { bytes, capital, counted, country, distinct, number, percent, short } from '../lib/format.js';
-import { useQuery } from '../lib/hooks.js';
+import { useQuery, useShell } from '../lib/hooks.js';
 import { Card, Choice, Loaded, Meter, Notice, Page, Stats, mono, titled } from '../ui/basics.js';
 import { SiteMap } from '../ui/map.js';
 import { OutageControls } from '../ui/outage.js';
@@ -13,9 +13,19 @@ const NODES = [
   ['Operator', (it) => titled(it.operator)],
   ['Site', (it) => it.site],
   ['Country', (it) => country(it.jurisdiction)],
-  ['Node', (it) => mono(short(it.node_id))],
+  ['Node', (it) => it.node_id && mono(short(it.node_id))],
   ['State', (it) => stateBadge(it.down ? 'down' : 'up')],
 ];
+
+/** The mesh forgets a node that stays down. A demo still knows it, so it stays on the map. */
+export function useMesh() {
+  const { session } = useShell();
+  const query = useQuery({ command: 'mesh status' });
+  if (!session.demo || !query.data) return query;
+  const { nodes } = query.data;
+  const forgotten = session.nodes.filter((it) => !it.running && !nodes.some((node) => node.operator === it.operator));
+  return { ...query, data: { ...query.data, nodes: [...nodes, ...forgotten.map((it) => ({ ...it, down: true }))] } };
+}
 
 /** Groups anything that has an operator, a site and a jurisdiction into the map's sites. */
 export function sitesOf(all) {
@@ -66,7 +76,7 @@ function overview(mesh) {
   const sites = sitesOf(nodes).map((site) => ({ ...site, tone: tone(site.nodes) }));
   const stats = [
     ['Nodes up', `${number(up(nodes))} of ${number(nodes.length)}`],
-    ['Operators', distinct(nodes.map((it) => it.operator_id)).length],
+    ['Operators', distinct(nodes.map((it) => it.operator_id ?? it.operator)).length],
     ['Sites', sites.length],
     ['Countries', distinct(nodes.map((it) => it.jurisdiction)).length],
   ];
@@ -80,7 +90,7 @@ function overview(mesh) {
 }
 
 export function Mesh() {
-  const query = useQuery({ command: 'mesh status' });
+  const query = useMesh();
   return html`
     <${Page} title="Mesh" subtitle="Who hosts, where, and how much.">
       <${OutageControls} />

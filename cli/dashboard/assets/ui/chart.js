@@ -25,7 +25,7 @@ function options({ series, format, element, onHover }) {
     cursor: { y: false, drag: { x: false }, sync: { key: 'charts' } },
     scales: { y: { range: (_plot, _min, max) => [0, max * 1.15 || 1] } },
     axes: [
-      { ...axis, size: 24, space: 48, incrs: minutes, grid: { show: false }, values: times },
+      { ...axis, size: 26, gap: 9, space: 48, incrs: minutes, grid: { show: false }, values: times },
       { ...axis, size: 56, space: 26, grid, values: (_, ticks) => ticks.map(format) },
     ],
     series: [{}, ...lines],

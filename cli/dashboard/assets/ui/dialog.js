@@ -1,7 +1,7 @@
 // The dialog of an action: { title, label, icon, text, danger, fields, call(values), done(result) }.
 // The command that it shows and the command that it runs come from the same call. Without `done`, success closes it.
 import { html, useLayoutEffect, useRef, useState } from '../vendor/libraries.min.js';
-import { commandLine, run, upload } from '../lib/api.js';
+import { commandLine, progressOf, run, upload } from '../lib/api.js';
 import { refreshAll, useShell } from '../lib/hooks.js';
 import { Command, Failure, Icon, Notice, prose } from './basics.js';
 
@@ -25,7 +25,7 @@ function Field({ field: { label, hint, initial, half, tag = 'input', ...attribut
 
 async function perform({ files, ...call }, onProgress) {
   const sent = files ? { ...call, args: [], upload: await upload(files, onProgress) } : call;
-  return run(sent, { onStderr: (text) => onProgress(text.split(/^error[[:]/m)[0]) });
+  return run(sent, { onStderr: (text) => onProgress(progressOf(text)) });
 }
 
 /** `onLateResult` gets the outcome if the dialog was closed while the command ran. */
@@ -40,6 +40,9 @@ export function ActionDialog({ action, onClose, onLateResult }) {
   const call = action.call(values);
   const close = () => dialog.current.close();
   useLayoutEffect(() => dialog.current.showModal(), []);
+  useLayoutEffect(() => {
+    if (error || result) dialog.current.scrollTop = dialog.current.scrollHeight;
+  }, [error, result]);
 
   async function submit(event) {
     event.preventDefault();

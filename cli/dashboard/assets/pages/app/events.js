@@ -4,6 +4,7 @@ import { useQuery } from '../../lib/hooks.js';
 import { Card, Choice, Empty, Loaded } from '../../ui/basics.js';
 
 const RECENT = 5;
+const ROUTINE = ['instance_started', 'instance_stopped', 'replica_added', 'replica_removed'];
 const LEVELS = { warning: 'warn', error: 'bad' };
 const GOOD_NEWS = ['deployed', 'rolled_back', 'failover', 'repaired', 'node_returned', 'recovered'];
 
@@ -24,7 +25,7 @@ function Timeline({ app, select }) {
 
 export const RecentEvents = ({ app }) => html`
   <${Card} title="What happened" actions=${html`<a href=${appLink(app, 'events')}>All events</a>`}>
-    <${Timeline} app=${app} select=${(events) => events.slice(0, RECENT)} />
+    <${Timeline} app=${app} select=${(all) => all.filter((it) => !ROUTINE.includes(it.kind)).slice(0, RECENT)} />
   <//>`;
 
 export function Events({ status }) {

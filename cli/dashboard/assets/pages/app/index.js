@@ -42,14 +42,14 @@ function describe({ kind, releases, scale_min, scale_max }) {
 }
 
 export function App({ name, tab }) {
-  const query = useQuery({ command: 'status', args: [name] }, 2000);
+  const query = useQuery({ command: 'status', args: [name], options: { 'allow-stale': true } }, 2000);
   // A shadowed app is addressed by its cell. Its own name would make actions change the newer app.
-  const status = query.data && { ...query.data, app: name };
+  const status = query.data && { ...query.data, app: name, health: query.error ? null : query.data.health };
   const current = TABS.has(tab) ? tab : 'overview';
   const link = (it) => html`<a href=${appLink(name, it)} aria-current=${it === current && 'page'}>${capital(it)}</a>`;
   return html`
     <${Page} title=${name} parent=${{ name: 'Apps', href: '#/apps' }} subtitle=${status && describe(status)}
-      status=${status && stateBadge((!query.error && status.health?.state) || 'unknown')}
+      status=${status && stateBadge(status.health?.state || 'unknown')}
       actions=${status && status.kind !== 'bucket' && html`<${Actions} status=${status} />`}>
       <nav class="tabs" aria-label="App">${[...TABS.keys()].map(link)}</nav>
       ${current === 'overview' && query.error?.code !== 'not-found' && html`<${OutageControls} />`}

@@ -1,12 +1,11 @@
 // An app's health, and where it runs and why.
 import { html } from '../../vendor/libraries.min.js';
 import { bytes, capital, distinct, time } from '../../lib/format.js';
-import { useQuery } from '../../lib/hooks.js';
 import { Card, Empty, Notice, mono, muted, place, prose } from '../../ui/basics.js';
 import { SiteMap } from '../../ui/map.js';
 import { stateBadge, toneOf } from '../../ui/state.js';
 import { Table } from '../../ui/table.js';
-import { sitesOf } from '../mesh.js';
+import { sitesOf, useMesh } from '../mesh.js';
 import { RecentEvents } from './events.js';
 import { Traffic } from './traffic.js';
 
@@ -40,7 +39,7 @@ const JOBS = [
 ];
 
 function PlacementMap({ instances, replicas }) {
-  const mesh = useQuery({ command: 'mesh status' }, 5000).data?.nodes ?? [];
+  const mesh = useMesh().data?.nodes ?? [];
   const isServing = (it) => ['running', 'parked'].includes(it.state);
   const marks = [
     ...instances.map((it) => ({ ...it, tone: it.state === 'unreachable' ? 'bad' : isServing(it) ? 'good' : 'info' })),
@@ -53,18 +52,22 @@ function PlacementMap({ instances, replicas }) {
 
 function Verdict({
   status: {
+    app,
+    cells,
     health,
     last_failure,
     evictions,
     billing: { suspension },
   },
 }) {
+  const recover = `Wait for its nodes to return, or see what is left: bocage recover ${app} --look`;
+  const advice = !cells[0].leader && html`<p>${prose(recover)}</p>`;
   const warnings = [
     ...distinct(evictions).map((it) => `Evicted by ${it}`),
     ...(suspension ? [`Suspended from ${time(suspension.from_ms)}: ${suspension.reason}`] : []),
   ];
   return html`
-    ${health && html`<${Notice} tone=${toneOf(health.state)}>${prose(health.summary)}<//>`}
+    ${health?.summary && html`<${Notice} tone=${toneOf(health.state)}>${prose(health.summary)}${advice}<//>`}
     ${last_failure && html`<${Notice} tone="bad" title="The last start failed"><pre>${last_failure}</pre><//>`}
     ${warnings.map((it) => html`<${Notice} tone="warn">${it}<//>`)}`;
 }

@@ -6,7 +6,11 @@ import { ActionButton, Card, Empty, Facts, Loaded, Meter, Page, badge, mono, tit
 import { stateBadge } from '../../ui/state.js';
 import { Table } from '../../ui/table.js';
 
-const names = (parties = []) => parties.map((it) => it.name).join(', ');
+const names = (parties = []) =>
+  parties
+    .map((it) => it.name)
+    .sort()
+    .join(', ');
 const isVoid = (it) => !it.yes.length && ['used', 'expired'].includes(it.invite);
 const stateOf = (it) => (it.effective_ms ? 'passed' : it.overtaken ? 'overtaken' : 'open');
 const subject = (it) =>
