@@ -243,7 +243,7 @@ impl Observer {
     }
 
     pub(crate) fn app_availability(&mut self, at: u64, of: Availability) {
-        let row = self.row(at, "app_availability", of.percent / 100.0).about(Some(&of.app));
+        let row = self.row(at, "app_availability", (of.percent * 1e3).round() / 1e5).about(Some(&of.app));
         self.keep(Row { jurisdiction: Some(of.country.into()), ..row });
     }
 

@@ -70,8 +70,9 @@ impl Program {
     pub fn this() -> Self {
         static HASH: std::sync::OnceLock<String> = std::sync::OnceLock::new();
         let hash = HASH.get_or_init(|| {
-            let bytes = own_file().and_then(std::fs::read);
-            bytes.map(|bytes| blake3::hash(&bytes).to_hex().to_string()).unwrap_or_default()
+            // Streamed, because many shards may start on one machine at once.
+            let hash = |file| Ok(blake3::Hasher::new().update_reader(file)?.finalize().to_hex().to_string());
+            own_file().and_then(fs::File::open).and_then(hash).unwrap_or_default()
         });
         Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
