@@ -70,7 +70,7 @@ impl Settings {
         let content = Content::Site(marker.finish());
         let mut policy = Policy { needs: Some(Capabilities::BLOBS | Capabilities::BUCKET), ..Policy::default() };
         policy.http.get_or_insert_with(HttpPolicy::default).idle_timeout = IDLE_TIMEOUT;
-        policy.scale.max = 1;
+        (policy.scale.max, policy.scale.target_concurrency) = (1, 1_000);
         let release = self.applied_to(Release {
             app: app.clone(),
             workload: content.workload(),

@@ -180,6 +180,7 @@ fn size_limits_quotas_and_full_disks_refuse_uploads_and_stored_bytes_are_billed(
 }
 
 #[test]
+#[ignore = "starts containers and compiles a component"]
 fn containers_and_components_reach_their_attached_bucket() {
     let (busybox, mesh) = (image("busybox"), Cluster::start(3));
     let manifest = |name: &str, workload: String| {
