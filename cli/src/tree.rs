@@ -84,14 +84,24 @@ pub(crate) enum Verb {
     Deploy(verb::deploy::Deploy),
     /// Preview an app's placement and cost without deploying it
     Plan(verb::plan::Plan),
+    /// Predict what losing a site, a country or an operator would do to your apps
+    Whatif(verb::whatif::Whatif),
     /// Open an app in a browser
     Open(verb::open::Open),
     /// List your apps
     Apps(verb::apps::Apps),
-    /// Show an app's replicas and instances, with the reason for each placement
+    /// Show an app's health, replicas and instances, with the reason for each placement
     Status(verb::status::Status),
+    /// Show what happened to an app: deploys, crashes, outages and repairs
+    Events(verb::events::Events),
+    /// Export or verify a signed history of who held an app's data, and where
+    Evidence(verb::evidence::Evidence),
     /// Show an app's logs
     Logs(verb::logs::Logs),
+    /// Show an app's requests, errors and latency
+    Metrics(verb::metrics::Metrics),
+    /// Manage your apps and your node in a browser
+    Dashboard(verb::dashboard::Dashboard),
     /// Run a command in an app's container
     Exec(verb::exec::Exec),
     /// Open a private TCP tunnel to an app's container
@@ -99,6 +109,9 @@ pub(crate) enum Verb {
     /// List, extend, snapshot, restore, export and import an app's volumes
     #[command(subcommand)]
     Volumes(verb::volumes::Volumes),
+    /// Create and manage S3 buckets and their keys
+    #[command(subcommand, alias = "buckets")]
+    Bucket(verb::bucket::Bucket),
     /// Change an app's instance count
     Scale(verb::scale::Scale),
     /// Restart an app's instances
@@ -139,7 +152,7 @@ pub(crate) enum Verb {
     Node(verb::node::Node),
     /// Run containers and store volumes for a node
     Runner(verb::runner::Runner),
-    /// Create a mesh and invite operators
+    /// Create a mesh, invite operators and show their shares
     #[command(subcommand)]
     Mesh(verb::mesh::Mesh),
     /// Invite, suspend and block tenants, and set their quotas
@@ -151,6 +164,12 @@ pub(crate) enum Verb {
     /// Show and amend the mesh's charter
     #[command(subcommand)]
     Charter(verb::charter::Charter),
+    /// Create an attestor key, and appoint or dismiss the charter's attestors
+    #[command(subcommand)]
+    Attestor(verb::attestor::Attestor),
+    /// List, issue and revoke claims about operators' owners and certifications
+    #[command(subcommand)]
+    Claims(verb::claims::Claims),
     /// Manage tenant aliases (short names in app hostnames)
     #[command(subcommand)]
     Alias(verb::alias::Alias),

@@ -259,7 +259,7 @@ impl Daemon {
         conditions.capabilities = conditions.capabilities.without(needing_runner);
         let _ = node.ask(Ask::within(Duration::from_secs(5)), Command::Admit(Box::new(conditions))).await;
         let entry = entry.trusting(hosting.edge.trusted_proxies).with_frontend(public.clone());
-        let entry = Arc::new(entry.with_metrics(&mut registry));
+        let entry = host.with_buckets(entry.with_metrics(&mut registry), &settings.mesh.zone);
         let porch = Arc::new(edge::Porch::new(me, host.instances.clone(), leaving.clone()).with_entry(entry.clone()));
         let (leaves, left) = watch::channel(false);
         let control = Arc::new(Control {
@@ -296,6 +296,7 @@ impl Daemon {
             tokio::spawn(public.run()),
             tokio::spawn(hoster.run()),
             tokio::spawn(billing.run()),
+            tokio::spawn(crate::history::run(host.clone(), control.logs.clone(), runtime.clone())),
             tokio::spawn(edge::serve(edge_port, edge_kept, entry, leaving)),
             tokio::spawn(porch.serve(mesh.clone())),
             tokio::spawn(control::serve_with(control, Some(services), socket, control_port)),

@@ -8,10 +8,15 @@ pub(crate) mod plan;
 pub(crate) mod open;
 pub(crate) mod apps;
 pub(crate) mod status;
+pub(crate) mod events;
+pub(crate) mod evidence;
 pub(crate) mod logs;
+pub(crate) mod metrics;
+pub(crate) mod dashboard;
 pub(crate) mod exec;
 pub(crate) mod proxy;
 pub(crate) mod volumes;
+pub(crate) mod bucket;
 pub(crate) mod runner;
 pub(crate) mod scale;
 pub(crate) mod restart;
@@ -32,6 +37,9 @@ pub(crate) mod mesh;
 pub(crate) mod tenant;
 pub(crate) mod operator;
 pub(crate) mod charter;
+pub(crate) mod attestor;
+pub(crate) mod claims;
+pub(crate) mod whatif;
 pub(crate) mod alias;
 pub(crate) mod offer;
 pub(crate) mod doctor;
@@ -78,10 +86,15 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Open(open) => wait(open.run(&at)),
         Verb::Apps(apps) => wait(apps.run(&at)),
         Verb::Status(status) => wait(status.run(&at)),
+        Verb::Events(events) => wait(events.run(&at)),
+        Verb::Evidence(evidence) => wait(evidence.run(&at)),
         Verb::Logs(logs) => wait(logs.run(&at)),
+        Verb::Metrics(metrics) => wait(metrics.run(&at)),
+        Verb::Dashboard(dashboard) => wait(dashboard.run(&at)),
         Verb::Exec(exec) => wait(exec.run(&at)),
         Verb::Proxy(proxy) => wait(proxy.run(&at)),
         Verb::Volumes(volumes) => wait(volumes.run(&at)),
+        Verb::Bucket(bucket) => wait(bucket.run(&at)),
         Verb::Runner(runner) => runner.run(&at),
         Verb::Scale(scale) => wait(scale.run(&at)),
         Verb::Restart(restart) => wait(restart.run(&at)),
@@ -106,6 +119,9 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Doctor(doctor) => wait(doctor.run(&at)),
         Verb::Operator(operator) => wait(operator.run(&at)),
         Verb::Charter(charter) => wait(charter.run(&at)),
+        Verb::Attestor(attestor) => wait(attestor.run(&at)),
+        Verb::Claims(claims) => wait(claims.run(&at)),
+        Verb::Whatif(whatif) => wait(whatif.run(&at)),
         Verb::Alias(alias) => wait(alias.run(&at)),
     }
 }

@@ -2,6 +2,7 @@
 mod common;
 mod billing;
 mod converging;
+mod dashboard;
 mod demo;
 mod disks;
 mod doubles;
@@ -22,6 +23,7 @@ mod releases;
 mod returning;
 mod secrets;
 mod sim;
+mod sovereignty;
 mod stolen;
 mod tape;
 mod typed;

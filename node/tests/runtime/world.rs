@@ -129,7 +129,9 @@ impl Agreed {
                 keys.truncate(*limit as usize);
                 Answer::Keys { keys, more }
             }
-            Query::Describe | Query::Capture | Query::Piece { .. } | Query::Events(_) | Query::Ledger => panic!("guests do not ask this"),
+            Query::Describe | Query::Capture | Query::Piece { .. } | Query::Events(_) | Query::Ledger => {
+                panic!("guests do not ask this")
+            }
         }
     }
 

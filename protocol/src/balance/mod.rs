@@ -21,7 +21,7 @@ use crate::{
     interned::InternedMap,
     lease::Leases,
     machine::Deadline,
-    membership::Draft,
+    membership::{Draft, last_multiple},
     random::{Rng, Seed},
     record::{Kind, Scope, Shared, Subject, lifetime_max},
     shares::{Holdings, MeshView, Providers, Reporter, Shares, tally},
@@ -231,7 +231,7 @@ impl Balance {
     fn report_soon(&mut self, now: Now, parts: Parts<'_>) {
         if self.report_due.is_none() {
             let half = parts.period() / 2;
-            self.report_due = Some(now.instant + half + self.rng.duration_below(half));
+            self.report_due = Some(together(now, half + self.rng.duration_below(half)));
         }
     }
 
@@ -249,7 +249,7 @@ impl Balance {
         }
         let lifetime = (parts.period() * LIFETIME_PERIODS).min(lifetime_max(Kind::HOLDINGS));
         let (subject, content) = (Subject(parts.identity.node().0), codec::encode(&holdings));
-        self.published = Some((holdings, now.instant + lifetime * 3 / 4));
+        self.published = Some((holdings, together(now, lifetime * 3 / 4)));
         Some(Draft { kind: Kind::HOLDINGS, scope: Scope::Mesh, subject, line: 0, generation: 0, lifetime, content })
     }
 
@@ -287,4 +287,10 @@ impl Balance {
         }
         actions
     }
+}
+
+/// Ends a long wait on a full minute, when other records are renewed too, so that they share frames.
+fn together(now: Now, wait: Duration) -> Instant {
+    const MINUTE: Duration = Duration::from_mins(1);
+    now.instant + if wait > MINUTE { last_multiple(now.wall, wait, MINUTE) } else { wait }
 }

@@ -1,7 +1,7 @@
 //! Tells the eviction checker when the dominance cap justifies moving a healthy node's vote.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use bocage_protocol::cell::Description;
+use bocage_protocol::{cell::Description, shares::OPERATORS_MIN};
 
 use super::{SECOND, World};
 
@@ -39,6 +39,13 @@ impl World {
         let others = voters.filter(|voter| self.network.place(**voter).operator != operator).count();
         // A sole voter can give up the leadership only with its vote.
         let is_due = had(&self.excess.votes) || (cell.policy.voters == 1 && had(&self.excess.leaders));
-        is_due && others >= cell.policy.voters as usize
+        is_due && others >= cell.policy.voters as usize && self.operators_beside(node) >= OPERATORS_MIN
+    }
+
+    /// The operators in a node's jurisdiction, including its own.
+    fn operators_beside(&self, node: u32) -> usize {
+        let places = self.numbers.values().map(|other| self.network.place(*other));
+        let local = places.filter(|it| it.jurisdiction == self.network.place(node).jurisdiction);
+        local.map(|it| it.operator).collect::<BTreeSet<_>>().len()
     }
 }

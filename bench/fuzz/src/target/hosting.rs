@@ -14,6 +14,8 @@ type Seeds = Vec<(String, Vec<u8>)>;
 const OWNER: Owner = Owner([1; 32]);
 
 pub(super) const BLOB: Target = target("blob", "tree manifests and batches of chunks", blob, blob_seeds);
+pub(super) const BUCKET: Target =
+    target("bucket", "bucket messages, policies, POST forms and access key ids", bucket, bucket_seeds);
 pub(super) const COMPOSE: Target = target("compose", "compose files and their .env", compose, compose_seeds);
 pub(super) const IMAGE: Target = target("image", "image references, configurations and layers", image, image_seeds);
 pub(super) const RUNNER: Target =
@@ -138,4 +140,22 @@ fn web_seeds() -> Seeds {
         ("hostname", "https://Bücher.example./".as_bytes()),
         ("pem", b"-----BEGIN CERTIFICATE-----\nMAMCAQE=\n-----END CERTIFICATE-----\n"),
     ])
+}
+
+fn bucket(bytes: &[u8]) {
+    let _ = bocage_s3::fuzz(bytes);
+    if let Some(key) = bocage_node::hosting::buckets::keys::KeyId::parse(&String::from_utf8_lossy(bytes)) {
+        assert!(!key.app.contains('.'), "a key id cannot name a hostname of another tenant");
+    }
+}
+
+fn bucket_seeds() -> Seeds {
+    let policy = br#"{"Statement": {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject",
+        "Resource": "arn:aws:s3:::bucket/a*"}}"#;
+    let form = b"--b\r\nContent-Disposition: form-data; name=\"AWSAccessKeyId\"\r\n\r\nBK\r\n\
+        --b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a\"\r\n\r\n";
+    let mut seeds = named(&[("policy", policy), ("form", form), ("put", b"\x82\x00\x81\x41a")]);
+    assert!(seeds.iter().all(|(_, bytes)| bocage_s3::fuzz(bytes)));
+    seeds.push(("key".into(), format!("BK{}PHOTOS", "A".repeat(62)).into()));
+    seeds
 }

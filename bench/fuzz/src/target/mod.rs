@@ -9,15 +9,18 @@ mod node;
 mod segment;
 mod blocks;
 mod load;
+mod matrix;
 mod manifest;
 mod quantity;
 mod sealed;
 mod dotenv;
 mod tape;
+mod claim;
 mod control;
 mod door;
 mod papers;
 mod billing;
+mod history;
 mod hosting;
 mod world;
 mod vectors;
@@ -56,7 +59,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 25] = [
+pub const ALL: [Target; 29] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
@@ -74,14 +77,18 @@ pub const ALL: [Target; 25] = [
     control::TARGET,
     door::TARGET,
     papers::TARGET,
+    claim::TARGET,
     billing::TARGET,
+    history::TARGET,
     hosting::BLOB,
+    hosting::BUCKET,
     hosting::COMPOSE,
     hosting::IMAGE,
     hosting::RUNNER,
     hosting::VOLUME,
     hosting::WEB,
     load::TARGET,
+    matrix::TARGET,
 ];
 
 /// The target of that name.

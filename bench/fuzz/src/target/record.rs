@@ -8,6 +8,7 @@ use bocage_protocol::{
     membership::{Presence, Verdict},
     record::{Keyring, Known, Record, RecordSet},
     route::Binding,
+    shares::{Holdings, MeshView, Shares, tally},
     time::Timestamp,
 };
 
@@ -30,6 +31,10 @@ fn run(bytes: &[u8]) {
         let content = &known.body.content;
         let _ = codec::decode::<Offer>("offer", content);
         let _ = codec::decode::<Summary>("summary", content);
+        if let Ok(holdings) = codec::decode::<Holdings>("holdings", content) {
+            let rows = tally(holdings.rows.iter().take(4).map(|row| (row.operator, &holdings)));
+            let _ = Shares::of(&MeshView { cap_permille: Some(400), rows, ..MeshView::default() }).has_excess();
+        }
         let _ = codec::decode::<Verdict>("verdict", content);
         let _ = codec::decode::<Presence>("presence", content);
         let _ = codec::decode::<Binding>("binding", content);

@@ -27,6 +27,7 @@ use bocage_protocol::{
     refusal::{Code, Refusal},
     resources::Resources,
     route,
+    shares::{Holdings, Row},
     store::{CellBoot, CellSnapshot, LogEntry, StoreOp},
     time::{Instant, Now},
     wire::{WIRE_NEWEST, WIRE_OLDEST},
@@ -92,6 +93,8 @@ pub(super) fn records() -> Named<Record> {
     };
     let itself = Subject(host.node().0);
     let at = FOUNDED.0;
+    let holdings =
+        Holdings { rows: vec![Row::empty(law, bocage_protocol::id::OperatorId([1; 32]))], offer: Some(offer.clone()) };
     named([
         ("presence", says(host, Kind::PRESENCE, home, itself, at, codec::encode(&presence))),
         ("offer", says(host, Kind::OFFER, home, itself, at, codec::encode(&offer))),
@@ -103,6 +106,7 @@ pub(super) fn records() -> Named<Record> {
             says(host, Kind::SUMMARY, Scope::Mesh, Summary::subject(law, 0, host.node()), at, codec::encode(&summary)),
         ),
         ("binding", says(host, Kind::BINDING, Scope::Mesh, binding.subject(), at, codec::encode(&binding))),
+        ("holdings", says(host, Kind::HOLDINGS, Scope::Mesh, itself, at, codec::encode(&holdings))),
         ("subscribers", says(host, Kind(99), Scope::Subscribers, Subject([5; 32]), at, Blob::from("?"))),
     ])
 }
@@ -613,7 +617,15 @@ pub(super) fn all_frames() -> Named<Frame> {
             "candidates",
             Birth::Candidates {
                 context: context(1),
-                ask: capacity::Ask { jurisdiction: law, need, count: 3, salt: None, only: None, prefers: None },
+                ask: capacity::Ask {
+                    jurisdiction: law,
+                    need,
+                    count: 3,
+                    salt: None,
+                    only: None,
+                    prefers: None,
+                    requires: None,
+                },
             },
         ),
         (

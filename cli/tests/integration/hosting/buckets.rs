@@ -184,7 +184,7 @@ fn size_limits_quotas_and_full_disks_refuse_uploads_and_stored_bytes_are_billed(
 fn containers_and_components_reach_their_attached_bucket() {
     let (busybox, mesh) = (image("busybox"), Cluster::start(3));
     let manifest = |name: &str, workload: String| {
-        mesh.write(&format!("{name}/bocage.toml"), format!("app = '{name}'\n{workload}\n[bucket]\nname = 'photos'"))
+        mesh.write(&format!("{name}/bocage.toml"), format!("app = '{name}'\n{workload}\n[bucket]\nname = 'photos'"));
     };
     manifest("pod", format!("[container]\nimage = '{busybox}'\nallowed_outbound_hosts = []"));
     manifest(

@@ -184,7 +184,7 @@ impl Transaction<'_> {
                 return Ok(Some(Object { sequence: self.initiate(name, upload).await?, ..Object::default() }));
             }
             Mutation::PutPart { key, upload, number, content } => {
-                self.put_part(name, &key, upload, number, &content).await?
+                self.put_part(name, &key, upload, number, &content).await?;
             }
             Mutation::Complete { key, upload, revision, content, condition } => {
                 let upload = self.end_upload(name, &key, upload).await?;

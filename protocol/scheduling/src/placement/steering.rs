@@ -3,7 +3,7 @@
 //! Claims and owner groups are constraints. The other two are preferences, which are dropped if they would cost a
 //! replica, an instance or a level of fault tolerance.
 
-use std::{borrow::Cow, collections::BTreeSet, fmt::Write as _, sync::Arc};
+use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 
 use bocage_base::{
     id::{NodeId, OperatorId},
@@ -188,10 +188,13 @@ impl Steering<'_> {
         let reasons: BTreeSet<_> = unqualified.iter().filter_map(|node| self.objection(policy, node)).collect();
         if !reasons.is_empty() {
             let first: Vec<_> = reasons.iter().take(REASONS_MAX).map(String::as_str).collect();
-            let _ = write!(error.message, ". These do not meet the manifest's requirements: {}", first.join("; "));
-        }
-        if reasons.len() > REASONS_MAX {
-            let _ = write!(error.message, "; and {} more", reasons.len() - REASONS_MAX);
+            let more = reasons.len() - first.len();
+            let more = if more > 0 { format!("; and {more} more") } else { String::new() };
+            error.message = format!(
+                "some operators do not meet [require] ({}{more}). Without them, {}",
+                first.join("; "),
+                error.message
+            );
         }
         error
     }

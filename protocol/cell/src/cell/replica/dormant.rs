@@ -148,7 +148,10 @@ impl Replica {
         let (state, raft) = (self.state.as_ref()?, &self.raw.raft);
         let index = raft.raft_log.last_index();
         let known = |leader: bool| !leader || raft.prs().iter().all(|(_, progress)| progress.matched == index);
+        // Reloading a large index would stall the node on the first request after every pause.
+        let is_large_bucket = state.policy().is_bucket() && state.bytes() > 4 << 20;
         let rests = self.stopped.is_none()
+            && !is_large_bucket
             && self.is_asleep()
             && self.rests_at(index)
             && !raft.has_pending_conf()

@@ -137,3 +137,18 @@ fn a_placement_moves_while_a_quorum_objects_or_its_own_node_does_for_the_cap() {
     definite(&refusal(story.report(&hosts[3], action(claim, 9))), Code::Unauthorised);
     definite(&refusal(Story::of(3).by_rules(21).report(&hosts[0], action(cap, 1))), Code::Invalid);
 }
+
+#[test]
+fn a_leader_cannot_bring_in_an_excluded_operator() {
+    let (mut story, hosts) = (Story::of(3).by_the_newest_rules(), fixture::hosts(5));
+    let excluded = hosts[3].candidate().certificate.open().unwrap().operator_id();
+    story.founding.release.policy.requires.get_or_insert_default().exclude_operators.push(excluded);
+    assert_eq!(story.containers(None, 2), Outcome::Released(2));
+    let grant = |story: &Story, host: &Host| Repair::GrantLease {
+        candidate: host.candidate(),
+        grant: host.grant_to(&story.state, Role::Instance),
+        relieves: None,
+    };
+    definite(&refusal(story.repair(grant(&story, &hosts[3]))), Code::Unplaceable);
+    assert_eq!(story.repair(grant(&story, &hosts[4])), Outcome::Done);
+}
