@@ -12,6 +12,7 @@ use crate::{
         Recovered, Recovery, RecoveryPapers, Renewal, Rewrap, SetBack, State, Support, TenantCommand, billing,
     },
     charter::{Ballot, Claim, Invite, Motion, Stamp},
+    claims::Attestation,
     codec,
     frame::Frame,
     id::{ContentHash, MeshId, OperatorId, TenantId},
@@ -71,6 +72,14 @@ fn keys_sign_and_ids_name_as_the_vectors_say() {
 }
 
 /// What a reader says of bytes that shall be a signed `T`.
+/// As documented. The protocol's own type is private.
+#[derive(minicbor::Encode, minicbor::Decode)]
+pub(super) struct Countersignature(#[n(0)] crate::id::ContentHash);
+
+impl Statement for Countersignature {
+    const DOMAIN: &'static str = "bocage/v1/countersignature";
+}
+
 fn verdict<T: Statement>(bytes: &[u8]) -> &'static str {
     let Ok(signed) = codec::decode::<Signed<T>>("signed statement", bytes) else { return "malformed" };
     match signed.verify() {
@@ -132,6 +141,8 @@ fn statements_are_judged_as_the_vectors_say() {
             billing::Invitation::DOMAIN => verdict::<billing::Invitation>(&bytes),
             billing::Acceptance::DOMAIN => verdict::<billing::Acceptance>(&bytes),
             billing::Approval::DOMAIN => verdict::<billing::Approval>(&bytes),
+            Attestation::DOMAIN => verdict::<Attestation>(&bytes),
+            Countersignature::DOMAIN => verdict::<Countersignature>(&bytes),
             AppClaim::DOMAIN => verdict::<AppClaim>(&bytes),
             Delegation::DOMAIN => verdict::<Delegation>(&bytes),
             HostReport::DOMAIN => verdict::<HostReport>(&bytes),

@@ -42,7 +42,8 @@ fn node<'a>(demo: &'a Demo, operator: &str) -> &'a Value {
 }
 
 fn operator_id(demo: &Demo, name: &str) -> String {
-    text(&items(&ask(demo, "mesh status")["operators"]["shares"]).iter().find(|it| it["name"] == name).unwrap()["id"])
+    let find = || items(&ask(demo, "mesh status")["operators"]["shares"]).iter().find(|it| it["name"] == name).cloned();
+    text(&settle(find, Option::is_some).unwrap()["id"])
 }
 
 /// Writes `APP.toml` for a guestbook with these further keys.

@@ -23,12 +23,13 @@ fn whatif_agrees_with_real_faults() {
     run(&demo, "whatif --fire atlantis").failed(3, &["atlantis"]);
     run(&demo, "whatif --leave nobody").failed(3, &["not a member"]);
 
+    // Both victims are in France, so that a repair during a slow step moves no vote to another country.
     for (fault, victim, outcomes) in
-        [("--fire lyon", "birch", ["writable", "writable", "down"]), ("--leave cornel", "cornel", ["writable"; 3])]
+        [("--fire lyon", "birch", ["writable", "writable", "down"]), ("--leave alder", "alder", ["writable"; 3])]
     {
         forecast(&demo, fault, "/outcome", outcomes);
         ask(&demo, &format!("demo stop-site {victim}"));
-        observe(&demo, "alder", outcomes);
+        observe(&demo, "cornel", outcomes);
         ask(&demo, &format!("demo start-site {victim}"));
         observe(&demo, victim, ["writable"; 3]);
     }

@@ -429,7 +429,7 @@ fn whoever_holds_the_charters_share_already_is_left_out_and_people_are_told() {
     let plan = planned(&request, others).unwrap();
     let why = plan.rejected.iter().find(|(node, _)| *node == dominant.offer.node).unwrap().1;
     assert_eq!(why, Reason::Dominant);
-    assert!(why.to_string().contains("bocage charter show"));
+    assert!(why.to_string().contains("bocage mesh status"));
     let refused = planned(&request, &others[..2]).unwrap_err();
     assert!(refused.message.contains("1 whose operators have reached the charter's share limit"), "{refused}");
     let named = planned(&request, &mesh).unwrap();

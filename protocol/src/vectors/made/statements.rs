@@ -12,10 +12,12 @@ use crate::{
         AppClaim, Base, Carried, Command, DataKey, Delegation, HostAction, HostReport, InstanceState, Missed, Recovery,
         Rewrap, Role, SetBack, State, Support, Wrapping, billing, fixture,
     },
+    claims::{Attestation, Fact, Publication},
     codec,
     id::{ContentHash, ReplicaId},
     identity::{FOR_EVER, Keypair, Lineage, NodeCertificate, Ruling, Signed, Statement},
     reach::Alive,
+    vectors::read::Countersignature,
 };
 
 /// One of each kind of statement, and each spoilt in every way that a reader must notice.
@@ -51,6 +53,7 @@ pub(super) fn statements() -> Value {
     let delegation = Delegation { cell: state.cell(), key: key(2).public(), name: "ci".into(), expires: from };
     add(&mut list, &Signed::seal(&key(1), &delegation));
     add_billing(&mut list, &founding, &state);
+    add_claims(&mut list, host);
     let alive = Alive { process: 7, at: NOW, addresses: vec!["/ip4/192.0.2.1/udp/4001/quic-v1".to_owned()] };
     add(&mut list, &Signed::seal(&key(1), &alive));
     let wrapping = Wrapping::Wraps(vec![(hosts[1].node(), "wrapped".into())]);
@@ -117,6 +120,23 @@ pub(super) fn statements() -> Value {
                   statement of another kind); malformed (it does not decode).",
         "statements": list,
     })
+}
+
+fn add_claims(list: &mut Vec<Value>, publisher: &fixture::Host) {
+    let claim = Attestation {
+        mesh: fixture::mesh(),
+        operator: party().genesis.operator(),
+        site: None,
+        fact: Fact::Certification("HDS".into()),
+        issued: NOW,
+        expires: NOW + std::time::Duration::from_hours(24),
+        revoked: false,
+    };
+    let publication = codec::encode(&Publication::new(Signed::seal(&key(3), &claim), &publisher.identity()));
+    let (claim, countersignature, _): (Signed<Attestation>, Signed<Countersignature>, Signed<NodeCertificate>) =
+        codec::decode("publication", &publication).unwrap();
+    add(list, &claim);
+    add(list, &countersignature);
 }
 
 fn forged_succession() -> Lineage {
