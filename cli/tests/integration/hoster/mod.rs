@@ -1,6 +1,7 @@
 //! Setting up a node, and controlling what runs on it.
 mod setup;
 mod conditions;
+mod dominance;
 mod health;
 mod namespaces;
 
