@@ -57,7 +57,8 @@ pub(super) async fn evidence(
         attestations: Vec::new(),
     };
     let (voters, hash) = (roster(app.voters()), ledger.hash());
-    if proof.claim.open().ok().and_then(|claim| proof.follow(&claim).ok()).is_none_or(|(last, _)| last != voters) {
+    let claim = proof.claim.open().map_err(|_| unconfirmed())?;
+    if !proof.follow(&claim).is_ok_and(|(last, _)| last == voters) {
         let will_sign = |node: &NodeId| voters.contains(node) && view(&control, &app).reaches(*node);
         if app.history().is_some_and(|head| head.endorsers.iter().any(will_sign)) {
             return Err(no(Code::Unreachable, "the app's voters have just changed: try again"));
@@ -67,7 +68,7 @@ pub(super) async fn evidence(
     // One voter's bad answer must not spoil the others' signatures.
     let answers = join_all(voters.iter().map(|voter| attestation_of(&control, &app, *voter)).collect::<Vec<_>>()).await;
     let valid = answers.into_iter().zip(&voters).filter_map(|(answer, voter)| {
-        let (by, _) = answer.as_ref()?.verify(cell, &voters, hash).ok()?;
+        let (by, _) = answer.as_ref()?.verify(app.tenant, &claim, &voters, hash).ok()?;
         answer.filter(|_| {
             by.node == *voter && app.members.iter().any(|it| it.node == by.node && it.operator == by.operator_id())
         })

@@ -17,7 +17,7 @@ use bocage_protocol::{
         state::HANDOVERS_MAX,
     },
     codec::{self, Blob},
-    id::{CellId, ContentHash, NodeId},
+    id::{CellId, ContentHash, NodeId, TenantId},
     identity::{Certified, Lineage, NodeCertificate, NodeIdentity, Party, Signed, Statement},
     time::Timestamp,
 };
@@ -59,6 +59,11 @@ pub struct Approval {
     pub ledger: ContentHash,
     #[n(3)]
     pub signed: Timestamp,
+    /// Any tenant can sign a claim to any cell, so the voters confirm whose app it is, and its name.
+    #[n(4)]
+    pub tenant: TenantId,
+    #[n(5)]
+    pub app: String,
 }
 
 impl Statement for Approval {
@@ -67,21 +72,32 @@ impl Statement for Approval {
 
 impl Attestation {
     pub(crate) fn of(app: &Description, by: &NodeIdentity, signed: Timestamp) -> Option<Self> {
-        let approval = Approval { cell: app.cell, voters: roster(app.voters()), ledger: app.history()?.ledger, signed };
+        let approval = Approval {
+            cell: app.cell,
+            voters: roster(app.voters()),
+            ledger: app.history()?.ledger,
+            signed,
+            tenant: app.tenant,
+            app: app.app.clone(),
+        };
         Some(Self { certificate: by.signed_certificate().clone(), approval: by.seal(&approval) })
     }
 
     /// Returns the signer and when it signed.
     pub(crate) fn verify(
         &self,
-        cell: CellId,
+        tenant: TenantId,
+        claim: &AppClaim,
         voters: &[NodeId],
         ledger: ContentHash,
     ) -> Result<(NodeCertificate, Timestamp), String> {
         let approval = self.approval.verify().map_err(altered)?;
         self.certificate.verify().map_err(altered)?;
         let by = Certified::read(self.certificate.clone()).map_err(altered)?.certificate;
-        if approval.cell != cell || approval.ledger != ledger {
+        if approval.tenant != tenant || approval.app != claim.app {
+            return Err("the voters signed for another tenant or app".into());
+        }
+        if approval.cell != claim.cell || approval.ledger != ledger {
             return Err("the history is not the one that was signed".into());
         }
         if approval.voters != voters || !voters.contains(&by.node) || self.approval.key() != by.node.into() {
@@ -99,10 +115,10 @@ impl Proof {
             return Err("the app's nodes are not confirmed by its tenant".into());
         }
         let (voters, smallest) = self.follow(&claim)?;
-        let hash = ContentHash::of(&self.ledger);
+        let (tenant, hash) = (self.tenant.genesis.tenant(), ContentHash::of(&self.ledger));
         check_majority(self.attestations.iter().map(|it| NodeId(it.approval.key().0)), &voters, "the history")?;
         let signers: Vec<_> =
-            self.attestations.iter().map(|it| it.verify(claim.cell, &voters, hash)).collect::<Result<_, _>>()?;
+            self.attestations.iter().map(|it| it.verify(tenant, &claim, &voters, hash)).collect::<Result<_, _>>()?;
         let ledger: Ledger = codec::decode("ledger", &self.ledger).map_err(altered)?;
         for (by, _) in &signers {
             let mut holders = ledger.replicas.iter().filter(|it| it.until.is_none()).map(|it| &it.holder);
@@ -114,14 +130,7 @@ impl Proof {
             }
         }
         let operators: BTreeSet<_> = signers.iter().map(|(by, _)| by.operator_id()).collect();
-        Ok(Report::new(
-            self.tenant.genesis.tenant(),
-            &claim,
-            &ledger,
-            &signers,
-            voters.len(),
-            smallest.min(operators.len()) < 2,
-        ))
+        Ok(Report::new(tenant, &claim, &ledger, &signers, voters.len(), smallest.min(operators.len()) < 2))
     }
 
     /// The voters that the handovers lead to, and the size of the smallest set on the way.

@@ -1,4 +1,4 @@
-use bocage_protocol::cell::fixture::hosts;
+use bocage_protocol::cell::fixture::{Founding, hosts};
 
 use super::{fixture::proof, *};
 
@@ -50,4 +50,15 @@ fn a_file_survives_an_editor_but_not_an_edit() {
     assert_eq!(read_file(format!("\u{feff}{}", file.replace('\n', "\r\n")).as_bytes()), Ok(report));
     assert!(read_file(file.replace("\"DE\"", "\"FR\"").as_bytes()).unwrap_err().contains("altered"));
     assert!(read_file(file.replace("evidence/1", "evidence/2").as_bytes()).unwrap_err().contains("this version reads"));
+}
+
+#[test]
+fn a_history_cannot_be_passed_off_as_another_tenants_or_apps() {
+    let hosts = hosts(3);
+    let mut real = proof(&hosts, &[], &hosts);
+    let renamed = AppClaim { app: "clinic".into(), ..real.claim.open().unwrap() };
+    let claim = Signed::seal(&Founding::of(&hosts).tenant.keys, &renamed);
+    rejects(&Proof { claim, ..real.clone() }, "another tenant or app");
+    real.tenant.genesis.name.push('x');
+    rejects(&real, "another tenant or app");
 }
