@@ -131,8 +131,9 @@ fn a_founding_that_is_broken_off_leaves_its_name_free_and_nothing_behind() {
     let mut hasty = shipped("launch");
     (hasty.duration_s, hasty.settle_s) = (20, 30);
     hasty.fault.truncate(2);
-    let text = run(&hasty, 1).to_text();
-    assert!(text.contains("that never began"), "before a minute is over there is something to be found: {text}");
+    // The control. Whether the fault interrupts a deploy at the critical step depends on the seed.
+    let leaves_a_cell = |seed| run(&hasty, seed).to_text().contains("that never began");
+    assert!((1..=3).any(leaves_a_cell), "an aborted cell is found before its cleanup");
 }
 
 #[test]
