@@ -16,20 +16,18 @@
 //! | `Succeed` | the tenant's new key, and the one before or recovery keys | tenant, what is known of its keys; from rules 2 on |
 use bocage_base::{
     codec::Blob,
-    id::{CellId, ContentHash, InstanceId, NodeId, OpId, ReplicaId, TenantId},
+    id::{CellId, ContentHash, InstanceId, OpId, ReplicaId, TenantId},
     refusal::Refusal,
     time::Timestamp,
 };
-use bocage_membership::{
-    identity::{Envelope, Envelopes, Lineage, Ruled, Signed, Statement},
-    record::RecordBody,
-};
+use bocage_membership::identity::{Envelope, Envelopes, Lineage, Signed, Statement};
 use bocage_scheduling::placement::Policy;
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    genesis::{Candidate, Grant, Receipt},
+    genesis::Receipt,
+    repair::Repair,
     secrets::{Rewrap, Secrets},
     state::{RULES_OF_DATA_KEYS, RULES_OF_HOSTING, RULES_OF_KEYS, RULES_OF_MISSES, RULES_OF_SET_BACK},
 };
@@ -463,246 +461,6 @@ impl Statement for SetBack {
     const DOMAIN: &'static str = "bocage/v1/set-back";
 }
 
-/// The cell mends itself. Each carries its evidence; a replica that finds it wanting skips it, all alike.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Repair {
-    /// Add a learner that is to take over the vote of `replaces`.
-    #[n(0)]
-    AddLearner {
-        /// Whose vote it shall take over; `None`: a new copy.
-        #[n(0)]
-        replaces: Option<ReplicaId>,
-        /// Why.
-        #[n(1)]
-        evidence: Evidence,
-        /// Who comes.
-        #[n(2)]
-        candidate: Candidate,
-        /// The candidate's yes.
-        #[n(3)]
-        grant: Signed<Grant>,
-    },
-    /// Swap votes: the learner votes, the lost member leaves. One joint change.
-    #[n(1)]
-    Promote {
-        /// The caught-up learner.
-        #[n(0)]
-        learner: ReplicaId,
-        /// Who leaves.
-        #[n(1)]
-        leaves: Option<ReplicaId>,
-    },
-    /// Grant a lease to a host.
-    #[n(2)]
-    GrantLease {
-        /// Who hosts.
-        #[n(0)]
-        candidate: Candidate,
-        /// Its yes.
-        #[n(1)]
-        grant: Signed<Grant>,
-        /// The lease of a draining node that the newcomer takes over: it does not count against the policy's bounds.
-        /// From rules 3 on; passed over before.
-        #[n(2)]
-        relieves: Option<Relief>,
-    },
-    /// End a lease: its host was silent longer than the lease, or the release no longer wants it.
-    #[n(3)]
-    EndLease {
-        /// Which instance.
-        #[n(0)]
-        instance: InstanceId,
-        /// Under which generation.
-        #[n(1)]
-        generation: u64,
-        /// Why.
-        #[n(2)]
-        evidence: Evidence,
-    },
-    /// Add a copy that stands away and never votes. From rules 4 on, like the next.
-    #[n(4)]
-    AddCopy {
-        /// The copy under the same law whose place it takes; `None`: there is none.
-        #[n(0)]
-        replaces: Option<ReplicaId>,
-        /// Why.
-        #[n(1)]
-        evidence: Evidence,
-        /// Who comes.
-        #[n(2)]
-        candidate: Candidate,
-        /// The candidate's yes, to the role of a learner.
-        #[n(3)]
-        grant: Signed<Grant>,
-    },
-    /// A copy away is no more, or nobody needs who joins.
-    #[n(5)]
-    EndCopy {
-        /// Which.
-        #[n(0)]
-        replica: ReplicaId,
-        /// Why.
-        #[n(1)]
-        evidence: Evidence,
-    },
-    /// The policy can do without an instance: it gets no new requests, and may end what it has begun. From rules 16 on.
-    #[n(6)]
-    RetireLease {
-        /// Which instance.
-        #[n(0)]
-        instance: InstanceId,
-        /// Under which generation.
-        #[n(1)]
-        generation: u64,
-    },
-}
-
-/// Why a cell mends itself.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Evidence {
-    /// A quorum of its observers says that the node is down: records of their verdicts.
-    #[n(0)]
-    Down(#[n(0)] Vec<Signed<RecordBody>>),
-    /// The lease was not renewed: cell time says so.
-    #[n(1)]
-    Silent,
-    /// The policy wants more or fewer.
-    #[n(2)]
-    Policy,
-    /// The member's disk was wiped or rolled back: it says so itself.
-    #[n(3)]
-    Wiped(#[n(0)] NodeId),
-    /// The member's operator has revoked it for ever. From rules 2 on.
-    #[n(4)]
-    Revoked(#[n(0)] Box<Ruled>),
-    /// The member's node says that it drains: its presence. From rules 3 on.
-    #[n(5)]
-    Drain(#[n(0)] Box<Signed<RecordBody>>),
-    /// Most voters say in the log that they miss the member. From rules 5 on.
-    #[n(6)]
-    Missed,
-}
-
-/// Whom a newcomer relieves, and why it may.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Relief {
-    /// Whose lease is to end once the newcomer serves.
-    #[n(0)]
-    pub instance: InstanceId,
-    /// Its node's presence, which says that it drains.
-    #[n(1)]
-    pub presence: Signed<RecordBody>,
-}
-
-/// A question about a cell's state.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Query {
-    /// The value and version of a key.
-    #[n(0)]
-    Get {
-        /// The store's name.
-        #[n(0)]
-        store: String,
-        /// The key.
-        #[n(1)]
-        key: String,
-    },
-    /// Keys of a store in order.
-    #[n(1)]
-    List {
-        /// The store's name.
-        #[n(0)]
-        store: String,
-        /// Only keys that start with it.
-        #[n(1)]
-        prefix: String,
-        /// Only keys after it.
-        #[n(2)]
-        after: Option<String>,
-        /// At most so many; the cell gives at most 1,000.
-        #[n(3)]
-        limit: u32,
-    },
-    /// Who, where, what: see [`super::Description`].
-    #[n(2)]
-    Describe,
-    /// All of it, for the tenant: makes a [`super::Capture`], kept for 30 s after it was last read. Only to a cell whose rules
-    /// say that its replicas know it: [`super::state::RULES_OF_CAPTURES`].
-    #[n(3)]
-    Capture,
-    /// A piece of a capture's encoding.
-    #[n(4)]
-    Piece {
-        /// Its hash.
-        #[n(0)]
-        content: ContentHash,
-        /// From which byte on.
-        #[n(1)]
-        offset: u64,
-    },
-    /// The events with a higher id than this. Only to a cell on rules 22 or later, like the next.
-    #[n(5)]
-    Events(#[n(0)] u64),
-    /// Which nodes have held the app.
-    #[n(6)]
-    Ledger,
-}
-
-/// The answer to a [`Query`].
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Answer {
-    /// Of `Get`; `None` when the key is absent.
-    #[n(0)]
-    Value(#[n(0)] Option<Versioned>),
-    /// Of `List`.
-    #[n(1)]
-    Keys {
-        /// In order.
-        #[n(0)]
-        keys: Vec<String>,
-        /// More follow after the last one.
-        #[n(1)]
-        more: bool,
-    },
-    /// Of `Describe`.
-    #[n(2)]
-    Description(#[n(0)] Box<super::Description>),
-    /// Of `Capture`: the hash of its encoding, and how many bytes it has. `None`: another was made within the last second.
-    #[n(3)]
-    Captured(#[n(0)] Option<(ContentHash, u64)>),
-    /// Of `Piece`: at most 512 KiB, and none at its end. `None`: it is not held here any more.
-    #[n(4)]
-    Piece(#[n(0)] Option<Blob>),
-    /// Of `Events`, oldest first.
-    #[n(5)]
-    Events(#[n(0)] Vec<super::history::Event>),
-    /// Of `Ledger`, with the changes of voters since the tenant's last claim.
-    #[n(6)]
-    Ledger(#[n(0)] Option<Box<(super::history::Ledger, Vec<super::history::Handover>)>>),
-}
-
-/// A value with the version that compare-and-swap names: the index of the entry that wrote it.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Versioned {
-    /// The bytes.
-    #[n(0)]
-    pub value: Blob,
-    /// Never 0.
-    #[n(1)]
-    pub version: u64,
-}
-
-/// How fresh a read must be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Barrier {
-    /// As of now: one ReadIndex.
-    #[n(0)]
-    Linear,
-    /// Whatever the asked replica has, if it has applied this index: for later reads of one guest request.
-    #[n(1)]
-    AtLeast(#[n(0)] u64),
-}
-
 /// What a command did, remembered for its session: a retry gets the same.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Outcome {
@@ -747,17 +505,6 @@ impl Write {
     }
 }
 
-impl Query {
-    /// The store that it names, if it asks for keys.
-    #[must_use]
-    pub fn store(&self) -> Option<&str> {
-        match self {
-            Self::Get { store, .. } | Self::List { store, .. } => Some(store),
-            Self::Describe | Self::Capture | Self::Piece { .. } | Self::Events(_) | Self::Ledger => None,
-        }
-    }
-}
-
 impl Envelopes for Command {
     fn envelopes<'a>(&'a self, into: &mut Vec<&'a Envelope>) {
         match self {
@@ -788,17 +535,6 @@ impl Envelopes for Command {
                 Repair::EndLease { evidence, .. } | Repair::EndCopy { evidence, .. } => evidence.envelopes(into),
                 Repair::Promote { .. } | Repair::RetireLease { .. } => {}
             },
-        }
-    }
-}
-
-impl Envelopes for Evidence {
-    fn envelopes<'a>(&'a self, into: &mut Vec<&'a Envelope>) {
-        match self {
-            Self::Down(verdicts) => into.extend(verdicts.iter().map(Signed::envelope)),
-            Self::Revoked(ruled) => ruled.envelopes(into),
-            Self::Drain(presence) => into.push(presence.envelope()),
-            Self::Silent | Self::Policy | Self::Wiped(_) | Self::Missed => {}
         }
     }
 }

@@ -22,9 +22,10 @@ use minicbor::{Decode, Encode};
 
 use super::{
     Line,
-    command::{Barrier, Command, Query},
+    command::Command,
     description::Description,
     genesis::{Candidate, Grant, Role},
+    query::{Barrier, Query},
     recovery::RecoveryPapers,
     wire::{Answered, Applied, Message, Reached},
 };

@@ -4,6 +4,8 @@
 //! of itself (`description`), who reads an app's secrets (`secrets`), how it goes on after its majority is lost (`recovery`), what replicas and callers say to each
 //! other (`wire`).
 mod command;
+mod repair;
+mod query;
 mod genesis;
 mod description;
 mod told;
@@ -24,18 +26,20 @@ mod replica;
 pub use authority::{AppClaim, Authority, AuthorityAction, BindingProof, Delegation, ReleaseProof, VOUCHERS_MAX};
 pub use capture::{CAPTURE_FORMAT, Capture, CapturedStore};
 pub use command::{
-    Answer, Barrier, Command, DataBatch, Entry, Evidence, InstanceState, Missed, Outcome, Query, Release, Relief,
-    Renewal, Repair, Served, SetBack, Support, TenantAction, TenantCommand, Versioned, Workload, Write,
+    Command, DataBatch, Entry, InstanceState, Missed, Outcome, Release, Renewal, Served, SetBack, Support,
+    TenantAction, TenantCommand, Workload, Write,
 };
 pub use description::{Description, LeaseInfo, Member, ReleaseInfo};
 pub use genesis::{Candidate, CellGenesis, Founder, Grant, Receipt, Role};
 pub use hosting::{Annotation, Eviction, HostAction, HostReport, Hosting};
 pub use io::{Brief, CellConfig, Input, Need, Output, Seeking};
 pub use objection::{Cause, OBJECTIONS_MAX, Objection, Objections, Placement};
+pub use query::{Answer, Barrier, Query, Versioned};
 pub use recovery::{
     Base, Carried, Holding, KeptLine, Line, RECOVERERS_MAX, RECOVERY_VALID_MAX, Recovered, Recovery, RecoveryPapers,
     Report,
 };
+pub use repair::{Evidence, Relief, Repair};
 pub use replica::{Dormant, Kept, PIECE_BYTES_MAX, Replica, Slumber, Standing};
 pub use replica::{MEMBER_ASKED, asks_who_leads, declined};
 pub use scaling::{GrowthLimit, InstanceLoad, PARKED, Scaling};

@@ -10,7 +10,8 @@ use bocage_store::store::{LogEntry, SnapshotMeta};
 use minicbor::{Decode, Encode};
 
 use super::{
-    command::{Answer, Barrier, Command, Entry, Outcome, Query},
+    command::{Command, Entry, Outcome},
+    query::{Answer, Barrier, Query},
     recovery::{Recovered, RecoveryPapers, Report},
 };
 
