@@ -608,6 +608,7 @@ impl Node {
             lease::Output::Submit { context, cell, command } => {
                 self.call(Owner::Person(context.request), context, cell, What::Submit(command));
             }
+            lease::Output::Written { request, applied } => self.reply(request, Ok(Reply::Applied(applied))),
             lease::Output::Refuse { request, refusal } => self.reply(request, Err(refusal)),
             lease::Output::Fetch { from, content, size_bytes } => {
                 self.fetch(Fetcher::Leases, from, content, size_bytes);

@@ -59,6 +59,11 @@ pub trait Cell: Send + Sync + 'static {
 
     fn members(&self) -> Members;
 
+    /// This node, whose replica verifies what it reads, so that its chunks need no second hash.
+    fn local(&self) -> Option<Node> {
+        None
+    }
+
     /// Every node that may write, by a linearizable read.
     fn gateways(&self) -> BoxFuture<'_, Result<Vec<Node>>>;
 
@@ -101,7 +106,9 @@ impl dyn Cell {
         let mut answers = 0;
         for node in voters.iter().chain(&learners) {
             match self.send(*node, Message::Get(extent)).await {
-                Ok(Reply::Data(Data(data))) if Chunk::of(Owner(self.id()), &data) == extent.chunk() => {
+                Ok(Reply::Data(Data(data)))
+                    if self.local() == Some(*node) || Chunk::of(Owner(self.id()), &data) == extent.chunk() =>
+                {
                     return Ok(Some(data));
                 }
                 Ok(_) => answers += usize::from(voters.contains(node)),

@@ -366,7 +366,7 @@ async fn submit(
         Outcome::Released(number) => ("released", number),
         Outcome::Written { version, .. } => ("written", version),
         Outcome::Conflict { version } => ("conflict", version),
-        Outcome::Done => ("done", 0),
+        Outcome::Done | Outcome::Group(_) => ("done", 0),
         Outcome::Refused(refusal) => return Err(No(refusal)),
     };
     Ok(Json(api::Applied { index: applied.index, outcome: outcome.to_owned(), number }))

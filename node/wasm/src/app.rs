@@ -19,6 +19,7 @@ use bocage_protocol::{
 use super::{
     budget::{Account, Budget},
     handler::Handler,
+    keyvalue::OpPool,
     outbound::Leave,
     output::Output,
 };
@@ -42,6 +43,7 @@ pub(super) struct App {
     logs: Arc<dyn LogSink>,
     pub(super) account: Arc<Account>,
     pub(super) usage: Usage,
+    pub(super) ops: OpPool,
 }
 
 /// Counted since the last reading.
@@ -80,6 +82,7 @@ impl App {
             logs,
             account: budget.account(memory_bytes_max),
             usage: Usage::default(),
+            ops: OpPool::default(),
         }
     }
 

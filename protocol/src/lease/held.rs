@@ -38,6 +38,7 @@ pub(super) struct Held {
     pub(super) generation: u64,
     pub(super) line: u64,
     pub(super) writer: u64,
+    pub(super) rules: u32,
     pub(super) duration: Duration,
     pub(super) phase: Phase,
     /// The release that serves now: a new one that is still starting, or fails to, does not take it away.
@@ -95,6 +96,7 @@ impl Held {
             generation: 0,
             line: 0,
             writer: 0,
+            rules: 0,
             duration: AGAIN,
             phase: Phase::Starting,
             serving: None,
@@ -118,6 +120,7 @@ impl Held {
         self.generation = lease.generation;
         self.line = description.line;
         self.writer = description.writer;
+        self.rules = description.rules;
         self.duration = lease.duration;
         self.hold_for = description.policy.cut.hold_for;
         self.load.follow(description, lease);

@@ -12,6 +12,7 @@ mod sleep;
 mod tests;
 mod custody;
 mod unborn;
+mod writes;
 mod properties;
 
 use std::{
@@ -32,10 +33,7 @@ use unborn::Unborn;
 use crate::{
     agenda::Agenda,
     caller::{Answer, What},
-    cell::{
-        self, Applied, Barrier, Command, DataBatch, DataKey, Description, Outcome, Query, Renewal, Told, Wrapping,
-        Write,
-    },
+    cell::{self, Applied, Barrier, Command, DataKey, Description, Outcome, Query, Renewal, Told, Wrapping, Write},
     codec::{self, Blob},
     context::Context,
     id::{CellId, ContentHash, InstanceId, NodeId, RequestId, SessionId, TenantId},
@@ -173,6 +171,8 @@ pub enum Output {
         /// Signed.
         command: Box<Command>,
     },
+    /// The outcome of a guest's write that was sent by `Call`.
+    Written { request: RequestId, applied: Applied },
     /// No.
     Refuse {
         /// Whose.
@@ -230,6 +230,7 @@ enum Asked {
     Renewal { instance: InstanceId, generation: u64, serial: u64 },
     Look(CellId),
     Rewrap(CellId),
+    Writes(InstanceId),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -246,6 +247,8 @@ enum Due {
     Founders(CellId),
     /// An idle instance's cooldown ends.
     Park(InstanceId),
+    /// A write group has waited long enough.
+    Writes(InstanceId),
 }
 
 /// What is known of a cell with leases or a replica here.
@@ -272,6 +275,7 @@ pub struct Leases {
     cells: BTreeMap<CellId, Seen>,
     asked: BTreeMap<u64, Asked>,
     last_call: u64,
+    writes: writes::Writes,
     used: Resources,
     draining: bool,
     departs: bool,
@@ -294,6 +298,7 @@ impl Leases {
             cells: BTreeMap::new(),
             asked: BTreeMap::new(),
             last_call: 0,
+            writes: writes::Writes::default(),
             used: Resources::default(),
             draining: false,
             departs: false,
@@ -580,10 +585,14 @@ impl Leases {
     }
 
     fn call(&mut self, asked: Asked, deadline: Instant, cell: CellId, what: What) {
+        let call = self.register(asked);
+        self.outbox.push(Output::Call { call, context: Context::until(RequestId(call), deadline), cell, what });
+    }
+
+    fn register(&mut self, asked: Asked) -> u64 {
         self.last_call += 1;
         self.asked.insert(self.last_call, asked);
-        let context = Context::until(RequestId(self.last_call), deadline);
-        self.outbox.push(Output::Call { call: self.last_call, context, cell, what });
+        self.last_call
     }
 
     fn renew(&mut self, now: Now, instance: InstanceId) {
@@ -667,33 +676,10 @@ impl Leases {
                 }
                 self.arm(instance);
             }
+            Some(Asked::Writes(instance)) => self.on_written(instance, call, result),
             Some(Asked::Rewrap(cell)) => self.look(now, cell),
             None => {}
         }
-    }
-
-    fn write(&mut self, now: Now, context: Context, instance: InstanceId, generation: u64, writes: Vec<Write>) {
-        let request = context.request;
-        let refuse = |code, detail: &str| Output::Refuse { request, refusal: Refusal::definite(code, detail) };
-        let output = match (self.held.get(&instance), context.op) {
-            (Some(held), Some(op)) if held.generation == generation => {
-                let batch = DataBatch {
-                    cell: instance.cell,
-                    line: held.line,
-                    writer: held.writer,
-                    instance,
-                    generation,
-                    op,
-                    writes,
-                };
-                let command = Box::new(Command::Data(self.identity.seal(&batch)));
-                Output::Submit { context, cell: instance.cell, command }
-            }
-            (Some(_), Some(_)) | (None, _) => refuse(Code::Fenced, "this instance no longer has a lease on this node"),
-            (Some(_), None) => refuse(Code::Invalid, "a write needs an op"),
-        };
-        let _ = now;
-        self.outbox.push(output);
     }
 }
 
@@ -758,6 +744,7 @@ impl Machine for Leases {
                     }
                 }
                 Due::Park(instance) => self.park_or_wake(now, instance),
+                Due::Writes(instance) => self.flush(instance),
                 Due::Secrets(cell) => self.take_turn(now, cell),
                 Due::Key(instance) => self.wait_on(now, instance),
                 Due::Founders(cell) => self.ask_founders(now, cell),

@@ -20,6 +20,9 @@ impl Properties for Leases {
         }
         let is_watched = |cell: &CellId| self.cells.contains_key(cell) && self.agenda.has(&Due::Founders(*cell));
         witness.always_each("the founders of a cell that has not begun will be asked", self.unborn.keys(), is_watched);
+        witness.always_each("waiting writes have a timer", self.writes.waiting.keys(), |it| {
+            self.agenda.has(&Due::Writes(*it))
+        });
         witness.eventually("what is asked for a lease is answered", &self.asked);
     }
 }

@@ -2,12 +2,12 @@
 use super::*;
 use crate::cell::{Answered, Message, Repair, Role, State, fixture};
 
-fn at(ms: u64) -> Now {
+pub(super) fn at(ms: u64) -> Now {
     let instant = Instant::START + Duration::from_millis(ms);
     Now { instant, wall: fixture::FOUNDED + Duration::from_millis(ms) }
 }
 
-fn step(leases: &mut Leases, ms: u64, input: Input) -> Vec<Output> {
+pub(super) fn step(leases: &mut Leases, ms: u64, input: Input) -> Vec<Output> {
     leases.handle_input(at(ms), input);
     std::iter::from_fn(|| leases.poll_output()).collect()
 }

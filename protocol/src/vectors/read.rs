@@ -8,8 +8,8 @@ use super::{
 use crate::{
     bundle::BundleHead,
     cell::{
-        AppClaim, Carried, CellGenesis, Command, DataBatch, Delegation, Entry, Grant, HostReport, Missed, Receipt,
-        Recovered, Recovery, RecoveryPapers, Renewal, Rewrap, SetBack, State, Support, TenantCommand, billing,
+        AppClaim, Carried, CellGenesis, Command, DataBatch, DataGroup, Delegation, Entry, Grant, HostReport, Missed,
+        Receipt, Recovered, Recovery, RecoveryPapers, Renewal, Rewrap, SetBack, State, Support, TenantCommand, billing,
     },
     charter::{Ballot, Claim, Invite, Motion, Stamp},
     claims::Attestation,
@@ -125,6 +125,7 @@ fn statements_are_judged_as_the_vectors_say() {
             RecordBody::DOMAIN => verdict::<RecordBody>(&bytes),
             TenantCommand::DOMAIN => verdict::<TenantCommand>(&bytes),
             DataBatch::DOMAIN => verdict::<DataBatch>(&bytes),
+            DataGroup::DOMAIN => verdict::<DataGroup>(&bytes),
             Motion::DOMAIN => verdict::<Motion>(&bytes),
             Ballot::DOMAIN => verdict::<Ballot>(&bytes),
             Invite::DOMAIN => verdict::<Invite>(&bytes),

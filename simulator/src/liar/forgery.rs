@@ -8,7 +8,6 @@ use bocage_protocol::{
     context::Context,
     frame::Frame,
     id::{CellId, NodeId, OpId, RequestId, SessionId},
-    identity::Signed,
 };
 
 use super::{Act, Lie, Stage};
@@ -22,15 +21,25 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) struct Forgery;
 
 impl Forgery {
-    fn forged(stage: &mut Stage, of: &Signed<DataBatch>) -> Option<Command> {
-        let mut batch = of.open().ok()?;
-        if of.key() == stage.identity.node().into() {
-            return None;
+    fn forged(stage: &mut Stage, of: &Command) -> Option<Command> {
+        let me = stage.identity.node().into();
+        let mut new_op = || {
+            let mut session = SessionId::default();
+            stage.rng.fill(&mut session.0);
+            OpId { session, seq: 1 }
+        };
+        match of {
+            Command::Data(signed) if signed.key() != me => {
+                let batch = DataBatch { op: new_op(), ..signed.open().ok()? };
+                Some(Command::Data(stage.identity.seal(&batch)))
+            }
+            Command::Group(signed) if signed.key() != me => {
+                let mut group = signed.open().ok()?;
+                group.batches.iter_mut().for_each(|(op, _)| *op = new_op());
+                Some(Command::Group(stage.identity.seal(&group)))
+            }
+            _ => None,
         }
-        let mut session = SessionId::default();
-        stage.rng.fill(&mut session.0);
-        batch.op = OpId { session, seq: 1 };
-        Some(Command::Data(stage.identity.seal(&batch)))
     }
 
     fn propose(stage: &mut Stage, to: NodeId, cell: CellId, command: Command) -> Act {
@@ -46,9 +55,9 @@ impl Lie for Forgery {
         let Frame::Cell { cell, message: cell::Message::Raft { message, .. } } = frame else { return true };
         for entry in &message.entries {
             let Ok(entry) = codec::decode::<cell::Entry>("cell entry", &entry.data) else { continue };
-            if let Command::Data(signed) = &entry.command
+            if let Command::Data(_) | Command::Group(_) = &entry.command
                 && stage.rng.below(ONE_IN) == 0
-                && let Some(command) = Self::forged(stage, signed)
+                && let Some(command) = Self::forged(stage, &entry.command)
             {
                 // Whoever sends entries leads.
                 acts.push(Self::propose(stage, from, *cell, command));

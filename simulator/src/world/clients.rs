@@ -470,10 +470,10 @@ impl World {
                 Outcome::Written { version, counters } => {
                     let accepted = sent_to.map(|(_, _, instance, generation)| (instance, generation));
                     let value = counters.first().copied().unwrap_or_default();
-                    self.wrote(client, value, *version, accepted);
+                    self.wrote(client, value, version & !bocage_protocol::cell::OVERWRITTEN, accepted);
                 }
                 Outcome::Refused(refusal) => self.refused(client, refusal),
-                Outcome::Conflict { .. } | Outcome::Released(_) | Outcome::Done => {
+                Outcome::Conflict { .. } | Outcome::Released(_) | Outcome::Done | Outcome::Group(_) => {
                     let outcome = &applied.outcome;
                     let what = format!("a write was answered by {outcome:?}");
                     self.violated(Property::ExactlyOnce, None, what);

@@ -40,7 +40,12 @@ impl Commands {
     pub(super) fn new() -> Self {
         let hosts = fixture::hosts(5);
         let founding = Founding::of(&hosts[..MEMBERS]);
-        let state = State::found(&founding.genesis()).expect("the fixture founds a cell");
+        let mut state = State::found(&founding.genesis()).expect("the fixture founds a cell");
+        for host in &hosts[..MEMBERS] {
+            let replica = state.replica_of(host.node()).expect("a founder is a member");
+            let support = host.support(&state, replica, bocage_protocol::cell::state::RULES_MAX);
+            state.apply(state.applied() + 1, &fixture::entry(&state, support));
+        }
         Self { state, founding, hosts, done: Vec::new(), ops: 0, serial: 0, renewed: 0 }
     }
 
@@ -53,7 +58,11 @@ impl Commands {
     fn right(&mut self, rng: &mut Rng) -> Command {
         let value = format!("value {}", rng.next());
         let writes = vec![fixture::set("s", "k", &value)];
-        match rng.below(3) {
+        match rng.below(4) {
+            2 => {
+                let op = self.op("data");
+                Command::Group(Signed::seal(&self.hosts[0].keys, &self.hosts[0].batch(&self.state, op, writes).into()))
+            }
             0 => {
                 let op = self.op("tenant");
                 self.founding.tenant.command(&self.state, op, TenantAction::Write(writes))
@@ -120,6 +129,7 @@ fn envelope_of(command: &Command) -> Option<&Envelope> {
     match command {
         Command::Tenant { signed, .. } => Some(signed.envelope()),
         Command::Data(signed) => Some(signed.envelope()),
+        Command::Group(signed) => Some(signed.envelope()),
         Command::Renew(signed) => Some(signed.envelope()),
         Command::Support(signed) => Some(signed.envelope()),
         Command::Miss(signed) => Some(signed.envelope()),
@@ -139,6 +149,10 @@ fn regraft(command: &Command, other: &Envelope, rng: &mut Rng) -> (&'static str,
         Command::Data(signed) => {
             let (what, signed) = graft(signed, other, rng);
             (what, Command::Data(signed))
+        }
+        Command::Group(signed) => {
+            let (what, signed) = graft(signed, other, rng);
+            (what, Command::Group(signed))
         }
         Command::Renew(signed) => {
             let (what, signed) = graft(signed, other, rng);
@@ -174,6 +188,7 @@ fn elsewhere(command: &Command, tenant: &Keypair, host: &Keypair) -> Command {
             Command::Tenant { signed: other_domain(signed, tenant), receipts: receipts.clone() }
         }
         Command::Data(signed) => Command::Data(other_domain(signed, host)),
+        Command::Group(signed) => Command::Group(other_domain(signed, host)),
         Command::Renew(signed) => Command::Renew(other_domain(signed, host)),
         Command::Support(signed) => Command::Support(other_domain(signed, host)),
         Command::Miss(signed) => Command::Miss(other_domain(signed, host)),
@@ -192,6 +207,7 @@ fn resign(command: &Command, by: &Keypair) -> Command {
             Command::Tenant { signed: Signed::seal(by, &signed.open().expect(opened)), receipts: receipts.clone() }
         }
         Command::Data(signed) => Command::Data(Signed::seal(by, &signed.open().expect(opened))),
+        Command::Group(signed) => Command::Group(Signed::seal(by, &signed.open().expect(opened))),
         Command::Renew(signed) => Command::Renew(Signed::seal(by, &signed.open().expect(opened))),
         Command::Support(signed) => Command::Support(Signed::seal(by, &signed.open().expect(opened))),
         Command::Miss(signed) => Command::Miss(Signed::seal(by, &signed.open().expect(opened))),
@@ -266,7 +282,14 @@ impl Commands {
         let right = host.batch(&self.state, op, vec![fixture::set("s", "k", &rng.next().to_string())]);
         let lease = host.lease(&self.state).clone();
         let other = self.hosts[1 + rng.index(4).unwrap_or(0)].keys.clone();
-        let data = |keys: &Keypair, batch| Command::Data(Signed::seal(keys, &batch));
+        let is_grouped = rng.chance(500);
+        let data = |keys: &Keypair, batch: DataBatch| {
+            if is_grouped {
+                Command::Group(Signed::seal(keys, &batch.into()))
+            } else {
+                Command::Data(Signed::seal(keys, &batch))
+            }
+        };
         let renew = |keys: &Keypair, renewal| Command::Renew(Signed::seal(keys, &renewal));
         let says = InstanceState::Failed(rng.next().to_string());
         let renewal = Renewal {

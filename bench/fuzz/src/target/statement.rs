@@ -4,8 +4,8 @@ use bocage_protocol::{
     bundle::BundleHead,
     cell::fixture::{FOUNDED, mesh},
     cell::{
-        AppClaim, Carried, DataBatch, Delegation, Grant, HostReport, Missed, Receipt, Recovery, Renewal, Rewrap,
-        SetBack, Support, TenantCommand,
+        AppClaim, Carried, DataBatch, DataGroup, Delegation, Grant, HostReport, Missed, Receipt, Recovery, Renewal,
+        Rewrap, SetBack, Support, TenantCommand,
     },
     charter::{Ballot, Claim, Invite, Motion, Stamp},
     codec,
@@ -42,6 +42,7 @@ fn run(bytes: &[u8]) {
         RecordBody::DOMAIN => drop(open::<RecordBody>(bytes)),
         TenantCommand::DOMAIN => drop(open::<TenantCommand>(bytes)),
         DataBatch::DOMAIN => drop(open::<DataBatch>(bytes)),
+        DataGroup::DOMAIN => drop(open::<DataGroup>(bytes)),
         Renewal::DOMAIN => drop(open::<Renewal>(bytes)),
         Support::DOMAIN => drop(open::<Support>(bytes)),
         Grant::DOMAIN => drop(open::<Grant>(bytes)),

@@ -130,6 +130,7 @@ pub(super) fn statements() -> Named<Vec<u8>> {
         let signed = match &entry.command {
             Command::Tenant { signed, .. } => codec::encode(signed),
             Command::Data(signed) => codec::encode(signed),
+            Command::Group(signed) => codec::encode(signed),
             Command::Renew(signed) => codec::encode(signed),
             Command::Support(signed) => codec::encode(signed),
             Command::Miss(signed) => codec::encode(signed),

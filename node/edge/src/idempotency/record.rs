@@ -100,7 +100,7 @@ impl Slot {
                 taken.ok_or_else(|| Refusal::definite(Code::Conflict, "another request has just released it"))
             }
             Outcome::Refused(refusal) => Err(refusal),
-            Outcome::Released(_) | Outcome::Done => Err(unexpected()),
+            Outcome::Released(_) | Outcome::Done | Outcome::Group(_) => Err(unexpected()),
         }
     }
 

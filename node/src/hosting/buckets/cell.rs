@@ -122,7 +122,7 @@ impl bocage_s3::Cell for Cell {
                 Outcome::Written { version, .. } => Ok(Some(version)),
                 Outcome::Conflict { .. } => Ok(None),
                 Outcome::Refused(refusal) => Err(unavailable(refusal)),
-                Outcome::Released(_) | Outcome::Done => Err(unexpected()),
+                Outcome::Released(_) | Outcome::Done | Outcome::Group(_) => Err(unexpected()),
             }
         })
     }
@@ -135,6 +135,10 @@ impl bocage_s3::Cell for Cell {
         voters.sort_by_cached_key(|node| (*node != host.apps.me, host.mesh.round_trip(*node).unwrap_or(Duration::MAX)));
         let learners = app.members.iter().filter(|member| !voters.contains(&member.node)).map(|member| member.node.0);
         Members { learners: learners.collect(), voters: voters.iter().map(|node| node.0).collect() }
+    }
+
+    fn local(&self) -> Option<Node> {
+        Some(self.host.upgrade()?.apps.me.0)
     }
 
     fn gateways(&self) -> BoxFuture<'_, Result<Vec<Node>>> {

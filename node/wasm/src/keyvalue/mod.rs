@@ -15,9 +15,9 @@
 //! Compare-and-swap is refused there by the machine; nothing else differs.
 mod batches;
 mod dialects;
+mod ops;
 
 use std::{
-    collections::BTreeMap,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -28,8 +28,7 @@ use std::{
 use bocage_node_core::runtime::Read;
 use bocage_protocol::{
     cell::{Answer, Outcome, Query, Versioned, Write},
-    codec,
-    id::{OpId, SessionId},
+    id::SessionId,
     refusal::{Certainty, Code, Refusal},
 };
 use wasmtime::component::{HasData, Resource, ResourceTable};
@@ -37,6 +36,8 @@ use wasmtime::component::{HasData, Resource, ResourceTable};
 use super::app::App;
 
 pub(super) use dialects::link as link_dialects;
+use ops::KeyedOps;
+pub(super) use ops::OpPool;
 
 // Generated: its visibilities and lints are not ours.
 #[allow(unreachable_pub, clippy::pedantic)]
@@ -66,8 +67,6 @@ const KEY_BYTES_MAX: usize = 1_024;
 const VALUE_BYTES_MAX: usize = 1 << 20;
 /// Compare-and-swap handles that a request holds at once: each holds a value.
 const CAS_MAX: usize = 16;
-/// Different writes of one request whose repetitions are told apart.
-const WRITES_MAX: u64 = 4_096;
 
 /// An open store. Nothing but its name.
 #[expect(unreachable_pub, reason = "the generated bindings re-export it")]
@@ -87,7 +86,7 @@ pub struct Cas {
 #[derive(Clone)]
 pub(super) struct Session {
     app: Arc<App>,
-    ops: Arc<Mutex<Ops>>,
+    keyed: Option<Arc<Mutex<KeyedOps>>>,
     /// The highest index that this request depends on; 0 before its first read or write.
     seen: Arc<AtomicU64>,
     /// What its reads rested on.
@@ -112,21 +111,10 @@ impl OldestRead {
     }
 }
 
-/// Names the ops of a request's writes.
-enum Ops {
-    /// Nobody can repeat the request: any session will do, and a count.
-    Once { session: SessionId, written: u64 },
-    /// See above.
-    Repeatable { key: SessionId, written: u64, repetitions: BTreeMap<SessionId, u64> },
-}
-
 impl Session {
     pub(super) fn new(app: Arc<App>, key: Option<SessionId>) -> Self {
-        let ops = match key {
-            Some(key) => Ops::Repeatable { key, written: 0, repetitions: BTreeMap::new() },
-            None => Ops::Once { session: SessionId(rand_session()), written: 0 },
-        };
-        Self { app, ops: Arc::new(Mutex::new(ops)), seen: Arc::default(), rested: Arc::default(), cas_held: 0 }
+        let keyed = key.map(|key| Arc::new(Mutex::new(KeyedOps::new(key))));
+        Self { app, keyed, seen: Arc::default(), rested: Arc::default(), cas_held: 0 }
     }
 
     /// What its reads rest on, while it runs and after.
@@ -160,13 +148,19 @@ impl Session {
 
     /// Ends well only if the writes were made or a `Swap` found another version.
     async fn write(&mut self, writes: Vec<Write>) -> Result<Outcome, Error> {
-        let op = self.ops.lock().unwrap_or_else(PoisonError::into_inner).of(&writes)?;
+        let op = match &self.keyed {
+            Some(keyed) => keyed.lock().unwrap_or_else(PoisonError::into_inner).of(&writes)?,
+            None => self.app.ops.take(),
+        };
         let applied = self.app.state.write(self.app.instance, self.app.generation, op, writes).await?;
+        if self.keyed.is_none() {
+            self.app.ops.release(op);
+        }
         self.depend(applied.index);
         match applied.outcome {
             Outcome::Refused(refusal) => Err(refusal.into()),
             outcome @ (Outcome::Written { .. } | Outcome::Conflict { .. }) => Ok(outcome),
-            Outcome::Released(_) | Outcome::Done => Err(strange()),
+            Outcome::Released(_) | Outcome::Done | Outcome::Group(_) => Err(strange()),
         }
     }
 
@@ -193,41 +187,13 @@ impl Session {
         }
         match self.write(writes).await? {
             Outcome::Written { .. } => Ok(()),
-            Outcome::Conflict { .. } | Outcome::Released(_) | Outcome::Done | Outcome::Refused(_) => Err(strange()),
+            Outcome::Conflict { .. }
+            | Outcome::Released(_)
+            | Outcome::Done
+            | Outcome::Group(_)
+            | Outcome::Refused(_) => Err(strange()),
         }
     }
-}
-
-impl Ops {
-    fn of(&mut self, writes: &[Write]) -> Result<OpId, Error> {
-        match self {
-            Self::Once { session, written } => {
-                *written += 1;
-                Ok(OpId { session: *session, seq: *written })
-            }
-            Self::Repeatable { key, written, repetitions } => {
-                *written += 1;
-                if *written > WRITES_MAX {
-                    return Err(definite("a request with an Idempotency-Key makes at most 4,096 writes"));
-                }
-                let mut named = b"guest".to_vec();
-                named.extend_from_slice(&key.0);
-                named.extend_from_slice(&codec::encode(&writes.to_vec()));
-                let session = SessionId::of(&named);
-                let seq = repetitions.entry(session).or_default();
-                *seq += 1;
-                Ok(OpId { session, seq: *seq })
-            }
-        }
-    }
-}
-
-fn rand_session() -> [u8; 16] {
-    let mut bytes = [0; 16];
-    // The operating system's random numbers fail only where the daemon could not have made its keys either; a session of
-    // zeros would then at worst answer with another request's outcome, so rather stop.
-    getrandom::fill(&mut bytes).expect("the operating system gives random numbers");
-    bytes
 }
 
 /// The part of a guest's store that these calls use.
@@ -352,7 +318,7 @@ impl atomics::Host for KeyValue<'_> {
         let fresh = match self.session.write(vec![swap]).await {
             Ok(Outcome::Written { .. }) => return Ok(Ok(())),
             Ok(Outcome::Conflict { .. }) => self.look(store, key).await,
-            Ok(Outcome::Released(_) | Outcome::Done | Outcome::Refused(_)) => Err(strange()),
+            Ok(Outcome::Released(_) | Outcome::Done | Outcome::Group(_) | Outcome::Refused(_)) => Err(strange()),
             Err(error) => Err(error),
         };
         Ok(Err(match fresh {
@@ -476,35 +442,5 @@ impl From<Refusal> for Error {
             ) => Self::Other(format!("definite: {}", refusal.detail)),
             (Certainty::Indefinite, _) => Self::Other(format!("indefinite: {}", refusal.detail)),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn write(key: &str) -> Vec<Write> {
-        vec![Write::Delete { store: "s".into(), key: key.into() }]
-    }
-
-    fn repeatable(key: &str) -> Ops {
-        Ops::Repeatable { key: SessionId::of(key.as_bytes()), written: 0, repetitions: BTreeMap::new() }
-    }
-
-    #[test]
-    fn a_repeated_request_names_the_writes_that_it_repeats_alike_and_only_those() {
-        let (mut first, mut again) = (repeatable("key"), repeatable("key"));
-        let claim = first.of(&write("claim")).unwrap();
-        let entry = first.of(&write("entry")).unwrap();
-        // The first attempt died behind its writes; the second need not claim again and writes the entry at once.
-        assert_eq!(again.of(&write("entry")).unwrap(), entry);
-        assert_ne!(claim, entry);
-        assert_ne!(repeatable("another").of(&write("claim")).unwrap(), claim);
-    }
-
-    #[test]
-    fn the_same_write_twice_in_one_request_is_two_ops() {
-        let mut ops = repeatable("key");
-        assert_ne!(ops.of(&write("tally")).unwrap(), ops.of(&write("tally")).unwrap());
     }
 }

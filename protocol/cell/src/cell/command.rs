@@ -6,6 +6,7 @@
 //! |---|---|---|
 //! | `Tenant` | the tenant's current key, or a delegate | tenant, cell, op, bounds, bytes durable for a release |
 //! | `Data` | the node that holds the instance's lease | line, writer, generation, lease not ended, bounds |
+//! | `Group` | as `Data` | as `Data`, for each batch; from rules 23 on |
 //! | `Renew` | the node that holds the lease | generation, lease not ended |
 //! | `Repair` | the leader; carries evidence | verdict, certificate, admission, grant, spread, home |
 //! | `Support` | the member that announces | member, rules version |
@@ -29,7 +30,7 @@ use super::{
     genesis::Receipt,
     repair::Repair,
     secrets::{Rewrap, Secrets},
-    state::{RULES_OF_DATA_KEYS, RULES_OF_HOSTING, RULES_OF_KEYS, RULES_OF_MISSES, RULES_OF_SET_BACK},
+    state::{RULES_OF_DATA_KEYS, RULES_OF_GROUPS, RULES_OF_HOSTING, RULES_OF_KEYS, RULES_OF_MISSES, RULES_OF_SET_BACK},
 };
 
 /// One entry of a cell's log, as proposed by a leader.
@@ -89,6 +90,9 @@ pub enum Command {
     /// From rules 19 on.
     #[n(9)]
     Report(#[n(0)] Signed<super::HostReport>),
+    /// From rules 23 on.
+    #[n(10)]
+    Group(#[n(0)] Signed<super::DataGroup>),
 }
 
 impl Command {
@@ -102,6 +106,7 @@ impl Command {
             Self::Rewrap(_) => RULES_OF_DATA_KEYS,
             Self::SetBack(_) => RULES_OF_SET_BACK,
             Self::Report(_) => RULES_OF_HOSTING,
+            Self::Group(_) => RULES_OF_GROUPS,
         }
     }
 }
@@ -470,7 +475,7 @@ pub enum Outcome {
     /// The writes were made. For each `Increment` in order its new value.
     #[n(1)]
     Written {
-        /// Their version.
+        /// Their version. See also [`super::OVERWRITTEN`].
         #[n(0)]
         version: u64,
         /// New values of increments.
@@ -490,6 +495,9 @@ pub enum Outcome {
     /// Not done, all replicas alike.
     #[n(4)]
     Refused(#[n(0)] Refusal),
+    /// One outcome for each batch of a `Command::Group`. Only the lease holder's state machine sees it.
+    #[n(5)]
+    Group(#[cbor(n(0), decode_with = "super::group::decode_outcomes")] Vec<Outcome>),
 }
 
 impl Write {
@@ -513,6 +521,7 @@ impl Envelopes for Command {
                 into.extend(receipts.iter().map(Signed::envelope));
             }
             Self::Data(signed) => into.push(signed.envelope()),
+            Self::Group(signed) => into.push(signed.envelope()),
             Self::Renew(signed) => into.push(signed.envelope()),
             Self::Support(signed) => into.push(signed.envelope()),
             Self::Miss(signed) => into.push(signed.envelope()),

@@ -4,6 +4,7 @@
 //! of itself (`description`), who reads an app's secrets (`secrets`), how it goes on after its majority is lost (`recovery`), what replicas and callers say to each
 //! other (`wire`).
 mod command;
+mod group;
 mod repair;
 mod query;
 mod genesis;
@@ -31,6 +32,7 @@ pub use command::{
 };
 pub use description::{Description, LeaseInfo, Member, ReleaseInfo};
 pub use genesis::{Candidate, CellGenesis, Founder, Grant, Receipt, Role};
+pub use group::{DataGroup, GROUP_BATCHES_MAX, OVERWRITTEN};
 pub use hosting::{Annotation, Eviction, HostAction, HostReport, Hosting};
 pub use io::{Brief, CellConfig, Input, Need, Output, Seeking};
 pub use objection::{Cause, OBJECTIONS_MAX, Objection, Objections, Placement};

@@ -36,6 +36,10 @@ pub(super) fn statements() -> Value {
         &mut list,
         &Signed::seal(&host.keys, &host.batch(&state, fixture::op("d", 1), vec![fixture::set("s", "k", "v")])),
     );
+    let mut group =
+        crate::cell::DataGroup::from(host.batch(&state, fixture::op("d", 1), vec![fixture::set("s", "k", "v")]));
+    group.batches.push((fixture::op("e", 1), vec![fixture::set("s", "l", "w")]));
+    add(&mut list, &Signed::seal(&host.keys, &group));
     add(
         &mut list,
         &Signed::seal(&host.keys, &Support { cell: state.cell(), replica: ReplicaId(1), rules: 1, founded: None }),

@@ -181,7 +181,7 @@ pub(super) fn integer(value: &[u8]) -> Option<i64> {
 }
 
 /// The store and key that a write names.
-fn place(write: &Write) -> (&str, &str) {
+pub(super) fn place(write: &Write) -> (&str, &str) {
     match write {
         Write::Set { store, key, .. }
         | Write::Swap { store, key, .. }

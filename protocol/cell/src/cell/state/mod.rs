@@ -10,6 +10,7 @@
 //! (`recovery`), and who may be given a vote or lease (`place`).
 mod found;
 mod tenant;
+mod data;
 mod succession;
 mod release;
 mod secrets;
@@ -94,7 +95,10 @@ pub use sessions::{SESSION_KEPT, SESSION_RESULTS_MAX, SESSIONS_BYTES_MAX, SESSIO
 /// 20: tenants' claims, added domains and deploy tokens.
 /// 21: autoscaling, parked leases, scheduled jobs and billing.
 /// 22: required claims, objections, buckets and the timeline.
-pub const RULES_MAX: u32 = 22;
+/// 23: write groups.
+pub const RULES_MAX: u32 = 23;
+/// From these rules on there is `Command::Group`.
+pub const RULES_OF_GROUPS: u32 = 23;
 /// From these rules on there are `HostAction::Object` and [`Policy::requires`].
 pub const RULES_OF_SOVEREIGNTY: u32 = 22;
 /// From these rules on there are `Command::Succeed` and `Evidence::Revoked`: replicas of an earlier version cannot read them.
@@ -307,6 +311,7 @@ impl State {
         match command {
             Command::Tenant { signed, receipts } => self.tenant(index, signed, receipts),
             Command::Data(signed) => self.data(index, signed),
+            Command::Group(signed) => self.group(index, signed),
             Command::Renew(signed) => self.renew(signed),
             Command::Support(signed) => self.support(signed),
             Command::Succeed(lineage) => self.succeed(lineage),
@@ -434,6 +439,7 @@ impl State {
             | Command::Miss(_)
             | Command::Rewrap(_)
             | Command::Report(_)
+            | Command::Group(_)
             | Command::SetBack(_) => None,
         }
     }
@@ -768,6 +774,7 @@ fn no(code: Code, detail: impl Into<String>) -> Refusal {
 fn mark(outcome: &Outcome) -> Blob {
     match outcome {
         Outcome::Refused(refusal) => codec::encode(&refusal.code),
+        Outcome::Group(outcomes) => codec::encode(&outcomes.iter().map(mark).collect::<Vec<_>>()),
         Outcome::Released(_) | Outcome::Written { .. } | Outcome::Conflict { .. } | Outcome::Done => {
             codec::encode(outcome)
         }

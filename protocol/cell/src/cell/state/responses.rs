@@ -1,7 +1,10 @@
 //! Records of requests that carried an `Idempotency-Key`. They are opaque here: the edge writes and interprets them.
 //!
 //! They are kept apart from the app's keys because they expire, use none of its quota and are not exported.
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use bocage_base::{
     codec::Blob,
@@ -26,9 +29,9 @@ pub(super) struct Responses {
     /// Each record with the cell time when it was written.
     #[n(0)]
     by_key: BTreeMap<String, (Versioned, Timestamp)>,
-    /// The order of eviction. An entry writes one record, so versions are unique.
+    /// The order of eviction.
     #[cbor(skip)]
-    by_version: BTreeMap<u64, String>,
+    by_version: BTreeSet<(u64, String)>,
     #[cbor(skip)]
     bytes: usize,
 }
@@ -53,7 +56,7 @@ impl Responses {
         if version != expected {
             return Ok(Outcome::Conflict { version });
         }
-        self.remove(version);
+        self.remove(key);
         if let Some(value) = value {
             self.insert(key.to_owned(), Versioned { value, version: index }, now);
             // By size only: the state expires records when its time advances.
@@ -63,10 +66,10 @@ impl Responses {
     }
 
     pub(super) fn evict(&mut self, now: Timestamp) {
-        while let Some((version, key)) = self.by_version.first_key_value()
+        while let Some((_, key)) = self.by_version.first()
             && (self.bytes > RESPONSES_BYTES_MAX || now.since(self.by_key[key].1) > RESPONSE_AGE_MAX)
         {
-            self.remove(*version);
+            self.remove(&key.clone());
         }
     }
 
@@ -79,15 +82,14 @@ impl Responses {
 
     fn insert(&mut self, key: String, record: Versioned, written: Timestamp) {
         self.bytes += size(&key, &record);
-        self.by_version.insert(record.version, key.clone());
+        self.by_version.insert((record.version, key.clone()));
         self.by_key.insert(key, (record, written));
     }
 
-    fn remove(&mut self, version: u64) {
-        if let Some(key) = self.by_version.remove(&version)
-            && let Some((record, _)) = self.by_key.remove(&key)
-        {
+    fn remove(&mut self, key: &str) {
+        if let Some((key, (record, _))) = self.by_key.remove_entry(key) {
             self.bytes -= size(&key, &record);
+            self.by_version.remove(&(record.version, key));
         }
     }
 }
@@ -122,7 +124,7 @@ mod tests {
             let value = vec![0; VALUE_BYTES_MAX].into();
             responses.swap(&(10 - index).to_string(), 0, Some(value), index, NOW).unwrap();
         }
-        assert!(responses.by_version.keys().copied().eq(3..=9));
+        assert!(responses.by_version.iter().map(|(version, _)| *version).eq(3..=9));
         let mut decoded: Responses = codec::decode("responses", &codec::encode(&responses)).unwrap();
         decoded.reindex();
         assert!(decoded == responses);

@@ -104,6 +104,14 @@ impl Sessions {
         }
     }
 
+    /// Replaces the version in the stored result of a write.
+    pub(super) fn amend(&mut self, op: OpId, new: u64) {
+        let stored = self.by_id.get_mut(&op.session).and_then(|session| session.results.get_mut(&op.seq));
+        if let Some(Outcome::Written { version, .. }) = stored {
+            *version = new;
+        }
+    }
+
     /// Forgets the sessions that ended by `now`.
     pub(super) fn expire(&mut self, now: Timestamp) {
         while let Some((ends, id)) = self.by_end.first().copied()
@@ -164,7 +172,7 @@ fn outcome_bytes(outcome: &Outcome) -> u64 {
     match outcome {
         Outcome::Written { counters, .. } => 8 * counters.len() as u64,
         Outcome::Refused(refusal) => refusal.detail.len() as u64,
-        Outcome::Released(_) | Outcome::Conflict { .. } | Outcome::Done => 0,
+        Outcome::Released(_) | Outcome::Conflict { .. } | Outcome::Done | Outcome::Group(_) => 0,
     }
 }
 

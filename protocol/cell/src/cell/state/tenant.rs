@@ -1,19 +1,14 @@
-//! What a tenant's signed commands do, and what instances write under their leases: the two signers whose commands are
-//! made exactly once.
-use bocage_base::{
-    planted::{self, Planted},
-    refusal::Code,
-};
+//! Applies a tenant's signed commands, each exactly once.
+use bocage_base::refusal::Code;
 use bocage_membership::identity::Signed;
 
 use super::{
-    Effects, RESPONSES_STORE, RULES_OF_AUTHORITY, RULES_OF_CHECKED_ROLLBACKS, RULES_OF_CONVERGING,
-    RULES_OF_FRESH_STARTS, RULES_OF_HOSTING, RULES_OF_HTTP, RULES_OF_MOVES, Refusal, State, TENANT_SKEW_MAX, found,
-    hosting, no,
+    Effects, RULES_OF_AUTHORITY, RULES_OF_CHECKED_ROLLBACKS, RULES_OF_CONVERGING, RULES_OF_FRESH_STARTS,
+    RULES_OF_HOSTING, RULES_OF_HTTP, RULES_OF_MOVES, Refusal, State, TENANT_SKEW_MAX, found, hosting, no,
     place::{self, Keeper},
     release,
 };
-use crate::cell::{DataBatch, Outcome, Receipt, Release, ReleaseProof, TenantAction, TenantCommand, Write};
+use crate::cell::{Outcome, Receipt, Release, ReleaseProof, TenantAction, TenantCommand, Write};
 
 impl State {
     /// In this order: who signed it; whether it was done before; whether it is for this cell and fresh; then what it says.
@@ -164,7 +159,7 @@ impl State {
     }
 
     /// Writes keys; those of a converging store are not the cell's.
-    fn write(&mut self, index: u64, writes: &[Write]) -> Result<Outcome, Refusal> {
+    pub(super) fn write(&mut self, index: u64, writes: &[Write]) -> Result<Outcome, Refusal> {
         let elsewhere = writes.iter().map(Write::store).find(|store| self.policy.converges(store));
         if let Some(store) = elsewhere {
             let detail = format!(
@@ -173,36 +168,5 @@ impl State {
             return Err(no(Code::Invalid, detail));
         }
         self.keys.write(index, writes)
-    }
-
-    /// What an instance writes, signed by its node under its lease. A batch that was made before gives its stored result
-    /// whatever became of the lease since.
-    pub(super) fn data(&mut self, index: u64, signed: &Signed<DataBatch>) -> Result<Effects, Refusal> {
-        let batch = signed.open().map_err(|_| no(Code::Invalid, "a batch of writes cannot be read"))?;
-        if batch.cell != self.cell {
-            return Err(no(Code::Unauthorised, "the batch was signed for another cell"));
-        }
-        if let Some(outcome) =
-            self.data_sessions.recall(batch.op, None)?.filter(|_| !planted::has(Planted::LostSession))
-        {
-            return Ok(Effects::quiet(outcome.clone()));
-        }
-        self.on_this_line(batch.line)?;
-        if batch.writer != self.writer {
-            let detail = format!("writer {} is fenced: the cell's is {}", batch.writer, self.writer);
-            return Err(no(Code::Fenced, detail));
-        }
-        self.leases.may_write(batch.instance, batch.generation, signed.key())?;
-        let outcome = match &batch.writes[..] {
-            [Write::Swap { store, key, expected, value }]
-                if store == RESPONSES_STORE && self.rules >= RULES_OF_HTTP =>
-            {
-                self.responses.get_or_insert_default().swap(key, *expected, value.clone(), index, self.time)
-            }
-            writes => self.write(index, writes),
-        };
-        let effects = outcome.map_or_else(Effects::refused, Effects::quiet);
-        self.data_sessions.remember(batch.op, None, effects.outcome.clone(), self.time);
-        Ok(effects)
     }
 }

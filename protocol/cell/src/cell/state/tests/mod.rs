@@ -5,6 +5,7 @@ mod succession;
 mod belonging;
 mod stores;
 mod exactly_once;
+mod groups;
 mod leasing;
 mod mending;
 mod standing;
