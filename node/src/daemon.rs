@@ -53,6 +53,8 @@ use crate::{
 
 /// A guest's read or write is answered within this.
 const STATE_MAX: Duration = Duration::from_secs(20);
+/// Connections that wait to be accepted. With the default of 128, a burst of clients waits for SYN retransmissions.
+const BACKLOG_MAX: i32 = 4_096;
 /// A node that stops lets others lead its cells first, within this.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 /// Edges and clients need so long to hear that nothing new is begun here.
@@ -376,7 +378,9 @@ async fn listen(what: &'static str, addr: SocketAddr, kept: &mut Kept) -> Result
         socket.set_nonblocking(true).map_err(error)?;
         return Ok((TcpListener::from_std(socket).map_err(error)?, true));
     }
-    Ok((TcpListener::bind(addr).await.map_err(error)?, false))
+    let listener = TcpListener::bind(addr).await.map_err(error)?;
+    rustix::net::listen(&listener, BACKLOG_MAX).map_err(|errno| error(errno.into()))?;
+    Ok((listener, false))
 }
 
 async fn listen_dns(addr: SocketAddr, kept: &mut Kept) -> Result<(UdpSocket, TcpListener), StartError> {
@@ -435,11 +439,19 @@ struct GuestState {
     metrics: Metrics,
 }
 
+impl GuestState {
+    /// Yields first, so that the other runnable guests get this far and share a ReadIndex round or a write group.
+    async fn ask(&self, op: Option<OpId>, command: Command) -> Result<Reply, Refusal> {
+        tokio::task::yield_now().await;
+        self.node.ask(Ask { op, ..Ask::within(STATE_MAX) }, command).await
+    }
+}
+
 impl State for GuestState {
     fn read(&self, instance: InstanceId, _: u64, seen: Option<u64>, queries: Vec<Query>) -> Eventually<'_, Read> {
         Box::pin(async move {
             let command = Command::GuestRead { instance, seen, queries };
-            match self.node.ask(Ask::within(STATE_MAX), command).await? {
+            match self.ask(None, command).await? {
                 Reply::GuestRead { answered, age, stale } => {
                     self.metrics.read(age.is_some(), stale);
                     Ok(Read { answered, age })
@@ -452,8 +464,7 @@ impl State for GuestState {
     fn write(&self, instance: InstanceId, generation: u64, op: OpId, writes: Vec<Write>) -> Eventually<'_, Applied> {
         Box::pin(async move {
             let command = Command::Write { instance, generation, writes };
-            let ask = Ask { op: Some(op), ..Ask::within(STATE_MAX) };
-            match self.node.ask(ask, command).await? {
+            match self.ask(Some(op), command).await? {
                 Reply::Applied(applied) => Ok(applied),
                 _ => {
                     Err(Refusal::indefinite(Code::Unsupported, "unexpected response type from the node: this is a bug"))

@@ -172,6 +172,7 @@ impl Entry {
 
         let started = Instant::now();
         let mut last: Option<Response<Body>> = None;
+        let mut is_overloaded = false;
         let mut changed = self.node.table_changed();
         loop {
             let table = Arc::clone(&changed.borrow_and_update());
@@ -205,7 +206,8 @@ impl Entry {
                                 None => response,
                             };
                         }
-                        Tried::Failed { perhaps_done, why } => {
+                        Tried::Failed { perhaps_done, mut why } => {
+                            is_overloaded |= why.headers_mut().remove(headers::BUSY).is_some();
                             attempt.tried.push(target.instance);
                             // That a later instance has not done it says nothing of an earlier one.
                             if perhaps_done || !attempt.perhaps_done {
@@ -219,6 +221,10 @@ impl Entry {
                     if let Err(refusal) = self.resolve(&host, trace, RESOLVE_MAX).await {
                         return problem(&attempt.ends_with(refusal));
                     }
+                }
+                // Holding would only add a second queue, without a limit, in front of the instance's own.
+                Decision::Hold { .. } | Decision::Refresh if is_overloaded && let Some(why) = last.take() => {
+                    return why;
                 }
                 Decision::Refresh => {
                     let _ = self.resolve(&host, trace, Duration::from_millis(100)).await;
@@ -244,7 +250,11 @@ impl Entry {
     }
 
     async fn resolve(&self, host: &str, trace: TraceId, within: Duration) -> Result<(), Refusal> {
-        self.node.ask(Ask { trace, ..Ask::within(within) }, Command::Resolve { host: host.to_owned() }).await.map(drop)
+        match self.node.ask(Ask { trace, ..Ask::within(within) }, Command::Resolve { host: host.to_owned() }).await {
+            // The node is overloaded, which is 503 for a visitor and not 429.
+            Err(refusal) if refusal.code == Code::Full => Err(Refusal { code: Code::Unreachable, ..refusal }),
+            result => result.map(drop),
+        }
     }
 
     async fn attempt(&self, request: Request<Body>, target: &Target, idle: Duration) -> Tried {
@@ -253,11 +263,11 @@ impl Entry {
         }
         match local::serve(self.me, &*self.runtime, target.instance, request, idle).await {
             Ok(response) => Tried::Answered(response),
-            Err(error) if local::may_go_elsewhere(&error) => {
-                Tried::Failed { perhaps_done: false, why: local::failure(&error) }
-            }
-            // A guest that fails by itself would fail elsewhere too.
-            Err(error) => Tried::Answered(local::failure(&error)),
+            Err(error) => match local::declined(&error) {
+                Some(why) => Tried::Failed { perhaps_done: false, why },
+                // A guest that fails by itself would fail elsewhere too.
+                None => Tried::Answered(local::failure(&error)),
+            },
         }
     }
 }

@@ -18,6 +18,9 @@ const LEFT: HeaderName = HeaderName::from_static("x-bocage-left-ms");
 /// From edge to edge: the instance did not answer; whether the guest saw anything.
 pub(super) const REFUSED: HeaderName = HeaderName::from_static("x-bocage-refused");
 
+/// Beside [`REFUSED`]: the instance runs, but is past its admission limit.
+pub(super) const BUSY: HeaderName = HeaderName::from_static("x-bocage-busy");
+
 /// The client's trace, or a new one; the header is set for whoever comes next.
 pub(super) fn trace(headers: &mut HeaderMap) -> TraceId {
     let given = headers.get(TRACEPARENT).and_then(|value| value.to_str().ok()).and_then(parse_traceparent);

@@ -55,7 +55,10 @@ pub(super) fn failure(error: &RunError) -> Response<Body> {
     with_status(error.status(), &refusal)
 }
 
-/// Whether the guest never saw the request and another instance might take it.
-pub(super) fn may_go_elsewhere(error: &RunError) -> bool {
-    matches!(error, RunError::NotRunning | RunError::Busy { .. })
+/// The response if the guest never saw the request and another instance might take it.
+pub(super) fn declined(error: &RunError) -> Option<Response<Body>> {
+    let is_busy = matches!(error, RunError::Busy { .. });
+    let mut response = (is_busy || matches!(error, RunError::NotRunning)).then(|| failure(error))?;
+    response.headers_mut().extend(is_busy.then_some((headers::BUSY, http::HeaderValue::from_static("true"))));
+    Some(response)
 }

@@ -132,10 +132,9 @@ impl Porch {
             local::serve(self.me, &*self.runtime, instance, request, idle.min(HttpPolicy::IDLE_TIMEOUT_MAX)).await
         };
         served.unwrap_or_else(|error| {
-            let mut response = local::failure(&error);
-            if local::may_go_elsewhere(&error) {
-                response.headers_mut().insert(headers::REFUSED, HeaderValue::from_static("untouched"));
-            }
+            let Some(mut response) = local::declined(&error) else { return local::failure(&error) };
+            response.headers_mut().insert(headers::REFUSED, HeaderValue::from_static("untouched"));
+
             response
         })
     }

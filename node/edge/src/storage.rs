@@ -45,6 +45,9 @@ pub(super) async fn answer<F: Future<Output = Response<Body>>>(
         response = problem(&Refusal::definite(Code::Invalid, "the request body was interrupted"));
     }
     let mut response = storage.translate(response);
+    if response.status() == http::StatusCode::SERVICE_UNAVAILABLE {
+        response.headers_mut().entry(header::RETRY_AFTER).or_insert(HeaderValue::from_static("1"));
+    }
     // After a response without `100 Continue`, botocore misreads the next one on the connection.
     if expects && (is_empty || !response.status().is_success()) {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));

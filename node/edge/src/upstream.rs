@@ -2,7 +2,10 @@
 
 use std::{
     io,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     task::{Context, Poll},
     time::Duration,
 };
@@ -26,7 +29,7 @@ use crate::{
     problem, websocket,
 };
 
-/// Requests and WebSockets in flight to one container. Further ones wait at the edge.
+/// Requests and WebSockets in flight to one container. Further ones get 503.
 const REQUESTS_MAX: u32 = 2_048;
 /// Below the keep-alive time-out of common servers, which would otherwise close a connection as it is reused.
 const POOLED_MAX: Duration = Duration::from_millis(1_500);
@@ -36,6 +39,7 @@ pub struct Upstream {
     http2: Client<Connector, Body>,
     always_http2: bool,
     room: Arc<Semaphore>,
+    is_draining: AtomicBool,
 }
 
 #[derive(Clone)]
@@ -67,16 +71,25 @@ impl Upstream {
         builder.http1_max_headers(PARSED_FIELDS_MAX).http1_title_case_headers(true);
         let http1 = builder.build(connector.clone());
         let http2 = builder.http2_only(true).build(connector);
-        Self { http1, http2, always_http2, room: Arc::new(Semaphore::new(REQUESTS_MAX as usize)) }
+        Self {
+            http1,
+            http2,
+            always_http2,
+            room: Arc::new(Semaphore::new(REQUESTS_MAX as usize)),
+            is_draining: false.into(),
+        }
     }
 
     /// Refuses new requests, and waits for those in flight.
     pub async fn drain(&self, within: Duration) {
+        self.is_draining.store(true, Relaxed);
         let _all = tokio::time::timeout(within, self.room.acquire_many(REQUESTS_MAX)).await;
-        self.room.close();
     }
 
     pub async fn serve(&self, mut request: Request<Body>) -> Result<Response<Body>, RunError> {
+        if self.is_draining.load(Relaxed) {
+            return Err(RunError::NotRunning);
+        }
         let busy = |_| RunError::Busy { max: REQUESTS_MAX as usize, what: "requests to one container" };
         let in_flight = Arc::clone(&self.room).try_acquire_owned().map_err(busy)?;
         let activity =

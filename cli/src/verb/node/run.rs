@@ -16,6 +16,7 @@ use bocage_node::{
 };
 use bocage_protocol::quantity::country_warning;
 use clap::{Args, ValueEnum};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::Level;
@@ -161,6 +162,11 @@ fn left(path: &Path) -> Option<Failure> {
 pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
         tracing::debug!(%error, "cannot disable transparent huge pages");
+    }
+    // The edge alone accepts more connections than the usual soft limit, which would leave the store no descriptors.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        tracing::warn!(%error, "cannot raise the limit on open files");
     }
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(WORKERS)

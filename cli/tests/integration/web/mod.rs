@@ -1,5 +1,6 @@
 //! Web apps on a demo mesh, with curl as the client.
 mod idempotency;
+mod overload;
 mod privacy;
 mod proxy;
 

@@ -28,6 +28,9 @@ impl Activity {
     /// Restarts the timer at each frame that is read from the returned body.
     #[must_use]
     pub fn watch(&self, body: Body) -> Body {
+        if http_body::Body::is_end_stream(&body) {
+            return body;
+        }
         Body::new(Watched { body, activity: self.clone() })
     }
 
@@ -47,6 +50,10 @@ impl Activity {
         }
     }
 
+    pub(crate) fn touch(&self) {
+        *self.last() = Instant::now();
+    }
+
     fn last(&self) -> MutexGuard<'_, Instant> {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -64,7 +71,7 @@ impl http_body::Body for Watched {
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
         if matches!(frame, Some(Ok(_))) {
-            *self.activity.last() = Instant::now();
+            self.activity.touch();
         }
         Poll::Ready(frame)
     }
