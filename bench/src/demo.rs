@@ -52,12 +52,21 @@ pub(crate) struct Node {
     pub(crate) node_id: String,
     pub(crate) control: String,
     pub(crate) edge: String,
+    #[serde(default)]
+    pub(crate) edge_tls: String,
     pub(crate) dir: PathBuf,
 }
 
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct App {
     pub(crate) host: String,
+}
+
+/// An app with one instance.
+pub(crate) struct Deployed {
+    pub(crate) host: String,
+    pub(crate) node: Node,
+    pub(crate) is_at_leader: bool,
 }
 
 impl Bocage {
@@ -99,6 +108,22 @@ impl Demo {
     /// Runs a verb, as JSON.
     pub(crate) fn run(&self, args: &[&str]) -> anyhow::Result<Value> {
         run(&self.binary, self.home.path(), args)
+    }
+
+    /// Deploys one instance, with these further lines in its manifest.
+    pub(crate) fn deploy(&self, app: &str, lines: &str) -> anyhow::Result<Deployed> {
+        let manifest = self.home().join(format!("{app}.toml"));
+        std::fs::write(&manifest, format!("app = '{app}'\nscale = {{ min = 1, max = 1 }}\n{lines}"))?;
+        let deployed = self.run(&["deploy", &manifest.to_string_lossy()])?;
+        let host = deployed["host"].as_str().context("the deploy names no hostname")?.to_owned();
+        let status = self.run(&["status", app])?;
+        let node = self.node(status["instances"][0]["node_id"].as_str().context("no instance runs")?)?;
+        Ok(Deployed { host, is_at_leader: status["cells"][0]["leader"] == node.node_id, node })
+    }
+
+    pub(crate) fn deploy_component(&self, app: &str, component: &[u8], lines: &str) -> anyhow::Result<Deployed> {
+        std::fs::write(self.home().join(format!("{app}.wasm")), component)?;
+        self.deploy(app, &format!("component.path = '{app}.wasm'\n{lines}"))
     }
 
     pub(crate) fn binary(&self) -> &Path {

@@ -26,6 +26,9 @@ mod process;
 mod join;
 mod serf;
 mod flood;
+mod h2load;
+mod peers;
+mod overload;
 mod table;
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
@@ -42,9 +45,9 @@ struct Args {
     /// The binary to measure [default: bocage beside this one]
     #[arg(long, global = true, value_name = "FILE")]
     bocage: Option<PathBuf>,
-    /// How often each is run
-    #[arg(long, global = true, default_value_t = 20, value_name = "N")]
-    runs: usize,
+    /// How often each is run [default: 20, or 3 for peers]
+    #[arg(long, global = true, value_name = "N")]
+    runs: Option<usize>,
     /// One JSON document instead of Markdown
     #[arg(long, global = true)]
     json: bool,
@@ -111,7 +114,15 @@ enum What {
         #[arg(long, default_value = "serf", value_name = "FILE")]
         serf: PathBuf,
     },
-    /// All of them but linearizability, the fire, the cut, the disks, the sleeping cells, serf and the flood
+    /// CPU, throughput and latency beside wasmtime, nginx, etcd, Caddy and Garage, as far as they are on the PATH
+    Peers(peers::Options),
+    /// Offer an app many times the writes that it can serve, and check that its cell keeps its quorum
+    Overload {
+        /// Length of the overload
+        #[arg(long, default_value_t = 30, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+        seconds: u32,
+    },
+    /// Run start, failover, serving, restart, deploy, idle, neighbours and join
     All,
     /// Floods on every port while clients use the app
     Flood {
@@ -141,56 +152,65 @@ enum What {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<ExitCode> {
     let args = Args::parse();
+    let runs = args.runs.unwrap_or(if matches!(args.what, What::Peers(_)) { 3 } else { 20 });
     if let What::Hostile { kind, seconds, target, traitor } = &args.what {
         println!("{}", flood::attack(*kind, *seconds, target, traitor).await?);
         return Ok(ExitCode::SUCCESS);
     }
     if let What::Serf { agents, serf } = &args.what {
-        return say(&serf::measure(serf, *agents, args.runs)?, args.json);
+        return say(&serf::measure(serf, *agents, runs)?, args.json);
     }
     let bocage = Bocage::at(match args.bocage {
         Some(path) => path,
         None => std::env::current_exe()?.with_file_name("bocage"),
     })
     .context("build it first: cargo build --release")?;
+    if let What::Peers(options) = &args.what {
+        let report = peers::measure(&bocage, options, runs).await?;
+        println!("{}", if args.json { serde_json::to_string_pretty(&report)? } else { report.to_string() });
+        return Ok(ExitCode::from(u8::from(report.misses_a_target())));
+    }
     let mut figures: Vec<Figure> = Vec::new();
+    if let What::Overload { seconds } = args.what {
+        figures.extend(overload::measure(&bocage, seconds).await?);
+    }
     let wants = |what| args.what == what || args.what == What::All;
     if wants(What::Start) {
-        figures.extend(start::measure(&bocage, args.runs)?);
+        figures.extend(start::measure(&bocage, runs)?);
     }
     if wants(What::Failover) {
-        figures.extend(failover::measure(&bocage, args.runs).await?);
+        figures.extend(failover::measure(&bocage, runs).await?);
     }
     if wants(What::Serving) {
-        figures.extend(serving::measure(&bocage, args.runs).await?);
+        figures.extend(serving::measure(&bocage, runs).await?);
     }
     if wants(What::Restart) {
-        figures.extend(restart::measure(&bocage, args.runs).await?);
+        figures.extend(restart::measure(&bocage, runs).await?);
     }
     if wants(What::Deploy) {
-        figures.extend(deploy::measure(&bocage, args.runs).await?);
+        figures.extend(deploy::measure(&bocage, runs).await?);
     }
     if wants(What::Idle) {
         figures.extend(idle::measure(&bocage).await?);
     }
     if wants(What::Neighbours) {
-        figures.extend(neighbours::measure(&bocage, args.runs).await?);
+        figures.extend(neighbours::measure(&bocage, runs).await?);
     }
     if wants(What::Join) {
-        figures.extend(join::measure(&bocage, args.runs)?);
+        figures.extend(join::measure(&bocage, runs)?);
     }
     if let What::Fire { apps } = args.what {
-        figures.extend(fire::measure(&bocage, args.runs, apps).await?);
+        figures.extend(fire::measure(&bocage, runs, apps).await?);
     }
     if let What::Linearizability { seconds, at_once, planted } = args.what {
-        let asked = linear::Asked { histories: args.runs, seconds, at_once, planted };
+        let asked = linear::Asked { histories: runs, seconds, at_once, planted };
         figures.extend(linear::measure(&bocage, asked)?);
     }
     if let What::Cut { for_s } = args.what {
-        figures.extend(cut::measure(&bocage, args.runs, Duration::from_secs(for_s))?);
+        figures.extend(cut::measure(&bocage, runs, Duration::from_secs(for_s))?);
     }
     if args.what == What::Disk {
-        figures.extend(disk::measure(&bocage, args.runs).await?);
+        figures.extend(disk::measure(&bocage, runs).await?);
     }
     if let What::Sleeping { cells } = args.what {
         figures.extend(sleeping::measure(&bocage, cells).await?);

@@ -1,7 +1,7 @@
 //! How much two looping guests slow down another app on their node, as a ratio within each run.
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use tokio::time::sleep;
 
 use crate::{client::Client, demo::Bocage, table::Figure};
@@ -13,15 +13,9 @@ const EXERCISER: &[u8] = include_bytes!("../../examples/fixtures/exerciser/exerc
 
 pub(crate) async fn measure(bocage: &Bocage, runs: usize) -> anyhow::Result<Vec<Figure>> {
     let demo = bocage.demo()?;
-    std::fs::write(demo.home().join("loops.wasm"), EXERCISER)?;
-    let manifest = demo.home().join("loops.toml");
     // The demo has one node in DE, and it runs the guestbook too.
-    std::fs::write(&manifest, "app = 'loops'\ncomponent.path = 'loops.wasm'\nplace = { home = ['DE'], voters = 1 }")?;
-    let control = &demo.said.nodes[0].control;
-    let deployed = demo.run(&["deploy", &manifest.to_string_lossy(), "--node", control])?;
-    let host = deployed["host"].as_str().context("the deploy names no hostname")?;
-    let status = demo.run(&["status", "loops", "--node", control])?;
-    let node = demo.node(status["instances"][0]["node_id"].as_str().context("no instance runs")?)?;
+    let loops = demo.deploy_component("loops", EXERCISER, "place = { home = ['DE'], voters = 1 }")?;
+    let (host, node) = (&loops.host, &loops.node);
     ensure!(demo.serving()?.contains(&node.node_id), "the guestbook does not run on {}", node.operator);
 
     let mut visitor = Client::new(&node.edge, &demo.said.app.host);

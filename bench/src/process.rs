@@ -12,9 +12,13 @@ pub(crate) fn resident_kib(node: &Node) -> anyhow::Result<f64> {
     Ok(line.trim().trim_end_matches("kB").trim().parse()?)
 }
 
-/// Seconds of CPU so far: fields 14 and 15, counted behind the name, which may hold spaces.
 pub(crate) fn cpu_s(node: &Node) -> anyhow::Result<f64> {
-    let stat = std::fs::read_to_string(format!("/proc/{}/stat", node.pid))?;
+    process_cpu_s(node.pid)
+}
+
+/// Seconds of CPU so far: fields 14 and 15, counted behind the name, which may hold spaces.
+pub(crate) fn process_cpu_s(pid: u32) -> anyhow::Result<f64> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
     let (_, behind) = stat.rsplit_once(')').context("no name")?;
     let fields: Vec<_> = behind.split_whitespace().collect();
     let field = |number: usize| -> anyhow::Result<f64> { Ok(fields.get(number - 3).context("too short")?.parse()?) };
@@ -23,10 +27,15 @@ pub(crate) fn cpu_s(node: &Node) -> anyhow::Result<f64> {
 
 /// Frames sent to other nodes so far.
 pub(crate) async fn frames_out(node: &Node) -> anyhow::Result<f64> {
+    metric(node, "bocage_frames_out").await
+}
+
+/// The sum of a metric over its labels.
+pub(crate) async fn metric(node: &Node, name: &str) -> anyhow::Result<f64> {
     let answer = Client::new(&node.control, &node.control).get("/metrics").await?;
     anyhow::ensure!(answer.status().is_success(), "/metrics: {}", answer.status());
     let text = std::str::from_utf8(answer.body())?;
-    let lines = text.lines().filter(|line| line.starts_with("bocage_frames_out"));
+    let lines = text.lines().filter(|line| line.starts_with(name));
     let numbers = lines.filter_map(|line| line.rsplit_once(' ')?.1.parse::<f64>().ok());
     Ok(numbers.sum())
 }

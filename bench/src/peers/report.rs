@@ -1,0 +1,109 @@
+//! The comparison's table. Each value is the median of the rounds.
+use std::{collections::BTreeSet, fmt};
+
+use serde::Serialize;
+
+#[derive(Default, Serialize)]
+pub(crate) struct Report {
+    pub(super) rows: Vec<Row>,
+    pub(super) missing: BTreeSet<&'static str>,
+}
+
+#[derive(Serialize)]
+pub(super) struct Row {
+    load: String,
+    bocage: Sample,
+    peer_name: &'static str,
+    peer: Option<Sample>,
+    /// Taken within each round, because the machine's speed drifts.
+    cpu_ratio: Option<f64>,
+    target: Option<f64>,
+}
+
+#[derive(Clone, Copy, Serialize)]
+pub(super) struct Sample {
+    /// Per operation, over all server processes.
+    pub(super) cpu_us: f64,
+    pub(super) per_second: f64,
+    pub(super) p99_ms: f64,
+}
+
+impl Row {
+    pub(super) fn new(
+        load: &str,
+        peer_name: &'static str,
+        target: Option<f64>,
+        ours: &[Sample],
+        theirs: Option<&[Sample]>,
+    ) -> Self {
+        let cpu_ratio = theirs.map(|theirs| median(ours.iter().zip(theirs).map(|(a, b)| a.cpu_us / b.cpu_us)));
+        Self {
+            load: load.into(),
+            bocage: Sample::median(ours),
+            peer_name,
+            peer: theirs.map(Sample::median),
+            cpu_ratio,
+            target,
+        }
+    }
+}
+
+impl Sample {
+    fn median(rounds: &[Self]) -> Self {
+        let of = |field: fn(&Self) -> f64| median(rounds.iter().map(field));
+        Self { cpu_us: of(|it| it.cpu_us), per_second: of(|it| it.per_second), p99_ms: of(|it| it.p99_ms) }
+    }
+}
+
+fn median(values: impl Iterator<Item = f64>) -> f64 {
+    let mut values: Vec<_> = values.collect();
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+impl Report {
+    pub(crate) fn misses_a_target(&self) -> bool {
+        self.rows.iter().filter_map(|row| row.cpu_ratio.zip(row.target)).any(|(ratio, target)| ratio > target)
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "| Load | Peer | CPU, µs | CPU ratio | Target | Per second | p99, ms |\n{}|", "|---".repeat(7))?;
+        let show = |value: Option<f64>, digits: usize| value.map_or("-".into(), |it| format!("{it:.digits$}"));
+        for row in &self.rows {
+            let pair = |field: fn(Sample) -> f64, digits| {
+                [Some(row.bocage), row.peer].map(|sample| show(sample.map(field), digits)).join(" / ")
+            };
+            let cells = [
+                pair(|it| it.cpu_us, 0),
+                show(row.cpu_ratio, 2),
+                show(row.target, 1),
+                pair(|it| it.per_second, 0),
+                pair(|it| it.p99_ms, 1),
+            ];
+            writeln!(f, "| {} | {} | {} |", row.load, row.peer_name, cells.join(" | "))?;
+        }
+        write!(f, "\nPairs are Bocage / peer.")?;
+        self.missing.iter().try_for_each(|program| write!(f, "\nNot compared: {program} is not on the PATH."))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ratios_pair_the_rounds_and_a_missing_peer_is_named() {
+        let rounds = |cpu: [f64; 3]| cpu.map(|cpu_us| Sample { cpu_us, per_second: 7.0, p99_ms: 1.5 });
+        let (ours, theirs) = (rounds([10.0, 20.0, 90.0]), rounds([5.0, 40.0, 45.0]));
+        let mut report =
+            Report { rows: vec![Row::new("put", "etcd", Some(1.0), &ours, None)], missing: ["etcd"].into() };
+        assert!(!report.misses_a_target());
+        report.rows.push(Row::new("file", "nginx", Some(1.5), &ours, Some(&theirs)));
+        assert!(report.misses_a_target());
+        for text in ["| put | etcd | 20 / - | - |", "| 20 / 40 | 2.00 | 1.5 | 7 / 7 | 1.5 / 1.5 |", "etcd is not on"] {
+            assert!(report.to_string().contains(text), "{report}");
+        }
+    }
+}
