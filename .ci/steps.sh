@@ -8,6 +8,8 @@ cache=$(realpath "$cache")
 own_build=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # Never the caller's target directory: cargo would take one checkout's artefacts for the other's.
 export CARGO_TARGET_DIR="$cache/target" BOCAGE_CACHE="$cache" CARGO_TERM_PROGRESS_WHEN=never CI=true
+# Both cost a full build more than they save a partial one. Dependencies never have them, so those stay reusable.
+export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
 # Cargo never deletes outdated artefacts, so the directory is emptied past this size.
 target_gib_max=40
 
@@ -105,7 +107,7 @@ pip_install() {
 # counted COMMAND...: runs tests, and fails if none ran.
 counted() {
     local log="$CARGO_TARGET_DIR/ci-tests.log"
-    "$@" 2>&1 | tee "$log"
+    "$@" 2>&1 | tee "$log" || return
     awk '/^test result: / { passed += $4; ignored += $8 }
          END { printf "%d tests passed, %d ignored\n", passed, ignored; exit passed == 0 }' "$log"
 }

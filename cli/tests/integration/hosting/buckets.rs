@@ -17,7 +17,7 @@ use super::{
 };
 use crate::common::nodes::within;
 
-const CREATE: &str = "bocage bucket create photos -o json >photos.json";
+pub(super) const CREATE: &str = "bocage bucket create photos -o json >photos.json";
 const CLIENTS: &str =
     "export AWS_EC2_METADATA_DISABLED=true AWS_MAX_ATTEMPTS=10 no_proxy='*' PYTHONPATH=$ROOT/cli/tests/buckets";
 
@@ -26,8 +26,20 @@ impl Cluster {
         self.sh(&format!("{CLIENTS}; /usr/bin/python3 -B {arguments}"))
     }
 
-    fn workload(&self, name: &str, node: usize) -> String {
+    pub(super) fn workload(&self, name: &str, node: usize) -> String {
         self.python(&format!("-m load {name} http://{}", self.field(node, "edge")))
+    }
+
+    /// Uploads until the file `stop` exists.
+    pub(super) fn write_objects(&self, node: usize) -> Process {
+        self.write("acknowledged", "");
+        let edge = self.field(node, "edge");
+        let script = format!("{CLIENTS}; exec /usr/bin/python3 -Bm load write http://{edge} >acknowledged");
+        Process(self.shell(&script).spawn().unwrap())
+    }
+
+    pub(super) fn acknowledged_objects(&self) -> usize {
+        fs::read_to_string(self.demo.person.path("acknowledged")).unwrap().lines().count()
     }
 
     /// The S3 error code, or 200, for listing `photos` with the key in this file.
@@ -37,7 +49,7 @@ impl Cluster {
     }
 
     /// Waits for three complete copies of `photos` that pass the check, and returns their nodes.
-    fn await_replicas(&self, check: impl Fn(usize, &Value) -> bool) -> Vec<usize> {
+    pub(super) fn await_replicas(&self, check: impl Fn(usize, &Value) -> bool) -> Vec<usize> {
         let mut nodes = Vec::new();
         within(PATIENCE * 2, "the bucket has three complete copies", || {
             sleep(Duration::from_millis(300));
@@ -49,11 +61,6 @@ impl Cluster {
             replicas.len() == 3 && nodes.len() == 3
         });
         nodes
-    }
-
-    fn destroy(&self, node: usize) {
-        self.burn(node);
-        fs::remove_dir_all(self.dir(node).join("buckets")).unwrap();
     }
 
     /// Flips a bit in each of the node's packs.
@@ -107,19 +114,16 @@ fn no_acknowledged_object_is_lost_with_two_nodes_flipped_bits_and_a_drain() {
     let (founders, first) = (mesh.await_replicas(|_, _| true), mesh.host_of("photos"));
     let edge = mesh.nodes().find(|node| !founders.contains(node)).unwrap();
     let others: Vec<_> = founders.into_iter().filter(|node| *node != first).collect();
-    mesh.write("acknowledged", "");
-    let write =
-        format!("{CLIENTS}; exec /usr/bin/python3 -Bm load write http://{} >acknowledged", mesh.field(edge, "edge"));
-    let mut writer = Process(mesh.shell(&write).spawn().unwrap());
-    let count = || fs::read_to_string(mesh.demo.person.path("acknowledged")).unwrap().lines().count();
+    let mut writer = mesh.write_objects(edge);
+    let count = || mesh.acknowledged_objects();
     for lost in [first, others[0]] {
         let before = count();
         within(PATIENCE, "writes are acknowledged", || count() > before + 20);
-        mesh.destroy(lost);
+        mesh.burn(lost);
         mesh.await_replicas(|node, _| node != lost);
     }
     mesh.sh(&format!("bocage node drain --dir {}", mesh.field(others[1], "dir")));
-    mesh.destroy(others[1]);
+    mesh.burn(others[1]);
     mesh.write("stop", "");
     assert!(writer.0.wait().unwrap().success());
     let holders = mesh.await_replicas(|node, _| node != others[1]);
@@ -217,10 +221,7 @@ fn containers_and_components_reach_their_attached_bucket() {
 fn an_object_of_five_gibibytes_round_trips() {
     let mesh = Cluster::start(3);
     mesh.sh(CREATE);
-    let anonymous_kib = |node| {
-        let status = fs::read_to_string(format!("/proc/{}/status", mesh.pid(node, DAEMON))).unwrap();
-        status.split_once("RssAnon:").unwrap().1.split_whitespace().next().unwrap().parse::<u64>().unwrap()
-    };
+    let anonymous_kib = |node| mesh.process_status(node, DAEMON, "RssAnon:");
     let (before, growth) = ([0, 1, 2].map(anonymous_kib), [0; 3].map(AtomicU64::new));
     let sample = |node: usize| _ = growth[node].fetch_max(anonymous_kib(node).saturating_sub(before[node]), Relaxed);
     under_load(3, sample, || mesh.workload("large", mesh.host_of("photos")));

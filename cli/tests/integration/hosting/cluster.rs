@@ -167,6 +167,12 @@ impl Cluster {
         self.record()["nodes"][node][process].as_u64().expect("the demo runs containers")
     }
 
+    /// A number from `/proc/PID/status`.
+    pub(super) fn process_status(&self, node: usize, process: &str, field: &str) -> u64 {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid(node, process))).unwrap();
+        status.split_once(field).unwrap().1.split_whitespace().next().unwrap().parse().unwrap()
+    }
+
     pub(super) fn signal(&self, signal: &str, nodes: &[usize], processes: &[&str]) {
         let pids: Vec<_> = nodes.iter().flat_map(|node| processes.iter().map(|it| self.pid(*node, it))).collect();
         run(Command::new("kill").args(["-s", signal]).args(pids.iter().map(u64::to_string)));
@@ -182,7 +188,7 @@ impl Cluster {
         bocage_container::clean(self.dir(node).join("runner")).unwrap();
         run(Command::new("rm")
             .arg("-rf")
-            .args(["disk", "content", "blobs", "volumes", "runner"])
+            .args(["disk", "content", "blobs", "buckets", "volumes", "runner"])
             .current_dir(self.dir(node)));
     }
 

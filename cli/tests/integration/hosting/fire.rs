@@ -15,9 +15,9 @@ use super::{
 };
 use crate::common::nodes::within;
 
-const STORES: [&str; 3] = ["delete", "wal", "postgres"];
+pub(super) const STORES: [&str; 3] = ["delete", "wal", "postgres"];
 const FAULTS: [Fault; 4] = [Fault::Fire, Fault::Partition, Fault::Pause, Fault::Blackout];
-const MACHINE: &[&str] = &[RUNNER, DAEMON];
+pub(super) const MACHINE: &[&str] = &[RUNNER, DAEMON];
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {
@@ -28,15 +28,15 @@ enum Fault {
     Blackout,
 }
 
-struct Ledger {
-    mesh: Cluster,
+pub(super) struct Ledger {
+    pub(super) mesh: Cluster,
     host: String,
     next: AtomicUsize,
-    acknowledged: [Mutex<BTreeSet<usize>>; 3],
+    pub(super) acknowledged: [Mutex<BTreeSet<usize>>; 3],
 }
 
 impl Ledger {
-    fn deploy(nodes: usize) -> Self {
+    pub(super) fn deploy(nodes: usize) -> Self {
         let (python, postgres) = (image("python"), image("postgres"));
         let mesh = Cluster::start(nodes);
         mesh.write(
@@ -63,7 +63,7 @@ volumes: {{sqlite: , postgres: }}"
         Self { mesh, host, next: AtomicUsize::new(1), acknowledged: Default::default() }
     }
 
-    fn insert(&self, node: usize, store: usize) -> bool {
+    pub(super) fn insert(&self, node: usize, store: usize) -> bool {
         let row = self.next.fetch_add(1, Ordering::Relaxed);
         let result = self.mesh.request(node, &self.host, &format!("POST /{}/{row}", STORES[store]), 5);
         result.is_ok() && self.acknowledged[store].lock().unwrap().insert(row)
@@ -82,7 +82,7 @@ volumes: {{sqlite: , postgres: }}"
         true
     }
 
-    fn await_commits(&self, node: usize) {
+    pub(super) fn await_commits(&self, node: usize) {
         for store in 0..STORES.len() {
             within(PATIENCE, "a commit is acknowledged", || self.insert(node, store));
         }
@@ -127,10 +127,14 @@ volumes: {{sqlite: , postgres: }}"
                 within(PATIENCE, "the old writer's edge answers", || self.check(writer, 2, 5));
             },
         );
+        self.verify(other);
+    }
+
+    pub(super) fn verify(&self, node: usize) {
         for store in 0..STORES.len() {
-            within(PATIENCE, "the database is intact", || self.check(other, store, 60));
+            within(PATIENCE, "the database is intact", || self.check(node, store, 60));
         }
-        mesh.sh("bocage exec ledger -s db -- pg_amcheck --install-missing --heapallindexed");
+        self.mesh.sh("bocage exec ledger -s db -- pg_amcheck --install-missing --heapallindexed");
     }
 }
 

@@ -8,6 +8,7 @@ mod events;
 mod fire;
 mod heavy;
 mod sites;
+mod soak;
 mod tls;
 mod volumes;
 
