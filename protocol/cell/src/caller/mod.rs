@@ -29,6 +29,10 @@ const CELLS_MAX: usize = 8_192;
 const ATTEMPT_MAX: Duration = Duration::from_secs(2);
 /// Wait before asking again when nobody leads; an election takes longer, but its end is noticed by `Located`.
 const NOBODY_LEADS: Duration = Duration::from_millis(50);
+/// Wait after a replica's queue was full. It doubles with each attempt.
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+/// The longest wait after a replica's queue was full.
+const BACKOFF_MAX: Duration = Duration::from_millis(320);
 /// Hints followed without a wait; more, and two replicas point at each other.
 const HOPS_MAX: u32 = 3;
 /// A node whose link broke so lately is asked only if there is nobody else: followers go on naming a dead leader until they
@@ -172,6 +176,14 @@ struct Call {
     told: Vec<NodeId>,
     /// When to try again.
     retry_at: Instant,
+}
+
+impl Call {
+    /// When to retry after a full queue, unless the deadline comes first.
+    fn after_backoff(&self, now: Now) -> Option<Instant> {
+        let backoff = BACKOFF_MIN * 2_u32.saturating_pow(self.attempts.saturating_sub(1));
+        Some(now.instant + backoff.min(BACKOFF_MAX)).filter(|at| *at < self.context.deadline)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -344,6 +356,14 @@ impl Caller {
                     located.leader = Some(from);
                 }
                 self.finish(id, Ok(answer));
+            }
+            // This is always a queue, which drains. A full state is the outcome of a committed entry.
+            Reached::No(Refusal { code: Code::Full, certainty: Certainty::Definite, .. })
+                if let Some(retry_at) = call.after_backoff(now) =>
+            {
+                let Some(call) = self.calls.get_mut(&id).filter(|call| call.asked == Some(from)) else { return };
+                (call.asked, call.retry_at) = (None, retry_at);
+                self.arm(id);
             }
             Reached::No(refusal) if refusal.certainty == Certainty::Definite => {
                 let may_be_done = call.open && matches!(call.what, What::Submit(_));

@@ -217,7 +217,7 @@ fn a_no_is_not_for_certain_while_an_earlier_attempt_is_open() {
         } else {
             sent_to(&step(&mut caller, at(10), Input::PeerDown(node(1))))
         };
-        let no = Reached::No(Refusal::definite(Code::Full, "too many proposals wait in this cell"));
+        let no = Reached::No(Refusal::definite(Code::Invalid, "the command is too large"));
         let outputs = step(&mut caller, at(11), outcome(next.unwrap(), no));
         let [Output::Done { result: Err(refusal), .. }] = &outputs[..] else { panic!("{outputs:?}") };
         assert_eq!(refusal.certainty, certainty, "the first one answered: {answers}");
@@ -232,7 +232,7 @@ fn a_no_is_not_for_certain_after_an_attempt_of_unknown_fate() {
     let unknown = Reached::No(Refusal::indefinite(Code::Unreachable, "it leads no more"));
     assert_eq!(step(&mut caller, at(10), outcome(node(1), unknown)), []);
     let (now, again) = timeout(&mut caller);
-    let no = Reached::No(Refusal::definite(Code::Full, "too many proposals wait in this cell"));
+    let no = Reached::No(Refusal::definite(Code::Invalid, "the command is too large"));
     let outputs = step(&mut caller, now, outcome(sent_to(&again).expect("it is tried again"), no));
     let [Output::Done { result: Err(refusal), .. }] = &outputs[..] else { panic!("{outputs:?}") };
     assert_eq!(refusal.certainty, Certainty::Indefinite);
@@ -253,4 +253,19 @@ fn where_a_line_is_kept_is_remembered_until_it_is_called() {
     let mut caller = Caller::new(node(0), 0);
     assert_eq!(step(&mut caller, at(0), Input::Kept { cell: cell(), node: node(2) }), []);
     assert_eq!(sent_to(&step(&mut caller, at(10), submit(5_000))), Some(node(2)));
+}
+
+#[test]
+fn a_full_queue_is_retried_at_the_leader_with_backoff_until_the_deadline() {
+    let mut caller = Caller::new(node(0), 0);
+    call(&mut caller, at(0), Some(node(1)), 1_000);
+    let full = Refusal::definite(Code::Full, "too many pending proposals in this cell");
+    let refuse = |caller: &mut Caller, ms| step(caller, at(ms), outcome(node(1), Reached::No(full.clone())));
+    for (refused, retried) in [(0, 20), (20, 60), (60, 140), (140, 300), (300, 620), (620, 940)] {
+        assert_eq!(refuse(&mut caller, refused), []);
+        let (now, outputs) = timeout(&mut caller);
+        assert_eq!((now.instant, sent_to(&outputs)), (at(retried).instant, Some(node(1))));
+    }
+    let done = Output::Done { owner: Owner::Person(RequestId(7)), result: Err(full.clone()) };
+    assert_eq!(refuse(&mut caller, 940), [done]);
 }
