@@ -22,6 +22,8 @@ use super::{
 use crate::common::{nodes::within, root};
 
 const KEY_WRITERS: usize = 4;
+/// About twice what a process holds under this load.
+const LEAKING_DESCRIPTORS: usize = 128;
 
 /// The component's side. Each write sets a new key, to a value whose length depends on the key.
 struct Keys<'a> {
@@ -55,6 +57,7 @@ fn report(mesh: &Cluster, began: Instant) {
     for node in mesh.nodes() {
         let [daemon, runner] = [DAEMON, RUNNER].map(|process| {
             let descriptors = fs::read_dir(format!("/proc/{}/fd", mesh.pid(node, process))).unwrap().count();
+            assert!(descriptors < LEAKING_DESCRIPTORS, "a process of node {node} holds {descriptors} descriptors");
             let [kib, threads] = ["RssAnon:", "Threads:"].map(|field| mesh.process_status(node, process, field));
             format!("{} MiB, {descriptors} fds, {threads} threads", kib >> 10)
         });
