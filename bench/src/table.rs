@@ -27,6 +27,13 @@ pub(crate) fn count(count: usize) -> f64 {
     u32::try_from(count).map_or(f64::INFINITY, f64::from)
 }
 
+/// Infinite if there are no values.
+pub(crate) fn median(values: impl Iterator<Item = f64>) -> f64 {
+    let mut values: Vec<_> = values.collect();
+    values.sort_by(f64::total_cmp);
+    values.get(values.len() / 2).copied().unwrap_or(f64::INFINITY)
+}
+
 impl Figure {
     /// Held by its worst run.
     pub(crate) fn worst(name: &str, unit: &'static str, at_most: f64, runs: Vec<f64>) -> Self {
@@ -39,11 +46,10 @@ impl Figure {
     }
 
     fn value(&self, counts: Counts) -> f64 {
-        let mut sorted = self.runs.clone();
-        sorted.sort_by(f64::total_cmp);
+        let runs = self.runs.iter().copied();
         match counts {
-            Counts::Worst => sorted.last().copied().unwrap_or(f64::INFINITY),
-            Counts::Median => sorted.get(sorted.len() / 2).copied().unwrap_or(f64::INFINITY),
+            Counts::Worst => runs.max_by(f64::total_cmp).unwrap_or(f64::INFINITY),
+            Counts::Median => median(runs),
         }
     }
 

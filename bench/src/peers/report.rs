@@ -3,6 +3,8 @@ use std::{collections::BTreeSet, fmt};
 
 use serde::Serialize;
 
+use crate::table::median;
+
 #[derive(Default, Serialize)]
 pub(crate) struct Report {
     pub(super) rows: Vec<Row>,
@@ -53,12 +55,6 @@ impl Sample {
         let of = |field: fn(&Self) -> f64| median(rounds.iter().map(field));
         Self { cpu_us: of(|it| it.cpu_us), per_second: of(|it| it.per_second), p99_ms: of(|it| it.p99_ms) }
     }
-}
-
-fn median(values: impl Iterator<Item = f64>) -> f64 {
-    let mut values: Vec<_> = values.collect();
-    values.sort_by(f64::total_cmp);
-    values[values.len() / 2]
 }
 
 impl Report {
