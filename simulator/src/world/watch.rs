@@ -6,7 +6,7 @@ use bocage_protocol::{
     command::{Command, DrainStage, Reply},
     id::RequestId,
     notice::Notice,
-    refusal::Refusal,
+    refusal::{Code, Refusal},
 };
 
 use super::{
@@ -39,6 +39,8 @@ const AGREED_EVERY: u64 = 5 * SECOND;
 pub(super) const ASK_MAX: Duration = Duration::from_secs(5);
 /// The last reading of an app is tried so often.
 const READ_AGAIN: u64 = 500 * MILLI;
+/// A node that the app has left may not read it. Waiting does not help, so another node is drawn after this.
+const READ_ELSEWHERE: u64 = 10 * MILLI;
 /// After the clients' last operation began, what is still under way has so long to end; then they go.
 const PATIENCE: u64 = 5 * SECOND;
 /// So long after that no command of theirs can take effect any more, and what is there is read.
@@ -533,8 +535,13 @@ impl World {
         self.queue.push(self.at + after, WORLD, Event::Beat(Beat::Read { app }));
     }
 
+    fn read_failed(&mut self, app: u32, result: &Result<Reply, Refusal>) {
+        let has_left = matches!(result, Err(Refusal { code: Code::Unauthorised, .. }));
+        self.read_later(app, if has_left { READ_ELSEWHERE } else { READ_AGAIN });
+    }
+
     pub(super) fn counter_read(&mut self, app: u32, result: Result<Reply, Refusal>) {
-        let Ok(Reply::Answered(Answered { answers, .. })) = result else { return self.read_later(app, READ_AGAIN) };
+        let Ok(Reply::Answered(Answered { answers, .. })) = result else { return self.read_failed(app, &result) };
         if let Some(Answer::Value(value)) = answers.first() {
             let value = value.as_ref().map_or(Some(0), |value| number(&value.value));
             self.apps[app as usize].counter = value;
@@ -543,7 +550,7 @@ impl World {
     }
 
     pub(super) fn keys_read(&mut self, app: u32, result: Result<Reply, Refusal>) {
-        let Ok(Reply::Answered(Answered { answers, .. })) = result else { return self.read_later(app, READ_AGAIN) };
+        let Ok(Reply::Answered(Answered { answers, .. })) = result else { return self.read_failed(app, &result) };
         let Some(Answer::Keys { keys, more }) = answers.into_iter().next() else {
             return self.read_later(app, READ_AGAIN);
         };
