@@ -8,7 +8,7 @@ cache=$(realpath "$cache")
 own_build=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # Never the caller's target directory: cargo would take one checkout's artefacts for the other's.
 export CARGO_TARGET_DIR="$cache/target" BOCAGE_CACHE="$cache" CARGO_TERM_PROGRESS_WHEN=never CI=true
-# Both cost a full build more than they save a partial one. Dependencies never have them, so those stay reusable.
+# Incremental state and debug info slow a full build. Dependencies never have them, so those stay reusable.
 export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_RELEASE_DEBUG=false
 # Cargo never deletes outdated artefacts, so the directory is emptied past this size.
 target_gib_max=40
