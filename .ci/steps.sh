@@ -104,10 +104,14 @@ pip_install() {
     "$python_bin/python" -m pip install --quiet --disable-pip-version-check "$@"
 }
 
-# counted COMMAND...: runs tests, and fails if none ran.
+# counted COMMAND...: runs tests, and fails if none ran. It repeats failures last, where a truncated log keeps them.
 counted() {
-    local log="$CARGO_TARGET_DIR/ci-tests.log"
-    "$@" 2>&1 | tee "$log" || return
+    local log="$CARGO_TARGET_DIR/ci-tests.log" status=0
+    "$@" 2>&1 | tee "$log" || status=$?
+    if ((status != 0)); then
+        sed -n '/^failures:$/,/^test result: /p' "$log" | grep -A 15 ' panicked at ' || true
+        return "$status"
+    fi
     awk '/^test result: / { passed += $4; ignored += $8 }
          END { printf "%d tests passed, %d ignored\n", passed, ignored; exit passed == 0 }' "$log"
 }
