@@ -269,3 +269,14 @@ fn a_full_queue_is_retried_at_the_leader_with_backoff_until_the_deadline() {
     let done = Output::Done { owner: Owner::Person(RequestId(7)), result: Err(full.clone()) };
     assert_eq!(refuse(&mut caller, 940), [done]);
 }
+
+#[test]
+fn a_full_queue_at_the_deadline_is_indefinite_after_an_attempt_of_unknown_outcome() {
+    let mut caller = Caller::new(node(0), 0);
+    call(&mut caller, at(0), Some(node(1)), 1_000);
+    let next = sent_to(&step(&mut caller, at(10), Input::PeerDown(node(1)))).unwrap();
+    let full = Reached::No(Refusal::definite(Code::Full, "too many pending proposals in this cell"));
+    let outputs = step(&mut caller, at(990), outcome(next, full));
+    let [Output::Done { result: Err(refusal), .. }] = &outputs[..] else { panic!("{outputs:?}") };
+    assert_eq!((refusal.code, refusal.certainty), (Code::Full, Certainty::Indefinite));
+}
