@@ -134,7 +134,10 @@ impl Watch {
             return Some(Ok(()));
         }
 
-        if let Some(failure) = status.last_failure.as_ref().filter(|_| !matches!(goal, Goal::AtHome(_))) {
+        // A host records a failure first, and then reports whether the previous release still serves.
+        let is_reported = !failed.is_empty() || !compiling.iter().any(|it| it.serves());
+        if let Some(failure) = status.last_failure.as_ref().filter(|_| is_reported && !matches!(goal, Goal::AtHome(_)))
+        {
             return Some(Err(failure.clone()));
         }
         let (is_rejected, place_max) = match goal {
@@ -176,13 +179,13 @@ fn operators(instances: &[&Instance]) -> String {
     instances.iter().map(|it| it.operator.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-/// After a change of secrets: waits until the running containers, if any, have restarted with them.
+/// After a change of secrets: waits until the running or parked containers, if any, have restarted with them.
 pub(crate) async fn until_restarted(control: &Control, cell: CellId) -> Result<(), Failure> {
     let began = Instant::now();
     loop {
         let status = poll(control, cell).await?;
         let mut waiting = Vec::new();
-        for it in status.instances.iter().filter(|it| status.kind == "container" && it.state == "running") {
+        for it in status.instances.iter().filter(|it| status.kind == "container" && it.serves()) {
             if control.probe(&format!("{}/settled", crate::hosts::prefix(cell, &it.node_id))).await != Some(true) {
                 waiting.push(it);
             }
@@ -217,13 +220,17 @@ mod tests {
             "node_id": "", "operator": "alder", "jurisdiction": "FR", "site": "", "generation": 1, "why": ""}])
     }
 
+    fn status(instances: &Value) -> AppStatus {
+        let status = json!({"app": "shop", "cells": [], "instances": instances, "releases": [],
+            "secrets": [], "scale_min": 1, "scale_max": 20});
+        serde_json::from_value(status).unwrap()
+    }
+
     /// Polls once per simulated second. Returns the last second, the result and the progress lines.
     fn run(goal: Goal, instances: impl Fn(u64) -> Value) -> (u64, Result<(), String>, Vec<String>) {
         let (mut watch, mut lines) = (Watch::default(), Vec::new());
         for second in 0..3_600 {
-            let status = json!({"app": "shop", "cells": [], "instances": instances(second), "releases": [],
-                "secrets": [], "scale_min": 1, "scale_max": 20});
-            let status = serde_json::from_value(status).unwrap();
+            let status = status(&instances(second));
             if let Some(result) = watch.observe(goal, &status, Duration::from_secs(second), |line| lines.push(line)) {
                 return (second, result, lines);
             }
@@ -275,6 +282,22 @@ mod tests {
         };
         assert_eq!(run(Goal::Release(2), instances).1, Err("trap".to_owned()));
         assert_eq!(run(Goal::Restart(2), instances).1, Ok(()));
+    }
+
+    #[test]
+    fn a_recorded_failure_ends_the_wait_once_the_host_has_reported_what_serves() {
+        for (state, release, reason, ends) in [
+            ("parked", Some(1), None, false),
+            ("running", Some(1), None, false),
+            ("running", Some(1), Some("exited"), true),
+            ("failed", None, Some("exited"), true),
+            ("starting", None, None, true),
+        ] {
+            let mut status = status(&instance(1, state, release, reason));
+            status.last_failure = Some("exited\nlog".to_owned());
+            let result = Watch::default().observe(Goal::Release(2), &status, Duration::ZERO, drop);
+            assert_eq!(result, status.last_failure.filter(|_| ends).map(Err), "{state}, {reason:?}");
+        }
     }
 
     #[test]

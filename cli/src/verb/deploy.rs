@@ -319,7 +319,7 @@ pub(super) async fn until_serving(
     let Some(why) = failure else { return Ok(status) };
     let (why, log) = why.split_at(why.find('\n').unwrap_or(why.len()));
     let mut what = format!("release {release} is committed, but no instance of {} runs it: {why}", status.app);
-    if let Some(before) = status.instances.iter().filter(|it| it.state == "running").find_map(|it| it.release) {
+    if let Some(before) = status.instances.iter().filter(|it| it.serves()).find_map(|it| it.release) {
         let _ = write!(what, "; release {before} is still serving");
     }
     Err(Failure::new(Exit::Partial, "not-running", what + &say::printable(log))

@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, str::FromStr};
 
+use bocage_container::ServiceStatus;
 use bocage_protocol::id::CellId;
 use bytes::Bytes;
 use clap::Args;
@@ -64,8 +65,10 @@ impl Proxy {
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
         let node = hosts::of_container(&control, cell, self.instance).await?;
-        if let Some(wanted) = &self.ports.service {
-            let services: Vec<bocage_container::ServiceStatus> = control.get(&format!("{node}/services")).await?;
+        // A parked app lists no services, so its first connection reports a wrong name.
+        if let Some(wanted) = &self.ports.service
+            && let Some(services) = control.probe::<Vec<ServiceStatus>>(&format!("{node}/services")).await
+        {
             let names: Vec<_> = services.into_iter().map(|service| service.name).collect();
             if !names.contains(wanted) {
                 return Err(Failure::new(

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use super::{
     Host,
     activator::{Activator, InUse},
+    launch::pod_name,
     lock,
     pod::Pod,
     supervisor::Supervisor,
@@ -128,12 +129,14 @@ impl Instances {
         lock(&self.slots).contains_key(&instance)
     }
 
-    /// Whether the pod that serves is the one last ordered, with at least this generation of secrets.
+    /// Whether the pod last ordered, with at least this generation of secrets, serves or has been parked since.
     pub(crate) fn is_settled(&self, instance: InstanceId, secrets: u64) -> bool {
-        lock(&self.slots).get(&instance).is_some_and(|slot| {
+        // An instance that was parked when the daemon started has no slot.
+        let is_parked = lock(&self.activators).get(&instance).is_some_and(|it| it.is_parked());
+        lock(&self.slots).get(&instance).map_or(is_parked, |slot| {
             let wanted = slot.wanted.borrow();
-            wanted.start.secrets.key_generation >= secrets
-                && matches!(&*slot.serving.borrow(), Serving::Pod(pod) if pod.name == super::launch::pod_name(&wanted.start))
+            let serves = matches!(&*slot.serving.borrow(), Serving::Pod(pod) if pod.name == pod_name(&wanted.start));
+            wanted.start.secrets.key_generation >= secrets && (serves || wanted.is_parked)
         })
     }
 

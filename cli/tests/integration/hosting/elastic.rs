@@ -157,7 +157,7 @@ fn requests_sessions_and_jobs_wake_a_parked_container() {
         mesh.write("compose.yaml", format!("name: shop\nservices: {{web: {{{service}}}}}\nvolumes: {{data: {{}}}}\nx-bocage: {{scale: {{min: 0, cooldown: 2s}}, cron: [{cron}]}}"));
         "bocage deploy"
     };
-    let serve = "echo up >/www/index.html; exec httpd -f -h /www";
+    let serve = "test x$$TOKEN != xbad || exit 4; echo up >/www/index.html; exec httpd -f -h /www";
     let host = &mesh.live(deploy(serve, "", ""));
     let parked = || {
         let holder = await_parked(mesh);
@@ -170,7 +170,11 @@ fn requests_sessions_and_jobs_wake_a_parked_container() {
     assert_eq!(timed("container wake", || mesh.get(holder, host, "/")).unwrap(), "up");
     parked();
     assert_eq!(mesh.sh("bocage exec shop -- sh -c 'sleep 4; echo still here'"), "still here\n");
-    let _proxy = Process(mesh.shell("exec bocage -q proxy shop 1080:80 >proxy.log").spawn().unwrap());
+    parked();
+    mesh.tries("printf bad | bocage secrets set shop TOKEN").failed(7, &["did not restart", "status 4"]);
+    mesh.sh("bocage secrets unset shop TOKEN");
+    parked();
+    let _proxy = Process(mesh.shell("exec bocage -q proxy shop 1080:web:80 >proxy.log").spawn().unwrap());
     eventually("the proxy listens", || TcpStream::connect("127.0.0.1:1080").is_ok());
     parked();
     assert_eq!(mesh.sh("curl -sf http://127.0.0.1:1080/"), "up\n");
