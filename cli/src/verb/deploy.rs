@@ -34,7 +34,7 @@ use crate::{
     target::Target,
     tenant::Tenant,
     upload::Content,
-    verb::domains::report,
+    verb::{domains::report, rollback},
 };
 
 /// An app's first response may be slow on a node that is busy compiling.
@@ -86,7 +86,7 @@ impl Deploy {
             let account = super::bucket::Account { control: &control, tenant: &tenant };
             Box::pin(super::bucket::attach::attach(account, &bucket, &mut package)).await?;
         }
-        let deployed = release(&control, &tenant, &package).await?;
+        let Released { deployed, previous } = release(&control, &tenant, &package).await?;
         let cell = deployed.cell.parse().expect("release gave a cell's id");
         if tenant.delegation.is_none() {
             super::secrets::merge(&control, &tenant, cell, &deployed.app, &package.secrets).await?;
@@ -99,7 +99,7 @@ impl Deploy {
         let mut live = live(&deployed, &edge);
         if !self.no_wait {
             if let Err(failure) = until_running(&control, cell, deployed.release).await {
-                return Err(roll_back(&control, &tenant, cell, deployed.release, failure).await);
+                return Err(rollback::undo(&control, &tenant, cell, deployed.release, previous, failure).await);
             }
             // A public endpoint says nothing about whether its plain edge is reachable.
             if !matches!(control.target, Target::Https(_)) {
@@ -117,24 +117,6 @@ impl Deploy {
             return Ok(());
         }
         has_its_domains(&control, &tenant, &live.app).await
-    }
-}
-
-/// Undoes a release whose containers do not start. Otherwise the next failover would start it and take the app down.
-async fn roll_back(control: &Control, tenant: &Tenant, cell: CellId, release: u64, failure: Failure) -> Failure {
-    let Ok(status) = control.app_status(cell).await else { return failure };
-    let is_current = status.releases.iter().any(|it| it.current && it.number == release);
-    let serving = status.instances.iter().filter_map(|it| it.release).max();
-    let Some(to) =
-        serving.filter(|to| is_current && *to < release && status.kind == "container" && failure.code == "not-running")
-    else {
-        return failure;
-    };
-    match control.submit(cell, &tenant.command(Some(cell), TenantAction::Rollback { to })).await {
-        Ok(applied) => {
-            failure.next(format!("fix it and deploy again; release {} is a rollback to {to}", applied.number))
-        }
-        Err(_) => failure.next(format!("make the working release current again: bocage rollback {}", status.app)),
     }
 }
 
@@ -179,8 +161,14 @@ async fn has_its_domains(control: &Control, tenant: &Tenant, app: &str) -> Resul
     Err(Failure::new(Exit::Partial, "domain-taken", what).next(next))
 }
 
+pub(crate) struct Released {
+    pub(crate) deployed: Deployed,
+    /// The release that served until now.
+    previous: Option<u64>,
+}
+
 /// Uploads the bytes and brings the tenant's signed release to the mesh.
-pub(crate) async fn release(control: &Control, tenant: &Tenant, package: &Package) -> Result<Deployed, Failure> {
+pub(crate) async fn release(control: &Control, tenant: &Tenant, package: &Package) -> Result<Released, Failure> {
     let say = control.say;
     let app = &package.manifest.app;
     let there = control.app(tenant.id(), app).await?;
@@ -193,7 +181,7 @@ pub(crate) async fn release(control: &Control, tenant: &Tenant, package: &Packag
         Ok(deployed) => {
             tell_voters(control, &deployed).await;
             say.step(format!("created cell {}", say::short(&deployed.cell)));
-            Ok(deployed)
+            Ok(Released { deployed, previous: None })
         }
         Err(taken) if taken.exit == Exit::Conflict => {
             say.step(format!("{app} already exists; waiting for this node to discover it"));
@@ -206,7 +194,7 @@ pub(crate) async fn release(control: &Control, tenant: &Tenant, package: &Packag
 }
 
 /// The next release of an app that exists.
-async fn release_to(control: &Control, tenant: &Tenant, package: &Package, there: App) -> Result<Deployed, Failure> {
+async fn release_to(control: &Control, tenant: &Tenant, package: &Package, there: App) -> Result<Released, Failure> {
     let say = control.say;
     let cell: CellId = there.cell.parse().expect("a node names cells by their ids");
     let status = control.app_status(cell).await.ok();
@@ -221,6 +209,7 @@ async fn release_to(control: &Control, tenant: &Tenant, package: &Package, there
             ));
         }
     }
+    let previous = status.as_ref().and_then(rollback::newest_served);
     let before = status.map(|status| (status.scale_min, status.scale_max));
     let action = TenantAction::Release(Box::new(package.release()));
     let command = tenant.command(Some(cell), action);
@@ -232,7 +221,7 @@ async fn release_to(control: &Control, tenant: &Tenant, package: &Package, there
     }
     super::status::tell_of_a_move(control, cell).await;
     let host = there.hosts.into_iter().next().unwrap_or_default();
-    Ok(Deployed { app: there.app, cell: there.cell, release: applied.number, host })
+    Ok(Released { deployed: Deployed { app: there.app, cell: there.cell, release: applied.number, host }, previous })
 }
 
 /// Says where the votes went, and why. The app stands whether or not a node can say so now.

@@ -1,11 +1,13 @@
 //! `bocage rollback APP`: an earlier release becomes current again, under a new number.
-use bocage_node::control::api::Release;
-use bocage_protocol::cell::TenantAction;
+use bocage_node::control::api::{AppStatus, Release};
+use bocage_protocol::{cell::TenantAction, id::CellId};
 use clap::Args;
 
 use crate::{
+    control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
+    tenant::Tenant,
 };
 
 #[derive(Debug, Args)]
@@ -67,6 +69,37 @@ fn before(releases: &[Release]) -> Option<u64> {
     let current = releases.iter().find(|release| release.current)?;
     let runs = current.rolled_back_to.unwrap_or(current.number);
     releases.iter().map(|release| release.number).filter(|number| *number < runs).max()
+}
+
+pub(super) fn newest_served(status: &AppStatus) -> Option<u64> {
+    status.instances.iter().filter_map(|it| it.release).max()
+}
+
+/// Undoes a release whose containers do not start. Otherwise the next failover would start it and take the app down.
+///
+/// `previous` served before the deploy. It is the target if no host could keep or restart an earlier release.
+pub(super) async fn undo(
+    control: &Control,
+    tenant: &Tenant,
+    cell: CellId,
+    release: u64,
+    previous: Option<u64>,
+    failure: Failure,
+) -> Failure {
+    let Ok(status) = control.app_status(cell).await else { return failure };
+    let is_current = status.releases.iter().any(|it| it.current && it.number == release);
+    let serving = newest_served(&status).or(previous);
+    let Some(to) =
+        serving.filter(|to| is_current && *to < release && status.kind == "container" && failure.code == "not-running")
+    else {
+        return failure;
+    };
+    match control.submit(cell, &tenant.command(Some(cell), TenantAction::Rollback { to })).await {
+        Ok(applied) => {
+            failure.next(format!("fix it and deploy again; release {} is a rollback to {to}", applied.number))
+        }
+        Err(_) => failure.next(format!("make the working release current again: bocage rollback {}", status.app)),
+    }
 }
 
 #[cfg(test)]

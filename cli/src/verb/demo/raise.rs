@@ -198,7 +198,7 @@ async fn place(
                 control.say.detail(failure.what);
                 tokio::time::sleep(LOOK_EVERY).await;
             }
-            result => return result,
+            result => return Ok(result?.deployed),
         }
     }
 }

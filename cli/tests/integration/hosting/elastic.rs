@@ -181,6 +181,14 @@ fn requests_sessions_and_jobs_wake_a_parked_container() {
     parked();
     mesh.tries(deploy("exit 3", "", "")).failed(7, &["is still serving"]);
 
+    // A restarted daemon has no earlier pod to fall back to.
+    let holder = parked();
+    mesh.signal("KILL", &[holder], &[DAEMON]);
+    mesh.restart(holder, &[DAEMON]);
+    parked();
+    mesh.tries(deploy("exit 3", "", "")).failed(7, &["is a rollback to 3"]);
+    mesh.await_page(holder, host, "/", "up");
+
     mesh.tries(deploy(serve, "", "{schedule: '@daily', command: ls, service: db}")).failed(2, &["no service", "web"]);
     mesh.tries(deploy(serve, "", "{schedule: '@daily', path: /, timezone: Mars/Base}")).failed(2, &["time zone"]);
     let jobs = "{name: count, schedule: '*/10 * * * * *', command: 'echo >>/data/runs; wc -l </data/runs'}, {schedule: '*/10 * * * * *', path: /}";

@@ -132,7 +132,7 @@ impl Nodes {
                 {
                     thread::sleep(LOOK_EVERY);
                 }
-                deployed => break deployed?,
+                released => break released?.deployed,
             }
         };
         let cell = deployed.cell.parse().expect("a node names cells by their ids");
