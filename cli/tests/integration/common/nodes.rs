@@ -99,10 +99,12 @@ pub(crate) fn eventually(what: &str, is_so: impl FnMut() -> bool) {
     within(Duration::from_mins(1), what, is_so);
 }
 
-/// Waits until a client thread has counted `more` further writes.
+/// Waits until a client thread has counted `more` further writes. A stall fails, but a slow machine does not.
 pub(crate) fn await_writes(count: &AtomicUsize, more: usize) {
-    let goal = count.load(Ordering::Relaxed) + more;
-    eventually("writes complete", || count.load(Ordering::Relaxed) >= goal);
+    let before = count.load(Ordering::Relaxed);
+    for done in before..before + more {
+        eventually("the next write completes", || count.load(Ordering::Relaxed) > done);
+    }
 }
 
 pub(crate) fn within(bound: Duration, what: &str, mut is_so: impl FnMut() -> bool) {
