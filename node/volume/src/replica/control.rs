@@ -3,12 +3,10 @@
 //! Every function here is deterministic, and ignores a command that does not apply.
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use bocage_raft::NUMBER_MAX;
 use minicbor::{Decode, Encode};
 
-use super::{
-    command::{Action, Change, Command, Content, Genesis, Plan, Reason, check_volumes},
-    message::NUMBER_MAX,
-};
+use super::command::{Action, Change, Command, Content, Genesis, Plan, Reason, check_volumes};
 use crate::{
     Epoch, Error, MEMBERS_MAX, NAME_BYTES_MAX, Node, Result, SNAPSHOTS_MAX, Snapshot, VOLUMES_MAX, batch::Batch,
 };

@@ -2,6 +2,7 @@
 //! encoding and are validated before each step.
 use std::collections::BTreeSet;
 
+use bocage_raft::Receiver;
 use minicbor::{Decode, Encode};
 use protobuf::ProtobufEnum;
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -12,11 +13,6 @@ use crate::{
     codec::{Data, FRAME_BYTES_MAX},
 };
 
-/// No honest index or term comes near, and sums of them cannot overflow.
-pub(super) const NUMBER_MAX: u64 = 1 << 60;
-/// With pre-vote, the term rises only when an election can be won.
-const TERM_LEAP_MAX: u64 = 1 << 20;
-const CONTEXT_BYTES_MAX: usize = 64;
 pub(super) const ENTRY_BYTES_MAX: usize = FRAME_BYTES_MAX / 2;
 
 #[derive(Clone, Debug, Encode, Decode)]
@@ -141,40 +137,22 @@ impl RaftMessage {
         }
     }
 
-    /// Raft's message, if it is plausible for a receiver with this term, last index and leader.
-    pub(super) fn admit(self, from: u64, term: u64, last: u64, leader: u64) -> Option<Message> {
-        use MessageType as Type;
-        let kind = Type::from_i32(self.kind)?;
-        let numbers = [self.term, self.log_term, self.index, self.commit, self.commit_term, self.reject_hint];
-        let terms = [1, self.log_term].into_iter().chain(self.entries.iter().map(|entry| entry.0)).chain([self.term]);
-        let is_plausible = match kind {
-            Type::MsgAppend | Type::MsgSnapshot => self.index > 0 && terms.is_sorted(),
-            Type::MsgAppendResponse => self.term > term || self.index.max(self.reject_hint) <= last,
-            Type::MsgTimeoutNow => self.term == term && from == leader,
-            Type::MsgHeartbeat
-            | Type::MsgHeartbeatResponse
-            | Type::MsgRequestVote
-            | Type::MsgRequestVoteResponse
-            | Type::MsgRequestPreVote
-            | Type::MsgRequestPreVoteResponse => true,
-            _ => false,
-        };
-        let is_bounded = numbers.iter().all(|number| *number < NUMBER_MAX)
-            && (1..=term + TERM_LEAP_MAX).contains(&self.term)
-            && self.context.0.len() <= CONTEXT_BYTES_MAX
-            && self.entries.iter().all(|entry| kind == Type::MsgAppend && entry.2.0.len() <= ENTRY_BYTES_MAX);
-        if !is_plausible || !is_bounded {
+    /// Raft's message, if it is valid. A snapshot message must be valid as the empty append that may replace it.
+    pub(super) fn admit(self, from: u64, receiver: Receiver) -> Option<Message> {
+        let kind = MessageType::from_i32(self.kind)?;
+        let is_snapshot = kind == MessageType::MsgSnapshot;
+        if self.entries.iter().any(|entry| is_snapshot || entry.2.0.len() > ENTRY_BYTES_MAX) {
             return None;
         }
-        let entries = self.entries.into_iter().zip(self.index + 1..).map(|((term, is_change, data), index)| Entry {
+        let entries = self.entries.into_iter().zip(1..).map(|((term, is_change, data), offset)| Entry {
             entry_type: if is_change { CHANGE } else { COMMAND },
             term,
-            index,
+            index: self.index.saturating_add(offset),
             data: data.0,
             ..Entry::default()
         });
-        Some(Message {
-            msg_type: kind,
+        let message = Message {
+            msg_type: if is_snapshot { MessageType::MsgAppend } else { kind },
             to: self.to,
             from,
             term: self.term,
@@ -187,6 +165,8 @@ impl RaftMessage {
             context: self.context.0,
             entries: entries.collect(),
             ..Message::default()
-        })
+        };
+        bocage_raft::validate(&message, receiver).ok()?;
+        Some(Message { msg_type: kind, ..message })
     }
 }

@@ -255,7 +255,8 @@ impl<D: Disk> Replica<D> {
             return;
         }
         let (raft, log) = (&self.node.raft, &self.node.raft.raft_log);
-        let Some(mut message) = message.admit(from, raft.term, log.last_index(), raft.leader_id) else { return };
+        let receiver = bocage_raft::Receiver::new(self.me.id, raft.term, log.last_index(), raft.leader_id);
+        let Some(mut message) = message.admit(from, receiver) else { return };
         if message.msg_type == MessageType::MsgSnapshot {
             if message.index > log.committed && !log.match_term(message.index, message.log_term) {
                 self.events.push(Event::Fetch(sender));

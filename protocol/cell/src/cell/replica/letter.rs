@@ -1,28 +1,22 @@
 //! Raft's messages in our own encoding, and what is let in.
 //!
-//! raft 0.7 trusts its peers: it panics on a commit beyond its log, on a membership that contradicts itself, on a vote
-//! that answers nothing. So each message is checked against everything that raft assumes before it is stepped; what does
-//! not hold is dropped, as if the network had lost it.
+//! [`bocage_raft`] checks what every Raft group needs. This module adds the cell's own rules: payloads, timestamps,
+//! snapshots, newcomers and leadership transfers.
 use bocage_base::{codec::Blob, time::Timestamp};
-use bocage_store::store::{LogEntry, SnapshotMeta};
+use bocage_raft::NUMBER_MAX;
+use bocage_store::store::SnapshotMeta;
 use minicbor::Decoder;
-use raft::eraftpb::{Message, MessageType};
+use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
 use super::log;
 use crate::cell::{RaftMessage, SnapshotOffer, state::STAMP_AHEAD_MAX};
 
 /// Entries in one append; a leader sends far fewer.
 const ENTRIES_MAX: usize = 16_384;
-/// A ReadIndex round is named by fewer bytes.
-const CONTEXT_BYTES_MAX: usize = 64;
 /// Members of a cell, of each kind.
 const MEMBERS_MAX: usize = 16;
 /// A payload of a membership change.
 const CHANGE_BYTES_MAX: usize = 1_024;
-/// No honest index or term comes near: sums with them cannot overflow.
-const NUMBER_MAX: u64 = 1 << 60;
-/// Terms that one message may skip: with pre-vote a term rises only when somebody can win it.
-const TERM_LEAP_MAX: u64 = 1 << 20;
 
 /// raft's number of `MsgTransferLeader`: the notice of who was handed the lead, which is never stepped.
 pub(super) const TRANSFER_LEADER: u8 = 13;
@@ -60,6 +54,12 @@ pub(super) struct Receiver {
     pub(super) installing: bool,
 }
 
+impl Receiver {
+    const fn raft(&self) -> bocage_raft::Receiver {
+        bocage_raft::Receiver::new(self.id, self.term, self.last, self.leader)
+    }
+}
+
 /// Why a message was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dropped {
@@ -75,27 +75,31 @@ pub(super) enum Dropped {
 pub(super) fn admit(message: RaftMessage, receiver: &Receiver) -> Result<Message, Dropped> {
     use Dropped::{FromTheFuture, Malformed, Untimely};
     let kind = kind_of(message.kind).ok_or(Malformed("a kind that peers do not send"))?;
-    check_numbers(&message, receiver)?;
+    if message.entries.len() > ENTRIES_MAX {
+        return Err(Malformed("too long"));
+    }
+    let meta = message.snapshot.as_ref().map(|offer| offer.meta.clone());
+    let message = to_raft(kind, message).ok_or(Malformed("an entry of unknown kind"))?;
+    bocage_raft::validate(&message, receiver.raft()).map_err(Malformed)?;
     let for_newcomers = matches!(kind, MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot);
     if receiver.newcomer && !for_newcomers {
         return Err(Untimely);
     }
-    if kind != MessageType::MsgAppend && !message.entries.is_empty() {
-        return Err(Malformed("entries outside an append"));
-    }
-    if (kind == MessageType::MsgSnapshot) != message.snapshot.is_some() {
+    if (kind == MessageType::MsgSnapshot) != meta.is_some() {
         return Err(Malformed("a snapshot is missing, or where none belongs"));
     }
     let current = message.term >= receiver.term;
     match kind {
         MessageType::MsgAppend => {
-            check_entries(&message)?;
+            if !message.entries.iter().all(is_well_formed) {
+                return Err(Malformed("an entry of unknown form"));
+            }
             if current && !message.entries.is_empty() && !receiver.room {
                 return Err(Untimely);
             }
             // What the others have agreed on is past refusing: who did would stay behind until that time had come.
             let is_open =
-                |entry: &&LogEntry| entry.index > message.commit && !(receiver.gives_in && entry.term < message.term);
+                |entry: &&Entry| entry.index > message.commit && !(receiver.gives_in && entry.term < message.term);
             if current && message.entries.iter().filter(is_open).any(|entry| ahead(entry, receiver)) {
                 return Err(FromTheFuture);
             }
@@ -103,28 +107,15 @@ pub(super) fn admit(message: RaftMessage, receiver: &Receiver) -> Result<Message
         MessageType::MsgHeartbeat if current && message.commit > receiver.last => {
             return Err(Malformed("a commit beyond what is known to match"));
         }
-        MessageType::MsgAppendResponse if !message.reject && message.index > receiver.last => {
-            return Err(Malformed("acknowledges more than was sent"));
-        }
         MessageType::MsgRequestVote if !message.context.is_empty() => check_forced(&message, receiver)?,
-        MessageType::MsgRequestPreVote if !message.context.is_empty() => {
-            return Err(Malformed("a forced vote"));
-        }
-        MessageType::MsgTimeoutNow => {
-            if message.term != receiver.term || message.from != receiver.leader || !message.context.is_empty() {
-                return Err(Malformed("a lead handed over by who does not lead"));
-            }
-            if receiver.installing {
-                return Err(Untimely);
-            }
-        }
+        MessageType::MsgTimeoutNow if receiver.installing => return Err(Untimely),
         MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse if !receiver.asked_for_votes => {
             return Err(Untimely);
         }
         MessageType::MsgSnapshot => {
-            let offer = message.snapshot.as_ref().expect("checked above");
-            check_meta(&offer.meta, receiver.id)?;
-            let votes = offer.meta.voters.contains(&receiver.id) || offer.meta.voters_outgoing.contains(&receiver.id);
+            let meta = meta.expect("checked above");
+            check_meta(&meta, receiver.id)?;
+            let votes = meta.voters.contains(&receiver.id) || meta.voters_outgoing.contains(&receiver.id);
             if receiver.newcomer && votes {
                 return Err(Malformed(
                     "a first state in which the newcomer votes already: it has forgotten what it was",
@@ -133,15 +124,15 @@ pub(super) fn admit(message: RaftMessage, receiver: &Receiver) -> Result<Message
         }
         _ => {}
     }
-    to_raft(kind, message).ok_or(Malformed("an entry of unknown kind"))
+    Ok(message)
 }
 
 /// raft's word for a vote that disturbs a leader: see `handing`.
 const FORCED: &[u8] = b"CampaignTransfer";
 
-fn check_forced(message: &RaftMessage, receiver: &Receiver) -> Result<(), Dropped> {
+fn check_forced(message: &Message, receiver: &Receiver) -> Result<(), Dropped> {
     let handed_over = receiver.heir != 0 && receiver.heir == message.from;
-    if &message.context.0[..] == FORCED && handed_over && message.term == receiver.term + 1 {
+    if message.context == FORCED && handed_over && message.term == receiver.term + 1 {
         return Ok(());
     }
     Err(Dropped::Malformed("a forced vote of who was not handed the lead"))
@@ -149,7 +140,9 @@ fn check_forced(message: &RaftMessage, receiver: &Receiver) -> Result<(), Droppe
 
 /// To whom the leader says that it hands over: a `MsgTransferLeader`, of which nothing but this is read.
 pub(super) fn heir(message: &RaftMessage, receiver: &Receiver) -> Result<u64, Dropped> {
-    check_numbers(message, receiver)?;
+    let notice = to_raft(MessageType::MsgTransferLeader, message.clone());
+    let notice = notice.ok_or(Dropped::Malformed("an entry of unknown kind"))?;
+    bocage_raft::validate_header(&notice, receiver.raft()).map_err(Dropped::Malformed)?;
     let bare = message.entries.is_empty() && message.snapshot.is_none() && message.context.is_empty();
     let leads = message.term == receiver.term && message.from == receiver.leader;
     if message.kind != TRANSFER_LEADER || !bare || !leads || message.index == 0 || message.index == message.from {
@@ -180,51 +173,12 @@ fn kind_of(kind: u8) -> Option<MessageType> {
     Some(kind)
 }
 
-fn check_numbers(message: &RaftMessage, receiver: &Receiver) -> Result<(), Dropped> {
-    use Dropped::Malformed;
-    if message.to != receiver.id || message.from == 0 || message.from == receiver.id {
-        return Err(Malformed("addressed to another replica, or from none"));
+fn is_well_formed(entry: &Entry) -> bool {
+    match entry.entry_type {
+        EntryType::EntryNormal => entry.context.is_empty(),
+        EntryType::EntryConfChangeV2 => entry.data.len() <= CHANGE_BYTES_MAX && entry.context.len() <= CHANGE_BYTES_MAX,
+        EntryType::EntryConfChange => false,
     }
-    if message.term == 0 || message.term.saturating_sub(receiver.term) > TERM_LEAP_MAX {
-        return Err(Malformed("a term that cannot be"));
-    }
-    let numbers =
-        [message.term, message.log_term, message.index, message.commit, message.commit_term, message.reject_hint];
-    if numbers.iter().any(|number| *number > NUMBER_MAX) {
-        return Err(Malformed("a number that cannot be"));
-    }
-    if message.request_snapshot != 0 {
-        return Err(Malformed("no replica asks for a snapshot"));
-    }
-    if message.context.len() > CONTEXT_BYTES_MAX || message.entries.len() > ENTRIES_MAX {
-        return Err(Malformed("too long"));
-    }
-    Ok(())
-}
-
-/// Contiguous, terms that never fall and never exceed the message's own.
-fn check_entries(message: &RaftMessage) -> Result<(), Dropped> {
-    // A cell's log starts behind its genesis, which is a snapshot at index 1.
-    if message.index == 0 || message.log_term == 0 || message.log_term > message.term {
-        return Err(Dropped::Malformed("the entry before has no place, no term, or a later one"));
-    }
-    let (mut index, mut term) = (message.index, message.log_term);
-    for entry in &message.entries {
-        index += 1;
-        if entry.index != index || entry.term < term || entry.term == 0 || entry.term > message.term {
-            return Err(Dropped::Malformed("entries with a gap, or terms that fall"));
-        }
-        term = entry.term;
-        let well_formed = match entry.kind {
-            0 => entry.context.is_empty(),
-            2 => entry.data.len() <= CHANGE_BYTES_MAX && entry.context.len() <= CHANGE_BYTES_MAX,
-            _ => false,
-        };
-        if !well_formed {
-            return Err(Dropped::Malformed("an entry of unknown form"));
-        }
-    }
-    Ok(())
 }
 
 /// What raft demands of a membership, and that the receiver is in it.
@@ -261,8 +215,8 @@ pub(super) fn shows_out(message: &RaftMessage) -> bool {
 ///
 /// If cell time is too far ahead already, clocks were set back since, and it stands in for them: leaders of an earlier version stamp
 /// nothing lower, and their cell could agree on nothing until the clocks had caught up.
-fn ahead(entry: &LogEntry, receiver: &Receiver) -> bool {
-    if entry.kind != 0 || entry.data.is_empty() {
+fn ahead(entry: &Entry, receiver: &Receiver) -> bool {
+    if entry.entry_type != EntryType::EntryNormal || entry.data.is_empty() {
         return false;
     }
     let mut decoder = Decoder::new(&entry.data);
@@ -284,6 +238,7 @@ fn to_raft(kind: MessageType, message: RaftMessage) -> Option<Message> {
     out.commit_term = message.commit_term;
     out.reject = message.reject;
     out.reject_hint = message.reject_hint;
+    out.request_snapshot = message.request_snapshot;
     out.priority = message.priority;
     out.context = message.context.0;
     let entries: Option<Vec<_>> = message.entries.into_iter().map(log::from_stored).collect();
