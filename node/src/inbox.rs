@@ -6,10 +6,11 @@
 //! machine has taken them in.
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 use bocage_protocol::{frame::Urgency, id::NodeId, io::Input, store};
+use bocage_task::lock;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::handle::Stopped;
@@ -184,10 +185,6 @@ impl Lane {
         }
         held
     }
-}
-
-fn lock(lane: &Mutex<Lane>) -> MutexGuard<'_, Lane> {
-    lane.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 const fn number(urgency: Urgency) -> usize {

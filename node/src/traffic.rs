@@ -7,11 +7,12 @@ use std::{
 };
 
 use bocage_protocol::id::CellId;
+use bocage_task::lock;
 use http::{Response, StatusCode};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{hosting::lock, runtime::RunError, settings::wall};
+use crate::{runtime::RunError, settings::wall};
 
 /// Apps with a request history on one node. Another replaces the one that has been idle longest.
 const APPS_MAX: usize = 4_096;

@@ -1,16 +1,17 @@
 //! A tree on the client, whose chunks stay in their source files until they are uploaded.
 
-use std::collections::HashMap;
-use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
-use std::{env, fmt, fs};
+use std::{
+    collections::HashMap,
+    env, fmt, fs,
+    io::{self, Read, Seek, SeekFrom, Write},
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex},
+};
 
+use bocage_task::lock;
 use bytes::Bytes;
 
-use crate::store::lock;
-use crate::tree::Draft;
-use crate::{Chunk, Error, Hash, Owner, Result, Tree, batch, chunker};
+use crate::{Chunk, Error, Hash, Owner, Result, Tree, batch, chunker, tree::Draft};
 
 /// Makes a [`Local`] tree. The order of additions does not affect the root, and a failed addition adds nothing.
 pub struct Builder {

@@ -1,31 +1,36 @@
 //! The runner: its socket, its table of pods, and its shutdown.
 
-use std::collections::BTreeMap;
-use std::fs::{self, Permissions};
-use std::io;
-use std::os::unix::fs::{FileTypeExt, PermissionsExt, chown};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::{
+    collections::BTreeMap,
+    fs::{self, Permissions},
+    io,
+    os::unix::fs::{FileTypeExt, PermissionsExt, chown},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
+use bocage_task::{Interrupted, accept, try_blocking};
 use futures::future::join_all;
 use serde::Serialize;
-use tokio::net::{UnixListener, UnixSocket, UnixStream};
-use tokio::sync::{OnceCell, watch};
-use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::{sleep, timeout};
+use tokio::{
+    net::{UnixListener, UnixSocket, UnixStream},
+    sync::{OnceCell, watch},
+    task::JoinSet,
+    time::timeout,
+};
 use tokio_util::sync::CancellationToken;
 
-use crate::api::Context;
-use crate::host::cgroup::Cgroups;
-use crate::host::directory::Directory;
-use crate::host::privilege::Mode;
-use crate::host::probe;
-use crate::layers::Layers;
-use crate::pod::session::Session;
-use crate::pod::{Pod, admission, lifecycle};
-use crate::wire::{self, Request, ShortPath};
-use crate::{Config, Error, ErrorKind, Exec, Info, Launch, Result, Volumes};
+use crate::{
+    Config, Error, ErrorKind, Exec, Info, Launch, Result, Volumes,
+    api::Context,
+    host::{cgroup::Cgroups, directory::Directory, privilege::Mode, probe},
+    layers::Layers,
+    pod::{Pod, admission, lifecycle, session::Session},
+    wire::{self, Request, ShortPath},
+};
 
 /// Pods that have not stopped by then are killed. The systemd unit allows longer.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_mins(1);
@@ -64,13 +69,7 @@ pub async fn serve(config: Config, volumes: Option<Arc<dyn Volumes>>, shutdown: 
         tokio::select! {
             () = &mut stopped => break,
             Some(_) = connections.join_next() => {}
-            accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => _ = connections.spawn(runner.clone().answer(stream)),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection");
-                    sleep(Duration::from_millis(100)).await;
-                }
-            },
+            (stream, _) = accept(|| listener.accept()) => drop(connections.spawn(runner.clone().answer(stream))),
         }
     }
     drop(listener);
@@ -143,21 +142,21 @@ impl Runner {
         match request {
             Request::Info => reply(&client, Ok(self.info().await)).await,
             Request::MissingLayers { owner, digests } => {
-                reply(&client, self.blocking(move |it| Ok(it.layers.missing(&owner, digests))).await).await
+                reply(&client, self.on_thread(move |it| Ok(it.layers.missing(&owner, digests))).await).await
             }
             Request::ImportLayer { owner, layer } => {
                 let imported = self.layers.import(&owner, &layer, &mut client).await;
                 reply(&client, imported).await
             }
             Request::RetainLayers { keep } => {
-                reply(&client, self.blocking(move |it| it.layers.retain(&keep)).await).await
+                reply(&client, self.on_thread(move |it| it.layers.retain(&keep)).await).await
             }
             Request::Start(launch) => reply(&client, self.start(launch, &client).await).await,
             Request::Stop { pod } => self.remove(&pod, |pod| pod.stop.cancel(), &client).await,
             Request::Kill { pod } => self.remove(&pod, |pod| pod.kill.cancel(), &client).await,
             Request::List => {
                 let list = |it: &Self| Ok(it.all().iter().map(|pod| pod.status(&it.cgroups)).collect::<Vec<_>>());
-                reply(&client, self.blocking(list).await).await
+                reply(&client, self.on_thread(list).await).await
             }
             Request::Connect { pod, service, port } => {
                 pass_socket(&client, self.connect(&pod, service.as_deref(), port)).await
@@ -168,12 +167,15 @@ impl Runner {
         }
     }
 
-    async fn blocking<T: Send + 'static>(
+    async fn on_thread<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let runner = self.clone();
-        spawn_blocking(move || work(&runner)).await.or_cannot("finish the request")?
+        try_blocking(move || Ok::<_, Interrupted>(work(&runner)))
+            .await
+            .map_err(io::Error::other)
+            .or_cannot("finish the request")?
     }
 
     fn find(&self, name: &str) -> Result<Arc<Pod>> {
@@ -185,7 +187,7 @@ impl Runner {
     }
 
     async fn info(self: &Arc<Self>) -> Info {
-        let warnings = self.warnings.get_or_try_init(|| self.blocking(|it| Ok(probe::warnings(&it.config)))).await;
+        let warnings = self.warnings.get_or_try_init(|| self.on_thread(|it| Ok(probe::warnings(&it.config)))).await;
         Info {
             architecture: probe::architecture().into(),
             rootless: self.mode != Mode::Root,

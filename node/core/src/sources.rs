@@ -3,8 +3,10 @@
 use std::{
     collections::BTreeMap,
     net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
+
+use tokio::net::{TcpListener, TcpStream};
 
 /// The network that an address is counted with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,8 +70,19 @@ impl Places {
         Some(Place { source, of: Arc::clone(self) })
     }
 
+    /// The next connection for which there is a place. Others are closed at once. It is cancel safe.
+    pub async fn accept(self: &Arc<Self>, listener: &TcpListener) -> (TcpStream, IpAddr, Place) {
+        loop {
+            let (socket, client) = bocage_task::accept(|| listener.accept()).await;
+            if let Some(place) = self.take(client.ip()) {
+                let _ = socket.set_nodelay(true);
+                return (socket, client.ip(), place);
+            }
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Taken> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+        bocage_task::lock(&self.taken)
     }
 }
 

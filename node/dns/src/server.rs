@@ -66,7 +66,7 @@ async fn serve_tcp(listener: TcpListener, responder: &Arc<Responder>) {
     let mut tasks = JoinSet::new();
     let mut open = VecDeque::<AbortHandle>::new();
     loop {
-        let Some((mut stream, client)) = or_pause(listener.accept().await).await else { continue };
+        let (mut stream, client) = bocage_task::accept(|| listener.accept()).await;
         while tasks.try_join_next().is_some() {}
         open.retain(|task| !task.is_finished());
         if open.len() >= CONNECTIONS_MAX

@@ -82,23 +82,12 @@ where
     let (mut parting, mut closing) = (leaving.clone(), leaving.clone());
     let places = Places::new(CONNECTIONS_MAX, CONNECTIONS_PER_SOURCE_MAX);
     loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
+        let (socket, client, place) = tokio::select! {
+            accepted = places.accept(&listener) => accepted,
             () = parting.parting(), if kept => return,
             () = closing.closing() => return,
         };
-        let (socket, client) = match accepted {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                // Out of file descriptors, or a client that gave up: neither ends the edge.
-                tracing::debug!(%error, "cannot accept a client connection");
-                tokio::time::sleep(Duration::from_millis(20)).await;
-                continue;
-            }
-        };
-        let Some(place) = places.take(client.ip()) else { continue };
-        let _ = socket.set_nodelay(true);
-        let served = handle(socket, client.ip());
+        let served = handle(socket, client);
         leaving.under_way.spawn(async move {
             served.await;
             drop(place);

@@ -1,7 +1,7 @@
 //! Requests that this edge has in flight, by instance.
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 use bocage_protocol::id::InstanceId;
@@ -23,7 +23,7 @@ impl Load {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<InstanceId, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        bocage_task::lock(&self.0)
     }
 }
 

@@ -23,8 +23,6 @@ pub mod error;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 pub use api::{Body, Credential, Endpoint, REGION, access_key_id, error_response, peek_form};
 pub use cell::{Cell, Members, Node, Row, Value};
 pub use error::{Error, Result};
@@ -46,8 +44,4 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         api::form::Form::parse(bytes).key_id.is_some(),
     ]
     .contains(&true)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

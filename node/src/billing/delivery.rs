@@ -18,6 +18,7 @@ use bocage_protocol::{
     refusal::Refusal,
     resources::Jurisdiction,
 };
+use bocage_task::blocking;
 use futures::future::join_all;
 use tokio::{
     sync::Mutex,
@@ -25,7 +26,7 @@ use tokio::{
 };
 
 use super::{Billing, Call, RETRY, on_disk};
-use crate::{durable, hosting::blocking};
+use crate::durable;
 
 /// The time for which a statement is offered to a node that is down. After that, its `earnings` fetches it.
 const DELIVERY_MAX: Duration = Duration::from_hours(35 * 24);

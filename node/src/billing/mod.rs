@@ -27,20 +27,19 @@ use bocage_protocol::{
     metering::{Order, Schedule},
     refusal::{Code, Refusal},
 };
+use bocage_task::blocking;
 use tokio::{
     sync::{Mutex, Notify},
     time::sleep,
 };
+
+use crate::{hosting::Host, settings::Folder};
 
 pub(crate) use self::books::{Call, PEER_PATH};
 pub use self::{
     books::{Page, Query},
     standing::{Budget, Standing, SuspensionNotice},
     suspensions::Suspended,
-};
-use crate::{
-    hosting::{Host, blocking},
-    settings::Folder,
 };
 
 const RETRY: Duration = Duration::from_secs(2);

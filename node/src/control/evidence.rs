@@ -11,6 +11,7 @@ use bocage_protocol::{
     id::{CellId, NodeId},
     refusal::Code,
 };
+use bocage_task::blocking;
 use futures::future::join_all;
 use utoipa::OpenApi;
 
@@ -21,7 +22,6 @@ use super::{
 };
 use crate::{
     history::evidence::{Attestation, Proof},
-    hosting::blocking,
     settings::{Folder, wall},
 };
 

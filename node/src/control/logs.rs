@@ -12,6 +12,7 @@ use bocage_protocol::{
     command::{Command, Reply},
     id::{CellId, NodeId},
 };
+use bocage_task::blocking;
 use bytes::Bytes;
 use minicbor::{Decode, Encode};
 use serde::Deserialize;
@@ -29,7 +30,6 @@ use super::{
 use crate::{
     handle::Ask,
     history::logs::{missing, stored},
-    hosting::blocking,
     runtime::LogLine,
     settings::wall,
     transport::{Mesh, MeshStream, Purpose},

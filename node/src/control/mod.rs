@@ -186,17 +186,7 @@ pub(crate) async fn serve_with(
 async fn serve_tcp(router: axum::Router, listener: TcpListener) {
     let places = Places::new(CONNECTIONS_MAX, CONNECTIONS_PER_SOURCE_MAX);
     loop {
-        let (socket, client) = match listener.accept().await {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                tracing::debug!(%error, "cannot accept a control API connection");
-                tokio::time::sleep(Duration::from_millis(20)).await;
-                continue;
-            }
-        };
-        // Closed at once: whoever has a place already asks there.
-        let Some(place) = places.take(client.ip()) else { continue };
-        let _ = socket.set_nodelay(true);
+        let (socket, _, place) = places.accept(&listener).await;
         let served = connection(socket, router.clone());
         tokio::spawn(async move {
             served.await;

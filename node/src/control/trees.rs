@@ -15,6 +15,7 @@ use bocage_protocol::{
     id::{CellId, ContentHash, TenantId},
     refusal::Code,
 };
+use bocage_task::blocking;
 use serde::{Deserialize, Serialize};
 use utoipa::{OpenApi, ToSchema};
 
@@ -22,7 +23,7 @@ use super::{
     auth::Caller,
     routes::{Known, No, Said, Shared, must_be_tenant, no},
 };
-use crate::hosting::{Host, blocking};
+use crate::hosting::Host;
 
 pub(super) type Hosted = Extension<Arc<Host>>;
 

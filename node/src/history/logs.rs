@@ -13,10 +13,11 @@ use std::{
 };
 
 use bocage_protocol::{id::CellId, time::Timestamp};
+use bocage_task::{blocking, lock};
 use tokio::time::sleep;
 
 use crate::{
-    hosting::{Host, blocking, lock},
+    hosting::Host,
     runtime::{LogLine, Logs, Stream},
     settings::wall,
 };

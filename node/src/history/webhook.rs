@@ -13,6 +13,7 @@ use bocage_protocol::{
     },
     id::{CellId, ContentHash},
 };
+use bocage_task::lock;
 use bytes::Bytes;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use http::{Request, header};
@@ -23,11 +24,7 @@ use tokio::{
 };
 
 use super::wording;
-use crate::{
-    hosting::{Host, lock},
-    runtime::WasmRuntime,
-    sealing,
-};
+use crate::{hosting::Host, runtime::WasmRuntime, sealing};
 
 const ANNOTATION: &str = "webhook/1";
 /// The app's secret that signs deliveries.

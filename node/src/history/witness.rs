@@ -11,10 +11,11 @@ use bocage_protocol::{
     codec,
     id::{CellId, ContentHash, NodeId},
 };
+use bocage_task::lock;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    hosting::{Host, cron, lock},
+    hosting::{Host, cron},
     public::certificates::Certificates,
 };
 

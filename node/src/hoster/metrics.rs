@@ -7,6 +7,7 @@ use bocage_protocol::{
     command::{Command, NodeStatus, Reply},
     refusal::Refusal,
 };
+use bocage_task::blocking;
 use prometheus_client::{
     metrics::{family::Family, gauge::Gauge},
     registry::{Metric, Registry},
@@ -14,7 +15,7 @@ use prometheus_client::{
 use tokio::sync::Mutex;
 
 use super::{Hoster, usage};
-use crate::{control::sovereignty::ShareGauges, hosting::blocking};
+use crate::control::sovereignty::ShareGauges;
 
 /// Scrapes within this time share one measurement, which reads every app's description.
 const FRESH: Duration = Duration::from_secs(2);

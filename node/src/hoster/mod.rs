@@ -19,19 +19,21 @@ use bocage_protocol::{
     refusal::{Code, Refusal},
     resources::Resources,
 };
+use bocage_task::blocking;
 use prometheus_client::registry::Registry;
 use tokio::sync::Mutex;
+
+use crate::{
+    handle::Ask,
+    hosting::Host,
+    leaving::Leaving,
+    runtime::WasmRuntime,
+    settings::{Accept, Folder, Hosting, SettingsError, wall},
+};
 
 pub use self::{
     conditions::{Change, Conditions, Evicted, Quota},
     usage::{Amounts, HostedApp, Measured},
-};
-use crate::{
-    handle::Ask,
-    hosting::{Host, blocking},
-    leaving::Leaving,
-    runtime::WasmRuntime,
-    settings::{Accept, Folder, Hosting, SettingsError, wall},
 };
 
 /// How often the only operator of a mesh looks for a second one.

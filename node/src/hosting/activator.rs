@@ -7,9 +7,9 @@ use bocage_protocol::{
     io::{Input, InstanceChange, Start},
     lease::Meter,
 };
+use bocage_task::lock;
 use tokio::sync::watch;
 
-use super::lock;
 use crate::handle::NodeHandle;
 
 pub(super) struct Activator {

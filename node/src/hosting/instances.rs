@@ -12,6 +12,7 @@ use bocage_protocol::{
     io::Start,
     refusal::{Code, Refusal},
 };
+use bocage_task::lock;
 use futures::future::BoxFuture;
 use http::{Request, Response};
 use tokio::sync::watch;
@@ -20,7 +21,6 @@ use super::{
     Host,
     activator::{Activator, InUse},
     launch::pod_name,
-    lock,
     pod::Pod,
     supervisor::Supervisor,
 };

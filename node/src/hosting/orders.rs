@@ -8,8 +8,9 @@ use bocage_protocol::{
     id::InstanceId,
     io::{Input, InstanceChange, Order, Seal, Start},
 };
+use bocage_task::lock;
 
-use super::{Host, lock};
+use super::Host;
 use crate::{
     content::Contents,
     effects::Runtime,

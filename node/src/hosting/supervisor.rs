@@ -12,15 +12,15 @@ use bocage_protocol::{
     io::{Input, InstanceChange, Start},
 };
 use bocage_site::Site;
+use bocage_task::{blocking, lock};
 use tokio::{sync::watch, task::JoinHandle, time::sleep};
 
 use super::{
     Host,
     activator::Activator,
-    blocking,
     instances::{Serving, Wanted},
     launch::{Failed, pod_name},
-    ledger, lock,
+    ledger,
     pod::{Label, Pod},
 };
 

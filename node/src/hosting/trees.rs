@@ -13,10 +13,11 @@ use bocage_protocol::{
     command::Command,
     id::{ContentHash, NodeId, TenantId},
 };
+use bocage_task::{blocking, lock};
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 
-use super::{Host, blocking, lock};
+use super::Host;
 use crate::{
     handle::{Ask, TIMEOUT_MAX},
     transport::MeshStream,

@@ -1,8 +1,9 @@
 //! A later release gets no new grant, so the host checks it against the hoster's conditions before it starts.
 
 use bocage_protocol::{capacity::Usage, cell::PARKED, io::Start};
+use bocage_task::lock;
 
-use super::{Host, lock};
+use super::Host;
 
 impl Host {
     /// Only growth is checked against quota and offer: a hoster who lowers them does not stop what already runs.

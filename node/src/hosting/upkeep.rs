@@ -10,12 +10,13 @@ use bocage_protocol::{
     id::CellId,
     resources::Resources,
 };
+use bocage_task::blocking;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
 
-use super::{Host, blocking, pod::Label};
+use super::{Host, pod::Label};
 use crate::settings::wall;
 
 const AGAIN: Duration = Duration::from_secs(1);

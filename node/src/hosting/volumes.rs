@@ -8,6 +8,7 @@ use bocage_protocol::{
     id::{CellId, NodeId},
     time::Timestamp,
 };
+use bocage_task::blocking;
 use bocage_volume::{Client, Desired, GroupId, Node, Status};
 use serde::{Deserialize, Serialize};
 use tokio::{
@@ -15,7 +16,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::{Host, blocking};
+use super::Host;
 use crate::{durable, runtime::BoxError, settings::wall, transport::Purpose};
 
 const AGAIN: Duration = Duration::from_secs(2);

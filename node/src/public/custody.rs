@@ -9,13 +9,13 @@ use bocage_protocol::{
     refusal::{Code, Refusal},
     resources::Jurisdiction,
 };
+use bocage_task::lock;
 use bocage_tls::Identity;
 use tokio::time::sleep;
 
 use super::{
     Public,
     certificates::{ANNOTATION, Certificate, Certificates, holders},
-    lock,
 };
 
 /// The leader's head start on work that any member can do, and the pause after a failed commit.

@@ -14,14 +14,14 @@ use bocage_protocol::{
     refusal::{Code, Refusal},
     time::Timestamp,
 };
+use bocage_task::{blocking, lock};
 use data_encoding::BASE64URL_NOPAD;
 use futures::future::join_all;
 use minicbor::{Decode, Encode, bytes::ByteArray};
 
-use super::{Public, lock, survey::Call};
+use super::{Public, survey::Call};
 use crate::{
     durable,
-    hosting::blocking,
     settings::{Folder, Hosting, wall},
 };
 

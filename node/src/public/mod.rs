@@ -25,14 +25,15 @@ use bocage_protocol::{
     capacity::Capabilities,
     id::{CellId, MeshId},
 };
+use bocage_task::lock;
 use prometheus_client::{
     metrics::{counter::Counter, family::Family, gauge::Gauge},
     registry::Registry,
 };
 use tokio::sync::{Notify, Semaphore};
 
-use crate::hosting::lock;
 use crate::{hosting::Host, leaving::Leaving};
+
 pub use certificates::Sealed;
 pub use ownership::proof_token;
 pub(crate) use setup::{Ca, Setup};

@@ -16,13 +16,14 @@ use bocage_protocol::{
     resources::Jurisdiction,
     route::AppRoute,
 };
+use bocage_task::lock;
 use bocage_tls::Identity;
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use minicbor::{Decode, Encode};
 use tokio::time::{Instant, timeout};
 
-use super::{Public, invites::Pass, lock};
+use super::{Public, invites::Pass};
 use crate::settings::wall;
 
 /// A node that takes longer to answer counts as unhealthy.

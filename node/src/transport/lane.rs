@@ -1,7 +1,7 @@
 //! The send queue of one urgency on one link: bounded in frames and in bytes, emptied in batches.
 use std::{
     collections::VecDeque,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
 };
 
 use bocage_protocol::{codec::Blob, frame::FRAME_BYTES_MAX};
@@ -110,7 +110,7 @@ impl Lane {
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        bocage_task::lock(&self.queue)
     }
 }
 

@@ -6,11 +6,12 @@
 //! charged to a jurisdiction, for neighbours must not be silenced by a hostile one.
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Mutex, Weak},
     time::{Duration, Instant},
 };
 
 use bocage_protocol::{frame::Urgency, id::OperatorId, resources::Jurisdiction};
+use bocage_task::lock;
 
 /// What a peer may send in a second. A signature takes 36 µs: at most 15 % of a core for one that sends garbage.
 const PER_SECOND: Cost = Cost { frames: 20_000, bytes: 32 << 20, records: 4_000, signatures: 4_000 };
@@ -145,10 +146,6 @@ fn find<K: Ord + Copy>(all: &mut BTreeMap<K, Weak<Quota>>, key: K, peers: u32) -
     let quota = Arc::new(Quota::of_peers(peers));
     all.insert(key, Arc::downgrade(&quota));
     quota
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use bocage_task::{lock, try_blocking};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -18,7 +19,6 @@ use crate::{
     fs::Fs,
     fuse::mount::Mount,
     group::{Group, Session},
-    host::{blocking, lock},
     replica::command::Action,
 };
 
@@ -44,7 +44,7 @@ impl Attachment {
     pub(crate) async fn new(group: &Arc<Group>, epoch: Epoch, id_base: u32, directory: PathBuf) -> Result<Self> {
         let (session, trees) = group.attach(epoch).await?;
         let overlay = session.overlay.clone();
-        let mount_all = blocking(move || {
+        let mount_all = try_blocking::<_, Error>(move || {
             let (mut volumes, mut mounts) = (BTreeMap::new(), Vec::new());
             for (name, volume) in trees {
                 let fs = Fs::open(overlay.clone(), volume.tree)
@@ -82,7 +82,7 @@ impl Attachment {
     pub async fn mark_seeded(&self, volume: &str) -> Result<()> {
         let mounted = self.volumes.get(volume).ok_or_else(|| Error::no_volume(volume))?;
         let (fs, overlay) = (mounted.fs.clone(), self.session.overlay.clone());
-        blocking(move || {
+        try_blocking::<_, Error>(move || {
             lock(&fs).mark_seeded().or(Err(Error::Fenced))?;
             overlay.sync()
         })
@@ -111,7 +111,9 @@ impl Attachment {
     /// but unsynced writes may be lost.
     pub async fn detach(&self) -> Result<()> {
         let overlay = self.session.overlay.clone();
-        let flushed = timeout(FLUSH_MAX, blocking(move || overlay.sync())).await.unwrap_or(Err(Error::no_quorum()));
+        let flushed = timeout(FLUSH_MAX, try_blocking::<_, Error>(move || overlay.sync()))
+            .await
+            .unwrap_or(Err(Error::no_quorum()));
         self.abort();
         if flushed.is_ok()
             && let Some(group) = self.group.upgrade()

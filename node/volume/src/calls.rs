@@ -5,12 +5,12 @@ use std::{
     time::Duration,
 };
 
+use bocage_task::try_blocking;
 use serde::Serialize;
 use tokio::{net::UnixStream, sync::mpsc, time::timeout};
 
 use crate::{
     Error, GroupId, Node, Result, Snapshot, archive,
-    host::blocking,
     links::{self, Purpose},
     replica::command::{Action, Reason},
     service::Shared,
@@ -85,8 +85,9 @@ async fn export(
     write_json(&mut stream, &source.as_ref().map(|_| ())).await?;
     let (view, tree) = source?;
     let (sender, mut chunks) = mpsc::channel(2);
-    let pack =
-        blocking(move || Ok(archive::export(&view, tree, BufWriter::with_capacity(CHUNK_BYTES, Outflow(sender)))?));
+    let pack = try_blocking::<_, Error>(move || {
+        Ok(archive::export(&view, tree, BufWriter::with_capacity(CHUNK_BYTES, Outflow(sender)))?)
+    });
     let send = async {
         while let Some(chunk) = chunks.recv().await {
             timeout(STALL_MAX, write_frame(&mut stream, &chunk)).await??;

@@ -3,13 +3,12 @@ use std::{
     fs::{self, File},
     io,
     path::Path,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, UNIX_EPOCH},
 };
 
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::{Error, Result, codec::corrupt};
+use crate::{Error, codec::corrupt};
 
 /// Unlike `Instant`, this advances while the machine is suspended, as leases require.
 pub(crate) fn boot_time() -> Duration {
@@ -25,13 +24,10 @@ pub(crate) fn random_id() -> u64 {
     getrandom::u64().expect("the kernel supplies random numbers") | 1 << 63
 }
 
-/// Ignores poisoning: after a panic the group is torn down and reopened, and that must not panic again.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-    tokio::task::spawn_blocking(work).await.map_err(|_| Error::stopped())?
+impl From<bocage_task::Interrupted> for Error {
+    fn from(_: bocage_task::Interrupted) -> Self {
+        Self::stopped()
+    }
 }
 
 /// Opens one of a replica's files. A missing one counts as corruption.

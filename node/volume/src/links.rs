@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use bocage_task::lock;
 use bytes::{Buf, Bytes, BytesMut};
 use minicbor::{Decode, Encode};
 use tokio::{
@@ -24,7 +25,6 @@ use crate::{
     GroupId, Node,
     batch::Key,
     codec::{self, Data, Sum, corrupt, decode, encode},
-    host::lock,
     replica::{command::Content, message::Envelope},
     socket::{read_frame, write_frame},
 };

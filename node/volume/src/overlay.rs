@@ -10,12 +10,13 @@ use std::{
     time::Duration,
 };
 
+use bocage_task::lock;
 use rustix::io::{Errno, Result};
 
 use crate::{
     batch::{Batch, Key},
     codec::Data,
-    host::{boot_time, lock},
+    host::boot_time,
     store::{
         Store,
         extent::{self, EXTENT_BLOCKS, Pointer},

@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use bocage_task::{lock, try_blocking};
 use futures::future::join_all;
 use tokio::{net::UnixListener, runtime::Handle, time::sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -20,7 +21,7 @@ use crate::{
     Attachment, Desired, Epoch, Error, GroupId, Result, Status, calls,
     fuse::mount,
     group::{Group, home::Home},
-    host::{blocking, lock, sync_directory},
+    host::sync_directory,
     links::Links,
     replica::command::Plan,
     socket,
@@ -91,11 +92,8 @@ impl Service {
         let served = self.run(async move {
             let listener = UnixListener::from_std(listener)?;
             loop {
-                match listener.accept().await {
-                    Ok((stream, _)) => drop(tokio::spawn(calls::handle(shared.clone(), stream))),
-                    // For example, no descriptors are left.
-                    Err(_) => sleep(RETRY_AFTER).await,
-                }
+                let (stream, _) = bocage_task::accept(|| listener.accept()).await;
+                tokio::spawn(calls::handle(shared.clone(), stream));
             }
         });
         served.await.or_else(|error| if self.shared.stop.is_cancelled() { Ok(()) } else { Err(error) })
@@ -183,7 +181,10 @@ impl Shared {
         let group = match self.group(id) {
             Err(Error::NotFound(_)) if plan.wants(me) || may_found => {
                 let (shared, plan) = (self.clone(), plan.clone());
-                blocking(move || Ok(shared.start(id, Home::open(shared.path(id), me, plan, may_found)?)?)).await?
+                try_blocking::<_, Error>(move || {
+                    Ok(shared.start(id, Home::open(shared.path(id), me, plan, may_found)?)?)
+                })
+                .await?
             }
             Err(Error::NotFound(_)) => return Ok(()),
             group => group?,
@@ -199,7 +200,7 @@ impl Shared {
             group.close().await;
         }
         let path = self.path(id);
-        blocking(move || Ok(Home::delete(&path)?)).await
+        try_blocking::<_, Error>(move || Ok(Home::delete(&path)?)).await
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
     fs, io,
     os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
+    sync::Mutex,
     time::SystemTime,
 };
 
@@ -111,7 +111,7 @@ impl Cache {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<ContentHash, File>> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
+        bocage_task::lock(&self.files)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Instant,
@@ -11,6 +11,7 @@ use std::{
 
 use bocage_node_core::runtime::{Source, StartError};
 use bocage_protocol::id::ContentHash;
+use bocage_task::try_blocking;
 use bytes::Bytes;
 use tokio::sync::{OnceCell, Semaphore};
 use wasmtime::{
@@ -21,7 +22,7 @@ use wasmtime::{
 use super::{
     OpenError, WasmConfig,
     cache::Cache,
-    compiler::{Compiler, blocking, words},
+    compiler::{Compiler, words},
     engine,
     guest::Guest,
     handler::Handler,
@@ -90,7 +91,7 @@ impl Code {
 
     async fn prepare(&self, content: ContentHash, size_bytes: u64, source: Source) -> Result<Handler, StartError> {
         let shared = self.shared.clone();
-        if let Some(ready) = blocking(move || shared.load(content)).await? {
+        if let Some(ready) = try_blocking(move || shared.load(content)).await? {
             return Ok(ready);
         }
         let _turn = self.compiling[usize::from(size_bytes > SMALL_BYTES_MAX)]
@@ -98,17 +99,17 @@ impl Code {
             .await
             .expect("this semaphore is never closed");
         let wasi_0_3 = self.engine().get_concurrency_support();
-        let component = blocking(move || read(content, source, wasi_0_3)).await?;
+        let component = try_blocking(move || read(content, source, wasi_0_3)).await?;
         self.shared.compiled.fetch_add(1, Relaxed);
         let began = Instant::now();
         let code = self.compiler.compile(self.engine(), component).await?;
         tracing::info!(%content, took_ms = began.elapsed().as_millis(), "compiled");
         let shared = self.shared.clone();
-        blocking(move || shared.keep(content, &code)).await
+        try_blocking(move || shared.keep(content, &code)).await
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<ContentHash, Arc<OnceCell<Handler>>>> {
-        self.ready.lock().unwrap_or_else(PoisonError::into_inner)
+        bocage_task::lock(&self.ready)
     }
 }
 

@@ -12,6 +12,7 @@ use std::{
 };
 
 use bocage_node_core::runtime::StartError;
+use bocage_task::try_blocking;
 use bytes::Bytes;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::{
@@ -56,7 +57,7 @@ impl Compiler {
         match self {
             Self::Here => {
                 let engine = engine.clone();
-                blocking(move || engine.precompile_component(&component).map_err(|error| words(&error))).await
+                try_blocking(move || engine.precompile_component(&component).map_err(|error| words(&error))).await
             }
             Self::Process { program, arguments } => {
                 let mut command = Command::new(program);
@@ -73,13 +74,6 @@ impl Compiler {
 
 pub(super) fn words(error: &wasmtime::Error) -> StartError {
     StartError::Compile(format!("{error:#}"))
-}
-
-/// On a thread that may compute for long, or wait for the disk.
-pub(super) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StartError> + Send + 'static,
-) -> Result<T, StartError> {
-    tokio::task::spawn_blocking(work).await.unwrap_or_else(|panicked| Err(failed(&panicked)))
 }
 
 fn failed(why: &dyn std::fmt::Display) -> StartError {

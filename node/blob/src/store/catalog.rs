@@ -2,13 +2,19 @@
 //!
 //! `insert`, `commit` and `remove_if_idle` need the store's change lock.
 
-use std::collections::{BTreeMap, HashSet, VecDeque};
-use std::fs;
-use std::sync::{Arc, Mutex, Weak};
-use std::time::{Duration, Instant};
+use std::{
+    collections::{BTreeMap, HashSet, VecDeque},
+    fs,
+    sync::{Arc, Mutex, Weak},
+    time::{Duration, Instant},
+};
 
-use super::layout::{self, Layout};
-use super::{Usage, lock};
+use bocage_task::lock;
+
+use super::{
+    Usage,
+    layout::{self, Layout},
+};
 use crate::{Error, Hash, Owner, Result, TREE_BYTES_MAX, Tree};
 
 /// Open uploads whose manifests stay decoded between batches. Others are read from disk again.

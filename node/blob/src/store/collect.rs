@@ -1,11 +1,14 @@
 //! Garbage collection: mark and sweep, one owner and one pack at a time.
 
-use std::collections::{BTreeMap, HashSet};
-use std::sync::{Arc, Mutex, Weak};
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::{Arc, Mutex, Weak},
+    time::Duration,
+};
 
-use super::layout::PackId;
-use super::{Store, lock};
+use bocage_task::lock;
+
+use super::{Store, layout::PackId};
 use crate::{Chunk, Hash, Owner, Result, batch};
 
 /// A pack with less garbage is not worth rewriting.

@@ -13,21 +13,22 @@ mod packs;
 mod index;
 mod layout;
 
-use std::collections::BTreeMap;
-use std::fmt;
-use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    path::Path,
+    sync::{Arc, Mutex},
+};
 
+use bocage_task::lock;
 use bytes::Bytes;
 
-use self::catalog::Catalog;
-use self::collect::Collector;
-use self::layout::Layout;
-use self::packs::Packs;
+use self::{catalog::Catalog, collect::Collector, layout::Layout, packs::Packs};
+use crate::{Chunk, Hash, Owner, Result, Tree};
+
 pub use self::reader::Reader;
 pub use self::set::{ChunkSet, Collection};
 pub use self::writer::Writer;
-use crate::{Chunk, Hash, Owner, Result, Tree};
 
 /// Cheap to clone. Methods block on disk I/O, except `set_quota`, `usage`, `total_usage`, `reader` and `writer`.
 #[derive(Clone)]
@@ -167,9 +168,4 @@ impl Usage {
             owners.insert(owner, before - bytes);
         }
     }
-}
-
-/// Ignores poisoning, so that a panic in one request does not disable the store.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,16 +3,26 @@
 //! A pack is fsynced before it is indexed. The index may lose recent changes in a crash, so opening it compares it
 //! with the directory. `write` and `compact` need the store's change lock.
 
-use std::collections::{BTreeMap, HashSet};
-use std::fs;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock};
+use std::{
+    collections::{BTreeMap, HashSet},
+    fs,
+    sync::{
+        PoisonError, RwLock,
+        atomic::{AtomicU64, Ordering},
+    },
+};
 
-use super::index::{Contents, Index, Location};
-use super::layout::{self, Layout, PackId};
-use super::{Usage, lock};
-use crate::batch::{self, Record};
-use crate::{Chunk, Error, Owner, Result};
+use bocage_task::lock;
+
+use super::{
+    Usage,
+    index::{Contents, Index, Location},
+    layout::{self, Layout, PackId},
+};
+use crate::{
+    Chunk, Error, Owner, Result,
+    batch::{self, Record},
+};
 
 pub(super) struct Packs {
     layout: Layout,

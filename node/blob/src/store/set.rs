@@ -1,17 +1,19 @@
 //! Packed chunks without manifests, for a caller that keeps its own index of what is live.
 
-use std::collections::HashSet;
-use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::{
+    collections::HashSet,
+    path::Path,
+    sync::{Arc, Mutex},
+};
 
+use bocage_task::lock;
 use bytes::Bytes;
 
-use super::collect::Marks;
-use super::layout::PackId;
-use super::upload::Purpose;
-use super::{Quota, Store, lock};
-use crate::batch::{self, Record};
-use crate::{Chunk, Error, Owner, Result};
+use super::{Quota, Store, collect::Marks, layout::PackId, upload::Purpose};
+use crate::{
+    Chunk, Error, Owner, Result,
+    batch::{self, Record},
+};
 
 /// One owner's chunks, in a directory of their own. Cheap to clone. Methods that can fail block on disk I/O.
 #[derive(Clone, Debug)]

@@ -1,11 +1,14 @@
 //! Resumable uploads, and the limits that apply to them.
 
-use std::collections::HashSet;
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
-use super::{Store, catalog, lock};
-use crate::batch::{self, Record};
-use crate::{Chunk, Error, Hash, Local, Owner, Result, Tree};
+use bocage_task::lock;
+
+use super::{Store, catalog};
+use crate::{
+    Chunk, Error, Hash, Local, Owner, Result, Tree,
+    batch::{self, Record},
+};
 
 /// Left free for compaction, and for the Raft logs on the same disk.
 const DISK_RESERVE_BYTES: u64 = 64 << 20;

@@ -1,15 +1,20 @@
 //! Writes a tree whose manifest is known only at the end, such as a volume snapshot.
 
-use std::io::Read;
-use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::{
+    io::Read,
+    path::Path,
+    sync::{Arc, Mutex},
+};
 
-use super::collect::Marks;
-use super::upload::Purpose;
-use super::{Store, lock};
-use crate::batch::{self, BATCH_BYTES_MAX, BATCH_CHUNKS_MAX};
-use crate::tree::Draft;
-use crate::{Chunk, Owner, Result, Tree, chunker};
+use bocage_task::lock;
+
+use super::{Store, collect::Marks, upload::Purpose};
+use crate::{
+    Chunk, Owner, Result, Tree,
+    batch::{self, BATCH_BYTES_MAX, BATCH_CHUNKS_MAX},
+    chunker,
+    tree::Draft,
+};
 
 /// Stores chunks as they are read. If it is dropped unfinished, the next collection frees them.
 pub struct Writer {

@@ -7,13 +7,6 @@ pub(crate) mod cgroup;
 pub(crate) mod child;
 pub(crate) mod sys;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-/// A panic in one pod's task must not take the other pods down.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// A file of `/proc` or `/sys`, trimmed. Empty if this kernel lacks it.
 pub(crate) fn read(path: impl AsRef<std::path::Path>) -> String {
     std::fs::read_to_string(path).unwrap_or_default().trim().to_owned()

@@ -5,24 +5,33 @@
 
 pub(crate) mod unpack;
 
-use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, Weak};
-use std::time::{Duration, SystemTime};
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, Weak},
+    time::{Duration, SystemTime},
+};
 
+use bocage_task::lock;
 use bocage_workload::{Digest, Layer};
 use sha2::{Digest as _, Sha256};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::UnixStream;
-use tokio::process::ChildStdin;
-use tokio::task::spawn_blocking;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::UnixStream,
+    process::ChildStdin,
+    task::spawn_blocking,
+};
 
-use crate::api::Context;
-use crate::host::directory::{Directory, remove_tree};
-use crate::host::privilege::Mode;
-use crate::host::{self, child, lock};
-use crate::{Error, Result};
+use crate::{
+    Error, Result,
+    api::Context,
+    host::{
+        self, child,
+        directory::{Directory, remove_tree},
+        privilege::Mode,
+    },
+};
 
 /// Protects the layers of a deploy that is still importing others.
 const RECENT: Duration = Duration::from_hours(1);

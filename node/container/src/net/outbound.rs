@@ -65,7 +65,7 @@ impl Gateway {
     async fn accept(self: Arc<Self>, service: usize, listener: TcpListener) {
         for turn in (0..BURST).cycle() {
             pace(turn).await;
-            let Ok((stream, _)) = listener.accept().await else { continue };
+            let (stream, _) = bocage_task::accept(|| listener.accept()).await;
             let Ok(permit) = self.connections.clone().try_acquire_owned() else {
                 reset_on_close(&stream, true);
                 self.report(service, &format!("outbound connection refused: {CONNECTIONS_MAX} are already open"));

@@ -1,15 +1,17 @@
 //! Where a pod may connect. The check is on the address that is dialled, so DNS rebinding gains nothing.
 
-use std::collections::VecDeque;
-use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddrV4, UdpSocket};
-use std::sync::Mutex;
+use std::{
+    collections::VecDeque,
+    io,
+    net::{IpAddr, Ipv4Addr, SocketAddrV4, UdpSocket},
+    sync::Mutex,
+};
 
 use bocage_base::outbound::{forbidden, too_near};
+use bocage_task::lock;
 use bocage_workload::Service;
 
-use crate::host::{self, lock};
-use crate::{Error, Outbound, Result};
+use crate::{Error, Outbound, Result, host};
 
 /// Addresses that listed names have resolved to. The least recently resolved is forgotten first.
 const RESOLVED_MAX: usize = 4_096;

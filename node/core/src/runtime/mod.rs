@@ -131,6 +131,12 @@ pub enum StartError {
     Superseded,
 }
 
+impl From<bocage_task::Interrupted> for StartError {
+    fn from(error: bocage_task::Interrupted) -> Self {
+        Self::Compile(format!("the compiler failed: {error}"))
+    }
+}
+
 /// Why a request was not answered. What the instance wrote before stays written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RunError {

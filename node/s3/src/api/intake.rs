@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use bocage_task::lock;
 use http_body::Body as _;
 use http_body_util::{BodyExt as _, StreamBody};
 use s3s::s3_error;
@@ -14,7 +15,6 @@ use super::{Body, screen};
 use crate::{
     Error, Result,
     error::{self, ensure},
-    lock,
 };
 
 /// A POST form, or one chunk of an `aws-chunked` body.

@@ -7,11 +7,12 @@ use std::{
 };
 
 use bocage_blob::{Chunk, Owner};
+use bocage_task::lock;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use tokio::sync::Semaphore;
 
 use super::Gateway;
-use crate::{Data, Error, Members, Message, Node, Result, error, lock, model::Extent};
+use crate::{Data, Error, Members, Message, Node, Result, error, model::Extent};
 
 /// Acknowledged chunks that a node is still sending to slower replicas. Beyond it, those fetch them later.
 const LAGGING_BYTES_MAX: usize = 16 << 20;

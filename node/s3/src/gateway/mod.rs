@@ -16,6 +16,7 @@ use std::{
     time::Duration,
 };
 
+use bocage_task::lock;
 use futures::future::{BoxFuture, join_all};
 use s3s::{S3ErrorCode, s3_error};
 use tokio::{
@@ -23,15 +24,16 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-pub(crate) use self::mutation::{Change, Condition, Mutation, Setting};
-pub use self::transaction::INDEX_BYTES_MAX;
 use crate::{
     Backend, Call, Cell, Data, Members, Message, Node, Reply, Result,
     client::Client,
     error::{self, ensure},
-    lifecycle, lock,
+    lifecycle,
     model::{self, Bucket, Extent},
 };
+
+pub(crate) use self::mutation::{Change, Condition, Mutation, Setting};
+pub use self::transaction::INDEX_BYTES_MAX;
 
 /// Mutations that wait for a commit. Further ones get `SlowDown`.
 const QUEUED_MAX: usize = 4_096;

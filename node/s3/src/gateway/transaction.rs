@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bocage_task::lock;
 use bytes::Bytes;
 use minicbor::Encode;
 
@@ -9,7 +10,7 @@ use super::{Gateway, Limits, Mutation};
 use crate::{
     Result, Row,
     cell::ROWS_MAX,
-    error, lock,
+    error,
     model::{self, FORMAT, Root, Usage},
     wire::{self, Stored},
 };

@@ -10,6 +10,7 @@ use std::{
 };
 
 use bocage_blob::{ChunkSet, Owner};
+use bocage_task::{Interrupted, lock, try_blocking};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::StatusCode;
@@ -19,7 +20,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use crate::{Cell, Data, Message, Reply, Result, error, lock, model::Extent};
+use crate::{Cell, Data, Message, Reply, Result, error, model::Extent};
 
 /// Chunks that share one round of fsyncs.
 const GROUP_MAX: usize = 256;
@@ -63,7 +64,7 @@ impl Replica {
     /// The replica works while the returned future is polled.
     pub async fn open(dir: PathBuf, cell: Arc<dyn Cell>) -> Result<(Arc<Self>, BoxFuture<'static, ()>)> {
         let (owner, progress) = (Owner(cell.id()), dir.join("scrub"));
-        let chunks = blocking(move || ChunkSet::open(&dir, owner)).await?;
+        let chunks = on_disk(move || ChunkSet::open(&dir, owner)).await?;
         let (puts, queue) = mpsc::channel(GROUP_MAX);
         let health = Mutex::new(Health { doubts: 1, ..Health::default() });
         let this = Arc::new(Self { cell, chunks, puts, health, due: Notify::new() });
@@ -118,7 +119,7 @@ impl Replica {
         work: impl FnOnce(&ChunkSet) -> bocage_blob::Result<T> + Send + 'static,
     ) -> Result<T> {
         let (chunks, losses) = (self.chunks.clone(), self.chunks.losses());
-        let result = blocking(move || work(&chunks)).await;
+        let result = on_disk(move || work(&chunks)).await;
         if self.chunks.losses() != losses {
             self.doubt();
         }
@@ -179,7 +180,7 @@ impl Pace {
     }
 }
 
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> bocage_blob::Result<T> + Send + 'static) -> Result<T> {
+async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> bocage_blob::Result<T> + Send + 'static) -> Result<T> {
     use bocage_blob::Error::{DiskFull, Io, Quota};
     let full = || {
         error::custom(
@@ -188,7 +189,8 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> bocage_blob::Result<
             "The disks of the bucket's nodes are full.",
         )
     };
-    tokio::task::spawn_blocking(work).await.map_err(error::unavailable)?.map_err(|error| match error {
+    let result = try_blocking(|| Ok::<_, Interrupted>(work())).await.map_err(error::unavailable)?;
+    result.map_err(|error| match error {
         Quota { .. } => {
             error::quota("Your quota on the bucket's nodes is used up. Delete objects, or ask their hosters.")
         }

@@ -5,13 +5,14 @@
 use std::collections::HashSet;
 
 use bocage_blob::Collection;
+use bocage_task::lock;
 use futures::{StreamExt as _, stream};
 
 use super::{REPAIR, Replica};
 use crate::{
     Error, Message, Reply, Result, Row,
     client::Client,
-    error, lock,
+    error,
     model::{Bucket, Content, Extent, Head, Object, Root},
     wire::Stored,
 };

@@ -4,6 +4,7 @@ mod world;
 
 use std::{fs, time::Duration};
 
+use bocage_task::lock;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
 
@@ -12,7 +13,6 @@ use crate::{
     Cell as _, Data, Limits, Result, Row,
     client::Client,
     gateway::{Change, Condition, Mutation, Setting},
-    lock,
     model::{self, Attributes, Content, DAY_MS, Document, Object, Upload, Usage, Version},
 };
 

@@ -5,12 +5,13 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use bocage_task::lock;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
 use crate::{
     Cell, Gateway, Members, Message, Node, Replica, Reply, Result, Row, Value, cell::ROWS_MAX, client::Client, error,
-    gateway::Mutation, lock, model::Bucket,
+    gateway::Mutation, model::Bucket,
 };
 
 type Write = (u64, Vec<(Row, Option<Bytes>)>);

@@ -9,6 +9,7 @@ use bocage_protocol::{
     io::Start,
 };
 use bocage_s3::{Credential, Endpoint, Gateway, Limits, error};
+use bocage_task::lock;
 use http::{Request, Response};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -20,7 +21,7 @@ use super::{
     routing, size_limit,
 };
 use crate::{
-    hosting::{Host, launch::Failed, lock, orders::UNDECRYPTABLE},
+    hosting::{Host, launch::Failed, orders::UNDECRYPTABLE},
     runtime::Body,
     sealing,
 };

@@ -19,15 +19,18 @@ use std::{
     sync::{Arc, Mutex, OnceLock, Weak},
 };
 
-pub use bocage_container::BUCKET_HOST;
 use bocage_edge::{Entry, PeerClient};
 use bocage_protocol::{cell::Description, id::CellId};
+use bocage_task::lock;
+
+use self::routing::Router;
+use super::Host;
+use crate::transport::Mesh;
+
+pub use bocage_container::BUCKET_HOST;
 
 pub(super) use self::instance::Instance;
-use self::routing::Router;
 pub use self::status::{ReplicaStatus, Status};
-use super::{Host, lock};
-use crate::transport::Mesh;
 
 /// The app whose cell has a tenant's tenant-wide keys and the buckets they create. It is too short for a bucket's name.
 pub const POOL: &str = "s3";

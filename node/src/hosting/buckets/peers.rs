@@ -11,6 +11,7 @@ use bocage_s3::{
     Backend as _, Call, Data, MESSAGE_BYTES_MAX, Message, Reply, Result,
     error::{denied, unavailable},
 };
+use bocage_task::lock;
 use futures::{future::BoxFuture, stream::BoxStream};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::{Body as _, Incoming};
@@ -20,7 +21,7 @@ use tokio::time::timeout;
 
 use super::Instance;
 use crate::{
-    hosting::{Host, lock},
+    hosting::Host,
     transport::{Mesh, Purpose},
 };
 

@@ -12,11 +12,12 @@ use bocage_protocol::{
     id::{CellId, ReplicaId},
 };
 use bocage_s3::{Health, Replica};
+use bocage_task::lock;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Buckets, INDEX_DISK_BYTES, cell::Cell};
-use crate::hosting::{Host, lock};
+use crate::hosting::Host;
 
 /// Other apps change the room that is left without changing the bucket.
 const AGAIN: Duration = Duration::from_secs(30);

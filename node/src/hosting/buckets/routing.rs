@@ -12,14 +12,12 @@ use bocage_protocol::{
     refusal::{Code, Refusal},
 };
 use bocage_s3::{access_key_id, error, error_response};
+use bocage_task::lock;
 use futures::future::{BoxFuture, join_all};
 use http::{Request, Response, StatusCode};
 
 use super::{BUCKET_HOST, Buckets, POOL, cell::Cell, dedicated, delegate, keys::KeyId, peers};
-use crate::{
-    hosting::{Host, lock},
-    runtime::Body,
-};
+use crate::{hosting::Host, runtime::Body};
 
 const DEMO_ZONE: &str = "localhost";
 /// A demo's node waits this long for a peer to say which buckets it has.

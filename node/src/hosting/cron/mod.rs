@@ -19,10 +19,11 @@ use bocage_protocol::{
     placement::Job,
     time::Timestamp,
 };
+use bocage_task::lock;
 use serde::{Deserialize, Serialize};
 
 use self::execute::Execution;
-use super::{Host, ledger, lock};
+use super::{Host, ledger};
 use crate::{control::api::CronJob, settings::wall};
 
 pub use schedule::Schedule;

@@ -1,11 +1,12 @@
 //! Restore and import. Both fill new trees through the log while the app keeps running, and one entry swaps them in.
 use std::{collections::BTreeMap, io::Read, sync::Arc};
 
+use bocage_task::try_blocking;
+
 use super::{Group, REQUEST_MAX, Volumes};
 use crate::{
     Error, Result, Snapshot, archive,
     fs::Fs,
-    host::blocking,
     overlay::Overlay,
     replica::command::{Action, Reason},
 };
@@ -34,7 +35,7 @@ impl Group {
 
     pub(crate) async fn import(self: &Arc<Self>, name: String, input: impl Read + Send + 'static) -> Result<Snapshot> {
         let (view, tree) = self.read_volume(&name, None).await?;
-        let root = blocking(move || Ok(archive::root(&view, tree)?)).await?;
+        let root = try_blocking::<_, Error>(move || Ok(archive::root(&view, tree)?)).await?;
         self.replace([(name.clone(), 0)].into(), move |overlay, staged| {
             archive::import(Fs::open(overlay.clone(), staged[&name].tree).or(Err(Error::Fenced))?, &root, input)
         })
@@ -53,7 +54,7 @@ impl Group {
             self.request(Action::Stage { stream, member, volumes }).await?;
             let staged = self.control().stream(stream).ok_or(Error::Fenced)?.volumes.clone();
             tokio::select! {
-                filled = blocking(move || fill(&overlay, &staged).and_then(|()| overlay.sync())) => filled?,
+                filled = try_blocking::<_, Error>(move || fill(&overlay, &staged).and_then(|()| overlay.sync())) => filled?,
                 error = self.quorum_lost() => return Err(error),
             }
             let safety = self.snapshot(Reason::Safety).await?;

@@ -2,12 +2,13 @@
 use std::{io, sync::Arc, time::Duration};
 
 use bocage_blob::Hash;
+use bocage_task::try_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::{Group, REQUEST_MAX, transfer::BlobReader};
 use crate::{
     Error, Result, Snapshot,
-    host::{blocking, boot_time, unix_seconds},
+    host::{boot_time, unix_seconds},
     links::Purpose,
     replica::{
         command::{Action, Reason},
@@ -51,7 +52,7 @@ impl Group {
         loop {
             let (group, record) = (self.clone(), self.record(id)?);
             self.obtain(&record).await?;
-            let opened = blocking(move || {
+            let opened = try_blocking::<_, Error>(move || {
                 io::copy(&mut group.read_blob(record.content)?, &mut io::sink())?;
                 Ok(Image::open(group.read_blob(record.content)?)?)
             })
@@ -73,12 +74,12 @@ impl Group {
         let (image, scratch) = (self.open_snapshot(id).await?, self.scratch());
         let tree = image.control.volumes.get(name).ok_or_else(|| Error::no_volume(name))?.tree;
         // The view keeps its files open after the directory has gone.
-        blocking(move || Ok((image.unpack(&scratch.0, Some(tree))?, tree))).await
+        try_blocking::<_, Error>(move || Ok((image.unpack(&scratch.0, Some(tree))?, tree))).await
     }
 
     async fn obtain(&self, record: &Record) -> Result<()> {
         let (blobs, content) = (self.blobs.clone(), record.content);
-        if blocking(move || Ok(blobs.is_complete(Hash(content.root)))).await? {
+        if try_blocking::<_, Error>(move || Ok(blobs.is_complete(Hash(content.root)))).await? {
             return Ok(());
         }
         let mut holders: Vec<u64> = record.holders.iter().copied().collect();
@@ -153,7 +154,7 @@ impl Group {
         // A replica that lags may hold snapshots that its state does not list.
         if is_caught_up {
             let roots: Vec<_> = control.snapshots.values().map(|record| Hash(record.content.root)).collect();
-            blocking(move || Ok(blobs.collect(&roots, UPKEEP_EVERY)?)).await?;
+            try_blocking::<_, Error>(move || Ok(blobs.collect(&roots, UPKEEP_EVERY)?)).await?;
         }
         if leads && control.needs_daily_snapshot(now) {
             self.snapshot(Reason::Daily).await?;

@@ -6,6 +6,7 @@ use std::{
 };
 
 use bocage_blob::{Hash, Owner, STALL_MAX, Tree};
+use bocage_task::try_blocking;
 use tokio::{net::UnixStream, time::timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -13,7 +14,7 @@ use super::Group;
 use crate::{
     Error, Node, Result,
     codec::{decode, encode},
-    host::{blocking, unix_seconds},
+    host::unix_seconds,
     links::Purpose,
     replica::command::{Content, Reason},
     socket::{CHUNK_BYTES, read_frame, write_frame},
@@ -45,7 +46,7 @@ impl Group {
     ) -> Result<(Content, Arc<Tree>)> {
         let turn = self.imaging.clone().lock_owned().await;
         let (view, time, mut writer) = (view.await?, unix_seconds(), self.blobs.writer(Owner(self.id.0)));
-        blocking(move || {
+        try_blocking::<_, Error>(move || {
             let (input, output) = io::pipe()?;
             let dump = std::thread::Builder::new().spawn(move || {
                 let mut output = BufWriter::with_capacity(CHUNK_BYTES, output);
@@ -108,7 +109,7 @@ impl Group {
         };
         self.pull_blob(content, stream).await?;
         let group = self.clone();
-        let unpack = blocking(move || {
+        let unpack = try_blocking::<_, Error>(move || {
             let built = group.scratch();
             let view = Image::open(group.read_blob(content)?)?.unpack(&built.0, None)?;
             view.store.close();

@@ -1,6 +1,7 @@
 //! The block file: verified reads, repair from peers, and scrubbing.
 use std::{collections::BTreeMap, io, os::unix::fs::FileExt, time::Duration};
 
+use bocage_task::lock;
 use rustix::fs::{FallocateFlags, fallocate};
 
 use super::{
@@ -11,7 +12,6 @@ use super::{
 use crate::{
     batch::{BLOCK, BLOCK_BYTES, FILE_BLOCKS_MAX, Key, ZEROS},
     codec::{Data, Sum, sum},
-    host::lock,
 };
 
 /// A reader waits 10 s for a repair, and asks again twice a second.

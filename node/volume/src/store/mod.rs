@@ -21,6 +21,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use bocage_task::lock;
 use minicbor::{Decode, Encode};
 
 use self::{
@@ -32,7 +33,7 @@ use self::{
 use crate::{
     batch::{BLOCK, Batch, Key, files_max, table},
     codec::{self, Data, Sum, corrupt, decode},
-    host::{lock, open_file, sync_directory},
+    host::{open_file, sync_directory},
     replica::control::Control,
 };
 

@@ -1,6 +1,6 @@
 //! One instance's idle outbound connections. They are never shared between apps.
 use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -44,6 +44,6 @@ impl Idle {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Connection>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        bocage_task::lock(&self.0)
     }
 }
