@@ -4,11 +4,12 @@
 //! This crate composes the layers below it with connections, provisioning, leases and routing, and re-exports them:
 //!
 //! ```text
-//! cell → scheduling → membership → base
-//! cell → store → base
+//! app → cell → scheduling → membership → base
+//!       cell → store → base
 //! ```
 #![forbid(unsafe_code)]
 
+pub use bocage_app as app;
 pub use bocage_base::{
     agenda, codec, context, id, interned, machine, notice, outbound, planted, prefetch, property, random, refusal,
     resources, ties, time, wire,

@@ -1,0 +1,153 @@
+use super::*;
+use crate::{
+    Action, Controller as _,
+    testing::{Case, World, at, wait},
+};
+
+fn names(text: &str) -> Vec<String> {
+    text.split_whitespace().map(Into::into).collect()
+}
+
+fn facts() -> Facts {
+    Facts::new(Vec::new(), names("a b"), true)
+}
+
+fn certificate(text: &str, source: Source, expires: u64) -> Certificate {
+    let pem = SealedKey::new(format!("{text} {expires}").as_str().into(), BTreeMap::new());
+    Certificate::new(names(text), pem, source, "CA".into(), at(0)..at(expires), NodeId([0; 32]))
+}
+
+fn edit(world: &mut World, change: impl FnOnce(&mut Certificates)) {
+    let mut all = Certificates::of(&world.app);
+    change(&mut all);
+    world.put(&all);
+}
+
+fn issued(world: &mut World, text: &str, source: Source) {
+    edit(world, |all| all.install(certificate(text, source, 900)));
+}
+
+fn ordered(world: &mut World, by: NodeId, age: u64) {
+    edit(world, |all| all.set_order(by, at(0) - Duration::from_secs(age), BTreeMap::new()));
+}
+
+fn failures(text: &str, stage: Stage) -> BTreeMap<String, Failure> {
+    names(text).iter().map(|name| Certificates::default().failure(name, stage, "no route", |_| at(30))).collect()
+}
+
+fn prove(text: &str) -> Action<Task> {
+    Action::Run(Task::Prove(names(text)))
+}
+
+fn checked(unproven: &str) -> (World, Issuer) {
+    let (mut world, mut issuer) = (World::new(), Issuer::default());
+    assert_eq!(world.settle(&mut issuer, &facts()), prove("a b"));
+    issuer.finished(Outcome::Checked(failures(unproven, Stage::Proof)));
+    (world, issuer)
+}
+
+fn ended(outcome: Outcome) -> (World, Issuer) {
+    let (mut world, mut issuer) = checked("");
+    assert_eq!(world.settle(&mut issuer, &facts()), Action::Run(Task::Order(names("a b"))));
+    issuer.finished(outcome);
+    (world, issuer)
+}
+
+#[test]
+fn an_attempt_begins_when_a_name_is_due_and_nobody_orders() {
+    let cases: &[Case<Action<Task>>] = &[
+        ("no certificate", |_| {}, prove("a b")),
+        ("a valid one", |it| issued(it, "a b", Source::Acme), wait(600)),
+        ("a new name joins the old", |it| issued(it, "a", Source::Acme), prove("a b")),
+        ("an upload stays", |it| issued(it, "a", Source::Uploaded), prove("b")),
+        ("backing off", |it| edit(it, |all| all.failures = failures("a b", Stage::Ca)), wait(30)),
+        ("another member orders", |it| ordered(it, it.node(1), 599), wait(2)),
+        ("for too long", |it| ordered(it, it.node(1), 600), prove("a b")),
+        ("a former member orders", |it| ordered(it, NodeId([9; 32]), 0), prove("a b")),
+        ("its own order from before a restart", |it| ordered(it, it.node(0), 0), prove("a b")),
+        ("a deleted app", |it| it.app.removed = Some(at(0)), Action::Idle),
+    ];
+    for (name, change, expected) in cases {
+        let mut world = World::new();
+        change(&mut world);
+        assert_eq!(world.settle(&mut Issuer::default(), &facts()), *expected, "{name}");
+    }
+}
+
+#[test]
+fn a_follower_takes_over_from_an_unreachable_leader_one_group_at_a_time() {
+    let (mut world, mut issuer, facts) = (World::new(), Issuer::default(), Facts::new(names("z"), names("a"), false));
+    let leader = world.node(1);
+    world.app.leader = Some(leader);
+    ordered(&mut world, leader, 0);
+    assert_eq!(world.settle(&mut issuer, &facts), wait(2));
+    world.second = 2;
+    assert_eq!(world.settle(&mut issuer, &facts), prove("z"));
+}
+
+#[test]
+fn only_proven_names_are_ordered_and_only_under_the_lock() {
+    let cases: &[Case<(&str, Action<Task>)>] = &[
+        ("one is unproven", |_| {}, ("a", Action::Run(Task::Order(names("b"))))),
+        ("both are", |_| {}, ("a b", wait(2))),
+        ("another member was first", |it| ordered(it, it.node(1), 0), ("", wait(2))),
+        ("and has finished", |it| issued(it, "a b", Source::Acme), ("", wait(2))),
+        ("no quorum", |it| it.has_quorum = false, ("", Action::Read)),
+    ];
+    for (name, change, (unproven, expected)) in cases {
+        let (mut world, mut issuer) = checked(unproven);
+        change(&mut world);
+        assert_eq!(world.settle(&mut issuer, &facts()), *expected, "{name}");
+        let all = Certificates::of(&world.app);
+        assert_eq!(all.is_ordered_by(world.node(0)), matches!(expected, Action::Run(_)), "{name}");
+        assert_eq!(all.failures, failures(unproven, Stage::Proof), "{name}");
+    }
+}
+
+#[test]
+fn a_new_certificate_outlasts_an_outage_and_yields_to_an_upload() {
+    let cases: &[Case<(usize, [u64; 2])>] = &[
+        ("as usual", |_| {}, (1, [2_000, 2_000])),
+        ("one name was uploaded", |it| issued(it, "a", Source::Uploaded), (2, [810, 2_000])),
+        ("both were", |it| issued(it, "a b", Source::Uploaded), (1, [810, 810])),
+        ("it is due already", |it| it.second = 2_000, (1, [5_600, 5_600])),
+    ];
+    for (name, change, (count, due)) in cases {
+        let (mut world, mut issuer) = ended(Outcome::Issued(certificate("a b", Source::Acme, 3_000)));
+        (0..100).for_each(|_| assert_eq!(issuer.step(&world.view(false), &facts()), Action::Read));
+        change(&mut world);
+        assert_eq!(world.settle(&mut issuer, &facts()), wait(2), "{name}");
+        let all = Certificates::of(&world.app);
+        assert_eq!((all.issued.len(), [all.due("a"), all.due("b")], all.order), (*count, due.map(at), None), "{name}");
+    }
+}
+
+#[test]
+fn a_certificate_that_the_cell_refuses_pauses_every_member() {
+    let (mut world, mut issuer) = ended(Outcome::Issued(certificate("a b", Source::Acme, 3_000)));
+    (0..40).for_each(|_| assert!(matches!(issuer.step(&world.view(true), &facts()), Action::Write(_))));
+    world.settle(&mut issuer, &facts());
+    assert_eq!(world.settle(&mut Issuer::default(), &facts()), wait(3_600));
+}
+
+#[test]
+fn a_failed_order_frees_the_lock_and_drops_a_lost_account() {
+    let failures = failures("a b", Stage::Ca);
+    let (mut world, mut issuer) =
+        ended(Outcome::Failed { failures: failures.clone(), lost_account: Some("ca".into()) });
+    edit(&mut world, |all| all.add_account("ca", "uri", SealedKey::new(Blob::default(), BTreeMap::new())));
+    world.settle(&mut issuer, &facts());
+    assert_eq!(Certificates::of(&world.app), Certificates { failures, ..Certificates::default() });
+}
+
+#[test]
+fn a_failing_or_uploaded_name_keeps_its_certificate_while_others_renew() {
+    let mut all = Certificates::default();
+    all.install(certificate("a b c", Source::Acme, 900));
+    all.install(certificate("c", Source::Uploaded, 900));
+    let now = all.due("a");
+    all.failures.extend([all.failure("b", Stage::Validation, "no route", |_| now + Duration::from_secs(30))]);
+    assert_eq!(["a", "b", "c"].map(|name| all.may_order(name, now)), [true, false, false]);
+    all.install(certificate("a", Source::Acme, 900));
+    assert!(all.issued.iter().map(|it| it.names.join(",")).eq(["b", "c", "a"]));
+}

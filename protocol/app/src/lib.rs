@@ -1,0 +1,20 @@
+//! What the nodes of one app agree on beyond the cell's commands: typed [`Record`]s, and the pure [`Controller`]s that
+//! change them. The daemon and the simulator run the same controllers. See `docs/design/apps.md`.
+#![forbid(unsafe_code)]
+
+mod kind;
+mod record;
+mod controller;
+
+pub mod release_command;
+pub mod failure;
+pub mod cron;
+pub mod certificates;
+pub mod webhook;
+
+#[cfg(test)]
+mod testing;
+
+pub use controller::{Action, Bug, Controller, RETRY, View};
+pub use kind::Kind;
+pub use record::{Record, Write};
