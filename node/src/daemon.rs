@@ -7,7 +7,6 @@ use std::{
 };
 
 use bocage_protocol::{
-    capacity::Capabilities,
     cell::{Applied, Query, Write},
     command::{Command, Reply},
     config::Config,
@@ -25,6 +24,7 @@ use tokio::{
 };
 
 use crate::{
+    apps::{Apps, Host},
     billing::Billing,
     clock::{self, Clock},
     content::{self, Contents},
@@ -35,12 +35,8 @@ use crate::{
     effects::{Blocks, Effects},
     handle::{self, Ask, NodeHandle},
     hoster::{Conditions, Hoster},
-    hosting::{
-        Host,
-        apps::Apps,
-        orders::{Orders, tell_readings},
-    },
     inbox::{self, Inlet},
+    instances::Orders,
     leaving::{self, Leave},
     public::{Public, Setup},
     runtime::{Compiler, Eventually, Logs, Read, State, WasmConfig, WasmRuntime},
@@ -49,6 +45,7 @@ use crate::{
     tape::{FileTape, TapeError, TapeSettings},
     transfer::Transfers,
     transport::{self, Mesh, Metrics, TransportError, node_of_address},
+    workloads::{Workloads, container::needing_runner},
 };
 
 /// A guest's read or write is answered within this.
@@ -214,12 +211,12 @@ impl Daemon {
         }
         let runtime = Arc::new(WasmRuntime::new(bounds, guest_state, logs.clone())?);
         let apps = Apps::new(me, node.clone(), folder.node_key.keys.clone());
-        let host = Arc::new(
-            Host::new(path, &hosting, apps, mesh.clone(), runtime.clone(), logs.clone())
-                .map_err(io("the blob store"))?,
-        );
+        let host = Arc::new(Host::open(path, apps, mesh.clone(), logs.clone()).map_err(io("the blob store"))?);
+        let workloads =
+            Arc::new(Workloads::new(host.clone(), &hosting, runtime.clone(), contents.clone(), inlet.clone()));
         let (leave, leaving) = leaving::begin();
-        let hoster = Arc::new(Hoster::open(&folder, host.clone(), runtime.clone(), leaving.clone(), &mut registry)?);
+        let hoster =
+            Arc::new(Hoster::open(&folder, workloads.clone(), runtime.clone(), leaving.clone(), &mut registry)?);
         let billing = Arc::new(Billing::open(&folder, host.clone()).map_err(io("the billing directory"))?);
         let transfers = Transfers::start_with(
             mesh.clone(),
@@ -228,8 +225,8 @@ impl Daemon {
             Some((node.clone(), host.trees.clone())),
         );
         let orders = Orders {
-            host: host.clone(),
-            contents: contents.clone(),
+            instances: workloads.instances.clone(),
+            drivers: workloads.drivers.clone(),
             inlet: inlet.clone(),
             tasks: tokio::runtime::Handle::current(),
         };
@@ -252,17 +249,17 @@ impl Daemon {
         let driver = Driver::start(Parts { store, open, effects, inbox, handles, clock }).map_err(io("a thread"))?;
         driver.register_metrics(&mut registry);
 
-        let entry = edge::Entry::new(me, node.clone(), mesh.clone(), host.instances.clone());
+        let entry = edge::Entry::new(me, node.clone(), mesh.clone(), workloads.instances.clone());
 
         let public = Arc::new(Public::new(host.clone(), setup, folder.mesh, leaving.clone(), &mut registry));
         // Before any request is served, so that no deploy is planned on an offer without the hoster's conditions.
         let mut conditions = host.conditions.borrow().clone();
-        let needing_runner = Capabilities::AMD64 | Capabilities::ARM64 | Capabilities::VOLUME;
-        conditions.capabilities = conditions.capabilities.without(needing_runner);
+        conditions.capabilities = conditions.capabilities.without(needing_runner());
         let _ = node.ask(Ask::within(Duration::from_secs(5)), Command::Admit(Box::new(conditions))).await;
         let entry = entry.trusting(hosting.edge.trusted_proxies).with_frontend(public.clone());
-        let entry = host.with_buckets(entry.with_metrics(&mut registry), &settings.mesh.zone);
-        let porch = Arc::new(edge::Porch::new(me, host.instances.clone(), leaving.clone()).with_entry(entry.clone()));
+        let entry = workloads.buckets.serve_at(entry.with_metrics(&mut registry), &settings.mesh.zone);
+        let porch =
+            Arc::new(edge::Porch::new(me, workloads.instances.clone(), leaving.clone()).with_entry(entry.clone()));
         let (leaves, left) = watch::channel(false);
         let control = Arc::new(Control {
             me,
@@ -282,7 +279,12 @@ impl Daemon {
             leaves,
         });
         let peers_control = control.clone();
-        let services = control::Services { public: public.clone(), hoster: hoster.clone(), billing: billing.clone() };
+        let services = control::Services {
+            workloads: workloads.clone(),
+            public: public.clone(),
+            hoster: hoster.clone(),
+            billing: billing.clone(),
+        };
         let https = https.map(|(listener, kept)| {
             let (peers, unnamed) =
                 (edge::PeerClient::new(mesh.clone()), control::access::endpoint(control.clone(), &services));
@@ -298,13 +300,12 @@ impl Daemon {
             tokio::spawn(public.run()),
             tokio::spawn(hoster.run()),
             tokio::spawn(billing.run()),
-            tokio::spawn(crate::history::run(host.clone(), control.logs.clone(), runtime.clone())),
+            tokio::spawn(crate::history::run(workloads.clone(), runtime.clone())),
             tokio::spawn(edge::serve(edge_port, edge_kept, entry, leaving)),
             tokio::spawn(porch.serve(mesh.clone())),
             tokio::spawn(control::serve_with(control, Some(services), socket, control_port)),
             tokio::spawn(control::serve_peers(peers_control)),
-            tokio::spawn(tell_readings(host.clone(), inlet)),
-            tokio::spawn(host.run()),
+            tokio::spawn(workloads.instances.clone().run(workloads.drivers.clone())),
             tokio::spawn(renew_certificate(node.clone(), path.to_owned())),
             tokio::spawn(sweeping),
         ];

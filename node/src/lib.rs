@@ -1,35 +1,44 @@
-//! What a hoster runs. Gives the protocol a clock, links, a disk, runtimes and an edge; decides nothing by itself.
+//! The daemon. It gives the protocol a clock, connections, a disk, runtimes and an edge.
 //!
-//! Read in this order: the loop that owns the machine (`driver`, `clock`, `inbox`; `tape` records it) and what everybody else holds of it
-//! (`handle`); what it acts through (`sources`, `transport`, `transfer`, `disk`, `content`, `runtime`); where requests come in, and how
-//! they end (`sockets`, `leaving`, `edge`, `control`); a node's folder (`settings`, `keyfile`, `sealing`); and the whole of it (`daemon`).
-//! `ports` is for those who run many nodes on one machine.
+//! A module imports only from those declared before it, which `.ci/modules.py` checks. `ARCHITECTURE.md` has the map.
 
 pub use bocage_edge as edge;
 use bocage_node_core::idle;
 pub use bocage_node_core::{clock, handle, leaving, sources};
 
-pub mod effects;
+// The state machine and what it acts through.
 pub mod inbox;
+pub mod transport;
+pub mod effects;
 mod vigils;
 pub mod driver;
 pub mod tape;
-pub mod transport;
-pub mod traffic;
-pub mod transfer;
 pub mod disk;
+mod trees;
+pub mod transfer;
 pub mod content;
 pub mod runtime;
-pub mod hosting;
-pub mod hoster;
-pub mod billing;
-pub mod history;
-pub mod public;
-pub mod sockets;
-pub mod control;
+
+// The node's directory and ports.
 pub mod durable;
 pub mod keyfile;
 pub mod sealing;
 pub mod settings;
-pub mod daemon;
+pub mod sockets;
 pub mod ports;
+
+// Running apps.
+pub mod traffic;
+mod apps;
+mod instances;
+mod workloads;
+pub mod hosting;
+
+// Services for tenants and the hoster.
+pub mod public;
+pub mod history;
+pub mod billing;
+mod shares;
+pub mod hoster;
+pub mod control;
+pub mod daemon;

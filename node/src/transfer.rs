@@ -31,9 +31,9 @@ use tokio::{
 use crate::{
     effects::Contents,
     handle::{Ask, NodeHandle},
-    hosting::trees::Trees,
     inbox::Inlet,
     transport::{Incoming, Mesh, MeshStream, Purpose},
+    trees::Trees,
 };
 
 /// Answers of the serving side.

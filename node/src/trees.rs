@@ -17,9 +17,8 @@ use bocage_task::{blocking, lock};
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 
-use super::Host;
 use crate::{
-    handle::{Ask, TIMEOUT_MAX},
+    handle::{Ask, NodeHandle, TIMEOUT_MAX},
     transport::MeshStream,
 };
 
@@ -28,6 +27,7 @@ const REMEMBERED_MAX: usize = 1_024;
 
 pub(crate) struct Trees {
     pub(crate) store: Store,
+    node: NodeHandle,
     sent: Mutex<VecDeque<Sent>>,
     fetching: Mutex<BTreeMap<ContentHash, Arc<tokio::sync::Mutex<()>>>>,
     components: Mutex<VecDeque<(TenantId, ContentHash)>>,
@@ -40,9 +40,10 @@ struct Sent {
 }
 
 impl Trees {
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
+    pub(crate) fn open(path: &Path, node: NodeHandle) -> io::Result<Self> {
         Ok(Self {
             store: Store::open(path)?,
+            node,
             sent: Mutex::default(),
             fetching: Mutex::default(),
             components: Mutex::default(),
@@ -95,13 +96,11 @@ impl Trees {
         let is_component = lock(&self.components).contains(&(tenant, hash));
         is_component || self.manifest(hash).await.is_some_and(|tree| tree.owner().0 == tenant.0)
     }
-}
 
-impl Host {
     /// A release's tree, if it is the tenant's own.
     pub(crate) async fn tree(&self, tenant: TenantId, workload: &Workload) -> Result<Arc<Tree>, &'static str> {
         let missing = "the release's files are not on this node: deploy again";
-        let tree = self.trees.manifest(workload.stored().ok_or(missing)?.0).await;
+        let tree = self.manifest(workload.stored().ok_or(missing)?.0).await;
         tree.filter(|tree| tree.owner().0 == tenant.0).ok_or(missing)
     }
 
@@ -109,11 +108,11 @@ impl Host {
     pub(crate) async fn bring(&self, app: &Description, workload: &Workload) -> bool {
         let Some((content, size_bytes_max)) = workload.stored() else { return false };
         let from = app.holders().into_keys().collect();
-        self.apps.node.ask(Ask::within(TIMEOUT_MAX), Command::Bring { content, size_bytes_max, from }).await.is_ok()
+        self.node.ask(Ask::within(TIMEOUT_MAX), Command::Bring { content, size_bytes_max, from }).await.is_ok()
     }
 
     /// Streams a file of a release, and fetches corrupt chunks again.
-    pub(super) fn read<'a>(
+    pub(crate) fn read<'a>(
         &'a self,
         app: &'a Description,
         tree: &'a Arc<Tree>,
@@ -127,7 +126,7 @@ impl Host {
 
     async fn chunk(&self, app: &Description, tree: &Arc<Tree>, chunk: bocage_blob::Chunk) -> io::Result<Bytes> {
         let read = || {
-            let (store, tree) = (self.trees.store.clone(), tree.clone());
+            let (store, tree) = (self.store.clone(), tree.clone());
             blocking(move || store.chunk(&tree, &chunk))
         };
         let result = read().await;

@@ -20,6 +20,7 @@ use hyper::body::Incoming;
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
+use super::problem::body_interrupted;
 use crate::{
     Directed, Peers, Storage, TrustedProxy, admission,
     body::{self, Body, KEPT_BYTES_MAX, Keeping, Replay},
@@ -160,7 +161,7 @@ impl Entry {
         let upload = Activity::new(policy(&self.node.table()).idle_timeout);
         let mut body = match upload.bound(Replay::of(upload.watch(body), &self.kept)).await {
             Some(Ok(body)) => body,
-            Some(Err(_)) => return problem(&Refusal::definite(Code::Invalid, "the request body was interrupted")),
+            Some(Err(_)) => return body_interrupted(),
             None => {
                 return with_status(
                     StatusCode::REQUEST_TIMEOUT,

@@ -46,7 +46,7 @@ pub use frontend::{Frontend, PeerClient};
 pub use idempotency::Idempotent;
 pub use peers::{PeerStream, Peers};
 pub use porch::Porch;
-pub use problem::problem;
+pub use problem::{BodyInterrupted, problem};
 pub use proxy::TrustedProxy;
 pub use storage::{Directed, Storage};
 pub use tls::{TlsEdge, Unnamed};

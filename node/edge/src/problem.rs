@@ -10,7 +10,18 @@ pub fn problem(refusal: &Refusal) -> Response<Body> {
     with_status(status(refusal), refusal)
 }
 
-/// The same under another status.
+/// An extension of the response to a request whose body ended early.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct BodyInterrupted;
+
+pub(super) fn body_interrupted() -> Response<Body> {
+    let mut response = problem(&Refusal::definite(Code::Invalid, "the request body was interrupted"));
+    response.extensions_mut().insert(BodyInterrupted);
+    response
+}
+
+/// A refusal's answer under another status.
 pub(super) fn with_status(status: StatusCode, refusal: &Refusal) -> Response<Body> {
     let body = serde_json::json!({
         "type": format!("https://bocage.example/errors/{}", name(refusal.code)),

@@ -5,13 +5,13 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use bocage_protocol::refusal::{Code, Refusal};
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response, Version, header};
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
 
-use crate::{Body, problem};
+use super::problem::body_interrupted;
+use crate::Body;
 
 /// The daemon's knowledge of buckets.
 pub trait Storage: Send + Sync {
@@ -42,7 +42,7 @@ pub(super) async fn answer<F: Future<Output = Response<Body>>>(
     let mut response = route(request.map(|body| noting_failure(body, is_cut.clone()))).await;
     // Forwarding would report the client's own failure as the gateway's.
     if is_cut.load(Ordering::SeqCst) && response.status().is_server_error() {
-        response = problem(&Refusal::definite(Code::Invalid, "the request body was interrupted"));
+        response = body_interrupted();
     }
     let mut response = storage.translate(response);
     if response.status() == http::StatusCode::SERVICE_UNAVAILABLE {

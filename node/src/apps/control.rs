@@ -1,103 +1,95 @@
-//! What an app's instances agree on through its cell: who runs the release command, and why a release failed.
+//! Carries out the actions of the protocol's controllers. It decides nothing itself.
 
-use std::time::Duration;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
-use bocage_protocol::{cell::Description, io::Start};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use bocage_protocol::{
+    app::{Action, Controller, RETRY, View},
+    cell::Description,
+    id::CellId,
+};
+use bocage_task::lock;
+use tokio::time::sleep;
 
-use super::apps::Apps;
+use super::Apps;
 
-const RELEASE_COMMAND: &str = "release-command";
-const FAILURE: &str = "failure";
-/// A failed start's message and log lines, as the cell keeps them.
-const FAILURE_BYTES_MAX: usize = 16 << 10;
-/// The longest delay before a release that keeps failing is tried again.
-const BACK_OFF_MAX: Duration = Duration::from_mins(5);
+/// The daemon's side of a controller: its facts and its tasks.
+pub(crate) trait Executor<C: Controller>: Send + Sync + 'static {
+    fn facts(&self, app: &Description) -> impl Future<Output = C::Facts> + Send;
 
-#[derive(Default, Serialize, Deserialize)]
-struct Claim {
-    /// The last release whose command succeeded.
-    done: u64,
-    /// The instance that runs it now.
-    running: Option<u64>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Failure {
-    release: u64,
-    /// Setting a secret or restarting changes it, and so earns a new attempt.
-    secrets: u64,
-    attempts: u32,
-    message: String,
-}
-
-pub(super) fn read<T: DeserializeOwned>(app: &Description, key: &str) -> Option<T> {
-    serde_json::from_slice(&app.annotation(key)?.value).ok()
-}
-
-fn failure(app: &Description) -> Option<Failure> {
-    read(app, FAILURE).filter(|it: &Failure| (it.release, it.secrets) == (app.current, app.secrets.key_generation))
-}
-
-/// Why the current release last failed to start, with its last log lines.
-pub(crate) fn last_failure(app: &Description) -> Option<String> {
-    failure(app).map(|failure| failure.message)
-}
-
-pub(super) fn back_off(app: &Description) -> Duration {
-    failure(app).map_or(Duration::ZERO, |it| Duration::from_secs(2 << it.attempts.min(16)).min(BACK_OFF_MAX))
+    fn execute(&self, app: &Description, task: C::Task) -> impl Future<Output = C::Outcome> + Send;
 }
 
 impl Apps {
-    pub(super) async fn write(&self, app: &Description, key: &str, value: impl Serialize) -> bool {
-        self.annotate(app, key, serde_json::to_vec(&value).unwrap_or_default()).await.is_ok()
+    /// Runs one `C` for each app on this node, and never ends.
+    pub(crate) async fn control<C>(&self, executor: Arc<impl Executor<C>>)
+    where
+        C: Controller<Task: Send, Outcome: Send> + Default + Send + 'static,
+    {
+        let (executor, waiting) = (&executor, &Mutex::new(BTreeMap::<CellId, Arc<Mutex<C>>>::new()));
+        let step = |cell| async move {
+            let controller = lock(waiting).remove(&cell).unwrap_or_default();
+            let spawn = |app: Arc<Description>, task| {
+                let (apps, executor, controller) = (self.clone(), executor.clone(), controller.clone());
+                tokio::spawn(async move {
+                    let outcome = executor.execute(&app, task).await;
+                    lock(&controller).finished(outcome);
+                    apps.changed(Some(cell));
+                });
+            };
+            let wait = self.settle(cell, &controller, |app| async move { executor.facts(&app).await }, spawn).await?;
+            lock(waiting).insert(cell, controller);
+            Some(wait)
+        };
+        self.reconcile(step).await;
     }
 
-    /// Records a failure, or with `None` clears the last one.
-    pub(super) async fn record_failure(&self, start: &Start, message: Option<&str>) {
-        let Some(app) = self.get(start.instance.cell).await else { return };
-        let before = failure(&app);
-        let new = message.map(|message| Failure {
-            release: start.release,
-            secrets: start.secrets.key_generation,
-            attempts: before.as_ref().map_or(1, |it| it.attempts.saturating_add(1)),
-            message: message[..message.floor_char_boundary(FAILURE_BYTES_MAX)].to_owned(),
-        });
-        if new.is_some() || before.is_some() {
-            self.write(&app, FAILURE, new).await;
-        }
-    }
-
-    /// Whether this instance must run the release command. Waits while another one does.
-    pub(super) async fn claim_release_command(&self, start: &Start) -> bool {
+    /// Runs a controller until it has a task for the caller. `None`: it is idle, or the app has left this node.
+    pub(crate) async fn next_task<C: Controller<Facts = ()>>(&self, cell: CellId, controller: C) -> Option<C::Task> {
+        let controller = Mutex::new(controller);
         loop {
-            if let Some(app) = self.get(start.instance.cell).await {
-                let Claim { done, running } = read(&app, RELEASE_COMMAND).unwrap_or_default();
-                if done >= start.release || app.release().is_some_and(|it| it.rolled_back_to.is_some()) {
-                    return false;
-                }
-                let is_taken =
-                    app.leases.iter().any(|it| it.instance != start.instance && Some(it.instance.number) == running);
-                if !is_taken
-                    && self.write(&app, RELEASE_COMMAND, Claim { done, running: Some(start.instance.number) }).await
-                {
-                    return true;
-                }
+            let mut next = None;
+            match self.settle(cell, &controller, |_| async {}, |_, task| next = Some(task)).await {
+                Some(wait) if next.is_none() => sleep(wait).await,
+                _ => return next,
             }
-            tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
 
-    /// Lets the other instances start the release.
-    pub(super) async fn finish_release_command(&self, start: &Start) {
-        while let Some(app) = self.get(start.instance.cell).await {
-            let Claim { done, .. } = read(&app, RELEASE_COMMAND).unwrap_or_default();
-            if done >= start.release
-                || self.write(&app, RELEASE_COMMAND, Claim { done: start.release, running: None }).await
-            {
-                return;
+    /// Steps until the controller waits, and returns for how long.
+    async fn settle<C: Controller, F: Future<Output = C::Facts>>(
+        &self,
+        cell: CellId,
+        controller: &Mutex<C>,
+        facts: impl Fn(Arc<Description>) -> F,
+        mut start: impl FnMut(Arc<Description>, C::Task),
+    ) -> Option<Duration> {
+        let (mut app, mut is_current) = (self.get(cell).await?, false);
+        loop {
+            let action = {
+                let facts = facts(app.clone()).await;
+                lock(controller).step(&View::new(&app, self.me, self.node.clock().now(), is_current), &facts)
+            };
+            match action {
+                Action::Idle => return None,
+                Action::Wait(time) => return Some(time),
+                Action::Read => match self.current(cell).await {
+                    Some(current) => (app, is_current) = (Arc::new(current), true),
+                    None => return Some(RETRY),
+                },
+                Action::Write(write) => match self.write(&app, &write).await {
+                    Ok(version) => write.apply(Arc::make_mut(&mut app), self.me, version),
+                    Err(refusal) => {
+                        tracing::debug!(%refusal, app = app.app, "cannot commit a record");
+                        return Some(RETRY);
+                    }
+                },
+                Action::Run(task) => start(app.clone(), task),
+                _ => unreachable!("the daemon executes every action"),
             }
-            tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
 }

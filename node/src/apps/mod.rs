@@ -1,8 +1,15 @@
 //! The apps with a replica or lease on this node: their state, changes to it, and this node's reports.
+//!
+//! `control` executes the protocol's controllers for them, and [`Host`] is what the modules above share.
+
+mod control;
+pub(crate) mod cron;
+mod host;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bocage_protocol::{
+    app::Write,
     cell::{self, Answer, Barrier, Description, HostAction, HostReport, Outcome, Query},
     command::{Command, Reply},
     id::{CellId, NodeId},
@@ -15,6 +22,7 @@ use tokio::{
     time::sleep,
 };
 
+pub(crate) use self::{control::Executor, host::Host};
 use crate::handle::{Ask, NodeHandle};
 
 /// The time for a query or report of the daemon's own.
@@ -65,25 +73,28 @@ impl Apps {
     }
 
     pub(crate) async fn report(&self, app: &Description, action: HostAction) -> Result<(), Refusal> {
+        self.submit(app, action).await.map(drop)
+    }
+
+    /// Returns the record's new version. Fails with `Conflict` if it has changed since `app` was read.
+    pub(crate) async fn write(&self, app: &Description, write: &Write) -> Result<u64, Refusal> {
+        let Outcome::Written { version, .. } = self.submit(app, write.action()).await? else {
+            return Err(unexpected());
+        };
+        Ok(version)
+    }
+
+    async fn submit(&self, app: &Description, action: HostAction) -> Result<Outcome, Refusal> {
         let (cell, line) = (app.cell, app.line);
         let command = Box::new(cell::Command::Report(Signed::seal(&self.keys, &HostReport { cell, line, action })));
         let Reply::Applied(applied) = self.ask(Command::Submit { cell, command }).await? else {
-            return Err(Refusal::indefinite(
-                Code::Unsupported,
-                "unexpected response type from the node: this is a bug",
-            ));
+            return Err(unexpected());
         };
         match applied.outcome {
             Outcome::Refused(refusal) => Err(refusal),
             Outcome::Conflict { .. } => Err(Refusal::definite(Code::Conflict, "another node changed the app first")),
-            _ => Ok(()),
+            outcome => Ok(outcome),
         }
-    }
-
-    /// Fails with `Conflict` if the annotation has changed since `app` was read.
-    pub(crate) async fn annotate(&self, app: &Description, key: &str, value: Vec<u8>) -> Result<(), Refusal> {
-        let expected = app.annotation(key).map_or(0, |annotation| annotation.version);
-        self.report(app, HostAction::Annotate { key: key.into(), expected, value: value.into() }).await
     }
 
     /// Makes every reconciler look at this app, or at all of them.
@@ -128,4 +139,8 @@ impl Apps {
             };
         }
     }
+}
+
+fn unexpected() -> Refusal {
+    Refusal::indefinite(Code::Unsupported, "unexpected response type from the node: this is a bug")
 }

@@ -25,7 +25,6 @@ use minicbor::{Decode, Encode};
 use tokio::time::timeout;
 
 use super::{Billing, on_disk, unexpected};
-use crate::control::forward;
 
 /// Served only to the mesh's nodes.
 pub(crate) const PEER_PATH: &str = "/v1/peer/billing";
@@ -212,7 +211,7 @@ impl Billing {
         // Probing ends the link to a dead peer well before the timeout.
         let _probing = self.host.mesh.is_up(peer).then(|| self.host.mesh.watch(peer))?;
         let body = async {
-            let response = forward::send(&self.host.mesh, peer, request.map(Body::from)).await.ok()?;
+            let response = self.host.mesh.request(peer, request.map(Body::from)).await.ok()?;
             let body = response.status().is_success().then(|| response.into_body())?;
             axum::body::to_bytes(body, ANSWER_BYTES_MAX).await.ok()
         };

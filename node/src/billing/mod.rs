@@ -33,7 +33,7 @@ use tokio::{
     time::sleep,
 };
 
-use crate::{hosting::Host, settings::Folder};
+use crate::{apps::Host, settings::Folder};
 
 pub(crate) use self::books::{Call, PEER_PATH};
 pub use self::{

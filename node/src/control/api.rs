@@ -1,5 +1,6 @@
 //! What the control API says, in JSON: the names are promises. Fields are only ever added.
 use bocage_protocol::{
+    app::{Kind, cron, failure},
     cell::{Description, GrowthLimit, InstanceState, TenantCommand},
     command::{KeysShown, NodeStatus, PlanShown},
     id::{CellId, NodeId, OperatorId},
@@ -11,7 +12,11 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::events::{AppHealth, AppSummary, Move};
-use crate::history::{health::View, webhook};
+use crate::{
+    apps::cron::Schedule,
+    history::{health::View, webhook},
+    settings::wall,
+};
 
 /// What founds a cell, as signed: CBOR, not JSON.
 #[derive(Clone, Debug, Encode, Decode)]
@@ -558,15 +563,15 @@ impl AppStatus {
             scale_min: policy.scale.min,
             scale_max: policy.scale.max,
             removed_ms: description.removed.map(|removed| removed.0),
-            kind: kind(description).to_owned(),
+            kind: Kind::of_app(description).name().to_owned(),
             health: view.health(),
             moves: view.moves(),
             webhook_error: webhook::error(description),
             volumes: policy.volumes.iter().map(|volume| volume.name.clone()).collect(),
             billing: description.account().map(Into::into).unwrap_or_default(),
             scaling: (description.rules >= bocage_protocol::cell::state::RULES_OF_USAGE).then(|| scaling(description)),
-            cron: crate::hosting::cron::status(description),
-            last_failure: crate::hosting::last_failure(description),
+            cron: cron_jobs(description),
+            last_failure: failure::message(description),
             evictions: description
                 .hosting
                 .iter()
@@ -578,13 +583,19 @@ impl AppStatus {
     }
 }
 
-pub(crate) fn kind(app: &Description) -> &'static str {
-    match app.release().map(|release| &release.workload) {
-        _ if app.policy.is_bucket() => "bucket",
-        Some(bocage_protocol::cell::Workload::Site { .. }) => "site",
-        Some(bocage_protocol::cell::Workload::Container { .. }) => "container",
-        _ => "component",
-    }
+fn cron_jobs(app: &Description) -> Vec<CronJob> {
+    let mut runs = cron::last_runs(app, wall());
+    let jobs = app.policy.cron.iter().map(|job| {
+        let (last, schedule) = (runs.remove(&job.name), Schedule::of(job));
+        CronJob {
+            name: job.name.clone(),
+            schedule: job.schedule.clone(),
+            next_ms: schedule.as_ref().ok().and_then(|it| it.after(wall())).map(|tick| tick.0),
+            last_ms: last.as_ref().map(|run| run.tick.0),
+            result: last.map(|run| run.result).or(schedule.err()),
+        }
+    });
+    jobs.collect()
 }
 
 fn scaling(app: &Description) -> Scaling {

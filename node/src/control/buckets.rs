@@ -5,15 +5,15 @@ use axum::{
     extract::{Path, Query, State},
     routing::get,
 };
-use bocage_protocol::{id::CellId, refusal::Code};
+use bocage_protocol::{app::Kind, id::CellId, refusal::Code};
 use serde::Deserialize;
 use utoipa::OpenApi;
 
 use super::{
+    Local,
     routes::{Known, Said, Shared, describe, no},
-    trees::Hosted,
 };
-use crate::hosting::buckets::Status;
+use crate::workloads::bucket::Status;
 
 #[derive(OpenApi)]
 #[openapi(paths(buckets))]
@@ -33,17 +33,19 @@ struct Which {
 #[utoipa::path(get, path = "/v1/cells/{cell}/buckets", params(("cell" = String, Path), ("prefix" = Option<String>, Query)),
     responses((status = 200, body = Status)))]
 async fn buckets(
-    host: Hosted,
+    local: Local,
     State(control): State<Shared>,
     known: Known,
     Path(cell): Path<CellId>,
     Query(which): Query<Which>,
 ) -> Said<Status> {
     let app = describe(&control, known, cell).await?;
-    if !app.policy.is_bucket() || app.removed.is_some() {
+    if Kind::of_app(&app) != Kind::Bucket || app.removed.is_some() {
         return Err(no(Code::NotFound, format!("{} is not a bucket", app.app)));
     }
-    host.bucket_status(&app, &which.prefix)
+    local
+        .buckets
+        .status(&app, &which.prefix)
         .await
         .map(Json)
         .map_err(|error| no(Code::Unreachable, error.message().unwrap_or_default()))

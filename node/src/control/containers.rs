@@ -15,11 +15,11 @@ use serde::Deserialize;
 use utoipa::OpenApi;
 
 use super::{
+    Local,
     routes::{No, Said, Shared, no},
-    trees::Hosted,
     tunnel::{App, Upgrade},
 };
-use crate::hosting::{activator::InUse, pod::Pod};
+use crate::{instances::InUse, workloads::container::pod::Pod};
 
 /// A pod that has just started or woken gets this long to open a private port.
 const LISTEN_MAX: Duration = Duration::from_secs(5);
@@ -48,24 +48,24 @@ impl From<Error> for No {
     }
 }
 
-async fn running<'a>(host: &'a Hosted, app: &App) -> Result<(&'a Client, Arc<Pod>), No> {
+async fn running<'a>(local: &'a Local, app: &App) -> Result<(&'a Client, Arc<Pod>), No> {
     let absent = || no(Code::Unreachable, format!("{} is not running at the moment: try again", app.app));
-    let lease = app.leases.iter().find(|lease| lease.node == host.apps.me).ok_or_else(absent)?;
-    let pod = host.instances.pod(lease.instance).await;
-    host.runner().ok().map(|runner| &runner.pods).zip(pod).ok_or_else(absent)
+    let lease = app.leases.iter().find(|lease| lease.node == local.host.apps.me).ok_or_else(absent)?;
+    let pod = local.instances.find(lease.instance).await;
+    local.containers.runner().ok().map(|runner| &runner.pods).zip(pod).ok_or_else(absent)
 }
 
 /// Starts a parked instance, and keeps it running for a session.
-async fn wake(host: &Hosted, app: &App) -> Option<InUse> {
-    host.instances.enter(app.leases.iter().find(|lease| lease.node == host.apps.me)?.instance).await
+async fn wake(local: &Local, app: &App) -> Option<InUse> {
+    local.instances.enter(app.leases.iter().find(|lease| lease.node == local.host.apps.me)?.instance).await
 }
 
 /// List the services of the app's instance on a node, with their state, restarts and resource use.
 #[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/services",
     params(("cell" = String, Path), ("node" = String, Path)),
     responses((status = 200, body = Vec<Object>)))]
-async fn services(host: Hosted, app: App) -> Said<Vec<ServiceStatus>> {
-    let (client, pod) = running(&host, &app).await?;
+async fn services(local: Local, app: App) -> Said<Vec<ServiceStatus>> {
+    let (client, pod) = running(&local, &app).await?;
     Ok(Json(client.list().await?.into_iter().filter(|it| it.pod == pod.name).flat_map(|it| it.services).collect()))
 }
 
@@ -73,10 +73,10 @@ async fn services(host: Hosted, app: App) -> Said<Vec<ServiceStatus>> {
 #[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/settled",
     params(("cell" = String, Path), ("node" = String, Path)),
     responses((status = 200, body = bool)))]
-async fn settled(host: Hosted, app: App) -> Json<bool> {
-    let app = host.apps.current(app.cell).await;
+async fn settled(local: Local, app: App) -> Json<bool> {
+    let app = local.host.apps.current(app.cell).await;
     Json(app.is_some_and(|app| {
-        app.leases.iter().any(|it| host.instances.is_settled(it.instance, app.secrets.key_generation))
+        app.leases.iter().any(|it| local.instances.is_settled(it.instance, app.secrets.key_generation))
     }))
 }
 
@@ -84,10 +84,10 @@ async fn settled(host: Hosted, app: App) -> Json<bool> {
 #[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/exec",
     params(("cell" = String, Path), ("node" = String, Path)),
     responses((status = 101)))]
-async fn exec(host: Hosted, app: App, upgrade: Upgrade, body: Bytes) -> Result<Response, No> {
+async fn exec(local: Local, app: App, upgrade: Upgrade, body: Bytes) -> Result<Response, No> {
     let exec = serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))?;
-    let in_use = wake(&host, &app).await;
-    let (client, pod) = running(&host, &app).await?;
+    let in_use = wake(&local, &app).await;
+    let (client, pod) = running(&local, &app).await?;
     Ok(upgrade.pipe_keeping(client.exec(&pod.name, exec).await?, in_use))
 }
 
@@ -102,9 +102,9 @@ struct Port {
     params(("cell" = String, Path), ("node" = String, Path), ("port" = u16, Query),
         ("service" = Option<String>, Query)),
     responses((status = 101)))]
-async fn connect(host: Hosted, app: App, upgrade: Upgrade, Query(to): Query<Port>) -> Result<Response, No> {
-    let in_use = wake(&host, &app).await;
-    let (client, pod) = running(&host, &app).await?;
+async fn connect(local: Local, app: App, upgrade: Upgrade, Query(to): Query<Port>) -> Result<Response, No> {
+    let in_use = wake(&local, &app).await;
+    let (client, pod) = running(&local, &app).await?;
     let stream = loop {
         match client.connect(&pod.name, to.service.as_deref(), to.port).await {
             Err(error) if error.kind == ErrorKind::Refused && pod.created.elapsed() < LISTEN_MAX => {
@@ -126,10 +126,11 @@ struct Root {
 #[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/tree",
     params(("cell" = String, Path), ("node" = String, Path), ("root" = String, Query)),
     responses((status = 101)))]
-async fn download(host: Hosted, app: App, upgrade: Upgrade, Query(Root { root }): Query<Root>) -> Result<Response, No> {
+async fn download(local: Local, app: App, upgrade: Upgrade, Query(Root { root }): Query<Root>) -> Result<Response, No> {
     let release = app.releases.iter().find(|it| it.workload.stored().is_some_and(|(hash, _)| hash == root));
     let workload = &release.ok_or_else(|| no(Code::NotFound, "no retained release has these files"))?.workload;
-    host.bring(&app, workload).await;
-    let root = host.tree(app.tenant, workload).await.map_err(|why| no(Code::NotFound, why))?.root();
-    Ok(upgrade.accept(move |client| async move { bocage_blob::serve(&host.trees.store, root, client, |_| {}).await }))
+    local.host.trees.bring(&app, workload).await;
+    let root = local.host.trees.tree(app.tenant, workload).await.map_err(|why| no(Code::NotFound, why))?.root();
+    Ok(upgrade
+        .accept(move |client| async move { bocage_blob::serve(&local.host.trees.store, root, client, |_| {}).await }))
 }

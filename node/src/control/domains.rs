@@ -8,7 +8,14 @@ use axum::{
     routing::{get, post, put},
 };
 use bocage_dns::{Lookup, Proof};
-use bocage_protocol::{cell::Description, codec, id::CellId, refusal::Code, time::Timestamp};
+use bocage_protocol::{
+    app::certificates::{Certificate, Certificates, Source, Stage},
+    cell::Description,
+    codec,
+    id::CellId,
+    refusal::Code,
+    time::Timestamp,
+};
 use bocage_tls::Identity;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -21,7 +28,7 @@ use super::{
 use crate::{
     public::{
         Ca, Public, Sealed,
-        certificates::{Certificate, Certificates, Source, Stage, holders},
+        certificates::{holders, seal, unseal},
     },
     settings::wall,
 };
@@ -119,12 +126,7 @@ fn domains(public: &Public, app: &Description) -> Domains {
 
 impl DomainCertificate {
     fn of(Certificate { source, issuer, not_after, by, .. }: &Certificate) -> Self {
-        let source = match source {
-            Source::Acme => "acme",
-            Source::Local => "local",
-            Source::Uploaded => "uploaded",
-        };
-        Self { source: source.into(), issuer: issuer.clone(), expires_ms: not_after.0, node_id: by.to_string() }
+        Self { source: source.name().into(), issuer: issuer.clone(), expires_ms: not_after.0, node_id: by.to_string() }
     }
 }
 
@@ -193,12 +195,12 @@ async fn upload(
     if !public.hostnames(&describe(&control, known, cell).await?).contains(&name) {
         return Err(no(Code::NotFound, format!("{name} is not a hostname of this app")));
     }
-    let pem = decode::<Sealed>("certificate", &body)?.open(&public.host.apps.keys);
+    let pem = unseal(&decode::<Sealed>("certificate", &body)?.0, &public.host.apps.keys);
     let pem = pem.ok_or_else(|| no(Code::Conflict, "the app's nodes have changed: upload the certificate again"))?;
     let identity = Identity::from_pem(&pem, b"").map_err(|error| no(Code::Invalid, error.to_string()))?;
     check_upload(&identity, &name, wall()).map_err(|why| no(Code::Invalid, why))?;
     let names = [name];
-    let certificate = |app: &_| Certificate::new(&identity, &names, Source::Uploaded, control.me, &holders(app));
+    let certificate = |app: &_| seal(&identity, &names, Source::Uploaded, control.me, &holders(app));
     public.update(cell, |all, app| all.install(certificate(app))).await?;
     Ok(StatusCode::NO_CONTENT)
 }

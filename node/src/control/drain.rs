@@ -142,14 +142,14 @@ impl Drain {
     }
 }
 
-async fn progress(control: &Control, host: Option<super::trees::Hosted>) -> Result<Drain, No> {
+async fn progress(control: &Control, local: Option<super::Local>) -> Result<Drain, No> {
     let Reply::Drained(mut shown) = ask(control, COMMAND_MAX, Command::Drained).await? else {
         return Err(unexpected());
     };
     // A volume's group follows its cell, so it may need this node a little longer.
-    if let Some(host) = host
+    if let Some(Ok(runner)) = local.as_ref().map(|it| it.containers.runner())
         && shown.stage == DrainStage::Empty
-        && !host.volume_votes().await.is_empty()
+        && !runner.volumes.votes().await.is_empty()
     {
         shown.stage = DrainStage::Draining;
     }
@@ -158,8 +158,8 @@ async fn progress(control: &Control, host: Option<super::trees::Hosted>) -> Resu
 
 /// Get this node's drain progress.
 #[utoipa::path(get, path = "/v1/drain", responses((status = 200, body = Drain)))]
-pub(super) async fn drained(host: Option<super::trees::Hosted>, State(control): State<Shared>) -> Said<Drain> {
-    Ok(Json(progress(&control, host).await?))
+pub(super) async fn drained(local: Option<super::Local>, State(control): State<Shared>) -> Said<Drain> {
+    Ok(Json(progress(&control, local).await?))
 }
 
 /// Drain this node; `null` cancels the drain.
@@ -186,13 +186,13 @@ fn must_be_operator(known: Known) -> Result<(), No> {
 /// Permanently retire a drained node: record its successors and stop its process.
 #[utoipa::path(put, path = "/v1/leave", request_body = Leave, responses((status = 200, body = Left), (status = 409)))]
 pub(super) async fn leave(
-    host: Option<super::trees::Hosted>,
+    local: Option<super::Local>,
     State(control): State<Shared>,
     known: Known,
     Json(leave): Json<Leave>,
 ) -> Said<Left> {
     must_be_operator(known)?;
-    let drain = progress(&control, host).await?;
+    let drain = progress(&control, local).await?;
     if !drain.may_stop {
         let detail = format!("the node still hosts replicas or instances of {} apps: drain it first", drain.held.len());
         return Err(no(Code::Conflict, detail));

@@ -30,10 +30,11 @@ use super::{
     Control,
     api::AppStatus,
     auth::AUTHORIZATION,
-    forward,
     routes::{COMMAND_MAX, Known, No, Said, Shared, ask, hosted, must_be_tenant, no, unexpected},
 };
 use crate::history::{self, health::View, wording};
+
+pub use crate::history::shown::{AppHealth, AppSummary, Event, Move};
 
 /// The time for a peer to answer from memory.
 const PEER_MAX: Duration = Duration::from_secs(3);
@@ -48,61 +49,6 @@ pub struct Events {
     /// Present if the voter that answered reaches no quorum, so that newer events may exist.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct Event {
-    /// Rises with each event of an app, with gaps.
-    pub id: u64,
-    /// In RFC 3339.
-    pub time: String,
-    pub time_ms: u64,
-    /// Such as `deployed` or `node_lost`. Later versions add kinds.
-    pub kind: String,
-    /// `info`, `warning` or `error`.
-    pub level: String,
-    /// For people. The wording may change.
-    pub message: String,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct AppHealth {
-    /// `healthy`, `idle`, `starting`, `degraded`, `down`, `stopped`, `deleted` or `unknown`.
-    pub state: String,
-    pub summary: String,
-}
-
-impl Default for AppHealth {
-    fn default() -> Self {
-        Self { state: "unknown".into(), summary: "The node that answered is too old to report health.".into() }
-    }
-}
-
-/// An app in a list.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct AppSummary {
-    pub health: AppHealth,
-    /// `component`, `site`, `container` or `bucket`.
-    pub kind: String,
-    pub release: u64,
-    /// Running and reachable.
-    pub instances: usize,
-    /// Of its replicas and instances.
-    pub jurisdictions: Vec<String>,
-    pub sites: Vec<String>,
-}
-
-/// A placement that the voters want elsewhere. It stays until a qualifying node takes it.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct Move {
-    /// `replica` or `instance`.
-    pub placement: String,
-    pub node_id: String,
-    pub operator: String,
-    pub site: String,
-    /// `cap` or `claim`.
-    pub cause: String,
-    pub reason: String,
 }
 
 #[derive(OpenApi)]
@@ -137,7 +83,7 @@ pub(super) async fn to_voter(
     let voter =
         app.leader.into_iter().chain(app.voters()).find(|it| control.mesh.is_up(*it)).ok_or_else(unreachable)?;
     let _probing = control.mesh.watch(voter);
-    timeout(COMMAND_MAX * 2, forward::send(&control.mesh, voter, request))
+    timeout(COMMAND_MAX * 2, control.mesh.request(voter, request))
         .await
         .ok()
         .and_then(Result::ok)
@@ -284,7 +230,7 @@ pub(super) async fn fetch(control: &Control, peer: NodeId, request: http::reques
     let _probing = control.mesh.is_up(peer).then(|| control.mesh.watch(peer))?;
     let request = request.body(Body::empty()).ok()?;
     let body = async {
-        let response = forward::send(&control.mesh, peer, request).await.ok()?;
+        let response = control.mesh.request(peer, request).await.ok()?;
         let body = response.status().is_success().then(|| response.into_body())?;
         axum::body::to_bytes(body, ANSWER_BYTES_MAX).await.ok()
     };

@@ -7,15 +7,11 @@ use std::time::Duration;
 
 use axum::{
     Router,
-    body::Body,
     extract::{Path, Request, State},
     middleware::Next,
     response::Response,
 };
-use bocage_protocol::{
-    id::{CellId, NodeId},
-    refusal::Code,
-};
+use bocage_protocol::{id::CellId, refusal::Code};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
@@ -28,10 +24,7 @@ use super::{
     auth::AUTHORIZATION,
     routes::{DEPLOY_MAX, Known, No, Shared, describe, hosted, no},
 };
-use crate::{
-    runtime::BoxError,
-    transport::{Mesh, Purpose},
-};
+use crate::transport::{Mesh, Purpose};
 
 /// Longer than any handler takes to produce its response head.
 const RESPONSE_MAX: Duration = DEPLOY_MAX.saturating_add(Duration::from_secs(10));
@@ -70,18 +63,10 @@ pub(super) async fn to_member(
         return Err(no(Code::Unauthorised, detail));
     }
     let leader = app.leader.ok_or_else(|| no(Code::NotLeader, "the app has no leader: try again"))?;
-    let response = timeout(RESPONSE_MAX, send(&control.mesh, leader, request)).await;
+    let response = timeout(RESPONSE_MAX, control.mesh.request(leader, request)).await;
     response.unwrap_or_else(|late| Err(late.into())).map_err(|error| {
         no(Code::Unreachable, format!("cannot forward the request to node {}: {error}; try again", leader.short()))
     })
-}
-
-pub(crate) async fn send(mesh: &Mesh, peer: NodeId, mut request: Request) -> Result<Response, BoxError> {
-    let stream = mesh.open(peer, Purpose::Control).await?;
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
-    *request.version_mut() = http::Version::HTTP_11;
-    Ok(sender.send_request(request).await?.map(Body::new))
 }
 
 /// Answers the requests that peers forward. The transport limits each peer's streams.

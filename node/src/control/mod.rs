@@ -13,7 +13,7 @@ mod evidence;
 pub mod export;
 mod billing;
 mod buckets;
-pub(crate) mod forward;
+mod forward;
 mod hoster;
 mod keys;
 mod logs;
@@ -49,9 +49,6 @@ use tokio::{
     sync::watch,
 };
 
-pub use bodies::Bodies;
-pub use logs::serve_peers;
-
 use crate::{
     content::Contents,
     edge::PeerStream,
@@ -62,7 +59,11 @@ use crate::{
     runtime::Logs,
     sources::Places,
     transport::{Mesh, Metrics},
+    workloads::Workloads,
 };
+
+pub use bodies::Bodies;
+pub use logs::serve_peers;
 
 /// A socket's address holds no longer path, whatever the file system allows (`sun_path`, less its last zero).
 const SOCKET_PATH_BYTES_MAX: usize = 107;
@@ -147,15 +148,19 @@ pub async fn serve(control: Arc<Control>, unix: UnixListener, tcp: TcpListener) 
 
 /// The parts of a daemon that the routes for sites, containers, volumes and domains need.
 pub(crate) struct Services {
+    pub(crate) workloads: Arc<Workloads>,
     pub(crate) public: Arc<Public>,
     pub(crate) hoster: Arc<Hoster>,
     pub(crate) billing: Arc<crate::billing::Billing>,
 }
 
+type Local = axum::Extension<Arc<Workloads>>;
+
 impl Services {
     fn attach(&self, router: axum::Router) -> axum::Router {
         router
             .layer(axum::Extension(self.public.host.clone()))
+            .layer(axum::Extension(self.workloads.clone()))
             .layer(axum::Extension(self.public.clone()))
             .layer(axum::Extension(self.hoster.clone()))
             .layer(axum::Extension(self.billing.clone()))

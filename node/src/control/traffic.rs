@@ -6,7 +6,7 @@ use axum::{Json, Router, extract::Query, routing::get};
 use serde::Deserialize;
 use utoipa::OpenApi;
 
-use super::{routes::Shared, trees::Hosted, tunnel::App};
+use super::{Local, routes::Shared, tunnel::App};
 use crate::{settings::wall, traffic::TrafficSample};
 
 #[derive(OpenApi)]
@@ -26,6 +26,6 @@ struct Window {
 #[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/traffic",
     params(("cell" = String, Path), ("node" = String, Path), ("seconds" = u64, Query)),
     responses((status = 200, body = Vec<TrafficSample>)))]
-async fn traffic(host: Hosted, app: App, Query(window): Query<Window>) -> Json<Vec<TrafficSample>> {
-    Json(host.instances.traffic.read(app.cell, wall().0, Duration::from_secs(window.seconds)))
+async fn traffic(local: Local, app: App, Query(window): Query<Window>) -> Json<Vec<TrafficSample>> {
+    Json(local.instances.traffic.read(app.cell, wall().0, Duration::from_secs(window.seconds)))
 }

@@ -23,7 +23,7 @@ use super::{
     auth::Caller,
     routes::{Known, No, Said, Shared, must_be_tenant, no},
 };
-use crate::hosting::Host;
+use crate::apps::Host;
 
 pub(super) type Hosted = Extension<Arc<Host>>;
 

@@ -18,8 +18,8 @@ use tokio_util::io::ReaderStream;
 use utoipa::{OpenApi, ToSchema};
 
 use super::{
+    Local,
     routes::{No, Said, Shared, no},
-    trees::Hosted,
     tunnel::{App, Upgrade},
 };
 
@@ -108,18 +108,18 @@ impl From<bocage_volume::Snapshot> for Snapshot {
     }
 }
 
-fn replica(host: &Hosted, app: &App) -> Result<(Client, GroupId), No> {
-    Ok((host.runner().map_err(|why| no(Code::NotFound, why))?.volumes.clone(), GroupId(app.cell.0)))
+fn replica(local: &Local, app: &App) -> Result<(Client, GroupId), No> {
+    Ok((local.containers.runner().map_err(|why| no(Code::NotFound, why))?.volumes.client.clone(), GroupId(app.cell.0)))
 }
 
 /// List an app's volumes, their replicas and their snapshots.
 #[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/volumes",
     params(("cell" = String, Path), ("node" = String, Path)),
     responses((status = 200, body = Volumes)))]
-async fn list_volumes(host: Hosted, app: App) -> Said<Volumes> {
-    let (client, group) = replica(&host, &app)?;
+async fn list_volumes(local: Local, app: App) -> Said<Volumes> {
+    let (client, group) = replica(&local, &app)?;
     let status = client.status(group).await?;
-    let mounted = host.mounted_volumes(&app).await;
+    let mounted = local.containers.runner().map_err(|why| no(Code::NotFound, why))?.volumes.mounted(&app).await;
     let operator = |node: Node| app.members.iter().find(|it| it.node.0 == node.0).map(|it| it.operator_name.clone());
     let replicas = status.replicas.iter().map(|it| VolumeReplica {
         node_id: NodeId(it.node.0).to_string(),
@@ -155,8 +155,8 @@ async fn list_volumes(host: Hosted, app: App) -> Said<Volumes> {
 #[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/volumes",
     params(("cell" = String, Path), ("node" = String, Path)),
     responses((status = 200, body = Option<Snapshot>)))]
-async fn change_volumes(host: Hosted, app: App, body: Bytes) -> Said<Option<Snapshot>> {
-    let (client, group) = replica(&host, &app)?;
+async fn change_volumes(local: Local, app: App, body: Bytes) -> Said<Option<Snapshot>> {
+    let (client, group) = replica(&local, &app)?;
     let taken = match serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))? {
         VolumeAction::Snapshot => Some(client.snapshot(group).await?),
         VolumeAction::Restore { snapshot, volume } => Some(client.restore(group, snapshot, volume.as_deref()).await?),
@@ -177,8 +177,8 @@ struct Which {
     params(("cell" = String, Path), ("node" = String, Path), ("volume" = String, Query),
         ("snapshot" = Option<u64>, Query)),
     responses((status = 200, body = Vec<u8>)))]
-async fn export_volume(host: Hosted, app: App, Query(which): Query<Which>) -> Result<Body, No> {
-    let (client, group) = replica(&host, &app)?;
+async fn export_volume(local: Local, app: App, Query(which): Query<Which>) -> Result<Body, No> {
+    let (client, group) = replica(&local, &app)?;
     Ok(Body::from_stream(ReaderStream::with_capacity(
         client.export(group, &which.volume, which.snapshot).await?,
         64 << 10,
@@ -190,8 +190,8 @@ async fn export_volume(host: Hosted, app: App, Query(which): Query<Which>) -> Re
 #[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/volumes/import",
     params(("cell" = String, Path), ("node" = String, Path), ("volume" = String, Query)),
     responses((status = 101)))]
-async fn import_volume(host: Hosted, app: App, upgrade: Upgrade, Query(which): Query<Which>) -> Result<Response, No> {
-    let (client, group) = replica(&host, &app)?;
+async fn import_volume(local: Local, app: App, upgrade: Upgrade, Query(which): Query<Which>) -> Result<Response, No> {
+    let (client, group) = replica(&local, &app)?;
     Ok(upgrade.accept(move |mut stream| async move {
         let result = client.import(group, &which.volume, &mut stream).await;
         let line = serde_json::to_string(&result.map(Snapshot::from).map_err(|error| error.to_string()))? + "\n";

@@ -7,10 +7,12 @@ use bocage_protocol::{
     cell::{HostAction, history::Note},
     id::CellId,
 };
-use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{hosting::Host, runtime::Logs};
+use crate::{
+    apps::Host,
+    workloads::container::{Containers, pod::Label},
+};
 
 const POLL: Duration = Duration::from_secs(2);
 /// A node reports one crash of a service in this time, so that visitors cannot fill a cell's log.
@@ -21,16 +23,11 @@ type Crash = (CellId, Option<String>, String);
 /// By pod and service.
 type Exits = BTreeMap<(String, String), u32>;
 
-#[derive(Deserialize)]
-struct Label {
-    cell: CellId,
-}
-
-pub(super) async fn run(host: &Arc<Host>, output: &Logs) {
+pub(super) async fn run(host: &Arc<Host>, containers: &Containers) {
     let (mut exits, mut reported) = (None, BTreeMap::<_, Instant>::new());
     loop {
-        let mut crashes = of_containers(host, &mut exits).await.unwrap_or_default();
-        crashes.extend(output.take_crashes().into_iter().map(|(cell, error)| (cell, None, error)));
+        let mut crashes = of_containers(containers, &mut exits).await.unwrap_or_default();
+        crashes.extend(host.logs.take_crashes().into_iter().map(|(cell, error)| (cell, None, error)));
         reported.retain(|_, at| at.elapsed() < QUIET);
         for crash in crashes {
             reported.entry((crash.0, crash.1.clone())).or_insert_with(|| {
@@ -54,12 +51,12 @@ async fn report(host: Arc<Host>, (cell, service, error): Crash) {
 }
 
 /// The first call finds none, because the previous daemon reported those of the pods that outlived it.
-async fn of_containers(host: &Host, known: &mut Option<Exits>) -> Option<Vec<Crash>> {
-    let pods = timeout(QUIET, host.runner().ok()?.pods.list()).await.ok()?.ok()?;
+async fn of_containers(containers: &Containers, known: &mut Option<Exits>) -> Option<Vec<Crash>> {
+    let pods = timeout(QUIET, containers.runner().ok()?.pods.list()).await.ok()?.ok()?;
     let (mut crashes, mut all) = (Vec::new(), Exits::new());
     // A pod that never gets ready is a failed start, which its lease reports.
     for pod in pods.into_iter().filter(|pod| pod.ready) {
-        let Ok(Label { cell }) = serde_json::from_str(&pod.label) else { continue };
+        let Some(Label { cell, .. }) = Label::of(&pod) else { continue };
         for service in pod.services {
             let is_down = matches!(service.state, ServiceState::Restarting | ServiceState::Failed);
             let (key, exits) =

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use bocage_protocol::{
+    app::{Kind, failure},
     cell::{Cause, Description, InstanceState, LeaseInfo, Placement, history::Location},
     id::NodeId,
 };
 
-use super::wording::{clause, copies, instances, place, plain};
-use crate::control::{
-    api,
-    events::{AppHealth, AppSummary, Move},
+use super::{
+    shown::{AppHealth, AppSummary, Move},
+    wording::{clause, copies, instances, place, plain},
 };
 
 /// An app, and which of its nodes do not respond.
@@ -97,7 +97,7 @@ impl<'a> View<'a> {
             ("stopped", "The maximum is 0 instances. The data is kept.".into())
         } else if self.serving().next().is_some() {
             return None;
-        } else if let Some(error) = self.failure().map(str::to_owned).or_else(|| crate::hosting::last_failure(app)) {
+        } else if let Some(error) = self.failure().map(str::to_owned).or_else(|| failure::message(app)) {
             ("down", format!("No instance is running: {}.", clause(&error)))
         } else if let Some(lease) = self.leases().next() {
             ("starting", format!("An instance is starting at {}.", place(&lease.into())))
@@ -165,7 +165,7 @@ impl<'a> View<'a> {
             |name: fn(Location) -> String| self.locations().map(name).collect::<BTreeSet<_>>().into_iter().collect();
         AppSummary {
             health: self.health(),
-            kind: api::kind(self.app).into(),
+            kind: Kind::of_app(self.app).name().into(),
             release: self.app.current,
             instances: self.serving().filter(|it| !it.is_parked()).count(),
             jurisdictions: distinct(|it| it.jurisdiction.to_string()),

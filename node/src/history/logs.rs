@@ -17,7 +17,7 @@ use bocage_task::{blocking, lock};
 use tokio::time::sleep;
 
 use crate::{
-    hosting::Host,
+    apps::Host,
     runtime::{LogLine, Logs, Stream},
     settings::wall,
 };

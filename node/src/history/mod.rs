@@ -7,6 +7,7 @@ mod crashes;
 pub mod evidence;
 pub(crate) mod health;
 pub mod logs;
+pub(crate) mod shown;
 pub(crate) mod webhook;
 mod witness;
 pub(crate) mod wording;
@@ -22,20 +23,21 @@ use bocage_protocol::{
 
 use crate::{
     handle::{Ask, NodeHandle},
-    hosting::Host,
-    runtime::{Logs, WasmRuntime},
+    runtime::WasmRuntime,
+    workloads::Workloads,
 };
 
 /// The time for a read from any one replica.
 const READ_MAX: Duration = Duration::from_secs(10);
 
 /// The background work, which never ends.
-pub(crate) async fn run(host: Arc<Host>, output: Arc<Logs>, runtime: Arc<WasmRuntime>) {
+pub(crate) async fn run(workloads: Arc<Workloads>, runtime: Arc<WasmRuntime>) {
+    let host = &workloads.host;
     tokio::join!(
-        witness::run(&host),
-        crashes::run(&host, &output),
-        webhook::run(&host, &runtime),
-        logs::run(&host, &output)
+        witness::run(host),
+        crashes::run(host, &workloads.containers),
+        webhook::run(host, runtime),
+        logs::run(host, &host.logs)
     );
 }
 

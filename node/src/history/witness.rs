@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
 use bocage_protocol::{
+    app::{certificates::Certificates, cron},
     cell::{
         Description, HostAction,
         history::{HistoryHead, Note, roster},
@@ -14,10 +15,7 @@ use bocage_protocol::{
 use bocage_task::lock;
 use tokio::time::{Instant, sleep};
 
-use crate::{
-    hosting::{Host, cron},
-    public::certificates::Certificates,
-};
+use crate::{apps::Host, settings::wall};
 
 const POLL: Duration = Duration::from_secs(1);
 /// A member that this node has never reached gets this long to connect before it is reported.
@@ -151,9 +149,7 @@ fn facts(app: &Description) -> BTreeMap<ContentHash, Note> {
     });
     let failures =
         failures.into_iter().map(|(hostname, it)| (Note::CertificateFailed { hostname, error: it.reason }, 0));
-    let jobs = cron::status(app).into_iter().filter_map(|it| {
-        let error = it.result.filter(|result| !matches!(&result[..], "ok" | "running"))?;
-        Some((Note::JobFailed { job: it.name, error }, it.last_ms?))
-    });
+    let failed = cron::last_runs(app, wall()).into_iter().filter(|(_, run)| run.has_failed);
+    let jobs = failed.map(|(job, run)| (Note::JobFailed { job, error: run.result }, run.tick.0));
     issued.chain(failures).chain(jobs).map(|fact| (ContentHash::of(&codec::encode(&fact)), fact.0)).collect()
 }

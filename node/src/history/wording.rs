@@ -8,7 +8,7 @@ use bocage_protocol::{
     time::Timestamp,
 };
 
-use crate::control::events::Event;
+use super::shown::Event;
 
 /// The kind, the level and the message.
 type Worded = (&'static str, &'static str, String);

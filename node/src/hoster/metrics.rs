@@ -15,7 +15,7 @@ use prometheus_client::{
 use tokio::sync::Mutex;
 
 use super::{Hoster, usage};
-use crate::control::sovereignty::ShareGauges;
+use crate::shares::gauges::ShareGauges;
 
 /// Scrapes within this time share one measurement, which reads every app's description.
 const FRESH: Duration = Duration::from_secs(2);
@@ -130,7 +130,7 @@ impl Hoster {
 
     async fn measure_runner(&self) {
         let (gauges, (pods, groups)) = (&self.gauges, tokio::join!(self.pods(), self.volumes()));
-        set(&gauges.runner_down, pods.is_none() && self.host.runner().is_ok());
+        set(&gauges.runner_down, pods.is_none() && self.workloads.containers.runner().is_ok());
         let services = || pods.iter().flatten().flat_map(|pod| &pod.services);
         set(&gauges.container_memory, services().map(|it| it.memory_bytes).sum::<u64>());
         set(&gauges.restarting, services().filter(|it| it.state == ServiceState::Restarting).count());

@@ -24,11 +24,12 @@ use prometheus_client::registry::Registry;
 use tokio::sync::Mutex;
 
 use crate::{
+    apps::Host,
     handle::Ask,
-    hosting::Host,
     leaving::Leaving,
     runtime::WasmRuntime,
     settings::{Accept, Folder, Hosting, SettingsError, wall},
+    workloads::Workloads,
 };
 
 pub use self::{
@@ -43,6 +44,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 pub(crate) struct Hoster {
     pub(crate) host: Arc<Host>,
+    workloads: Arc<Workloads>,
     wasm: Arc<WasmRuntime>,
     leaving: Leaving,
     has_bootstrap: bool,
@@ -64,12 +66,13 @@ impl Hoster {
     /// Applies the settings and stored conditions. Call it before the node accepts work.
     pub(crate) fn open(
         folder: &Folder,
-        host: Arc<Host>,
+        workloads: Arc<Workloads>,
         wasm: Arc<WasmRuntime>,
         leaving: Leaving,
         registry: &mut Registry,
     ) -> Result<Self, SettingsError> {
         folder.make_private();
+        let host = workloads.host.clone();
         let refused = Accept::read(&folder.path)?.refused();
         host.conditions.send_modify(|admission| admission.capabilities = admission.capabilities.without(refused));
         let state = State {
@@ -80,6 +83,7 @@ impl Hoster {
         state.apply(&host);
         Ok(Self {
             host,
+            workloads,
             wasm,
             leaving,
             has_bootstrap: !folder.settings.mesh.bootstrap.is_empty(),

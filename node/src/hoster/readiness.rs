@@ -2,7 +2,7 @@
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
-use bocage_protocol::{cell::Description, command::NodeStatus, reach::CLOCK_OFF_MAX, refusal::Refusal};
+use bocage_protocol::{app::Kind, cell::Description, command::NodeStatus, reach::CLOCK_OFF_MAX, refusal::Refusal};
 
 use super::{Hoster, operators, usage};
 use crate::settings::wall;
@@ -69,7 +69,7 @@ impl Hoster {
             return Ok(false);
         }
         let apps = self.descriptions().await?;
-        let is_starting = (apps.iter().filter(|app| usage::kind(app) == "component"))
+        let is_starting = (apps.iter().filter(|app| Kind::of_app(app) == Kind::Component))
             .flat_map(|app| self.leases(app))
             .any(|lease| matches!(usage::state(lease), "starting" | "running") && !self.wasm.runs(lease.instance));
         self.has_warmed_up.fetch_or(!is_starting, Relaxed);

@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bocage_container::{Info, PodStatus};
 use bocage_protocol::{
-    cell::{Description, InstanceState, LeaseInfo, Workload, state::RULES_OF_HOSTING},
+    app::Kind,
+    cell::{Description, InstanceState, LeaseInfo, state::RULES_OF_HOSTING},
     command::{Command, Reply},
     refusal::Refusal,
     resources::Resources,
@@ -14,6 +15,7 @@ use tokio::time::timeout;
 use utoipa::ToSchema;
 
 use super::{ANSWER_MAX, Hoster, unexpected};
+use crate::workloads::container::pod::Pod;
 
 /// An app with a replica or an instance on this node.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -87,7 +89,7 @@ impl Hoster {
             tenant_id: app.tenant.to_string(),
             tenant_alias,
             domains: app.domains.clone(),
-            kind: kind(app).into(),
+            kind: Kind::of_app(app).name().into(),
             replica: replica.map(Into::into),
             instances: self.leases(app).map(|lease| state(lease).into()).collect(),
             reserved: Amounts { cpu_millis, memory_bytes, disk_bytes },
@@ -104,7 +106,9 @@ impl Hoster {
         groups: Option<&[bocage_volume::Status]>,
     ) -> Measured {
         let of_instance = |lease: &LeaseInfo| {
-            let Some(Some(pod)) = futures::FutureExt::now_or_never(self.host.instances.pod(lease.instance)) else {
+            let Some(Some(pod)) =
+                futures::FutureExt::now_or_never(self.workloads.instances.find::<Pod>(lease.instance))
+            else {
                 let (cpu, memory) = self.wasm.used(lease.instance).unwrap_or_default();
                 return Some((u64::try_from(cpu.as_micros()).unwrap_or(u64::MAX), memory));
             };
@@ -119,7 +123,7 @@ impl Hoster {
         Measured {
             cpu_micros: instances.iter().map(|it| it.map(|(cpu, _)| cpu)).sum(),
             memory_bytes: instances.iter().map(|it| it.map(|(_, memory)| memory)).sum(),
-            object_bytes: self.host.buckets.health(app.cell).map_or(0, |health| health.stored_bytes),
+            object_bytes: self.workloads.buckets.health(app.cell).map_or(0, |health| health.stored_bytes),
             release_bytes: stored.into_values().fold(0, u64::saturating_add),
             volume_bytes: volume_bytes.or((!app.policy.has_volumes()).then_some(0)),
         }
@@ -153,27 +157,18 @@ impl Hoster {
 
     /// `None` if the node is not set up for containers.
     pub(crate) async fn runner(&self) -> Option<Result<Info, String>> {
-        Some(match timeout(ANSWER_MAX, self.host.runner().ok()?.pods.info()).await {
+        Some(match timeout(ANSWER_MAX, self.workloads.containers.runner().ok()?.pods.info()).await {
             Ok(info) => info.map_err(|error| error.to_string()),
             Err(_) => Err("it does not answer".into()),
         })
     }
 
     pub(super) async fn pods(&self) -> Option<Vec<PodStatus>> {
-        timeout(ANSWER_MAX, self.host.runner().ok()?.pods.list()).await.ok()?.ok()
+        timeout(ANSWER_MAX, self.workloads.containers.runner().ok()?.pods.list()).await.ok()?.ok()
     }
 
     pub(crate) async fn volumes(&self) -> Option<Vec<bocage_volume::Status>> {
-        timeout(ANSWER_MAX, self.host.runner().ok()?.volumes.list()).await.ok()?.ok()
-    }
-}
-
-pub(super) fn kind(app: &Description) -> &'static str {
-    match app.release().map(|release| &release.workload) {
-        _ if app.policy.is_bucket() => "bucket",
-        Some(Workload::Component { .. }) | None => "component",
-        Some(Workload::Site { .. }) => "site",
-        Some(Workload::Container { .. }) => "container",
+        timeout(ANSWER_MAX, self.workloads.containers.runner().ok()?.volumes.client.list()).await.ok()?.ok()
     }
 }
 

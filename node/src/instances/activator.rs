@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use bocage_protocol::{
     id::InstanceId,
-    io::{Input, InstanceChange, Start},
+    io::{Input, InstanceChange},
     lease::Meter,
 };
 use bocage_task::lock;
@@ -21,8 +21,6 @@ pub(super) struct Activator {
     sampling: tokio::sync::Mutex<()>,
     /// Until a start has succeeded or failed.
     parked: watch::Sender<bool>,
-    /// The last component that started. It serves again if a new release fails while it is parked.
-    pub(super) component: Mutex<Option<Start>>,
 }
 
 /// Counts as a request, and keeps the instance from parking, until it is dropped.
@@ -37,7 +35,6 @@ impl Activator {
             meter: Mutex::default(),
             sampling: tokio::sync::Mutex::default(),
             parked: watch::Sender::new(false),
-            component: Mutex::default(),
         }
     }
 

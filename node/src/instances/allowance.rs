@@ -1,49 +1,55 @@
 //! A later release gets no new grant, so the host checks it against the hoster's conditions before it starts.
 
-use bocage_protocol::{capacity::Usage, cell::PARKED, io::Start};
-use bocage_task::lock;
+use bocage_protocol::{
+    app::Kind,
+    capacity::Usage,
+    cell::{Description, PARKED},
+    io::Start,
+    resources::Resources,
+};
 
-use super::Host;
+use crate::apps::Host;
 
-impl Host {
+/// What an instance was last allowed to use.
+pub(super) struct Allowance(pub(super) Resources);
+
+impl Allowance {
     /// Only growth is checked against quota and offer: a hoster who lowers them does not stop what already runs.
-    pub(super) async fn check_update(&self, start: &Start) -> Result<(), String> {
-        let admitted = *lock(&self.admitted).entry(start.instance).or_insert(start.resources);
-        if start.release > 1
-            && let Some(app) = self.apps.get(start.instance.cell).await
-        {
-            let missing = app.policy.instance_needs().without(self.conditions.borrow().capabilities).to_string();
-            if !missing.is_empty() {
-                return Err(format!("this node does not offer {missing}"));
-            }
+    pub(super) async fn check_update(&mut self, host: &Host, app: &Description, start: &Start) -> Result<(), String> {
+        let missing = app.policy.instance_needs().without(host.conditions.borrow().capabilities).to_string();
+        if start.release > 1 && !missing.is_empty() {
+            return Err(format!("this node does not offer {missing}"));
         }
-        if !admitted.covers(&start.resources) {
-            let usage = self.usage(start).await;
-            self.conditions.borrow().check_quota(start.tenant, &usage).map_err(|refusal| refusal.detail)?;
-            if self.offer().await.is_some_and(|(total, used)| !total.covers(&used)) {
-                let wanted = start.resources;
+        let wanted = start.resources;
+        if !self.0.covers(&wanted) {
+            let usage = usage(host, start).await;
+            host.conditions.borrow().check_quota(start.tenant, &usage).map_err(|refusal| refusal.detail)?;
+            if host.offer().await.is_some_and(|(total, used)| !total.covers(&used)) {
                 return Err(format!(
                     "this node has no room for {wanted}: ask for less, or stop the app and deploy again"
                 ));
             }
         }
-        lock(&self.admitted).entry(start.instance).and_modify(|admitted| *admitted = start.resources);
+        self.0 = wanted;
         Ok(())
     }
 
-    /// A parked lease reserves next to nothing, so waking it is growth.
-    pub(super) async fn check_wake(&self, start: &Start) -> Result<(), String> {
-        lock(&self.admitted).insert(start.instance, PARKED);
-        self.check_update(start).await
+    /// A parked lease reserves next to nothing, so waking containers is growth. Other kinds share the daemon's memory.
+    pub(super) async fn check_wake(&mut self, host: &Host, start: &Start) -> Result<(), String> {
+        let app = host.apps.get(start.instance.cell).await;
+        let Some(app) = app.filter(|app| Kind::of(&start.workload, &app.policy) == Kind::Container) else {
+            return Ok(());
+        };
+        self.0 = PARKED;
+        self.check_update(host, &app, start).await
     }
+}
 
-    async fn usage(&self, start: &Start) -> Usage {
-        let mut usage = Usage::default();
-        for app in self.apps.all().await.iter().filter(|app| app.tenant == start.tenant && app.removed.is_none()) {
-            let reserved =
-                app.reserved_with(self.apps.me, |lease| lease.is_parked() && lease.instance != start.instance);
-            usage.resources = usage.resources.plus(&reserved);
-        }
-        usage
+async fn usage(host: &Host, start: &Start) -> Usage {
+    let mut usage = Usage::default();
+    for app in host.apps.all().await.iter().filter(|app| app.tenant == start.tenant && app.removed.is_none()) {
+        let reserved = app.reserved_with(host.apps.me, |lease| lease.is_parked() && lease.instance != start.instance);
+        usage.resources = usage.resources.plus(&reserved);
     }
+    usage
 }

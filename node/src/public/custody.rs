@@ -3,8 +3,11 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bocage_protocol::{
-    cell::{Description, HostAction, state::RULES_OF_HOSTING},
-    codec,
+    app::{
+        Record as _,
+        certificates::{Certificate, Certificates, TURN, are_kept_by},
+    },
+    cell::{Description, HostAction},
     id::CellId,
     refusal::{Code, Refusal},
     resources::Jurisdiction,
@@ -15,11 +18,9 @@ use tokio::time::sleep;
 
 use super::{
     Public,
-    certificates::{ANNOTATION, Certificate, Certificates, holders},
+    certificates::{holders, share, unseal},
 };
 
-/// The leader's head start on work that any member can do, and the pause after a failed commit.
-pub(super) const TURN: Duration = Duration::from_secs(2);
 /// Attempts at a change that conflicts with other nodes' changes.
 const UPDATE_TRIES_MAX: usize = 8;
 
@@ -65,9 +66,9 @@ impl Public {
         let open = |certificate: Certificate| {
             // Reusing an identity keeps its session tickets valid.
             let mut known = before.iter().flat_map(|held| &held.identities);
-            let identity = match known.find(|(it, _)| it.pem.has_same_body(&certificate.pem)) {
+            let identity = match known.find(|(it, _)| it.pem.body == certificate.pem.body) {
                 Some((_, identity)) => identity.clone(),
-                None => Identity::from_pem(&certificate.pem.open(&self.host.apps.keys)?, b"").ok()?,
+                None => Identity::from_pem(&unseal(&certificate.pem, &self.host.apps.keys)?, b"").ok()?,
             };
             Some((certificate, identity))
         };
@@ -99,22 +100,15 @@ impl Public {
         if let Some(node) = app.members.iter().map(|member| member.node).find(needs_voucher) {
             return Some(HostAction::Vouch(node));
         }
-        let (expected, before) = (app.annotation(ANNOTATION)?.version, Certificates::of(app));
+        let before = Certificates::read(app)?;
         let mut after = before.clone();
         after.retain(|name| self.setup.is_in_zone(name) || app.domains.contains(name));
-        after.share(&apps.keys, &holders(app));
-        (after != before).then(|| HostAction::Annotate {
-            key: ANNOTATION.into(),
-            expected,
-            value: codec::encode(&after),
-        })
+        share(&mut after, &apps.keys, &holders(app));
+        (after != before).then(|| after.replacing(app).action())
     }
 
-    /// The app, if this node is a member and can annotate it.
-    pub(super) async fn replicated(&self, cell: CellId) -> Option<Arc<Description>> {
-        let app = self.host.apps.get(cell).await?;
-        let is_member = app.members.iter().any(|member| member.node == self.host.apps.me);
-        (is_member && app.has_begun() && app.removed.is_none() && app.rules >= RULES_OF_HOSTING).then_some(app)
+    async fn replicated(&self, cell: CellId) -> Option<Arc<Description>> {
+        self.host.apps.get(cell).await.filter(|app| are_kept_by(app, self.host.apps.me))
     }
 
     /// Commits a change to the app's certificates. `change` runs again after a conflict.
@@ -131,7 +125,7 @@ impl Public {
             if certificates == Certificates::of(&app) {
                 return Ok(());
             }
-            result = self.host.apps.annotate(&app, ANNOTATION, codec::encode(&certificates).to_vec()).await;
+            result = self.host.apps.write(&app, &certificates.replacing(&app)).await.map(drop);
             if !result.as_ref().is_err_and(|refusal| refusal.code == Code::Conflict) {
                 break;
             }

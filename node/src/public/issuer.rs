@@ -1,50 +1,48 @@
-//! Orders and renews certificates. The leader goes first, and another member steps in if it is down or has no CA.
+//! The tasks of the certificate controller: DNS proofs, and orders from an ACME or local CA.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use bocage_dns::Proof;
-use bocage_protocol::{birth::host_of, cell::Description, codec, id::CellId, refusal::Refusal};
+use bocage_protocol::{
+    app::certificates::{Certificates, Facts, Issuer, ORDER_AGE_MAX, Outcome, Source, Stage, TURN, Task},
+    birth::host_of,
+    cell::Description,
+    id::CellId,
+};
 use bocage_tls::{Acme, AcmeError, Challenge, Identity, ORDER_TIME_MAX};
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
 use super::{
     Ca, Public, Sealed,
-    certificates::{ANNOTATION, Account, Certificate, Certificates, Order, Source, Stage, holders},
-    custody::TURN,
+    certificates::{holders, seal, unseal},
     ownership::recheck_after,
 };
-use crate::settings::wall;
+use crate::{apps::Executor, settings::wall};
 
-/// Timers follow the monotonic clock, so the wall clock is read again at least this often.
-const WAIT_MAX: Duration = Duration::from_hours(1);
-/// Attempts to commit a new certificate, which is too costly to lose to an election.
-const COMMIT_TRIES_MAX: usize = 10;
-/// The pause after the cell refused a new certificate, which keeps the orders within a CA's limits.
-const UNSTORED_PAUSE: Duration = Duration::from_hours(1);
+const _: () = assert!(ORDER_TIME_MAX.as_secs() * 2 <= ORDER_AGE_MAX.as_secs(), "an order ends before its lock lapses");
 
-impl Public {
-    pub(super) async fn renew(&self, cell: CellId) -> Option<Duration> {
-        let ca = self.setup.ca.as_ref()?;
-        let app = self.replicated(cell).await?;
-        if let Err(wait) = self.next_order(&app) {
-            return Some(wait);
-        }
-        if app.leader != Some(self.host.apps.me) {
-            sleep(TURN).await;
-        }
-        let _turn = self.orders.acquire().await;
-        let app = self.replicated(cell).await?;
-        let names = match self.next_order(&app) {
-            Ok(names) => names,
-            Err(wait) => return Some(wait),
-        };
-        if let Err(refusal) = Box::pin(self.attempt(ca, &app, &names)).await {
-            tracing::debug!(%refusal, app = app.app, "cannot commit a certificate order");
-        }
-        Some(TURN)
+impl Executor<Issuer> for Public {
+    async fn facts(&self, app: &Description) -> Facts {
+        let names = self.hostnames(app).into_iter().filter(|name| self.can_certify(name));
+        let (in_zone, custom) = names.partition(|name| self.setup.is_in_zone(name));
+        Facts::new(in_zone, custom, Certificates::of(app).order.is_some_and(|order| self.host.mesh.is_up(order.by)))
     }
 
+    async fn execute(&self, app: &Description, task: Task) -> Outcome {
+        let _turn = self.orders.acquire().await;
+        match task {
+            Task::Prove(names) => self.prove_all(app, &names).await,
+            Task::Order(names) => {
+                let outcome = Box::pin(self.obtain(app.cell, &names)).await;
+                outcome.unwrap_or(Outcome::Failed { failures: BTreeMap::new(), lost_account: None })
+            }
+            _ => unreachable!("the daemon executes every task"),
+        }
+    }
+}
+
+impl Public {
     /// The app's own hostname, its aliases and its domains.
     pub(crate) fn hostnames(&self, app: &Description) -> Vec<String> {
         let own = host_of(&app.app, app.tenant, &self.setup.zone.name);
@@ -65,70 +63,44 @@ impl Public {
         }
     }
 
-    /// The names to order now, or how long to wait. Names in the zone and custom domains get separate certificates,
-    /// so that the zone's rate limit never holds up a tenant's own domain.
-    fn next_order(&self, app: &Description) -> Result<Vec<String>, Duration> {
-        let (certificates, now) = (Certificates::of(app), wall());
-        let mut names = self.hostnames(app);
-        names.retain(|name| self.can_certify(name));
-        let (due, first) = names.iter().map(|name| (certificates.due(name), name)).min().ok_or(WAIT_MAX)?;
-        if due > now {
-            return Err(due.since(now).min(WAIT_MAX));
-        }
-        let is_running = |order: &Order| {
-            let age = now.since(order.started).max(order.started.since(now));
-            self.host.mesh.is_up(order.by) && app.is_hosted_by(order.by) && age < ORDER_TIME_MAX * 2
-        };
-        if certificates.order.as_ref().is_some_and(is_running) {
-            return Err(TURN);
-        }
-        let in_zone = self.setup.is_in_zone(first);
-        names.retain(|name| self.setup.is_in_zone(name) == in_zone && certificates.may_order(name, now));
-        Ok(names)
-    }
-
-    async fn attempt(&self, ca: &Ca, app: &Description, names: &[String]) -> Result<(), Refusal> {
-        let (apps, mut certificates) = (&self.host.apps, Certificates::of(app));
-        let commit = |certificates: &Certificates| apps.annotate(app, ANNOTATION, codec::encode(certificates).to_vec());
-        let names = self.proven(app, names, &mut certificates).await;
-        if names.iter().all(|name| certificates.due(name) > wall()) {
-            return commit(&certificates).await;
-        }
-        match ca {
-            Ca::Local(ca) => {
-                match ca.issue(&names) {
-                    Ok(it) => {
-                        certificates.install(Certificate::new(&it, &names, Source::Local, apps.me, &holders(app)));
-                    }
-                    Err(error) => pause(&mut certificates, &names, &error.to_string()),
-                }
-                commit(&certificates).await
-            }
-            Ca::Acme(acme) => {
-                certificates.order = Some(Order { by: apps.me, started: wall(), challenges: BTreeMap::new() });
-                commit(&certificates).await?;
-                match self.order(acme, app.cell, &certificates, &names).await {
-                    Ok(identity) => self.store(app, &names, &identity).await,
-                    Err(error) => self.back_off(acme, app, &names, &error).await,
-                }
-            }
-        }
-    }
-
-    /// Returns the names that DNS assigns to the app, and records why the others must wait.
-    async fn proven(&self, app: &Description, names: &[String], certificates: &mut Certificates) -> Vec<String> {
+    async fn prove_all(&self, app: &Description, names: &[String]) -> Outcome {
         let proofs = join_all(names.iter().map(|name| self.prove(name, app.tenant, &app.app))).await;
-        let (mut proven, now) = (Vec::new(), wall());
-        for (name, proof) in names.iter().zip(proofs) {
-            match proof {
-                Proof::Proven => proven.push(name.clone()),
-                Proof::Absent(why) | Proof::Unknown(why) => {
-                    certificates.fail(name, Stage::Proof, &why, |count| now + recheck_after(count));
-                }
+        let (stored, now) = (Certificates::of(app), wall());
+        let failures = names.iter().zip(proofs).filter_map(|(name, proof)| match proof {
+            Proof::Proven => None,
+            Proof::Absent(why) | Proof::Unknown(why) => {
+                Some(stored.failure(name, Stage::Proof, &why, |count| now + recheck_after(count)))
             }
-        }
-        certificates.failures.retain(|name, failure| failure.stage != Stage::Proof || !proven.contains(name));
-        proven
+        });
+        Outcome::Checked(failures.collect())
+    }
+
+    /// `None` if the node may have lost the lock while it waited for its turn.
+    async fn obtain(&self, cell: CellId, names: &[String]) -> Option<Outcome> {
+        let (me, app) = (self.host.apps.me, self.host.apps.current(cell).await?);
+        let stored = Some(Certificates::of(&app)).filter(|it| it.is_ordered_by(me))?;
+        let issued = |identity, source| Outcome::Issued(seal(&identity, names, source, me, &holders(&app)));
+        Some(match self.setup.ca.as_ref()? {
+            Ca::Local(ca) => match ca.issue(names) {
+                Ok(identity) => issued(identity, Source::Local),
+                Err(error) => {
+                    let retry = wall() + Duration::from_hours(1);
+                    let failures = names.iter().map(|it| stored.failure(it, Stage::Ca, &error.to_string(), |_| retry));
+                    Outcome::Failed { failures: failures.collect(), lost_account: None }
+                }
+            },
+            Ca::Acme(acme) => match self.order(acme, cell, &stored, names).await {
+                Ok(identity) => {
+                    tracing::info!(app = app.app, ?names, "obtained a certificate");
+                    issued(identity, Source::Acme)
+                }
+                Err(error) => {
+                    tracing::warn!(app = app.app, ?names, %error, "a certificate order failed");
+                    self.failures.inc();
+                    back_off(acme, &stored, names, &error)
+                }
+            },
+        })
     }
 
     async fn order(
@@ -138,7 +110,7 @@ impl Public {
         stored: &Certificates,
         names: &[String],
     ) -> Result<Identity, AcmeError> {
-        let secret = stored.accounts.get(&acme.directory).and_then(|it| it.secret.open(&self.host.apps.keys));
+        let secret = stored.accounts.get(&acme.directory).and_then(|it| unseal(&it.secret, &self.host.apps.keys));
         let account = match secret {
             Some(secret) => String::from_utf8_lossy(&secret).parse()?,
             None => self.register(acme, cell).await?,
@@ -149,12 +121,8 @@ impl Public {
     async fn register(&self, acme: &Acme, cell: CellId) -> Result<bocage_tls::Account, AcmeError> {
         let account = acme.register().await?;
         let stored = self.update(cell, |certificates, app| {
-            let secret = Sealed::new(account.to_secret_string().as_bytes(), &holders(app));
-            // An account that this node cannot open yet may be named in the tenant's CAA records.
-            certificates
-                .accounts
-                .entry(acme.directory.clone())
-                .or_insert(Account { uri: account.uri().into(), secret });
+            let Sealed(secret) = Sealed::new(account.to_secret_string().as_bytes(), &holders(app));
+            certificates.add_account(&acme.directory, account.uri(), secret);
         });
         // Without a quorum the challenges fail too, and report it.
         let _ = stored.await;
@@ -163,71 +131,31 @@ impl Public {
 
     /// Returns once this node serves the challenges. Any edge that lacks them asks the app's nodes.
     async fn publish(&self, cell: CellId, challenges: Vec<Challenge>) -> Result<(), String> {
-        let challenges = challenges.into_iter().map(|it| (it.token, it.response)).collect();
-        let order = Order { by: self.host.apps.me, started: wall(), challenges };
-        self.update(cell, |all, _| all.order = Some(order.clone())).await.map_err(|refusal| refusal.detail)?;
+        let challenges: BTreeMap<_, _> = challenges.into_iter().map(|it| (it.token, it.response)).collect();
+        let (me, now) = (self.host.apps.me, wall());
+        self.update(cell, |all, _| all.set_order(me, now, challenges.clone()))
+            .await
+            .map_err(|refusal| refusal.detail)?;
         let loaded = async {
-            while self.held(cell).is_none_or(|held| held.challenges != order.challenges) {
+            while self.held(cell).is_none_or(|held| held.challenges != challenges) {
                 sleep(Duration::from_millis(20)).await;
             }
         };
         timeout(TURN * 5, loaded).await.map_err(|_| "another node took over the order".to_owned())
     }
-
-    async fn store(&self, ordered: &Description, names: &[String], identity: &Identity) -> Result<(), Refusal> {
-        let (me, before) = (self.host.apps.me, Certificates::of(ordered));
-        let install = |all: &mut Certificates, app: &Description| {
-            all.order.take_if(|order| order.by == me);
-            // The tenant may have uploaded a certificate meanwhile.
-            let expiry = |all: &Certificates, name| all.find(name).map(|it| it.not_after);
-            let names: Vec<_> = names.iter().filter(|it| expiry(all, *it) == expiry(&before, *it)).cloned().collect();
-            all.install(Certificate::new(identity, &names, Source::Acme, me, &holders(app)));
-            if names.iter().any(|name| all.due(name) <= wall()) {
-                pause(all, &names, "the new certificate is already due for renewal: a node's clock may be wrong");
-            }
-        };
-        let mut reason = String::new();
-        for _ in 0..COMMIT_TRIES_MAX {
-            let Err(refusal) = self.update(ordered.cell, install).await else {
-                tracing::info!(app = ordered.app, ?names, "obtained a certificate");
-                return Ok(());
-            };
-            reason = format!("cannot store the new certificate: {}", refusal.detail);
-            sleep(TURN).await;
-        }
-        self.update(ordered.cell, |all, _| pause(all, names, &reason)).await
-    }
-
-    async fn back_off(
-        &self,
-        acme: &Acme,
-        app: &Description,
-        names: &[String],
-        error: &AcmeError,
-    ) -> Result<(), Refusal> {
-        tracing::warn!(app = app.app, ?names, %error, "a certificate order failed");
-        self.failures.inc();
-        let (failed, stage) = match names.iter().find(|name| Some(name.as_str()) == error.failed_name()) {
-            Some(name) => (std::slice::from_ref(name), Stage::Validation),
-            None => (names, Stage::Ca),
-        };
-        let now = wall();
-        let recorded = self.update(app.cell, |all, _| {
-            all.order.take_if(|order| order.by == self.host.apps.me);
-            if error.is_account_gone() {
-                all.accounts.remove(&acme.directory);
-            }
-            for name in failed {
-                all.fail(name, stage, &error.to_string(), |count| now + error.retry_delay(count));
-            }
-        });
-        recorded.await
-    }
 }
 
-fn pause(certificates: &mut Certificates, names: &[String], reason: &str) {
-    let retry = wall() + UNSTORED_PAUSE;
-    for name in names {
-        certificates.fail(name, Stage::Ca, reason, |_| retry);
+/// A name that failed validation waits alone, so that the others can be ordered without it.
+fn back_off(acme: &Acme, stored: &Certificates, names: &[String], error: &AcmeError) -> Outcome {
+    let (failed, stage) = match names.iter().find(|name| Some(name.as_str()) == error.failed_name()) {
+        Some(name) => (std::slice::from_ref(name), Stage::Validation),
+        None => (names, Stage::Ca),
+    };
+    let (now, reason) = (wall(), error.to_string());
+    let failures =
+        failed.iter().map(|name| stored.failure(name, stage, &reason, |count| now + error.retry_delay(count)));
+    Outcome::Failed {
+        failures: failures.collect(),
+        lost_account: error.is_account_gone().then(|| acme.directory.clone()),
     }
 }

@@ -1,6 +1,6 @@
 //! The node's face to the internet: certificates, DNS and invited tenants. See `docs/design/hostnames.md`.
 //!
-//! An app's certificates are one annotation in its cell (`certificates`). `custody` opens and shares their keys, and
+//! An app's certificates are one record in its cell. `certificates` seals their keys, `custody` shares them, and
 //! `issuer` orders them. `survey` asks an app's nodes what they serve, for redirects, challenges and the DNS
 //! `directory`. `ownership` checks domains for the router, and [`invites`] admits tenants.
 
@@ -22,17 +22,19 @@ use std::{
 
 use bocage_edge::PeerClient;
 use bocage_protocol::{
+    app::certificates::Issuer,
     capacity::Capabilities,
     id::{CellId, MeshId},
 };
 use bocage_task::lock;
+use futures::future::OptionFuture;
 use prometheus_client::{
     metrics::{counter::Counter, family::Family, gauge::Gauge},
     registry::Registry,
 };
 use tokio::sync::{Notify, Semaphore};
 
-use crate::{hosting::Host, leaving::Leaving};
+use crate::{apps::Host, leaving::Leaving};
 
 pub use certificates::Sealed;
 pub use ownership::proof_token;
@@ -67,8 +69,7 @@ impl Public {
         leaving: Leaving,
         registry: &mut Registry,
     ) -> Self {
-        let capability = Capabilities::PUBLIC_EDGE.when(!setup.public.addresses.is_empty());
-        host.conditions.send_modify(|conditions| conditions.capabilities = conditions.capabilities | capability);
+        host.provide(Capabilities::PUBLIC_EDGE.when(!setup.public.addresses.is_empty()));
         let (expiry, failures) = (Family::default(), Counter::default());
         let help = "When the first of an app's certificates expires";
         registry.register("bocage_certificate_expiry_timestamp_seconds", help, expiry.clone());
@@ -96,7 +97,7 @@ impl Public {
         tokio::join!(
             apps.reconcile(|cell| self.load(cell)),
             apps.reconcile(|cell| self.share(cell)),
-            apps.reconcile(|cell| self.renew(cell)),
+            OptionFuture::from(self.setup.ca.is_some().then(|| apps.control::<Issuer>(self.clone()))),
             self.check_ownership(),
             self.resolve_addresses(),
         );

@@ -33,9 +33,12 @@ pub struct RunnerSettings {
     pub socket: PathBuf,
 }
 
+/// Where the packaged runner listens.
+pub(crate) const RUNNER_SOCKET: &str = "/run/bocage-runner/runner.sock";
+
 impl Default for RunnerSettings {
     fn default() -> Self {
-        Self { socket: crate::hosting::runner::SOCKET.into() }
+        Self { socket: RUNNER_SOCKET.into() }
     }
 }
 

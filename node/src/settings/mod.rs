@@ -42,6 +42,7 @@ use crate::{
 };
 
 pub(crate) use accept::Accept;
+pub(crate) use hosting::RUNNER_SOCKET;
 pub use hosting::{
     AcmeSettings, ControlSettings, DnsSettings, EdgeSettings, Hosting, PublicSettings, RunnerSettings, WasmSettings,
 };

@@ -8,7 +8,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use super::mesh::{MEASURES, MeshStatus};
+use super::{MEASURES, MeshStatus};
 
 /// Operators, owners and countries that get their own series. Smaller ones count only in the indices.
 const HOLDERS_MAX: usize = 100;

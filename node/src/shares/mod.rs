@@ -1,11 +1,12 @@
 //! Shares of the placed work by operator, owner and country, and how concentrated they are.
 
+pub(crate) mod gauges;
+
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
 };
 
-use axum::{Json, extract::State};
 use bocage_protocol::{
     charter::RollShown,
     id::OperatorId,
@@ -14,13 +15,8 @@ use bocage_protocol::{
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::control::{
-    roll,
-    routes::{Said, Shared},
-};
-
 /// The names of [`Measure::ALL`].
-pub(super) const MEASURES: [&str; 4] = ["votes", "leaders", "instances", "storage"];
+const MEASURES: [&str; 4] = ["votes", "leaders", "instances", "storage"];
 
 /// One node's view of the mesh, from gossip.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -108,8 +104,8 @@ impl<T> Measures<T> {
 type Holder = (String, String);
 
 impl MeshStatus {
-    pub(super) fn of(view: &MeshView, roll: Option<&RollShown>) -> Self {
-        let names = super::operator_names(view, roll);
+    pub(crate) fn of(view: &MeshView, roll: Option<&RollShown>) -> Self {
+        let names = operator_names(view, roll);
         let name = |id: OperatorId| names.get(&id).cloned().unwrap_or_else(|| id.short());
         let operator = |id: OperatorId| (id.to_string(), name(id));
         let owner = |id| view.claims.group(None, id).map_or_else(|| operator(id), |it| (it.0.to_string(), it.1.into()));
@@ -225,11 +221,11 @@ fn nakamoto(mut amounts: Vec<u64>, total: u64) -> u32 {
     0
 }
 
-/// Get the shares of placed work by operator, owner and country.
-#[utoipa::path(get, path = "/v1/mesh", responses((status = 200, body = MeshStatus)))]
-pub(super) async fn mesh_status(State(control): State<Shared>) -> Said<MeshStatus> {
-    let (view, roll) = (super::view(&control).await?, roll::shown(&control).await?);
-    Ok(Json(MeshStatus::of(&view, Some(&roll))))
+/// The names of the current members and of the operators whose nodes report.
+pub(crate) fn operator_names(view: &MeshView, roll: Option<&RollShown>) -> BTreeMap<OperatorId, String> {
+    let members = roll.into_iter().flat_map(|roll| &roll.members).filter(|member| member.excluded.is_none());
+    let reporting = view.nodes.iter().map(|node| (node.by.operator, node.by.certificate.operator.name.clone()));
+    members.map(|member| (member.operator.operator(), member.operator.name.clone())).chain(reporting).collect()
 }
 
 #[cfg(test)]

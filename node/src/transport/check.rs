@@ -10,6 +10,7 @@ use bocage_protocol::{
     frame::{FRAME_BYTES_MAX, Frame, Hello, Urgency},
     identity::{Certified, Verified},
     io::Input,
+    time::{Timestamp, millis},
     wire::WireRange,
 };
 use futures::{AsyncRead, AsyncReadExt as _, io::BufReader};
@@ -24,7 +25,7 @@ use super::{
     metrics::{Metrics, Refused},
     quota::{Cost, Shares},
 };
-use crate::{inbox::Inlet, settings::wall};
+use crate::{clock, inbox::Inlet};
 
 /// Frames checked at once outside of the reading tasks, for raft and liveness, and for all else: more would take the cores
 /// from the machine, and bulk never stands before raft here either.
@@ -136,7 +137,7 @@ impl Checker {
         }
         // Whether it holds now, the machine says, which knows whose clock is wrong. It hangs up if not.
         link.operator.get_or_init(|| by.operator);
-        if by.certificate.check(hello.mesh, wall()).is_ok() {
+        if by.certificate.check(hello.mesh, Timestamp(millis(clock::wall()))).is_ok() {
             self.shares.join(&link.account, by.operator, by.certificate.jurisdiction);
         }
     }

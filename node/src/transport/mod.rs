@@ -57,6 +57,7 @@ mod pulse;
 mod peer;
 mod metrics;
 mod edge;
+mod control;
 mod credit;
 #[cfg(test)]
 mod tests;

@@ -167,6 +167,11 @@ impl WasmRuntime {
         async move { runtime.bring_up(order, source, number).await }
     }
 
+    /// Compiles a component ahead of its [`start`](Self::start), or loads it from the cache.
+    pub async fn compile(&self, content: ContentHash, size_bytes: u64, source: Source) -> Result<(), StartError> {
+        self.code.ready(content, size_bytes, source).await.map(drop)
+    }
+
     async fn bring_up(&self, order: Start, source: Source, number: u64) -> Result<(), StartError> {
         let (content, size_bytes) = match order.workload {
             Workload::Component { hash, size_bytes } => (hash, size_bytes),

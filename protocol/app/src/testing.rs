@@ -9,7 +9,7 @@ use bocage_base::{
 use bocage_cell::cell::{
     Annotation, Description, InstanceState, Served, State,
     fixture::{self, FOUNDED},
-    state::RULES,
+    state::RULES_MAX,
 };
 
 use crate::{Action, Controller, Record, View};
@@ -37,7 +37,7 @@ impl World {
         for ((lease, member), number) in app.leases.iter_mut().zip(&app.members).zip(0..) {
             (lease.node, lease.instance.number) = (member.node, number);
         }
-        (app.leader, app.rules, app.releases[0].deployed) = (Some(app.members[0].node), RULES, at(0));
+        (app.leader, app.rules, app.releases[0].deployed) = (Some(app.members[0].node), RULES_MAX, at(0));
         Self { app, second: 0, has_quorum: true }
     }
 

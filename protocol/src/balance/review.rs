@@ -7,6 +7,7 @@ use super::{
     census::{Holding, capped_in, holdings},
 };
 use crate::{
+    app::Kind,
     cell::{
         Cause, Description, InstanceState, OBJECTIONS_MAX, Objection, Objections, Placement,
         state::RULES_OF_SOVEREIGNTY,
@@ -101,7 +102,8 @@ impl Review<'_> {
     fn for_cap(&self, app: &Description) -> Option<Objection> {
         // Moving a volume's writer would restart a database.
         let is_writer = |node| app.policy.has_volumes() && app.leases.iter().any(|lease| lease.node == node);
-        let keeps_instances = app.policy.is_bucket() || app.scaling.as_ref().is_some_and(|it| it.desired > 0);
+        let keeps_instances =
+            Kind::of_app(app) == Kind::Bucket || app.scaling.as_ref().is_some_and(|it| it.desired > 0);
         holdings(app).filter(|it| !is_writer(it.node) && app.policy.is_home(it.place.jurisdiction)).find_map(
             |holding| {
                 let is_drawn = |measure| self.is_drawn(app, &holding, measure);

@@ -29,11 +29,6 @@ impl Schedule {
         let Local(tick) = self.cron.find_next_occurrence(&Local(second.to_zoned(self.zone.clone())), false).ok()?;
         Some(Timestamp(tick.timestamp().as_millisecond().try_into().ok()?)).filter(|tick| *tick > time)
     }
-
-    /// The last tick after `from` and up to `until`.
-    pub(super) fn latest(&self, from: Timestamp, until: Timestamp) -> Option<Timestamp> {
-        std::iter::successors(self.after(from), |tick| self.after(*tick)).take_while(|tick| *tick <= until).last()
-    }
 }
 
 /// croner's own adapter is for another major version of jiff.
@@ -109,9 +104,9 @@ mod tests {
     }
 
     #[test]
-    fn missed_ticks_become_one() {
-        let schedule = in_paris("* * * * *");
-        assert_eq!(schedule.latest(time("01-01T00:00"), time("01-01T00:05:30")), Some(time("01-01T00:05")));
-        assert_eq!(schedule.latest(time("01-01T00:05"), time("01-01T00:05:59.9")), None);
+    fn the_next_tick_is_strictly_later() {
+        for from in ["01-01T00:05", "01-01T00:05:30", "01-01T00:05:59.9"] {
+            assert_eq!(in_paris("* * * * *").after(time(from)), Some(time("01-01T00:06")), "{from}");
+        }
     }
 }

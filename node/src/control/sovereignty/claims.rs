@@ -49,7 +49,7 @@ pub struct Claim {
 #[utoipa::path(get, path = "/v1/claims", responses((status = 200, body = Vec<Claim>)))]
 pub(super) async fn list_claims(State(control): State<Shared>) -> Said<Vec<Claim>> {
     let (view, roll) = (super::view(&control).await?, roll::shown(&control).await?);
-    let names = super::operator_names(&view, Some(&roll));
+    let names = crate::shares::operator_names(&view, Some(&roll));
     let claims = view.claims.all().map(|Attested { attestor, attestation, validity }| {
         let (kind, value) = match &attestation.fact {
             Fact::Owner(name) => ("owner", name.clone()),

@@ -1,38 +1,32 @@
 //! Routes that show who controls the mesh: shares, attestors' claims, and the effect of losing a part of it.
 
 mod claims;
-mod gauges;
-mod mesh;
 mod whatif;
 
-use std::collections::BTreeMap;
-
-use axum::{Router, routing::get};
+use axum::{Json, Router, extract::State, routing::get};
 use bocage_protocol::{
-    charter::RollShown,
     command::{Command, Reply},
-    id::OperatorId,
     shares::MeshView,
 };
 
-pub(crate) use self::gauges::ShareGauges;
-pub use self::{
-    claims::Claim,
-    mesh::{CappedShare, Distribution, Measures, MeshNode, MeshStatus, Share},
-    whatif::{Availability, Fault, Forecast, Side},
-};
 use super::{
-    Control,
-    routes::{COMMAND_MAX, No, Shared, ask, unexpected},
+    Control, roll,
+    routes::{COMMAND_MAX, No, Said, Shared, ask, unexpected},
 };
 
+pub use self::{
+    claims::Claim,
+    whatif::{Availability, Fault, Forecast, Side},
+};
+pub use crate::shares::{CappedShare, Distribution, Measures, MeshNode, MeshStatus, Share};
+
 #[derive(utoipa::OpenApi)]
-#[openapi(paths(mesh::mesh_status, claims::list_claims, claims::publish_claim, whatif::forecast))]
+#[openapi(paths(mesh_status, claims::list_claims, claims::publish_claim, whatif::forecast))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
-        .route("/v1/mesh", get(mesh::mesh_status))
+        .route("/v1/mesh", get(mesh_status))
         .route("/v1/claims", get(claims::list_claims).post(claims::publish_claim))
 }
 
@@ -46,9 +40,9 @@ async fn view(control: &Control) -> Result<Box<MeshView>, No> {
     Ok(view)
 }
 
-/// The names of the current members and of the operators whose nodes report.
-fn operator_names(view: &MeshView, roll: Option<&RollShown>) -> BTreeMap<OperatorId, String> {
-    let members = roll.into_iter().flat_map(|roll| &roll.members).filter(|member| member.excluded.is_none());
-    let reporting = view.nodes.iter().map(|node| (node.by.operator, node.by.certificate.operator.name.clone()));
-    members.map(|member| (member.operator.operator(), member.operator.name.clone())).chain(reporting).collect()
+/// Get the shares of placed work by operator, owner and country.
+#[utoipa::path(get, path = "/v1/mesh", responses((status = 200, body = MeshStatus)))]
+async fn mesh_status(State(control): State<Shared>) -> Said<MeshStatus> {
+    let (view, roll) = (view(&control).await?, roll::shown(&control).await?);
+    Ok(Json(MeshStatus::of(&view, Some(&roll))))
 }

@@ -1,11 +1,6 @@
 //! Serves the connections that apps make to their attached buckets, through this node's edge.
 
-use std::{
-    convert::Infallible,
-    net::Ipv4Addr,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{convert::Infallible, net::Ipv4Addr, sync::Weak};
 
 use bocage_container::has_bucket;
 use bocage_edge::PeerStream;
@@ -15,10 +10,12 @@ use hyper::body::Incoming;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::DuplexStream;
 
-use super::{BUCKET_HOST, routing};
-use crate::hosting::{Host, pod::Pod};
+use super::{BUCKET_HOST, Buckets, routing};
 
-pub(super) struct ForComponents(pub(super) Weak<Host>);
+
+
+
+pub(super) struct ForComponents(pub(super) Weak<Buckets>);
 
 impl bocage_wasm::Internal for ForComponents {
     fn serves(&self, env: &[(String, String)], host: &str) -> bool {
@@ -27,8 +24,8 @@ impl bocage_wasm::Internal for ForComponents {
 
     fn connect(&self, tenant: TenantId) -> DuplexStream {
         let (guest, stream) = tokio::io::duplex(64 << 10);
-        if let Some(host) = self.0.upgrade() {
-            host.serve_attached(tenant, stream);
+        if let Some(buckets) = self.0.upgrade() {
+            buckets.serve_attached(tenant, stream);
         }
         guest
     }
@@ -49,24 +46,9 @@ fn is_own(request: &http::Request<Incoming>, tenant: TenantId) -> bool {
         && routing::key_of(request).is_some_and(|(_, key)| key.tenant == tenant)
 }
 
-impl Host {
-    /// Serves the pod's connections for as long as anything else holds it.
-    pub(in crate::hosting) fn attach_bucket(self: &Arc<Self>, tenant: TenantId, pod: &Arc<Pod>) {
-        let (host, name, pod) = (self.clone(), pod.name.clone(), Arc::downgrade(pod));
-        tokio::spawn(async move {
-            while let Ok(runner) = host.runner()
-                && pod.strong_count() > 0
-            {
-                match runner.pods.accept(&name).await {
-                    Ok(stream) => host.serve_attached(tenant, stream),
-                    Err(_) => tokio::time::sleep(Duration::from_millis(500)).await,
-                }
-            }
-        });
-    }
-
-    fn serve_attached(&self, tenant: TenantId, stream: impl PeerStream + 'static) {
-        let Some(entry) = self.buckets.edge.get().and_then(|(entry, _)| entry.upgrade()) else { return };
+impl Buckets {
+    pub(crate) fn serve_attached(&self, tenant: TenantId, stream: impl PeerStream + 'static) {
+        let Some(entry) = self.edge.get().and_then(|(entry, _)| entry.upgrade()) else { return };
         let service = hyper::service::service_fn(move |request: http::Request<Incoming>| {
             let entry = entry.clone();
             async move {

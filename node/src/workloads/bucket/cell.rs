@@ -17,14 +17,14 @@ use bocage_s3::{Members, Message, Node, Result, Row, Value, error::unavailable};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
-use super::peers::Request;
-use crate::{handle::Ask, hosting::Host};
+use super::{Buckets, peers::Request};
+use crate::handle::Ask;
 
 /// One read or write of the index, which may have to outlast an election.
 const INDEX_ANSWER_MAX: Duration = Duration::from_secs(20);
 
 pub(super) struct Cell {
-    host: Weak<Host>,
+    buckets: Weak<Buckets>,
     id: CellId,
     tenant: TenantId,
     /// A gateway's instance and generation.
@@ -34,11 +34,11 @@ pub(super) struct Cell {
 }
 
 impl Cell {
-    pub(super) fn new(host: &Arc<Host>, app: &Description, lease: Option<(InstanceId, u64)>) -> Arc<Self> {
+    pub(super) fn new(buckets: &Arc<Buckets>, app: &Description, lease: Option<(InstanceId, u64)>) -> Arc<Self> {
         let mut session = SessionId([0; 16]);
         getrandom::fill(&mut session.0).expect("the operating system gives randomness");
         Arc::new(Self {
-            host: Arc::downgrade(host),
+            buckets: Arc::downgrade(buckets),
             id: app.cell,
             tenant: app.tenant,
             lease,
@@ -47,13 +47,13 @@ impl Cell {
         })
     }
 
-    fn host(&self) -> Result<Arc<Host>> {
-        self.host.upgrade().ok_or_else(|| unavailable("The node is stopping."))
+    fn buckets(&self) -> Result<Arc<Buckets>> {
+        self.buckets.upgrade().ok_or_else(|| unavailable("The node is stopping."))
     }
 
     async fn ask(&self, op: Option<OpId>, command: Command) -> Result<Reply> {
         let ask = Ask { op, tenant: Some(self.tenant), ..Ask::within(INDEX_ANSWER_MAX) };
-        self.host()?.apps.node.ask(ask, command).await.map_err(unavailable)
+        self.buckets()?.host.apps.node.ask(ask, command).await.map_err(unavailable)
     }
 
     async fn read(&self, seen: Option<u64>, queries: Vec<Query>) -> Result<Answered> {
@@ -128,28 +128,36 @@ impl bocage_s3::Cell for Cell {
     }
 
     fn members(&self) -> Members {
-        let Some((app, host)) = self.host.upgrade().and_then(|host| Some((host.buckets.app(self.id)?, host))) else {
+        let Some((app, buckets)) = self.buckets.upgrade().and_then(|buckets| Some((buckets.app(self.id)?, buckets)))
+        else {
             return Members::default();
         };
         let mut voters: Vec<_> = app.voters().collect();
-        voters.sort_by_cached_key(|node| (*node != host.apps.me, host.mesh.round_trip(*node).unwrap_or(Duration::MAX)));
+        voters.sort_by_cached_key(|node| {
+            (*node != buckets.host.apps.me, buckets.host.mesh.round_trip(*node).unwrap_or(Duration::MAX))
+        });
         let learners = app.members.iter().filter(|member| !voters.contains(&member.node)).map(|member| member.node.0);
         Members { learners: learners.collect(), voters: voters.iter().map(|node| node.0).collect() }
     }
 
     fn local(&self) -> Option<Node> {
-        Some(self.host.upgrade()?.apps.me.0)
+        Some(self.buckets.upgrade()?.host.apps.me.0)
     }
 
     fn gateways(&self) -> BoxFuture<'_, Result<Vec<Node>>> {
         Box::pin(async move {
-            let app =
-                self.host()?.apps.current(self.id).await.ok_or_else(|| unavailable("The bucket has no quorum."))?;
+            let app = self
+                .buckets()?
+                .host
+                .apps
+                .current(self.id)
+                .await
+                .ok_or_else(|| unavailable("The bucket has no quorum."))?;
             Ok(app.leases.iter().map(|lease| lease.node.0).collect())
         })
     }
 
     fn send(&self, to: Node, message: Message) -> BoxFuture<'_, Result<bocage_s3::Reply>> {
-        Box::pin(async move { self.host()?.ask_peer(NodeId(to), Request::Member(self.id, message)).await })
+        Box::pin(async move { self.buckets()?.ask_peer(NodeId(to), Request::Member(self.id, message)).await })
     }
 }

@@ -15,8 +15,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{POOL, keys, peers::Request, routing};
-use crate::hosting::Host;
+use super::{Buckets, POOL, keys, peers::Request, routing};
 
 /// A request waits this long for a bucket's gateway, as the edge does for an instance.
 const GATEWAY_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -33,7 +32,7 @@ pub(super) struct Grant {
 }
 
 struct Remote {
-    host: Arc<Host>,
+    buckets: Arc<Buckets>,
     tenant: TenantId,
     app: String,
     key: String,
@@ -41,15 +40,16 @@ struct Remote {
     gateway: OnceCell<(NodeId, CellId)>,
 }
 
-pub(super) async fn endpoint(host: &Arc<Host>, tenant: TenantId, key: &str) -> Result<Arc<Endpoint>> {
-    if host.conditions.borrow().blocked.contains_key(&tenant) {
+pub(super) async fn endpoint(buckets: &Arc<Buckets>, tenant: TenantId, key: &str) -> Result<Arc<Endpoint>> {
+    if buckets.host.conditions.borrow().blocked.contains_key(&tenant) {
         return Err(error::denied("This node's hoster has blocked the key's tenant."));
     }
-    let remote = |app| Arc::new(Remote { host: host.clone(), tenant, app, key: key.into(), gateway: OnceCell::new() });
+    let remote =
+        |app| Arc::new(Remote { buckets: buckets.clone(), tenant, app, key: key.into(), gateway: OnceCell::new() });
     let pool = remote(POOL.into());
     let (node, cell) = pool.gateway().await?;
-    let Grant { sealed, read_only, linked } = host.ask_value(node, Request::Grant { cell, key: key.into() }).await?;
-    let secret = keys::unseal(&host.apps.keys, key, &sealed).ok_or_else(error::unknown_key)?;
+    let Grant { sealed, read_only, linked } = buckets.ask_value(node, Request::Grant { cell, key: key.into() }).await?;
+    let secret = keys::unseal(&buckets.host.apps.keys, key, &sealed).ok_or_else(error::unknown_key)?;
     Ok(Arc::new(Endpoint {
         owner: tenant.to_string(),
         keys: [(key.into(), Credential { secret, bucket: None, read_only })].into(),
@@ -65,7 +65,7 @@ impl Remote {
     }
 
     async fn find(&self) -> Result<(NodeId, CellId)> {
-        let (apps, name) = (&self.host.apps, self.host.buckets.hostname(&self.app, self.tenant));
+        let (apps, name) = (&self.buckets.host.apps, self.buckets.hostname(&self.app, self.tenant));
         loop {
             let table = apps.node.table();
             let route = table.route(&name).filter(|route| route.tenant == self.tenant);
@@ -82,7 +82,7 @@ impl Backend for Remote {
     fn call(&self, call: Call) -> BoxFuture<'_, Result<Reply>> {
         Box::pin(async move {
             let (node, cell) = self.gateway().await?;
-            self.host.ask_peer(node, Request::Delegated { cell, key: self.key.clone(), call }).await
+            self.buckets.ask_peer(node, Request::Delegated { cell, key: self.key.clone(), call }).await
         })
     }
 }

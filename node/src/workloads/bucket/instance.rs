@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use async_trait::async_trait;
 use bocage_protocol::{
     cell::{Description, billing::Account},
     codec::Blob,
@@ -14,6 +15,7 @@ use http::{Request, Response};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
+    Buckets,
     cell::Cell,
     dedicated,
     delegate::Grant,
@@ -21,37 +23,51 @@ use super::{
     routing, size_limit,
 };
 use crate::{
-    hosting::{Host, launch::Failed, orders::UNDECRYPTABLE},
-    runtime::Body,
-    sealing,
+    instances::driver::{Failed, Prepared, Running, Served, open_secrets},
+    runtime::{Body, RequestContext},
 };
 
-pub(crate) struct Instance {
+pub(super) struct Instance {
     id: InstanceId,
     pub(super) gateway: Arc<Gateway>,
     /// The release and the generation of its keys.
     pub(super) revision: (u64, u64),
-    host: std::sync::Weak<Host>,
+    buckets: std::sync::Weak<Buckets>,
     keys: Keys,
     endpoint: Arc<Endpoint>,
     work: Arc<AbortOnDropHandle<()>>,
 }
 
+pub(super) struct Release {
+    pub(super) buckets: Arc<Buckets>,
+    pub(super) start: Start,
+}
+
+#[async_trait]
+impl Prepared for Release {
+    async fn start(&mut self) -> Result<Arc<dyn Running>, Failed> {
+        let app = self.buckets.host.apps.get(self.start.instance.cell).await.ok_or("the app has left this node")?;
+        Ok(Instance::open(&self.buckets, &app, &self.start)?)
+    }
+}
+
+impl Running for Instance {
+    fn serve(&self, request: Request<Body>, _: RequestContext) -> Served<'_> {
+        Box::pin(async { Ok(self.answer(request).await) })
+    }
+}
+
 impl Instance {
     /// New keys or a new release keep the running gateway, and so interrupt no upload.
-    pub(in crate::hosting) fn open(
-        host: &Arc<Host>,
-        app: &Arc<Description>,
-        start: &Start,
-    ) -> Result<Arc<Self>, Failed> {
-        let secrets = sealing::open_all(&start.secrets, &host.apps.keys).map_err(|_| UNDECRYPTABLE)?;
+    fn open(buckets: &Arc<Buckets>, app: &Arc<Description>, start: &Start) -> Result<Arc<Self>, Failed> {
+        let secrets = open_secrets(start, &buckets.host.apps.keys)?;
         let keys = Keys::of(&secrets.into_iter().collect()).map_err(Failed::host)?;
-        lock(&host.buckets.apps).entry(app.cell).or_insert_with(|| app.clone());
-        let running = host.buckets.instance(app.cell).filter(|it| it.id == start.instance);
+        lock(&buckets.apps).entry(app.cell).or_insert_with(|| app.clone());
+        let running = buckets.instance(app.cell).filter(|it| it.id == start.instance);
         let (gateway, work) = if let Some(running) = running {
             (running.gateway.clone(), running.work.clone())
         } else {
-            let cell = Cell::new(host, app, Some((start.instance, start.generation)));
+            let cell = Cell::new(buckets, app, Some((start.instance, start.generation)));
             let (gateway, work) = Gateway::new(cell, dedicated(app).map(Into::into));
             (gateway, Arc::new(AbortOnDropHandle::new(tokio::spawn(work))))
         };
@@ -62,16 +78,23 @@ impl Instance {
             linked: BTreeMap::new(),
         });
         let revision = (start.release, start.secrets.key_generation);
-        let this =
-            Arc::new(Self { id: start.instance, gateway, revision, host: Arc::downgrade(host), keys, endpoint, work });
+        let this = Arc::new(Self {
+            id: start.instance,
+            gateway,
+            revision,
+            buckets: Arc::downgrade(buckets),
+            keys,
+            endpoint,
+            work,
+        });
         this.follow(app);
-        lock(&host.buckets.instances).insert(app.cell, Arc::downgrade(&this));
+        lock(&buckets.gateways).insert(app.cell, Arc::downgrade(&this));
         Ok(this)
     }
 
-    pub(crate) async fn serve(&self, request: Request<Body>) -> Response<Body> {
-        let bucket = self.host.upgrade().and_then(|host| {
-            routing::virtual_bucket(&request, host.buckets.zone(), host.buckets.app(self.id.cell).as_deref())
+    async fn answer(&self, request: Request<Body>) -> Response<Body> {
+        let bucket = self.buckets.upgrade().and_then(|buckets| {
+            routing::virtual_bucket(&request, buckets.zone(), buckets.app(self.id.cell).as_deref())
         });
         self.endpoint.clone().serve(request, bucket).await
     }

@@ -17,19 +17,24 @@ mod status;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, OnceLock, Weak},
+    time::Duration,
 };
 
+use async_trait::async_trait;
+use bocage_container::BUCKET_HOST;
 use bocage_edge::{Entry, PeerClient};
-use bocage_protocol::{cell::Description, id::CellId};
+use bocage_protocol::{capacity::Capabilities, cell::Description, id::CellId, io::Start};
 use bocage_task::lock;
 
-use self::routing::Router;
-use super::Host;
-use crate::transport::Mesh;
+use self::{instance::Instance, routing::Router};
+use crate::{
+    apps::Host,
+    instances::{
+        Instances,
+        driver::{Driver, Failed, Prepared},
+    },
+};
 
-pub use bocage_container::BUCKET_HOST;
-
-pub(super) use self::instance::Instance;
 pub use self::status::{ReplicaStatus, Status};
 
 /// The app whose cell has a tenant's tenant-wide keys and the buckets they create. It is too short for a bucket's name.
@@ -40,19 +45,33 @@ pub const SIZE_VARIABLE: &str = "SIZE_BYTES";
 pub const INDEX_DISK_BYTES: u64 = 128 << 20;
 
 pub(crate) struct Buckets {
+    host: Arc<Host>,
+    instances: Arc<Instances>,
     /// The buckets of which this node is a member or lease holder.
     apps: Mutex<BTreeMap<CellId, Arc<Description>>>,
     replicas: Mutex<BTreeMap<CellId, replicas::Held>>,
-    instances: Mutex<BTreeMap<CellId, Weak<Instance>>>,
+    gateways: Mutex<BTreeMap<CellId, Weak<Instance>>>,
     peers: PeerClient,
     /// Set once the edge exists, with the mesh's zone.
     edge: OnceLock<(Weak<Entry>, String)>,
 }
 
 impl Buckets {
-    pub(super) fn new(mesh: Mesh) -> Self {
-        let (apps, replicas, instances, edge) = Default::default();
-        Self { apps, replicas, instances, peers: PeerClient::new(peers::Lane(mesh)), edge }
+    pub(super) fn new(host: Arc<Host>, instances: Arc<Instances>) -> Self {
+        host.provide(Capabilities::BUCKET | Capabilities::BUCKET_ACCESS);
+        let (apps, replicas, gateways, edge) = Default::default();
+        Self { peers: PeerClient::new(peers::Lane(host.mesh.clone())), host, instances, apps, replicas, gateways, edge }
+    }
+
+    /// Makes the edge an S3 endpoint, for clients and for this node's apps.
+    pub(crate) fn serve_at(self: &Arc<Self>, entry: Entry, zone: &str) -> Arc<Entry> {
+        let entry = Arc::new(entry.with_storage(Router(self.clone())));
+        self.edge.get_or_init(|| (Arc::downgrade(&entry), zone.into()));
+        entry
+    }
+
+    pub(super) fn for_components(self: &Arc<Self>) -> Box<dyn bocage_wasm::Internal> {
+        Box::new(attached::ForComponents(Arc::downgrade(self)))
     }
 
     fn app(&self, cell: CellId) -> Option<Arc<Description>> {
@@ -60,7 +79,7 @@ impl Buckets {
     }
 
     fn instance(&self, cell: CellId) -> Option<Arc<Instance>> {
-        lock(&self.instances).get(&cell)?.upgrade()
+        lock(&self.gateways).get(&cell)?.upgrade()
     }
 
     fn zone(&self) -> &str {
@@ -68,18 +87,33 @@ impl Buckets {
     }
 }
 
-impl Host {
-    /// Makes the edge an S3 endpoint, for clients and for this node's apps.
-    pub(crate) fn with_buckets(self: &Arc<Self>, entry: Entry, zone: &str) -> Arc<Entry> {
-        let entry = Arc::new(entry.with_storage(Router(self.clone())));
-        self.buckets.edge.get_or_init(|| (Arc::downgrade(&entry), zone.into()));
-        self.instances.wasm.set_internal(Box::new(attached::ForComponents(Arc::downgrade(self))));
-        entry
+#[async_trait]
+impl Driver for Buckets {
+    async fn prepare(
+        self: Arc<Self>,
+        _: &Arc<Description>,
+        start: &Start,
+        _: bool,
+    ) -> Result<Box<dyn Prepared>, Failed> {
+        Ok(Box::new(instance::Release { buckets: self, start: start.clone() }))
     }
-}
 
-pub(super) async fn run(host: &Arc<Host>) {
-    tokio::join!(replicas::run(host), peers::serve(host));
+    async fn has_data(&self, app: &Description) -> bool {
+        self.has_objects_of(app)
+    }
+
+    fn objection(&self, app: &Description) -> Option<&'static str> {
+        self.health(app.cell)?.is_full.then_some("its node has no room for the bucket")
+    }
+
+    /// A replica fills up without any change to the cell.
+    async fn stand_by(&self, _: &Description) -> Option<Duration> {
+        Some(Duration::from_mins(1))
+    }
+
+    async fn run(self: Arc<Self>) {
+        tokio::join!(replicas::run(&self), peers::serve(&self));
+    }
 }
 
 fn size_limit(app: &Description) -> Option<u64> {

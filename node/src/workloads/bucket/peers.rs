@@ -19,11 +19,8 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use minicbor::{Decode, Encode};
 use tokio::time::timeout;
 
-use super::Instance;
-use crate::{
-    hosting::Host,
-    transport::{Mesh, Purpose},
-};
+use super::{Buckets, Instance};
+use crate::transport::{Mesh, Purpose};
 
 /// One request to another of a bucket's nodes, with its reply.
 const EXCHANGE_MAX: Duration = Duration::from_mins(1);
@@ -72,8 +69,8 @@ pub(super) enum Request {
 /// The mesh's streams for buckets, as the edge's connection pool wants them.
 pub(super) struct Lane(pub(super) Mesh);
 
-pub(super) async fn serve(host: &Arc<Host>) {
-    let Some(mut incoming) = host.mesh.incoming(Purpose::Bucket) else { return };
+pub(super) async fn serve(buckets: &Arc<Buckets>) {
+    let Some(mut incoming) = buckets.host.mesh.incoming(Purpose::Bucket) else { return };
     let mut server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
     server
         .max_concurrent_streams(STREAMS_MAX)
@@ -83,11 +80,11 @@ pub(super) async fn serve(host: &Arc<Host>) {
         .max_pending_accept_reset_streams(STREAMS_MAX as usize * 8)
         .max_local_error_reset_streams(None);
     while let Some((peer, stream)) = incoming.recv().await {
-        let host = host.clone();
+        let buckets = buckets.clone();
         let service = hyper::service::service_fn(move |request: http::Request<Incoming>| {
-            let host = host.clone();
+            let buckets = buckets.clone();
             async move {
-                let reply = timeout(EXCHANGE_MAX, host.receive(peer, request.into_body())).await;
+                let reply = timeout(EXCHANGE_MAX, buckets.receive(peer, request.into_body())).await;
                 let reply = reply.map_err(unavailable).flatten().unwrap_or_else(Reply::from);
                 Ok::<_, Infallible>(http::Response::new(full(codec::encode(&reply).0)))
             }
@@ -96,17 +93,17 @@ pub(super) async fn serve(host: &Arc<Host>) {
     }
 }
 
-impl Host {
+impl Buckets {
     /// `peer` may be this node.
     pub(super) fn ask_peer(self: &Arc<Self>, peer: NodeId, request: Request) -> BoxFuture<'static, Result<Reply>> {
-        let host = self.clone();
+        let buckets = self.clone();
         let exchange = async move {
-            if peer == host.apps.me {
-                return host.answer(peer, request).await;
+            if peer == buckets.host.apps.me {
+                return buckets.answer(peer, request).await;
             }
             let body = full(codec::encode(&request).0);
             drop(request);
-            let reply = host.buckets.peers.send(peer, http::Request::builder(), body).await;
+            let reply = buckets.peers.send(peer, http::Request::builder(), body).await;
             let reply = reply.ok_or_else(|| unavailable(format_args!("Node {} is unreachable.", peer.short())))?;
             read::<Reply>(reply, MESSAGE_BYTES_MAX).await?.into_result()
         };
@@ -133,25 +130,20 @@ impl Host {
     }
 
     fn shares_a_bucket(&self, peer: NodeId) -> bool {
-        let is_member = lock(&self.buckets.apps).values().any(|app| app.is_hosted_by(peer));
-        is_member
-            || lock(&self.buckets.instances).values().any(|it| it.upgrade().is_some_and(|it| it.delegates_to(peer)))
+        let is_member = lock(&self.apps).values().any(|app| app.is_hosted_by(peer));
+        is_member || lock(&self.gateways).values().any(|it| it.upgrade().is_some_and(|it| it.delegates_to(peer)))
     }
 
     async fn answer(self: &Arc<Self>, peer: NodeId, request: Request) -> Result<Reply> {
         match request {
             Request::Member(cell, _) | Request::Revision(cell)
-                if !self.buckets.app(cell).is_some_and(|app| app.is_hosted_by(peer)) =>
+                if !self.app(cell).is_some_and(|app| app.is_hosted_by(peer)) =>
             {
                 Err(unavailable("The two nodes do not share this bucket."))
             }
             Request::Member(cell, Message::Pins) => self.gateway(cell).await?.gateway.pins().await,
             Request::Member(cell, message) => {
-                self.buckets
-                    .replica(cell)
-                    .ok_or_else(|| unavailable("The node has no replica yet."))?
-                    .answer(message)
-                    .await
+                self.replica(cell).ok_or_else(|| unavailable("The node has no replica yet."))?.answer(message).await
             }
             Request::Revision(cell) => Ok(value(&self.gateway(cell).await?.revision)),
             Request::Grant { cell, key } => Ok(value(&self.gateway(cell).await?.grant(peer, &key)?)),
@@ -168,11 +160,13 @@ impl Host {
 
     /// Wakes it if it is parked.
     async fn gateway(&self, cell: CellId) -> Result<Arc<Instance>> {
-        let app = self.buckets.app(cell).filter(|app| app.parks());
-        if let Some(lease) = app.and_then(|app| Some(app.leases.iter().find(|it| it.node == self.apps.me)?.instance)) {
+        let app = self.app(cell).filter(|app| app.parks());
+        if let Some(lease) =
+            app.and_then(|app| Some(app.leases.iter().find(|it| it.node == self.host.apps.me)?.instance))
+        {
             self.instances.enter(lease).await;
         }
-        self.buckets.instance(cell).ok_or_else(|| unavailable("The bucket's gateway is starting or has moved."))
+        self.instance(cell).ok_or_else(|| unavailable("The bucket's gateway is starting or has moved."))
     }
 }
 

@@ -8,6 +8,7 @@ use std::{
 };
 
 use bocage_protocol::{
+    app::Kind,
     cell::Description,
     id::{CellId, ReplicaId},
 };
@@ -17,7 +18,6 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Buckets, INDEX_DISK_BYTES, cell::Cell};
-use crate::hosting::Host;
 
 /// Other apps change the room that is left without changing the bucket.
 const AGAIN: Duration = Duration::from_secs(30);
@@ -45,15 +45,15 @@ impl Roles {
     }
 }
 
-pub(super) async fn run(host: &Arc<Host>) {
+pub(super) async fn run(buckets: &Arc<Buckets>) {
     let departures = &Departures::default();
     let leftovers = async {
-        let Ok(mut entries) = tokio::fs::read_dir(host.folder.join("buckets")).await else { return };
+        let Ok(mut entries) = tokio::fs::read_dir(buckets.host.folder.join("buckets")).await else { return };
         while let Ok(Some(entry)) = entries.next_entry().await {
-            host.apps.changed(entry.file_name().to_string_lossy().parse().ok());
+            buckets.host.apps.changed(entry.file_name().to_string_lossy().parse().ok());
         }
     };
-    tokio::join!(host.apps.reconcile(|cell| host.follow_bucket(cell, departures)), leftovers);
+    tokio::join!(buckets.host.apps.reconcile(|cell| buckets.follow_bucket(cell, departures)), leftovers);
 }
 
 impl Buckets {
@@ -66,27 +66,25 @@ impl Buckets {
     }
 
     /// Whether a learner has every chunk that can still be found.
-    pub(crate) fn has_objects_of(&self, app: &Description) -> bool {
+    pub(super) fn has_objects_of(&self, app: &Description) -> bool {
         let is_complete = |held: &Held| held.roles == Roles::of(app) && held.replica.health().doubts == 0;
-        !app.policy.is_bucket() || lock(&self.replicas).get(&app.cell).is_some_and(is_complete)
+        lock(&self.replicas).get(&app.cell).is_some_and(is_complete)
     }
-}
 
-impl Host {
     fn bucket_path(&self, cell: CellId) -> PathBuf {
-        self.folder.join("buckets").join(cell.to_string())
+        self.host.folder.join("buckets").join(cell.to_string())
     }
 
     async fn follow_bucket(self: &Arc<Self>, cell: CellId, departures: &Departures) -> Option<Duration> {
-        let (app, buckets) = (self.apps.get(cell).await, &self.buckets);
-        if app.as_ref().is_some_and(|app| !app.policy.is_bucket()) {
+        let app = self.host.apps.get(cell).await;
+        if app.as_ref().is_some_and(|app| Kind::of_app(app) != Kind::Bucket) {
             return None;
         }
         let is_removed = app.as_ref().is_some_and(|app| app.removed.is_some());
-        if let Some(app) = app.filter(|app| !is_removed && app.is_hosted_by(self.apps.me)) {
-            lock(&buckets.apps).insert(cell, app.clone());
-            buckets.instance(cell).inspect(|instance| instance.follow(&app));
-            if app.members.iter().any(|member| member.node == self.apps.me) {
+        if let Some(app) = app.filter(|app| !is_removed && app.is_hosted_by(self.host.apps.me)) {
+            lock(&self.apps).insert(cell, app.clone());
+            self.instance(cell).inspect(|instance| instance.follow(&app));
+            if app.members.iter().any(|member| member.node == self.host.apps.me) {
                 lock(departures).remove(&cell);
                 if let Err(error) = self.keep_replica(&app).await {
                     tracing::warn!(%cell, %error, "cannot open a bucket's chunks");
@@ -94,10 +92,10 @@ impl Host {
                 return Some(AGAIN);
             }
         } else {
-            lock(&buckets.apps).remove(&cell);
-            lock(&buckets.instances).retain(|_, instance| instance.strong_count() > 0);
+            lock(&self.apps).remove(&cell);
+            lock(&self.gateways).retain(|_, instance| instance.strong_count() > 0);
         }
-        lock(&buckets.replicas).remove(&cell);
+        lock(&self.replicas).remove(&cell);
         let path = Some(self.bucket_path(cell)).filter(|path| path.exists())?;
         if is_removed || self.has_left(cell, departures).await {
             lock(departures).remove(&cell);
@@ -108,15 +106,15 @@ impl Host {
 
     /// Data is never deleted because its bucket is unreachable.
     async fn has_left(&self, cell: CellId, departures: &Departures) -> bool {
-        let Some(app) = self.apps.current(cell).await else { return false };
-        let is_replaced = app.members.iter().all(|member| member.node != self.apps.me);
+        let Some(app) = self.host.apps.current(cell).await else { return false };
+        let is_replaced = app.members.iter().all(|member| member.node != self.host.apps.me);
         app.removed.is_some()
             || (is_replaced && lock(departures).entry(cell).or_insert_with(Instant::now).elapsed() > FORMER_MAX)
     }
 
     async fn keep_replica(self: &Arc<Self>, app: &Description) -> bocage_s3::Result {
         let (room, roles) = (self.room_for(app).await, Roles::of(app));
-        if let Some(held) = lock(&self.buckets.replicas).get_mut(&app.cell) {
+        if let Some(held) = lock(&self.replicas).get_mut(&app.cell) {
             held.replica.set_limit(room);
             if std::mem::replace(&mut held.roles, roles) != held.roles {
                 held.replica.doubt();
@@ -125,23 +123,24 @@ impl Host {
         }
         let (replica, work) = Replica::open(self.bucket_path(app.cell), Cell::new(self, app, None)).await?;
         replica.set_limit(room);
-        lock(&self.buckets.replicas)
+        lock(&self.replicas)
             .insert(app.cell, Held { replica, roles, _work: AbortOnDropHandle::new(tokio::spawn(work)) });
         Ok(())
     }
 
     /// What the offer and the tenant's quota leave for this bucket's chunks.
     async fn room_for(&self, bucket: &Description) -> u64 {
-        let reserved = |app: &Description| app.reserved_on(self.apps.me).disk_bytes;
+        let reserved = |app: &Description| app.reserved_on(self.host.apps.me).disk_bytes;
         let offered = self
+            .host
             .offer()
             .await
             .map(|(total, used)| total.disk_bytes.saturating_sub(used.disk_bytes.saturating_sub(reserved(bucket))));
-        let mut quota = self.conditions.borrow().quota_of(bucket.tenant).map_or(u64::MAX, |it| it.resources.disk_bytes);
-        for app in self.apps.all().await {
+        let mut quota =
+            self.host.conditions.borrow().quota_of(bucket.tenant).map_or(u64::MAX, |it| it.resources.disk_bytes);
+        for app in self.host.apps.all().await {
             if app.tenant == bucket.tenant && app.cell != bucket.cell && app.removed.is_none() {
-                quota = quota
-                    .saturating_sub(reserved(&app).max(self.buckets.health(app.cell).map_or(0, |it| it.stored_bytes)));
+                quota = quota.saturating_sub(reserved(&app).max(self.health(app.cell).map_or(0, |it| it.stored_bytes)));
             }
         }
         offered.unwrap_or(u64::MAX).min(quota).saturating_sub(INDEX_DISK_BYTES)

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use bocage_edge::{Directed, Storage};
+use bocage_edge::{BodyInterrupted, Directed, Storage};
 use bocage_protocol::{
     birth::host_of,
     cell::Description,
@@ -17,13 +17,13 @@ use futures::future::{BoxFuture, join_all};
 use http::{Request, Response, StatusCode};
 
 use super::{BUCKET_HOST, Buckets, POOL, cell::Cell, dedicated, delegate, keys::KeyId, peers};
-use crate::{hosting::Host, runtime::Body};
+use crate::runtime::Body;
 
 const DEMO_ZONE: &str = "localhost";
 /// A demo's node waits this long for a peer to say which buckets it has.
 const LOCATE_MAX: Duration = Duration::from_secs(3);
 
-pub(crate) struct Router(pub(super) Arc<Host>);
+pub(crate) struct Router(pub(super) Arc<Buckets>);
 
 impl Storage for Router {
     fn recognises(&self, request: &Request<Body>) -> bool {
@@ -32,7 +32,7 @@ impl Storage for Router {
 
     fn direct<'a>(&'a self, name: &'a str, request: Request<Body>) -> BoxFuture<'a, Directed> {
         Box::pin(async move {
-            let (host, zone) = (&self.0, self.0.buckets.zone());
+            let (buckets, zone) = (&self.0, self.0.zone());
             let is_bare = address_in(name).is_some()
                 || name == DEMO_ZONE
                 || below(name, DEMO_ZONE).is_some_and(|it| !it.contains('.'));
@@ -40,20 +40,20 @@ impl Storage for Router {
             let bucket = virtual_bucket(&request, zone, None);
             let route = match key_of(&request) {
                 Some((id, key)) if key.is_tenant_wide => {
-                    return Directed::Answered(match delegate::endpoint(host, key.tenant, &id).await {
+                    return Directed::Answered(match delegate::endpoint(buckets, key.tenant, &id).await {
                         Ok(endpoint) => endpoint.serve(request, bucket).await,
                         Err(error) => error_response(error),
                     });
                 }
                 // At another tenant's hostname, the key is left for that app to reject.
-                Some((_, key)) if host.belongs_to_another(name, key.tenant) => None,
-                Some((_, key)) => Some(host.buckets.hostname(&key.app, key.tenant)),
+                Some((_, key)) if buckets.belongs_to_another(name, key.tenant) => None,
+                Some((_, key)) => Some(buckets.hostname(&key.app, key.tenant)),
                 None if is_bare && access_key_id(&request).is_some() => {
                     return Directed::Answered(error_response(error::unknown_key()));
                 }
                 None if is_bare => {
                     let bucket = bucket.unwrap_or_else(|| first_segment(&request).into());
-                    host.locate_only(&bucket).await
+                    buckets.locate_only(&bucket).await
                 }
                 None => bucket.and_then(|bucket| Some(name.strip_prefix(&bucket)?.strip_prefix('.')?.to_owned())),
             };
@@ -65,17 +65,18 @@ impl Storage for Router {
         let Some(refusal) = response.extensions().get::<Refusal>() else { return response };
         error_response(match response.status() {
             StatusCode::REQUEST_TIMEOUT => error::custom(StatusCode::BAD_REQUEST, "RequestTimeout", &refusal.detail),
+            _ if response.extensions().get::<BodyInterrupted>().is_some() => {
+                error::custom(StatusCode::BAD_REQUEST, "IncompleteBody", &refusal.detail)
+            }
             _ => s3_error(refusal),
         })
     }
 }
 
 pub(super) fn s3_error(refusal: &Refusal) -> bocage_s3::Error {
-    let invalid = |code| error::custom(StatusCode::BAD_REQUEST, code, &refusal.detail);
     match refusal.code {
         Code::NotFound => error::no_bucket(),
-        Code::Invalid if refusal.detail.contains("request body") => invalid("IncompleteBody"),
-        Code::Invalid | Code::Unsupported => invalid("InvalidRequest"),
+        Code::Invalid | Code::Unsupported => error::custom(StatusCode::BAD_REQUEST, "InvalidRequest", &refusal.detail),
         _ => error::unavailable(&refusal.detail),
     }
 }
@@ -113,11 +114,9 @@ impl Buckets {
     pub(super) fn hostname(&self, app: &str, tenant: TenantId) -> String {
         host_of(app, tenant, self.zone())
     }
-}
 
-impl Host {
     fn belongs_to_another(&self, name: &str, tenant: TenantId) -> bool {
-        let named = below(name, self.buckets.zone()).and_then(|rest| rest.rsplit_once('.')?.1.parse::<TenantId>().ok());
+        let named = below(name, self.zone()).and_then(|rest| rest.rsplit_once('.')?.1.parse::<TenantId>().ok());
         named.is_some_and(|named| named != tenant)
     }
 
@@ -131,20 +130,20 @@ impl Host {
     }
 
     fn may_locate(&self, bucket: &str) -> bool {
-        self.buckets.zone() == DEMO_ZONE && bocage_s3::is_bucket_name(bucket)
+        self.zone() == DEMO_ZONE && bocage_s3::is_bucket_name(bucket)
     }
 
     pub(super) async fn locate(self: &Arc<Self>, bucket: &str, asks_peers: bool) -> BTreeSet<String> {
         let mut found = if asks_peers { self.locate_at_peers(bucket, false).await } else { BTreeSet::new() };
         let apps: Vec<_> =
-            if self.may_locate(bucket) { lock(&self.buckets.apps).values().cloned().collect() } else { Vec::new() };
+            if self.may_locate(bucket) { lock(&self.apps).values().cloned().collect() } else { Vec::new() };
         for app in apps {
             let is_here = match dedicated(&app) {
                 Some(name) => name == bucket,
                 None => (bocage_s3::summarise(Cell::new(self, &app, None), bucket).await)
                     .is_ok_and(|all| all.iter().any(|it| it.bucket == bucket)),
             };
-            found.extend(is_here.then(|| self.buckets.hostname(&app.app, app.tenant)));
+            found.extend(is_here.then(|| self.hostname(&app.app, app.tenant)));
         }
         found
     }
@@ -152,7 +151,7 @@ impl Host {
     async fn locate_at_peers(self: &Arc<Self>, bucket: &str, asks_peers: bool) -> BTreeSet<String> {
         let mut peers = Vec::<NodeId>::new();
         if self.may_locate(bucket)
-            && let Ok(Reply::Status(status)) = self.apps.ask(Command::Status).await
+            && let Ok(Reply::Status(status)) = self.host.apps.ask(Command::Status).await
         {
             peers.extend(status.peers.iter().map(|peer| peer.node));
         }

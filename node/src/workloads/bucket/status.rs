@@ -12,8 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use utoipa::ToSchema;
 
-use super::{cell::Cell, peers::Request, size_limit};
-use crate::hosting::Host;
+use super::{Buckets, cell::Cell, peers::Request, size_limit};
 
 /// A bucket's node that takes longer is shown as unreachable.
 const STATUS_MAX: Duration = Duration::from_secs(3);
@@ -47,8 +46,8 @@ pub struct ReplicaStatus {
     pub repaired_chunks: u64,
 }
 
-impl Host {
-    pub(crate) async fn bucket_status(self: &Arc<Self>, app: &Description, prefix: &str) -> bocage_s3::Result<Status> {
+impl Buckets {
+    pub(crate) async fn status(self: &Arc<Self>, app: &Description, prefix: &str) -> bocage_s3::Result<Status> {
         let replicas: Vec<_> = app.members.iter().map(|member| self.replica_status(app, member)).collect();
         let gateways: Vec<_> = app.leases.iter().map(|lease| self.is_current(app, lease.node)).collect();
         let (buckets, replicas, gateways) = tokio::join!(

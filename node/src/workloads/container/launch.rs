@@ -1,45 +1,34 @@
-//! Prepares a release for the runner.
+//! Starts a release in the runner.
 
-use bocage_container::{ErrorKind, Launch};
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use bocage_container::{Launch, has_bucket};
 use bocage_protocol::{
-    cell::{Description, Workload},
+    app::{Controller as _, failure, release_command::ReleaseCommand},
+    capacity::Capabilities,
+    cell::Description,
     codec,
-    id::ContentHash,
+    id::{ContentHash, TenantId},
     io::Start,
-    resources::Resources,
 };
-use bocage_workload::{APP_BYTES_MAX, APP_FILE, App, Mount, MountSource};
-use tokio::io::AsyncReadExt as _;
+use bocage_workload::{Mount, MountSource};
+use tokio::time::sleep;
 
-use super::{Host, pod::Label, runner::VolumeKey};
-use crate::sealing;
+use super::{
+    Containers, images,
+    pod::{Label, Pod},
+    runner::VolumeKey,
+};
+use crate::instances::driver::{Failed, Prepared, Running, open_secrets};
 
-/// Why a release did not start.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Failed {
-    /// It would fail on any node.
-    #[error("{0}")]
-    App(String),
-    #[error("{0}")]
-    Host(String),
-}
-
-impl Failed {
-    pub(super) fn host(error: impl std::fmt::Display) -> Self {
-        Self::Host(format!("{error}"))
-    }
-}
-
-impl From<&str> for Failed {
-    fn from(message: &str) -> Self {
-        Self::host(message)
-    }
-}
-
-impl From<bocage_container::Error> for Failed {
-    fn from(error: bocage_container::Error) -> Self {
-        if error.kind == ErrorKind::App { Self::App(error.message) } else { Self::Host(error.message) }
-    }
+pub(super) struct Release {
+    containers: Arc<Containers>,
+    tenant: TenantId,
+    launch: Launch,
+    label: Label,
+    /// The lock on the release command. An adopted pod may have taken it under an earlier daemon.
+    may_hold_lock: bool,
 }
 
 /// Releases that differ only in policy or domains share a pod, so they cause no restart.
@@ -48,53 +37,16 @@ pub(super) fn pod_name(start: &Start) -> String {
     format!("{}-{}-{}", start.instance.cell, start.instance.number, &given[..16])
 }
 
-impl Host {
-    pub(super) async fn description(&self, app: &Description, workload: &Workload) -> Result<App, Failed> {
-        let (tree, mut bytes) = (self.tree(app.tenant, workload).await?, Vec::new());
-        let file = self.read(app, &tree, APP_FILE).map_err(Failed::host)?;
-        file.take(APP_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).await.map_err(Failed::host)?;
-        App::decode(&bytes).map_err(|error| Failed::App(error.0))
-    }
-
-    /// The volumes that the current release mounts, if its description is here.
-    pub(crate) async fn mounted_volumes(&self, app: &Description) -> Option<Vec<String>> {
-        let services = self.description(app, &app.release()?.workload).await.ok()?.services;
-        let name = |mount: Mount| if let MountSource::Volume(name) = mount.source { Some(name) } else { None };
-        Some(services.into_iter().flat_map(|service| service.mounts).filter_map(name).collect())
-    }
-
-    /// Checks a release against what was reserved for it, and has the runner unpack its layers.
-    pub(super) async fn unpack(&self, app: &Description, workload: &Workload) -> Result<App, Failed> {
-        let description = self.description(app, workload).await?;
-        let layers: Vec<_> = description.layers().into_iter().cloned().collect();
-        let needed = Resources {
-            cpu_millis: description.cpu_millis(),
-            memory_bytes: description.memory_bytes(),
-            disk_bytes: description.disk_bytes(),
-        };
-        if !app.policy.instance.covers(&needed) {
-            return Err(Failed::App(format!("its services need {needed}, which the release does not reserve")));
-        }
-        let (pods, owner, tree) =
-            (&self.runner()?.pods, app.tenant.to_string(), self.tree(app.tenant, workload).await?);
-        let missing = pods.missing_layers(&owner, &layers).await?;
-        for layer in &layers {
-            if missing.contains(&layer.digest) {
-                pods.import_layer(&owner, layer, self.read(app, &tree, &layer.path()).map_err(Failed::host)?).await?;
-            }
-        }
-        Ok(description)
-    }
-
-    pub(super) async fn prepare(&self, app: &Description, start: &Start) -> Result<(Launch, Label), Failed> {
-        let secrets = sealing::open_all(&start.secrets, &self.apps.keys).map_err(|_| super::orders::UNDECRYPTABLE)?;
-        let mut description = self.unpack(app, &start.workload).await?;
+impl Release {
+    pub(super) async fn new(containers: Arc<Containers>, app: &Description, start: &Start) -> Result<Self, Failed> {
+        let secrets = open_secrets(start, &containers.host.apps.keys)?;
+        let mut description = images::unpack(&containers, app, &start.workload).await?;
         let lacks = |mount: &Mount| matches!(&mount.source, MountSource::Secret(name) if secrets.iter().all(|it| it.0 != *name));
         if description.services.iter().flat_map(|service| &service.mounts).any(lacks) {
             // A deploy sets its compose file's secrets right after the release, and that cancels this start.
-            tokio::time::sleep(std::time::Duration::from_secs(10)).await;
+            sleep(Duration::from_secs(10)).await;
         }
-        if !app.policy.instance_needs().contains(bocage_protocol::capacity::Capabilities::OUTBOUND) {
+        if !app.policy.instance_needs().contains(Capabilities::OUTBOUND) {
             description.outbound = Some(Vec::new());
         }
         let (cell, number) = (start.instance.cell, start.instance.number);
@@ -115,6 +67,50 @@ impl Host {
             run_release_command: false,
             volumes: app.policy.has_volumes().then(|| VolumeKey { cell, recovery: app.line, lease: number }.encode()),
         };
-        Ok((launch, label))
+        Ok(Self { may_hold_lock: launch.app.release_command.is_some(), tenant: app.tenant, containers, launch, label })
+    }
+
+    /// Waits for the back-off after a failure, for another instance's release command, and for the volumes.
+    pub(super) async fn await_turn(&mut self, app: &Description) -> Result<(), Failed> {
+        sleep(failure::back_off(app)).await;
+        if self.launch.app.release_command.is_some() {
+            let apps = &self.containers.host.apps;
+            // A database without a volume starts empty in each pod.
+            let is_per_pod = self.launch.app.services.len() > 1 && !app.policy.has_volumes();
+            self.may_hold_lock = !is_per_pod && apps.next_task(app.cell, self.command()).await.is_some();
+            self.launch.run_release_command = is_per_pod || self.may_hold_lock;
+        }
+        if app.policy.has_volumes() {
+            self.containers.runner()?.volumes.await_usable(app).await?;
+        }
+        Ok(())
+    }
+
+    const fn command(&self) -> ReleaseCommand {
+        ReleaseCommand::new(self.label.number, self.label.release)
+    }
+}
+
+#[async_trait]
+impl Prepared for Release {
+    async fn start(&mut self) -> Result<Arc<dyn Running>, Failed> {
+        let (runner, launch) = (self.containers.runner()?, self.launch.clone());
+        self.launch.run_release_command = false;
+        runner.retiring.wait(self.label.instance(), |name| launch.volumes.is_some() || name == launch.pod).await;
+        let pod = Pod::follow(runner, &self.containers.host.logs, launch.pod.clone(), self.label.clone());
+        if has_bucket(&launch.env) {
+            pod.attach(self.containers.buckets.clone(), self.tenant);
+        }
+        runner.pods.start(launch).await?;
+        Ok(pod)
+    }
+
+    /// Lets the other instances start the release.
+    async fn confirm(&self) {
+        if self.may_hold_lock {
+            let mut command = self.command();
+            command.finished(());
+            self.containers.host.apps.next_task(self.label.cell, command).await;
+        }
     }
 }

@@ -1,27 +1,39 @@
 //! One release of an instance, in the runner.
 
 use std::{
+    collections::BTreeSet,
     io,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use bocage_container::{Client, PodStatus};
-use bocage_edge::Upstream;
+use async_trait::async_trait;
+use bocage_container::{Client, Exec, PodStatus, exec::Frame};
+use bocage_edge::{Upstream, problem};
 use bocage_protocol::{
-    id::{CellId, InstanceId},
+    id::{CellId, InstanceId, TenantId},
+    io::Start,
+    placement::Job,
+    refusal::{Code, Refusal},
     time::Timestamp,
 };
 use bocage_workload::Ingress;
 use futures::{FutureExt as _, StreamExt as _};
+use http::Request;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
-use crate::runtime::{LogLine, LogSink as _, Logs, Stream};
+use super::{Runner, launch::pod_name};
+use crate::{
+    instances::driver::{Output, Running, Served},
+    runtime::{Body, BoxError, LogLine, LogSink as _, Logs, RequestContext, Stream},
+    workloads::bucket::Buckets,
+};
 
 /// What the runner keeps with a pod, so that a restarted daemon can adopt it.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Label {
-    pub(super) cell: CellId,
+pub(crate) struct Label {
+    pub(crate) cell: CellId,
     pub(super) number: u64,
     pub(super) release: u64,
     pub(super) ingress: Option<Ingress>,
@@ -30,7 +42,7 @@ pub(super) struct Label {
 }
 
 impl Label {
-    pub(super) fn of(status: &PodStatus) -> Option<Self> {
+    pub(crate) fn of(status: &PodStatus) -> Option<Self> {
         serde_json::from_str(&status.label).ok()
     }
 
@@ -42,14 +54,16 @@ impl Label {
 pub(crate) struct Pod {
     pub(crate) name: String,
     pub(crate) created: Instant,
-    pub(super) label: Label,
-    pub(super) upstream: Option<Upstream>,
+    label: Label,
+    upstream: Option<Upstream>,
     client: Client,
+    retiring: Retiring,
 }
 
 impl Pod {
     /// Also copies the pod's output to the app's log until the pod is gone.
-    pub(super) fn follow(client: &Client, logs: &Arc<Logs>, name: String, label: Label) -> Arc<Self> {
+    pub(super) fn follow(runner: &Runner, logs: &Arc<Logs>, name: String, label: Label) -> Arc<Self> {
+        let (client, retiring) = (runner.pods.clone(), runner.retiring.clone());
         let upstream = label.ingress.clone().map(|Ingress { service, port, http2 }| {
             let target = Arc::new((client.clone(), name.clone(), service));
             let connect = move || {
@@ -59,7 +73,7 @@ impl Pod {
             };
             Upstream::new(connect, http2)
         });
-        let pod = Arc::new(Self { name, created: Instant::now(), label, upstream, client: client.clone() });
+        let pod = Arc::new(Self { name, created: Instant::now(), label, upstream, client, retiring });
         tokio::spawn(pod.clone().copy_logs(logs.clone()));
         pod
     }
@@ -78,20 +92,84 @@ impl Pod {
         }
     }
 
+    /// Serves the pod's connections to its tenant's buckets, for as long as anything else holds the pod.
+    pub(super) fn attach(self: &Arc<Self>, buckets: Arc<Buckets>, tenant: TenantId) {
+        let (client, name, pod) = (self.client.clone(), self.name.clone(), Arc::downgrade(self));
+        tokio::spawn(async move {
+            while pod.strong_count() > 0 {
+                match client.accept(&name).await {
+                    Ok(stream) => buckets.serve_attached(tenant, stream),
+                    Err(_) => tokio::time::sleep(Duration::from_millis(500)).await,
+                }
+            }
+        });
+    }
+}
+
+#[async_trait]
+impl Running for Pod {
+    fn serve(&self, request: Request<Body>, _: RequestContext) -> Served<'_> {
+        match &self.upstream {
+            Some(upstream) => Box::pin(upstream.serve(request)),
+            None => Box::pin(async { Ok(problem(&Refusal::definite(Code::NotFound, "this app has no public port"))) }),
+        }
+    }
+
+    fn satisfies(&self, start: &Start) -> bool {
+        self.name == pod_name(start)
+    }
+
+    async fn execute(&self, job: &Job, output: &mut Output<'_>) -> Result<(), BoxError> {
+        let exec = Exec { service: job.service.clone(), command: job.command.clone(), ..Exec::default() };
+        let mut session = self.client.exec(&self.name, exec).await?;
+        // A quick command may be over already.
+        let _ = Frame::CloseStdin.write(&mut session).await;
+        loop {
+            match Frame::read(&mut session).await?.ok_or("the container stopped")? {
+                Frame::Stdout(bytes) => output(Stream::Stdout, &bytes),
+                Frame::Stderr(bytes) => output(Stream::Stderr, &bytes),
+                Frame::Exit(0) => return Ok(()),
+                Frame::Exit(status) => return Err(format!("exit status {status}").into()),
+                Frame::Stdin(_) | Frame::CloseStdin | Frame::Resize(..) => {}
+            }
+        }
+    }
+
     /// Resolves when the pod or its runner is gone.
-    pub(super) async fn ended(&self) {
+    async fn ended(&self) {
         if let Ok(lines) = self.client.logs(&self.name).await {
             lines.count().await;
         }
     }
 
-    /// Lets requests in flight finish, then stops the services.
-    pub(super) async fn retire(self: Arc<Self>, drain: Duration) {
-        if let Some(upstream) = &self.upstream {
-            upstream.drain(drain).await;
+    fn retire(self: Arc<Self>, drain: Duration) {
+        self.retiring.clone().add(self.label.instance(), self.name.clone(), async move {
+            if let Some(upstream) = &self.upstream {
+                upstream.drain(drain).await;
+            }
+            if let Err(error) = self.client.stop(&self.name).await {
+                tracing::warn!(pod = self.name, %error, "cannot stop a pod");
+            }
+        });
+    }
+}
+
+/// The names of the pods that are being stopped, each with its instance.
+#[derive(Clone, Default)]
+pub(super) struct Retiring(watch::Sender<BTreeSet<(InstanceId, String)>>);
+
+impl Retiring {
+    /// Runs `stop` in the background, unless the pod is being stopped already.
+    pub(super) fn add(&self, instance: InstanceId, name: String, stop: impl Future<Output = ()> + Send + 'static) {
+        let (all, key) = (self.0.clone(), (instance, name));
+        if all.send_if_modified(|all| all.insert(key.clone())) {
+            tokio::spawn(stop.map(move |()| all.send_if_modified(|all| all.remove(&key))));
         }
-        if let Err(error) = self.client.stop(&self.name).await {
-            tracing::warn!(pod = self.name, %error, "cannot stop a pod");
-        }
+    }
+
+    /// Waits for those of an instance's pods that are in a new pod's way.
+    pub(super) async fn wait(&self, instance: InstanceId, is_in_the_way: impl Fn(&str) -> bool) {
+        let mut all = self.0.subscribe();
+        let _ = all.wait_for(|all| !all.iter().any(|(of, name)| *of == instance && is_in_the_way(name))).await;
     }
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::runtime::BoxError;
 
 /// Where the packaged runner listens.
-pub const SOCKET: &str = "/run/bocage-runner/runner.sock";
+pub const SOCKET: &str = crate::settings::RUNNER_SOCKET;
 
 /// Which volumes a pod mounts, and under which lease.
 #[derive(Serialize, Deserialize)]

@@ -10,14 +10,15 @@ use bocage_protocol::{
 };
 use bocage_task::blocking;
 use bocage_volume::{Client, Desired, GroupId, Node, Status};
+use bocage_workload::{Mount, MountSource};
 use serde::{Deserialize, Serialize};
 use tokio::{
     io::copy_bidirectional_with_sizes,
     time::{Instant, sleep, timeout},
 };
 
-use super::Host;
-use crate::{durable, runtime::BoxError, settings::wall, transport::Purpose};
+use super::images;
+use crate::{apps::Host, durable, runtime::BoxError, settings::wall, transport::Purpose};
 
 const AGAIN: Duration = Duration::from_secs(2);
 const BUFFER_BYTES: usize = 64 << 10;
@@ -36,21 +37,24 @@ struct Record {
     left: Option<Timestamp>,
 }
 
-pub(super) async fn run(host: &Arc<Host>) {
-    let Ok(runner) = host.runner() else { return };
-    let client = &runner.volumes;
-    let follow = host.apps.reconcile(|cell| async move {
-        host.configure(client, cell).await.unwrap_or_else(|error| {
-            tracing::debug!(%cell, %error, "cannot configure volumes");
-            Some(AGAIN)
-        })
-    });
-    tokio::join!(follow, host.dial(client), host.accept(client), host.keep_links(client));
+pub(crate) struct Volumes {
+    pub(super) host: Arc<Host>,
+    pub(crate) client: Client,
 }
 
-impl Host {
+impl Volumes {
+    pub(super) async fn run(&self) {
+        let follow = self.host.apps.reconcile(|cell| async move {
+            self.configure(cell).await.unwrap_or_else(|error| {
+                tracing::debug!(%cell, %error, "cannot configure volumes");
+                Some(AGAIN)
+            })
+        });
+        tokio::join!(follow, self.dial(), self.accept(), self.keep_links());
+    }
+
     fn record_path(&self, cell: CellId) -> PathBuf {
-        self.folder.join("volumes").join(cell.to_string())
+        self.host.folder.join("volumes").join(cell.to_string())
     }
 
     async fn record(&self, cell: CellId, record: &Record) -> Result<(), BoxError> {
@@ -62,19 +66,19 @@ impl Host {
         .await?)
     }
 
-    async fn configure(&self, client: &Client, cell: CellId) -> Result<Option<Duration>, BoxError> {
-        let (me, path) = (self.apps.me, self.record_path(cell));
-        let app = self.apps.get(cell).await;
+    async fn configure(&self, cell: CellId) -> Result<Option<Duration>, BoxError> {
+        let (me, path) = (self.host.apps.me, self.record_path(cell));
+        let app = self.host.apps.get(cell).await;
         if app.as_ref().is_some_and(|app| !app.policy.has_volumes()) {
             return Ok(None);
         }
         let record: Option<Record> = tokio::fs::read(&path).await.ok().and_then(|it| serde_json::from_slice(&it).ok());
         if app.as_ref().is_some_and(|app| app.removed.is_some()) {
-            return self.destroy(client, cell).await;
+            return self.destroy(cell).await;
         }
         let Some(app) = app.filter(|app| app.members.iter().any(|member| member.node == me)) else {
             return match record {
-                Some(record) => self.leave(client, cell, record).await,
+                Some(record) => self.leave(cell, record).await,
                 None => Ok(None),
             };
         };
@@ -82,7 +86,7 @@ impl Host {
         let seat = app.members.iter().rfind(|member| member.node == me).map(|member| (member.replica, me));
         let may_found = !path.try_exists()? && seat.is_some_and(|seat| founders.contains(&seat));
         let new = Record { founders: founders.iter().map(|(_, node)| *node).collect(), line: app.line, left: None };
-        client.configure(GroupId(cell.0), Desired { may_found, ..self.desired(&app, &new) }).await?;
+        self.client.configure(GroupId(cell.0), Desired { may_found, ..self.desired(&app, &new) }).await?;
         if record.is_none_or(|old| old.line != new.line || old.left.is_some()) {
             self.record(cell, &new).await?;
         }
@@ -95,7 +99,7 @@ impl Host {
         let learners =
             app.members.iter().filter(|it| !voters.contains(&it.node) && app.policy.is_home(it.jurisdiction));
         Desired {
-            me: Node(self.apps.me.0),
+            me: Node(self.host.apps.me.0),
             revision: app.applied,
             recovery: app.line,
             founders: record.founders.iter().map(|node| Node(node.0)).collect(),
@@ -108,56 +112,62 @@ impl Host {
     }
 
     /// Looks after a replica whose app has left this node. The group normally removes it within seconds.
-    async fn leave(&self, client: &Client, cell: CellId, record: Record) -> Result<Option<Duration>, BoxError> {
-        if let Err(error) = client.status(GroupId(cell.0)).await {
+    async fn leave(&self, cell: CellId, record: Record) -> Result<Option<Duration>, BoxError> {
+        if let Err(error) = self.client.status(GroupId(cell.0)).await {
             return if matches!(error, bocage_volume::Error::NotFound(_)) { Ok(None) } else { Err(error.into()) };
         }
         // Data is never deleted because its app is unreachable.
-        let Some(app) = self.apps.current(cell).await else { return Ok(Some(AGAIN * 15)) };
+        let Some(app) = self.host.apps.current(cell).await else { return Ok(Some(AGAIN * 15)) };
         let away_for = wall().since(record.left.unwrap_or(wall()));
-        if app.removed.is_some() || (!app.is_hosted_by(self.apps.me) && away_for > REMOVAL_GRACE) {
-            return self.destroy(client, cell).await;
+        if app.removed.is_some() || (!app.is_hosted_by(self.host.apps.me) && away_for > REMOVAL_GRACE) {
+            return self.destroy(cell).await;
         }
         if app.line == record.line {
-            client.configure(GroupId(cell.0), self.desired(&app, &record)).await?;
+            self.client.configure(GroupId(cell.0), self.desired(&app, &record)).await?;
         }
-        if record.left.is_none() && !app.is_hosted_by(self.apps.me) {
+        if record.left.is_none() && !app.is_hosted_by(self.host.apps.me) {
             self.record(cell, &Record { left: Some(wall()), ..record }).await?;
         }
         Ok(Some(away_for.clamp(AGAIN, Duration::from_hours(1))))
     }
 
-    async fn destroy(&self, client: &Client, cell: CellId) -> Result<Option<Duration>, BoxError> {
-        client.destroy(GroupId(cell.0)).await?;
+    async fn destroy(&self, cell: CellId) -> Result<Option<Duration>, BoxError> {
+        self.client.destroy(GroupId(cell.0)).await?;
         let _ = tokio::fs::remove_file(self.record_path(cell)).await;
         Ok(None)
     }
 
-    async fn volume_status(&self, cell: CellId) -> Option<Status> {
-        self.runner().ok()?.volumes.status(GroupId(cell.0)).await.ok()
+    async fn status(&self, cell: CellId) -> Option<Status> {
+        self.client.status(GroupId(cell.0)).await.ok()
     }
 
-    pub(super) async fn has_volumes_of(&self, app: &Description) -> bool {
-        !app.policy.has_volumes() || self.volume_status(app.cell).await.is_some_and(|status| status.caught_up)
+    pub(super) async fn has_caught_up(&self, cell: CellId) -> bool {
+        self.status(cell).await.is_some_and(|status| status.caught_up)
+    }
+
+    /// The volumes that the current release mounts, if its description is here.
+    pub(crate) async fn mounted(&self, app: &Description) -> Option<Vec<String>> {
+        let services = images::description(&self.host.trees, app, &app.release()?.workload).await.ok()?.services;
+        let name = |mount: Mount| if let MountSource::Volume(name) = mount.source { Some(name) } else { None };
+        Some(services.into_iter().flat_map(|service| service.mounts).filter_map(name).collect())
     }
 
     /// The apps whose volumes still count on this node's vote.
-    pub(crate) async fn volume_votes(&self) -> Vec<CellId> {
-        let Ok(runner) = self.runner() else { return Vec::new() };
-        let groups = runner.volumes.list().await.unwrap_or_default();
+    pub(crate) async fn votes(&self) -> Vec<CellId> {
+        let groups = self.client.list().await.unwrap_or_default();
         let votes = |group: &&Status| {
-            group.leader.is_some() && group.replicas.iter().any(|it| it.voter && it.node.0 == self.apps.me.0)
+            group.leader.is_some() && group.replicas.iter().any(|it| it.voter && it.node.0 == self.host.apps.me.0)
         };
         groups.iter().filter(votes).map(|status| CellId(status.group.0)).collect()
     }
 
     /// Waits until this node can mount all of the release's volumes.
-    pub(super) async fn await_volumes(&self, app: &Description) -> Result<(), &'static str> {
+    pub(super) async fn await_usable(&self, app: &Description) -> Result<(), &'static str> {
         let began = Instant::now();
         let is_usable = |status: Status| {
             let is_closing = |writer: Node| {
                 let answers = status.replicas.iter().any(|it| it.node == writer && it.caught_up);
-                answers && self.mesh.is_up(NodeId(writer.0)) && began.elapsed() < HAND_OVER_MAX
+                answers && self.host.mesh.is_up(NodeId(writer.0)) && began.elapsed() < HAND_OVER_MAX
             };
             let exists = |name: &String| status.volumes.iter().any(|it| it.name == *name && it.listed);
             status.leader.is_some()
@@ -165,21 +175,21 @@ impl Host {
                 && !status.writer.is_some_and(is_closing)
         };
         let wait = async {
-            while !self.volume_status(app.cell).await.is_some_and(is_usable) {
+            while !self.status(app.cell).await.is_some_and(is_usable) {
                 sleep(Duration::from_millis(50)).await;
             }
         };
         timeout(CATCH_UP_MAX, wait).await.map_err(|_| "its volumes have no quorum: see `bocage volumes list`")
     }
 
-    async fn dial(&self, client: &Client) {
-        let mut dials = client.dials();
+    async fn dial(&self) {
+        let mut dials = self.client.dials();
         loop {
             let Ok((peer, mut local)) = dials.next().await else {
                 sleep(AGAIN / 8).await;
                 continue;
             };
-            let mesh = self.mesh.clone();
+            let mesh = self.host.mesh.clone();
             tokio::spawn(async move {
                 let mut remote = mesh.open(NodeId(peer.0), Purpose::Volume).await?;
                 Ok::<_, BoxError>(
@@ -189,10 +199,10 @@ impl Host {
         }
     }
 
-    async fn accept(&self, client: &Client) {
-        let Some(mut incoming) = self.mesh.incoming(Purpose::Volume) else { return };
+    async fn accept(&self) {
+        let Some(mut incoming) = self.host.mesh.incoming(Purpose::Volume) else { return };
         while let Some((peer, mut remote)) = incoming.recv().await {
-            let client = client.clone();
+            let client = self.client.clone();
             tokio::spawn(async move {
                 let mut local = client.accept(Node(peer.0)).await?;
                 copy_bidirectional_with_sizes(&mut local, &mut remote, BUFFER_BYTES, BUFFER_BYTES).await
@@ -201,17 +211,17 @@ impl Host {
     }
 
     /// A group may need a node for longer than its cell does.
-    async fn keep_links(&self, client: &Client) {
+    async fn keep_links(&self) {
         let (mut linked, mut known) = (BTreeSet::new(), BTreeSet::new());
         loop {
             sleep(AGAIN).await;
-            let Ok(groups) = client.list().await else { continue };
+            let Ok(groups) = self.client.list().await else { continue };
             let cells: BTreeSet<_> = groups.iter().map(|status| CellId(status.group.0)).collect();
-            cells.symmetric_difference(&known).for_each(|cell| self.apps.changed(Some(*cell)));
+            cells.symmetric_difference(&known).for_each(|cell| self.host.apps.changed(Some(*cell)));
             known = cells;
             let peers: BTreeSet<_> =
                 groups.iter().flat_map(|status| &status.peers).map(|peer| NodeId(peer.0)).collect();
-            if peers != linked && self.apps.ask(Command::Link(peers.clone())).await.is_ok() {
+            if peers != linked && self.host.apps.ask(Command::Link(peers.clone())).await.is_ok() {
                 linked = peers;
             }
         }

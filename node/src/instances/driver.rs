@@ -1,0 +1,147 @@
+//! What a kind of workload implements. A release goes through three types:
+//!
+//! ```text
+//! Driver::prepare ─► Prepared::start ─► Running::serve … Running::retire
+//! ```
+//!
+//! A later order cancels `prepare` and `start` by dropping their futures. Methods with a body are optional.
+
+use std::{any::Any, collections::BTreeMap, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use bocage_protocol::{
+    app::Kind, capacity::Capabilities, cell::Description, id::InstanceId, identity::Keypair, io::Start, placement::Job,
+};
+use futures::future::BoxFuture;
+use http::{Request, Response};
+
+use crate::{
+    runtime::{Body, BoxError, RequestContext, RunError, Stream},
+    sealing,
+};
+
+pub(crate) type Drivers = BTreeMap<Kind, Arc<dyn Driver>>;
+pub(crate) type Served<'a> = BoxFuture<'a, Result<Response<Body>, RunError>>;
+/// Takes a command's output as it comes.
+pub(crate) type Output<'a> = dyn FnMut(Stream, &[u8]) + Send + 'a;
+
+/// One kind of workload on this node.
+#[async_trait]
+pub(crate) trait Driver: Send + Sync {
+    /// Does all that is possible while the previous release serves. With `is_running`, no start follows.
+    async fn prepare(
+        self: Arc<Self>,
+        app: &Arc<Description>,
+        start: &Start,
+        is_running: bool,
+    ) -> Result<Box<dyn Prepared>, Failed>;
+
+    /// Finds what an earlier daemon left serving for the instance, and the number of its release.
+    async fn adopt(self: Arc<Self>, _start: &Start) -> Option<(Arc<dyn Running>, u64)> {
+        None
+    }
+
+    /// Stops what cancelled starts and earlier daemons left of an instance, unless it is `serving` or `wanted`.
+    async fn stop_strays(&self, _instance: InstanceId, _serving: Option<&dyn Running>, _wanted: Option<&Start>) {}
+
+    /// Whether this node has the app's data that is stored outside the cell, so that it may become a voter.
+    async fn has_data(&self, _app: &Description) -> bool {
+        true
+    }
+
+    /// Why this node cannot keep that data.
+    fn objection(&self, _app: &Description) -> Option<&'static str> {
+        None
+    }
+
+    /// Keeps a member ready for a failover. Returns when to look at the app again, even if it does not change.
+    async fn stand_by(&self, _app: &Description) -> Option<Duration> {
+        None
+    }
+
+    /// The capabilities that the driver cannot provide at the moment. `None`: it lacks none.
+    async fn missing(&self) -> Option<Missing> {
+        None
+    }
+
+    /// The background work.
+    async fn run(self: Arc<Self>) {}
+}
+
+/// A release that is ready to start. The last one that started is kept, to start it again if its successor fails.
+#[async_trait]
+pub(crate) trait Prepared: Send + Sync {
+    /// Returns once it can take requests.
+    async fn start(&mut self) -> Result<Arc<dyn Running>, Failed>;
+
+    /// Called once, after the release has been reported as started.
+    async fn confirm(&self) {}
+}
+
+/// A release that serves.
+#[async_trait]
+pub(crate) trait Running: Any + Send + Sync {
+    fn serve(&self, request: Request<Body>, context: RequestContext) -> Served<'_>;
+
+    /// Whether it also satisfies this order, without a restart.
+    fn satisfies(&self, _start: &Start) -> bool {
+        false
+    }
+
+    /// Runs a job's command.
+    async fn execute(&self, _job: &Job, _output: &mut Output<'_>) -> Result<(), BoxError> {
+        Err("only containers can run a command".into())
+    }
+
+    /// Resolves if it stops by itself.
+    async fn ended(&self) {
+        std::future::pending::<()>().await;
+    }
+
+    /// Stops it in the background, giving requests `drain` to finish. By default, dropping it does that.
+    fn retire(self: Arc<Self>, _drain: Duration) {}
+}
+
+pub(crate) struct Missing {
+    pub(crate) capabilities: Capabilities,
+    /// Their provider does not answer, and may only be restarting.
+    pub(crate) is_down: bool,
+}
+
+/// Why a release did not start.
+#[derive(Debug)]
+pub(crate) struct Failed {
+    /// For the lease, which any node can read.
+    pub(super) summary: String,
+    /// For the app's failure record, which only its tenant and nodes can read.
+    pub(super) details: Option<String>,
+}
+
+impl Failed {
+    /// It would fail on any node. Log lines may follow the message's first line.
+    pub(crate) fn app(message: String) -> Self {
+        Self { summary: Self::host(&message).summary, details: Some(message) }
+    }
+
+    /// Another node may succeed.
+    pub(crate) fn host(error: impl std::fmt::Display) -> Self {
+        Self::public(format!("{error}").lines().next().unwrap_or_default())
+    }
+
+    /// The whole message is fit for the lease.
+    pub(crate) fn public(error: impl std::fmt::Display) -> Self {
+        Self { summary: format!("{error}"), details: None }
+    }
+}
+
+impl From<&str> for Failed {
+    fn from(message: &str) -> Self {
+        Self::host(message)
+    }
+}
+
+pub(crate) fn open_secrets(start: &Start, keys: &Keypair) -> Result<Vec<(String, Vec<u8>)>, Failed> {
+    let advice = "if this persists, set all of them again, starting with bocage secrets set --anew";
+    sealing::open_all(&start.secrets, keys)
+        .map_err(|_| Failed::host(format!("cannot decrypt the app's secrets: {advice}")))
+}

@@ -1,0 +1,63 @@
+//! Reads a release's services and layers from its blob tree.
+
+use std::time::Duration;
+
+use bocage_protocol::{
+    app::Kind,
+    cell::{Description, Workload},
+    resources::Resources,
+};
+use bocage_workload::{APP_BYTES_MAX, APP_FILE, App};
+use tokio::io::AsyncReadExt as _;
+
+use super::{Containers, Runner};
+use crate::{apps::Host, instances::driver::Failed, trees::Trees};
+
+pub(super) async fn description(trees: &Trees, app: &Description, workload: &Workload) -> Result<App, Failed> {
+    let (tree, mut bytes) = (trees.tree(app.tenant, workload).await?, Vec::new());
+    let file = trees.read(app, &tree, APP_FILE).map_err(Failed::host)?;
+    file.take(APP_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).await.map_err(Failed::host)?;
+    App::decode(&bytes).map_err(|error| Failed::app(error.0))
+}
+
+/// Checks a release against what was reserved for it, and has the runner unpack its layers.
+pub(super) async fn unpack(containers: &Containers, app: &Description, workload: &Workload) -> Result<App, Failed> {
+    let trees = &containers.host.trees;
+    let description = description(trees, app, workload).await?;
+    let layers: Vec<_> = description.layers().into_iter().cloned().collect();
+    let needed = Resources {
+        cpu_millis: description.cpu_millis(),
+        memory_bytes: description.memory_bytes(),
+        disk_bytes: description.disk_bytes(),
+    };
+    if !app.policy.instance.covers(&needed) {
+        return Err(Failed::app(format!("its services need {needed}, which the release does not reserve")));
+    }
+    let (pods, owner, tree) =
+        (&containers.runner()?.pods, app.tenant.to_string(), trees.tree(app.tenant, workload).await?);
+    let missing = pods.missing_layers(&owner, &layers).await?;
+    for layer in &layers {
+        if missing.contains(&layer.digest) {
+            pods.import_layer(&owner, layer, trees.read(app, &tree, &layer.path()).map_err(Failed::host)?).await?;
+        }
+    }
+    Ok(description)
+}
+
+/// Has the runner delete the layers that no current release uses.
+pub(super) async fn collect_garbage(host: &Host, runner: &Runner) {
+    loop {
+        tokio::time::sleep(Duration::from_hours(1)).await;
+        let mut layers = Vec::new();
+        for app in host.apps.all().await {
+            if let Some(release) = app.release().filter(|_| Kind::of_app(&app) == Kind::Container)
+                && let Ok(description) = description(&host.trees, &app, &release.workload).await
+            {
+                layers.extend(description.layers().iter().map(|it| (app.tenant.to_string(), it.digest.clone())));
+            }
+        }
+        if let Err(error) = runner.pods.retain_layers(layers).await {
+            tracing::warn!(%error, "cannot delete unused layers");
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Containers, which run in the privileged [`runner`] process.
+//!
+//! `launch` turns a release into a `pod`, from the layers that `images` has the runner unpack. `volumes` connects the
+//! runner's volume service to each app's cell.
+
+mod launch;
+mod images;
+pub(crate) mod pod;
+mod volumes;
+pub mod runner;
+
+use std::{any::Any, collections::BTreeSet, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use bocage_container::{ErrorKind, has_bucket};
+use bocage_protocol::{
+    capacity::Capabilities,
+    cell::{Description, InstanceState},
+    id::InstanceId,
+    io::Start,
+};
+use tokio::time::{sleep, timeout};
+
+use self::{
+    launch::{Release, pod_name},
+    pod::{Label, Pod, Retiring},
+    volumes::Volumes,
+};
+use super::bucket::Buckets;
+use crate::{
+    apps::Host,
+    instances::{
+        Instances,
+        driver::{Driver, Failed, Missing, Prepared, Running},
+    },
+    settings::Hosting,
+};
+
+/// A runner that takes longer to answer counts as down.
+const INFO_MAX: Duration = Duration::from_secs(10);
+const AGAIN: Duration = Duration::from_secs(30);
+
+pub(crate) struct Containers {
+    host: Arc<Host>,
+    instances: Arc<Instances>,
+    buckets: Arc<Buckets>,
+    runner: Option<Runner>,
+}
+
+/// Clients of the runner's two sockets.
+pub(crate) struct Runner {
+    pub(crate) pods: bocage_container::Client,
+    pub(crate) volumes: Volumes,
+    retiring: Retiring,
+}
+
+pub(crate) fn needing_runner() -> Capabilities {
+    Capabilities::AMD64 | Capabilities::ARM64 | Capabilities::VOLUME
+}
+
+#[async_trait]
+impl Driver for Containers {
+    async fn prepare(
+        self: Arc<Self>,
+        app: &Arc<Description>,
+        start: &Start,
+        is_running: bool,
+    ) -> Result<Box<dyn Prepared>, Failed> {
+        let mut release = Release::new(self, app, start).await?;
+        if !is_running {
+            release.await_turn(app).await?;
+        }
+        Ok(Box::new(release))
+    }
+
+    async fn adopt(self: Arc<Self>, start: &Start) -> Option<(Arc<dyn Running>, u64)> {
+        let ready = self.pods(start.instance).await.into_iter().filter(|(_, _, is_ready)| *is_ready);
+        let (name, label, _) = ready.max_by_key(|(name, label, _)| (*name == pod_name(start), label.release))?;
+        let release = label.release;
+        let pod = Pod::follow(self.runner.as_ref()?, &self.host.logs, name, label);
+        if has_bucket(&start.env) {
+            pod.attach(self.buckets.clone(), start.tenant);
+        }
+        Some((pod, release))
+    }
+
+    async fn stop_strays(&self, instance: InstanceId, serving: Option<&dyn Running>, wanted: Option<&Start>) {
+        let Some(runner) = &self.runner else { return };
+        let serving = serving.and_then(|it| (it as &dyn Any).downcast_ref::<Pod>()).map(|pod| pod.name.clone());
+        let kept = [serving, wanted.map(pod_name)];
+        for (name, ..) in self.pods(instance).await {
+            if kept.iter().flatten().all(|it| *it != name) {
+                let client = runner.pods.clone();
+                runner.retiring.add(instance, name.clone(), async move { drop(client.stop(&name).await) });
+            }
+        }
+    }
+
+    async fn has_data(&self, app: &Description) -> bool {
+        match &self.runner {
+            _ if !app.policy.has_volumes() => true,
+            Some(runner) => runner.volumes.has_caught_up(app.cell).await,
+            None => false,
+        }
+    }
+
+    /// Unpacks the images now, so that a failover does not have to.
+    async fn stand_by(&self, app: &Description) -> Option<Duration> {
+        let (me, workload) = (self.host.apps.me, &app.release()?.workload);
+        let runs_elsewhere = app.leases.iter().any(|it| it.node != me && it.state == InstanceState::Running);
+        (app.policy.has_volumes() && runs_elsewhere && images::unpack(self, app, workload).await.is_err())
+            .then_some(AGAIN)
+    }
+
+    async fn missing(&self) -> Option<Missing> {
+        let info = timeout(INFO_MAX, self.runner.as_ref()?.pods.info()).await.ok().and_then(Result::ok);
+        let provided = info
+            .and_then(|it| Some(Capabilities::containers(&it.architecture)? | Capabilities::VOLUME.when(it.volumes)));
+        let capabilities = needing_runner().without(provided.unwrap_or(Capabilities::NONE));
+        Some(Missing { capabilities, is_down: provided.is_none() })
+    }
+
+    async fn run(self: Arc<Self>) {
+        if let Some(runner) = &self.runner {
+            tokio::join!(runner.volumes.run(), self.stop_orphans(runner), images::collect_garbage(&self.host, runner));
+        }
+    }
+}
+
+impl Containers {
+    pub(super) fn new(host: Arc<Host>, instances: Arc<Instances>, buckets: Arc<Buckets>, settings: &Hosting) -> Self {
+        let runner = settings.runner.as_ref().map(|runner| host.folder.join(&runner.socket)).map(|socket| Runner {
+            volumes: Volumes { host: host.clone(), client: bocage_volume::Client::new(runner::volume_socket(&socket)) },
+            pods: bocage_container::Client::new(socket),
+            retiring: Retiring::default(),
+        });
+        host.provide(needing_runner().when(runner.is_some()));
+        Self { host, instances, buckets, runner }
+    }
+
+    pub(crate) fn runner(&self) -> Result<&Runner, &'static str> {
+        self.runner.as_ref().ok_or("this node runs no containers")
+    }
+
+    /// An instance's pods, and whether each is ready.
+    async fn pods(&self, instance: InstanceId) -> Vec<(String, Label, bool)> {
+        let Some(runner) = &self.runner else { return Vec::new() };
+        let all = runner.pods.list().await.unwrap_or_default().into_iter();
+        all.filter_map(|pod| Label::of(&pod).filter(|it| it.instance() == instance).map(|it| (pod.pod, it, pod.ready)))
+            .collect()
+    }
+
+    /// Stops pods whose leases ended while the daemon was down.
+    async fn stop_orphans(&self, runner: &Runner) {
+        let mut suspects = BTreeSet::new();
+        loop {
+            let before = std::mem::take(&mut suspects);
+            for pod in runner.pods.list().await.unwrap_or_default() {
+                if Label::of(&pod).is_some_and(|label| !self.instances.is_supervised(label.instance())) {
+                    if before.contains(&pod.pod) {
+                        let _ = runner.pods.stop(&pod.pod).await;
+                    }
+                    suspects.insert(pod.pod);
+                }
+            }
+            sleep(AGAIN).await;
+        }
+    }
+}
+
+impl From<bocage_container::Error> for Failed {
+    fn from(error: bocage_container::Error) -> Self {
+        if error.kind == ErrorKind::App { Self::app(error.message) } else { Self::host(error.message) }
+    }
+}

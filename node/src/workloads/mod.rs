@@ -1,0 +1,55 @@
+//! One [`Driver`] for each kind of workload.
+
+mod component;
+mod site;
+pub(crate) mod bucket;
+pub(crate) mod container;
+
+use std::sync::Arc;
+
+use bocage_protocol::{app::Kind, capacity::Capabilities};
+
+use self::{bucket::Buckets, component::Components, container::Containers, site::Sites};
+use crate::{
+    apps::Host,
+    content::Contents,
+    inbox::Inlet,
+    instances::{
+        Instances,
+        driver::{Driver, Drivers},
+    },
+    runtime::WasmRuntime,
+    settings::Hosting,
+};
+
+/// The node's instances and drivers. Those with routes or measurements of their own are also here by name.
+pub(crate) struct Workloads {
+    pub(crate) host: Arc<Host>,
+    pub(crate) instances: Arc<Instances>,
+    pub(crate) drivers: Arc<Drivers>,
+    pub(crate) containers: Arc<Containers>,
+    pub(crate) buckets: Arc<Buckets>,
+}
+
+impl Workloads {
+    pub(crate) fn new(
+        host: Arc<Host>,
+        settings: &Hosting,
+        wasm: Arc<WasmRuntime>,
+        contents: Arc<Contents>,
+        inlet: Inlet,
+    ) -> Self {
+        host.provide(Capabilities::WASI_0_3.when(settings.wasm.wasi_0_3));
+        let instances = Arc::new(Instances::new(host.clone()));
+        let buckets = Arc::new(Buckets::new(host.clone(), instances.clone()));
+        let containers = Arc::new(Containers::new(host.clone(), instances.clone(), buckets.clone(), settings));
+        wasm.set_internal(buckets.for_components());
+        let drivers: [(Kind, Arc<dyn Driver>); _] = [
+            (Kind::Component, Arc::new(Components::new(host.clone(), wasm, contents, inlet))),
+            (Kind::Site, Arc::new(Sites::new(host.clone()))),
+            (Kind::Container, containers.clone()),
+            (Kind::Bucket, buckets.clone()),
+        ];
+        Self { host, instances, drivers: Arc::new(drivers.into()), containers, buckets }
+    }
+}
