@@ -11,6 +11,7 @@ pub mod results;
 pub mod sweep;
 pub mod validate;
 pub mod hunt;
+mod controllers;
 mod capsule;
 mod replay;
 pub mod engine;
@@ -53,6 +54,7 @@ use std::time::Instant;
 use bocage_protocol::node::Node;
 
 pub use capsule::Capsule;
+pub use controllers::Controllers;
 pub use host::Daemon;
 pub use page::write_report;
 pub use replay::{Replayed, View, replay, replay_run};

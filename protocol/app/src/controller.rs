@@ -45,6 +45,19 @@ pub enum Action<T> {
     Run(T),
 }
 
+impl<T> Action<T> {
+    /// Converts the task, if there is one.
+    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> Action<U> {
+        match self {
+            Self::Idle => Action::Idle,
+            Self::Wait(time) => Action::Wait(time),
+            Self::Read => Action::Read,
+            Self::Write(write) => Action::Write(write),
+            Self::Run(task) => Action::Run(convert(task)),
+        }
+    }
+}
+
 /// An app as one node sees it at one time.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]

@@ -16,3 +16,4 @@ pub(crate) mod cut_contract;
 pub(crate) mod residence;
 pub(crate) mod converge;
 pub(crate) mod stated;
+pub(crate) mod controllers;

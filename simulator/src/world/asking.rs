@@ -20,6 +20,8 @@ pub(super) enum Waiting {
     Deploy { app: u32 },
     Resolve { client: u32, ticket: u32 },
     Guest { client: u32, ticket: u32 },
+    Control(super::control::Handle),
+    Events(super::control::Handle),
     Offered,
     Drained,
     Undrained,
@@ -86,6 +88,8 @@ impl World {
             Waiting::Deploy { app } => self.deployed(app, result),
             Waiting::Resolve { client, ticket } => self.resolved(client, ticket, result),
             Waiting::Guest { client, ticket } => self.guest_answered(client, ticket, result),
+            Waiting::Control(handle) => self.control_answered(handle, result),
+            Waiting::Events(handle) => self.post_events(handle, &result),
             Waiting::Offered => {}
             Waiting::Drained => self.drained(node, result),
             Waiting::Undrained => self.host(node).owed_an_undrain &= result.is_err(),

@@ -145,6 +145,7 @@ impl World {
             Event::Wake { .. } => Gist::Other("a deadline"),
             Event::StoreWake { .. } => Gist::Other("a deadline of its store"),
             Event::Later { .. } => Gist::Other("its driver answers"),
+            Event::Control(_) => Gist::Other("an app controller takes a step"),
             Event::Look { .. } => Gist::Other("its driver looks who lives"),
             Event::Transferred { .. } | Event::FlowEnds { .. } => Gist::Other("a transfer ends"),
             Event::Instance(_) => Gist::Other("an instance starts or stops"),

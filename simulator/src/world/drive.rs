@@ -100,6 +100,7 @@ impl World {
             self.inbox.push_back((node, life, herald));
         }
         self.inbox.push_back((node, life, Input::Link { peer: id, change }));
+        self.boot_controllers(node);
         if self.hosts[node as usize].owed_an_undrain {
             self.queue.push(at, WORLD, Event::Beat(Beat::Undrain { node }));
         }
@@ -125,6 +126,7 @@ impl World {
         self.up.retain(|other| *other != node);
         self.tally.running.set(self.at, self.up.len() as u64);
         self.end_vigils(node);
+        self.kill_controllers(node);
         self.edges_lost(node, silently);
         self.break_flows(Some(node), silently);
         self.checks.eviction.ended(node);

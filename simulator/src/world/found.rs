@@ -63,6 +63,8 @@ pub(super) struct App {
     pub(super) residences: Vec<Residence>,
     /// How often its tenant has wished it otherwise.
     pub(super) wishes: u32,
+    /// It has a job and a webhook.
+    pub(super) is_controlled: bool,
     pub(super) end: End,
     pub(super) tenant: Tenant,
     pub(super) component: Component,
@@ -132,6 +134,7 @@ impl World {
             spec: spec.clone(),
             residences: vec![spec.residence()],
             wishes: 0,
+            is_controlled: false,
             end: End::Not,
             tenant,
             component,
@@ -334,6 +337,10 @@ impl App {
     }
 
     pub(super) fn release(&self, residence: &Residence) -> Release {
-        self.spec.moved(residence).release(&self.name, self.component.0)
+        let mut release = self.spec.moved(residence).release(&self.name, self.component.0);
+        if self.is_controlled {
+            super::control::equip(&mut release.policy);
+        }
+        release
     }
 }

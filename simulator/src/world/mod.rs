@@ -12,6 +12,7 @@ mod early;
 mod links;
 mod vigils;
 mod runtime;
+mod control;
 mod found;
 mod herald;
 mod clients;
@@ -145,6 +146,8 @@ enum Event {
     FlowEnds { ticket: u32 },
     /// An instance changes.
     Instance(Box<InstanceTurn>),
+    /// An app controller goes on.
+    Control(Box<control::Step>),
     /// A client or its edge goes on.
     Client { client: u32, ticket: u32, step: ClientStep },
     /// A fault begins.
@@ -355,6 +358,7 @@ pub(crate) struct World {
     apps: Vec<App>,
     /// Their numbers, once they are deployed.
     by_cell: FxHashMap<CellId, u32>,
+    control: Option<control::Control>,
     launches: Vec<launch::Launch>,
     clients: Vec<Client>,
     countries: countries::Countries,
@@ -451,6 +455,7 @@ impl World {
             requests: 0,
             apps: Vec::new(),
             by_cell: FxHashMap::default(),
+            control: None,
             launches: Vec::new(),
             clients: Vec::new(),
             countries: countries::Countries::default(),
@@ -558,6 +563,7 @@ impl World {
             }
             Event::Transferred { life, slot } => self.transferred(node, life, slot),
             Event::FlowEnds { ticket } => self.flow_ends(ticket),
+            Event::Control(step) => self.control_step(node, *step),
             Event::Instance(turn) => self.instance(node, &turn),
             Event::Client { client, ticket, step } => self.client(client, ticket, step),
             Event::Fault { fault } => self.fault(fault),

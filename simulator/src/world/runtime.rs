@@ -117,6 +117,7 @@ impl World {
     }
 
     pub(super) fn run_order(&mut self, node: u32, order: Order) {
+        self.control_order(node, &order);
         let life = self.hosts[node as usize].life;
         match order {
             Order::Reconcile(_) => {}

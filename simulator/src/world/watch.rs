@@ -587,6 +587,7 @@ impl World {
         if self.scenario.check.converge {
             self.end_sharing();
         }
+        self.end_controllers();
         self.end_launches();
         self.end_secrets();
         self.end_residence();

@@ -3,6 +3,7 @@
 mod common;
 
 mod billing;
+mod controllers;
 mod converge;
 mod countries;
 mod crowd;

@@ -1,0 +1,34 @@
+//! Runs in which the nodes also execute the [app controllers](bocage_protocol::app), as daemons do.
+
+use std::time::Instant;
+
+use bocage_protocol::{app::Bug, node::Node};
+
+use crate::{Cores, Options, Report, Scenario, alike, host, spectator::Nobody, world::World};
+
+/// Gives every app of a scenario a release command, a job that is due every 10 s, a certificate that lasts 90 s, and a
+/// webhook. The CA and the webhook fail now and then until the scenario's faults are over.
+///
+/// Violations are reported as [`Always`](crate::Property::Always) or [`Eventually`](crate::Property::Eventually).
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Controllers {
+    pub bug: Option<Bug>,
+}
+
+impl Controllers {
+    /// Like [`run`](crate::run). Allow a `settle_s` of 90 or more, because the controllers back off.
+    ///
+    /// # Panics
+    /// If the scenario is a crowd, which has no cells.
+    #[must_use]
+    pub fn run(&self, scenario: &Scenario, seed: u64) -> Report {
+        assert!(!scenario.is_a_crowd(), "controllers need whole nodes: remove `parts` and `[broadcast]`");
+        let (began, _gathered) = (Instant::now(), alike::gathered(scenario.nodes()));
+        let options = Options { cores: Cores::One, ..Options::default() };
+        let mut world = World::new(host::open::<Node>, scenario, seed, &options);
+        world.add_controllers(self.bug);
+        world.run_before(&mut Nobody);
+        world.report(seed, began.elapsed()).0
+    }
+}

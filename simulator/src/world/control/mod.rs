@@ -1,0 +1,237 @@
+//! Executes the app controllers on each simulated node. `tasks` stands in for what they start outside the cell.
+
+mod tasks;
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use bocage_protocol::{
+    app::{Action, Bug, RETRY, View, Write, release_command::ReleaseCommand},
+    cell::{self, Answer, Barrier, Description, HostReport, Outcome, Query},
+    command::{Command, Reply},
+    id::CellId,
+    io::Order,
+    random::Rng,
+    refusal::Refusal,
+};
+
+pub(super) use self::tasks::equip;
+use self::tasks::{Concern, Ended, Machine};
+use super::{Event, Waiting, World, watch::ASK_MAX};
+use crate::{check::controllers::Controlled, report::Property};
+
+pub(super) struct Control {
+    bug: Option<Bug>,
+    rng: Rng,
+    slots: BTreeMap<Key, Slot>,
+    /// Numbers slots and timers, so that a late event reaches no successor.
+    serial: u64,
+    check: Controlled,
+}
+
+/// A node, an app and one of its controllers.
+type Key = (u32, CellId, Concern);
+
+/// One life of one controller.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Handle {
+    key: Key,
+    serial: u64,
+}
+
+struct Slot {
+    serial: u64,
+    machine: Machine,
+    timer: u64,
+    asked: Option<Asked>,
+    /// It was woken while it waited for a reply.
+    is_stale: bool,
+}
+
+enum Asked {
+    Local,
+    Read,
+    Write { write: Write, app: Arc<Description>, is_current: bool },
+}
+
+#[derive(Debug)]
+pub(super) enum Step {
+    Booted,
+    Timer(Handle, u64),
+    Ended(Handle, Ended),
+}
+
+impl World {
+    pub(crate) fn add_controllers(&mut self, bug: Option<Bug>) {
+        let rng = self.seed.split("controllers").rng();
+        self.control = Some(Control { bug, rng, slots: BTreeMap::new(), serial: 0, check: Controlled::default() });
+        self.apps.iter_mut().for_each(|app| app.is_controlled = true);
+    }
+
+    pub(super) fn boot_controllers(&mut self, node: u32) {
+        if self.control.is_some() {
+            self.control_later(node, Duration::ZERO, Step::Booted);
+        }
+    }
+
+    pub(super) fn kill_controllers(&mut self, node: u32) {
+        if let Some(control) = &mut self.control {
+            control.slots.retain(|key, _| key.0 != node);
+            control.check.commands_stop(node, None);
+        }
+    }
+
+    pub(super) fn control_order(&mut self, node: u32, order: &Order) {
+        let Some(control) = &mut self.control else { return };
+        let (instance, release) = match order {
+            Order::Reconcile(cell) => return self.reconcile(node, *cell),
+            Order::Start(start) => (start.instance, Some(start.release)),
+            Order::Stop { instance, .. } | Order::Park { instance, .. } => (*instance, None),
+            Order::Seal(_) => return,
+        };
+        let key = (node, instance.cell, Concern::Command(instance.number));
+        control.slots.remove(&key);
+        control.check.commands_stop(node, Some(instance));
+        if let Some(release) = release {
+            self.wake_or_create(
+                key,
+                Machine::Command(ReleaseCommand::new(instance.number, release), instance, release),
+            );
+        }
+    }
+
+    pub(super) fn control_step(&mut self, node: u32, step: Step) {
+        match step {
+            Step::Booted if !self.runs(node) => {}
+            Step::Booted => {
+                self.ask(node, Waiting::Offered, None, Command::Admit(Box::default()), ASK_MAX);
+                for cell in self.apps.iter().filter_map(|app| app.cell).collect::<Vec<_>>() {
+                    self.reconcile(node, cell);
+                }
+            }
+            Step::Timer(handle, timer) => {
+                if self.slot(handle).is_some_and(|slot| slot.timer == timer) {
+                    self.wake_controller(handle);
+                }
+            }
+            Step::Ended(handle, ended) => {
+                self.end_task(handle, ended);
+                self.wake_controller(handle);
+            }
+        }
+    }
+
+    pub(super) fn control_answered(&mut self, handle: Handle, result: Result<Reply, Refusal>) {
+        let Some(asked) = self.slot(handle).and_then(|slot| slot.asked.take()) else { return };
+        match (asked, result) {
+            (Asked::Local, Ok(Reply::Cells(mut apps))) => match apps.pop() {
+                Some(app) => self.advance(handle, app, false),
+                None => self.rest(handle, None),
+            },
+            (Asked::Read, Ok(Reply::Answered(mut answered))) => match answered.answers.pop() {
+                Some(Answer::Description(app)) => self.advance(handle, app.into(), true),
+                _ => self.rest(handle, Some(RETRY)),
+            },
+            (
+                Asked::Write { write, mut app, is_current },
+                Ok(Reply::Applied(cell::Applied { outcome: Outcome::Written { version, .. }, .. })),
+            ) => {
+                write.apply(Arc::make_mut(&mut app), self.hosts[handle.key.0 as usize].id, version);
+                self.advance(handle, app, is_current);
+            }
+            _ => {
+                self.tally.count("controller_retries");
+                self.rest(handle, Some(RETRY));
+            }
+        }
+    }
+
+    pub(super) fn end_controllers(&mut self) {
+        let Some(control) = &self.control else { return };
+        let mut found = Vec::new();
+        for (_, app) in self.apps.iter().filter(|app| app.is_wanted()).filter_map(|app| app.newest()) {
+            let Some(leader) = app.leader.and_then(|leader| self.numbers.get(&leader)) else { continue };
+            found.extend(control.check.overdue(app, self.hosts[*leader as usize].clock.now(self.at).wall));
+        }
+        for what in found {
+            self.violated(Property::Eventually, None, what);
+        }
+    }
+
+    fn reconcile(&mut self, node: u32, cell: CellId) {
+        if self.by_cell.contains_key(&cell) {
+            for (concern, machine) in Machine::of_every_app() {
+                self.wake_or_create((node, cell, concern), machine);
+            }
+        }
+    }
+
+    fn wake_or_create(&mut self, key: Key, machine: Machine) {
+        let control = self.control();
+        control.serial += 1;
+        let new = Slot { serial: control.serial, machine, timer: 0, asked: None, is_stale: false };
+        let serial = control.slots.entry(key).or_insert(new).serial;
+        self.rest(Handle { key, serial }, Some(Duration::ZERO));
+    }
+
+    fn wake_controller(&mut self, handle: Handle) {
+        let Some(slot) = self.slot(handle) else { return };
+        slot.is_stale = slot.asked.is_some();
+        if !slot.is_stale {
+            self.ask_for(handle, Asked::Local, Command::Cells(Some(handle.key.1)));
+        }
+    }
+
+    /// Steps until the controller waits for something.
+    fn advance(&mut self, handle: Handle, app: Arc<Description>, is_current: bool) {
+        let (node, cell, _) = handle.key;
+        let host = &self.hosts[node as usize];
+        let view = View::new(&app, host.id, host.clock.now(self.at), is_current).with_bug(self.control().bug);
+        match self.step_controller(handle, &view) {
+            Action::Idle => self.rest(handle, None),
+            Action::Wait(time) => self.rest(handle, Some(time)),
+            Action::Read => {
+                let read = Command::Read { cell, barrier: Barrier::Linear, queries: vec![Query::Describe] };
+                self.ask_for(handle, Asked::Read, read);
+            }
+            Action::Write(write) => {
+                let report = HostReport { cell, line: app.line, action: write.action() };
+                let command = Box::new(cell::Command::Report(self.hosts[node as usize].identity.seal(&report)));
+                self.ask_for(handle, Asked::Write { write, app, is_current }, Command::Submit { cell, command });
+            }
+            Action::Run(()) => self.advance(handle, app, is_current),
+            _ => unreachable!("the simulator executes every action"),
+        }
+    }
+
+    /// Without a time the controller is dropped, as in the daemon.
+    fn rest(&mut self, handle: Handle, time: Option<Duration>) {
+        let Some(slot) = self.slot(handle) else { return };
+        slot.is_stale |= time == Some(Duration::ZERO);
+        slot.timer += 1;
+        let timer = slot.timer;
+        match slot.is_stale.then_some(Duration::ZERO).or(time) {
+            Some(time) => self.control_later(handle.key.0, time, Step::Timer(handle, timer)),
+            None => drop(self.control().slots.remove(&handle.key)),
+        }
+    }
+
+    fn ask_for(&mut self, handle: Handle, asked: Asked, command: Command) {
+        let Some(slot) = self.slot(handle) else { return };
+        slot.asked = Some(asked);
+        self.ask(handle.key.0, Waiting::Control(handle), None, command, ASK_MAX);
+    }
+
+    /// Timers have a resolution of 1 ms, as in the daemon.
+    fn control_later(&mut self, node: u32, after: Duration, step: Step) {
+        let at = self.at + (bocage_protocol::time::millis(after) + 1) * super::MILLI;
+        self.queue.push(at, node, Event::Control(Box::new(step)));
+    }
+
+    fn control(&mut self) -> &mut Control {
+        self.control.as_mut().expect("only a run with controllers has their events")
+    }
+
+    fn slot(&mut self, handle: Handle) -> Option<&mut Slot> {
+        self.control().slots.get_mut(&handle.key).filter(|slot| slot.serial == handle.serial)
+    }
+}

@@ -1,0 +1,181 @@
+//! The controllers' facts, and simulated jobs, release commands, CA and webhook.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use bocage_protocol::{
+    app::{
+        Action, Controller as _, View,
+        certificates::{self, Certificate, Certificates, Issuer, Outcome, SealedKey, Source, Stage, Task},
+        cron::{self, Cron, Tick},
+        release_command::ReleaseCommand,
+        webhook::{Cursor, Delivery, Webhook},
+    },
+    cell::{Answer, Barrier, Query},
+    codec,
+    command::{Command, Reply},
+    id::InstanceId,
+    placement::{Job, Policy},
+    refusal::Refusal,
+    time::Timestamp,
+};
+
+use super::{ASK_MAX, Handle, Step};
+use crate::{
+    check::controllers::HOSTNAME,
+    report::Property,
+    world::{Waiting, World},
+};
+
+const TICK_MS: u64 = 10_000;
+const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(90);
+const TASK_MS_MAX: u64 = 4_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Concern {
+    Cron,
+    Certificates,
+    Webhook,
+    /// Of this instance.
+    Command(u64),
+}
+
+pub(super) enum Machine {
+    Cron(Cron),
+    Certificates(Issuer),
+    /// With the delivery whose events are being read.
+    Webhook(Webhook, Option<Delivery>),
+    /// With its instance and release.
+    Command(ReleaseCommand, InstanceId, u64),
+}
+
+#[derive(Debug)]
+pub(in crate::world) enum Ended {
+    Job(Tick),
+    Order(Outcome),
+    Delivery(Option<Cursor>),
+    Command,
+}
+
+impl Machine {
+    pub(super) fn of_every_app() -> [(Concern, Self); 3] {
+        [
+            (Concern::Cron, Self::Cron(Cron::default())),
+            (Concern::Certificates, Self::Certificates(Issuer::default())),
+            (Concern::Webhook, Self::Webhook(Webhook::default(), None)),
+        ]
+    }
+}
+
+pub(in crate::world) fn equip(policy: &mut Policy) {
+    policy.webhook = Some("https://hook.test/".into());
+    policy.cron.push(Job {
+        name: "job".into(),
+        schedule: "*/10 * * * * *".into(),
+        timezone: None,
+        timeout: Duration::from_millis(TASK_MS_MAX),
+        path: Some("/".into()),
+        method: None,
+        command: Vec::new(),
+        service: None,
+    });
+}
+
+impl World {
+    /// One step. A task has been started when it returns.
+    pub(super) fn step_controller(&mut self, handle: Handle, view: &View<'_>) -> Action<()> {
+        let node = handle.key.0;
+        let orderer = Certificates::of(view.app).order.and_then(|order| self.numbers.get(&order.by));
+        let reaches_orderer = orderer.is_some_and(|peer| self.hosts[node as usize].peers.contains(peer));
+        let Some(slot) = self.slot(handle) else { return Action::Idle };
+        match &mut slot.machine {
+            Machine::Cron(cron) => {
+                let facts = cron::Facts::new(|_, time| Some(Timestamp((time.0 / TICK_MS + 1) * TICK_MS)), Some(0));
+                cron.step(view, &facts).map(|tick| {
+                    let found = self.control().check.tick(view.app, tick.time);
+                    self.note(Property::Always, Some(node), found);
+                    self.start_task(handle, "cron_runs", Ended::Job(tick));
+                })
+            }
+            Machine::Certificates(issuer) => {
+                let facts = certificates::Facts::new(vec![HOSTNAME.into()], Vec::new(), reaches_orderer);
+                issuer.step(view, &facts).map(|task| self.ask_ca(handle, view, task))
+            }
+            Machine::Webhook(webhook, reading) => {
+                webhook.step(view, &()).map(|delivery| reading.insert(delivery).after()).map(|after| {
+                    let queries = vec![Query::Events(after)];
+                    let read = Command::Read { cell: view.app.cell, barrier: Barrier::AtLeast(0), queries };
+                    self.ask(node, Waiting::Events(handle), None, read, ASK_MAX);
+                })
+            }
+            &mut Machine::Command(ref mut command, instance, release) => {
+                let action = command.step(view, &());
+                let found = match action {
+                    Action::Run(()) => self.control().check.command_starts(node, instance, view.app),
+                    Action::Idle => self.control().check.release_starts(view.app, release),
+                    _ => Ok(()),
+                };
+                self.note(Property::Always, Some(node), found);
+                action.map(|()| self.start_task(handle, "release_commands", Ended::Command))
+            }
+        }
+    }
+
+    pub(super) fn end_task(&mut self, handle: Handle, ended: Ended) {
+        let Some(slot) = self.slot(handle) else { return };
+        match (&mut slot.machine, ended) {
+            (Machine::Cron(cron), Ended::Job(tick)) => cron.finished((tick, Ok(()))),
+            (Machine::Certificates(issuer), Ended::Order(outcome)) => issuer.finished(outcome),
+            (Machine::Webhook(webhook, _), Ended::Delivery(cursor)) => webhook.finished(cursor),
+            (&mut Machine::Command(ref mut command, instance, release), Ended::Command) => {
+                command.finished(());
+                self.control().check.command_succeeds(handle.key.0, instance, release);
+            }
+            _ => unreachable!("a task ends at the controller that started it"),
+        }
+    }
+
+    pub(in crate::world) fn post_events(&mut self, handle: Handle, result: &Result<Reply, Refusal>) {
+        let Some(Machine::Webhook(_, reading)) = self.slot(handle).map(|slot| &mut slot.machine) else { return };
+        let delivery = reading.take().expect("events are read for a delivery");
+        let mut cursor = None;
+        if let Ok(Reply::Answered(answered)) = result
+            && let [Answer::Events(events)] = &answered.answers[..]
+            && let Some(batch) = delivery.batch(events)
+        {
+            let is_accepted = !self.is_unlucky();
+            let found = self.control().check.posted(handle.key.1, delivery.after(), batch, is_accepted);
+            self.note(Property::Always, Some(handle.key.0), found);
+            cursor = delivery.cursor(batch, if is_accepted { Ok(()) } else { Err("it answered 500".into()) });
+        }
+        self.start_task(handle, "webhook_posts", Ended::Delivery(cursor));
+    }
+
+    fn ask_ca(&mut self, handle: Handle, view: &View<'_>, task: Task) {
+        let now = view.now.wall;
+        let (name, outcome) = match task {
+            Task::Order(_) if self.is_unlucky() => {
+                let retry = |_| now + Duration::from_secs(5);
+                let failure = Certificates::of(view.app).failure(HOSTNAME, Stage::Ca, "it is busy", retry);
+                ("certificates_refused", Outcome::Failed { failures: [failure].into(), lost_account: None })
+            }
+            Task::Order(names) => {
+                let (pem, valid) =
+                    (SealedKey::new(codec::encode(&now), BTreeMap::new()), now..now + CERTIFICATE_LIFETIME);
+                let certificate = Certificate::new(names, pem, Source::Acme, "CA".into(), valid, view.me);
+                ("certificates_issued", Outcome::Issued(certificate))
+            }
+            _ => ("domain_proofs", Outcome::Checked(BTreeMap::new())),
+        };
+        self.start_task(handle, name, Ended::Order(outcome));
+    }
+
+    fn start_task(&mut self, handle: Handle, name: &'static str, ended: Ended) {
+        self.tally.count(name);
+        let takes = Duration::from_millis(self.control().rng.below(TASK_MS_MAX));
+        self.control_later(handle.key.0, takes, Step::Ended(handle, ended));
+    }
+
+    fn is_unlucky(&mut self) -> bool {
+        self.healed.is_none() && self.control().rng.below(4) == 0
+    }
+}

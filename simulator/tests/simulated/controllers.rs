@@ -1,0 +1,62 @@
+//! Release commands, cron, certificates and webhooks, run by the controllers that the daemon runs.
+
+use bocage_simulator::{Controllers, Report, Scenario};
+
+use crate::common::{fault, five};
+
+/// Three instances, and a second release after 20 s.
+fn scenario(faults: &str) -> Scenario {
+    let app = "[[app]]\nname = \"shop\"\nmin = 3\n[workload]\nclients = 1\nthink_ms = 5000\n";
+    let mut scenario = five(60, &format!("{app}[[fault]]\nat_s = 20\nwhat = \"redeploy\"\n{faults}"));
+    scenario.settle_s = 100;
+    scenario
+}
+
+/// Each fault every 7 s, so that they meet every phase of the 10 s between ticks.
+fn storm(what: &str, for_s: u64, nodes: u32) -> Scenario {
+    scenario(&(0..7).map(|n| fault(1 + n * 7, for_s, what, &format!("who = {{ any = {nodes} }}"))).collect::<String>())
+}
+
+fn clean(scenario: &Scenario, seed: u64) -> Report {
+    let report = Controllers::default().run(scenario, seed);
+    assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+    report
+}
+
+fn survive_storms(seeds: std::ops::Range<u64>) {
+    let mut retries = 0;
+    for seed in seeds {
+        for scenario in [storm("crash", 2, 2), storm("cut", 6, 2), storm("stall", 12, 1), storm("power", 1, 5)] {
+            retries += clean(&scenario, seed).counts.get("controller_retries").unwrap_or(&0);
+        }
+    }
+    assert!(retries > 0, "no fault reached a controller");
+}
+
+#[test]
+fn without_faults_nothing_is_done_twice() {
+    let report = clean(&scenario(""), 1);
+    assert_eq!(["release_commands", "cron_runs", "certificates_issued"].map(|name| report.counts[name]), [2, 16, 3]);
+    assert_eq!(report.trace_hash, clean(&scenario(""), 1).trace_hash);
+}
+
+#[test]
+fn the_promises_hold_under_crashes_partitions_stalls_and_power_cuts() {
+    survive_storms(1..2);
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
+fn the_promises_hold_for_many_seeds() {
+    survive_storms(2..52);
+}
+
+#[test]
+#[cfg(any(debug_assertions, feature = "planted"))]
+fn a_tick_that_fires_twice_is_caught() {
+    let (scenario, mut buggy) = (storm("crash", 2, 2), Controllers::default());
+    buggy.bug = Some(bocage_protocol::app::Bug::RepeatedTick);
+    let is_caught =
+        |seed: &u64| buggy.run(&scenario, *seed).violations.iter().any(|it| it.what.contains("fired twice"));
+    clean(&scenario, (1..13).find(is_caught).expect("a seed shows the bug"));
+}
