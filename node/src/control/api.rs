@@ -32,19 +32,19 @@ pub struct Founding {
     pub successions: Option<Vec<Endorsed<Succession>>>,
 }
 
-/// An app and where it lives.
+/// An app and its hostnames.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct App {
-    /// Its name.
+    /// The app's name.
     pub app: String,
-    /// Its cell 0.
+    /// The id of the app's first cell.
     pub cell: String,
-    /// The hosts that it answers for.
+    /// The hostnames that it serves.
     pub hosts: Vec<String>,
-    /// Domains of its manifest that are another tenant's.
+    /// Domains in its manifest that another tenant holds.
     #[serde(default)]
     pub taken: Vec<String>,
-    /// A later cell of the same name answers in its place.
+    /// A newer cell with the same app name serves its hostnames.
     #[serde(default)]
     pub shadowed: bool,
     /// With `health=true`, if one of its voters answered.
@@ -52,32 +52,32 @@ pub struct App {
     pub summary: Option<AppSummary>,
 }
 
-/// An app that was deployed.
+/// The result of an app's first deploy.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Deployed {
-    /// Its name.
+    /// The app's name.
     pub app: String,
-    /// Its cell 0.
+    /// The id of the app's first cell.
     pub cell: String,
     /// The release's number.
     pub release: u64,
-    /// Its self-certifying host.
+    /// The app's self-certifying hostname, `APP.TENANT.ZONE`.
     pub host: String,
 }
 
-/// What a cell says of itself.
+/// The status of an app's Raft group.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Cell {
-    /// Its id.
+    /// The cell's id.
     pub cell: String,
-    /// Raised only by recovery after lost majority.
+    /// The recovery epoch, which increases with each recovery from quorum loss.
     pub line: u64,
-    /// Fences all instances at once.
+    /// A counter that fences all instances when it increases.
     pub writer: u64,
-    /// The version of the rules by which it changes its state.
+    /// The state machine version.
     #[serde(default)]
     pub rules: u32,
-    /// What its voters survive as things are: `nothing`, `operator`, `site` or `jurisdiction`.
+    /// The current fault tolerance level: `nothing`, `operator`, `site` or `jurisdiction`.
     pub grade: String,
     /// The leader's node.
     pub leader: Option<String>,
@@ -88,24 +88,24 @@ pub struct Cell {
 /// A member of a cell.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Replica {
-    /// Its node.
+    /// The node's id.
     pub node_id: String,
-    /// What its operator is called.
+    /// The operator's name.
     pub operator: String,
-    /// The law it answers to.
+    /// The node's jurisdiction, as an ISO 3166-1 code.
     pub jurisdiction: String,
-    /// The place that fails together.
+    /// The node's site: a location that can fail as a unit.
     pub site: String,
     /// `voter` or `learner`.
     pub role: String,
-    /// How far its log is known to reach. None: its node is lost, as the leader sees it.
+    /// The highest log index that it is known to hold. Null if the leader considers its node lost.
     pub applied: Option<u64>,
-    /// Why it was placed there.
+    /// Why placement chose this node.
     pub why: String,
-    /// The current release has no place for it under that law: it stays until it has a successor.
+    /// The current release does not allow this jurisdiction. It stays here until it has a replacement.
     #[serde(default)]
     pub misplaced: bool,
-    /// Whether its node responds. Older nodes do not say.
+    /// Whether its node responds. Older nodes do not report this.
     #[serde(default)]
     pub reachable: Option<bool>,
 }
@@ -113,30 +113,30 @@ pub struct Replica {
 /// A running copy of an app.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Instance {
-    /// Its number.
+    /// The instance's number within the app.
     pub number: u64,
-    /// Its node.
+    /// The node's id.
     pub node_id: String,
-    /// What its operator is called.
+    /// The operator's name.
     pub operator: String,
-    /// The law it answers to.
+    /// The node's jurisdiction, as an ISO 3166-1 code.
     pub jurisdiction: String,
-    /// The place that fails together.
+    /// The node's site: a location that can fail as a unit.
     pub site: String,
     /// `starting`, `running`, `parked`, `stopping`, `failed` or `unreachable`.
     pub state: String,
-    /// The release that it serves, where its host says so: an earlier one while the current one starts, or if that does not.
+    /// The release that it serves, if reported. This is an earlier one while the current one starts or fails to.
     pub release: Option<u64>,
     /// Why it failed, or why it does not serve the current release.
     pub reason: Option<String>,
-    /// Fences a stale holder.
+    /// The lease's generation, which fences earlier holders.
     pub generation: u64,
-    /// Why it was placed there.
+    /// Why placement chose this node.
     pub why: String,
-    /// The current release has no place for it under that law: it stays until it has a successor.
+    /// The current release does not allow this jurisdiction. It stays here until it has a replacement.
     #[serde(default)]
     pub misplaced: bool,
-    /// It stands under a law that the app calls away, and does not count towards `scale_min`.
+    /// It runs in a `place.away` jurisdiction, and does not count towards `scale_min`.
     #[serde(default)]
     pub away: bool,
 }
@@ -144,25 +144,25 @@ pub struct Instance {
 /// A retained release.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Release {
-    /// From 1 up.
+    /// The release's number, starting at 1.
     pub number: u64,
-    /// It is the current one.
+    /// Whether this is the current release.
     pub current: bool,
-    /// Hash of what runs.
+    /// The hash of its component or blob tree.
     pub content: String,
-    /// Milliseconds since the Unix epoch.
+    /// When it was deployed, in milliseconds since the Unix epoch.
     pub deployed_ms: u64,
-    /// The number that this rollback made current again.
+    /// For a rollback, the number of the release that it restored.
     pub rolled_back_to: Option<u64>,
-    /// Its `home` or `away` is not that of the current one: a rollback to it moves the app.
+    /// Its jurisdictions or requirements differ from the current release's, so a rollback to it can move the app.
     #[serde(default)]
     pub elsewhere: bool,
 }
 
-/// All about one app.
+/// An app's full status.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct AppStatus {
-    /// Its name.
+    /// The app's name.
     pub app: String,
     /// Its cells; number 0 first.
     pub cells: Vec<Cell>,
@@ -172,11 +172,11 @@ pub struct AppStatus {
     pub releases: Vec<Release>,
     /// Names of its secrets.
     pub secrets: Vec<String>,
-    /// So many instances are to run at home.
+    /// The minimum number of instances in its home jurisdictions.
     pub scale_min: u32,
-    /// At most so many.
+    /// The maximum number of instances, including remote ones.
     pub scale_max: u32,
-    /// When the tenant ended it.
+    /// When the tenant deleted it, in milliseconds since the Unix epoch.
     pub removed_ms: Option<u64>,
     /// `component`, `site`, `container` or `bucket`.
     #[serde(default)]
@@ -187,7 +187,7 @@ pub struct AppStatus {
     /// Why the current release's containers last failed to start, with their last log lines.
     #[serde(default)]
     pub last_failure: Option<String>,
-    /// Hosters that have asked for the app to be moved, each with its reason.
+    /// Operators that have asked for the app to be moved, each with its reason.
     #[serde(default)]
     pub evictions: Vec<String>,
     /// Absent if some of the app's voters are too old to scale on load.
@@ -209,12 +209,12 @@ pub struct AppStatus {
     pub webhook_error: Option<String>,
 }
 
-/// What the autoscaler sees and wants.
+/// The autoscaler's measurements and target.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Scaling {
-    /// Requests in flight on all instances, as last reported. Hosts do not report small changes.
+    /// Requests in flight on all instances, as last reported. Nodes do not report small changes.
     pub concurrency: u64,
-    /// Per instance.
+    /// The target for requests in flight per instance.
     pub target_concurrency: u32,
     /// Home instances that this load needs, whatever the limits.
     pub needed: u32,
@@ -236,18 +236,18 @@ pub struct CronJob {
     pub result: Option<String>,
 }
 
-/// A plan.
+/// A preview of an app's placement and price.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Plan {
-    /// What its voters survive.
+    /// The fault tolerance level: `nothing`, `operator`, `site` or `jurisdiction`.
     pub grade: String,
-    /// In millionths of the currency's minor unit an hour.
+    /// The price per hour, in millionths of the currency's minor unit.
     pub price_per_hour_micro: u64,
     /// Replicas and instances.
     pub placed: Vec<Placed>,
     /// Nodes left out, and why.
     pub rejected: Vec<Rejected>,
-    /// Of the prices.
+    /// The currency of the prices, as an ISO 4217 code.
     #[serde(default)]
     pub currency: Option<String>,
     /// The part of the price for each instance.
@@ -260,124 +260,124 @@ pub struct Plan {
 pub struct Placed {
     /// `voter`, `learner` or `instance`.
     pub role: String,
-    /// Its node.
+    /// The node's id.
     pub node_id: String,
-    /// What its operator is called.
+    /// The operator's name.
     pub operator: String,
-    /// The law it answers to.
+    /// The node's jurisdiction, as an ISO 3166-1 code.
     pub jurisdiction: String,
-    /// The place that fails together.
+    /// The node's site: a location that can fail as a unit.
     pub site: String,
-    /// Why there.
+    /// Why placement chose this node.
     pub why: String,
 }
 
 /// A node left out of a plan.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Rejected {
-    /// Which.
+    /// The node's id.
     pub node_id: String,
-    /// Why.
+    /// Why placement rejected this node.
     pub why: String,
 }
 
-/// What a node knows of keys.
+/// The state of a node's certificate, and the key statements that it holds.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Trust {
-    /// How often its operator has changed its key.
+    /// The number of times that its operator has rotated its key.
     pub serial: u64,
-    /// When its certificate ends.
+    /// When its certificate expires, in milliseconds since the Unix epoch.
     pub certificate_expires_ms: u64,
-    /// Why its certificate counts no more, though it is in time.
+    /// Why its certificate is invalid although it has not expired.
     pub void: Option<String>,
-    /// Where another process says it is that runs with this node's key.
+    /// The addresses announced by another process that runs with this node's key.
     pub double: Option<Vec<String>>,
-    /// Nodes that contradicted themselves.
+    /// Nodes that signed conflicting records.
     pub contradicted: Vec<Contradicted>,
-    /// Words about keys known: successions, rulings, contradictions.
+    /// The number of known key histories, revocations and equivocation proofs.
     pub words: usize,
 }
 
-/// A node that contradicted itself: two signed statements of one version.
+/// A node that equivocated: it signed two different records with the same version.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Contradicted {
-    /// Which.
+    /// The node's id.
     pub node_id: String,
-    /// What its operator is called, if it is known here.
+    /// The operator's name, if known.
     pub operator: Option<String>,
-    /// Of the two statements: what its operator names to explain it.
+    /// The version of the two records, which the operator names to resolve the equivocation.
     pub version: u64,
-    /// It gets no new votes and leases; else its operator has explained it.
+    /// The node gets no new votes or leases. False once its operator has resolved the equivocation.
     pub barred: bool,
 }
 
-/// How a party came to its current key.
+/// The key history of an operator or tenant.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Lineage {
-    /// How often it was changed.
+    /// The number of key rotations.
     pub serial: u64,
-    /// Genesis and successions: CBOR in base64.
+    /// The CBOR of the genesis and the rotations, in base64.
     pub lineage: String,
 }
 
-/// What an operator has ruled about its node.
+/// An operator's revocation statement for one of its nodes.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Ruling {
-    /// Certificates of a lower serial are void; the highest number: all, for ever.
+    /// Certificates with a lower serial are revoked. The maximum value revokes the node permanently.
     pub below: u64,
-    /// Contradictions up to this version are explained.
+    /// Equivocations up to this version are resolved.
     pub resolved: u64,
 }
 
-/// A node, by itself.
+/// The status of the answering node.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Node {
-    /// Its id.
+    /// The node's id.
     pub node_id: String,
-    /// What its operator is called.
+    /// The operator's name.
     pub operator: String,
     /// The operator's id.
     pub operator_id: String,
-    /// The law it answers to.
+    /// The node's jurisdiction, as an ISO 3166-1 code.
     pub jurisdiction: String,
-    /// The place that fails together.
+    /// The node's site: a location that can fail as a unit.
     pub site: String,
-    /// What it offers; none: nothing.
+    /// Null if it offers no capacity.
     pub offer: Option<Offer>,
-    /// Peers with a link now.
+    /// Connected peers.
     pub peers: Vec<Peer>,
     /// Nodes of its jurisdiction that are present and not down, this one included.
     pub known_nodes: usize,
-    /// Records held.
+    /// The number of gossip records that it holds.
     pub records: usize,
     /// Cells with a replica here.
     pub cells: usize,
-    /// Of these, on disk only: they have slept for a while.
+    /// The number of those cells that are idle and unloaded from memory.
     #[serde(default)]
     pub resting: usize,
     /// Leases held here.
     pub leases: usize,
-    /// What guests here read and wrote where their apps are away.
+    /// Counts of guests' reads and writes, by how they were served.
     #[serde(default)]
     pub away: Away,
-    /// It drains, since then: milliseconds since the Unix epoch.
+    /// When its drain began, in milliseconds since the Unix epoch.
     #[serde(default)]
     pub draining_since_ms: Option<u64>,
-    /// Where it says that other nodes reach it, best first.
+    /// The addresses that it announces, in order of preference.
     #[serde(default)]
     pub addresses: Vec<String>,
     /// Why its disk failed.
     pub disk_fault: Option<String>,
-    /// Its clock less its peers' median.
+    /// Its clock minus the median of its peers' clocks.
     pub clock_off_ms: i64,
-    /// What it knows of keys: its own, and those that count no more.
+    /// The state of its certificate, and the key statements that it holds.
     #[serde(default)]
     pub keys: Trust,
-    /// Suffix of self-certifying hosts.
+    /// The DNS suffix of app hostnames.
     pub zone: String,
-    /// Which mesh.
+    /// The mesh's id.
     pub mesh: String,
-    /// Where HTTP for apps comes in: `host:port`, as the node listens.
+    /// The address of its HTTP listener for apps, as `host:port`.
     pub edge: Option<String>,
     /// The port on which visitors reach its HTTPS listener.
     pub https_port: Option<u16>,
@@ -385,58 +385,58 @@ pub struct Node {
     pub rules: Option<u32>,
 }
 
-/// How guests' reads and writes went where their apps are away, since the node started.
+/// Counts of guests' reads and writes since the node started, by how they were served.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Away {
-    /// Reads that a copy here answered, no older than their app allows.
+    /// Reads served by a local read replica within the app's `max_staleness`.
     pub copy: u64,
-    /// Reads that a copy here answered in a cut, older than that: with their age.
+    /// Reads served by a local read replica during a partition, beyond `max_staleness`.
     pub stale_copy: u64,
-    /// Reads that home answered, those of instances at home among them.
+    /// Reads served in the app's home, including those of home instances.
     pub home: u64,
-    /// Reads and writes refused because of a cut.
+    /// Reads and writes rejected because of a partition.
     pub refused: u64,
 }
 
-/// What a node offers.
+/// A node's offered capacity and prices.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Offer {
-    /// Thousandths of a core in all.
+    /// Thousandths of a core offered.
     pub cpu_millis: u64,
     /// Thousandths of a core in use.
     pub cpu_millis_used: u64,
-    /// Bytes of memory in all.
+    /// Bytes of memory offered.
     pub memory_bytes: u64,
     /// Bytes of memory in use.
     pub memory_bytes_used: u64,
-    /// Bytes of disk in all.
+    /// Bytes of disk offered.
     pub disk_bytes: u64,
     /// Bytes of disk in use.
     pub disk_bytes_used: u64,
-    /// Of the prices.
+    /// The currency of the prices, as an ISO 4217 code.
     pub currency: String,
-    /// For a core and hour, in millionths of the minor unit.
+    /// The hourly price of a core, in millionths of the currency's minor unit.
     pub cpu_core_hour_micro: u64,
-    /// For a GiB of memory and hour, in millionths of the minor unit.
+    /// The hourly price of a GiB of memory, in millionths of the currency's minor unit.
     pub memory_gib_hour_micro: u64,
-    /// For a GiB of disk and hour, in millionths of the minor unit.
+    /// The hourly price of a GiB of disk, in millionths of the currency's minor unit.
     pub disk_gib_hour_micro: u64,
 }
 
-/// A peer with a link.
+/// A connected peer.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Peer {
-    /// Who.
+    /// The peer's node id.
     pub node_id: String,
-    /// What its operator is called.
+    /// The operator's name.
     pub operator: String,
-    /// The law it answers to.
+    /// The node's jurisdiction, as an ISO 3166-1 code.
     pub jurisdiction: String,
-    /// The place that fails together.
+    /// The node's site: a location that can fail as a unit.
     pub site: String,
-    /// Of the link; 0: not measured yet.
+    /// The round-trip time in microseconds, or 0 if it has not been measured yet.
     pub round_trip_us: u64,
-    /// The wire version of the link; lower than this node's newest: the peer was not upgraded yet.
+    /// The link's wire version: the newest that both ends support.
     pub wire: u16,
 }
 
@@ -447,7 +447,7 @@ pub struct Applied {
     pub index: u64,
     /// `released`, `written`, `conflict` or `done`.
     pub outcome: String,
-    /// Of `released`: its number. Of `written` and `conflict`: the key's version.
+    /// The release's number for `released`, and the key's version for `written` and `conflict`.
     pub number: u64,
 }
 
@@ -460,7 +460,7 @@ pub struct Value {
     pub version: u64,
 }
 
-/// Keys in order.
+/// A page of a store's keys, in order.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Keys {
     /// The keys.
@@ -478,20 +478,20 @@ pub struct Sealed {
     pub holders: Vec<String>,
 }
 
-/// A problem, RFC 9457.
+/// An error, in the format of RFC 9457.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Problem {
     /// Names the kind of problem.
     pub r#type: String,
-    /// In two words.
+    /// A short summary.
     pub title: String,
     /// HTTP status.
     pub status: u16,
-    /// What, why, and what to do.
+    /// The cause, for people. The wording may change.
     pub detail: String,
-    /// For programs.
+    /// A stable error code, for programs.
     pub code: String,
-    /// `definite`: it did not and will not happen. `indefinite`: it may have.
+    /// `definite` if the operation was not applied and never will be, `indefinite` if it may take effect.
     pub certainty: String,
 }
 

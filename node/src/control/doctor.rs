@@ -20,80 +20,80 @@ const EXPIRES_SOON: Duration = Duration::from_hours(30 * 24);
 /// Less free disk than this is worth a word: the store and a component or two need it.
 const DISK_LOW_BYTES: u64 = 1 << 30;
 
-/// How a node is.
+/// A diagnosis of the answering node.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Health {
-    /// This node.
+    /// The node's id.
     pub node_id: String,
     /// Whether others can dial it: `announced`, `tested`, `closed`, `unknown` or `local`.
     pub openness: String,
-    /// What its NAT does: `none`, `steady` (holes can be punched), `shifting` (they cannot) or `unknown`.
+    /// Its NAT: `none`, `steady` (hole punching works), `shifting` (it does not) or `unknown`.
     pub nat: String,
-    /// Where it says that it is, best first.
+    /// The addresses that it announces, in order of preference.
     pub announced: Vec<String>,
-    /// Where peers see it.
+    /// Its addresses as peers observe them.
     pub seen: Vec<String>,
     /// Nodes that relay for it.
     pub relays: Vec<String>,
-    /// What it carries for others; nothing: it does not relay.
+    /// Null if it is not a relay.
     pub relaying: Option<Relaying>,
-    /// Its clock less its peers' median, in milliseconds.
+    /// Its clock minus the median of its peers' clocks, in milliseconds.
     pub clock_off_ms: i64,
-    /// When its certificate ends, in milliseconds since the Unix epoch.
+    /// When its certificate expires, in milliseconds since the Unix epoch.
     pub certificate_expires_ms: u64,
-    /// Free where its folder is; nothing: the system does not say.
+    /// Free space in its data directory. Null if unknown.
     pub disk_free_bytes: Option<u64>,
     /// What the container runner provides. Null if none is configured.
     #[serde(default)]
     pub runner: Option<String>,
-    /// Peers, linked or wanted.
+    /// Peers that it is connected to or needs to reach.
     pub peers: Vec<Reached>,
-    /// What is wrong or could be better, the worst first.
+    /// Problems and warnings, the most serious first.
     pub findings: Vec<Finding>,
 }
 
-/// What a relay carries for others.
+/// The traffic that a node relays for others.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Relaying {
-    /// Circuits now.
+    /// The number of open circuits.
     pub circuits: i64,
-    /// Bytes since the node started.
+    /// Bytes relayed since the node started.
     pub bytes: u64,
 }
 
 /// How one peer is reached.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Reached {
-    /// Who.
+    /// The peer's node id.
     pub node_id: String,
-    /// What its operator is called; nothing: it never introduced itself.
+    /// The operator's name. Null if the peer has not completed a handshake.
     pub operator: Option<String>,
-    /// The law it answers to.
+    /// The node's jurisdiction, as an ISO 3166-1 code.
     pub jurisdiction: Option<String>,
-    /// The place that fails together.
+    /// The node's site: a location that can fail as a unit.
     pub site: Option<String>,
     /// `quic`, `tcp`, `relay` or `none`.
     pub path: String,
     /// The node that carries the link, if it is relayed.
     pub relay: Option<String>,
-    /// Measured, in microseconds.
+    /// The measured round-trip time, in microseconds.
     pub round_trip_us: Option<u64>,
-    /// Its clock less this node's, in milliseconds.
+    /// Its clock minus this node's, in milliseconds.
     pub clock_off_ms: Option<i64>,
-    /// Why it is not reached better.
+    /// Why no better path is in use.
     pub why: Option<String>,
-    /// What to do about it.
+    /// The suggested fix.
     pub advice: Option<String>,
 }
 
-/// Something that is wrong or could be better.
+/// A problem or a warning.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Finding {
-    /// It keeps the node from its work.
+    /// True for a problem that keeps the node from working, false for a warning.
     pub wrong: bool,
-    /// What.
+    /// A description, for people.
     pub what: String,
-    /// What to do.
+    /// The suggested fix.
     pub advice: String,
 }
 

@@ -23,7 +23,7 @@ pub const LEFT: &str = "left.json";
 /// Cells that a leaving node says it was in; of more, the first.
 const CELLS_MAX: usize = 16_384;
 
-/// How far a drain is.
+/// The progress of a drain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Drain {
     /// `not`, `draining`, `empty`, `spared`, `refused` or `as-crash`.
@@ -32,79 +32,79 @@ pub struct Drain {
     pub may_stop: bool,
     /// When it began, in milliseconds since the Unix epoch.
     pub since_ms: Option<u64>,
-    /// Until when others have time to take over.
+    /// The deadline for other nodes to take over, in milliseconds since the Unix epoch.
     pub deadline_ms: Option<u64>,
-    /// What is still here.
+    /// Cells that still have a replica or instance here.
     pub held: Vec<Held>,
 }
 
-/// What a draining node still holds of a cell.
+/// A draining node's remaining part in a cell.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Held {
-    /// Which cell.
+    /// The cell's id.
     pub cell: String,
-    /// Its app.
+    /// The app's name.
     pub app: String,
-    /// `voter`, `learner`, `past`: a member no more that has not heard of it; none.
+    /// `voter`, `learner`, or `past` for a removed member that has not been notified. Null without a replica.
     pub replica: Option<String>,
-    /// It is led here.
+    /// This node is the cell's leader.
     pub leads: bool,
     /// Instances that run here.
     pub instances: usize,
-    /// The rules in force: before 3 nothing is replaced because of a drain.
+    /// The state machine version. Below version 3, a drain replaces nothing.
     pub rules: u32,
-    /// Without this node it would survive one more loss, and be served.
+    /// Without this node, the app would still be served and would survive one more failure.
     pub survives: bool,
 }
 
-/// An order to empty a node.
+/// A request to drain a node.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewDrain {
-    /// So long others have to take over.
+    /// The time that other nodes have to take over.
     pub within_ms: u64,
-    /// Past that the node may be stopped with whatever it holds.
+    /// Allow the node to stop after the deadline, even if that puts an app at risk.
     #[serde(default)]
     pub as_crash: bool,
 }
 
-/// That a node has left, kept in its folder as `left.json`.
+/// The record of a node's departure, stored as `left.json` in its data directory.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Left {
-    /// Which node.
+    /// The node's id.
     pub node_id: String,
-    /// When, in milliseconds since the Unix epoch.
+    /// When it left, in milliseconds since the Unix epoch.
     pub left_ms: u64,
-    /// How the drain had ended.
+    /// The drain's final stage.
     pub stage: String,
-    /// Who holds what it held.
+    /// Its successors in each cell.
     pub handed_over: Vec<HandedOver>,
 }
 
-/// What a cell said when the node had left it: read from its leader, who asked a majority whether it still leads.
+/// A cell's members after the node left it, from a linearizable read.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct HandedOver {
-    /// Which cell.
+    /// The cell's id.
     pub cell: String,
-    /// Its app.
+    /// The app's name.
     pub app: Option<String>,
-    /// Its line.
+    /// The recovery epoch.
     pub line: u64,
-    /// The index as of which it was read.
+    /// The log index of the read.
     pub applied: u64,
     /// Nodes with a vote.
     pub voters: Vec<String>,
     /// Nodes with an instance.
     pub instances: Vec<String>,
-    /// Why it could not be read, or that it still names the node.
+    /// Set if the cell could not be read or still lists the node.
     pub problem: Option<String>,
 }
 
-/// Which cells the node was in, as whoever watched the drain saw.
+/// A request to leave the mesh.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Leave {
-    /// Their ids.
+    /// The ids of the cells that the node held during its drain.
     pub cells: Vec<String>,
 }
 

@@ -22,12 +22,12 @@ use utoipa::ToSchema;
 use super::routes::{DEPLOY_MAX, Known, No, Said, Shared, ask, describe, no, read, unexpected};
 use crate::content::Contents;
 
-/// A capture, held by the cell's leader for 30 s after it was last read.
+/// An export snapshot, which the cell's leader holds for 30 s after the last read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Captured {
-    /// The hash of its bytes, by which they are read.
+    /// The snapshot's hash, which identifies it in reads.
     pub content: String,
-    /// How many.
+    /// The snapshot's size.
     pub size_bytes: u64,
 }
 

@@ -26,109 +26,109 @@ use super::{
 /// A survey comes first, then what it is about is made durable.
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
 
-/// What is left of an app, as those that could be asked say.
+/// An assessment of an app's quorum loss, from the nodes that answered.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Survey {
-    /// In which mesh.
+    /// The mesh's id.
     pub mesh: String,
-    /// Which cell.
+    /// The cell's id.
     pub cell: String,
     /// The app's name.
     pub app: String,
-    /// The highest line that anybody holds.
+    /// The highest recovery epoch found.
     pub line: u64,
-    /// Voters of that line.
+    /// The number of voters in that epoch.
     pub voters: usize,
-    /// How many of them answered. More than half: nothing is lost.
+    /// The number of those voters that answered.
     pub voters_there: usize,
-    /// Nothing is lost.
+    /// A quorum answered, so no recovery is needed.
     pub majority: bool,
-    /// Who holds something, best first: a recovery goes on from the first.
+    /// Surviving replicas, best first. A recovery starts from the first.
     pub survivors: Vec<Survivor>,
-    /// Members from which nothing is to be had.
+    /// Members that did not answer or have no usable replica.
     pub missing: Vec<Missing>,
-    /// Jurisdictions where the app is at home from which nobody answers: a recovery would be a fork.
+    /// Home jurisdictions in which no node answered. If there are any, a recovery risks a split brain.
     pub cut_off: Vec<String>,
     /// What a recovery would lose at worst.
     pub loss: Loss,
-    /// Operators that must sign beside the tenant, so many of them.
+    /// The operators that can approve a recovery.
     pub operators: Vec<String>,
-    /// How many.
+    /// The number of those operators that must sign, in addition to the tenant.
     pub threshold: u32,
-    /// What is kept of lines that have ended.
+    /// Retained state of earlier recovery epochs.
     pub kept: Vec<Kept>,
-    /// When it was found, in milliseconds since the Unix epoch.
+    /// The time of the assessment, in milliseconds since the Unix epoch.
     pub at_ms: u64,
 }
 
-/// Somebody who holds something of an app.
+/// A surviving replica.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Survivor {
-    /// On which node.
+    /// The node's id.
     pub node_id: String,
-    /// Its replica.
+    /// The replica's id.
     pub replica: u64,
     /// `voter` or `learner`.
     pub role: String,
-    /// Its line.
+    /// Its recovery epoch.
     pub line: u64,
-    /// Of its newest entry.
+    /// The Raft term of its newest entry.
     pub term: u64,
-    /// Of its newest entry.
+    /// The index of its newest entry.
     pub index: u64,
-    /// What it knows to be agreed.
+    /// The highest index that it knows to be committed.
     pub committed: u64,
-    /// The stamp of its newest entry, in milliseconds since the Unix epoch.
+    /// The time of its newest entry, in milliseconds since the Unix epoch.
     pub newest_ms: u64,
-    /// How long ago it last was one of a majority; `null`: not since it started.
+    /// The time since it was last part of a quorum. Null if it has not been since it started.
     pub alone_for_ms: Option<u64>,
-    /// Why nothing can go on from it.
+    /// Why a recovery cannot start from it.
     pub stopped: Option<String>,
 }
 
-/// A member from which nothing is to be had.
+/// A member that did not answer or has no usable replica.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Missing {
-    /// On which node.
+    /// The node's id.
     pub node_id: String,
-    /// The law it answers to.
+    /// The node's jurisdiction, as an ISO 3166-1 code.
     pub jurisdiction: String,
     /// `voter` or `learner`.
     pub role: String,
-    /// It answered, and why that is of no use; `null`: it did not answer.
+    /// Why its replica is unusable. Null if it did not answer.
     pub why: Option<String>,
 }
 
 /// What a recovery would lose at worst.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Loss {
-    /// Entries that somebody has heard of and the first survivor lacks. There may be more of which nobody heard.
+    /// The number of entries that are known to exist and that the first survivor lacks. There may be more.
     pub entries_known: u64,
-    /// Whatever was acknowledged in so many milliseconds before now may be lost; `null`: since its newest entry.
+    /// Writes acknowledged within this time before now may be lost. If null, any write after `newest_ms` may be.
     pub window_ms: Option<u64>,
-    /// The stamp of the newest entry that is not lost.
+    /// The time of the newest surviving entry, in milliseconds since the Unix epoch.
     pub newest_ms: u64,
 }
 
-/// What is kept of a line that has ended.
+/// Retained state of an earlier recovery epoch.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Kept {
-    /// Where.
+    /// The id of the node that holds it.
     pub node_id: String,
-    /// Which line.
+    /// The recovery epoch.
     pub line: u64,
-    /// Up to which index.
+    /// The index of its newest entry.
     pub index: u64,
-    /// The stamp of its newest entry.
+    /// The time of its newest entry, in milliseconds since the Unix epoch.
     pub newest_ms: u64,
-    /// As which cell it is read: captures and components are those of this one.
+    /// The cell id under which its export snapshots and components are read.
     pub cell: String,
 }
 
-/// An app that goes on.
+/// The result of a recovery.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Recovered {
-    /// The line that has begun.
+    /// The new recovery epoch.
     pub line: u64,
 }
 

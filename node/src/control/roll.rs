@@ -17,10 +17,10 @@ use utoipa::ToSchema;
 
 use super::routes::{COMMAND_MAX, No, Said, Shared, ask, decode, no, unexpected};
 
-/// All that a node knows of its mesh's charter.
+/// One node's view of the mesh's charter, members and proposals.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Roll {
-    /// What the mesh is called; none: its founding statement is not known here, so everybody counts.
+    /// The mesh's name. Null if this node lacks the founding statement, and so treats every operator as a member.
     pub mesh_name: Option<String>,
     /// CBOR of the founding statement, in base64.
     pub founding: Option<String>,
@@ -28,14 +28,14 @@ pub struct Roll {
     pub counts: bool,
     /// The version in force.
     pub charter: Option<Charter>,
-    /// A version that was carried and is not in force yet.
+    /// A version that has passed and is not in force yet.
     pub coming: Option<Charter>,
-    /// Operators that are members, or were.
+    /// Current and former members.
     pub operators: Vec<Operator>,
     /// Short names of tenants, for `app.name.zone`.
     #[serde(default)]
     pub aliases: Vec<Alias>,
-    /// Motions, newest first.
+    /// Proposals, newest first.
     pub motions: Vec<Motion>,
     /// The attestors that the electors have appointed.
     #[serde(default)]
@@ -52,111 +52,111 @@ pub struct Attestor {
 /// A version of the charter.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Charter {
-    /// From 0 up.
+    /// The version number, starting at 0.
     pub version: u64,
-    /// In force from then on, in milliseconds since the Unix epoch.
+    /// When it takes effect, in milliseconds since the Unix epoch.
     pub from_ms: u64,
-    /// Whose majority decides.
+    /// The operators that vote on proposals.
     pub electorate: Vec<Party>,
-    /// Those of them who vote by another key than their current one. The next version mends that.
+    /// Electors whose voting key is not their current key. The next amendment updates it.
     #[serde(default)]
     pub by_other_keys: Vec<Party>,
-    /// So many ballots carry a motion.
+    /// The number of yes votes that a proposal needs.
     pub needed: usize,
-    /// Thousandths of the electorate that carry a motion.
+    /// The share of the electorate that a proposal needs, in thousandths.
     pub quorum_permille: u32,
-    /// Operators admitted in any 24 hours.
+    /// The most operators that can be admitted in any 24 hours.
     pub admissions_per_day: u32,
     /// The cap on one owner's share of the work placed in a jurisdiction, in thousandths.
     pub dominance_permille: u32,
-    /// Between the vote and the day.
+    /// The delay between an amendment passing and taking effect.
     pub notice_ms: u64,
-    /// CBOR of all of it, in base64.
+    /// The CBOR of the charter, in base64.
     pub document: String,
 }
 
 /// An operator by id and name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Party {
-    /// Its id.
+    /// The operator's id.
     pub operator_id: String,
-    /// What people call it.
+    /// The operator's name.
     pub name: String,
 }
 
-/// An operator that is a member, or was.
+/// A current or former member of the mesh.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Operator {
-    /// Its id.
+    /// The operator's id.
     pub operator_id: String,
-    /// What people call it.
+    /// The operator's name.
     pub name: String,
-    /// A member from then on.
+    /// When its membership begins, in milliseconds since the Unix epoch.
     pub since_ms: u64,
-    /// None any more from then on.
+    /// When its exclusion takes effect, in milliseconds since the Unix epoch.
     pub excluded_ms: Option<u64>,
     /// It founded the mesh.
     pub founder: bool,
-    /// It decides on motions now.
+    /// It can currently vote on proposals.
     pub elector: bool,
     /// CBOR of its genesis, in base64.
     pub genesis: String,
-    /// CBOR of the seat that a new version of the charter gives it, by its current key, in base64.
+    /// The CBOR of the seat that an amendment would give it under its current key, in base64.
     #[serde(default)]
     pub seat: String,
 }
 
-/// A tenant's short name, or one that is asked for.
+/// A tenant's short name, granted or requested.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Alias {
     /// One DNS label.
     pub name: String,
-    /// Whose.
+    /// The tenant's id.
     pub tenant_id: String,
-    /// What people call the tenant.
+    /// The tenant's display name.
     pub tenant: String,
-    /// From then on; none: it is only asked for.
+    /// When it takes effect, in milliseconds since the Unix epoch. Null until it is granted.
     pub since_ms: Option<u64>,
 }
 
-/// A motion and its ballots.
+/// A proposal and its ballots.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Motion {
-    /// Names it.
+    /// The proposal's id.
     pub id: String,
     /// `admit`, `exclude`, `amend`, `alias`, `appoint` or `dismiss`.
     pub matter: String,
-    /// Which operator it is about; of `amend` and `alias`: none.
+    /// For `admit` and `exclude`, the operator concerned.
     pub about: Option<Party>,
-    /// Why, of `exclude`; which version, of `amend`; which attestor, of `appoint` and `dismiss`.
+    /// The reason for `exclude`, the version for `amend`, or the attestor for `appoint` and `dismiss`.
     pub reason: Option<String>,
-    /// Of `alias`: which name for whom.
+    /// For `alias`, the name and its tenant.
     #[serde(default)]
     pub alias: Option<Alias>,
-    /// When it was made.
+    /// When it was proposed, in milliseconds since the Unix epoch.
     pub made_ms: u64,
-    /// Who said yes.
+    /// Electors that voted yes.
     pub yes: Vec<Party>,
-    /// Who said no.
+    /// Electors that voted no.
     pub no: Vec<Party>,
-    /// Who said nothing yet.
+    /// Electors that have not voted.
     pub silent: Vec<Party>,
-    /// So many must say yes.
+    /// The number of yes votes that it needs.
     pub needed: usize,
-    /// It was carried, and takes effect then.
+    /// When it takes effect, in milliseconds since the Unix epoch. Null until it passes.
     pub effective_ms: Option<u64>,
-    /// Of `amend`: the version that it would make. Its `from_ms` is 0.
+    /// For `amend`, the proposed charter. Its `from_ms` is 0.
     #[serde(default)]
     pub charter: Option<Charter>,
-    /// Of `amend`: another motion has made that version, so this one never takes effect, whoever says yes.
+    /// For `amend`, another proposal has created that version, so this one can never take effect.
     #[serde(default)]
     pub overtaken: bool,
-    /// Of `amend`, until it is carried: why no elector should say yes.
+    /// For a pending `amend`, why electors should reject it.
     #[serde(default)]
     pub objection: Option<String>,
-    /// What became of the newcomer's invite: `use N`, `used` or `expired`.
+    /// The state of the applicant's invite: `use N`, `used` or `expired`.
     pub invite: Option<String>,
-    /// CBOR of `Papers`, in base64: the motion and what was said to it, to carry elsewhere.
+    /// The CBOR of `Papers`, in base64: the proposal and its ballots, for submission to another node.
     pub papers: String,
 }
 
