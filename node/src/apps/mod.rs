@@ -102,6 +102,11 @@ impl Apps {
         let _ = self.changes.send(cell);
     }
 
+    /// Receives each app that may have changed. `None` stands for all of them.
+    pub(crate) fn subscribe(&self) -> broadcast::Receiver<Option<CellId>> {
+        self.changes.subscribe()
+    }
+
     /// Calls `step` for each app, again when it changes or leaves, and again after the delay that `step` returns.
     /// Calls for one app never overlap.
     pub(crate) async fn reconcile<F: Future<Output = Option<Duration>>>(&self, step: impl Fn(CellId) -> F) {
