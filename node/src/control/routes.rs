@@ -289,7 +289,7 @@ struct WhichApps {
     health: bool,
 }
 
-/// List a tenant's apps, or look up one.
+/// List a tenant's apps, or find one by name.
 #[utoipa::path(get, path = "/v1/apps", params(("tenant" = String, Query), ("app" = Option<String>, Query),
         ("health" = Option<bool>, Query)),
     responses((status = 200, body = Vec<api::App>)))]
@@ -334,7 +334,9 @@ async fn cell_status(State(control): State<Shared>, known: Known, Path(cell): Pa
     Ok(Json(AppStatus::of(&describe(&control, known, cell).await?)))
 }
 
-/// Submit a tenant's signed command to a cell. The body is the CBOR of `Signed<TenantCommand>`.
+/// Submit a tenant's signed command to an app.
+///
+/// The body is a CBOR-encoded `Signed<TenantCommand>`.
 #[utoipa::path(post, path = "/v1/cells/{cell}/commands", params(("cell" = String, Path)), request_body = Vec<u8>,
     responses((status = 200, body = api::Applied), (status = 409, body = api::Problem)))]
 async fn submit(
@@ -453,7 +455,9 @@ async fn list_keys(
     }
 }
 
-/// Get the app's encrypted secrets and the public sealing keys of its nodes. For the app's tenant.
+/// Get an app's encrypted secrets and the public encryption keys of its nodes.
+///
+/// Only the app's tenant can read them.
 #[utoipa::path(get, path = "/v1/cells/{cell}/secrets", params(("cell" = String, Path)), responses((status = 200, body = api::Sealed)))]
 async fn secrets(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<api::Sealed> {
     let description = describe(&control, known, cell).await?;
@@ -463,7 +467,9 @@ async fn secrets(State(control): State<Shared>, known: Known, Path(cell): Path<C
     Ok(Json(api::Sealed { secrets, holders: holders.collect() }))
 }
 
-/// Get the CBOR of the current `Release` with the policy in force, to amend and sign again.
+/// Get an app's current release and placement policy.
+///
+/// The response is a CBOR-encoded `Release`, which a client can edit, sign and submit.
 #[utoipa::path(get, path = "/v1/cells/{cell}/release", params(("cell" = String, Path)),
     responses((status = 200, body = Vec<u8>)))]
 async fn current_release(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Result<Bytes, No> {
@@ -474,7 +480,7 @@ async fn current_release(State(control): State<Shared>, known: Known, Path(cell)
     Ok(codec::encode(&cell::Release { app, workload, env, policy, domains }).0)
 }
 
-/// Upload content for peers to fetch by hash.
+/// Upload content that other nodes can then fetch by its hash.
 #[utoipa::path(put, path = "/v1/content/{hash}", params(("hash" = String, Path)), request_body = Vec<u8>,
     responses((status = 204), (status = 400, body = api::Problem)))]
 async fn upload(
@@ -507,7 +513,9 @@ async fn upload(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Create a cell for a signed release. The body is the CBOR of an [`api::Founding`].
+/// Create an app from a signed release.
+///
+/// The body is a CBOR-encoded `Founding`, which contains the tenant's identity and the release.
 #[utoipa::path(post, path = "/v1/apps", request_body = Vec<u8>,
     responses((status = 200, body = api::Deployed), (status = 422, body = api::Problem)))]
 async fn deploy(host: Option<Hosted>, known: Known, State(control): State<Shared>, body: Bytes) -> Said<api::Deployed> {
@@ -529,7 +537,9 @@ async fn deploy(host: Option<Hosted>, known: Known, State(control): State<Shared
     Ok(Json(api::Deployed { app: wanted.app, cell: cell.to_string(), release: 1, host }))
 }
 
-/// Preview a deploy's placement plan. The body is the CBOR of a `Policy`.
+/// Preview where a deploy would place an app.
+///
+/// The body is a CBOR-encoded `Policy`.
 #[utoipa::path(post, path = "/v1/plan", request_body = Vec<u8>, responses((status = 200, body = api::Plan)))]
 async fn plan(State(control): State<Shared>, body: Bytes) -> Said<api::Plan> {
     let policy: Policy = decode("policy", &body)?;
@@ -538,7 +548,7 @@ async fn plan(State(control): State<Shared>, body: Bytes) -> Said<api::Plan> {
     Ok(Json((*plan).into()))
 }
 
-/// What an operator offers.
+/// The resources that a node offers, and their hourly prices in millionths of the currency unit.
 #[derive(Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewOffer {
@@ -551,7 +561,9 @@ struct NewOffer {
     disk_gib_hour_micro: u64,
 }
 
-/// Set this node's offer; `null` withdraws it.
+/// Set the resources and prices that this node offers.
+///
+/// A `null` body withdraws the offer.
 #[utoipa::path(put, path = "/v1/offer", request_body = Option<NewOffer>, responses((status = 204)))]
 async fn set_offer(
     hoster: Option<Managed>,
