@@ -1,9 +1,25 @@
 //! Why a verb did not do what it was asked: what, why, and the next command.
-use std::{fmt::Write as _, process::ExitCode};
+use std::{
+    fmt::Write as _,
+    process::ExitCode,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use bocage_node::control::api::Problem;
+use serde::Serialize;
 
-use crate::say;
+use crate::{
+    mistake::{Location, Mistake},
+    say::{self, Format},
+};
+
+/// Process-wide, like the choice of colour, because some failures end the process outside any subcommand.
+static IS_JSON: AtomicBool = AtomicBool::new(false);
+
+/// Sets the format of [`Failure::report`].
+pub(crate) fn report_as(format: Format) {
+    IS_JSON.store(format == Format::Json, Ordering::Relaxed);
+}
 
 /// How a process ends; see the table in `main.rs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,12 +52,41 @@ pub(crate) struct Failure {
     /// The next command, or what else to do.
     pub(crate) next: Option<String>,
     /// Drawn instead of `what` where a person's own text is wrong: points at the line.
-    pub(crate) drawn: Option<Box<miette::Report>>,
+    pub(crate) drawn: Option<Box<Mistake>>,
+    /// The node confirmed that the last attempt changed nothing. `exit` does not show this for a timeout.
+    pub(crate) is_definite: bool,
+    /// The command's own output explains the failure, so it is reported only in JSON.
+    pub(crate) is_explained: bool,
+}
+
+/// A failure under `--output json`.
+#[derive(Serialize)]
+struct Object<'a> {
+    code: &'a str,
+    message: String,
+    next: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    location: Option<&'a Location>,
+    /// For logs, and for scripts that search stderr for `error[CODE]`.
+    rendered: String,
 }
 
 impl Failure {
     pub(crate) fn new(exit: Exit, code: &str, what: impl Into<String>) -> Self {
-        Self { exit, code: code.to_owned(), what: what.into(), next: None, drawn: None }
+        Self {
+            exit,
+            code: code.to_owned(),
+            what: what.into(),
+            next: None,
+            drawn: None,
+            is_definite: false,
+            is_explained: false,
+        }
+    }
+
+    /// For a command that has printed its result, and fails because of what the result shows.
+    pub(crate) fn explained(exit: Exit, code: &str, what: impl Into<String>) -> Self {
+        Self { is_explained: true, ..Self::new(exit, code, what) }
     }
 
     pub(crate) fn next(mut self, next: impl Into<String>) -> Self {
@@ -78,7 +123,7 @@ impl Failure {
             ),
             _ => None,
         };
-        Self { exit, code: problem.code, what: problem.detail, next, drawn: None }
+        Self { next, is_definite: problem.certainty == "definite", ..Self::new(exit, &problem.code, problem.detail) }
     }
 
     /// The last of several attempts failed for certain, but an earlier one may have been done.
@@ -87,8 +132,7 @@ impl Failure {
             return self;
         }
         let what = format!("{}; an earlier attempt was interrupted and may have been applied", self.what);
-        let next = "check before retrying: bocage status APP".to_owned();
-        Self { exit: Exit::Indefinite, code: "lost".to_owned(), what, next: Some(next), drawn: None }
+        Self::new(Exit::Indefinite, "lost", what).next("check before retrying: bocage status APP")
     }
 
     /// Whether asking again a little later may work: the answer is only "not now".
@@ -96,16 +140,79 @@ impl Failure {
         matches!(self.code.as_str(), "unreachable" | "not-leader" | "timeout" | "full" | "lost")
     }
 
-    /// Says it on stderr; gives the exit code.
+    /// Whether the request ran out of time and certainly changed nothing.
+    pub(crate) fn is_definite_timeout(&self) -> bool {
+        self.code == "timeout" && self.is_definite
+    }
+
+    /// Prints it on stderr, because stdout may already hold a result, and returns the exit code.
     pub(crate) fn report(self) -> ExitCode {
-        let mut text = String::new();
-        let written = match &self.drawn {
-            Some(drawn) => writeln!(text, "{drawn:?}"),
-            None => writeln!(text, "{}: {}", say::red(&format!("error[{}]", self.code)), self.what),
+        let exit = self.exit;
+        if IS_JSON.load(Ordering::Relaxed) {
+            say::to_stderr(&self.to_json());
+        } else if !self.is_explained {
+            say::to_stderr(&self.into_text());
+        }
+        exit.into()
+    }
+
+    /// Reports it and ends the process.
+    pub(crate) fn abort(self) -> ! {
+        let exit = self.exit;
+        self.report();
+        std::process::exit(exit as i32)
+    }
+
+    fn into_text(self) -> String {
+        let mut text = match self.drawn {
+            Some(mistake) => format!("{:?}\n", mistake.drawn()),
+            None => format!("{}: {}\n", say::red(&format!("error[{}]", self.code)), self.what),
         };
-        let written = written.and_then(|()| self.next.iter().try_for_each(|next| writeln!(text, "  next: {next}")));
-        written.expect("a String takes every line");
-        say::to_stderr(&text);
-        self.exit.into()
+        if let Some(next) = self.next {
+            writeln!(text, "  next: {next}").expect("a String takes every line");
+        }
+        text
+    }
+
+    /// One line, so that a reader finds it after any progress and warnings.
+    fn to_json(&self) -> String {
+        let uncoloured = |text: &str| anstream::adapter::strip_str(text).to_string();
+        let mistake = self.drawn.as_deref();
+        let object = Object {
+            code: &self.code,
+            message: uncoloured(mistake.map_or(&self.what, |it| &it.message)),
+            next: mistake.and_then(|it| it.help.as_deref()).or(self.next.as_deref()),
+            location: mistake.and_then(Mistake::location),
+            rendered: format!("error[{}]: {}", self.code, uncoloured(&self.what)),
+        };
+        serde_json::to_string(&object).expect("it is plain JSON") + "\n"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn the_object_is_one_line_without_colour() {
+        let line = Failure::new(Exit::Failed, "down", format!("shop is {}\nlog", say::red("down"))).to_json();
+        assert_eq!(line.lines().count(), 1);
+        let expected = json!({"code": "down", "message": "shop is down\nlog", "next": null,
+            "rendered": "error[down]: shop is down\nlog"});
+        assert_eq!(serde_json::from_str::<Value>(&line).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_definite_timeout_is_known_by_code_and_certainty() {
+        for (code, certainty, expected) in
+            [("timeout", "definite", true), ("timeout", "indefinite", false), ("unreachable", "definite", false)]
+        {
+            let problem = json!({"type": "", "title": "", "status": 504, "code": code, "certainty": certainty,
+                "detail": "any wording"});
+            let failure = Failure::of(serde_json::from_value(problem).unwrap());
+            assert_eq!(failure.after_an_open_attempt().is_definite_timeout(), expected, "{code}, {certainty}");
+        }
     }
 }

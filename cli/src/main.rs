@@ -18,6 +18,7 @@
 #![forbid(unsafe_code)]
 
 mod tree;
+mod usage;
 mod invocation;
 mod target;
 mod connection;
@@ -57,6 +58,7 @@ fn main() -> ExitCode {
     bocage_container::dispatch();
     let cli = tree::Cli::typed();
     cli.globals.color.apply();
+    failure::report_as(cli.globals.output);
     match verb::run(cli) {
         Ok(code) => code,
         Err(failure) => failure.report(),

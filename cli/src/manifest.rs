@@ -14,7 +14,7 @@ use bocage_protocol::{
 
 use crate::{
     failure::{Exit, Failure},
-    mistake::Mistake,
+    mistake::{Location, Mistake},
     project::Package,
     say,
 };
@@ -99,14 +99,7 @@ pub(crate) fn parse(name: &str, text: &str) -> Result<Manifest, Failure> {
 }
 
 pub(crate) fn parse_in_full(name: &str, text: &str) -> Result<Parsed, Failure> {
-    let parsed = Manifest::parse_in_full(text).map_err(|error| {
-        let what = format!("{name}: {error}");
-        let mut failure = Failure::new(Exit::Usage, "manifest", what);
-        if error.span.is_some() {
-            failure.drawn = Some(Box::new(drawn(name, text, error)));
-        }
-        failure
-    })?;
+    let parsed = Manifest::parse_in_full(text).map_err(|error| invalid(name, text, error))?;
     for warning in &parsed.warnings {
         say::warning(format!("{name}: {warning}"));
     }
@@ -202,10 +195,14 @@ fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
     Failure::new(exit, "unreadable", format!("cannot read {}: {error}", path.display()))
 }
 
-fn drawn(name: &str, text: &str, error: ManifestError) -> miette::Report {
+fn invalid(name: &str, text: &str, error: ManifestError) -> Failure {
+    let failure = Failure::new(Exit::Usage, "manifest", format!("{name}: {error}"));
     let ManifestError { line, column, message, help, span } = error;
-    let what = format!("line {line}, column {column}: {message}");
-    Mistake::new("manifest", name, text, what, span, help).drawn()
+    if span.is_none() {
+        return Failure { what: format!("{name}: {message}"), next: help, ..failure };
+    }
+    let at = Location { file: name.to_owned(), line, column };
+    Failure { drawn: Some(Box::new(Mistake::new("manifest", at, text, message, span, help))), ..failure }
 }
 
 #[cfg(test)]

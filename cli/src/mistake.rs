@@ -2,29 +2,45 @@
 use std::ops::Range;
 
 use miette::{Diagnostic, LabeledSpan, MietteHandlerOpts, NamedSource, SourceCode};
+use serde::Serialize;
 
 /// What is wrong, where, and what to do.
 #[derive(Debug)]
 pub(crate) struct Mistake {
     code: &'static str,
-    what: String,
-    help: Option<String>,
+    pub(crate) message: String,
+    pub(crate) help: Option<String>,
+    at: Location,
     span: Option<Range<usize>>,
     source: NamedSource<String>,
 }
 
+/// Lines and columns count from 1.
+#[derive(Debug, Serialize)]
+pub(crate) struct Location {
+    /// A path, or a flag such as `--name` whose value was checked as part of a generated manifest.
+    pub(crate) file: String,
+    pub(crate) line: usize,
+    pub(crate) column: usize,
+}
+
 impl Mistake {
-    /// In this text. `code`: the failure's; `name`: what the person calls the file; `what`: as `line 3, column 1: …`.
+    /// `code` is the failure's, and `span` indexes `text`.
     pub(crate) fn new(
         code: &'static str,
-        name: &str,
+        at: Location,
         text: &str,
-        what: String,
+        message: String,
         span: Option<Range<usize>>,
         help: Option<String>,
     ) -> Self {
-        let source = NamedSource::new(name, text.to_owned()).with_language("TOML");
-        Self { code, what, help, span, source }
+        let source = NamedSource::new(&at.file, text.to_owned()).with_language("TOML");
+        Self { code, message, help, at, span, source }
+    }
+
+    /// `None` for a flag, which has no file to open.
+    pub(crate) fn location(&self) -> Option<&Location> {
+        (!self.at.file.starts_with("--")).then_some(&self.at)
     }
 
     pub(crate) fn drawn(self) -> miette::Report {
@@ -39,7 +55,7 @@ impl Mistake {
 
 impl std::fmt::Display for Mistake {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.what)
+        write!(f, "line {}, column {}: {}", self.at.line, self.at.column, self.message)
     }
 }
 

@@ -107,11 +107,7 @@ fn leave_unless_written(written: &std::io::Result<()>) {
     match written {
         Ok(()) => {}
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => std::process::exit(0),
-        Err(error) => {
-            // If that cannot be written either, the exit code is all there is to say it with.
-            let _ = writeln!(std::io::stderr(), "error: cannot write the output: {error}");
-            std::process::exit(crate::failure::Exit::Failed as i32);
-        }
+        Err(error) => crate::failure::Failure::io("cannot write the output", error).abort(),
     }
 }
 

@@ -6,7 +6,7 @@ use clap::{ArgAction, Args, CommandFactory as _, FromArgMatches as _, Parser, Su
 use crate::{
     say::{Color, Format},
     target::Named,
-    verb,
+    usage, verb,
 };
 
 const EXAMPLES: &str = "\
@@ -35,8 +35,8 @@ pub(crate) struct Cli {
 impl Cli {
     /// What was typed; ends the process where it cannot be read.
     pub(crate) fn typed() -> Self {
-        let typed = Self::command().get_matches();
-        let mut cli = Self::from_arg_matches(&typed).unwrap_or_else(|error| error.exit());
+        let typed = Self::command().try_get_matches().unwrap_or_else(|error| usage::exit(&error));
+        let mut cli = Self::from_arg_matches(&typed).unwrap_or_else(|error| usage::exit(&error));
         cli.globals.node_is_typed = typed.value_source("node") == Some(ValueSource::CommandLine);
         cli
     }

@@ -88,8 +88,7 @@ impl Content {
             };
             let result = tokio::select! { result = request() => result, never = watch => never };
             match result {
-                // Only this time-out is certain to have changed nothing.
-                Err(failure) if failure.what.starts_with("placement timed out") && moved.elapsed() < STALL_MAX => {}
+                Err(failure) if failure.is_definite_timeout() && moved.elapsed() < STALL_MAX => {}
                 Err(failure) => {
                     control.get::<Copied>(&path).await.unwrap_or_default().errors.iter().for_each(say::warning);
                     return Err(failure);

@@ -16,6 +16,12 @@ use crate::{
 const NATIVE: [&str; 6] = ["container", "site", "component", "resources", "checks", "volumes"];
 
 pub(super) fn failure(error: &bocage_compose::Error) -> Failure {
+    let bocage_compose::Error { file, line, column, message, help, others } = error;
+    if others.is_empty() {
+        return Failure::new(Exit::Usage, "compose", format!("{}:{line}:{column}: {message}", file.display()))
+            .next(help);
+    }
+    // The message lists each problem with its own fix.
     Failure::new(Exit::Usage, "compose", error.to_string())
 }
 

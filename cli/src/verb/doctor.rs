@@ -22,8 +22,12 @@ impl Doctor {
     pub(crate) async fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
         let health = self.whose.control(at)?.doctor().await?;
         at.say.result(&health, shown);
-        let wrong = health.findings.iter().any(|finding| finding.wrong);
-        Ok(if wrong { Exit::Failed.into() } else { ExitCode::SUCCESS })
+        let problems = health.findings.iter().filter(|finding| finding.wrong).count();
+        if problems > 0 {
+            let what = format!("the node has {}", say::counted(problems, "problem"));
+            return Err(Failure::explained(Exit::Failed, "unhealthy", what).next("see the findings on stdout"));
+        }
+        Ok(ExitCode::SUCCESS)
     }
 }
 

@@ -27,19 +27,26 @@ export function lineSplitter() {
   };
 }
 
-/** A command's output before its error, which is plain or points at a line of a manifest. */
-export const progressOf = (stderr) => stderr.split(/^error[[:]|^\S*\s+× /m)[0];
+/** Separates a command's progress from its error, which is a JSON object on the last line. */
+function splitStderr(stderr) {
+  const start = stderr.trimEnd().lastIndexOf('\n') + 1;
+  try {
+    const error = JSON.parse(stderr.slice(start));
+    if (error.code) return { progress: stderr.slice(0, start), error };
+  } catch {
+    // The command is still running, or it was killed.
+  }
+  return { progress: stderr };
+}
+
+export const progressOf = (stderr) => splitStderr(stderr).progress;
 
 function parseFailure(stderr, exit) {
-  const drawn = stderr.match(/^ +× ([^╭]*)╭─\[([^:]*)/m);
-  if (drawn) {
-    const unwrap = (text) => text?.replace(/\s*\n[\s│]*/g, ' ').trim();
-    const message = drawn[2].startsWith('--') ? drawn[1].replace(/^line.*?: /, '') : drawn[1];
-    return failure(unwrap(message), { next: unwrap(stderr.split('  help: ')[1]), exit, stderr });
-  }
-  const [, code, text] = stderr.match(/^error(?:\[([\w-]+)\])?: ([^]*)/m) ?? [null, null, stderr];
-  const [message, next] = text.split(/\n+(?:Usage:|For more information)/)[0].split('\n  next: ');
-  return failure(message.trim() || 'The command was interrupted.', { code, next: next?.trim(), exit, stderr });
+  const { error } = splitStderr(stderr);
+  if (!error) return failure(stderr.trim() || 'The command was interrupted.', { exit, stderr });
+  const { code, message, next, location } = error;
+  const position = location ? `line ${location.line}, column ${location.column}: ` : '';
+  return failure(position + message, { code, next, exit, stderr });
 }
 
 /** Rejects unless the command exits with 0. */

@@ -55,7 +55,7 @@ function Report({ call, groups, budget }) {
     <div class="row">
       <${Choice} label="Period" options=${PERIODS} value=${period} onChange=${setPeriod} />
       ${
-        (currency || query.error?.message.includes('--currency')) &&
+        (currency || query.error?.code === 'mixed-currencies') &&
         html`
         <input aria-label="Currency" placeholder="Currency, such as EUR"
           onChange=${(event) => setCurrency(event.target.value.trim().toUpperCase() || undefined)} />`

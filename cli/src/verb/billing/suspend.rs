@@ -69,6 +69,10 @@ impl Suspension {
                 None => format!("Resumed {count}."),
             },
         );
-        Ok(if apps.unreachable.is_empty() { ExitCode::SUCCESS } else { Exit::Partial.into() })
+        if apps.unreachable.is_empty() {
+            return Ok(ExitCode::SUCCESS);
+        }
+        let what = format!("{} could not be reached", say::counted(apps.unreachable.len(), "app"));
+        Err(Failure::explained(Exit::Partial, "incomplete", what).next("leave your node running: it keeps trying"))
     }
 }

@@ -104,7 +104,11 @@ impl View {
         }
         super::warn_of_unconfirmed(&ledger);
         books.warn();
-        Ok(if books.problems.is_empty() { ExitCode::SUCCESS } else { Exit::Partial.into() })
+        if books.problems.is_empty() {
+            return Ok(ExitCode::SUCCESS);
+        }
+        let what = format!("the report is incomplete for {}", say::counted(books.problems.len(), "app"));
+        Err(Failure::explained(Exit::Partial, "incomplete", what).next("see the warnings, and try again later"))
     }
 }
 

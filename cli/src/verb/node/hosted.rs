@@ -98,7 +98,11 @@ impl Hosted {
         let count = say::counted(remaining.len(), "app");
         let text = format!("{count} will stay here until another node has taken over. Check with: bocage node apps");
         self.control.say.done(&result, text);
-        Ok(if removal.wait.is_some() { Exit::Partial.into() } else { ExitCode::SUCCESS })
+        if removal.wait.is_none() {
+            return Ok(ExitCode::SUCCESS);
+        }
+        Err(Failure::explained(Exit::Partial, "not-moved", format!("{count} did not move in time"))
+            .next("check with: bocage node apps"))
     }
 }
 

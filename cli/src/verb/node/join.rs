@@ -119,7 +119,9 @@ impl Join {
                     came.ballots, came.needed, genesis.name
                 ),
             );
-            return Ok(Exit::Partial.into());
+            let what = format!("the request to join has {} of {} votes", came.ballots, came.needed);
+            return Err(Failure::explained(Exit::Partial, "pending", what)
+                .next(format!("ask the electors to run: bocage operator admit {}", genesis.name)));
         }
         at.say.step(format!("{} joined {mesh} in {:.1} s.", genesis.name, came.took.as_secs_f64()));
         if self.run {

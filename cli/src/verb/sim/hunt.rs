@@ -82,7 +82,7 @@ impl Hunt {
             failed.capsule_file = Some(keep(capsule, failed.busy).map_err(made)?);
         }
         say::to_stdout(&if at.say.is_json() { hunted.to_json() + "\n" } else { hunted.to_text() });
-        Ok(ExitCode::from(u8::from(!hunted.passed())))
+        super::require(hunted.passed(), "violated", "the randomised runs did not pass")
     }
 }
 

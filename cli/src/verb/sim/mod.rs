@@ -16,13 +16,13 @@ mod schema;
 
 use std::{num::NonZero, ops::Range, path::Path, process::ExitCode, thread};
 
-use bocage_simulator::{Bug, Experiment, ScenarioError, results::ResultsError, scenario::SEEDS_MAX};
+use bocage_simulator::{Bug, Ended, Experiment, ScenarioError, results::ResultsError, scenario::SEEDS_MAX};
 use clap::Subcommand;
 
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
-    mistake::Mistake,
+    mistake::{Location, Mistake},
 };
 
 #[derive(Debug, Subcommand)]
@@ -78,6 +78,25 @@ impl Sim {
     }
 }
 
+/// Ends a subcommand that has printed its report.
+fn conclude(ended: Ended) -> Result<ExitCode, Failure> {
+    let (exit, code, what) = match ended {
+        Ended::Well => return Ok(ExitCode::SUCCESS),
+        Ended::Violated => (Exit::Failed, "violated", "a property was violated or an expectation was missed"),
+        Ended::Usage => (Exit::Usage, "scenario", "the scenario cannot be run"),
+        // The simulator gives exit code 3 a meaning of its own.
+        Ended::Crashed => (Exit::NotFound, "crashed", "a simulated node crashed"),
+    };
+    Err(Failure::explained(exit, code, what).next(SEE_REPORT))
+}
+
+/// As [`conclude`], for a subcommand that can fail in only one way.
+fn require(holds: bool, code: &str, otherwise: &str) -> Result<ExitCode, Failure> {
+    holds.then_some(ExitCode::SUCCESS).ok_or_else(|| Failure::explained(Exit::Failed, code, otherwise).next(SEE_REPORT))
+}
+
+const SEE_REPORT: &str = "see the report on stdout";
+
 fn cores() -> NonZero<usize> {
     thread::available_parallelism().unwrap_or(NonZero::<usize>::MIN)
 }
@@ -117,7 +136,8 @@ fn wrong(path: &Path, error: &ScenarioError) -> Failure {
             let name = file.as_deref().unwrap_or(path).display().to_string();
             let what = format!("line {line}, column {column}: {message}");
             let mut failure = Failure::new(Exit::Usage, "scenario", format!("{name}: {what}"));
-            let drawn = Mistake::new("scenario", &name, text, what, Some(span.clone()), help.clone()).drawn();
+            let at = Location { file: name, line: *line, column: *column };
+            let drawn = Mistake::new("scenario", at, text, message.clone(), Some(span.clone()), help.clone());
             failure.drawn = Some(Box::new(drawn));
             failure.next("list valid keys: bocage sim schema")
         }

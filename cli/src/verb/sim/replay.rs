@@ -69,7 +69,7 @@ impl Replay {
             return Err(Failure::new(Exit::Usage, "node", what));
         }
         say::to_stdout(&if at.say.is_json() { replayed.to_json() + "\n" } else { replayed.to_text() });
-        Ok(ExitCode::from(u8::from(!replayed.violations.is_empty())))
+        super::require(replayed.violations.is_empty(), "violated", "a property was violated")
     }
 
     /// What came of it, and with how many nodes the mesh starts.

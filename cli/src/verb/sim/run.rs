@@ -64,7 +64,7 @@ impl Run {
             let sweep = bocage_simulator::sweep::sweep(scenario, seeds, cores(), &|done| bar.set_position(done));
             bar.finish_and_clear();
             say::to_stdout(&if at.say.is_json() { sweep.to_json() + "\n" } else { sweep.to_text() });
-            return Ok(ExitCode::from(u8::from(sweep.ended())));
+            return super::conclude(sweep.ended());
         }
         at.say.step(format!("{} with seed {seed}", scenario.name));
         for expect in scenario.expect.iter().filter(|expect| expect.get_ref().is_of_the_mean()) {
@@ -83,6 +83,6 @@ impl Run {
         if let Some(folder) = out {
             at.say.step(format!("results saved in {}", folder.display()));
         }
-        Ok(ExitCode::from(report.exit_code()))
+        super::conclude(report.ended())
     }
 }

@@ -85,7 +85,7 @@ impl Sweep {
             ),
             None => format!("results saved in {0}. To generate a report: bocage sim report {0}", out.display()),
         });
-        Ok(u8::from(swept.ended()).into())
+        super::conclude(swept.ended())
     }
 }
 

@@ -54,7 +54,7 @@ impl Tape {
             let folder = self.folder.display();
             at.say.step(format!("show the preceding steps: bocage sim tape {folder} --from {first} --until {step}"));
         }
-        Ok(ExitCode::from(u8::from(!played.is_same())))
+        super::require(played.is_same(), "diverged", "the replay differs from the recording")
     }
 
     fn unplayed(&self, Unplayed { fault, whole }: &Unplayed) -> Failure {

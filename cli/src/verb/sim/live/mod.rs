@@ -86,6 +86,7 @@ impl Live {
         let mut run = task::spawn_blocking(move || {
             measure_before::<Node>(experiment.scenario(), seed, &Options::default(), &mut onlooker)
         });
+        let interruption = || Failure::new(Exit::Interrupted, "interrupted", "the run was interrupted");
         let ended = tokio::select! {
             ended = &mut run => ended,
             _ = interrupted.recv() => {
@@ -93,13 +94,13 @@ impl Live {
                 tokio::select! {
                     ended = &mut run => ended,
                     // A large mesh that is being founded leaves only once it stands: who asks twice does not wait for it.
-                    _ = interrupted.recv() => std::process::exit(Exit::Interrupted as i32),
+                    _ = interrupted.recv() => interruption().abort(),
                 }
             }
         };
         let measured = ended.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
         let Some(measured) = measured else {
-            return Err(Failure::new(Exit::Interrupted, "interrupted", "the run was interrupted"));
+            return Err(interruption());
         };
         let report = measured.report;
         hub.end(&report);
@@ -107,6 +108,6 @@ impl Live {
         at.say.step("run finished; serving the page until Ctrl-C");
         interrupted.recv().await;
         page.abort();
-        Ok(ExitCode::from(report.exit_code()))
+        super::conclude(report.ended())
     }
 }

@@ -83,7 +83,7 @@ impl Validate {
             kept.end(&held).map_err(|error| unkept(&error))?;
         }
         at.say.result(&held, Held::to_text);
-        Ok(ExitCode::from(u8::from(!held.holds)))
+        super::require(held.holds, "diverged", "the simulation differs from the real nodes")
     }
 }
 
