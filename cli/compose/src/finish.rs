@@ -113,9 +113,8 @@ impl Project {
     fn check(&self, app: &App) -> Result<(), Error> {
         app.check().map_err(|invalid| {
             let (message, fix) = invalid.0.rsplit_once(": ").unwrap_or((&invalid.0, "correct the file"));
-            let is_subject = |name: &str| {
-                message.starts_with(&format!("service {name:?}")) || message.ends_with(&format!(" {name}"))
-            };
+            let subject = app.invalid_service();
+            let is_subject = |name: &str| subject.is_some_and(|it| it.name == name);
             self.location(is_subject).error(message, format!("To fix this, {fix}."))
         })
     }

@@ -192,15 +192,21 @@ impl Project {
 fn pack_site(found: &Found, owner: Owner, say: Say) -> Result<Local, Failure> {
     let Source::Site { path } = &found.manifest.source else { unreachable!("only sites are packed") };
     let options = bocage_site::Options { spa: found.spa, exclude: found.file.iter().cloned().collect() };
-    let packed = bocage_site::pack(found.folder.join(path), owner, &options);
-    let packed = packed.map_err(|error| Failure::new(Exit::Usage, "site", error.to_string()))?;
-    let is_source =
-        found.folder.join("package.json").exists().then_some("it has a package.json, so it looks like source code");
-    let risk = packed.warnings.iter().map(String::as_str).find(|it| it.contains("will be public")).or(is_source);
-    if let Some(risk) = risk.filter(|_| found.file.is_none()) {
-        return Err(Failure::new(Exit::Usage, "site", format!("not publishing {}: {risk}", found.folder.display()))
+    let dir = found.folder.join(path);
+    let invalid = |error: bocage_site::Error| Failure::new(Exit::Usage, "site", error.to_string());
+    if found.file.is_none() {
+        let is_source =
+            found.folder.join("package.json").exists().then_some("it has a package.json, so it looks like source code");
+        if let Some(risk) = bocage_site::exposure(&dir, &options).map_err(invalid)?.as_deref().or(is_source) {
+            return Err(Failure::new(
+                Exit::Usage,
+                "site",
+                format!("not publishing {}: {risk}", found.folder.display()),
+            )
             .next("deploy the build's output directory, or confirm this one with [site] path in a bocage.toml"));
+        }
     }
+    let packed = bocage_site::pack(dir, owner, &options).map_err(invalid)?;
     packed.warnings.iter().for_each(say::warning);
     say.step(format!("packed {}", say::counted(packed.files, "file")));
     Ok(packed.local)

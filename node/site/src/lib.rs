@@ -20,6 +20,6 @@ pub use cache::Cache;
 pub use content::Body;
 pub use error::{Error, Result};
 pub use layout::Encoding;
-pub use pack::{Options, Packed, pack};
+pub use pack::{Options, Packed, exposure, pack};
 pub use request::{AcceptEncoding, decode_path, lists_etag, parse_ranges};
 pub use site::Site;

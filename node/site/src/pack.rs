@@ -72,6 +72,12 @@ pub fn pack(dir: impl AsRef<Path>, owner: Owner, options: &Options) -> Result<Pa
     Ok(Packed { local: builder.finish(), files: listing.files.len(), warnings })
 }
 
+/// Describes files that [`pack`] would publish although they do not look meant for the public. Blocks.
+pub fn exposure(dir: impl AsRef<Path>, options: &Options) -> Result<Option<String>> {
+    let listing = walk(dir.as_ref(), &options.exclude)?;
+    Ok(private_files(&listing).or_else(|| dependencies(&listing)))
+}
+
 /// Returns whether the manifest had room for all copies.
 fn add_compressed(builder: &mut Builder, files: &[Found]) -> Result<bool> {
     let sizes = COMPRESS_BYTES_MIN..=COMPRESS_BYTES_MAX;
@@ -126,19 +132,27 @@ fn warnings(listing: &Listing) -> Vec<String> {
     let paths = || listing.files.iter().map(|file| file.path.as_str());
     let is_clutter =
         |path: &&str| matches!(media::file_name(path), ".DS_Store" | ".gitignore" | ".gitkeep" | ".nojekyll");
+    let warnings = [
+        list("dotfiles are not published", listing.hidden.iter().map(String::as_str).filter(|path| !is_clutter(path))),
+        private_files(listing),
+        list("these files are not interpreted", paths().filter(|path| matches!(*path, "_headers" | "_redirects"))),
+        dependencies(listing),
+    ];
+    warnings.into_iter().flatten().collect()
+}
+
+fn private_files(listing: &Listing) -> Option<String> {
     let looks_private = |path: &&str| {
         matches!(media::file_name(path), "id_rsa" | "id_ecdsa" | "id_ed25519")
             || matches!(media::extension(path).as_deref(), Some("env" | "key" | "pem" | "p12" | "pfx"))
     };
-    let warnings = [
-        list("dotfiles are not published", listing.hidden.iter().map(String::as_str).filter(|path| !is_clutter(path))),
-        list("these files look private, but will be public", paths().filter(looks_private)),
-        list("these files are not interpreted", paths().filter(|path| matches!(*path, "_headers" | "_redirects"))),
-        paths()
-            .any(|path| path.starts_with("node_modules/"))
-            .then(|| "node_modules will be public; check that this is the build's output directory".into()),
-    ];
-    warnings.into_iter().flatten().collect()
+    let paths = listing.files.iter().map(|file| file.path.as_str());
+    list("these files look private, but will be public", paths.filter(looks_private))
+}
+
+fn dependencies(listing: &Listing) -> Option<String> {
+    let has_any = listing.files.iter().any(|file| file.path.starts_with("node_modules/"));
+    has_any.then(|| "node_modules will be public; check that this is the build's output directory".into())
 }
 
 fn list<'a>(what: &str, mut paths: impl Iterator<Item = &'a str>) -> Option<String> {

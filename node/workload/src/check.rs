@@ -53,18 +53,30 @@ impl App {
         self.start_order().map(drop)
     }
 
+    /// The service to point at when [`Self::check`] fails: one that is invalid, or whose dependencies never start.
+    #[must_use]
+    pub fn invalid_service(&self) -> Option<&Service> {
+        self.services.iter().find(|service| service.check().is_err()).or_else(|| self.sort().1.pop())
+    }
+
     /// The services, each after its dependencies.
     pub fn start_order(&self) -> Result<Vec<&Service>, Invalid> {
+        let (ordered, waiting) = self.sort();
+        let names: Vec<_> = waiting.iter().map(|service| service.name.as_str()).collect();
+        ensure(names.is_empty(), || format!("depends_on forms a cycle among {}: remove one", names.join(", ")))?;
+        Ok(ordered)
+    }
+
+    /// A topological sort. Also returns the services that have no place in it.
+    fn sort(&self) -> (Vec<&Service>, Vec<&Service>) {
         let (mut ordered, mut waiting) = (Vec::<&Service>::new(), self.services.iter().collect::<Vec<_>>());
-        while !waiting.is_empty() {
+        loop {
             let is_up = |name: &String| ordered.iter().any(|service| service.name == *name);
             let Some(next) = waiting.iter().position(|it| it.depends_on.iter().all(|it| is_up(&it.service))) else {
-                let names: Vec<_> = waiting.iter().map(|service| service.name.as_str()).collect();
-                return Err(Invalid(format!("depends_on forms a cycle among {}: remove one", names.join(", "))));
+                return (ordered, waiting);
             };
             ordered.push(waiting.remove(next));
         }
-        Ok(ordered)
     }
 }
 
@@ -133,6 +145,14 @@ mod tests {
         assert_eq!(App::decode(&good.encode()), Ok(good));
         assert!(app(&[("a", &["b"]), ("b", &["a"])]).check().unwrap_err().0.contains("cycle among a, b"));
         assert!(app(&[("a", &["typo"])]).check().unwrap_err().0.contains("no service \"typo\""));
+    }
+
+    #[test]
+    fn the_invalid_service_is_identified() {
+        let culprit = |app: App| app.invalid_service().map(|it| it.name.clone());
+        assert_eq!(culprit(app(&[("web", &["db"]), ("db", &[])])), None);
+        assert_eq!(culprit(app(&[("web", &[]), ("a b", &[])])).unwrap(), "a b");
+        assert_eq!(culprit(app(&[("a", &["b"]), ("b", &["a"]), ("c", &[])])).unwrap(), "b");
     }
 
     #[test]
