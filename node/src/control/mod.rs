@@ -6,6 +6,7 @@ pub mod auth;
 pub mod access;
 pub mod domains;
 mod bodies;
+pub mod changes;
 pub mod doctor;
 pub mod drain;
 pub mod events;

@@ -27,7 +27,7 @@ use super::{
     Control, access,
     api::{self, AppStatus},
     auth::{Caller, Via},
-    billing, containers,
+    billing, changes, containers,
     doctor::{self, Around, Health, Relaying},
     domains, events, evidence, forward,
     hoster::{self, Managed},
@@ -109,6 +109,7 @@ fn openapi() -> utoipa::openapi::OpenApi {
         domains::Api::openapi(),
         super::sovereignty::Api::openapi(),
         events::Api::openapi(),
+        changes::Api::openapi(),
         evidence::Api::openapi(),
         hoster::Api::openapi(),
         billing::Api::openapi(),
@@ -127,6 +128,11 @@ fn on_one_node(control: &Shared) -> Router<Shared> {
         .merge(volumes::routes())
         .merge(super::traffic::routes())
         .route_layer(middleware::from_fn_with_state(Arc::clone(control), tunnel::to_node))
+}
+
+/// The paths that any one of the app's voters answers.
+fn on_a_voter() -> Router<Shared> {
+    events::routes().merge(changes::app_routes())
 }
 
 /// The paths that need authentication.
@@ -155,7 +161,8 @@ pub(super) fn guarded(control: &Shared, via: Via) -> Router<Shared> {
         .merge(billing::routes())
         .merge(super::sovereignty::routes())
         .merge(on_one_node(control))
-        .merge(events::routes().route_layer(middleware::from_fn_with_state(Arc::clone(control), events::to_voter)))
+        .merge(changes::node_routes())
+        .merge(on_a_voter().route_layer(middleware::from_fn_with_state(Arc::clone(control), events::to_voter)))
         .merge(private_reads().route_layer(middleware::from_fn_with_state(Arc::clone(control), forward::to_member)))
         .route_layer(middleware::from_fn_with_state((Arc::clone(control), via), enter))
         // `enter` has read the body within its own bounds.
@@ -195,7 +202,7 @@ fn private_reads() -> Router<Shared> {
 pub(super) fn peer_router(control: Shared) -> Router {
     private_reads()
         .merge(on_one_node(&control))
-        .merge(events::routes())
+        .merge(on_a_voter())
         .route("/v1/apps", get(events::for_peer))
         .route("/v1/bill", post(billing::bill))
         .route_layer(middleware::from_fn_with_state((Arc::clone(&control), Via::Peer), enter))

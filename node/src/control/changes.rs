@@ -1,0 +1,218 @@
+//! The long poll: holds a request until an app, or any app on this node, differs from the caller's cursor.
+//!
+//! A voter answers from its own replica, so a wait needs no quorum and wakes no cell. A cursor is a hash of state and
+//! not a position in a queue, so the node remembers nothing between requests and no change is missed.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{
+    Extension, Json, Router,
+    extract::{Path, Query, State},
+    routing::get,
+};
+use bocage_protocol::{
+    cell::Description,
+    codec,
+    command::{Command, Reply},
+    id::CellId,
+    refusal::Code,
+};
+use serde::{Deserialize, Serialize};
+use tokio::{
+    sync::{Semaphore, broadcast::Receiver},
+    time::{Instant, sleep_until, timeout_at},
+};
+use utoipa::{IntoParams, OpenApi, ToSchema};
+
+use super::{
+    Control, events,
+    routes::{COMMAND_MAX, Known, No, Said, Shared, ask, must_be_tenant, no, unexpected},
+    trees::Hosted,
+};
+
+/// The longest wait of one long poll. A node that forwards the request allows twice this.
+pub const LONG_POLL_MAX: Duration = Duration::from_secs(10);
+/// Long polls that wait on one listener. Each forwarded one holds a stream of a link between nodes.
+const LONG_POLLS_MAX: usize = 32;
+/// Notifications within this time of each other cause one comparison.
+const COALESCE: Duration = Duration::from_millis(20);
+
+/// The result of a long poll.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Revision {
+    /// An opaque value to send with the next request. It equals the request's cursor if the wait timed out.
+    pub cursor: String,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct Wait {
+    /// The cursor of the previous response. Without one, the node responds immediately.
+    cursor: Option<String>,
+    /// The longest wait in milliseconds. The default and the maximum are 10,000.
+    wait_ms: Option<u64>,
+}
+
+type Slots = Extension<Arc<Semaphore>>;
+
+#[derive(OpenApi)]
+#[openapi(paths(app_changes, node_changes))]
+pub(super) struct Api;
+
+/// Only a voter answers this path.
+pub(super) fn app_routes() -> Router<Shared> {
+    Router::new().route("/v1/cells/{cell}/changes", get(app_changes)).route_layer(slots())
+}
+
+pub(super) fn node_routes() -> Router<Shared> {
+    Router::new().route("/v1/node/changes", get(node_changes)).route_layer(slots())
+}
+
+fn slots() -> Slots {
+    Extension(Arc::new(Semaphore::new(LONG_POLLS_MAX)))
+}
+
+/// Wait until an app changes.
+///
+/// Releases, instances, replicas, secrets, certificates and events count as changes. Writes to its data do not.
+#[utoipa::path(get, path = "/v1/cells/{cell}/changes", params(("cell" = String, Path), Wait),
+    responses((status = 200, body = Revision), (status = 429, description = "Too many requests are waiting")))]
+async fn app_changes(
+    host: Option<Hosted>,
+    slots: Slots,
+    State(control): State<Shared>,
+    known: Known,
+    Path(cell): Path<CellId>,
+    Query(wait): Query<Wait>,
+) -> Said<Revision> {
+    let current = || async {
+        let app = events::own(&control, cell).await?;
+        must_be_tenant(known, app.tenant)?;
+        Ok(cursor(&control, &[app]))
+    };
+    wait.hold(&slots, subscribe(host)?, Some(cell), current).await.map(Json)
+}
+
+/// Wait until any app on this node changes, arrives or leaves.
+///
+/// Only the node's operator can call this.
+#[utoipa::path(get, path = "/v1/node/changes", params(Wait),
+    responses((status = 200, body = Revision), (status = 429, description = "Too many requests are waiting")))]
+async fn node_changes(
+    host: Option<Hosted>,
+    slots: Slots,
+    State(control): State<Shared>,
+    known: Known,
+    Query(wait): Query<Wait>,
+) -> Said<Revision> {
+    if !known.0.is_operator() {
+        return Err(no(Code::Unauthorised, "only this node's operator can watch all of its apps"));
+    }
+    let current = || async {
+        let Reply::Cells(apps) = ask(&control, COMMAND_MAX, Command::Cells(None)).await? else {
+            return Err(unexpected());
+        };
+        Ok(cursor(&control, &apps))
+    };
+    wait.hold(&slots, subscribe(host)?, None, current).await.map(Json)
+}
+
+fn subscribe(host: Option<Hosted>) -> Result<Receiver<Option<CellId>>, No> {
+    host.map(|host| host.apps.subscribe()).ok_or_else(|| no(Code::Unsupported, "this node hosts no apps"))
+}
+
+/// A replica publishes no description for a write to a store, so `applied` is the index of the last other change.
+/// Links are included because the loss of a quorum cannot be committed.
+fn cursor(control: &Control, apps: &[Arc<Description>]) -> String {
+    let mut hasher = blake3::Hasher::new();
+    for app in apps {
+        let links: Vec<_> = app.voters().map(|voter| control.mesh.is_up(voter)).collect();
+        hasher.update(&codec::encode(&(app.cell, app.line, app.applied, app.leader, links)));
+    }
+    hasher.finalize().to_hex()[..32].to_owned()
+}
+
+impl Wait {
+    /// Calls `current` at the start, after each notification about `cell`, and at the deadline.
+    async fn hold<F: Future<Output = Result<String, No>>>(
+        self,
+        slots: &Semaphore,
+        mut changes: Receiver<Option<CellId>>,
+        cell: Option<CellId>,
+        current: impl Fn() -> F,
+    ) -> Result<Revision, No> {
+        let deadline = Instant::now() + self.wait_ms.map_or(LONG_POLL_MAX, Duration::from_millis).min(LONG_POLL_MAX);
+        loop {
+            let (cursor, now) = (current().await?, Instant::now());
+            if self.cursor.as_ref() != Some(&cursor) || now >= deadline {
+                return Ok(Revision { cursor });
+            }
+            let _slot = slots.try_acquire().map_err(|_| no(Code::Full, "too many requests are waiting: try again"))?;
+            let _ = timeout_at(deadline, notified(&mut changes, cell)).await;
+            sleep_until(deadline.min(now + COALESCE)).await;
+            changes = changes.resubscribe();
+        }
+    }
+}
+
+/// Also returns if the receiver lagged, because a dropped notification may have been about `cell`.
+async fn notified(changes: &mut Receiver<Option<CellId>>, cell: Option<CellId>) {
+    while let Ok(Some(changed)) = changes.recv().await {
+        if cell.is_none_or(|cell| cell == changed) {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use tokio::{sync::broadcast::Sender, time::sleep};
+
+    use super::*;
+
+    /// The state turns from `old` to `new` after one virtual second, and `sent` is then announced. Returns the cursor
+    /// and the virtual seconds waited.
+    async fn poll(
+        cursor: Option<&str>,
+        wait_ms: u64,
+        slots: usize,
+        sent: &[Option<CellId>],
+    ) -> Result<(String, u64), Code> {
+        let (sender, state, began) = (Sender::new(2), Cell::new("old"), Instant::now());
+        let (wait, slots) = (Wait { cursor: cursor.map(Into::into), wait_ms: Some(wait_ms) }, Semaphore::new(slots));
+        let held = async {
+            let current = || async { Ok(state.get().to_owned()) };
+            let result = wait.hold(&slots, sender.subscribe(), Some(CellId::of(b"own")), current).await;
+            result.map(|it| (it.cursor, began.elapsed().as_secs())).map_err(|no| no.0.code)
+        };
+        let change = async {
+            // A notification without a change ends no wait.
+            let _ = sender.send(None);
+            sleep(Duration::from_secs(1)).await;
+            state.set("new");
+            for cell in sent {
+                let _ = sender.send(*cell);
+            }
+        };
+        tokio::join!(held, change).0
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wait_ends_at_a_notification_about_its_app_or_at_the_limit() {
+        let [own, other] = [Some(CellId::of(b"own")), Some(CellId::of(b"other"))];
+        for (sent, seconds) in [(&[own][..], 1), (&[None], 1), (&[own, other, other], 1), (&[other], 10), (&[], 10)] {
+            assert_eq!(poll(Some("old"), u64::MAX, 1, sent).await, Ok(("new".into(), seconds)), "{sent:?}");
+        }
+        assert_eq!(poll(Some("old"), 500, 1, &[]).await, Ok(("old".into(), 0)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_current_cursor_waits_and_needs_a_slot() {
+        assert_eq!(poll(None, 5_000, 0, &[]).await, Ok(("old".into(), 0)));
+        assert_eq!(poll(Some("older"), 5_000, 0, &[]).await, Ok(("old".into(), 0)));
+        assert_eq!(poll(Some("old"), 5_000, 0, &[]).await, Err(Code::Full));
+    }
+}
