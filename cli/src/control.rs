@@ -224,6 +224,11 @@ impl Control {
         read(&self.ask(Method::GET, path, Bytes::new(), ANSWER_MAX / 5, Repeat::Never).await.ok()?).ok()
     }
 
+    /// One attempt at a request that the node may hold for `wait`.
+    pub(crate) async fn long_poll<T: DeserializeOwned>(&self, path: &str, wait: Duration) -> Result<T, Failure> {
+        read(&self.ask(Method::GET, path, Bytes::new(), wait + ANSWER_MAX / 5, Repeat::Never).await?)
+    }
+
     /// The current release with the policy in force, to amend and submit.
     pub(crate) async fn current_release(&self, cell: CellId) -> Result<Release, Failure> {
         decode(&self.octets(&format!("/v1/cells/{cell}/release")).await?)

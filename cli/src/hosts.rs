@@ -6,6 +6,7 @@ use bocage_node::control::volumes::Volumes;
 use bocage_protocol::id::CellId;
 
 use crate::{
+    changes::Changes,
     control::Control,
     failure::{Exit, Failure},
 };
@@ -33,7 +34,7 @@ pub(crate) async fn of_container(control: &Control, cell: CellId, instance: Opti
 
 /// A replica of the app's volumes that is up to date, and what it reports.
 pub(crate) async fn of_volumes(control: &Control, cell: CellId) -> Result<(String, Volumes), Failure> {
-    let began = Instant::now();
+    let (began, mut changes) = (Instant::now(), Changes::of_app(cell));
     loop {
         let status = control.app_status(cell).await?;
         let mut has_replica = false;
@@ -58,6 +59,6 @@ pub(crate) async fn of_volumes(control: &Control, cell: CellId) -> Result<(Strin
             )
             .next("ask the hosters in `bocage status` to check their runners"));
         }
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        changes.wait_for_effect(control).await;
     }
 }

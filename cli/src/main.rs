@@ -26,6 +26,7 @@ mod remote;
 mod logins;
 mod bundle;
 mod control;
+mod changes;
 mod tenant;
 mod authority;
 mod roll;

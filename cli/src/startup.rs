@@ -10,6 +10,7 @@ use bocage_node::control::api::{AppStatus, Instance};
 use bocage_protocol::id::CellId;
 
 use crate::{
+    changes::Changes,
     control::Control,
     failure::{Exit, Failure},
 };
@@ -59,7 +60,7 @@ pub(crate) struct Outcome {
 
 /// Call this after the change is committed.
 pub(crate) async fn wait(control: &Control, cell: CellId, goal: Goal) -> Result<Outcome, Failure> {
-    let began = Instant::now();
+    let (began, mut changes) = (Instant::now(), Changes::of_app(cell));
     let mut watch = Watch::default();
     loop {
         let status = poll(control, cell).await?;
@@ -67,7 +68,7 @@ pub(crate) async fn wait(control: &Control, cell: CellId, goal: Goal) -> Result<
         if let Some(result) = watch.observe(goal, &status, elapsed, |line| control.say.step(line)) {
             return Ok(Outcome { status, failure: result.err() });
         }
-        tokio::time::sleep(Duration::from_millis(if elapsed < REPORT_EVERY { 20 } else { 100 })).await;
+        changes.wait(control, watch.next_timer.saturating_sub(elapsed)).await;
     }
 }
 
@@ -93,7 +94,11 @@ struct Watch {
     most_ready: usize,
     last_ready: Duration,
     last_compiling: Duration,
+    /// An instance that was starting at the last observation counts as starting until the next.
+    was_compiling: bool,
     last_report: Duration,
+    /// When to observe again even if nothing has changed.
+    next_timer: Duration,
     /// Numbers of the instances that have been seen starting or failed.
     attempts: BTreeSet<u64>,
     /// Remembered because the cell removes a failed instance as soon as it has a replacement.
@@ -116,9 +121,10 @@ impl Watch {
         if let Some(instance) = failed.first() {
             self.last_failure.clone_from(&instance.reason);
         }
-        if !compiling.is_empty() {
+        if self.was_compiling || !compiling.is_empty() {
             self.last_compiling = now;
         }
+        self.was_compiling = !compiling.is_empty();
 
         let (wanted, progress) = match goal {
             Goal::AtHome(wanted) => (wanted, format!("{} of {wanted} running", ready.len())),
@@ -149,10 +155,10 @@ impl Watch {
             Goal::Release(_) => (false, PLACE_MAX * 4),
             Goal::Restart(_) | Goal::AtHome(_) => (false, PLACE_MAX),
         };
-        let is_idle = now > self.last_compiling.max(self.last_ready) + place_max;
+        let idle_at = self.last_compiling.max(self.last_ready) + place_max;
         let keeps_failing = self.last_failure.is_some()
             && self.attempts.len() >= status.instances.len() + REPLACEMENTS_MAX * status.scale_min.max(1) as usize;
-        if is_rejected || is_idle || keeps_failing {
+        if is_rejected || now > idle_at || keeps_failing {
             let unplaced = "each needs a separate node with free capacity, within max_price";
             return Some(Err(self.last_failure.take().unwrap_or_else(|| unplaced.to_owned())));
         }
@@ -161,7 +167,7 @@ impl Watch {
             return Some(Err(self.last_failure.take().unwrap_or(late)));
         }
 
-        if now >= self.last_report + self.last_report.clamp(REPORT_AFTER, REPORT_EVERY) {
+        if now >= self.next_report() {
             self.last_report = now;
             let activity = if compiling.is_empty() {
                 "waiting for a node to start an instance".to_owned()
@@ -171,7 +177,12 @@ impl Watch {
             };
             report(format!("{activity} ({} s elapsed)", now.as_secs()));
         }
+        self.next_timer = self.next_report().min(idle_at);
         None
+    }
+
+    fn next_report(&self) -> Duration {
+        self.last_report + self.last_report.clamp(REPORT_AFTER, REPORT_EVERY)
     }
 }
 
@@ -181,7 +192,7 @@ fn operators(instances: &[&Instance]) -> String {
 
 /// After a change of secrets: waits until the running or parked containers, if any, have restarted with them.
 pub(crate) async fn until_restarted(control: &Control, cell: CellId) -> Result<(), Failure> {
-    let began = Instant::now();
+    let (began, mut changes) = (Instant::now(), Changes::of_app(cell));
     loop {
         let status = poll(control, cell).await?;
         let mut waiting = Vec::new();
@@ -206,7 +217,7 @@ pub(crate) async fn until_restarted(control: &Control, cell: CellId) -> Result<(
             return Err(Failure::new(Exit::Partial, "not-running", what)
                 .next("the old containers still serve, but a failover would not: correct the secrets"));
         }
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        changes.wait_for_effect(control).await;
     }
 }
 #[cfg(test)]
@@ -297,6 +308,18 @@ mod tests {
             status.last_failure = Some("exited\nlog".to_owned());
             let result = Watch::default().observe(Goal::Release(2), &status, Duration::ZERO, drop);
             assert_eq!(result, status.last_failure.filter(|_| ends).map(Err), "{state}, {reason:?}");
+        }
+    }
+
+    #[test]
+    fn time_in_a_long_poll_does_not_shorten_the_wait_for_a_replacement() {
+        let mut watch = Watch::default();
+        for (second, state, reason, next) in
+            [(20, "starting", None, 30), (29, "failed", Some("disk full"), 30), (40, "failed", Some("disk full"), 44)]
+        {
+            let status = status(&instance(1, state, None, reason));
+            assert_eq!(watch.observe(Goal::Release(1), &status, Duration::from_secs(second), drop), None);
+            assert_eq!(watch.next_timer.as_secs(), next);
         }
     }
 

@@ -8,12 +8,11 @@ use clap::Args;
 use super::logs::Since;
 use crate::{
     authority::{Owned, explain_old_node},
+    changes::Changes,
     failure::Failure,
     invocation::Invocation,
     say,
 };
-
-const POLL: Duration = Duration::from_secs(1);
 
 /// With --follow and --output json, each line is a separate JSON document.
 #[derive(Debug, Args)]
@@ -32,7 +31,7 @@ impl Events {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let mut app = Owned::find(at, &self.app).await?;
         let mut page = fetch(&app, 0).await?;
-        let (mut after, mut was_stale) = (0, false);
+        let (mut after, mut was_stale, mut changes) = (0, false, Changes::of_app(app.cell));
         loop {
             after = page.events.last().map_or(after, |event| event.id);
             page.events.retain(|event| event.time_ms >= self.since.unwrap_or_default().0);
@@ -47,7 +46,7 @@ impl Events {
             if !self.follow || page.events.iter().any(|event| event.kind == "deleted") {
                 return Ok(());
             }
-            page = next(at, &mut app, after).await?;
+            page = next(at, &mut app, &mut changes, after).await?;
         }
     }
 }
@@ -57,10 +56,10 @@ async fn fetch(app: &Owned, after: u64) -> Result<Page, Failure> {
 }
 
 /// Outlasts an outage, since that is what people follow events for.
-async fn next(at: &Invocation, app: &mut Owned, after: u64) -> Result<Page, Failure> {
+async fn next(at: &Invocation, app: &mut Owned, changes: &mut Changes, after: u64) -> Result<Page, Failure> {
+    changes.wait(&app.control, Duration::MAX).await;
     let mut has_warned = false;
     loop {
-        tokio::time::sleep(POLL).await;
         match fetch(app, after).await {
             Err(failure) if failure.is_passing() || failure.code == "no-node" => {
                 if !std::mem::replace(&mut has_warned, true) {
@@ -69,6 +68,7 @@ async fn next(at: &Invocation, app: &mut Owned, after: u64) -> Result<Page, Fail
                 if let Ok(control) = at.control(&app.tenant) {
                     app.control = control;
                 }
+                changes.wait_for_effect(&app.control).await;
             }
             result => return result,
         }

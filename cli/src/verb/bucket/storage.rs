@@ -12,6 +12,7 @@ use bocage_node::{
 use bocage_protocol::{codec, id::CellId};
 
 use crate::{
+    changes::Changes,
     control::{Control, encode},
     failure::{Exit, Failure},
     say,
@@ -143,13 +144,13 @@ impl Storage<'_> {
     }
 
     pub(super) async fn settle(&self) -> Result<(), Failure> {
-        let began = Instant::now();
+        let (began, mut changes) = (Instant::now(), Changes::of_app(self.cell));
         while began.elapsed() < SETTLE_MAX {
             let status = self.status(&self.app).await?;
             if status.settled && (self.app == POOL || !status.buckets.is_empty()) {
                 return Ok(());
             }
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            changes.wait_for_effect(self.account.control).await;
         }
         Err(Failure::new(Exit::Partial, "not-running", "the change is committed, but a gateway has not confirmed it")
             .next(format!("check its instances: bocage status {}", self.app)))

@@ -14,7 +14,7 @@ use bocage_node::{
 use bocage_protocol::id::{CellId, TenantId};
 use serde::Serialize;
 
-use crate::{control::Control, say};
+use crate::{changes::Changes, control::Control, say};
 
 /// How long a deploy waits for an app's first certificate.
 pub(crate) const FIRST_CERTIFICATE_MAX: Duration = Duration::from_secs(30);
@@ -25,7 +25,7 @@ pub(crate) fn path(cell: CellId) -> String {
 
 /// The URL under a certificate that browsers trust, on a proven custom domain if there is one.
 pub(crate) async fn https_url(control: &Control, cell: CellId, wait: Duration) -> Option<String> {
-    let began = Instant::now();
+    let (began, mut changes) = (Instant::now(), Changes::of_app(cell));
     loop {
         let Domains { domains, .. } = control.probe(&path(cell)).await?;
         let is_public = |domain: &&Domain| {
@@ -43,7 +43,7 @@ pub(crate) async fn https_url(control: &Control, cell: CellId, wait: Duration) -
             }
             return None;
         }
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        changes.wait_for_effect(control).await;
     }
 }
 

@@ -1,10 +1,11 @@
 //! `bocage node drain`: a node is emptied; others take over its votes and instances, then it may be stopped.
-use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
+use std::{collections::BTreeSet, fmt::Write as _};
 
 use bocage_node::control::drain::{self, Held, NewDrain};
 use clap::Args;
 
 use crate::{
+    changes::Changes,
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -13,8 +14,6 @@ use crate::{
     verb::offer::Whose,
 };
 
-/// Between two looks.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// Cells that are remembered of a drain: as many as a node that leaves says it was in.
 const CELLS_MAX: usize = 16_384;
 /// Apps named when a drain is refused.
@@ -81,7 +80,7 @@ impl How {
     pub(crate) async fn run(&self, control: &Control, at: &Invocation) -> Result<Drained, Failure> {
         let within_ms = u64::try_from(self.deadline.0.as_millis()).unwrap_or(u64::MAX);
         control.put_json("/v1/drain", &Some(NewDrain { within_ms, as_crash: self.as_crash })).await?;
-        let (mut cells, mut told) = (BTreeSet::new(), None);
+        let (mut cells, mut told, mut changes) = (BTreeSet::new(), None, Changes::of_node());
         loop {
             let now = control.drain().await?;
             cells.extend(now.held.iter().map(|held| held.cell.clone()).take(CELLS_MAX));
@@ -91,7 +90,7 @@ impl How {
                 told = Some(line);
             }
             match now.stage.as_str() {
-                "draining" => tokio::time::sleep(LOOK_EVERY).await,
+                "draining" => changes.wait_for_effect(control).await,
                 "refused" => {
                     if at.say.is_json() {
                         say::json(&now);

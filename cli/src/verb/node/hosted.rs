@@ -9,9 +9,10 @@ use bocage_node::{
 use bocage_protocol::id::TenantId;
 use clap::Args;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::{
+    changes::Changes,
     control::{Control, Repeat},
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -78,14 +79,14 @@ impl Hosted {
         is_meant: impl Fn(&HostedApp) -> bool,
         mut result: Value,
     ) -> Result<ExitCode, Failure> {
-        let began = Instant::now();
+        let (began, mut changes) = (Instant::now(), Changes::of_node());
         let remaining = loop {
             let mut apps: Vec<HostedApp> = self.control.get(APPS).await?;
             apps.retain(&is_meant);
             if apps.is_empty() || removal.wait.is_none_or(|wait| began.elapsed() >= wait) {
                 break apps;
             }
-            sleep(Duration::from_millis(500)).await;
+            changes.wait_for_effect(&self.control).await;
         };
         for app in remaining.iter().filter(|app| !app.evictable) {
             say::warning(format!("{} cannot move until all its nodes are upgraded", say::printable(&app.app)));

@@ -1,6 +1,9 @@
 //! Operations on an app's volumes, through one of their replicas.
 
-use std::{io::Write, time::Duration};
+use std::{
+    io::Write,
+    time::{Duration, Instant},
+};
 
 use bocage_node::control::volumes::{Snapshot, Volume, VolumeAction, Volumes};
 use bocage_protocol::{cell::TenantAction, id::CellId, placement};
@@ -10,6 +13,7 @@ use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWriteExt as _, BufReader};
 
 use crate::{
+    changes::Changes,
     control::{self, Control, Repeat, encode},
     failure::{Exit, Failure},
     hosts,
@@ -17,6 +21,9 @@ use crate::{
     say,
     tenant::Tenant,
 };
+
+/// The wait for a replica to apply a volume's new size.
+const RESIZE_MAX: Duration = Duration::from_secs(10);
 
 pub(crate) struct Replica<'a> {
     control: &'a Control,
@@ -75,12 +82,13 @@ impl<'a> Replica<'a> {
         self.control
             .submit(self.cell, &tenant.command(Some(self.cell), TenantAction::Release(Box::new(release))))
             .await?;
-        for _ in 0..100 {
+        let (began, mut changes) = (Instant::now(), Changes::of_app(self.cell));
+        while began.elapsed() < RESIZE_MAX {
             let state: Volumes = self.control.get(&self.path).await?;
             if state.volumes.iter().any(|it| it.name == name && it.size_bytes == size_bytes) {
                 break;
             }
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            changes.wait_for_effect(self.control).await;
         }
         Ok(())
     }
