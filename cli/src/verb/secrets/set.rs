@@ -33,7 +33,7 @@ const SECRET_BYTES_MAX: u64 = 64 << 10;
 pub(crate) struct Set {
     /// App name
     app: String,
-    /// Environment variable through which the app receives the secret
+    /// Name of the secret, and of its environment variable unless a container mounts it as a file
     name: String,
     /// Delete all of the app's other secrets, even if they can no longer be decrypted
     #[arg(long)]
@@ -50,6 +50,9 @@ impl Set {
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
         let value = value(&self.name)?;
+        if let Some(reason) = why_binary(&value) {
+            self.allow_binary(&control.app_status(cell).await?.kind, reason)?;
+        }
         let mut dropped = Vec::new();
         let (applied, holders) = super::update(&control, &tenant, cell, |before| {
             let mut values = if self.anew {
@@ -69,6 +72,19 @@ impl Set {
         }
         crate::startup::until_restarted(&control, cell).await?;
         at.say.done(&applied, done);
+        Ok(())
+    }
+
+    /// A binary value cannot be an environment variable, and only containers have secret files.
+    fn allow_binary(&self, kind: &str, reason: &str) -> Result<(), Failure> {
+        let Self { app, name, .. } = self;
+        let what = format!("the value of {name} {reason}, so it cannot be an environment variable");
+        if kind != "container" {
+            let what = format!("{what}, and only containers have secret files; nothing was set");
+            return Err(Failure::new(Exit::Usage, "not-text", what)
+                .next(format!("encode binary data first: base64 -w0 FILE | bocage secrets set {app} {name}")));
+        }
+        say::warning(format!("{what}: {app} must mount it, with [container.secret_files] or a compose file's secrets"));
         Ok(())
     }
 }
@@ -121,7 +137,7 @@ fn holders(sealed: &Sealed) -> Vec<(NodeId, PublicKey)> {
     sealed.holders.iter().filter_map(holder).collect()
 }
 
-/// The value: a line typed unseen, or all of stdin without its last line end.
+/// The value: a line typed unseen, or all of stdin. Text loses its last line end, and binary input is unchanged.
 fn value(name: &str) -> Result<Vec<u8>, Failure> {
     let no = |error: std::io::Error| Failure::io("cannot read the value", &error);
     let stdin = std::io::stdin();
@@ -134,7 +150,7 @@ fn value(name: &str) -> Result<Vec<u8>, Failure> {
     } else {
         stdin.lock().take(SECRET_BYTES_MAX + 1).read_to_end(&mut value).map_err(no)?;
     }
-    if value.last() == Some(&b'\n') {
+    if value.last() == Some(&b'\n') && (stdin.is_terminal() || why_binary(&value).is_none()) {
         value.pop();
     }
     if value.is_empty() {
@@ -145,13 +161,14 @@ fn value(name: &str) -> Result<Vec<u8>, Failure> {
         let what = format!("an app's secrets are limited to {SECRET_BYTES_MAX} bytes in total");
         return Err(Failure::new(Exit::Usage, "too-large", what));
     }
-    let problem = match str::from_utf8(&value) {
-        Err(_) => "is not valid UTF-8",
-        Ok(text) if text.contains('\0') => "contains a NUL character",
-        Ok(_) => return Ok(value),
-    };
-    Err(Failure::new(Exit::Usage, "not-text", format!("the value of {name} {problem}; nothing was set"))
-        .next(format!("encode binary data first: base64 -w0 FILE | bocage secrets set APP {name}")))
+    Ok(value)
+}
+
+fn why_binary(value: &[u8]) -> Option<&'static str> {
+    match str::from_utf8(value) {
+        Err(_) => Some("is not valid UTF-8"),
+        Ok(text) => text.contains('\0').then_some("contains a NUL character"),
+    }
 }
 
 /// While it lives, the terminal does not show what is typed.
@@ -179,6 +196,13 @@ impl Drop for Unseen {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_value_is_binary_if_no_variable_can_hold_it() {
+        assert_eq!(why_binary("é\t\x01\r\n".as_bytes()), None);
+        assert_eq!(why_binary(b"\xff\n"), Some("is not valid UTF-8"));
+        assert_eq!(why_binary(b"a\0b"), Some("contains a NUL character"));
+    }
 
     #[test]
     fn holders_without_a_known_key_are_left_out() {
