@@ -1,6 +1,7 @@
 //! Tests of the `bocage` binary, with real processes. They share one executable, so they are linked once.
 mod common;
 mod billing;
+mod changes;
 mod converging;
 mod dashboard;
 mod demo;
@@ -8,6 +9,7 @@ mod disks;
 mod doubles;
 mod drain;
 mod electors;
+mod errors;
 mod export;
 mod hosting;
 mod hoster;

@@ -134,6 +134,10 @@ fn cursor(control: &Control, apps: &[Arc<Description>]) -> String {
 }
 
 impl Wait {
+    fn limit(&self) -> Duration {
+        self.wait_ms.map_or(LONG_POLL_MAX, Duration::from_millis).min(LONG_POLL_MAX)
+    }
+
     /// Calls `current` at the start, after each notification about `cell`, and at the deadline.
     async fn hold<F: Future<Output = Result<String, No>>>(
         self,
@@ -142,7 +146,7 @@ impl Wait {
         cell: Option<CellId>,
         current: impl Fn() -> F,
     ) -> Result<Revision, No> {
-        let deadline = Instant::now() + self.wait_ms.map_or(LONG_POLL_MAX, Duration::from_millis).min(LONG_POLL_MAX);
+        let deadline = Instant::now() + self.limit();
         loop {
             let (cursor, now) = (current().await?, Instant::now());
             if self.cursor.as_ref() != Some(&cursor) || now >= deadline {
@@ -167,52 +171,58 @@ async fn notified(changes: &mut Receiver<Option<CellId>>, cell: Option<CellId>) 
 
 #[cfg(test)]
 mod tests {
-    use std::cell::Cell;
+    use std::{cell::RefCell, future::ready};
 
-    use tokio::{sync::broadcast::Sender, time::sleep};
+    use futures::FutureExt as _;
+    use tokio::sync::broadcast::Sender;
 
     use super::*;
 
-    /// The state turns from `old` to `new` after one virtual second, and `sent` is then announced. Returns the cursor
-    /// and the virtual seconds waited.
-    async fn poll(
-        cursor: Option<&str>,
-        wait_ms: u64,
-        slots: usize,
-        sent: &[Option<CellId>],
-    ) -> Result<(String, u64), Code> {
-        let (sender, state, began) = (Sender::new(2), Cell::new("old"), Instant::now());
-        let (wait, slots) = (Wait { cursor: cursor.map(Into::into), wait_ms: Some(wait_ms) }, Semaphore::new(slots));
-        let held = async {
-            let current = || async { Ok(state.get().to_owned()) };
-            let result = wait.hold(&slots, sender.subscribe(), Some(CellId::of(b"own")), current).await;
-            result.map(|it| (it.cursor, began.elapsed().as_secs())).map_err(|no| no.0.code)
+    /// Each comparison sees the next of `states`, and a notification follows it at once.
+    async fn poll(cursor: Option<&str>, wait_ms: Option<u64>, slots: usize, states: &[&str]) -> Result<String, Code> {
+        let (sender, states) = (Sender::new(2), RefCell::new(states.iter().copied()));
+        let current = || {
+            sender.send(None).unwrap();
+            ready(Ok(states.borrow_mut().next().unwrap().to_owned()))
         };
-        let change = async {
-            // A notification without a change ends no wait.
-            let _ = sender.send(None);
-            sleep(Duration::from_secs(1)).await;
-            state.set("new");
-            for cell in sent {
-                let _ = sender.send(*cell);
-            }
-        };
-        tokio::join!(held, change).0
+        let (wait, slots) = (Wait { cursor: cursor.map(Into::into), wait_ms }, Semaphore::new(slots));
+        wait.hold(&slots, sender.subscribe(), None, current).await.map(|it| it.cursor).map_err(|no| no.0.code)
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn a_wait_ends_at_a_notification_about_its_app_or_at_the_limit() {
-        let [own, other] = [Some(CellId::of(b"own")), Some(CellId::of(b"other"))];
-        for (sent, seconds) in [(&[own][..], 1), (&[None], 1), (&[own, other, other], 1), (&[other], 10), (&[], 10)] {
-            assert_eq!(poll(Some("old"), u64::MAX, 1, sent).await, Ok(("new".into(), seconds)), "{sent:?}");
-        }
-        assert_eq!(poll(Some("old"), 500, 1, &[]).await, Ok(("old".into(), 0)));
+    #[tokio::test]
+    async fn a_notification_ends_the_wait_only_if_the_state_differs() {
+        assert_eq!(poll(Some("old"), None, 1, &["old", "old", "old", "new"]).await.unwrap(), "new");
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn only_a_current_cursor_waits_and_needs_a_slot() {
-        assert_eq!(poll(None, 5_000, 0, &[]).await, Ok(("old".into(), 0)));
-        assert_eq!(poll(Some("older"), 5_000, 0, &[]).await, Ok(("old".into(), 0)));
-        assert_eq!(poll(Some("old"), 5_000, 0, &[]).await, Err(Code::Full));
+        assert_eq!(poll(None, None, 0, &["old"]).await.unwrap(), "old");
+        assert_eq!(poll(Some("older"), None, 0, &["old"]).await.unwrap(), "old");
+        assert_eq!(poll(Some("old"), None, 0, &["old"]).await, Err(Code::Full));
+    }
+
+    #[tokio::test]
+    async fn every_wait_is_bounded() {
+        assert_eq!(poll(Some("old"), Some(1), 1, &["old", "old"]).await.unwrap(), "old");
+        assert_eq!([None, Some(u64::MAX)].map(|wait_ms| Wait { cursor: None, wait_ms }.limit()), [LONG_POLL_MAX; 2]);
+    }
+
+    #[test]
+    fn other_apps_wake_a_waiter_only_by_overflowing_its_queue() {
+        let [own, other] = [Some(CellId::of(b"own")), Some(CellId::of(b"other"))];
+        for (watched, sent, wakes) in [
+            (own, &[other, own][..], true),
+            (own, &[None], true),
+            (own, &[own, other, other], true),
+            (own, &[other], false),
+            (None, &[other], true),
+            (None, &[], false),
+        ] {
+            let (sender, mut receiver) = tokio::sync::broadcast::channel(2);
+            for cell in sent {
+                sender.send(*cell).unwrap();
+            }
+            assert_eq!(notified(&mut receiver, watched).now_or_never().is_some(), wakes, "{watched:?}, {sent:?}");
+        }
     }
 }

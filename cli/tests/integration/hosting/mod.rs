@@ -7,6 +7,7 @@ mod elastic;
 mod events;
 mod fire;
 mod heavy;
+mod secret_files;
 mod sites;
 mod soak;
 mod tls;
