@@ -1,17 +1,29 @@
-//! Evidence, stored logs and webhook URLs. No mutation may yield a history that nobody signed.
+//! Evidence, app records, stored logs and webhook URLs. No mutation may yield a history that nobody signed.
 use std::sync::LazyLock;
 
 use bocage_node::history::{
     evidence::{self, Proof, Report},
     logs,
 };
-use bocage_protocol::{cell::fixture::hosts, codec, manifest::webhook_url};
+use bocage_protocol::{
+    app::{
+        Action, Controller as _, View, certificates::Certificates, cron, failure, release_command::ReleaseCommand,
+        webhook,
+    },
+    cell::{
+        Annotation, Description, State,
+        fixture::{genesis, hosts},
+    },
+    codec,
+    manifest::{Manifest, webhook_url},
+    time::Now,
+};
 
 use super::Target;
 
 pub(super) const TARGET: Target = Target {
     name: "history",
-    about: "evidence, stored logs and webhook URLs",
+    about: "evidence, app records, stored logs and webhook URLs",
     run,
     seeds,
     bytes_max: 32 << 10,
@@ -26,6 +38,7 @@ static SIGNED: LazyLock<(Proof, Report)> = LazyLock::new(|| {
 });
 
 fn run(bytes: &[u8]) {
+    read_records(bytes);
     let bare = codec::decode::<Proof>("proof", bytes).ok().and_then(|proof| proof.verify().ok());
     for report in bare.into_iter().chain(evidence::read_file(bytes)) {
         assert_eq!(Report { signers: SIGNED.1.signers.clone(), ..report }, SIGNED.1);
@@ -36,6 +49,27 @@ fn run(bytes: &[u8]) {
     }
 }
 
+/// Any of an app's nodes can put any bytes in a record.
+fn read_records(bytes: &[u8]) {
+    static APP: LazyLock<Description> = LazyLock::new(|| {
+        let mut app = State::found(&genesis(&hosts(3))).expect("three nodes can create it").description();
+        let manifest = "app = 'a'\n[component]\npath = 'a'\n[[cron]]\nname = 'a'\nschedule = '@daily'\npath = '/'";
+        app.policy = Manifest::parse(manifest).expect("it is valid").policy;
+        app
+    });
+    let (mut app, by) = (APP.clone(), APP.members[0].node);
+    for key in ["release-command", "failure", "cron", "tls/1", "webhook/1"] {
+        let annotation = Annotation { version: 1, by, value: bytes.into() };
+        app.hosting.get_or_insert_default().annotations.insert(key.into(), annotation);
+    }
+    let action = ReleaseCommand::new(1, 1).step(&View::new(&app, by, Now::default(), false), &());
+    assert_ne!(action, Action::Run(()), "it needs a current read");
+    assert!(failure::back_off(&app).as_secs() <= 300 && cron::last_runs(&app, app.time).len() <= 1);
+    assert_eq!(webhook::error(&app), None, "the app has no webhook");
+    let all = Certificates::of(&app);
+    assert!(all.failures.iter().all(|(name, failure)| all.due(name) >= failure.retry));
+}
+
 fn seeds() -> Vec<(String, Vec<u8>)> {
     let (proof, report) = &*SIGNED;
     let instance = serde_json::json!({ "cell": report.cell, "number": 1 });
@@ -44,6 +78,8 @@ fn seeds() -> Vec<(String, Vec<u8>)> {
         ("proof".into(), codec::encode(proof).to_vec()),
         ("file".into(), evidence::write_file(proof, report).into()),
         ("log".into(), line.to_string().into()),
+        ("cron".into(), r#"{"a":{"tick":1,"instance":1,"deadline":2,"result":null}}"#.into()),
+        ("failure".into(), r#"{"release":1,"secrets":0,"attempts":2,"message":"a"}"#.into()),
         ("webhook".into(), "https://hooks.example.org:8443/a?b=c".into()),
     ]
 }
