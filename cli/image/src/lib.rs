@@ -20,15 +20,16 @@ mod pack;
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
+use bocage_task::blocking;
 use bocage_workload::{Digest, Image};
+
+use crate::{cache::Cache, local::Local, manifest::Store, registry::Registry, tool::Tool};
 
 pub use config::parse_config;
 pub use error::Error;
 pub use pack::{pack_bytes, pack_files};
 pub use reference::{Reference, Selector, architecture};
 pub use scan::scan_layer;
-
-use crate::{cache::Cache, local::Local, manifest::Store, registry::Registry, tool::Tool};
 
 /// Where an image comes from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -138,8 +139,4 @@ impl Job<'_> {
     fn variable(&self, name: &str) -> Option<&str> {
         self.environment.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
     }
-}
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    tokio::task::spawn_blocking(work).await.expect("blocking work neither panics nor outlives the runtime")
 }

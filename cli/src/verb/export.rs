@@ -11,6 +11,7 @@ use std::{
 
 use bocage_node::control::{export::Captured, recover::Survey};
 use bocage_protocol::{
+    app::Kind,
     cell::{Capture, Workload},
     id::{CellId, ContentHash},
 };
@@ -79,7 +80,7 @@ impl Export {
         };
         let coming = Coming::beside(&file)?;
         let (capture, state) = coming.state(&control, cell).await?;
-        if capture.release.policy.is_bucket() {
+        if Kind::of(&capture.release.workload, &capture.release.policy) == Kind::Bucket {
             return Err(Failure::new(Exit::Usage, "unsupported", format!("{} is a bucket", self.app))
                 .next("copy its objects with an S3 client, such as rclone"));
         }

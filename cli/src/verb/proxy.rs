@@ -4,6 +4,7 @@ use std::{net::IpAddr, str::FromStr};
 
 use bocage_container::ServiceStatus;
 use bocage_protocol::id::CellId;
+use bocage_task::accept;
 use bytes::Bytes;
 use clap::Args;
 use futures::{StreamExt as _, stream::FuturesUnordered};
@@ -89,7 +90,7 @@ impl Proxy {
         let mut connections = FuturesUnordered::new();
         loop {
             tokio::select! {
-                accepted = listener.accept() => connections.push(self.forward(&control, cell, accepted.map_err(unbound)?.0)),
+                (client, _) = accept(|| listener.accept()) => connections.push(self.forward(&control, cell, client)),
                 Some(ended) = connections.next() => ended.unwrap_or_else(|failure| say::warning(failure.what)),
             }
         }
