@@ -88,6 +88,9 @@ struct Start {
     /// Run every second node on the previous wire protocol version
     #[arg(long)]
     mixed_wire: bool,
+    /// Start only the nodes, without the sample app or the dashboard
+    #[arg(long)]
+    bare: bool,
     /// Exit once the app responds, leaving the nodes running
     #[arg(long)]
     detach: bool,
@@ -118,8 +121,8 @@ impl Start {
         let raised = tokio::select! {
             raised = async {
                 match before {
-                    Some(before) => raise::again(before, &mut farm, at).await,
-                    None => raise::anew(&dir, self.operators, self.mixed_wire, &mut farm, at).await,
+                    Some(before) => raise::again(before, self.bare, &mut farm, at).await,
+                    None => raise::anew(&dir, &self, &mut farm, at).await,
                 }
             } => raised,
             () = interrupted.next() => Err(interruption()),
@@ -131,7 +134,7 @@ impl Start {
                 return Err(failure);
             }
         };
-        let running = Running { record: &record, dashboard: dashboard::ensure(&record.dir, at).await };
+        let running = Running { record: &record, dashboard: self.dashboard(&record.dir, at).await };
         let took = began.elapsed().as_secs_f64();
         if at.say.is_json() {
             say::json(&running);
@@ -156,6 +159,10 @@ impl Start {
         let dir = record.dir.display();
         at.say.step(format!("Stopped.\nTo resume: bocage demo --dir {dir}\nTo delete: rm -r {dir}"));
         Err(interruption())
+    }
+
+    async fn dashboard(&self, dir: &Path, at: &Invocation) -> Option<String> {
+        if self.bare { None } else { dashboard::ensure(dir, at).await }
     }
 
     /// The folder that is named, or a new one.
@@ -184,7 +191,7 @@ impl Start {
             )));
         }
         at.say.step(format!("A demo is already running in {dir}."));
-        let running = Running { record, dashboard: dashboard::ensure(&record.dir, at).await };
+        let running = Running { record, dashboard: self.dashboard(&record.dir, at).await };
         at.say.result(&running, |running| table(record) + &running.link());
         for node in record.nodes.iter().filter(|node| !node.is_alive()) {
             let name = &node.operator;

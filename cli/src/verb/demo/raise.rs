@@ -1,13 +1,16 @@
 //! What a demo goes through until its app answers. Nothing here sleeps for a fixed time: each stage looks until it sees.
 use std::{
+    collections::BTreeSet,
     path::Path,
     time::{Duration, Instant},
 };
 
+use bocage_node::control::api::Plan;
 use bocage_protocol::id::CellId;
 use bytes::Bytes;
 
 use super::{
+    Start,
     farm::Farm,
     https, layout,
     record::{self, AppRecord, NodeRecord, Record},
@@ -41,17 +44,14 @@ const ALL_RUNNING_MAX: Duration = Duration::from_secs(15);
 const LINKED_MIN: usize = 5;
 /// Between two looks.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// Between two plans, which cost a node more than a look does.
+const PLAN_EVERY: Duration = Duration::from_millis(100);
 /// Ports may be taken by others between our choice and the nodes' start: so often we choose again.
 const PORT_TRIES: usize = 3;
 
 /// A new mesh in an empty folder.
-pub(super) async fn anew(
-    dir: &Path,
-    operators: usize,
-    mixed_wire: bool,
-    farm: &mut Farm,
-    at: &Invocation,
-) -> Result<Record, Failure> {
+pub(super) async fn anew(dir: &Path, options: &Start, farm: &mut Farm, at: &Invocation) -> Result<Record, Failure> {
+    let Start { operators, mixed_wire, bare, .. } = *options;
     let tenant = at.tenant_at_first_use()?;
     let mut tries = 0;
     let mut record = loop {
@@ -71,8 +71,38 @@ pub(super) async fn anew(
         }
     };
     at.say.step(format!("{} ready", say::counted(operators, "node")));
-    host(&mut record, &tenant, at).await?;
+    if bare {
+        until_offers_spread(&record.nodes, &tenant, at).await?;
+    } else {
+        host(&mut record, &tenant, at).await?;
+    }
     Ok(record)
+}
+
+/// Waits until the plans of every node consider all nodes, so that the first deploy has the whole mesh to choose from.
+async fn until_offers_spread(nodes: &[NodeRecord], tenant: &Tenant, at: &Invocation) -> Result<(), Failure> {
+    until_known(&control(nodes, tenant, at), nodes.len()).await?;
+    let mut policy = manifest::parse("guestbook.toml", MANIFEST)?.policy;
+    policy.home.clear();
+    policy.away.clear();
+    policy.scale.min = policy.scale.max;
+    policy.allow_degraded = true;
+    let began = Instant::now();
+    for node in nodes {
+        let control = control(std::slice::from_ref(node), tenant, at);
+        let considered = |plan: Plan| {
+            let placed = plan.placed.into_iter().map(|it| it.node_id);
+            placed.chain(plan.rejected.into_iter().map(|it| it.node_id)).collect::<BTreeSet<_>>().len()
+        };
+        while control.plan(&policy).await.map_or(0, considered) < nodes.len() {
+            if began.elapsed() > PLACED_MAX {
+                say::warning(format!("{} has not received every node's offer yet", node.operator));
+                return Ok(());
+            }
+            tokio::time::sleep(PLAN_EVERY).await;
+        }
+    }
+    Ok(())
 }
 
 /// Lets the mesh host the example app.
@@ -89,13 +119,17 @@ async fn host(record: &mut Record, tenant: &Tenant, at: &Invocation) -> Result<(
 }
 
 /// A demo that stopped: the same folders, keys, ports and entries.
-pub(super) async fn again(mut record: Record, farm: &mut Farm, at: &Invocation) -> Result<Record, Failure> {
+pub(super) async fn again(mut record: Record, bare: bool, farm: &mut Farm, at: &Invocation) -> Result<Record, Failure> {
     let tenant = at.tenant()?;
     at.say.step(format!("resuming the demo in {}", record.dir.display()));
     start(&mut record, farm).await?;
     at.say.step(format!("{} ready", say::counted(record.nodes.len(), "node")));
+    if bare {
+        until_offers_spread(&record.nodes, &tenant, at).await?;
+        return Ok(record);
+    }
     let Some(app) = record.app.clone() else {
-        // It stopped before it came so far.
+        // It was bare, or stopped before it came so far.
         host(&mut record, &tenant, at).await?;
         return Ok(record);
     };
