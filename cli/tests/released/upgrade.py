@@ -33,12 +33,12 @@ def need(holds, why):
         raise Wrong(why)
 
 
-def ask(address, path, host=None, body=None, key=None):
+def ask(address, path, host=None, body=None, key=None, method=None):
     need(address.startswith("127.0.0.1:"), f"{address} is not loopback")
     link = http.client.HTTPConnection(address, timeout=20)
     try:
         headers = {name: value for name, value in (("Host", host), ("Idempotency-Key", key)) if value}
-        link.request("GET" if body is None else "POST", path, body, headers)
+        link.request(method or ("GET" if body is None else "POST"), path, body, headers)
         answer = link.getresponse()
         text = answer.read().decode(errors="replace")
     finally:
@@ -72,7 +72,7 @@ class Trial:
     def cli(self, binary, *words, stdin=b""):
         node = ["--node", self.nodes[0]["control"]] if self.nodes else []
         done = subprocess.run(
-            [binary, *map(str, words), *node], input=stdin, env=self.env, capture_output=True, timeout=300
+            [binary, *node, *map(str, words)], input=stdin, env=self.env, capture_output=True, timeout=300
         )
         need(
             done.returncode == 0,
@@ -191,25 +191,38 @@ class Trial:
         self.soon(self.has_visits)
         self.soon(self.has_values, binary, "guestbook", self.values)
 
-    def run(self):
-        old, new = self.old, self.new
-        self.step("OLD starts a demo and fills it")
-        demo = self.json(old, "demo", "--detach", "--dir", self.work / "demo")
-        self.nodes, self.hosts["guestbook"] = demo["nodes"], demo["app"]["host"]
-        self.hosts["visits"] = self.json(old, "deploy", "examples/visits")["host"]
+    def fill(self):
+        self.hosts["visits"] = self.json(self.old, "deploy", "examples/visits")["host"]
         # The exerciser says its secret `greeting` at /setting: so the value is checked, not only the name.
         shutil.copy("examples/fixtures/exerciser/exerciser.wasm", self.work)
         manifest = self.work / "keeper.toml"
         manifest.write_text(
             'app = "keeper"\n[component]\npath = "exerciser.wasm"\n[place]\nhome = ["FR", "DE", "BE"]\n'
         )
-        self.hosts["keeper"] = self.json(old, "deploy", manifest)["host"]
-        self.cli(old, "secrets", "set", "keeper", "greeting", stdin=SECRET.encode())
+        self.hosts["keeper"] = self.json(self.old, "deploy", manifest)["host"]
+        self.cli(self.old, "secrets", "set", "keeper", "greeting", stdin=SECRET.encode())
         for key, value in {**VALUES, "deleted": b"x"}.items():
-            self.cli(old, "kv", "set", "guestbook", key, "-", stdin=value)
-        self.cli(old, "kv", "delete", "guestbook", "deleted")
+            self.cli(self.old, "kv", "set", "guestbook", key, "-", stdin=value)
+        self.cli(self.old, "kv", "delete", "guestbook", "deleted")
         for _ in range(30):
             self.write()
+
+    def upgrade(self, node):
+        self.step(f"rolling upgrade of {node['operator']}")
+        self.stop([node], signal.SIGTERM)
+        self.start([node])
+        for app in self.hosts:
+            self.soon(self.running, self.old, app)
+        self.soon(ask, node["edge"], "/entries", self.hosts["guestbook"])
+        goal = len(self.entries) + 15
+        self.soon(lambda: need(len(self.entries) >= goal, f"writes do not go on: {self.writer_broke}"))
+
+    def run(self):
+        old, new = self.old, self.new
+        self.step("OLD starts a demo and fills it")
+        demo = self.json(old, "demo", "--detach", "--dir", self.work / "demo")
+        self.nodes, self.hosts["guestbook"] = demo["nodes"], demo["app"]["host"]
+        self.fill()
         self.whole(old)
         exported = dict(self.entries)
         for app in ("guestbook", "keeper"):
@@ -218,14 +231,7 @@ class Trial:
         writer = threading.Thread(target=self.keep_writing, daemon=True)
         writer.start()
         for node in self.nodes:
-            self.step(f"rolling upgrade of {node['operator']}")
-            self.stop([node], signal.SIGTERM)
-            self.start([node])
-            for app in self.hosts:
-                self.soon(self.running, old, app)
-            self.soon(ask, node["edge"], "/entries", self.hosts["guestbook"])
-            goal = len(self.entries) + 15
-            self.soon(lambda: need(len(self.entries) >= goal, f"writes do not go on: {self.writer_broke}"))
+            self.upgrade(node)
         self.enough.set()
         writer.join()
         need(not self.writer_broke, f"a write failed: {self.writer_broke}")
@@ -270,14 +276,14 @@ class Trial:
         self.stop(self.nodes, signal.SIGKILL)
 
 
-def main():
+def main(kind=Trial):
     if len(sys.argv) != 3 or not Path("examples/visits").is_dir():
         print("upgrade: FAIL: usage, from the project root: upgrade.py OLD_BINARY NEW_BINARY")
         return 1
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     work = Path(tempfile.mkdtemp(prefix="upgrade-")).resolve()
-    trial = Trial(*(os.path.abspath(shutil.which(name) or name) for name in sys.argv[1:]), work)
+    trial = kind(*(os.path.abspath(shutil.which(name) or name) for name in sys.argv[1:]), work)
     try:
         code, result = 0, f"PASS: {trial.run()}"
     except (Exception, KeyboardInterrupt) as error:
