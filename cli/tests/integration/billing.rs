@@ -74,7 +74,7 @@ fn a_bill_is_estimated_signed_and_equals_the_earnings_after_a_crash_and_removal(
 
 #[test]
 fn the_inviting_hoster_invoices_settles_and_suspends_an_app_that_it_does_not_host() {
-    let demo = Demo::start_with("demo", &["--operators", "4"]);
+    let demo = Demo::bare(4);
     let (operators, tenant, hoster, host) = (&demo.person, Person::new(), &demo.nodes()[3], &demo.nodes()[0]);
     let settings = Path::new(hoster["dir"].as_str().unwrap()).join("bocage.toml");
     fs::write(&settings, fs::read_to_string(&settings).unwrap().replace("notice = \"1m\"", "notice = \"2s\"")).unwrap();

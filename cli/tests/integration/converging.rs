@@ -21,7 +21,7 @@ fn count(demo: &Demo, node: &Value) -> Option<u64> {
 
 #[test]
 fn visits_are_counted_at_every_node_and_a_killed_node_loses_none() {
-    let demo = Demo::start("hedge");
+    let demo = Demo::bare(5);
     let app = root().join("examples/visits");
     let live = demo.person.asks(&["deploy", app.to_str().unwrap()]);
     let host = live["host"].as_str().unwrap().to_owned();

@@ -4,7 +4,7 @@ use std::{
     fs,
     io::{BufRead as _, BufReader},
     os::unix::fs::PermissionsExt as _,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
 };
 
 use serde_json::{Value, json};
@@ -12,20 +12,12 @@ use serde_json::{Value, json};
 use crate::common::{
     Person,
     hedge::{Demo, through},
-    nodes::eventually,
+    nodes::{Process, eventually},
     said,
 };
 
 /// The dashboard's URL, and its process unless a demo owns that.
-struct Dashboard(String, Option<Child>);
-
-impl Drop for Dashboard {
-    fn drop(&mut self) {
-        if let Some(child) = &mut self.1 {
-            let _ = child.kill().and_then(|()| child.wait());
-        }
-    }
-}
+struct Dashboard(String, #[expect(dead_code, reason = "held until the test ends")] Option<Process>);
 
 /// Returns the status, the headers and the body.
 fn curl(url: &str, options: &[&str]) -> (u16, Value, String) {
@@ -39,7 +31,7 @@ impl Dashboard {
     fn start(command: &mut Command) -> Self {
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         let url = BufReader::new(child.stdout.take().unwrap()).lines().next().unwrap().unwrap();
-        Self(url, Some(child))
+        Self(url, Some(Process(child)))
     }
 
     fn origin(&self) -> &str {

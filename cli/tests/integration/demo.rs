@@ -292,3 +292,16 @@ fn a_demo_that_stopped_goes_on_with_its_entries() {
     assert_ne!(again["nodes"][0]["pid"], demo.nodes()[0]["pid"]);
     assert_eq!(demo.entries(&demo.nodes()[3]), [(id, "written before".to_owned())]);
 }
+
+#[test]
+fn a_bare_demo_has_only_nodes_and_resumes_so() {
+    let demo = Demo::bare(3);
+    demo.has("site/index.html", "mine");
+    let host = demo.live("bocage deploy site");
+    demo.ask("demo stop");
+    for started in [&demo.said, &demo.ask("demo --bare --detach --dir demo")] {
+        assert!(started["app"].is_null() && started["dashboard"].is_null(), "{started}");
+    }
+    demo.indices().for_each(|node| demo.await_page(node, &host, "/", "mine"));
+    assert_eq!(demo.ask("apps").as_array().unwrap().len(), 1);
+}

@@ -4,21 +4,24 @@ use std::process::{Command, Stdio};
 
 use crate::common::{
     Person,
-    nodes::{Running, eventually, members, node, node_in, run, with},
+    hoster::Hoster,
+    nodes::{eventually, members, node, node_in, with},
     said,
 };
 use bocage_node::transport::peer_of;
 use bocage_protocol::id::NodeId;
 use serde_json::Value;
 
-/// Somebody whose node runs.
-struct Hoster {
-    person: Person,
-    running: Option<Running>,
-}
-
 impl Hoster {
-    fn asks(&self, words: &[&str]) -> Value {
+    /// Starts the node in the directory `n`.
+    fn running(person: Person, name: &'static str) -> Self {
+        let mut hoster = Self::of(person, name);
+        hoster.dir = Some("n");
+        hoster.comes_back();
+        hoster
+    }
+
+    fn queries(&self, words: &[&str]) -> Value {
         self.person.asks(&[words, &["--dir", "n"]].concat())
     }
 
@@ -33,12 +36,8 @@ impl Hoster {
         self.person.types(&[words, &["--dir", "n"]].concat()).failed(code, because);
     }
 
-    fn dies(&mut self) {
-        self.running = None;
-    }
-
     fn comes_back(&mut self) {
-        self.running = Some(run(&self.person));
+        self.start();
         eventually("the node runs", || self.person.types(&["operator", "list", "--dir", "n"]).code == 0);
     }
 
@@ -46,7 +45,7 @@ impl Hoster {
     fn address(&self) -> String {
         let settings = std::fs::read_to_string(self.person.path("n/bocage.toml")).unwrap();
         let port = settings.split("/udp/").nth(1).unwrap().split('/').next().unwrap();
-        let node: NodeId = self.asks(&["node", "status"])["node_id"].as_str().unwrap().parse().unwrap();
+        let node: NodeId = self.queries(&["node", "status"])["node_id"].as_str().unwrap().parse().unwrap();
         format!("/ip4/127.0.0.1/udp/{port}/quic-v1/p2p/{}", peer_of(node).unwrap())
     }
 
@@ -68,7 +67,7 @@ fn set_ahead(person: &Person) {
 
 /// Their nodes are off for so long.
 fn a_day_passes(hosters: &mut [Hoster]) {
-    hosters.iter_mut().for_each(Hoster::dies);
+    hosters.iter_mut().for_each(Hoster::stop);
     for hoster in hosters {
         set_ahead(&hoster.person);
         hoster.comes_back();
@@ -81,20 +80,17 @@ fn electors() -> [Hoster; 3] {
         let person = with_a_clock_to_set();
         person.asks(&with(&["node", "init"], &node_in("DE", name)));
         let card = person.asks(&["keys", "show", "n/keys/operator.key"])["card"].as_str().unwrap().to_owned();
-        (person, card)
+        (person, card, name)
     });
     let person = with_a_clock_to_set();
     person.asks(&with(&["node", "init"], &node("alder")));
     person.asks(&["mesh", "found", "hedge", "--with", &others[0].1, "--with", &others[1].1, "--dir", "n"]);
-    let mut alder = Hoster { person, running: None };
-    alder.comes_back();
-    let invite = alder.asks(&["mesh", "invite"])["invite"].as_str().unwrap().to_owned();
-    let [birch, cornel] = others.map(|(person, _)| {
+    let alder = Hoster::running(person, "alder");
+    let invite = alder.queries(&["mesh", "invite"])["invite"].as_str().unwrap().to_owned();
+    let [birch, cornel] = others.map(|(person, _, name)| {
         let joined = person.asks(&["node", "join", &invite, "--dir", "n"]);
         assert_eq!(joined["member"], true, "a founder is a member: {joined}");
-        let mut hoster = Hoster { person, running: None };
-        hoster.comes_back();
-        hoster
+        Hoster::running(person, name)
     });
     for hoster in [&alder, &birch, &cornel] {
         assert_eq!(hoster.members(), ["alder", "birch", "cornel"]);
@@ -110,27 +106,26 @@ fn waits_for(said: &str, electors: [&str; 2]) -> bool {
 }
 
 /// Joins with an invite, while the electors do what they do.
-fn joins_meanwhile(name: &str, invite: &str, meanwhile: impl FnOnce()) -> Hoster {
+fn joins_meanwhile(name: &'static str, invite: &str, meanwhile: impl FnOnce()) -> Hoster {
     joins_as(Person::new(), name, invite, meanwhile)
 }
 
-fn joins_as(person: Person, name: &str, invite: &str, meanwhile: impl FnOnce()) -> Hoster {
+fn joins_as(person: Person, name: &'static str, invite: &str, meanwhile: impl FnOnce()) -> Hoster {
     let flags = node(name);
     let mut command = person.command(&with(&["node", "join", invite, "--output", "json"], &flags));
     let joining = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     meanwhile();
     let joined = said(joining.wait_with_output().unwrap());
     assert_eq!(joined.code, 0, "{}", joined.err);
-    let mut hoster = Hoster { person, running: None };
-    hoster.comes_back();
-    hoster
+    Hoster::running(person, name)
 }
 
 #[test]
 fn two_of_three_electors_admit_amend_and_exclude_while_the_third_is_dead() {
     let [alder, birch, mut cornel] = electors();
-    let invite = cornel.asks(&["mesh", "invite", "--address", &alder.address()])["invite"].as_str().unwrap().to_owned();
-    cornel.dies();
+    let invite =
+        cornel.queries(&["mesh", "invite", "--address", &alder.address()])["invite"].as_str().unwrap().to_owned();
+    cornel.stop();
 
     // The node that counts the invite's uses is dead: the other two decide without it.
     let dogrose = joins_meanwhile("dogrose", &invite, || {
@@ -153,7 +148,7 @@ fn two_of_three_electors_admit_amend_and_exclude_while_the_third_is_dead() {
     }
     let shown = birch.reads(&["charter", "show"]);
     assert!(shown.contains(&format!("proposal {id}")) && shown.contains("3 in 24 hours"), "he reads it first: {shown}");
-    let rival = alder.asks(&["charter", "amend", "--quorum", "700"]);
+    let rival = alder.queries(&["charter", "amend", "--quorum", "700"]);
     let rival = rival["motion"].as_str().expect("it says which motion it made");
     dogrose.fails(5, &["charter", "vote", &id], &["dogrose is not an elector", "alder, birch, cornel"]);
     let no = birch.reads(&["charter", "vote", &id, "--no"]);
@@ -176,7 +171,7 @@ fn two_of_three_electors_admit_amend_and_exclude_while_the_third_is_dead() {
         eventually("dogrose counts no more", || hoster.members() == ["alder", "birch", "cornel"]);
     }
     alder.fails(4, &["operator", "exclude", "dogrose"], &["already excluded"]);
-    let peers = |hoster: &Hoster| hoster.asks(&["node", "status"])["peers"].as_array().unwrap().len();
+    let peers = |hoster: &Hoster| hoster.queries(&["node", "status"])["peers"].as_array().unwrap().len();
     eventually("dogrose is hung up on", || peers(&dogrose) == 0 && peers(&alder) == 1);
 
     cornel.comes_back();
@@ -189,8 +184,8 @@ fn two_of_three_electors_admit_amend_and_exclude_while_the_third_is_dead() {
 #[test]
 fn an_invite_that_two_of_three_cosigned_admits_with_nobody_doing_anything_more() {
     let [alder, birch, _cornel] = electors();
-    let made = alder.asks(&["mesh", "invite"]);
-    let cosigned = birch.asks(&["mesh", "cosign", made["invite"].as_str().unwrap()]);
+    let made = alder.queries(&["mesh", "invite"]);
+    let cosigned = birch.queries(&["mesh", "cosign", made["invite"].as_str().unwrap()]);
     assert_eq!((&cosigned["ballots"], &cosigned["needed"]), (&2.into(), &2.into()), "{cosigned}");
     let dogrose = joins_meanwhile("dogrose", cosigned["invite"].as_str().unwrap(), || {});
     assert_eq!(dogrose.members().len(), 4);
@@ -203,8 +198,8 @@ fn an_elector_who_has_changed_his_key_still_invites() {
     let [alder, birch, _cornel] = electors();
     let rotated = alder.reads(&["keys", "rotate", "n/keys/operator.key"]);
     assert!(rotated.contains("can still cast their votes"), "{rotated}");
-    let made = alder.asks(&["mesh", "invite"]);
-    let cosigned = birch.asks(&["mesh", "cosign", made["invite"].as_str().expect("an invite is text")]);
+    let made = alder.queries(&["mesh", "invite"]);
+    let cosigned = birch.queries(&["mesh", "cosign", made["invite"].as_str().expect("an invite is text")]);
     let dogrose = joins_meanwhile("dogrose", cosigned["invite"].as_str().expect("an invite is text"), || {});
     assert_eq!(dogrose.members().len(), 4);
     std::fs::remove_file(alder.person.path("n/keys/operator.key.retired-0")).expect("the first key was kept");
@@ -218,21 +213,21 @@ fn an_elector_who_has_lost_the_key_of_his_seat_votes_again_after_an_amendment() 
     let changes_his_key = || birch.reads(&["keys", "rotate", "n/keys/operator.key"]);
     let is_stale = |charter: &Value| charter["by_other_keys"][0]["name"] == "birch";
     let amends = || {
-        let moved = alder.asks(&["charter", "amend"]);
+        let moved = alder.queries(&["charter", "amend"]);
         let id = moved["motion"].as_str().expect("it says which motion it made").to_owned();
-        eventually("cornel hears of it", || cornel.asks(&["charter", "show"])["motions"][0]["id"] == id);
+        eventually("cornel hears of it", || cornel.queries(&["charter", "show"])["motions"][0]["id"] == id);
         id
     };
     alder.fails(2, &["charter", "amend"], &["would not change the charter"]);
     changes_his_key();
-    eventually("alder hears of the new key", || is_stale(&alder.asks(&["charter", "show"])["charter"]));
+    eventually("alder hears of the new key", || is_stale(&alder.queries(&["charter", "show"])["charter"]));
 
     // To the others a key that is no longer birch's is like one that alder has made up.
     let outdated = amends();
     changes_his_key();
     eventually("cornel is warned", || cornel.reads(&["charter", "show"]).contains("Do not approve"));
     for hoster in [alder, cornel] {
-        eventually("both know the newest", || is_stale(&hoster.asks(&["charter", "show"])["motions"][0]["charter"]));
+        eventually("both know the newest", || is_stale(&hoster.queries(&["charter", "show"])["motions"][0]["charter"]));
     }
     cornel.fails(4, &["charter", "vote", &outdated], &["the vote of birch to a key that is not theirs", "--no"]);
     cornel.reads(&["charter", "vote", &outdated, "--no"]);
@@ -243,18 +238,18 @@ fn an_elector_who_has_lost_the_key_of_his_seat_votes_again_after_an_amendment() 
     a_day_passes(&mut hosters);
     let [alder, birch, _] = &hosters;
     for hoster in [alder, birch] {
-        eventually("it is in force", || hoster.asks(&["charter", "show"])["charter"]["version"] == 1);
+        eventually("it is in force", || hoster.queries(&["charter", "show"])["charter"]["version"] == 1);
     }
     assert!(!birch.reads(&["operator", "list"]).lines().any(|line| line.ends_with("founder")), "all are electors");
-    let made = alder.asks(&["mesh", "invite", "--expires", "7d"]);
-    let cosigned = birch.asks(&["mesh", "cosign", made["invite"].as_str().expect("an invite is text")]);
+    let made = alder.queries(&["mesh", "invite", "--expires", "7d"]);
+    let cosigned = birch.queries(&["mesh", "cosign", made["invite"].as_str().expect("an invite is text")]);
     let person = with_a_clock_to_set();
     set_ahead(&person);
     let dogrose = joins_as(person, "dogrose", cosigned["invite"].as_str().expect("an invite is text"), || {});
     assert_eq!(dogrose.members().len(), 4);
     eventually("birch counts him", || birch.members().len() == 4);
     assert!(birch.reads(&["operator", "exclude", "dogrose"]).contains("1 of 2"));
-    let has_voted = || alder.asks(&["charter", "show"])["motions"][0]["yes"][0]["name"] == "birch";
+    let has_voted = || alder.queries(&["charter", "show"])["motions"][0]["yes"][0]["name"] == "birch";
     eventually("alder hears of birch's ballot", has_voted);
 }
 
@@ -276,7 +271,7 @@ fn a_tenant_is_given_a_short_name_by_two_of_three_electors_and_its_app_answers_t
     assert_eq!(deployed.code, 0, "{}", deployed.err);
     let me = wren.asks(&["whoami", "--node", "n"])["tenant"].as_str().unwrap().to_owned();
     let own = format!("book.{me}.localhost");
-    let edge = birch.asks(&["node", "status"])["edge"].as_str().unwrap().to_owned();
+    let edge = birch.queries(&["node", "status"])["edge"].as_str().unwrap().to_owned();
     eventually("the app answers", || answers(&edge, &own));
     assert!(!answers(&edge, "book.bakery.localhost"), "nobody is called bakery");
 
@@ -298,12 +293,12 @@ fn a_tenant_is_given_a_short_name_by_two_of_three_electors_and_its_app_answers_t
     let finch = &cornel.person;
     finch.asks(&["login", "--name", "finch"]);
     finch.asks(&["alias", "request", "bakery", "--node", "n"]);
-    eventually("birch hears of both", || birch.asks(&["alias", "requests"]).as_array().unwrap().len() == 2);
+    eventually("birch hears of both", || birch.queries(&["alias", "requests"]).as_array().unwrap().len() == 2);
     birch.fails(2, &["alias", "admit", "bakery"], &["more than one tenant has requested bakery", "--tenant ID"]);
     let finchs = finch.asks(&["whoami", "--node", "n"])["tenant"].as_str().unwrap().to_owned();
     birch.fails(4, &["alias", "admit", "bakery", "--tenant", &finchs], &["you already voted to give the alias bakery"]);
 
-    eventually("alder hears of both", || alder.asks(&["alias", "requests"]).as_array().unwrap().len() == 2);
+    eventually("alder hears of both", || alder.queries(&["alias", "requests"]).as_array().unwrap().len() == 2);
     let two = alder.reads(&["alias", "admit", "bakery", "--tenant", &me[..8]]);
     assert!(two.contains("bakery: passed"), "{two}");
     for hoster in [&alder, &birch, &cornel] {
@@ -316,8 +311,8 @@ fn a_tenant_is_given_a_short_name_by_two_of_three_electors_and_its_app_answers_t
 
     // No app needs the electors: with two of three gone, a node that restarts serves both hosts.
     drop((birch, cornel));
-    alder.dies();
+    alder.stop();
     alder.comes_back();
-    let edge = alder.asks(&["node", "status"])["edge"].as_str().unwrap().to_owned();
+    let edge = alder.queries(&["node", "status"])["edge"].as_str().unwrap().to_owned();
     eventually("alder's app answers again", || answers(&edge, &own) && answers(&edge, "book.bakery.localhost"));
 }

@@ -131,7 +131,7 @@ fn of_two_recoveries_the_later_one_serves_at_every_edge_and_what_the_earlier_one
 
 #[test]
 fn an_app_that_names_operators_goes_on_only_with_their_signatures() {
-    let demo = Demo::start("named");
+    let demo = Demo::bare(5);
     let person = &demo.person;
     let id = |node: &Value| person.asks(&["keys", "show", &key_of(node)])["party"].as_str().unwrap().to_owned();
     let named: Vec<&Value> = demo.nodes()[..3].iter().collect();

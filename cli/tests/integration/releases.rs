@@ -39,7 +39,7 @@ impl Demo {
 
 #[test]
 fn an_app_whose_new_release_does_not_start_goes_on_with_the_one_before() {
-    let demo = Demo::start("releases");
+    let demo = Demo::bare(5);
     let wasm = crate::common::root().join("examples/fixtures/exerciser/exerciser.wasm");
     demo.person.has("exerciser/exerciser.wasm", std::fs::read(wasm).unwrap());
     let first = demo.deploys(MANIFEST);
@@ -57,7 +57,7 @@ fn an_app_whose_new_release_does_not_start_goes_on_with_the_one_before() {
 
 #[test]
 fn an_app_moves_with_its_home_and_its_tenant_is_told_what_stays() {
-    let demo = Demo::start("moves");
+    let demo = Demo::bare(5);
     let node = control(&demo.nodes()[0]);
     let wasm = root().join("examples/fixtures/exerciser/exerciser.wasm");
     demo.person.has("exerciser/exerciser.wasm", fs::read(wasm).expect("the fixture is in the repository"));
@@ -101,7 +101,7 @@ fn an_app_moves_with_its_home_and_its_tenant_is_told_what_stays() {
 
 #[test]
 fn the_only_instance_that_an_app_may_have_moves_too() {
-    let demo = Demo::start("only");
+    let demo = Demo::bare(5);
     let node = control(&demo.nodes()[0]);
     let wasm = root().join("examples/fixtures/exerciser/exerciser.wasm");
     demo.person.has("exerciser/exerciser.wasm", fs::read(wasm).expect("the fixture is in the repository"));
@@ -130,7 +130,7 @@ fn deploys_visits(person: &Person, node: &str, domains: &[&str]) -> Said {
 #[test]
 fn a_domain_is_served_at_once_and_no_other_tenant_gets_it_before_it_is_given_up() {
     const DOMAIN: &str = "visits.example.org";
-    let demo = Demo::start("domains");
+    let demo = Demo::bare(5);
     let node = control(&demo.nodes()[0]);
     let [ann, bob] = [Person::new(), Person::new()];
     let deployed = |person, domains: &[&str]| {

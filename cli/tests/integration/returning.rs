@@ -26,7 +26,7 @@ fn voters<'a>(demo: &'a Demo, asked: &Value) -> Vec<&'a Value> {
 /// It knew of no app, and had a second cell founded: from then on the app answered from that, with nothing in its stores.
 #[test]
 fn a_deploy_through_a_node_that_has_just_started_is_a_release_of_the_app_that_exists() {
-    let demo = Demo::start("restart");
+    let demo = Demo::bare(5);
     let wasm = fs::read(root().join("examples/guestbook/guestbook.wasm")).expect("it is in the repository");
     demo.person.has("book/guestbook.wasm", wasm);
     let manifest = demo.person.has("book/book.toml", MANIFEST);
@@ -47,12 +47,12 @@ fn a_deploy_through_a_node_that_has_just_started_is_a_release_of_the_app_that_ex
 /// Nobody whom its replica believes can tell it that it was replaced, and its edge failed for that app for ever.
 #[test]
 fn the_edge_of_a_node_that_has_outlived_all_voters_that_it_knew_finds_the_app() {
-    let demo = Demo::start_with("orphan", &["--operators", "7"]);
+    let demo = Demo::bare(7);
     let wasm = fs::read(root().join("examples/guestbook/guestbook.wasm")).expect("it is in the repository");
     demo.person.has("book/guestbook.wasm", wasm);
     let manifest = demo.person.has("book/book.toml", MANIFEST);
     let manifest = manifest.to_str().expect("its path is text");
-    demo.person.asks(&["deploy", manifest, "--node", control(&demo.nodes()[0])]);
+    let deployed = demo.person.asks(&["deploy", manifest, "--node", control(&demo.nodes()[0])]);
     let first = voters(&demo, &demo.nodes()[0]);
     assert_eq!(first.len(), 3);
     let stays = demo.nodes().iter().find(|node| !first.contains(node)).expect("four do not vote");
@@ -67,10 +67,9 @@ fn the_edge_of_a_node_that_has_outlived_all_voters_that_it_knew_finds_the_app() 
             demo.person.asks(&["kv", "set", "book", "swap", value, "--node", control(stays)]);
         }
     }
-    let host = demo.said["app"]["host"].as_str().expect("the demo says where its app answers");
-    let host = host.replacen("guestbook", "book", 1);
+    let host = deployed["host"].as_str().expect("a deploy names its hostname");
     let _back = demo.start_again(first[0]);
     let began = Instant::now();
-    eventually("its edge serves the app", || through(first[0], &host, "GET", "/entries").is_some());
+    eventually("its edge serves the app", || through(first[0], host, "GET", "/entries").is_some());
     println!("the edge of a node that has outlived all voters that it knew serves the app after {:?}", began.elapsed());
 }

@@ -82,7 +82,7 @@ fn within<T>(most: Duration, what: &str, mut found: impl FnMut() -> Option<T>) -
 
 #[test]
 fn a_stand_in_on_a_node_that_never_had_the_app_reads_its_secrets() {
-    let demo = Demo::start("hedge");
+    let demo = Demo::bare(5);
     let wasm = crate::common::root().join("examples/fixtures/exerciser/exerciser.wasm");
     demo.person.has("exerciser/exerciser.wasm", std::fs::read(wasm).unwrap());
     let manifest = demo.person.has("exerciser/exerciser.toml", MANIFEST);

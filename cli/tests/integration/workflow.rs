@@ -27,7 +27,7 @@ struct Project {
 
 #[test]
 fn an_app_is_managed_from_its_directory() {
-    let demo = Demo::start("workflow");
+    let demo = Demo::bare(3);
     demo.person.has("bocage.toml", MANIFEST);
     demo.person.has("shop.wasm", fs::read(root().join("examples/fixtures/exerciser/exerciser.wasm")).unwrap());
     assert!(demo.person.asks(&["plan"])["placed"].is_array());

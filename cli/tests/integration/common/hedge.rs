@@ -2,8 +2,14 @@
 use std::{
     fs,
     net::TcpListener,
+    ops::Deref,
+    os::{
+        linux::net::SocketAddrExt as _,
+        unix::net::{SocketAddr, UnixDatagram},
+    },
     path::{Path, PathBuf},
     process::Command,
+    sync::Mutex,
     thread,
     time::Duration,
 };
@@ -13,18 +19,50 @@ use serde_json::Value;
 use super::{
     Person,
     nodes::{Running, run_in, within},
+    succeed,
 };
 
 /// A node that is started again runs within this.
 const RUNS_MAX: Duration = Duration::from_mins(2);
 
+/// Where an isolated demo pulls images from.
+pub(crate) const REGISTRY: &str = "127.0.0.1:5000";
+
 pub(crate) struct Demo {
+    /// First, so that the processes stop before their directories are removed.
+    pub(super) children: Mutex<Vec<Running>>,
     pub(crate) person: Person,
     pub(crate) dir: PathBuf,
     pub(crate) said: Value,
+    pub(super) is_isolated: bool,
+    _ports: Vec<UnixDatagram>,
 }
 
 impl Demo {
+    /// Only nodes, at least three. The first five are in FR, FR, DE, BE and CN.
+    pub(crate) fn bare(nodes: usize) -> Self {
+        Self::start_with("demo", &["--bare", "--operators", &nodes.to_string()])
+    }
+
+    /// A bare demo in a new network namespace, which this thread enters. Needs root.
+    pub(crate) fn isolated(nodes: usize) -> Self {
+        Self::isolated_with(&["--bare", "--operators", &nodes.to_string()])
+    }
+
+    pub(crate) fn isolated_with(flags: &[&str]) -> Self {
+        // SAFETY: only this thread's network namespace changes, not its file descriptor table.
+        unsafe { rustix::thread::unshare_unsafe(rustix::thread::UnshareFlags::NEWNET) }.expect("this test needs root");
+        succeed(Command::new("ip").args(["link", "set", "lo", "up"]));
+        let mut demo = Self::of(Person::who_says("BOCAGE_REGISTRY_MIRROR", REGISTRY), "demo", flags);
+        demo.is_isolated = true;
+        demo
+    }
+
+    /// Five nodes, the guestbook and the dashboard.
+    pub(crate) fn start(dir: &str) -> Self {
+        Self::start_with(dir, &[])
+    }
+
     pub(crate) fn start_with(dir: &str, more: &[&str]) -> Self {
         Self::of(Person::new(), dir, more)
     }
@@ -32,11 +70,25 @@ impl Demo {
     pub(crate) fn of(person: Person, dir: &str, more: &[&str]) -> Self {
         let dir = person.path(dir);
         let said = person.asks(&[&["demo", "--detach", "--dir", dir.to_str().unwrap()], more].concat());
-        Self { person, dir, said }
+        Self::adopt(person, dir, said, Vec::new())
     }
 
-    pub(crate) fn start(dir: &str) -> Self {
-        Self::start_with(dir, &[])
+    /// Takes over running nodes, which `said` describes as `bocage demo` does.
+    pub(crate) fn adopt(person: Person, dir: PathBuf, said: Value, children: Vec<Running>) -> Self {
+        let ports = said["nodes"].as_array().unwrap().iter().flat_map(reserve_ports).collect();
+        Self { children: children.into(), person, dir, said, is_isolated: false, _ports: ports }
+    }
+
+    pub(crate) fn indices(&self) -> std::ops::Range<usize> {
+        0..self.nodes().len()
+    }
+
+    pub(crate) fn field(&self, node: usize, name: &str) -> &str {
+        self.nodes()[node][name].as_str().unwrap()
+    }
+
+    pub(crate) fn dir(&self, node: usize) -> PathBuf {
+        self.field(node, "dir").into()
     }
 
     pub(crate) fn nodes(&self) -> &Vec<Value> {
@@ -76,6 +128,25 @@ impl Demo {
         });
         running
     }
+}
+
+impl Deref for Demo {
+    type Target = Person;
+
+    fn deref(&self) -> &Person {
+        &self.person
+    }
+}
+
+/// Renews the claims of `bocage_node::ports`, which end when `demo --detach` exits. Without them, another test could
+/// take the ports of a node while it is down.
+fn reserve_ports(node: &Value) -> Vec<UnixDatagram> {
+    let settings = fs::read_to_string(Path::new(dir(node)).join("bocage.toml")).unwrap();
+    let reserve = |text: &str| {
+        let port = text.split(|it: char| !it.is_ascii_digit()).next()?;
+        UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(format!("bocage/port/{port}")).ok()?).ok()
+    };
+    ["127.0.0.1:", "/tcp/"].into_iter().flat_map(|prefix| settings.split(prefix).skip(1)).filter_map(reserve).collect()
 }
 
 fn dir(node: &Value) -> &str {
@@ -127,6 +198,11 @@ pub(crate) fn runs(pid: u64) -> bool {
 
 impl Drop for Demo {
     fn drop(&mut self) {
+        if thread::panicking() && self.is_isolated {
+            let script = "tail -n 15 demo/*/runner.log; for app in $(bocage apps | awk 'NR > 1 && !/^guestbook/ { print $1 }'); do \
+                          for verb in status 'volumes list' logs; do timeout 10 bocage $verb $app 2>&1 | tail -n 30 || true; done; done";
+            eprintln!("{}", self.tries(script).out);
+        }
         if thread::panicking() {
             for node in self.nodes() {
                 let log = PathBuf::from(node["dir"].as_str().unwrap_or_default()).join("log");

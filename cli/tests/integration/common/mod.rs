@@ -1,7 +1,16 @@
-//! The binary, as a person with a fresh home runs it.
+//! The harness for tests of real processes.
+//!
+//! - [`Person`] runs commands and scripts in a fresh home directory, optionally inside a [`network`].
+//! - [`hedge::Demo`] is a person with a running mesh. `Demo::bare(3)` is the cheapest one.
+//! - [`hoster::Hoster`] is a person who sets up one node, for tests of how a mesh is formed and operated.
+//! - [`nodes::Process`] ends whatever they start when the test ends.
 
-pub(crate) mod hedge;
 pub(crate) mod nodes;
+pub(crate) mod hedge;
+mod apps;
+pub(crate) mod faults;
+pub(crate) mod hoster;
+pub(crate) mod network;
 
 use std::{
     path::{Path, PathBuf},
@@ -9,6 +18,8 @@ use std::{
 };
 
 use serde_json::Value;
+
+const BOCAGE: &str = env!("CARGO_BIN_EXE_bocage");
 
 /// What a researcher begins with.
 pub(crate) const LAB: &str = r#"
@@ -36,6 +47,8 @@ pub(crate) struct Person {
     pub(crate) home: tempfile::TempDir,
     /// What the environment of his commands says beside the usual.
     says: Vec<(&'static str, &'static str)>,
+    /// Precedes every command, as in `ip netns exec NAME bocage …`. A wrapped command inherits only `PATH`.
+    pub(crate) wrapper: Vec<String>,
 }
 
 /// What a command came to.
@@ -47,7 +60,7 @@ pub(crate) struct Said {
 
 impl Person {
     pub(crate) fn new() -> Self {
-        Self { home: tempfile::tempdir().expect("a temporary folder"), says: Vec::new() }
+        Self { home: tempfile::tempdir().expect("a temporary folder"), says: Vec::new(), wrapper: Vec::new() }
     }
 
     /// The same, with a variable in the environment.
@@ -68,7 +81,16 @@ impl Person {
     }
 
     pub(crate) fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_bocage"));
+        self.program(BOCAGE, args)
+    }
+
+    fn program(&self, program: &str, args: &[&str]) -> Command {
+        let mut command = Command::new(self.wrapper.first().map_or(program, String::as_str));
+        if let [_, options @ ..] = &self.wrapper[..] {
+            command.args(options).arg(program).env_clear();
+        }
+        let binaries = Path::new(BOCAGE).with_file_name("");
+        command.env("PATH", format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap()));
         command.args(args).current_dir(self.home.path()).stdin(Stdio::null());
         for name in [
             "BOCAGE_NODE",
@@ -100,6 +122,44 @@ impl Person {
         assert_eq!(said.code, 0, "{args:?}: {}{}", said.out, said.err);
         serde_json::from_str(&said.out).unwrap_or_else(|error| panic!("{args:?}: {error}: {}", said.out))
     }
+
+    /// Like [`Self::types`], with the arguments in one line.
+    pub(crate) fn attempt(&self, line: &str) -> Said {
+        said(self.command(&[]).args(shlex::split(line).unwrap()).output().expect("the binary runs"))
+    }
+
+    /// Like [`Self::asks`], with the arguments in one line.
+    pub(crate) fn ask(&self, line: &str) -> Value {
+        self.asks(&nodes::with(&[], &shlex::split(line).unwrap()))
+    }
+
+    /// `Null` if the command prints no result.
+    pub(crate) fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.attempt(&format!("-o json {line}")).out).unwrap_or_default()
+    }
+
+    /// A shell with `bocage` on its path and the repository in `$ROOT`.
+    pub(crate) fn shell(&self, script: &str) -> Command {
+        let mut shell = self.program("bash", &["-eo", "pipefail", "-c", script]);
+        shell.env("ROOT", root());
+        shell
+    }
+
+    /// The output of a script that must succeed.
+    pub(crate) fn sh(&self, script: &str) -> String {
+        succeed(&mut self.shell(script))
+    }
+
+    pub(crate) fn tries(&self, script: &str) -> Said {
+        said(self.shell(script).output().unwrap())
+    }
+}
+
+/// The output of a command that must succeed.
+pub(crate) fn succeed(command: &mut Command) -> String {
+    let output = said(command.output().unwrap_or_else(|error| panic!("{command:?}: {error}")));
+    assert_eq!(output.code, 0, "{:?}\n{}{}", command.get_args().last(), output.out, output.err);
+    output.out
 }
 
 pub(crate) fn said(output: Output) -> Said {

@@ -2,39 +2,60 @@
 use std::{
     fs::File,
     os::fd::AsRawFd as _,
-    process::{Child, Stdio},
+    process::{Child, Command, Stdio},
     sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
 
 use super::Person;
 
+/// The deadline for a failover, a repair or the start of a container.
+pub(crate) const PATIENCE: Duration = Duration::from_mins(3);
 /// So many lines of a node's log are shown when a test fails.
 const LINES_SHOWN: usize = 20;
 
-/// A running node; killed when the test is over. If that has failed, it says how it fared.
+/// Killed when dropped.
+pub(crate) struct Process(pub(crate) Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// A running node or other server; killed when the test is over. If that has failed, it says how it fared.
 pub(crate) struct Running {
-    process: Child,
+    process: Process,
     log: File,
 }
 
 impl Running {
+    pub(super) fn spawn(mut command: Command, log: File) -> Self {
+        command.stdout(Stdio::null()).stderr(log.try_clone().expect("a file descriptor"));
+        Self { process: Process(command.spawn().expect("the program runs")), log }
+    }
+
+    pub(super) fn pid(&self) -> u32 {
+        self.process.0.id()
+    }
+
     /// Ends it as a power cut does.
     pub(crate) fn kill(&mut self) {
-        self.process.kill().expect("it was started here, so it may be signalled");
-        self.process.wait().expect("it was started here");
+        self.process.0.kill().expect("it was started here, so it may be signalled");
+        self.process.0.wait().expect("it was started here");
     }
 
     /// Whether it has ended by itself.
     pub(crate) fn has_ended(&mut self) -> bool {
-        self.process.try_wait().expect("it was started here").is_some()
+        self.process.0.try_wait().expect("it was started here").is_some()
     }
 
     /// Ends it as a service manager does.
     pub(crate) fn stop(&mut self) {
-        let stopped = std::process::Command::new("kill").arg(self.process.id().to_string()).status();
+        let stopped = Command::new("kill").arg(self.process.0.id().to_string()).status();
         assert!(stopped.unwrap().success());
-        let status = self.process.wait().expect("it was started here, and nobody waited for it yet");
+        let status = self.process.0.wait().expect("it was started here, and nobody waited for it yet");
         assert!(status.success(), "the node ended with {status}");
     }
 }
@@ -45,12 +66,10 @@ impl Drop for Running {
             // By its descriptor: the folder may be gone already.
             let log = std::fs::read_to_string(format!("/proc/self/fd/{}", self.log.as_raw_fd())).unwrap_or_default();
             let lines: Vec<_> = log.lines().collect();
-            let ended = self.process.try_wait().ok().flatten();
+            let ended = self.process.0.try_wait().ok().flatten();
             let fate = ended.map_or("still runs".to_owned(), |status| format!("has ended ({status})"));
-            eprintln!("--- a node that {fate}\n{}", lines[lines.len().saturating_sub(LINES_SHOWN)..].join("\n"));
+            eprintln!("--- a process that {fate}\n{}", lines[lines.len().saturating_sub(LINES_SHOWN)..].join("\n"));
         }
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
@@ -90,9 +109,7 @@ pub(crate) fn run_in(person: &Person, dir: &str, log: File) -> Running {
 
 /// A node runs with these flags.
 pub(crate) fn run_with(person: &Person, flags: &[&str], log: File) -> Running {
-    let mut command = person.command(&[&["node", "run"], flags].concat());
-    command.stdout(Stdio::null()).stderr(log.try_clone().expect("a file descriptor"));
-    Running { process: command.spawn().expect("the binary runs"), log }
+    Running::spawn(person.command(&[&["node", "run"], flags].concat()), log)
 }
 
 pub(crate) fn eventually(what: &str, is_so: impl FnMut() -> bool) {

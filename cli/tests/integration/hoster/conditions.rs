@@ -11,22 +11,22 @@ fn evicted_and_blocked_work_moves_with_its_data_and_the_tenant_sees_why() {
     let host = a.deploy("book", "voters = 3\n[scale]\nmin = 3");
     a.sign(&host, "first");
 
-    let stuck = a.types("node evict book --reason 'too noisy' --wait 1");
+    let stuck = a.attempt("node evict book --reason 'too noisy' --wait 1");
     assert_eq!(stuck.code, 7, "no node can take over: {}", stuck.err);
-    eventually("the tenant sees why", || a.types("status book").out.contains("evicted by a: too noisy"));
+    eventually("the tenant sees why", || a.attempt("status book").out.contains("evicted by a: too noisy"));
     a.start();
     assert_eq!(a.apps()[0]["eviction"], "too noisy");
     a.sign(&host, "second");
     let d = a.recruit("d");
-    a.json("node evict book --reason 'too noisy' --wait 3m");
-    assert!(a.types("node apps").out.contains("was evicted (too noisy)"));
+    a.ask("node evict book --reason 'too noisy' --wait 3m");
+    assert!(a.attempt("node apps").out.contains("was evicted (too noisy)"));
     assert_eq!(d.apps().len(), 1);
-    assert!(a.types("status book").out.contains("too noisy"));
+    assert!(a.attempt("status book").out.contains("too noisy"));
 
-    a.json("node evict book --undo");
-    b.json(&format!("tenant block {} --reason unpaid --wait 3m", &a.tenant()[..8]));
+    a.ask("node evict book --undo");
+    b.ask(&format!("tenant block {} --reason unpaid --wait 3m", &a.tenant()[..8]));
     assert_eq!((a.apps().len(), b.apps().len()), (1, 0));
-    assert!(a.types("status book").out.contains("evicted by b: unpaid"));
+    assert!(a.attempt("status book").out.contains("evicted by b: unpaid"));
     a.serves(&host, "first");
     a.serves(&host, "second");
     a.deploy("next", "voters = 3");
@@ -37,23 +37,23 @@ fn evicted_and_blocked_work_moves_with_its_data_and_the_tenant_sees_why() {
 fn blocks_and_quotas_survive_a_restart_and_only_the_operator_lifts_them() {
     let mut a = Hoster::founder("");
     let tenant = a.tenant();
-    a.json(&format!("tenant block {tenant} --reason unpaid"));
-    a.json("tenant quota --default --apps 1");
+    a.ask(&format!("tenant block {tenant} --reason unpaid"));
+    a.ask("tenant quota --default --apps 1");
     a.start();
     refused(&a.try_deploy("one", ALONE), "unpaid");
     for command in ["node apps", "tenant quota --default --unlimited"] {
-        refused(&a.types(&format!("{command} --node {}", a.control)), "only this node's operator");
+        refused(&a.attempt(&format!("{command} --node {}", a.control)), "only this node's operator");
     }
-    refused(&a.types(&format!("tenant block {tenant} --reason ''")), "one line");
-    refused(&a.types("tenant block nobody"), "no tenant");
-    refused(&a.types("tenant quota --apps 9"), "--default");
+    refused(&a.attempt(&format!("tenant block {tenant} --reason ''")), "one line");
+    refused(&a.attempt("tenant block nobody"), "no tenant");
+    refused(&a.attempt("tenant quota --apps 9"), "--default");
 
-    a.json(&format!("tenant unblock {tenant}"));
+    a.ask(&format!("tenant unblock {tenant}"));
     let host = a.deploy("one", ALONE);
     refused(&a.try_deploy("two", ALONE), "your quota");
-    a.json(&format!("tenant quota {tenant} --apps 2"));
+    a.ask(&format!("tenant quota {tenant} --apps 2"));
     a.deploy("two", ALONE);
-    assert_eq!(a.json(&format!("tenant quota {tenant} --reset"))["tenants"][0]["apps"], 2);
+    assert_eq!(a.ask(&format!("tenant quota {tenant} --reset"))["tenants"][0]["apps"], 2);
     a.deploy("one", &format!("{ALONE}[env]\nOVER = 'quota'"));
     refused(&a.try_deploy("one", &format!("{ALONE}[resources]\nmemory = '800MiB'")), "your quota");
     a.sign(&host, "still served");
@@ -68,7 +68,7 @@ fn a_fresh_key_leaves_room_for_other_tenants() {
     refused(&a.try_deploy("two", large), "your quota");
     b.deploy("theirs", large);
     for hoster in [&a, &b, &c] {
-        hoster.json("offer set --memory 2GiB --overcommit");
+        hoster.ask("offer set --memory 2GiB --overcommit");
     }
     a.deploy("two", large);
 }
@@ -79,11 +79,11 @@ fn a_lone_hoster_and_an_upgraded_node_have_no_quota() {
     let sized = |memory| format!("{ALONE}[scale]\nmin = 1\n[resources]\nmemory = '{memory}MiB'");
     a.deploy("one", &sized(700));
     let b = a.recruit("b");
-    b.json("offer set --nothing");
-    std::fs::remove_file(a.path("conditions.json")).unwrap();
+    b.ask("offer set --nothing");
+    std::fs::remove_file(a.file("conditions.json")).unwrap();
     a.start();
     a.deploy("two", &sized(100));
-    assert!(a.types("doctor").out.contains("no default quota"));
+    assert!(a.attempt("doctor").out.contains("no default quota"));
 }
 
 #[test]
@@ -99,6 +99,6 @@ fn settings_choose_kinds_and_outbound_access() {
     let component = "{ path = 'app.wasm', allowed_outbound_hosts = ['https://api.example'] }";
     for app in ["one", "two"] {
         a.person.has("app.toml", format!("app = '{app}'\ncomponent = {component}\n[place]\nhome = ['FR']\n{ALONE}"));
-        refused(&a.types("deploy app.toml"), "outbound access");
+        refused(&a.attempt("deploy app.toml"), "outbound access");
     }
 }

@@ -19,8 +19,8 @@ fn a_founders_excess_moves_with_its_data_once_there_are_four_operators() {
     let mut events = String::new();
     for (app, host) in &apps {
         others[0].serves(host, app);
-        events += &a.types(&format!("events {app}")).out;
+        events += &a.attempt(&format!("events {app}")).out;
     }
-    println!("{events}{}", a.types("mesh status").out);
+    println!("{events}{}", a.attempt("mesh status").out);
     assert!(events.contains("exceeds the charter's cap"));
 }

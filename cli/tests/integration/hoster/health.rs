@@ -6,13 +6,13 @@ use super::{Hoster, eventually, refused, root};
 #[test]
 fn a_lone_founder_is_healthy_and_an_isolated_member_is_not() {
     let a = Hoster::founder("");
-    assert_eq!(a.json("doctor")["findings"], json!([]));
+    assert_eq!(a.ask("doctor")["findings"], json!([]));
     assert_eq!(a.get("/readyz"), "ready\n");
     let mut b = a.recruit("b");
     eventually("the joiner is ready", || b.get("/readyz") == "ready\n");
     b.stop();
     eventually("the founder is isolated", || a.get("/readyz").contains("no peer"));
-    refused(&a.types("doctor"), "no peer");
+    refused(&a.attempt("doctor"), "no peer");
     b.start();
     eventually("the founder is ready", || a.get("/readyz") == "ready\n");
 }
@@ -28,8 +28,8 @@ fn doctor_reports_a_missing_runner_and_an_exposed_control_port() {
         settings["listen"]["announce"] = format!("['127.0.0.1:{}']", a.port).parse().unwrap();
     });
     a.start();
-    refused(&a.types("doctor"), "the runner is unavailable");
-    refused(&a.types("doctor"), "the control port is exposed");
+    refused(&a.attempt("doctor"), "the runner is unavailable");
+    refused(&a.attempt("doctor"), "the control port is exposed");
     assert!(a.get("/metrics").contains("\nbocage_runner_down 1\n"));
 }
 
@@ -43,7 +43,7 @@ fn use_is_measured_and_the_example_alerts_name_real_metrics() {
     });
     let app = &a.apps()[0];
     assert_eq!(app["tenant_id"], a.tenant());
-    assert_eq!(app["reserved"]["memory_bytes"], a.json("node status")["offer"]["memory_bytes_used"]);
+    assert_eq!(app["reserved"]["memory_bytes"], a.ask("node status")["offer"]["memory_bytes_used"]);
 
     let metrics = a.get("/metrics");
     let value = |name: &str| -> u64 {

@@ -10,7 +10,7 @@ use super::{Hoster, curl, eventually};
 fn inside(name: &'static str, network: &Namespace, etc: &Path) -> Hoster {
     let (mut hoster, script) = (Hoster::new(name), r#"mount --bind "$0" /etc && exec "$@""#);
     let words = ["ip", "netns", "exec", network.name(), "unshare", "-m", "sh", "-c", script, etc.to_str().unwrap()];
-    hoster.wrapper = words.map(Into::into).into();
+    hoster.person.wrapper = words.map(Into::into).into();
     hoster
 }
 
@@ -28,11 +28,11 @@ fn a_node_is_found_by_name_after_its_address_changes_and_without_resolv_conf() {
     b.create("node init");
     // Without a listener, only `b` can make the connection.
     b.edit(|settings| settings["listen"]["mesh"] = value(Array::new()));
-    b.json(&format!("node join {}", a.invite("a.example")));
+    b.ask(&format!("node join {}", a.invite("a.example")));
     b.start();
-    eventually("they connect", || b.json("node status")["peers"][0].is_object());
+    eventually("they connect", || b.ask("node status")["peers"][0].is_object());
     move_to(&mut a, "127.0.0.3");
-    eventually("they connect again", || a.json("node status")["peers"][0].is_object());
+    eventually("they connect again", || a.ask("node status")["peers"][0].is_object());
 }
 
 #[test]
@@ -45,10 +45,10 @@ fn defaults_suit_a_server_with_container_bridges_and_many_ipv6_addresses() {
         done";
     assert!(network.command("sh").args(["-ec", script]).status().unwrap().success());
     let mut a = inside("a", &network, etc.path());
-    a.json("mesh found m --name a --site a --jurisdiction FR");
+    a.ask("mesh found m --name a --site a --jurisdiction FR");
     a.start();
     eventually("the invite has QUIC and TCP for each useful address", || {
-        let addresses = Token::parse(&a.types("mesh invite").out).map(|it| it.addresses).unwrap_or_default();
+        let addresses = Token::parse(&a.attempt("mesh invite").out).map(|it| it.addresses).unwrap_or_default();
         let ips: Vec<_> = addresses.iter().filter_map(|address| address.split('/').nth(2)).collect();
         ips == ["2001:db8::1", "2001:db8::1", "192.168.1.2", "192.168.1.2"]
     });

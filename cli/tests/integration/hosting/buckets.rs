@@ -10,18 +10,18 @@ use std::{
 
 use serde_json::Value;
 
-use super::{
-    Process,
-    cluster::{Cluster, DAEMON, PATIENCE},
-    image, under_load,
+use super::{image, under_load};
+use crate::common::{
+    faults::DAEMON,
+    hedge::Demo,
+    nodes::{PATIENCE, Process, within},
 };
-use crate::common::nodes::within;
 
 pub(super) const CREATE: &str = "bocage bucket create photos -o json >photos.json";
 const CLIENTS: &str =
     "export AWS_EC2_METADATA_DISABLED=true AWS_MAX_ATTEMPTS=10 no_proxy='*' PYTHONPATH=$ROOT/cli/tests/buckets";
 
-impl Cluster {
+impl Demo {
     fn python(&self, arguments: &str) -> String {
         self.sh(&format!("{CLIENTS}; /usr/bin/python3 -B {arguments}"))
     }
@@ -32,14 +32,14 @@ impl Cluster {
 
     /// Uploads until the file `stop` exists.
     pub(super) fn write_objects(&self, node: usize) -> Process {
-        self.write("acknowledged", "");
+        self.has("acknowledged", "");
         let edge = self.field(node, "edge");
         let script = format!("{CLIENTS}; exec /usr/bin/python3 -Bm load write http://{edge} >acknowledged");
         Process(self.shell(&script).spawn().unwrap())
     }
 
     pub(super) fn acknowledged_objects(&self) -> usize {
-        fs::read_to_string(self.demo.person.path("acknowledged")).unwrap().lines().count()
+        fs::read_to_string(self.path("acknowledged")).unwrap().lines().count()
     }
 
     /// The S3 error code, or 200, for listing `photos` with the key in this file.
@@ -55,7 +55,7 @@ impl Cluster {
             sleep(Duration::from_millis(300));
             let replicas = self.json("bucket status photos")["replicas"].as_array().cloned().unwrap_or_default();
             let node = |it: &Value| {
-                self.nodes().find(|node| it["node_id"] == self.field(*node, "node_id") && check(*node, it))
+                self.indices().find(|node| it["node_id"] == self.field(*node, "node_id") && check(*node, it))
             };
             nodes = replicas.iter().filter(|it| it["state"] == "complete").filter_map(node).collect();
             replicas.len() == 3 && nodes.len() == 3
@@ -79,7 +79,7 @@ impl Cluster {
 
 #[test]
 fn s3_clients_round_trip_and_keys_reach_only_their_buckets() {
-    let mesh = Cluster::start(4);
+    let mesh = Demo::isolated(4);
     mesh.sh(CREATE);
     mesh.sh("bocage bucket keys create photos --read-only -o json >reader.json
         bocage bucket keys create --tenant -o json >tenant.json
@@ -101,18 +101,17 @@ fn s3_clients_round_trip_and_keys_reach_only_their_buckets() {
     assert!(backups["bucket"] == "backups" && backups["bytes"].as_u64() > Some(18_000_000), "{backups}");
     mesh.sh("bocage bucket rm backups --yes");
     within(PATIENCE, "its chunks are erased", || {
-        mesh.nodes().all(|node| !mesh.dir(node).join("buckets").join(backups["cell"].as_str().unwrap()).exists())
+        mesh.indices().all(|node| !mesh.dir(node).join("buckets").join(backups["cell"].as_str().unwrap()).exists())
     });
 }
 
 #[test]
 #[ignore = "waits for two repairs"]
 fn no_acknowledged_object_is_lost_with_two_nodes_flipped_bits_and_a_drain() {
-    let mesh = Cluster::start(6);
-    // The demo's own app would run out of nodes in its home, and block the drain.
-    mesh.sh(&format!("bocage rm guestbook --yes; {CREATE}"));
+    let mesh = Demo::isolated(6);
+    mesh.sh(CREATE);
     let (founders, first) = (mesh.await_replicas(|_, _| true), mesh.host_of("photos"));
-    let edge = mesh.nodes().find(|node| !founders.contains(node)).unwrap();
+    let edge = mesh.indices().find(|node| !founders.contains(node)).unwrap();
     let others: Vec<_> = founders.into_iter().filter(|node| *node != first).collect();
     let mut writer = mesh.write_objects(edge);
     let count = || mesh.acknowledged_objects();
@@ -124,7 +123,7 @@ fn no_acknowledged_object_is_lost_with_two_nodes_flipped_bits_and_a_drain() {
     }
     mesh.sh(&format!("bocage node drain --dir {}", mesh.field(others[1], "dir")));
     mesh.burn(others[1]);
-    mesh.write("stop", "");
+    mesh.has("stop", "");
     assert!(writer.0.wait().unwrap().success());
     let holders = mesh.await_replicas(|node, _| node != others[1]);
     mesh.workload("verify", edge);
@@ -154,19 +153,19 @@ impl Drop for SmallDisk {
 #[test]
 #[ignore = "mounts file systems, and waits for garbage collection"]
 fn size_limits_quotas_and_full_disks_refuse_uploads_and_stored_bytes_are_billed() {
-    let mesh = Cluster::start(3);
-    let disks: Vec<_> = mesh.nodes().map(|node| SmallDisk(mesh.dir(node).join("buckets"))).collect();
+    let mesh = Demo::isolated(3);
+    let disks: Vec<_> = mesh.indices().map(|node| SmallDisk(mesh.dir(node).join("buckets"))).collect();
     for SmallDisk(path) in &disks {
         mesh.sh(&format!("mkdir {0}; mount -t tmpfs -o size=96m tmpfs {0}", path.display()));
     }
     let stored_mib = || mesh.json("bucket status photos")["bytes"].as_u64().unwrap() >> 20;
     let set_quota = |disk| {
-        for node in mesh.nodes() {
+        for node in mesh.indices() {
             mesh.sh(&format!("bocage tenant quota --dir {} --default --disk {disk}", mesh.field(node, "dir")));
         }
         sleep(Duration::from_secs(5));
     };
-    mesh.sh(&format!("bocage rm guestbook --yes; {CREATE} --size 4MiB"));
+    mesh.sh(&format!("{CREATE} --size 4MiB"));
     assert_eq!((mesh.workload("overfill", 0).trim(), stored_mib()), ("QuotaExceeded", 3));
     mesh.sh("bocage bucket update photos --size 0B");
     set_quota("138MiB");
@@ -186,9 +185,9 @@ fn size_limits_quotas_and_full_disks_refuse_uploads_and_stored_bytes_are_billed(
 #[test]
 #[ignore = "starts containers and compiles a component"]
 fn containers_and_components_reach_their_attached_bucket() {
-    let (busybox, mesh) = (image("busybox"), Cluster::start(3));
+    let (busybox, mesh) = (image("busybox"), Demo::isolated(3));
     let manifest = |name: &str, workload: String| {
-        mesh.write(&format!("{name}/bocage.toml"), format!("app = '{name}'\n{workload}\n[bucket]\nname = 'photos'"));
+        mesh.has(&format!("{name}/bocage.toml"), format!("app = '{name}'\n{workload}\n[bucket]\nname = 'photos'"));
     };
     manifest("pod", format!("[container]\nimage = '{busybox}'\nallowed_outbound_hosts = []"));
     manifest(
@@ -219,7 +218,7 @@ fn containers_and_components_reach_their_attached_bucket() {
 #[test]
 #[ignore = "writes 15 GiB"]
 fn an_object_of_five_gibibytes_round_trips() {
-    let mesh = Cluster::start(3);
+    let mesh = Demo::isolated(3);
     mesh.sh(CREATE);
     let anonymous_kib = |node| mesh.process_status(node, DAEMON, "RssAnon:");
     let (before, growth) = ([0, 1, 2].map(anonymous_kib), [0; 3].map(AtomicU64::new));
@@ -232,7 +231,7 @@ fn an_object_of_five_gibibytes_round_trips() {
 #[test]
 #[ignore = "takes minutes"]
 fn a_bucket_holds_a_hundred_thousand_objects() {
-    let mesh = Cluster::start(3);
+    let mesh = Demo::isolated(3);
     mesh.sh(CREATE);
     println!("{}{}", mesh.workload("many", mesh.host_of("photos")), mesh.sh("bocage bucket status photos"));
     assert_eq!(mesh.json("bucket status photos")["objects"], 100_000);

@@ -1,29 +1,29 @@
 use std::{net::TcpStream, time::Instant};
 
-use super::{
-    Process,
-    cluster::{Cluster, DAEMON, REGISTRY},
-    image, under_load,
+use super::{image, under_load};
+use crate::common::{
+    faults::DAEMON,
+    hedge::{Demo, REGISTRY},
+    nodes::{Process, eventually},
 };
-use crate::common::nodes::eventually;
 
 #[test]
 fn the_examples_deploy_and_outlive_their_host_and_registry() {
     let busybox = image("busybox");
-    let mesh = Cluster::start(4);
+    let mesh = Demo::isolated(4);
     let registry = mesh.registry(&busybox, &["busybox"]);
-    mesh.write(
+    mesh.has(
         "registries.conf",
         format!(
             "unqualified-search-registries = ['docker.io']
             registry = [{{prefix = 'docker.io', location = '{REGISTRY}', insecure = true}}]"
         ),
     );
-    mesh.write(
+    mesh.has(
         "storage.conf",
         format!(
             "[storage]\ndriver = 'vfs'\ngraphroot = '{0}/graph'\nrunroot = '{0}/run'",
-            mesh.demo.person.path("buildah").display()
+            mesh.path("buildah").display()
         ),
     );
     let built = mesh.live(
@@ -33,7 +33,7 @@ fn the_examples_deploy_and_outlive_their_host_and_registry() {
     assert!(mesh.get(0, &built, "/").unwrap().contains("Hello from a Dockerfile"));
     let host = &mesh.live("GREETING=Salut bocage deploy $ROOT/examples/compose/compose.yaml");
     drop(registry);
-    for node in mesh.nodes() {
+    for node in mesh.indices() {
         mesh.await_page(node, host, "/", "The other service says: Salut");
         let through = format!("bocage --node {}", mesh.field(node, "control"));
         let exec = mesh.tries(&format!("head -c 3000000 /dev/zero | {through} exec greeter -s greetings -- sh -c 'wc -c; echo $GREETING >&2; exit 9'"));
@@ -61,9 +61,9 @@ fn the_examples_deploy_and_outlive_their_host_and_registry() {
 #[test]
 fn rolling_deploys_fail_no_request_and_bad_releases_say_why() {
     let busybox = image("busybox");
-    let mesh = Cluster::start(3);
+    let mesh = Demo::isolated(3);
     let deploy = |script: &str, more: &str| {
-        mesh.write(
+        mesh.has(
             "bocage.toml",
             format!("app = 'shop'\n[scale]\nmin = 2\n[container]\nimage = '{busybox}'\ncommand = '{script}'\n{more}"),
         );
@@ -75,7 +75,7 @@ fn rolling_deploys_fail_no_request_and_bad_releases_say_why() {
         )
     };
     let host = &mesh.live(deploy(&serving("one"), ""));
-    let everywhere = |text| mesh.nodes().for_each(|node| mesh.await_page(node, host, "/", text));
+    let everywhere = |text| mesh.indices().for_each(|node| mesh.await_page(node, host, "/", text));
     everywhere("one");
     under_load(
         3,
@@ -112,15 +112,15 @@ fn rolling_deploys_fail_no_request_and_bad_releases_say_why() {
 #[test]
 fn websockets_and_grpc_work_through_every_edge() {
     let python = image("python");
-    let mesh = Cluster::start(3);
+    let mesh = Demo::isolated(3);
     mesh.sh("cp $ROOT/cli/tests/images/streams.py .");
     for kind in ["websocket", "grpc"] {
         let service = format!(
             "image: '{python}', command: python3 /s.py {kind}, ports: [8080], volumes: ['./streams.py:/s.py:ro']"
         );
-        mesh.write("compose.yaml", format!("name: {kind}\nservices: {{echo: {{{service}}}}}"));
+        mesh.has("compose.yaml", format!("name: {kind}\nservices: {{echo: {{{service}}}}}"));
         let host = mesh.live("bocage deploy");
-        for node in mesh.nodes() {
+        for node in mesh.indices() {
             let port = mesh.field(node, "edge").rsplit(':').next().unwrap();
             mesh.sh(&format!("timeout 100 /usr/bin/python3 streams.py {kind} {host} {port}"));
         }

@@ -8,23 +8,21 @@ use std::{
 
 use serde_json::Value;
 
-use super::{
-    Process,
-    cluster::{Cluster, DAEMON, PATIENCE},
-    image, under_load,
-};
+use super::{image, under_load};
 use crate::common::{
-    nodes::{eventually, within},
+    faults::DAEMON,
+    hedge::Demo,
+    nodes::{PATIENCE, Process, eventually, within},
     root,
 };
 
-fn deploy_probe(mesh: &Cluster, settings: &str) -> String {
+fn deploy_probe(mesh: &Demo, settings: &str) -> String {
     let probe = root().join("examples/fixtures/probe/probe.wasm");
-    mesh.write("bocage.toml", format!("app = 'shop'\ncomponent.path = '{}'\n{settings}", probe.display()));
+    mesh.has("bocage.toml", format!("app = 'shop'\ncomponent.path = '{}'\n{settings}", probe.display()));
     mesh.live("bocage deploy")
 }
 
-fn await_status(mesh: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
+fn await_status(mesh: &Demo, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
     let mut status = Value::Null;
     within(PATIENCE, what, || {
         std::thread::sleep(Duration::from_millis(100));
@@ -39,9 +37,9 @@ fn states(status: &Value) -> Vec<&Value> {
 }
 
 /// Returns the node with the lease.
-fn await_parked(mesh: &Cluster) -> usize {
+fn await_parked(mesh: &Demo) -> usize {
     let status = await_status(mesh, "the app is parked", |it| states(it) == ["parked"]);
-    mesh.nodes().find(|node| status["instances"][0]["node_id"] == mesh.field(*node, "node_id")).unwrap()
+    mesh.indices().find(|node| status["instances"][0]["node_id"] == mesh.field(*node, "node_id")).unwrap()
 }
 
 fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
@@ -52,16 +50,16 @@ fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
 
 #[test]
 fn load_takes_an_app_to_several_operators_and_back_and_the_bill_shows_it() {
-    let mesh = &Cluster::start(4);
+    let mesh = &Demo::isolated(4);
     let host = &deploy_probe(mesh, "[scale]\nmax = 4\ntarget_concurrency = 4\ncooldown = '5s'");
-    mesh.nodes().for_each(|node| mesh.await_page(node, host, "/", "ok"));
+    mesh.indices().for_each(|node| mesh.await_page(node, host, "/", "ok"));
     mesh.sh("bocage budget shop 0 EUR");
     // POST, because an edge would repeat a GET that failed.
     let post = |client: usize, path: &str| drop(mesh.request(client % 4, host, &format!("POST {path}"), 90).unwrap());
     let running = |status: &Value| states(status).iter().filter(|it| **it == "running").count();
     let peak = under_load(
         1,
-        |_| mesh.nodes().for_each(|node| post(node, "/add/0/visits")),
+        |_| mesh.indices().for_each(|node| post(node, "/add/0/visits")),
         || {
             let peak = under_load(
                 32,
@@ -90,10 +88,10 @@ fn load_takes_an_app_to_several_operators_and_back_and_the_bill_shows_it() {
 
 #[test]
 fn a_parked_component_wakes_without_a_quorum_and_outlives_its_host() {
-    let mesh = &Cluster::start(4);
+    let mesh = &Demo::isolated(4);
     let settings = "[scale]\nmin = 0\ncooldown = '2s'";
     let host = &deploy_probe(mesh, settings);
-    for edge in mesh.nodes() {
+    for edge in mesh.indices() {
         mesh.await_page(edge, host, "/", "ok");
         await_parked(mesh);
         assert_eq!(
@@ -110,7 +108,7 @@ fn a_parked_component_wakes_without_a_quorum_and_outlives_its_host() {
     mesh.await_page(0, &copy, "/get/0/n", "4");
 
     let holder = await_parked(mesh);
-    let others: Vec<_> = mesh.nodes().filter(|node| *node != holder).collect();
+    let others: Vec<_> = mesh.indices().filter(|node| *node != holder).collect();
     mesh.signal("STOP", &others, &[DAEMON]);
     let alone = mesh.get(holder, host, "/");
     mesh.signal("CONT", &others, &[DAEMON]);
@@ -123,7 +121,7 @@ fn a_parked_component_wakes_without_a_quorum_and_outlives_its_host() {
 
 #[test]
 fn each_tick_runs_on_one_instance() {
-    let mesh = &Cluster::start(3);
+    let mesh = &Demo::isolated(3);
     let host = &deploy_probe(
         mesh,
         "scale.min = 3\n[[cron]]\nschedule = '*/2 * * * * *'\npath = '/add/0/ticks'\n[[cron]]\nname = 'bad'\nschedule = '*/4 * * * * *'\npath = '/trap'",
@@ -140,7 +138,7 @@ fn each_tick_runs_on_one_instance() {
         "{counted}: {status}"
     );
 
-    let oldest = mesh.nodes().find(|node| status["instances"][0]["node_id"] == mesh.field(*node, "node_id")).unwrap();
+    let oldest = mesh.indices().find(|node| status["instances"][0]["node_id"] == mesh.field(*node, "node_id")).unwrap();
     let before = runs(0);
     mesh.signal("KILL", &[oldest], &[DAEMON]);
     within(PATIENCE, "another instance takes over", || runs((oldest + 1) % 3) > before + 2);
@@ -149,12 +147,12 @@ fn each_tick_runs_on_one_instance() {
 #[test]
 fn requests_sessions_and_jobs_wake_a_parked_container() {
     let busybox = image("busybox");
-    let mesh = &Cluster::start(3);
+    let mesh = &Demo::isolated(3);
     let deploy = |script: &str, volume: &str, cron: &str| {
         let service = format!(
             "image: '{busybox}', command: [sh, -c, '{script}'], ports: [80], stop_signal: SIGKILL, volumes: [{volume}]"
         );
-        mesh.write("compose.yaml", format!("name: shop\nservices: {{web: {{{service}}}}}\nvolumes: {{data: {{}}}}\nx-bocage: {{scale: {{min: 0, cooldown: 2s}}, cron: [{cron}]}}"));
+        mesh.has("compose.yaml", format!("name: shop\nservices: {{web: {{{service}}}}}\nvolumes: {{data: {{}}}}\nx-bocage: {{scale: {{min: 0, cooldown: 2s}}, cron: [{cron}]}}"));
         "bocage deploy"
     };
     let serve = "test x$$TOKEN != xbad || exit 4; echo up >/www/index.html; exec httpd -f -h /www";

@@ -4,12 +4,13 @@ use std::{fs, time::Duration};
 
 use serde_json::Value;
 
-use super::{
-    Process,
-    cluster::{Cluster, DAEMON, PATIENCE},
-    image,
+use super::image;
+use crate::common::{
+    Person,
+    faults::DAEMON,
+    hedge::Demo,
+    nodes::{PATIENCE, Process, within},
 };
-use crate::common::{Person, nodes::within};
 
 /// A webhook that checks signatures as the guide does, and fails its first request.
 const RECEIVER: &str = r#"
@@ -39,12 +40,12 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-fn await_event(mesh: &Cluster, kind: &str, text: &str) {
+fn await_event(mesh: &Demo, kind: &str, text: &str) {
     let is_it = |event: &Value| event["kind"] == kind && event["message"].as_str().unwrap().contains(text);
     until(&format!("a {kind} event says {text:?}"), || list(&mesh.json("events shop")["events"]).iter().any(is_it));
 }
 
-fn await_health(mesh: &Cluster, node: usize, state: &str) {
+fn await_health(mesh: &Demo, node: usize, state: &str) {
     until(&format!("node {node} lists the app as {state}"), || {
         let apps = mesh.json(&format!("apps --node {}", mesh.field(node, "control")));
         list(&apps).iter().any(|app| app["app"] == "shop" && app["summary"]["health"]["state"] == state)
@@ -52,8 +53,8 @@ fn await_health(mesh: &Cluster, node: usize, state: &str) {
 }
 
 /// The events in a file with one document per line.
-fn received(mesh: &Cluster, file: &str) -> Vec<Value> {
-    let text = fs::read_to_string(mesh.demo.person.path(file)).unwrap_or_default();
+fn received(mesh: &Demo, file: &str) -> Vec<Value> {
+    let text = fs::read_to_string(mesh.path(file)).unwrap_or_default();
     text.lines()
         .filter_map(|line| serde_json::from_str::<Value>(line).ok())
         .flat_map(|it| list(&it["events"]).to_vec())
@@ -62,12 +63,12 @@ fn received(mesh: &Cluster, file: &str) -> Vec<Value> {
 
 #[test]
 fn a_lost_site_shows_in_the_timeline_the_webhook_and_the_evidence() {
-    let mesh = Cluster::start(4);
+    let mesh = Demo::isolated(4);
     // This namespace has no way out. The address belongs to the receiver, and at first to the nodes' own machine.
     mesh.sh("ip addr add 11.0.0.1/32 dev lo");
-    mesh.write("hook.py", RECEIVER);
+    mesh.has("hook.py", RECEIVER);
     let _receiver = Process(mesh.shell("exec python3 hook.py >hook.out 2>hook.err").spawn().unwrap());
-    mesh.write("bocage.toml", "app = 'shop'\nsite.path = 'www'\nevents.webhook = 'http://11.0.0.1:8000/in?token=1'");
+    mesh.has("bocage.toml", "app = 'shop'\nsite.path = 'www'\nevents.webhook = 'http://11.0.0.1:8000/in?token=1'");
     mesh.sh("mkdir www; echo one >www/index.html; bocage deploy");
     mesh.sh("printf sesame | bocage secrets set shop BOCAGE_WEBHOOK_SECRET");
     until("the address is refused", || mesh.tries("bocage status shop").out.contains("this machine itself"));
@@ -75,7 +76,7 @@ fn a_lost_site_shows_in_the_timeline_the_webhook_and_the_evidence() {
     mesh.sh("ip addr del 11.0.0.1/32 dev lo; ip route add local 11.0.0.1 dev lo src 127.0.0.1");
     mesh.sh("echo two >www/index.html; bocage deploy");
 
-    for node in mesh.nodes() {
+    for node in mesh.indices() {
         await_health(&mesh, node, "healthy");
         assert!(
             mesh.sh(&format!("bocage events shop --since 1h --node {}", mesh.field(node, "control")))
@@ -87,8 +88,8 @@ fn a_lost_site_shows_in_the_timeline_the_webhook_and_the_evidence() {
         list(&status["cells"][0]["replicas"]).iter().any(|it| it["node_id"] == mesh.field(*node, "node_id"))
     };
     let host = mesh.host_of("shop");
-    let lost = [host].into_iter().chain(mesh.nodes()).find(votes).unwrap();
-    let through = mesh.nodes().find(|node| !votes(node)).unwrap_or((lost + 1) % 4);
+    let lost = [host].into_iter().chain(mesh.indices()).find(votes).unwrap();
+    let through = mesh.indices().find(|node| !votes(node)).unwrap_or((lost + 1) % 4);
     let follow = format!("exec bocage -o json events shop -f --node {} >follow.out", mesh.field(through, "control"));
     let _follower = Process(mesh.shell(&follow).spawn().unwrap());
 
@@ -128,8 +129,8 @@ fn check_evidence(file: &str, lost: &str) {
 
 #[test]
 fn logs_outlive_a_daemon_and_status_marks_it_while_it_is_down() {
-    let mesh = Cluster::start(3);
-    mesh.write("bocage.toml", "app = 'shop'\ncomponent.path = 'exerciser.wasm'");
+    let mesh = Demo::isolated(3);
+    mesh.has("bocage.toml", "app = 'shop'\ncomponent.path = 'exerciser.wasm'");
     // A busy machine may take longer to compile it than a deploy waits.
     let deploy = "cp $ROOT/examples/fixtures/exerciser/exerciser.wasm .; bocage deploy || bocage deploy";
     let host = &mesh.live(deploy);
@@ -140,8 +141,8 @@ fn logs_outlive_a_daemon_and_status_marks_it_while_it_is_down() {
     until("it is healthy", || mesh.tries("bocage status shop").out.starts_with("shop is healthy. "));
     let stores =
         |node: &usize| mesh.tries(&format!("grep -rq 'first line' {}/logs", mesh.field(*node, "dir"))).code == 0;
-    until("the line is stored", || mesh.nodes().any(|node| stores(&node)));
-    let first = mesh.nodes().find(stores).unwrap();
+    until("the line is stored", || mesh.indices().any(|node| stores(&node)));
+    let first = mesh.indices().find(stores).unwrap();
     let (second, survivor) = ((first + 1) % 3, (first + 2) % 3);
 
     mesh.signal("KILL", &[first], &[DAEMON]);
@@ -174,8 +175,8 @@ fn logs_outlive_a_daemon_and_status_marks_it_while_it_is_down() {
 #[ignore = "slow: .ci/full hosting"]
 fn crashes_jobs_a_failover_and_a_recovery_are_recorded() {
     let busybox = image("busybox");
-    let mesh = Cluster::start(3);
-    mesh.write(
+    let mesh = Demo::isolated(3);
+    mesh.has(
         "bocage.toml",
         format!(
             "app = 'shop'

@@ -9,11 +9,12 @@ use std::{
     time::Instant,
 };
 
-use super::{
-    cluster::{Cluster, DAEMON, PATIENCE, RUNNER},
-    image, under_load,
+use super::{image, under_load};
+use crate::common::{
+    faults::{DAEMON, RUNNER},
+    hedge::Demo,
+    nodes::{PATIENCE, within},
 };
-use crate::common::nodes::within;
 
 pub(super) const STORES: [&str; 3] = ["delete", "wal", "postgres"];
 const FAULTS: [Fault; 4] = [Fault::Fire, Fault::Partition, Fault::Pause, Fault::Blackout];
@@ -29,7 +30,7 @@ enum Fault {
 }
 
 pub(super) struct Ledger {
-    pub(super) mesh: Cluster,
+    pub(super) mesh: Demo,
     host: String,
     next: AtomicUsize,
     pub(super) acknowledged: [Mutex<BTreeSet<usize>>; 3],
@@ -38,8 +39,8 @@ pub(super) struct Ledger {
 impl Ledger {
     pub(super) fn deploy(nodes: usize) -> Self {
         let (python, postgres) = (image("python"), image("postgres"));
-        let mesh = Cluster::start(nodes);
-        mesh.write(
+        let mesh = Demo::isolated(nodes);
+        mesh.has(
             "compose.yaml",
             format!(
                 "
@@ -92,7 +93,7 @@ volumes: {{sqlite: , postgres: }}"
         let mesh = &self.mesh;
         mesh.await_three_copies("ledger");
         let writer = mesh.host_of("ledger");
-        let other = (writer + 1) % mesh.nodes().len();
+        let other = (writer + 1) % mesh.indices().len();
         under_load(
             6,
             |thread| _ = self.insert([writer, other][thread % 2], thread / 2),
@@ -104,15 +105,15 @@ volumes: {{sqlite: , postgres: }}"
                     Fault::Partition => mesh.partition(writer),
                     Fault::Pause => mesh.signal("STOP", &[writer], MACHINE),
                     Fault::Blackout => {
-                        mesh.signal("KILL", &mesh.nodes().collect::<Vec<_>>(), MACHINE);
-                        mesh.nodes().for_each(|node| mesh.restart(node, MACHINE));
+                        mesh.signal("KILL", &mesh.indices().collect::<Vec<_>>(), MACHINE);
+                        mesh.indices().for_each(|node| mesh.restart(node, MACHINE));
                     }
                 }
                 self.await_commits(other);
                 println!("{fault:?}: next commit after {:.1?}", began.elapsed());
                 match fault {
                     Fault::Fire => {
-                        if mesh.nodes().len() > 3 {
+                        if mesh.indices().len() > 3 {
                             mesh.await_three_copies("ledger");
                         }
                         mesh.restart(writer, MACHINE);

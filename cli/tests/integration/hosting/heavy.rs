@@ -1,15 +1,15 @@
-use super::{
-    Process,
-    cluster::{Cluster, DAEMON, PATIENCE},
-    image,
+use super::image;
+use crate::common::{
+    faults::DAEMON,
+    hedge::Demo,
+    nodes::{PATIENCE, Process, within},
 };
-use crate::common::nodes::within;
 
 #[test]
 #[ignore = "slow: .ci/full hosting"]
 fn wordpress_keeps_a_post_and_an_upload() {
     let wordpress = image("wordpress");
-    let mesh = Cluster::start(4);
+    let mesh = Demo::isolated(4);
     let registry = mesh.registry(&wordpress, &["wordpress:6", "mariadb:11"]);
     let host = &mesh.live("cp $ROOT/examples/wordpress/compose.yaml .; echo 0123abcd >db_password.txt; bocage deploy");
     drop(registry);
@@ -40,14 +40,14 @@ fn wordpress_keeps_a_post_and_an_upload() {
 #[ignore = "slow: .ci/full hosting"]
 fn a_two_gib_image_deploys_after_an_interruption() {
     let busybox = image("busybox");
-    let mesh = Cluster::start(3);
+    let mesh = Demo::isolated(3);
     let sum = mesh.sh(&format!(
         "skopeo copy -q {busybox} oci:large:latest; head -c 2G /dev/urandom >data; tail -c 1000000 data | md5sum
         tar -cf layer.tar --remove-files data; umoci raw add-layer --image large layer.tar; rm layer.tar"
     ));
     let memory = |field: &str| -> Vec<u64> {
         let kib = |node| mesh.sh(&format!("awk '/{field}/ {{ printf $2 }}' /proc/{}/status", mesh.pid(node, DAEMON)));
-        mesh.nodes().map(|node| kib(node).parse::<u64>().unwrap() >> 10).collect()
+        mesh.indices().map(|node| kib(node).parse::<u64>().unwrap() >> 10).collect()
     };
     let before = memory("VmRSS");
     let deploy = "bocage deploy --image oci:large:latest";

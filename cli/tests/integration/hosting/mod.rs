@@ -1,7 +1,6 @@
 //! Sites, containers and volumes on a demo with real runners. Each test has a network namespace of its own.
 
 mod buckets;
-mod cluster;
 mod containers;
 mod elastic;
 mod events;
@@ -16,12 +15,12 @@ mod volumes;
 use std::{
     fs,
     path::Path,
-    process::{Child, Command},
+    process::Command,
     sync::atomic::{AtomicBool, Ordering},
     thread,
 };
 
-use crate::common::{root, said};
+use crate::common::{root, succeed};
 
 /// The `oci:` reference of a test image. Call it before entering a namespace, because it may download packages.
 fn image(name: &str) -> String {
@@ -29,14 +28,8 @@ fn image(name: &str) -> String {
     let version =
         blake3::hash(&["build", "postgres.sh", "wordpress.sh"].map(|it| fs::read(sources.join(it)).unwrap()).concat());
     let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("images-{:.8}", version.to_hex()));
-    run(Command::new(sources.join("build")).arg(&cache).arg(name));
+    succeed(Command::new(sources.join("build")).arg(&cache).arg(name));
     format!("oci:{}/{name}:latest", cache.display())
-}
-
-fn run(command: &mut Command) -> String {
-    let output = said(command.output().unwrap_or_else(|error| panic!("{command:?}: {error}")));
-    assert_eq!(output.code, 0, "{:?}\n{}{}", command.get_args().last(), output.out, output.err);
-    output.out
 }
 
 /// Repeats `step` on each of `threads` threads until `work` ends.
@@ -55,14 +48,4 @@ fn under_load<T>(threads: usize, step: impl Fn(usize) + Sync, work: impl FnOnce(
         done.store(true, Ordering::Relaxed);
         result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
-}
-
-/// Killed when dropped.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }

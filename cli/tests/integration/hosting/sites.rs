@@ -1,17 +1,17 @@
-use super::cluster::Cluster;
+use crate::common::hedge::Demo;
 
 #[test]
 fn a_site_is_released_rolled_back_exported_and_outlives_its_host() {
-    let mesh = Cluster::start(4);
+    let mesh = Demo::isolated(4);
     for (name, text) in
         [("index.html", "one"), (".env", "secret"), (".well-known/a", "known"), ("netlify.toml", "[build]")]
     {
-        mesh.write(&format!("My Shop/public/{name}"), text);
+        mesh.has(&format!("My Shop/public/{name}"), text);
     }
-    mesh.write("My Shop/public/large.txt", "0123456789".repeat(600_000));
+    mesh.has("My Shop/public/large.txt", "0123456789".repeat(600_000));
     let deploy = "bocage deploy 'My Shop/public/'";
     let host = &mesh.live(deploy);
-    for node in mesh.nodes() {
+    for node in mesh.indices() {
         mesh.await_page(node, host, "/", "one");
         assert_eq!(mesh.get(node, host, "/.well-known/a").unwrap(), "known");
         assert!(mesh.get(node, host, "/.env").unwrap_err().contains(" 404 "));
@@ -22,7 +22,7 @@ fn a_site_is_released_rolled_back_exported_and_outlives_its_host() {
         );
     }
 
-    mesh.write("My Shop/public/index.html", "two");
+    mesh.has("My Shop/public/index.html", "two");
     let second = mesh.tries(deploy).err;
     assert!(second.contains("uploading") && !second.contains("MiB of"), "only the change is uploaded: {second}");
     assert_eq!(mesh.get(0, host, "/").unwrap(), "two");

@@ -15,11 +15,15 @@ use std::{
 
 use super::{
     buckets::CREATE,
-    cluster::{Cluster, DAEMON, PATIENCE, RUNNER},
     fire::{Ledger, MACHINE, STORES},
     under_load,
 };
-use crate::common::{nodes::within, root};
+use crate::common::{
+    faults::{DAEMON, RUNNER},
+    hedge::Demo,
+    nodes::{PATIENCE, within},
+    root,
+};
 
 const KEY_WRITERS: usize = 4;
 /// About twice what a process holds under this load.
@@ -27,16 +31,16 @@ const LEAKING_DESCRIPTORS: usize = 128;
 
 /// The component's side. Each write sets a new key, to a value whose length depends on the key.
 struct Keys<'a> {
-    mesh: &'a Cluster,
+    mesh: &'a Demo,
     host: String,
     next: AtomicUsize,
     acknowledged: Mutex<Vec<usize>>,
 }
 
 impl<'a> Keys<'a> {
-    fn deploy(mesh: &'a Cluster) -> Self {
+    fn deploy(mesh: &'a Demo) -> Self {
         let component = root().join("examples/fixtures/probe/probe.wasm");
-        mesh.write("keys/bocage.toml", format!("app = 'keys'\ncomponent.path = '{}'", component.display()));
+        mesh.has("keys/bocage.toml", format!("app = 'keys'\ncomponent.path = '{}'", component.display()));
         Self { mesh, host: mesh.live("bocage deploy keys"), next: 0.into(), acknowledged: Mutex::default() }
     }
 
@@ -53,8 +57,8 @@ impl<'a> Keys<'a> {
     }
 }
 
-fn report(mesh: &Cluster, began: Instant) {
-    for node in mesh.nodes() {
+fn report(mesh: &Demo, began: Instant) {
+    for node in mesh.indices() {
         let [daemon, runner] = [DAEMON, RUNNER].map(|process| {
             let descriptors = fs::read_dir(format!("/proc/{}/fd", mesh.pid(node, process))).unwrap().count();
             assert!(descriptors < LEAKING_DESCRIPTORS, "a process of node {node} holds {descriptors} descriptors");
@@ -74,13 +78,17 @@ fn nothing_acknowledged_is_lost() {
     let ledger = Ledger::deploy(3);
     let (mesh, keys) = (&ledger.mesh, Keys::deploy(&ledger.mesh));
     mesh.sh(CREATE);
-    let spared = (mesh.host_of("ledger") + 1) % mesh.nodes().len();
-    let victims: Vec<_> = mesh.nodes().filter(|node| *node != spared).collect();
+    let spared = (mesh.host_of("ledger") + 1) % mesh.indices().len();
+    let victims: Vec<_> = mesh.indices().filter(|node| *node != spared).collect();
     println!("node {spared} is never killed");
 
     let (mut uploads, began) = (mesh.write_objects(spared), Instant::now());
     let write = |thread: usize| {
-        _ = if thread < STORES.len() { ledger.insert(spared, thread) } else { keys.write(thread % mesh.nodes().len()) };
+        _ = if thread < STORES.len() {
+            ledger.insert(spared, thread)
+        } else {
+            keys.write(thread % mesh.indices().len())
+        };
         sleep(Duration::from_millis(150));
     };
     under_load(STORES.len() + KEY_WRITERS, write, || {
@@ -103,7 +111,7 @@ fn nothing_acknowledged_is_lost() {
             sleep(next.saturating_duration_since(Instant::now()));
         }
     });
-    mesh.write("stop", "");
+    mesh.has("stop", "");
     assert!(uploads.0.wait().unwrap().success());
     report(mesh, began);
 

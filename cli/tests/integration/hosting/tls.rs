@@ -2,16 +2,19 @@
 
 use std::net::TcpStream;
 
-use super::{Process, cluster::Cluster, image};
-use crate::common::nodes::eventually;
+use super::image;
+use crate::common::{
+    hedge::Demo,
+    nodes::{Process, eventually},
+};
 
 /// The client of `streams.py`, with TLS.
 const SECURE: &str = r#"sed -e 's|"ws://{host}/",|"wss://{host}/", server_hostname=host,|' \
     -e 's|insecure_channel(\(.*\), options)|secure_channel(\1, grpc.ssl_channel_credentials(), options)|' \
     -e 's|default_authority|ssl_target_name_override|' streams.py >secure.py"#;
 
-fn logged_in(nodes: usize) -> Cluster {
-    let mesh = Cluster::start(nodes);
+fn logged_in(nodes: usize) -> Demo {
+    let mesh = Demo::isolated(nodes);
     mesh.sh(&format!("bocage login $(bocage tenant invite --dir {})", mesh.field(0, "dir")));
     assert!(mesh.sh("bocage whoami").contains("https://"));
     mesh
@@ -24,9 +27,9 @@ fn websockets_and_grpc_work_through_terminating_and_forwarding_edges() {
     mesh.sh(&format!("cp $ROOT/cli/tests/images/streams.py . && {SECURE}"));
     for kind in ["websocket", "grpc"] {
         let service = format!("image: '{python}', command: python3 /s.py {kind}, volumes: ['./streams.py:/s.py:ro']");
-        mesh.write("compose.yaml", format!("name: {kind}\nservices: {{echo: {{{service}, ports: [8080]}}}}"));
+        mesh.has("compose.yaml", format!("name: {kind}\nservices: {{echo: {{{service}, ports: [8080]}}}}"));
         let host = mesh.live("bocage deploy");
-        for node in mesh.nodes() {
+        for node in mesh.indices() {
             let port = mesh.field(node, "edge_tls").rsplit(':').next().unwrap();
             let roots = "SSL_CERT_FILE=demo/ca.pem GRPC_DEFAULT_SSL_ROOTS_FILE_PATH=demo/ca.pem";
             mesh.sh(&format!("{roots} timeout 100 /usr/bin/python3 secure.py {kind} {host} {port}"));
@@ -39,9 +42,9 @@ fn exec_proxy_volumes_and_tokens_work_at_the_public_endpoint() {
     let busybox = image("busybox");
     let mesh = logged_in(3);
     let container = format!("image = '{busybox}'\ncommand = 'httpd -f -h /data'\nport = 80");
-    mesh.write("bocage.toml", format!("app = 'shop'\n[container]\n{container}\n[volumes.data]\npath = '/data'"));
+    mesh.has("bocage.toml", format!("app = 'shop'\n[container]\n{container}\n[volumes.data]\npath = '/data'"));
     let host = mesh.live("bocage deploy");
-    for node in mesh.nodes() {
+    for node in mesh.indices() {
         let exec = format!("bocage --node https://{} exec shop -- wc -c", mesh.field(node, "edge_tls"));
         assert_eq!(mesh.sh(&format!("head -c 3000000 /dev/zero | {exec}")), "3000000\n");
     }

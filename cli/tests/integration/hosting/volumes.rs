@@ -1,7 +1,5 @@
-use super::{
-    cluster::{Cluster, DAEMON},
-    image, under_load,
-};
+use super::{image, under_load};
+use crate::common::{faults::DAEMON, hedge::Demo};
 
 fn manifest(image: &str, command: &str, volume: &str) -> String {
     format!(
@@ -10,30 +8,30 @@ fn manifest(image: &str, command: &str, volume: &str) -> String {
 }
 
 /// An app that serves its volume, with `/note` in it.
-fn notes(nodes: usize) -> (Cluster, String, String) {
+fn notes(start: impl FnOnce() -> Demo) -> (Demo, String, String) {
     let busybox = image("busybox");
-    let mesh = Cluster::start(nodes);
-    mesh.write("bocage.toml", manifest(&busybox, "httpd -f -h /www", "data"));
+    let mesh = start();
+    mesh.has("bocage.toml", manifest(&busybox, "httpd -f -h /www", "data"));
     let host = mesh.live("bocage deploy");
     assert_eq!(mesh.get(0, &host, "/").unwrap(), "hello", "a new volume has the image's files");
     note(&mesh, "one");
     (mesh, host, busybox)
 }
 
-fn note(mesh: &Cluster, text: &str) {
+fn note(mesh: &Demo, text: &str) {
     mesh.sh(&format!("echo {text} | bocage exec notes -- dd of=/www/note conv=fsync"));
 }
 
 #[test]
 fn deploys_hold_requests_and_delete_nothing() {
-    let (mesh, host, busybox) = &notes(3);
+    let (mesh, host, busybox) = &notes(|| Demo::isolated(3));
     under_load(
         3,
         |node| assert_eq!(mesh.get(node, host, "/note").unwrap(), "one"),
         || {
-            mesh.write("bocage.toml", manifest(busybox, "sleep 1; exec httpd -f -h /www", "data"));
+            mesh.has("bocage.toml", manifest(busybox, "sleep 1; exec httpd -f -h /www", "data"));
             mesh.sh("bocage deploy");
-            mesh.write("bocage.toml", manifest(busybox, "echo broken; exit 1", "data"));
+            mesh.has("bocage.toml", manifest(busybox, "echo broken; exit 1", "data"));
             mesh.tries("bocage deploy").failed(7, &["broken", "is still serving"]);
         },
     );
@@ -52,7 +50,7 @@ fn deploys_hold_requests_and_delete_nothing() {
     mesh.tries("bocage scale notes --max 2").failed(1, &["one instance"]);
 
     mesh.tries("bocage volumes rm notes data --yes").failed(4, &["mounts data"]);
-    mesh.write("bocage.toml", manifest(busybox, "httpd -f -h /www", "other"));
+    mesh.has("bocage.toml", manifest(busybox, "httpd -f -h /www", "other"));
     assert!(mesh.sh("bocage deploy 2>&1").contains("data is no longer mounted"));
     mesh.tries("bocage volumes rm notes data").failed(2, &["--yes"]);
     assert_eq!(mesh.sh("mkdir out; bocage volumes export notes data | tar -xC out; cat out/note"), "one\n");
@@ -62,12 +60,12 @@ fn deploys_hold_requests_and_delete_nothing() {
 
 #[test]
 fn snapshots_and_archives_restore_a_volume() {
-    let (mesh, host, _) = &notes(3);
+    let (mesh, host, _) = &notes(|| Demo::isolated_with(&["--operators", "3"]));
     let snapshot = &mesh.json("volumes snapshot notes")["id"];
     note(mesh, "two");
     mesh.sh(&format!("bocage export notes notes.tar; bocage volumes restore notes {snapshot} --yes"));
     mesh.await_page(0, host, "/note", "one");
-    mesh.write("in/note", "three");
+    mesh.has("in/note", "three");
     mesh.tries("tar -cC in . >in.tar; head -c 1100 in.tar | bocage volumes import notes data --yes")
         .failed(1, &["archive"]);
     assert_eq!(mesh.get(0, host, "/note").unwrap(), "one");
@@ -81,7 +79,7 @@ fn snapshots_and_archives_restore_a_volume() {
 
 #[test]
 fn a_volume_moves_off_a_draining_node_and_is_recovered_from_one_copy() {
-    let (mesh, host, _) = &notes(5);
+    let (mesh, host, _) = &notes(|| Demo::isolated(5));
     let plan = mesh.json("plan");
     assert!(plan["fsync_ms"].as_u64().unwrap() < 20 && !plan["placed"].to_string().contains("shanghai"), "{plan}");
     let drained = mesh.host_of("notes");

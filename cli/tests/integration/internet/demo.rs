@@ -76,7 +76,7 @@ fn every_edge_serves_https_and_dns() {
 
 #[test]
 fn an_app_without_a_public_node_is_reached_through_other_edges() {
-    let demo = Demo::start_with("demo", &["--operators", "3"]);
+    let demo = Demo::bare(3);
     let (private, public) = (&demo.nodes()[2], &demo.nodes()[0]);
     kill(private);
     let path = Path::new(text(&private["dir"])).join("bocage.toml");

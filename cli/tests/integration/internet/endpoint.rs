@@ -27,7 +27,7 @@ fn curl(options: &[&str]) -> Vec<u8> {
 
 #[test]
 fn only_invited_tenants_and_their_tokens_are_admitted() {
-    let demo = Demo::start_with("demo", &["--operators", "3"]);
+    let demo = Demo::bare(3);
     let ([laptop, stranger, ci], [first, second]) =
         ([(); 3].map(|()| Person::new()), [0, 1].map(|it| &demo.nodes()[it]));
     let invite = |expires| demo.person.asks(&["tenant", "invite", "--expires", expires, "--dir", text(&first["dir"])]);

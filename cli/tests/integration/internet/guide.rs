@@ -9,8 +9,8 @@ use std::{
 use bocage_tls::LocalCa;
 use serde_json::{Value, json};
 
-use super::{domain, machine::Machine, text};
-use crate::{common::nodes::eventually, nat::internet::Internet};
+use super::{domain, text};
+use crate::common::{hoster::Hoster, network::Internet, nodes::eventually};
 
 const DOMAIN: &str = "shop.example.test";
 const INTERNATIONAL: &str = "xn--bcher-kva.example.test";
@@ -18,8 +18,8 @@ const INTERNATIONAL: &str = "xn--bcher-kva.example.test";
 const VALIDITY_SECONDS: u32 = 54;
 
 /// The CA, and the DNS of the rest of the world.
-fn start_services(services: &mut Machine, every_name: &str) {
-    let (ip, ca) = (services.host.ip.clone(), LocalCa::generate().unwrap());
+fn start_services(services: &mut Hoster, every_name: &str) {
+    let (ip, ca) = (services.host().ip.clone(), LocalCa::generate().unwrap());
     let identity = ca.issue(std::slice::from_ref(&ip)).unwrap();
     let config = json!({"pebble": {
         "listenAddress": format!("{ip}:14000"), "managementListenAddress": format!("{ip}:15000"), "httpPort": 80,
@@ -30,50 +30,50 @@ fn start_services(services: &mut Machine, every_name: &str) {
     services.person.has("key.pem", identity.key_pem());
     services.person.has("pebble.json", config.to_string());
     let unused = "-http01= -https01= -tlsalpn01= -defaultIPv6=";
-    services.start(&format!("pebble-challtestsrv {unused} -dns01 {ip}:53 -defaultIPv4 {every_name}"));
+    services.spawn(&format!("pebble-challtestsrv {unused} -dns01 {ip}:53 -defaultIPv4 {every_name}"));
     let faults = "PEBBLE_VA_NOSLEEP=1 PEBBLE_WFE_NONCEREJECT=30 PEBBLE_AUTHZREUSE=0";
-    services.start(&format!("env {faults} pebble -strict -config pebble.json -dnsserver {ip}:53"));
+    services.spawn(&format!("env {faults} pebble -strict -config pebble.json -dnsserver {ip}:53"));
     let fetch = format!("curl -sf --cacert root.pem -o issuer.pem https://{ip}:15000/roots/0");
     eventually("the CA is up", || services.tries(&fetch).code == 0);
 }
 
-fn start_node(hoster: &mut Machine, command: &str, jurisdiction: &str, services: &Machine) {
-    let (name, ip, ca, root) = (hoster.name, &hoster.host.ip, &services.host.ip, services.person.path("root.pem"));
+fn start_node(hoster: &mut Hoster, command: &str, jurisdiction: &str, services: &Hoster) {
+    let (name, ip, ca, root) = (hoster.name, &hoster.host().ip, &services.host().ip, services.person.path("root.pem"));
     hoster.sh(&format!(
         r#"bocage {command} --name {name} --jurisdiction {jurisdiction} --site {name} \
             --cpu 2 --memory 1GiB --disk 4GiB --public {ip} --dns {ip}:53 --acme https://{ca}:14000/dir
-        sed -i -e '/^\[acme]/a root = "{}"' -e '/^\[dns]/a resolvers = ["{ca}"]' bocage/node/bocage.toml"#,
+        sed -i -e '/^\[acme]/a root = "{}"' -e '/^\[dns]/a resolvers = ["{ca}"]' data/bocage/node/bocage.toml"#,
         root.display()
     ));
-    hoster.start("bocage node run");
+    hoster.spawn("bocage node run");
     eventually("the node is ready", || hoster.tries("curl -sf 127.0.0.1:4080/readyz").code == 0);
 }
 
-fn write_site(machine: &Machine, page: &str, settings: &str) {
+fn write_site(machine: &Hoster, page: &str, settings: &str) {
     machine.person.has("www/index.html", page);
     machine.person.has("bocage.toml", format!("app = 'shop'\nsite.path = 'www'\n{settings}"));
 }
 
-fn dig(laptop: &Machine, server: &Machine, name: &str) -> BTreeSet<String> {
-    laptop.tries(&format!("dig +short +tries=1 @{} {name}", server.host.ip)).out.lines().map(Into::into).collect()
+fn dig(laptop: &Hoster, server: &Hoster, name: &str) -> BTreeSet<String> {
+    laptop.tries(&format!("dig +short +tries=1 @{} {name}", server.host().ip)).out.lines().map(Into::into).collect()
 }
 
-fn addresses(hosters: &[Machine]) -> BTreeSet<String> {
-    hosters.iter().map(|hoster| hoster.host.ip.clone()).collect()
+fn addresses(hosters: &[Hoster]) -> BTreeSet<String> {
+    hosters.iter().map(|hoster| hoster.host().ip.clone()).collect()
 }
 
-fn curl(laptop: &Machine, edge: &Machine, arguments: &str) -> String {
-    laptop.tries(&format!("curl -sm 10 --cacert issuer.pem --connect-to ::{}: {arguments}", edge.host.ip)).out
+fn curl(laptop: &Hoster, edge: &Hoster, arguments: &str) -> String {
+    laptop.tries(&format!("curl -sm 10 --cacert issuer.pem --connect-to ::{}: {arguments}", edge.host().ip)).out
 }
 
-fn await_page<'a>(laptop: &Machine, edges: impl IntoIterator<Item = &'a Machine>, name: &str, page: &str) {
+fn await_page<'a>(laptop: &Hoster, edges: impl IntoIterator<Item = &'a Hoster>, name: &str, page: &str) {
     for edge in edges {
         let fetch = || curl(laptop, edge, &format!("-Lw ' %{{url_effective}} %{{http_version}}' http://{name}/?a=b"));
         eventually(&format!("{} serves {name}", edge.name), || fetch() == format!("{page} https://{name}/?a=b 2"));
     }
 }
 
-fn await_domain(laptop: &Machine, name: &str, is_reached: impl Fn(&Value) -> bool) -> Value {
+fn await_domain(laptop: &Hoster, name: &str, is_reached: impl Fn(&Value) -> bool) -> Value {
     let began = Instant::now();
     loop {
         let state = domain(&laptop.json("status shop"), name);
@@ -88,10 +88,11 @@ fn await_domain(laptop: &Machine, name: &str, is_reached: impl Fn(&Value) -> boo
 #[test]
 fn a_custom_domain_serves_https_through_the_loss_of_a_hoster_and_the_ca() {
     let mut internet = Internet::new();
-    let [mut services, laptop, mut outsider] = ["ca", "laptop", "dogwood"].map(|it| Machine::new(&mut internet, it));
-    let mut hosters = Vec::from(["alder", "birch", "cornel"].map(|it| Machine::new(&mut internet, it)));
+    let [mut services, laptop, mut outsider] =
+        ["ca", "laptop", "dogwood"].map(|it| Hoster::on(internet.public(it), it));
+    let mut hosters = Vec::from(["alder", "birch", "cornel"].map(|it| Hoster::on(internet.public(it), it)));
     // The CA validates through the edge outside the app, which has to fetch the challenges.
-    start_services(&mut services, &outsider.host.ip);
+    start_services(&mut services, &outsider.host().ip);
     laptop.person.has("issuer.pem", services.sh("cat issuer.pem"));
     start_node(&mut hosters[0], "mesh found test --zone mesh.test", "FR", &services);
     let join = format!("node join {}", text(&hosters[0].json("mesh invite --uses 3")["invite"]));
@@ -110,7 +111,7 @@ fn a_custom_domain_serves_https_through_the_loss_of_a_hoster_and_the_ca() {
     laptop.sh(&format!("bocage login {}", hosters[0].sh("bocage tenant invite")));
     write_site(&laptop, "one", "place.home = ['FR']");
     let url = laptop.sh("bocage deploy");
-    let host = url.strip_prefix("https://").expect(&url).trim_end_matches('/');
+    let host = url.trim().strip_prefix("https://").expect(&url).trim_end_matches('/');
     eventually("DNS lists the app's nodes", || dig(&laptop, &outsider, host) == addresses(&hosters));
     await_page(&laptop, &hosters, host, "one");
 
@@ -131,7 +132,7 @@ fn a_custom_domain_serves_https_through_the_loss_of_a_hoster_and_the_ca() {
 
     // The outside edge loads no key and reads no request.
     let metrics =
-        |node: &Machine, name: &str| node.tries(&format!("curl -s 127.0.0.1:4080/metrics | grep '{name}'")).out;
+        |node: &Hoster, name: &str| node.tries(&format!("curl -s 127.0.0.1:4080/metrics | grep '{name}'")).out;
     let expiry = format!("certificate_expiry.*{:.8}", text(&laptop.json("status shop")["cells"][0]["cell"]));
     assert_eq!([&hosters[0], &outsider].map(|node| metrics(node, &expiry).lines().count()), [1, 0]);
     let read = metrics(&outsider, "http_requests.*4xx");
@@ -142,16 +143,16 @@ fn a_custom_domain_serves_https_through_the_loss_of_a_hoster_and_the_ca() {
     let first = await_domain(&laptop, DOMAIN, |it| it["certificate"].is_object())["certificate"].clone();
     let ordered = hosters.iter().position(|it| it.json("node status")["node_id"] == first["node_id"]).unwrap();
     let invite = hosters[ordered].sh("bocage tenant invite");
-    hosters.remove(ordered).kill();
+    hosters.remove(ordered).stop();
     let died = Instant::now();
     eventually("DNS drops the dead edge", || dig(&laptop, &outsider, host) == addresses(&hosters));
     println!("the dead edge left DNS after {:?}", died.elapsed());
     await_page(&laptop, hosters.iter().chain([&outsider]), DOMAIN, "one");
     laptop.sh(&format!("bocage login --forget && bocage login {invite}"));
-    assert_eq!(laptop.sh("printf two >www/index.html && bocage deploy"), format!("https://{DOMAIN}/"));
+    assert_eq!(laptop.sh("printf two >www/index.html && bocage deploy").trim(), format!("https://{DOMAIN}/"));
     await_domain(&laptop, DOMAIN, |it| it["certificate"]["expires_ms"].as_u64() > first["expires_ms"].as_u64());
 
-    services.kill();
+    services.stop();
     let failing = await_domain(&laptop, DOMAIN, |it| it["failures"].as_u64() >= Some(1));
     await_page(&laptop, hosters.iter().chain([&outsider]), DOMAIN, "two");
     let status = laptop.sh("bocage status shop");
@@ -159,7 +160,7 @@ fn a_custom_domain_serves_https_through_the_loss_of_a_hoster_and_the_ca() {
     let later = await_domain(&laptop, DOMAIN, |it| it["failures"].as_u64() > failing["failures"].as_u64());
     assert!(later["retry_ms"].as_u64().unwrap() - failing["retry_ms"].as_u64().unwrap() >= 4_000, "{failing} {later}");
 
-    let drop_peers = format!("ip saddr != {{ {}, 127.0.0.1 }} drop;", laptop.host.ip);
+    let drop_peers = format!("ip saddr != {{ {}, 127.0.0.1 }} drop;", laptop.host().ip);
     hosters[0].sh(&format!("nft 'table ip cut {{ chain in {{ type filter hook input priority 0; {drop_peers} }}; }}'"));
     for side in hosters.chunks(1) {
         eventually("each side answers with its own edge", || dig(&laptop, &side[0], host) == addresses(side));

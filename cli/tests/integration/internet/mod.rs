@@ -3,7 +3,6 @@
 mod demo;
 mod endpoint;
 mod guide;
-mod machine;
 
 use serde_json::Value;
 

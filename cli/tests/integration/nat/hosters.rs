@@ -1,8 +1,5 @@
 //! Hosters who have never met, each an operator of his own with a node on a machine of the small internet.
-use std::{
-    path::{Path, PathBuf},
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use bocage_node::{
     control::doctor::{Health, Reached},
@@ -12,33 +9,22 @@ use bocage_node::{
 };
 use bocage_protocol::{identity::Founding, resources::Site};
 
-use crate::{
-    common::{self, Person, Said},
-    nat::internet::{Daemon, Host},
-};
+use crate::common::{hoster::Hoster, network::Host};
 
 const MESH_PORT: u16 = 4001;
 const EDGE_PORT: u16 = 8080;
 
 /// What a hoster brings.
-pub(crate) struct Plan {
-    pub(crate) name: &'static str,
-    pub(crate) jurisdiction: &'static str,
-    pub(crate) host: Host,
+pub(super) struct Plan {
+    pub(super) name: &'static str,
+    pub(super) jurisdiction: &'static str,
+    pub(super) host: Host,
     /// Relays for others and is dialled first; offers nothing else.
-    pub(crate) relay: bool,
-}
-
-pub(crate) struct Hoster {
-    pub(crate) name: &'static str,
-    pub(crate) host: Host,
-    pub(crate) folder: PathBuf,
-    pub(crate) id: String,
-    daemon: Option<Daemon>,
+    pub(super) relay: bool,
 }
 
 /// Everybody's folders, made; nobody runs yet.
-pub(crate) fn found(home: &Path, plans: Vec<Plan>) -> Vec<Hoster> {
+pub(super) fn found(plans: Vec<Plan>) -> Vec<Hoster> {
     let now = wall();
     let operators: Vec<KeyFile> = plans.iter().map(|plan| KeyFile::generate(Kind::Operator, plan.name, now)).collect();
     let founding = Founding {
@@ -86,69 +72,53 @@ pub(crate) fn found(home: &Path, plans: Vec<Plan>) -> Vec<Hoster> {
                 peer_bytes_per_second_max: None,
             }),
         };
-        let folder = home.join(plan.name);
-        let node = Folder::create(&folder, &settings, operator, now).expect("a folder");
+        let mut hoster = Hoster::on(plan.host, plan.name);
+        hoster.dir = Some("n");
+        let node = Folder::create(&hoster.path("n"), &settings, operator, now).expect("a folder");
         if plan.relay {
             bootstrap.push(format!("{at}/p2p/{}", peer_of(node).expect("a key")));
         }
-        let id = node.to_string();
-        hosters.push(Hoster { name: plan.name, host: plan.host, folder, id, daemon: None });
+        hosters.push(hoster);
     }
     hosters
 }
 
 impl Hoster {
-    pub(crate) fn starts(&mut self) {
-        self.daemon = Some(self.host.daemon(&self.folder));
+    pub(super) fn starts(&mut self) {
+        let default = "info,bocage_node::transport=debug,libp2p_dcutr=debug,libp2p_relay=debug";
+        let filter = std::env::var("BOCAGE_LOG").unwrap_or_else(|_| default.into());
+        self.spawn(&format!("env BOCAGE_LOG='{filter}' bocage node run --dir n"));
     }
 
-    pub(crate) fn dies(&mut self) {
-        self.daemon = None;
-    }
-
-    /// Types a command on its machine.
-    pub(crate) fn types(&self, person: &Person, args: &[&str]) -> Said {
-        let typed = person.command(args);
-        let mut command = self.host.command(env!("CARGO_BIN_EXE_bocage"));
-        command.args(args).current_dir(person.home.path());
-        for (name, value) in typed.get_envs() {
-            match value {
-                Some(value) => command.env(name, value),
-                None => command.env_remove(name),
-            };
-        }
-        common::said(command.output().expect("the binary runs"))
+    pub(super) fn id(&self) -> String {
+        Folder::certificate(&self.file("")).unwrap().verify().unwrap().node.to_string()
     }
 
     /// What `bocage doctor` says; nothing while the node does not answer.
-    pub(crate) fn health(&self, person: &Person) -> Option<Health> {
-        let folder = self.folder.to_str().expect("a path in UTF-8");
-        let said = person.types(&["doctor", "--node", folder, "--output", "json"]);
-        serde_json::from_str(&said.out).ok()
+    pub(super) fn health(&self) -> Option<Health> {
+        serde_json::from_value(self.json("doctor --node n")).ok()
     }
 
     /// How it reaches another.
-    pub(crate) fn reaches(&self, person: &Person, other: &Self) -> Option<Reached> {
-        self.health(person)?.peers.into_iter().find(|peer| peer.node_id == other.id)
+    pub(super) fn reaches(&self, other: &Self) -> Option<Reached> {
+        self.health()?.peers.into_iter().find(|peer| peer.node_id == other.id())
     }
 
-    pub(crate) fn http(&self, host: &str, path: &str) -> (u16, String) {
-        self.host.http(EDGE_PORT, host, path)
+    pub(super) fn http(&self, host: &str, path: &str) -> (u16, String) {
+        self.host().http(EDGE_PORT, host, path)
     }
 
     /// The last lines of its log, for whoever reads a failure.
-    pub(crate) fn log(&self) -> String {
-        let log = std::fs::read_to_string(self.folder.join("log")).unwrap_or_default();
+    pub(super) fn log(&self) -> String {
+        let log = std::fs::read_to_string(self.path("log")).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
-        let mut doctor = self.host.command(env!("CARGO_BIN_EXE_bocage"));
-        let doctor = doctor.args(["doctor", "--output", "json", "--node"]).arg(&self.folder).output().expect("it runs");
-        let doctor = String::from_utf8_lossy(&doctor.stdout).into_owned();
+        let doctor = self.json("doctor --node n");
         format!("--- {}\n{}\n{doctor}\n", self.name, lines[lines.len().saturating_sub(60)..].join("\n"))
     }
 }
 
 /// Waits until it is so, and says how long that took.
-pub(crate) fn until(hosters: &[Hoster], what: &str, max: Duration, mut so: impl FnMut() -> bool) -> Duration {
+pub(super) fn until(hosters: &[Hoster], what: &str, max: Duration, mut so: impl FnMut() -> bool) -> Duration {
     let began = Instant::now();
     while !so() {
         if began.elapsed() > max {

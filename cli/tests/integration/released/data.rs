@@ -10,25 +10,16 @@ use serde_json::{Value, json};
 use super::{fixture, read_json};
 use crate::common::{
     Person,
-    hedge::{control, through},
-    nodes::{Running, eventually, free_port, run_in},
+    hedge::{Demo, control, through},
+    nodes::{eventually, free_port, run_in},
 };
 
-/// The released five-node mesh, running on this build.
-struct Mesh {
-    /// First, so that the processes stop before their directories are removed.
-    _processes: Vec<Running>,
-    tenant: Person,
-    nodes: Vec<Value>,
-    /// An app's hostname without its first label.
-    suffix: String,
-}
-
-impl Mesh {
-    fn start() -> Self {
+impl Demo {
+    /// The released five-node mesh, running on this build.
+    fn released() -> Self {
         let tenant = Person::new();
         let mut tar = Command::new("tar");
-        tar.args(["--no-same-owner", "-xf"]).arg(fixture("data.tar.xz")).current_dir(tenant.home.path());
+        tar.args(["--no-same-owner", "-xf"]).arg(fixture("b1834d26", "data.tar.xz")).current_dir(tenant.home.path());
         assert!(tar.status().unwrap().success(), "this test needs xz: apt-get install xz-utils");
 
         let mut ports = BTreeMap::new();
@@ -36,32 +27,33 @@ impl Mesh {
             let text = fs::read_to_string(tenant.path(file)).unwrap();
             tenant.has(file, with_free_ports(&text, &mut ports))
         };
-        let mesh = read_json(&relocate("mesh.json"));
-        let nodes = mesh["nodes"].as_array().unwrap().clone();
-        let start = |node: &Value| {
+        let mut mesh = read_json(&relocate("mesh.json"));
+        let start = |node: &mut Value| {
             let dir = format!("mesh/{}", node["operator"].as_str().unwrap());
+            node["dir"] = json!(tenant.path(&dir));
             relocate(&format!("{dir}/bocage.toml"));
             run_in(&tenant, &dir, File::create(tenant.path(&format!("{dir}/log"))).unwrap())
         };
-        let processes = nodes.iter().map(start).collect();
-        let suffix = mesh["host"].as_str().unwrap().strip_prefix("guestbook.").unwrap().to_owned();
-        Self { _processes: processes, tenant, nodes, suffix }
+        let processes = mesh["nodes"].as_array_mut().unwrap().iter_mut().map(start).collect();
+        let dir = tenant.path("mesh");
+        Self::adopt(tenant, dir, mesh, processes)
     }
 
     /// Waits for a successful response. Errors are retried while the mesh starts; a wrong body is not.
-    fn get(&self, node: &Value, app: &str, path: &str) -> String {
+    fn await_body(&self, node: &Value, app: &str, path: &str) -> String {
+        let host = self.said["host"].as_str().unwrap().replacen("guestbook", app, 1);
         let mut body = None;
         eventually(&format!("{} serves {app}{path}", node["operator"]), || {
-            body = through(node, &format!("{app}.{}", self.suffix), "GET", path);
+            body = through(node, &host, "GET", path);
             body.is_some()
         });
         body.unwrap()
     }
 
-    fn entries(&self, node: &Value, app: &str) -> Vec<String> {
+    fn entry_texts(&self, node: &Value, app: &str) -> Vec<String> {
         let (mut texts, mut after) = (Vec::new(), json!(0));
         loop {
-            let page = self.get(node, app, &format!("/entries?after={after}"));
+            let page = self.await_body(node, app, &format!("/entries?after={after}"));
             let page: Vec<Value> = serde_json::from_str(&page).unwrap();
             let Some(last) = page.last() else { return texts };
             after = last["id"].clone();
@@ -70,7 +62,7 @@ impl Mesh {
     }
 
     fn cli(&self, args: &[&str]) -> String {
-        let said = self.tenant.types(&[args, &["--node", control(&self.nodes[0])]].concat());
+        let said = self.types(&[args, &["--node", control(&self.nodes()[0])]].concat());
         assert_eq!(said.code, 0, "{args:?}: {}", said.err);
         said.out
     }
@@ -91,13 +83,13 @@ fn with_free_ports(text: &str, ports: &mut BTreeMap<String, String>) -> String {
 
 #[test]
 fn a_released_mesh_and_its_export_open_with_all_their_data() {
-    let mesh = Mesh::start();
+    let mesh = Demo::released();
     let entries: Vec<String> = (1..=50).map(|number| format!("entry {number}")).collect();
-    assert_eq!(mesh.nodes.len(), 5);
-    for node in &mesh.nodes {
-        assert_eq!(mesh.entries(node, "guestbook"), entries);
-        assert_eq!(serde_json::from_str::<Value>(&mesh.get(node, "visits", "/")).unwrap()["visits"], 3);
-        assert_eq!(mesh.get(node, "ex", "/setting"), "old secret");
+    assert_eq!(mesh.nodes().len(), 5);
+    for node in mesh.nodes() {
+        assert_eq!(mesh.entry_texts(node, "guestbook"), entries);
+        assert_eq!(serde_json::from_str::<Value>(&mesh.await_body(node, "visits", "/")).unwrap()["visits"], 3);
+        assert_eq!(mesh.await_body(node, "ex", "/setting"), "old secret");
     }
     assert_eq!(mesh.cli(&["kv", "get", "guestbook", "clé"]), "été");
 
@@ -105,6 +97,6 @@ fn a_released_mesh_and_its_export_open_with_all_their_data() {
     assert_eq!(mesh.cli(&["kv", "get", "guestbook", "clé"]), "hiver");
 
     mesh.cli(&["import", "guestbook.bundle.tar", "--name", "copy"]);
-    assert_eq!(mesh.entries(&mesh.nodes[0], "copy"), entries);
+    assert_eq!(mesh.entry_texts(&mesh.nodes()[0], "copy"), entries);
     assert_eq!(mesh.cli(&["kv", "get", "copy", "clé"]), "été");
 }

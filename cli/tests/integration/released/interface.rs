@@ -1,9 +1,9 @@
-//! The release's subcommands, flags, routes and JSON fields still exist.
+//! Each release's subcommands, flags, routes and JSON fields still exist.
 use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::{fixture, read_json};
+use super::{RELEASES, fixture, read_json};
 use crate::common::{
     Person,
     nodes::{eventually, node, run, with},
@@ -13,7 +13,8 @@ use crate::common::{
 #[test]
 fn every_released_subcommand_keeps_its_flags() {
     let person = Person::new();
-    for (command, flags) in read_json(&fixture("cli.json")).as_object().unwrap() {
+    let released = RELEASES.map(|release| read_json(&fixture(release, "cli.json")));
+    for (command, flags) in released.iter().flat_map(|it| it.as_object().unwrap()) {
         let args: Vec<&str> = command.split(' ').skip(1).chain(["--help"]).collect();
         let help = person.types(&args);
         assert_eq!(help.code, 0, "{command}: {}", help.err);
@@ -38,10 +39,12 @@ fn every_released_route_is_served_and_keeps_its_fields() {
     let _running = run(&person);
     eventually("the control API is up", || request(&person, "GET", "/healthz").0 == 200);
 
-    let released = read_json(&fixture("openapi.json"));
+    let released = RELEASES.map(|release| read_json(&fixture(release, "openapi.json")));
     let current: Value = serde_json::from_str(&request(&person, "GET", "/v1/openapi.json").1).unwrap();
     for section in ["paths", "components"] {
-        assert_eq!(removed(&released[section], &current[section], section), [""; 0]);
+        for api in &released {
+            assert_eq!(removed(&api[section], &current[section], section), [""; 0]);
+        }
     }
 
     // A handler explains its 404; the router's has no body.
@@ -53,7 +56,7 @@ fn every_released_route_is_served_and_keeps_its_fields() {
     for path in ["/readyz", "/metrics", "/version"] {
         assert!(is_routed("GET", path), "{path}");
     }
-    for (path, methods) in released["paths"].as_object().unwrap() {
+    for (path, methods) in released.iter().flat_map(|api| api["paths"].as_object().unwrap()) {
         for method in methods.as_object().unwrap().keys() {
             assert!(is_routed(&method.to_uppercase(), &path.replace(['{', '}'], "")), "{method} {path}");
         }

@@ -1,4 +1,4 @@
-//! Compatibility with release `b1834d26`. The fixtures are described in `cli/tests/released/README.md`.
+//! Compatibility with earlier releases. The fixtures are described in `cli/tests/released/README.md`.
 mod data;
 mod interface;
 
@@ -6,8 +6,10 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-fn fixture(name: &str) -> PathBuf {
-    crate::common::root().join(format!("cli/tests/released/b1834d26-{name}"))
+const RELEASES: [&str; 2] = ["b1834d26", "53db2aa4"];
+
+fn fixture(release: &str, name: &str) -> PathBuf {
+    crate::common::root().join(format!("cli/tests/released/{release}-{name}"))
 }
 
 fn read_json(path: &Path) -> Value {

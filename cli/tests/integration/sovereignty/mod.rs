@@ -11,23 +11,10 @@ use std::{
 
 use serde_json::Value;
 
-use crate::common::{Said, hedge::Demo, root};
+use crate::common::{hedge::Demo, root};
 
 /// The deadline for gossip, failover or a move.
 const SETTLE_MAX: Duration = Duration::from_mins(3);
-
-fn ask(demo: &Demo, line: &str) -> Value {
-    demo.person.asks(&line.split_whitespace().collect::<Vec<_>>())
-}
-
-fn run(demo: &Demo, line: &str) -> Said {
-    demo.person.types(&line.split_whitespace().collect::<Vec<_>>())
-}
-
-/// Null if the command fails.
-fn poll(demo: &Demo, line: &str) -> Value {
-    serde_json::from_str(&run(demo, &format!("{line} -o json")).out).unwrap_or_default()
-}
 
 fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
@@ -42,7 +29,7 @@ fn node<'a>(demo: &'a Demo, operator: &str) -> &'a Value {
 }
 
 fn operator_id(demo: &Demo, name: &str) -> String {
-    let find = || items(&ask(demo, "mesh status")["operators"]["shares"]).iter().find(|it| it["name"] == name).cloned();
+    let find = || items(&demo.ask("mesh status")["operators"]["shares"]).iter().find(|it| it["name"] == name).cloned();
     text(&settle(find, Option::is_some).unwrap()["id"])
 }
 

@@ -4,7 +4,7 @@ use std::{process::Command, thread, time::Instant};
 
 use serde_json::Value;
 
-use super::{ask, curl, items, manifest, node, operator_id, poll, run, settle, text};
+use super::{curl, items, manifest, node, operator_id, settle, text};
 use crate::common::hedge::Demo;
 
 /// In the order in which `whatif` lists them.
@@ -18,19 +18,19 @@ fn whatif_agrees_with_real_faults() {
     let place = "place = {home = ['FR', 'DE'], away = ['CN']}";
     manifest(&demo, "mirror", &format!("{place}\ncut.away = 'stale'\nread.max_staleness = '10m'\nscale.min = 3"));
     manifest(&demo, "pinned", &format!("place.voters = 1\nrequire.operators = ['{}']", operator_id(&demo, "birch")));
-    ask(&demo, "deploy mirror.toml");
-    ask(&demo, "deploy pinned.toml");
-    run(&demo, "whatif --fire atlantis").failed(3, &["atlantis"]);
-    run(&demo, "whatif --leave nobody").failed(3, &["not a member"]);
+    demo.ask("deploy mirror.toml");
+    demo.ask("deploy pinned.toml");
+    demo.attempt("whatif --fire atlantis").failed(3, &["atlantis"]);
+    demo.attempt("whatif --leave nobody").failed(3, &["not a member"]);
 
     // Both victims are in France, so that a repair during a slow step moves no vote to another country.
     for (fault, victim, outcomes) in
         [("--fire lyon", "birch", ["writable", "writable", "down"]), ("--leave alder", "alder", ["writable"; 3])]
     {
         forecast(&demo, fault, "/outcome", outcomes);
-        ask(&demo, &format!("demo stop-site {victim}"));
+        demo.ask(&format!("demo stop-site {victim}"));
         observe(&demo, "cornel", outcomes);
-        ask(&demo, &format!("demo start-site {victim}"));
+        demo.ask(&format!("demo start-site {victim}"));
         observe(&demo, victim, ["writable"; 3]);
     }
 
@@ -39,7 +39,7 @@ fn whatif_agrees_with_real_faults() {
     assert!(apps[1]["advice"].to_string().contains("To keep a quorum"), "{apps}");
     forecast(&demo, "--cut CN", "/inside/outcome", inside_china);
     observe(&demo, "elder", ["writable"; 3]);
-    let running = ask(&demo, "demo --detach --dir mesh");
+    let running = demo.ask("demo --detach --dir mesh");
     let _france = Frozen::new(&running, &["FR"]);
     observe(&demo, "elder", outside_france);
     let _europe = Frozen::new(&running, &["DE", "BE"]);
@@ -50,7 +50,7 @@ fn whatif_agrees_with_real_faults() {
 #[track_caller]
 fn forecast(demo: &Demo, fault: &str, pointer: &str, expected: Outcomes) -> Value {
     let agrees = |apps: &Value| items(apps).iter().filter_map(|app| app.pointer(pointer)?.as_str()).eq(expected);
-    settle(|| poll(demo, &format!("whatif {fault}"))["apps"].take(), agrees)
+    settle(|| demo.json(&format!("whatif {fault}"))["apps"].take(), agrees)
 }
 
 /// All outcomes must hold together, so a failover that is still under way does not pass for an outage.

@@ -15,7 +15,7 @@ fn post(client: &Client, path: &str, options: &[&str]) -> Response {
 
 #[test]
 fn a_keyed_request_runs_once() {
-    let demo = Demo::start("demo");
+    let demo = Demo::bare(5);
     let probe = Probe::deploy(&demo, "probe", 3, "");
     let client = probe.client(outsider(&demo));
     assert!(post(&client, "/add/0/k", &[]).headers["idempotent-replayed"].is_null());
@@ -63,7 +63,7 @@ fn a_keyed_request_runs_once() {
 /// Kills the only instance's node after a keyed request's first write. Returns the responses to that request and to a
 /// repeat, and the number of writes.
 fn interrupt(sections: &str) -> (u16, u16, String) {
-    let demo = Demo::start("demo");
+    let demo = Demo::bare(5);
     let probe = Probe::deploy(&demo, "probe", 1, sections);
     let (client, host) = (probe.client(outsider(&demo)), probe.hosts()[0]);
     let request = client.start("/gated/0/k", &KEYED);

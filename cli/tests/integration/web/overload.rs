@@ -12,7 +12,7 @@ const UPLOADS: usize = 860;
 
 #[test]
 fn requests_past_the_admission_limit_get_503_and_the_running_ones_finish() {
-    let demo = Demo::start("demo");
+    let demo = Demo::bare(5);
     let clients = Probe::deploy(&demo, "probe", 1, "scale.max = 1\nhttp.idle_timeout = '10m'").clients();
     let head = format!("POST /count HTTP/1.1\r\nHost: {}\r\nTransfer-Encoding: chunked\r\n\r\n", clients[0].host);
     let begin = |_| {

@@ -17,7 +17,7 @@ use crate::common::{
 
 #[test]
 fn an_outside_node_needs_the_tenants_signature() {
-    let demo = Demo::start("demo");
+    let demo = Demo::bare(5);
     let probe = Probe::deploy(&demo, "probe", 1, "[env]\nPLAIN = 'text'\nTOKEN = 'default'");
     let node = outsider(&demo);
     let (client, dir) = (probe.client(node), node["dir"].as_str().unwrap());

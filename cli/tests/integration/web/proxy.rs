@@ -17,7 +17,7 @@ const FORGED: [&str; 5] = [
 
 #[test]
 fn every_path_gives_the_same_results() {
-    let demo = Demo::start("demo");
+    let demo = Demo::bare(5);
     let probe = Probe::deploy(&demo, "probe", 1, "");
     let upload = format!("-T{}", demo.person.has("upload", vec![b'x'; 5 << 20]).display());
     for (index, client) in probe.clients().iter().enumerate() {
@@ -113,7 +113,7 @@ fn idle_time_outs(client: &Client) {
 
 #[test]
 fn load_spreads_and_a_trusted_proxy_names_the_client() {
-    let demo = Demo::start("demo");
+    let demo = Demo::bare(5);
     let probe = Probe::deploy(&demo, "probe", 3, "");
     let client = probe.client(probe.hosts()[0]);
     eventually("slow requests reach all three instances", || {
@@ -140,7 +140,7 @@ fn load_spreads_and_a_trusted_proxy_names_the_client() {
 
 #[test]
 fn batches_larger_than_a_frame_work_on_a_node_without_a_replica() {
-    let demo = Demo::start("demo");
+    let demo = Demo::bare(5);
     let probe = Probe::deploy(&demo, "probe", 4, "");
     let replicas = probe.status()["cells"][0]["replicas"].to_string();
     let node = probe.hosts().into_iter().find(|node| !replicas.contains(node["node_id"].as_str().unwrap())).unwrap();

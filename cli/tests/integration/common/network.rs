@@ -7,8 +7,7 @@
 //! ```
 use std::{
     io::Write as _,
-    path::Path,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     sync::Arc,
 };
 
@@ -126,34 +125,9 @@ impl Host {
         (status, by)
     }
 
-    /// A daemon on this machine, its log in its folder.
-    pub(crate) fn daemon(&self, folder: &Path) -> Daemon {
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(folder.join("log")).expect("a log");
-        let child = self
-            .command(env!("CARGO_BIN_EXE_bocage"))
-            .args(["node", "run", "--dir"])
-            .arg(folder)
-            .env(
-                "BOCAGE_LOG",
-                std::env::var("BOCAGE_LOG")
-                    .as_deref()
-                    .unwrap_or("info,bocage_node::transport=debug,libp2p_dcutr=debug,libp2p_relay=debug"),
-            )
-            .stdout(log.try_clone().expect("a log"))
-            .stderr(log)
-            .spawn()
-            .expect("the daemon starts");
-        Daemon(child)
-    }
-}
-
-/// Killed when dropped.
-pub(crate) struct Daemon(Child);
-
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+    /// The command line that runs the rest of a command on this machine.
+    pub(super) fn wrapper(&self) -> Vec<String> {
+        ["ip", "netns", "exec", self.namespace.name()].map(Into::into).into()
     }
 }
 
