@@ -8,6 +8,8 @@ cache=$(realpath "$cache")
 own_build=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # Never the caller's target directory: cargo would take one checkout's artefacts for the other's.
 export CARGO_TARGET_DIR="$cache/target" BOCAGE_CACHE="$cache" CARGO_TERM_PROGRESS_WHEN=never CI=true
+# `counted` reads the output.
+export CARGO_TERM_COLOR=never
 # Incremental state and debug info slow a full build. Dependencies never have them, so those stay reusable.
 export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_RELEASE_DEBUG=false
 # Cargo never deletes outdated artefacts, so the directory is emptied past this size.
@@ -109,9 +111,12 @@ counted() {
     local log="$CARGO_TARGET_DIR/ci-tests.log" status=0
     "$@" 2>&1 | tee "$log" || status=$?
     if ((status != 0)); then
-        sed -n '/^failures:$/,/^test result: /p' "$log" | grep -A 15 ' panicked at ' || true
-        return "$status"
+        sed -En '/^failures:$/,/^test result: /p; /^ +Summary \[/,/^error: test run failed/p' "$log" |
+            grep -A 15 ' panicked at ' || true
+        grep -E '^ +(FAIL|TIMEOUT|SIG[A-Z]+) .*\[' "$log" | sort -u || true
     fi
-    awk '/^test result: / { passed += $4; ignored += $8 }
-         END { printf "%d tests passed, %d ignored\n", passed, ignored; exit passed == 0 }' "$log"
+    # The summary lines of libtest and of nextest.
+    awk '/^test result: |^ +Summary \[/ { gsub(/[,;]/, ""); for (i = 2; i <= NF; i++) n[$i] += $(i - 1) }
+         END { printf "%d tests passed, %d failed, %d ignored\n", n["passed"], n["failed"], n["ignored"] + n["skipped"]
+               exit n["passed"] == 0 }' "$log" && return "$status"
 }

@@ -43,6 +43,18 @@ need_runner() {
     need runc:runc ip:iproute2 nft:nftables mkfs.ext4:e2fsprogs newuidmap:uidmap fusermount3:fuse3
 }
 
+# need_nextest: unless the installed one is new enough. Compiling it takes minutes, so a conda-forge build is preferred.
+need_nextest() {
+    local prefix="$cache/nextest" version=0.9.132
+    PATH="$prefix/bin:$PATH"
+    cargo-nextest nextest show-config version &>/dev/null && return
+    echo "Installing cargo-nextest in $prefix" >&2
+    { has micromamba && micromamba create --quiet --yes --prefix "$prefix" -c conda-forge "cargo-nextest=$version"; } ||
+        env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=false \
+            cargo install --debug --locked --force cargo-nextest --version "$version" --root "$prefix"
+    hash -r
+}
+
 # Tells CI, which may run in another clone, where this machine has compiled dependencies.
 share_build() {
     if [[ -z "${CI:-}" ]] && mkdir -p "$cache" 2>/dev/null; then

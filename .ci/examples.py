@@ -1,0 +1,52 @@
+#!/usr/bin/env python3
+"""Type-checks the released Rust examples against the libraries that the tests use. Run it from the repository root.
+
+It calls rustc directly, because a package for them would be linted and formatted, and each example would be linked.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+FROZEN = Path("cli/tests/released/53db2aa4-examples")
+
+
+def libraries() -> dict[str, Path]:
+    """The workspace's libraries and their direct dependencies, by crate name."""
+    cargo = ["cargo", "--locked"]
+    metadata = json.loads(
+        subprocess.check_output([*cargo, "metadata", "--format-version=1", "--filter-platform=host-tuple"])
+    )
+    members = metadata["workspace_members"]
+    direct = {used for node in metadata["resolve"]["nodes"] if node["id"] in members for used in node["dependencies"]}
+    built = subprocess.check_output([*cargo, "test", "--quiet", "--workspace", "--no-run", "--message-format=json"])
+    return {
+        message["target"]["name"]: Path(file)
+        for message in map(json.loads, built.splitlines())
+        for file in message.get("filenames", [])
+        if file.endswith((".rlib", ".so")) and message["package_id"] in direct.union(members)
+    }
+
+
+def main() -> int:
+    crates = libraries()
+    rustc = ["rustc", "--edition=2024", "--emit=metadata", "--cap-lints=allow"]
+    rustc += [f"--extern={name}={file}" for name, file in crates.items()]
+    rustc += {f"-Ldependency={file.parent}" for file in crates.values()}
+    examples = sorted(file.relative_to(FROZEN) for file in FROZEN.glob("**/examples/*.rs"))
+    with tempfile.TemporaryDirectory() as tree:
+        shutil.copytree(FROZEN, tree, dirs_exist_ok=True)
+        # One example embeds components from there.
+        Path(tree, "examples").symlink_to(Path("examples").resolve())
+        env = os.environ | {"CARGO_MANIFEST_DIR": tree}
+        passed = sum(subprocess.call([*rustc, str(file)], cwd=tree, env=env) == 0 for file in examples)
+    print(f"{passed} of {len(examples)} examples in {FROZEN} compile")
+    return 0 if 0 < passed == len(examples) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
