@@ -22,7 +22,7 @@ pub(super) fn failure(error: &bocage_compose::Error) -> Failure {
             .next(help);
     }
     // The message lists each problem with its own fix.
-    Failure::new(Exit::Usage, "compose", error.to_string())
+    Failure::new(Exit::Usage, "compose", error.to_string()).next("correct each of these problems")
 }
 
 pub(super) fn read(file: &Path) -> Result<(Found, Option<Draft>), Failure> {

@@ -23,6 +23,7 @@ fn a_failure_is_an_object_and_keeps_its_exit_code() {
     let person = Person::new();
     person.has("empty.toml", "");
     person.has("compose.yaml", "services:\n  web:\n    imag: nginx\n");
+    person.has("one.yaml", "services:\n  web:\n    image: nginx\n    comand: run\n");
     for (line, exit, code, message, next) in [
         ("whoami", 5, "no-key", "key", "bocage login"),
         ("staus", 2, "usage", "'staus'", "status"),
@@ -30,7 +31,8 @@ fn a_failure_is_an_object_and_keeps_its_exit_code() {
         ("secrets", 2, "usage", "subcommand", "--help"),
         ("scale shop --min many", 2, "usage", "'many'", "--help"),
         ("deploy empty.toml", 2, "manifest", "app", "app"),
-        ("deploy compose.yaml", 2, "compose", "compose.yaml:3:5", "image"),
+        ("deploy compose.yaml", 2, "compose", "compose.yaml:3:5", "each"),
+        ("deploy one.yaml", 2, "compose", "one.yaml:4:5", "command"),
     ] {
         let output = run(&person, &format!("{line} -o json"));
         let object = object(&output, exit, code);
