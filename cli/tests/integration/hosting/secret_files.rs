@@ -8,7 +8,7 @@ use crate::common::{hedge::Demo, nodes::eventually, said};
 #[test]
 fn a_binary_secret_reaches_its_file_unchanged() {
     let manifest = format!("app = 'shop'\n[container]\nimage = '{}'\ncommand = 'httpd -f -h /www'\n", image("busybox"));
-    let demo = Demo::start_with("demo", &["--operators", "3"]);
+    let demo = Demo::isolated(3);
     let tenant = &demo.person;
     let set = |value: &[u8]| {
         let input = File::open(tenant.has("value", value)).unwrap();
@@ -27,4 +27,9 @@ fn a_binary_secret_reaches_its_file_unchanged() {
         set(value);
         assert_eq!(file(), expected);
     }
+
+    tenant.has("bocage.toml", manifest);
+    tenant.asks(&["deploy"]);
+    assert_eq!(tenant.types(&["exec", "shop", "--", "sh", "-c", "echo ${KEY-unset}"]).out, "unset\n");
+    eventually("the log says why", || tenant.types(&["logs", "shop"]).out.contains("\"KEY\" is binary"));
 }

@@ -12,9 +12,6 @@ use tokio::io::DuplexStream;
 
 use super::{BUCKET_HOST, Buckets, routing};
 
-
-
-
 pub(super) struct ForComponents(pub(super) Weak<Buckets>);
 
 impl bocage_wasm::Internal for ForComponents {

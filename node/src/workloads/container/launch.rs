@@ -12,7 +12,7 @@ use bocage_protocol::{
     id::{ContentHash, TenantId},
     io::Start,
 };
-use bocage_workload::{Mount, MountSource};
+use bocage_workload::{App, Mount, MountSource};
 use tokio::time::sleep;
 
 use super::{
@@ -20,7 +20,11 @@ use super::{
     pod::{Label, Pod},
     runner::VolumeKey,
 };
-use crate::instances::driver::{Failed, Prepared, Running, open_secrets};
+use crate::{
+    instances::driver::{Failed, Prepared, Running, open_secrets},
+    runtime::{LogLine, LogSink as _, Logs, Stream},
+    settings::wall,
+};
 
 pub(super) struct Release {
     containers: Arc<Containers>,
@@ -39,13 +43,14 @@ pub(super) fn pod_name(start: &Start) -> String {
 
 impl Release {
     pub(super) async fn new(containers: Arc<Containers>, app: &Description, start: &Start) -> Result<Self, Failed> {
-        let secrets = open_secrets(start, &containers.host.apps.keys)?;
+        let mut secrets = open_secrets(start, &containers.host.apps.keys)?;
         let mut description = images::unpack(&containers, app, &start.workload).await?;
         let lacks = |mount: &Mount| matches!(&mount.source, MountSource::Secret(name) if secrets.iter().all(|it| it.0 != *name));
         if description.services.iter().flat_map(|service| &service.mounts).any(lacks) {
             // A deploy sets its compose file's secrets right after the release, and that cancels this start.
             sleep(Duration::from_secs(10)).await;
         }
+        omit_unusable_secrets(&containers.host.logs, start, &description, &mut secrets);
         if !app.policy.instance_needs().contains(Capabilities::OUTBOUND) {
             description.outbound = Some(Vec::new());
         }
@@ -112,5 +117,19 @@ impl Prepared for Release {
             command.finished(());
             self.containers.host.apps.next_task(self.label.cell, command).await;
         }
+    }
+}
+
+/// The runner rejects a binary secret that no service mounts, which would stop a failover, or a rollback to a release
+/// from before the mount.
+fn omit_unusable_secrets(logs: &Logs, start: &Start, app: &App, secrets: &mut Vec<(String, Vec<u8>)>) {
+    let is_unusable = |(name, value): &mut (String, Vec<u8>)| {
+        let (file, mut mounts) = (MountSource::Secret(name.clone()), app.services.iter().flat_map(|it| &it.mounts));
+        (value.contains(&0) || str::from_utf8(value).is_err()) && mounts.all(|it| it.source != file)
+    };
+    for (name, _) in secrets.extract_if(.., is_unusable) {
+        let text = format!("the secret {name:?} is binary, so it is not set as a variable: mount it as a file");
+        let (instance, release) = (start.instance, start.release);
+        logs.line(LogLine { at: wall(), instance, release, stream: Stream::Stderr, text: text.into() });
     }
 }
