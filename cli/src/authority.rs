@@ -80,5 +80,5 @@ pub(crate) fn explain_old_node(failure: Failure) -> Failure {
 
 fn too_old() -> Failure {
     Failure::new(Exit::Conflict, "too-old", "this node or one of the app's voters is too old for this command")
-        .next("ask the hosters in `bocage status` to upgrade")
+        .next("ask the operators in `bocage status` to upgrade")
 }

@@ -57,7 +57,7 @@ pub(crate) async fn of_volumes(control: &Control, cell: CellId) -> Result<(Strin
                 "unreachable",
                 format!("the volumes of {} have no quorum", status.app),
             )
-            .next("ask the hosters in `bocage status` to check their runners"));
+            .next("ask the operators in `bocage status` to check their runners"));
         }
         changes.wait_for_effect(control).await;
     }

@@ -74,7 +74,7 @@ pub(crate) struct Globals {
 pub(crate) enum Verb {
     /// Run a local five-node mesh with a sample app
     Demo(verb::demo::Demo),
-    /// Create or load your tenant key, and log in to a mesh with a hoster's invite
+    /// Create or load your tenant key, and log in to a mesh with an operator's invite
     Login(verb::login::Login),
     /// Show your tenant identity and the node in use
     Whoami(verb::whoami::Whoami),
@@ -180,7 +180,7 @@ pub(crate) enum Verb {
     Earnings(verb::billing::earnings::Earnings),
     /// Issue an EN 16931 invoice to a tenant, as UBL and a printable page
     Invoice(verb::billing::invoice::Invoice),
-    /// Net what hosters owe each other for a month
+    /// Net what operators owe each other for a month
     Settle(verb::billing::settle::Settle),
     /// Diagnose a node's connectivity and health
     Doctor(verb::doctor::Doctor),

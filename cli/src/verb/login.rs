@@ -23,7 +23,7 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct Login {
-    /// The output of a hoster's `bocage tenant invite`
+    /// The output of an operator's `bocage tenant invite`
     invite: Option<String>,
     /// Forget the newest login, and keep the key
     #[arg(long, conflicts_with = "invite")]

@@ -3,7 +3,7 @@
 //! approximate city centres.
 use std::sync::OnceLock;
 
-use crate::scenario::nearest;
+use crate::scenario::suggestion;
 
 const TABLE: &str = include_str!("../../data/cities.csv");
 
@@ -36,13 +36,10 @@ pub(crate) fn cities() -> &'static [City] {
 pub(crate) fn find(name: &str) -> Result<u16, String> {
     number(name).ok_or_else(|| {
         let names: Vec<&str> = cities().iter().map(|city| city.name.as_str()).collect();
-        let best = nearest(name, &names);
         // All of them at once would say nothing.
-        if best.starts_with("did") {
-            best
-        } else {
+        suggestion(name, &names).unwrap_or_else(|| {
             "use a name from simulator/data/cities.csv, or define the place in network.matrix".to_owned()
-        }
+        })
     })
 }
 

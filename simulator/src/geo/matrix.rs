@@ -3,7 +3,7 @@
 use std::{collections::HashMap, fs::File, io::Read as _, path::Path};
 
 use super::sheet::{Line, Sheet, is_missing, key};
-use crate::scenario::nearest;
+use crate::scenario::suggestion;
 
 /// Round trips by pair of names.
 #[derive(Clone, Debug, Default)]
@@ -109,7 +109,7 @@ impl Matrix {
         let name = row.get(column).unwrap_or_default();
         let Some(index) = self.index(name) else {
             let names: Vec<_> = self.names.iter().map(String::as_str).collect();
-            let hint = Some(nearest(name, &names)).filter(|hint| hint.starts_with("did"));
+            let hint = suggestion(name, &names);
             let hint = hint.as_deref().unwrap_or("rows and columns must name the same places");
             return Err(Spoilt::at(row, column, format!("has a row {name:?} but no such column: {hint}")));
         };

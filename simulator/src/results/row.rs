@@ -82,7 +82,7 @@ pub const MEASURES: [(&str, &str, &str); 31] = [
     (
         "operation_ms",
         "ms",
-        "A client's operation (kind: write, read) that began within duration_s, from when he wanted it to its answer.",
+        "A client's operation (kind: write, read) that began within duration_s, from when it was due to its answer.",
     ),
     ("abandoned_ms", "ms", "An operation (kind: write, read) that had no answer in the end: how long it had waited."),
     ("acknowledged", "1", "Operations answered within the interval (kind: write, read), by the edge's jurisdiction."),

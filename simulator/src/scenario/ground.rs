@@ -11,8 +11,8 @@ use toml::Spanned;
 use super::{
     Mistake, Population, Route, Scenario, ScenarioError,
     bounds::DELAY_MS_MAX,
-    mistake::nearest,
     source::{Places, Source},
+    suggestion,
 };
 use crate::geo::{self, Matrix};
 
@@ -41,7 +41,7 @@ impl Scenario {
         let read = Matrix::read(&path).map_err(|spoilt| in_matrix(&path, &spoilt, None))?;
         if let Some((city, span)) = used.iter().find(|(city, _)| !read.has(city)) {
             let names: Vec<&str> = read.names.iter().map(String::as_str).collect();
-            let best = Some(nearest(city, &names)).filter(|best| best.starts_with("did"));
+            let best = suggestion(city, &names);
             let help = best.unwrap_or_else(|| "add its row and column, or leave the key matrix out".into());
             let what = format!("the matrix {} has no city {city}", path.display());
             return Err(source.mistake(span.clone(), what, Some(help)));

@@ -66,12 +66,14 @@ pub(super) fn in_words(message: &str) -> (String, Option<String>) {
 
 /// "did you mean …", or what there is.
 pub(crate) fn nearest(key: &str, known: &[&str]) -> String {
+    suggestion(key, known).unwrap_or_else(|| format!("expected one of: {}", known.join(", ")))
+}
+
+/// "did you mean …", if a known word is close enough.
+pub(crate) fn suggestion(key: &str, known: &[&str]) -> Option<String> {
     /// A word further off than this was not meant.
     const LIKENESS_MIN: f64 = 0.7;
     let likeness = |known: &str| strsim::jaro_winkler(key, known);
     let best = known.iter().max_by(|a, b| likeness(a).total_cmp(&likeness(b)));
-    match best.filter(|best| likeness(best) >= LIKENESS_MIN) {
-        Some(best) => format!("did you mean \"{best}\"?"),
-        None => format!("expected one of: {}", known.join(", ")),
-    }
+    best.filter(|best| likeness(best) >= LIKENESS_MIN).map(|best| format!("did you mean \"{best}\"?"))
 }

@@ -44,7 +44,7 @@ pub use tables::{
 pub use validate::{Layout, Question, Seat, Validate, Way};
 
 pub(crate) use app::SHARED;
-pub(crate) use mistake::nearest;
+pub(crate) use mistake::{nearest, suggestion};
 
 use crate::measure::Measures;
 

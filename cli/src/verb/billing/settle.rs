@@ -69,7 +69,7 @@ impl Settle {
 fn table(Settlement { period, currency, transfers, statements, late, .. }: &Settlement) -> String {
     let Some(currency) = currency.filter(|_| !transfers.is_empty()) else {
         return format!(
-            "Nothing to settle for {period}: no signed statement is of a tenant that another hoster invited.\n"
+            "Nothing to settle for {period}: no signed statement is of a tenant that another operator invited.\n"
         );
     };
     let rows = transfers.iter().map(|it| {

@@ -15,7 +15,10 @@ use tokio::{
 };
 
 use super::{record::NodeRecord, runners, shown};
-use crate::failure::{Exit, Failure};
+use crate::{
+    failure::{Exit, Failure},
+    verb::node::ports,
+};
 
 /// A node stops within this after SIGTERM, with all that it began, or it is killed: it is built to be.
 const STOP_MAX: Duration = Duration::from_secs(15);
@@ -62,7 +65,8 @@ impl Farm {
         Ok(ended.map(|status| {
             grown.gone = true;
             let log = tail(&grown.log);
-            let code = if log.contains("error[port]") || log.contains("in use") { "port" } else { "start" };
+            let is_taken = log.contains("error[port]") || grown.log.parent().is_some_and(ports::is_one_taken);
+            let code = if is_taken { "port" } else { "start" };
             Failure::new(Exit::Failed, code, format!("a demo node failed to start ({status}):\n{log}"))
                 .next(format!("see its log: {}", shown(&grown.log)))
         }))

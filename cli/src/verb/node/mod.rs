@@ -10,7 +10,7 @@ mod status;
 mod drain;
 mod leave;
 mod public;
-mod ports;
+pub(super) mod ports;
 mod hosted;
 mod apps;
 mod evict;

@@ -3,12 +3,13 @@
 use std::{
     io::{self, ErrorKind},
     net::{TcpListener, UdpSocket},
+    path::Path,
     time::Duration,
 };
 
 use bocage_node::{
     daemon::StartError,
-    settings::{Folder, Hosting},
+    settings::{Folder, Hosting, wall},
     transport::{self, TransportError},
 };
 
@@ -20,6 +21,12 @@ pub(super) fn check(folder: &Folder) -> Result<(), StartError> {
         std::thread::sleep(Duration::from_millis(200));
         try_listeners(folder)
     })
+}
+
+/// Whether another process holds one of the ports of a node that is not running.
+pub(crate) fn is_one_taken(dir: &Path) -> bool {
+    let tried = Folder::open(dir, wall()).map(|folder| try_listeners(&folder));
+    matches!(tried, Ok(Err(StartError::Port { .. } | StartError::Transport(TransportError::AddressInUse(_)))))
 }
 
 fn try_listeners(folder: &Folder) -> Result<(), StartError> {
