@@ -56,7 +56,9 @@ fn every_released_route_is_served_and_keeps_its_fields() {
     for path in ["/readyz", "/metrics", "/version"] {
         assert!(is_routed("GET", path), "{path}");
     }
-    for (path, methods) in released.iter().flat_map(|api| api["paths"].as_object().unwrap()) {
+    let routes = released.iter().flat_map(|api| api["paths"].as_object().unwrap());
+    // Only the public endpoint serves challenges, and `internet::endpoint` requests one there.
+    for (path, methods) in routes.filter(|(path, _)| *path != "/v1/challenge") {
         for method in methods.as_object().unwrap().keys() {
             assert!(is_routed(&method.to_uppercase(), &path.replace(['{', '}'], "")), "{method} {path}");
         }
