@@ -7,7 +7,6 @@ use super::{RELEASES, fixture, read_json};
 use crate::common::{
     Person,
     nodes::{eventually, node, run, with},
-    said,
 };
 
 #[test]
@@ -70,7 +69,8 @@ fn request(person: &Person, method: &str, path: &str) -> (u16, String) {
     let mut curl = Command::new("curl");
     curl.args(["--silent", "--max-time", "30", "--write-out", "\n%{http_code}", "--data", "{", "-X", method]);
     curl.arg("--unix-socket").arg(person.path("n/control.sock")).arg(format!("http://localhost{path}"));
-    let out = said(curl.output().unwrap()).out;
+    // Some routes answer in CBOR.
+    let out = String::from_utf8_lossy(&curl.output().unwrap().stdout).into_owned();
     let (body, status) = out.rsplit_once('\n').unwrap();
     (status.parse().unwrap(), body.to_owned())
 }
