@@ -195,3 +195,28 @@ fn requests_sessions_and_jobs_wake_a_parked_container() {
     parked();
     within(PATIENCE, "a tick wakes the app", || mesh.sh("sleep 0.5; bocage logs shop").contains("cron count | 2"));
 }
+
+#[test]
+fn an_app_changes_its_kind_and_a_parked_one_falls_back_across_kinds() {
+    let container = format!("container.image = '{}'", image("busybox"));
+    let mesh = &Demo::isolated(3);
+    let deploy = |settings: &str, flags: &str| {
+        mesh.has("bocage.toml", format!("app = 'shop'\n{settings}"));
+        mesh.sh(&format!("bocage deploy {flags}"));
+    };
+    mesh.has("www/index.html", "a site");
+    let host = &deploy_probe(mesh, "");
+    deploy(&container, "");
+    mesh.await_page(0, host, "/", "hello");
+    deploy_probe(mesh, "");
+    mesh.await_page(0, host, "/", "ok");
+
+    let parks = "scale = { min = 0, cooldown = '1s' }";
+    deploy(&format!("site.path = 'www'\n{parks}"), "");
+    mesh.await_page(0, host, "/", "a site");
+    await_parked(mesh);
+    deploy(&format!("{container}\ncontainer.command = 'false'\n{parks}"), "--no-wait");
+    let status = await_status(mesh, "the release has failed", |it| it["instances"][0]["reason"].is_string());
+    assert_eq!(status["instances"][0]["release"], 4, "{status}");
+    mesh.await_page(0, host, "/", "a site");
+}
