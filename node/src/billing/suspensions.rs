@@ -33,13 +33,13 @@ struct Order {
     reason: Option<String>,
 }
 
-/// App names, by their answer to an order.
+/// The apps that a suspension or resumption concerned, grouped by its result.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Suspended {
     pub applied: Vec<String>,
-    /// This node is not their billing hoster.
+    /// Apps for which this node is not the billing hoster.
     pub foreign: Vec<String>,
-    /// The node keeps trying.
+    /// Apps that could not be reached. The node keeps trying.
     pub unreachable: Vec<String>,
 }
 

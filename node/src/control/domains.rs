@@ -47,7 +47,7 @@ pub struct Domains {
 /// One hostname.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Domain {
-    /// In ASCII.
+    /// The hostname, in ASCII.
     pub name: String,
     /// It is outside the mesh's zone.
     pub custom: bool,

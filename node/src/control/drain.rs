@@ -26,7 +26,7 @@ const CELLS_MAX: usize = 16_384;
 /// The progress of a drain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Drain {
-    /// `not`, `draining`, `empty`, `spared`, `refused` or `as-crash`.
+    /// `not` (no drain), `draining` or `empty`. After the deadline: `spared` (safe to stop), `refused` or `as-crash`.
     pub stage: String,
     /// The node may be stopped.
     pub may_stop: bool,

@@ -101,7 +101,7 @@ pub struct Operator {
     pub elector: bool,
     /// CBOR of its genesis, in base64.
     pub genesis: String,
-    /// The CBOR of the seat that an amendment would give it under its current key, in base64.
+    /// The charter entry that would make it an elector with its current key, as CBOR in base64.
     #[serde(default)]
     pub seat: String,
 }

@@ -555,7 +555,7 @@ async fn plan(State(control): State<Shared>, body: Bytes) -> Said<api::Plan> {
     Ok(Json((*plan).into()))
 }
 
-/// The resources that a node offers, and their hourly prices in millionths of the currency unit.
+/// The resources that a node offers, and their hourly prices in millionths of the currency's minor unit.
 #[derive(Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewOffer {

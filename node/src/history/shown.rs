@@ -38,14 +38,14 @@ pub struct AppSummary {
     /// `component`, `site`, `container` or `bucket`.
     pub kind: String,
     pub release: u64,
-    /// Running and reachable.
+    /// The number of instances that are running and reachable.
     pub instances: usize,
-    /// Of its replicas and instances.
+    /// The jurisdictions of its replicas and instances.
     pub jurisdictions: Vec<String>,
     pub sites: Vec<String>,
 }
 
-/// A placement that the voters want elsewhere. It stays until a qualifying node takes it.
+/// A replica or instance that has to move. It stays until a qualifying node takes it.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Move {
     /// `replica` or `instance`.

@@ -28,10 +28,10 @@ pub struct Conditions {
     pub default_quota: Option<Quota>,
     #[schema(value_type = BTreeMap<String, Quota>)]
     pub quotas: BTreeMap<TenantId, Quota>,
-    /// Reasons, by tenant.
+    /// The blocked tenants' ids, each with the reason.
     #[schema(value_type = BTreeMap<String, String>)]
     pub blocked: BTreeMap<TenantId, String>,
-    /// By cell.
+    /// The evicted apps, by cell id.
     #[schema(value_type = BTreeMap<String, Evicted>)]
     pub evicted: BTreeMap<CellId, Evicted>,
 }
@@ -43,7 +43,7 @@ pub struct Quota {
     pub cpu_millis: Option<u64>,
     pub memory_bytes: Option<u64>,
     pub disk_bytes: Option<u64>,
-    /// Of the offer, for each resource without an amount.
+    /// A percentage of the offer, which limits each resource that has no amount of its own.
     pub share_percent: Option<u8>,
 }
 

@@ -26,7 +26,7 @@ pub struct HostedApp {
     pub tenant_id: String,
     pub tenant_alias: Option<String>,
     pub domains: Vec<String>,
-    /// `component`, `site` or `container`.
+    /// `component`, `site`, `container` or `bucket`.
     pub kind: String,
     /// `leader`, `voter` or `learner`. Null without a replica.
     pub replica: Option<String>,
@@ -37,7 +37,7 @@ pub struct HostedApp {
     pub used: Measured,
     /// Why the app is to move away, if it is.
     pub eviction: Option<String>,
-    /// False while one of its nodes runs a release that does not know evictions.
+    /// False while one of the app's nodes runs a version of Bocage that does not support eviction.
     pub evictable: bool,
 }
 
@@ -54,11 +54,11 @@ pub struct Amounts {
 pub struct Measured {
     /// CPU time since the instances started.
     pub cpu_micros: Option<u64>,
-    /// Of containers, the current use. Of a component, that of its largest request.
+    /// The memory that its containers use now, or that a component's largest request used.
     pub memory_bytes: Option<u64>,
     /// The retained releases, before deduplication.
     pub release_bytes: u64,
-    /// Without snapshots.
+    /// The space that its volumes use, without snapshots.
     pub volume_bytes: Option<u64>,
     /// A bucket's chunks, including garbage.
     #[serde(default)]

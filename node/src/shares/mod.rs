@@ -76,7 +76,7 @@ pub struct Share {
     pub percent: Measures<f64>,
 }
 
-/// An owner's share of the work in one jurisdiction that at least four owners could take.
+/// An owner's share of one jurisdiction's capped work. Work is capped if at least four owners could host it.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct CappedShare {
     pub jurisdiction: String,

@@ -38,11 +38,11 @@ pub struct ReplicaStatus {
     pub jurisdiction: String,
     /// `complete`, `checking`, `repairing`, `full` or `unreachable`.
     pub state: String,
-    /// On disk, including garbage.
+    /// Bytes on disk, including garbage.
     pub stored_bytes: u64,
     /// Chunks of which it found no copy.
     pub missing_chunks: u64,
-    /// Since the node started.
+    /// Chunks repaired since the node started.
     pub repaired_chunks: u64,
 }
 
