@@ -64,7 +64,7 @@ pub(crate) struct Failure {
 struct Object<'a> {
     code: &'a str,
     message: String,
-    next: Option<&'a str>,
+    next: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     location: Option<&'a Location>,
     /// For logs, and for scripts that search stderr for `error[CODE]`.
@@ -181,7 +181,7 @@ impl Failure {
         let object = Object {
             code: &self.code,
             message: uncoloured(mistake.map_or(&self.what, |it| &it.message)),
-            next: mistake.and_then(|it| it.help.as_deref()).or(self.next.as_deref()),
+            next: mistake.and_then(|it| it.help.as_deref()).or(self.next.as_deref()).map(uncoloured),
             location: mistake.and_then(Mistake::location),
             rendered: format!("error[{}]: {}", self.code, uncoloured(&self.what)),
         };
@@ -202,6 +202,12 @@ mod tests {
         let expected = json!({"code": "down", "message": "shop is down\nlog", "next": null,
             "rendered": "error[down]: shop is down\nlog"});
         assert_eq!(serde_json::from_str::<Value>(&line).unwrap(), expected);
+    }
+
+    #[test]
+    fn the_advice_has_no_colour() {
+        let line = Failure::new(Exit::Failed, "bundle", "it is damaged").next(say::red("tar -t")).to_json();
+        assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["next"], "tar -t");
     }
 
     #[test]

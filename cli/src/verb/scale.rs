@@ -44,7 +44,7 @@ impl Scale {
             self.bounds.max.unwrap_or(if now.kind == "container" { now.scale_max.max(min) } else { now.scale_max });
         if min > max {
             return Err(Failure::new(Exit::Usage, "bounds", format!("min ({min}) is greater than max ({max})"))
-                .next("pass both --min and --max"));
+                .next("lower --min, or raise --max"));
         }
         let command = tenant.command(Some(cell), TenantAction::Scale { min, max });
         let applied = control.submit(cell, &command).await?;
