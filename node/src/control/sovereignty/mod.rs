@@ -41,7 +41,7 @@ async fn view(control: &Control) -> Result<Box<MeshView>, No> {
 }
 
 /// Get the shares of placed work by operator, owner and country.
-#[utoipa::path(get, path = "/v1/mesh", responses((status = 200, body = MeshStatus)))]
+#[utoipa::path(get, path = "/v1/mesh", tag = "mesh", responses((status = 200, body = MeshStatus)))]
 async fn mesh_status(State(control): State<Shared>) -> Said<MeshStatus> {
     let (view, roll) = (view(&control).await?, roll::shown(&control).await?);
     Ok(Json(MeshStatus::of(&view, Some(&roll))))
