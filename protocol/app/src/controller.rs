@@ -77,6 +77,8 @@ pub struct View<'a> {
 pub enum Bug {
     /// A cron tick whose run was interrupted counts as unclaimed, and fires again.
     RepeatedTick,
+    /// A failed rollout is not reverted while the previous release still serves.
+    MissingRevert,
 }
 
 impl<'a> View<'a> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bocage_cell::cell::Description;
+use bocage_cell::cell::{Description, rollout::Revision};
 use serde::{Deserialize, Serialize};
 
 use crate::{Record as _, Write, record::record};
@@ -31,6 +31,12 @@ fn current(app: &Description) -> Option<Failure> {
 #[must_use]
 pub fn message(app: &Description) -> Option<String> {
     current(app).map(|failure| failure.message)
+}
+
+/// The same for a revision that need not be current, unless a later failure has replaced it.
+#[must_use]
+pub fn message_of(app: &Description, revision: Revision) -> Option<String> {
+    Option::<Failure>::read(app)?.filter(|it| Revision::new(it.release, it.secrets) == revision).map(|it| it.message)
 }
 
 /// The delay before the next attempt.

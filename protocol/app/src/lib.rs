@@ -8,6 +8,8 @@ mod controller;
 
 pub mod release_command;
 pub mod failure;
+pub mod rollout;
+pub mod health;
 pub mod cron;
 pub mod certificates;
 pub mod webhook;

@@ -49,13 +49,13 @@ impl Write {
 
 /// Implements [`Record`]. New records use `cbor`. `json` is for those that nodes of release 0.2.0 read and write.
 macro_rules! record {
-    ($type:ty, $key:literal, cbor) => {
+    ($type:ty, $key:expr, cbor) => {
         record!($type, $key, |bytes| bocage_base::codec::decode($key, bytes), bocage_base::codec::encode);
     };
-    ($type:ty, $key:literal, json) => {
+    ($type:ty, $key:expr, json) => {
         record!($type, $key, serde_json::from_slice, |it| serde_json::to_vec(it).expect("it is plain JSON").into());
     };
-    ($type:ty, $key:literal, $decode:expr, $encode:expr) => {
+    ($type:ty, $key:expr, $decode:expr, $encode:expr) => {
         impl $crate::Record for $type {
             const KEY: &'static str = $key;
 

@@ -177,7 +177,8 @@ impl Held {
 
     /// It serves now. That may have been ordered before the newest release was.
     pub(super) fn serves(&mut self, release: u64) {
-        if self.starts(release) {
+        // A failure with the previous secrets may have been reported after this start was ordered.
+        if self.release == Some(release) && matches!(self.phase, Phase::Starting | Phase::Failed(_)) {
             self.phase = Phase::Running;
         }
         self.serving = Some(release);
@@ -190,6 +191,9 @@ impl Held {
     /// The order, now that the bytes are here.
     pub(super) fn start(&mut self, description: &Description, node: NodeId, instance: InstanceId) -> Option<Start> {
         let Given { release, workload, env, outbound, opens, .. } = Given::by(description, node)?;
+        if description.rollout().is_some_and(|it| it.phase == crate::cell::rollout::Phase::Staged) {
+            return None;
+        }
         // Where it cannot open them it starts without, as it ever did by earlier rules.
         let secrets = if opens { description.secrets.clone() } else { Secrets::default() };
         self.phase = Phase::Starting;

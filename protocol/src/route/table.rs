@@ -240,7 +240,7 @@ impl Table {
         let left = if route.is_stopped { STOPPED_HOLD_MAX } else { HOLD_MAX }.saturating_sub(request.waited);
         if left.is_zero() || is_spent {
             let detail = if route.is_stopped {
-                format!("{} is stopped: its tenant has scaled it to zero instances", route.app)
+                format!("{} is stopped: it was scaled to zero instances, or suspended", route.app)
             } else {
                 format!("no instance of {} answered in time; try again", route.app)
             };

@@ -7,12 +7,14 @@ use bocage_node::history::{
 };
 use bocage_protocol::{
     app::{
-        Action, Controller as _, View, certificates::Certificates, cron, failure, release_command::ReleaseCommand,
-        webhook,
+        Action, Controller as _, View, certificates::Certificates, cron, failure, health::Journal,
+        release_command::ReleaseCommand, rollout::Judge, webhook,
     },
     cell::{
         Annotation, Description, State,
         fixture::{genesis, hosts},
+        rollout::Rollout,
+        state::RULES_MAX,
     },
     codec,
     manifest::{Manifest, webhook_url},
@@ -58,7 +60,7 @@ fn read_records(bytes: &[u8]) {
         app
     });
     let (mut app, by) = (APP.clone(), APP.members[0].node);
-    for key in ["release-command", "failure", "cron", "tls/1", "webhook/1"] {
+    for key in ["release-command", "failure", "cron", "tls/1", "webhook/1", "rollout/1", "observations/1", "health/1"] {
         let annotation = Annotation { version: 1, by, value: bytes.into() };
         app.hosting.get_or_insert_default().annotations.insert(key.into(), annotation);
     }
@@ -66,6 +68,12 @@ fn read_records(bytes: &[u8]) {
     assert_ne!(action, Action::Run(()), "it needs a current read");
     assert!(failure::back_off(&app).as_secs() <= 300 && cron::last_runs(&app, app.time).len() <= 1);
     assert_eq!(webhook::error(&app), None, "the app has no webhook");
+    (app.rules, app.leader) = (RULES_MAX, Some(by));
+    let view = View::new(&app, by, Now::default(), false);
+    if matches!(Judge::default().step(&view, &()), Action::Write(_)) {
+        assert!(failure::message(&app).is_some(), "nothing else has failed");
+    }
+    assert!(!matches!(Journal::default().step(&view, &Default::default()), Action::Write(_)), "it waits first");
     let all = Certificates::of(&app);
     assert!(all.failures.iter().all(|(name, failure)| all.due(name) >= failure.retry));
 }
@@ -77,6 +85,7 @@ fn seeds() -> Vec<(String, Vec<u8>)> {
     vec![
         ("proof".into(), codec::encode(proof).to_vec()),
         ("file".into(), evidence::write_file(proof, report).into()),
+        ("rollout".into(), codec::encode(&Rollout::default()).to_vec()),
         ("log".into(), line.to_string().into()),
         ("cron".into(), r#"{"a":{"tick":1,"instance":1,"deadline":2,"result":null}}"#.into()),
         ("failure".into(), r#"{"release":1,"secrets":0,"attempts":2,"message":"a"}"#.into()),

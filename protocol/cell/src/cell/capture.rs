@@ -4,7 +4,7 @@
 //! sessions. So it does not depend on how a cell keeps its state, and has a format of its own.
 use bocage_base::{
     codec::{self, Blob, DecodeError},
-    id::{CellId, MeshId, TenantId},
+    id::{CellId, MeshId, NodeId, TenantId},
     time::Timestamp,
 };
 use minicbor::{Decode, Encode};
@@ -60,7 +60,22 @@ pub struct CapturedStore {
     pub keys: Vec<(String, Blob)>,
 }
 
+/// No key is that of this node. Its wrap lists [`Capture::file_secrets`], which an older reader ignores.
+const FILE_SECRETS: NodeId = NodeId([0xff; 32]);
+
 impl Capture {
+    /// The secrets that are never set as variables.
+    #[must_use]
+    pub fn file_secrets(&self) -> Vec<String> {
+        let listed = self.secrets.wraps.iter().find(|(node, _)| *node == FILE_SECRETS);
+        listed.and_then(|(_, names)| codec::decode("names", names).ok()).unwrap_or_default()
+    }
+
+    pub(super) fn with_file_secrets(mut self, names: &[String]) -> Self {
+        self.secrets.wraps.extend((!names.is_empty()).then(|| (FILE_SECRETS, codec::encode(&names))));
+        self
+    }
+
     /// How many keys there are.
     #[must_use]
     pub fn keys(&self) -> usize {

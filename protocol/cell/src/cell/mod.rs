@@ -16,6 +16,7 @@ mod scaling;
 mod authority;
 pub mod billing;
 pub mod history;
+pub mod rollout;
 mod secrets;
 mod capture;
 mod recovery;

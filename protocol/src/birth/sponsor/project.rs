@@ -398,9 +398,16 @@ impl Project {
                 (&BTreeSet::new(), None)
             }
         };
+        let ceiling = self.ceiling();
         let without = |tried: &BTreeSet<NodeId>| {
             let may_serve = |node| rejoins.is_none_or(|it| it == node) && Some(node) != goes && !tried.contains(&node);
-            steering.plan(placing, &request, self.shortlist.candidates().filter(|it| may_serve(it.offer.node)))
+            let candidates = self.shortlist.candidates().filter(|it| {
+                let (per_hour, currency) = (it.offer.price.per_hour(&self.policy.instance), it.offer.price.currency);
+                may_serve(it.offer.node)
+                    && ceiling
+                        .is_none_or(|most| most.allows(&self.policy, it.by.standing.jurisdiction, per_hour, currency))
+            });
+            steering.plan(placing, &request, candidates)
         };
         let plan =
             without(tried).or_else(|nobody| if tried.is_empty() { Err(nobody) } else { without(&BTreeSet::new()) })?;
@@ -414,6 +421,12 @@ impl Project {
             without(&plan.voters.iter().map(|voter| voter.node).collect())?;
         }
         Ok(plan)
+    }
+
+    /// The cell would reject an instance above it.
+    fn ceiling(&self) -> Option<crate::cell::rollout::Ceiling> {
+        let Goal::Seek { description, need, .. } = &self.goal else { return None };
+        description.rollout()?.ceiling.filter(|_| need.role == Seeking::Instance)
     }
 
     /// An even number of voters is less available than one fewer, so a cell starts to grow only if it can gain two.

@@ -4,6 +4,7 @@
 //! only their [`HistoryHead`]. See `docs/adr/0073-events-and-evidence.md`.
 
 mod event;
+mod incident;
 mod ledger;
 
 use bocage_base::id::{ContentHash, NodeId};
@@ -13,6 +14,7 @@ use minicbor::{Decode, Encode};
 use super::{Description, HostReport};
 
 pub use event::{Change, Event, Location, Note, Reason};
+pub use incident::Incident;
 pub use ledger::{Ledger, Origin, Tenure};
 
 /// What lets a daemon see that it has work to do, without loading the cell.

@@ -105,11 +105,13 @@ impl State {
             authority: None,
             scaling: None,
             history: None,
+            rollouts: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
         };
         state.begin_volumes();
         state.record_creation();
+        state.begin_first_rollout(&genesis.release)?;
         Ok(state)
     }
 }

@@ -108,7 +108,7 @@ impl State {
                 self.evict(by, Eviction { reason, ..eviction })
             }
             HostAction::Annotate { key, expected, value } => {
-                self.annotate(key, expected, Annotation { version: index, by, value })
+                self.write_record(key, expected, Annotation { version: index, by, value })
             }
         }
     }
@@ -127,7 +127,7 @@ impl State {
         Ok(Effects::head(Outcome::Done))
     }
 
-    fn annotate(&mut self, key: String, expected: u64, new: Annotation) -> Result<Effects, Refusal> {
+    pub(super) fn annotate(&mut self, key: String, expected: u64, new: Annotation) -> Result<Effects, Refusal> {
         let version = self.hosting.as_ref().and_then(|it| it.annotations.get(&key)).map_or(0, |it| it.version);
         if version != expected {
             return Ok(Effects::quiet(Outcome::Conflict { version }));

@@ -250,6 +250,7 @@ impl State {
         }
         let others = self.members.costs([None, None]).chain(self.leases.costs_without(relieved));
         place::affordable(&self.policy, others.chain([place.cost]))?;
+        self.check_ceiling(&place)?;
         let why = format!(
             "the cell wanted another instance: {} at {} in {} said yes",
             place.operator_name, place.site, place.jurisdiction

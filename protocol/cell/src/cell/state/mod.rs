@@ -14,6 +14,7 @@ mod data;
 mod succession;
 mod release;
 mod secrets;
+mod rollout;
 mod keys;
 mod sessions;
 mod responses;
@@ -96,7 +97,10 @@ pub use sessions::{SESSION_KEPT, SESSION_RESULTS_MAX, SESSIONS_BYTES_MAX, SESSIO
 /// 21: autoscaling, parked leases, scheduled jobs and billing.
 /// 22: required claims, objections, buckets and the timeline.
 /// 23: write groups.
-pub const RULES_MAX: u32 = 23;
+/// 24: rollouts, observed health, price ceilings and incidents.
+pub const RULES_MAX: u32 = 24;
+/// From these rules on the cell keeps the records of [`super::rollout`], and reads a command's intent.
+pub const RULES_OF_ROLLOUTS: u32 = 24;
 /// From these rules on there is `Command::Group`.
 pub const RULES_OF_GROUPS: u32 = 23;
 /// From these rules on there are `HostAction::Object` and [`Policy::requires`].
@@ -254,6 +258,9 @@ pub struct State {
     /// `None` before rules 22.
     #[n(30)]
     history: Option<Box<history::History>>,
+    /// `None` before rules 24.
+    #[n(31)]
+    rollouts: Option<Box<rollout::Rollouts>>,
 }
 
 /// What applying an entry did.
@@ -293,6 +300,7 @@ impl State {
         if effects.head_changed {
             self.update_meters();
             self.record_entry(&entry.command);
+            self.follow_rollout();
         }
         self.chain(index, &codec::encode(entry), &mark(&effects.outcome));
         effects
@@ -448,6 +456,9 @@ impl State {
     #[must_use]
     pub fn answer(&self, query: &Query) -> Answer {
         match query {
+            Query::Get { store, key } if store == RESPONSES_STORE && key == super::rollout::Deployment::KEY => {
+                Answer::Value(Some(self.deployments()))
+            }
             Query::Get { store, key } if store == RESPONSES_STORE => {
                 Answer::Value(self.responses.as_ref().and_then(|responses| responses.get(key)).cloned())
             }
@@ -485,6 +496,7 @@ impl State {
             secrets: self.secrets.clone(),
             stores: self.keys.captured(),
         }
+        .with_file_secrets(self.file_secrets())
     }
 
     /// The head of this state. Leader and progress are no agreed state: the replica fills them in.
@@ -515,7 +527,7 @@ impl State {
             named: self.domains().map(|(_, since)| since).collect(),
             recovered: self.which_line().recovered,
             elsewhere: self.releases.elsewhere().collect(),
-            hosting: self.hosting.clone(),
+            hosting: self.published_hosting(),
             authority: self.authority.clone(),
             proof: current.proof.clone(),
             scaling: self.scaling.clone(),

@@ -11,7 +11,7 @@ use bocage_scheduling::placement::{JOB_BYTES_MAX, JOBS_MAX, Policy, STORES_MAX};
 use minicbor::{Decode, Encode};
 
 use super::{Refusal, STORE_BYTES_MAX, no};
-use crate::cell::{Release, ReleaseInfo, ReleaseProof, Workload};
+use crate::cell::{Release, ReleaseInfo, ReleaseProof, Workload, rollout::Provenance};
 
 /// A cell retains so many releases: it can go back to each of them, and their bytes are kept.
 pub const RELEASES_MAX: usize = 10;
@@ -42,6 +42,9 @@ pub(super) struct Retained {
     pub(super) release: Release,
     #[n(2)]
     pub(super) proof: Option<Box<ReleaseProof>>,
+    /// `None` before rules 24.
+    #[n(3)]
+    pub(super) provenance: Option<Provenance>,
 }
 
 /// The retained releases by rising number; the last is the current one.
@@ -54,7 +57,7 @@ impl Releases {
     pub(super) fn found(release: Release, founded: Timestamp) -> Self {
         let info =
             ReleaseInfo { number: 1, workload: release.workload.clone(), deployed: founded, rolled_back_to: None };
-        Self(vec![Retained { info, release, proof: None }])
+        Self(vec![Retained { info, release, proof: None, provenance: None }])
     }
 
     /// False only of a state that did not come from here.
@@ -93,7 +96,7 @@ impl Releases {
         self.0.iter().filter(move |retained| differs(&retained.release.policy)).map(|retained| retained.info.number)
     }
 
-    /// Makes `release` current and drops the oldest beyond [`RELEASES_MAX`]. Returns its number.
+    /// Makes `release` current. Returns its number.
     pub(super) fn push(
         &mut self,
         release: Release,
@@ -103,10 +106,27 @@ impl Releases {
     ) -> u64 {
         let number = self.current().info.number.saturating_add(1);
         let info = ReleaseInfo { number, workload: release.workload.clone(), deployed: now, rolled_back_to };
-        self.0.push(Retained { info, release, proof });
-        let surplus = self.0.len().saturating_sub(RELEASES_MAX);
-        self.0.drain(..surplus);
+        self.0.push(Retained { info, release, proof, provenance: None });
         number
+    }
+
+    /// Drops the oldest beyond [`RELEASES_MAX`], other than `kept`.
+    pub(super) fn trim(&mut self, kept: Option<u64>) {
+        while self.0.len() > RELEASES_MAX {
+            self.0.remove(usize::from(Some(self.0[0].info.number) == kept));
+        }
+    }
+
+    /// Of the current release.
+    pub(super) fn set_provenance(&mut self, provenance: Provenance) {
+        if let Some(current) = self.0.last_mut() {
+            current.provenance = Some(provenance);
+        }
+    }
+
+    pub(super) fn mark_reverted(&mut self, after: u64) {
+        let later = self.0.iter_mut().filter(|it| it.info.number > after).filter_map(|it| it.provenance.as_mut());
+        later.for_each(|it| it.was_reverted = it.signer.is_some());
     }
 }
 

@@ -18,14 +18,12 @@ const WRAP_BYTES_MAX: usize = 256;
 impl State {
     /// The tenant's word on its secrets goes before whatever holders did meanwhile, and after its own words that it did not
     /// know: earlier rules let the second of two that were made at once undo the first.
-    pub(super) fn set_secrets(&mut self, secrets: Secrets) -> Result<Effects, Refusal> {
+    pub(super) fn check_secrets(&self, secrets: &Secrets) -> Result<(), Refusal> {
         let known = self.secrets.key_generation;
         if secrets.key_generation < known || (secrets.key_generation == known && self.rules >= RULES_OF_DATA_KEYS) {
             return Err(no(Code::Conflict, "the secrets were set by another command meanwhile: read them again"));
         }
-        check(&secrets)?;
-        self.secrets = secrets;
-        Ok(Effects::head(Outcome::Done))
+        check(secrets)
     }
 
     /// A holder cares for the secrets.

@@ -51,9 +51,11 @@ impl State {
         self.check_bucket(&action)?;
         self.check_spending(&action)?;
         match action {
-            TenantAction::Release(release) => self.release(*release, self.proof_of(signed)?, receipts),
+            TenantAction::Release(release) => {
+                self.roll_out_release(signed, |it| it.release(*release, it.proof_of(signed)?, receipts))
+            }
             TenantAction::Authority(action) => self.change_authority(*action),
-            TenantAction::Rollback { to } => self.roll_back(to),
+            TenantAction::Rollback { to } => self.roll_out_release(signed, |it| it.roll_back(to)),
             TenantAction::Scale { min, max } => {
                 release::check_scale(min, max)?;
                 if max > 1 && self.policy.has_volumes() {
@@ -61,10 +63,11 @@ impl State {
                 }
                 self.policy.scale.min = min;
                 self.policy.scale.max = max;
+                self.keep_scale();
                 Ok(Effects::head(Outcome::Done))
             }
             TenantAction::Write(writes) => self.write(index, &writes).map(Effects::quiet),
-            TenantAction::Secrets(secrets) => self.set_secrets(secrets),
+            TenantAction::Secrets(secrets) => self.roll_out_secrets(signed, secrets),
             TenantAction::Remove => {
                 self.removed = Some(self.time);
                 self.leases.end_all();
@@ -114,7 +117,7 @@ impl State {
     }
 
     /// Nobody could read the keys that the cell holds of a store, once that converges.
-    fn hides_no_keys(&self, release: &Release) -> Result<(), Refusal> {
+    pub(super) fn hides_no_keys(&self, release: &Release) -> Result<(), Refusal> {
         let Some(store) = release.policy.converging.iter().find(|store| self.keys.holds(store)) else { return Ok(()) };
         let detail = format!(
             "the store {store:?} holds keys of the cell: a store that converges begins empty, under another name"
@@ -122,7 +125,7 @@ impl State {
         Err(no(Code::Conflict, detail))
     }
 
-    fn make_current(
+    pub(super) fn make_current(
         &mut self,
         release: Release,
         proof: Option<Box<ReleaseProof>>,
@@ -133,7 +136,9 @@ impl State {
         if self.rules >= RULES_OF_FRESH_STARTS {
             self.leases.forget_failures();
         }
-        Effects::head(Outcome::Released(self.releases.push(release, proof, rolled_back_to, self.time)))
+        let number = self.releases.push(release, proof, rolled_back_to, self.time);
+        self.releases.trim(self.fallback_release());
+        Effects::head(Outcome::Released(number))
     }
 
     /// The nodes whose receipts count for a release: members, and holders of leases.

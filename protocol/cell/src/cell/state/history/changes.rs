@@ -105,6 +105,10 @@ impl Recorded {
             && self.instances.keys().copied().eq(state.leases().map(|it| it.instance.number))
     }
 
+    pub(super) fn pass_over(&mut self, release: u64, secrets: u64) {
+        (self.settings.release, self.settings.secrets) = (release, secrets);
+    }
+
     pub(super) fn begin_epoch(&mut self) {
         self.unreplaced.clear();
         self.inherited = self.instances.keys().copied().max().unwrap_or(0);

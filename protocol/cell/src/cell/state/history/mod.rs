@@ -5,6 +5,7 @@
 
 mod changes;
 mod reports;
+mod incidents;
 
 use std::collections::BTreeSet;
 
@@ -65,10 +66,12 @@ impl History {
     }
 }
 
-const GROUPS: u8 = 4;
+const GROUPS: u8 = 5;
 
 fn group(change: &Change) -> u8 {
     match change {
+        // A crash loop repeats the excepted kinds, and must not push out a restore.
+        _ if change.incident_kind().is_some_and(|kind| !matches!(kind, "health" | "out_of_memory" | "price_rose")) => 4,
         Change::Noted { .. } | Change::MoveRequested { .. } => 3,
         Change::InstanceStarted { is_failover: false, .. }
         | Change::InstanceFailed { .. }

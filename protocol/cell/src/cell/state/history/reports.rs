@@ -20,7 +20,7 @@ pub const HANDOVERS_MAX: usize = 128;
 /// The encoding of an endorsement of five voters, with room to spare.
 const ENDORSEMENT_BYTES_MAX: usize = 384;
 /// A note that repeats within this time is recorded once.
-const REPEAT: Duration = Duration::from_mins(1);
+pub(super) const REPEAT: Duration = Duration::from_mins(1);
 /// The same for certificates, which are retried for days.
 const CERTIFICATE_REPEAT: Duration = Duration::from_hours(24);
 

@@ -29,11 +29,11 @@ impl Story {
         self.apply(Command::Tenant { signed, receipts })
     }
 
-    fn report(&mut self, by: &Host, action: HostAction) -> Outcome {
+    pub(super) fn report(&mut self, by: &Host, action: HostAction) -> Outcome {
         self.apply(Command::Report(Signed::seal(&by.keys, &HostReport { cell: self.state.cell(), line: 1, action })))
     }
 
-    fn repair(&mut self, repair: Repair) -> Outcome {
+    pub(super) fn repair(&mut self, repair: Repair) -> Outcome {
         self.apply(Command::Repair(Box::new(repair)))
     }
 }

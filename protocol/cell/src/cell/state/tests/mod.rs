@@ -15,6 +15,7 @@ mod bucket;
 mod authority;
 mod billing;
 mod history;
+mod rollouts;
 mod encoding;
 mod any_entry;
 

@@ -1,0 +1,139 @@
+//! The kinds of event that [`Change`] has no variant for. From rules 24 on.
+//!
+//! An incident is stored as a crash note by the zero node, which no key can sign for. Apply does not decode one that a
+//! node reports, so a new kind needs no new rules.
+
+use bocage_base::{codec, id::NodeId, resources::Currency};
+use data_encoding::BASE64;
+use minicbor::{Decode, Encode};
+
+use super::{Change, Location, Note};
+use crate::cell::{HostAction, rollout::Revision};
+
+const MARKER: NodeId = NodeId([0; 32]);
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub enum Incident {
+    #[n(0)]
+    RolloutFailed {
+        #[n(0)]
+        failed: Revision,
+        #[n(1)]
+        restored: Option<Revision>,
+        #[n(2)]
+        error: String,
+    },
+    #[n(1)]
+    Restarted,
+    /// The hourly price of the replicas and instances, in millionths of the minor unit.
+    #[n(2)]
+    RateRose {
+        #[n(0)]
+        from: u64,
+        #[n(1)]
+        to: u64,
+        #[n(2)]
+        currency: Currency,
+    },
+    /// A size of 0 removes the volume.
+    #[n(3)]
+    Resized {
+        #[n(0)]
+        volume: String,
+        #[n(1)]
+        from_bytes: u64,
+        #[n(2)]
+        to_bytes: u64,
+    },
+    /// `previous` is the snapshot of what was replaced.
+    #[n(4)]
+    Restored {
+        #[n(0)]
+        snapshot: u64,
+        #[n(1)]
+        volume: Option<String>,
+        #[n(2)]
+        previous: u64,
+    },
+    #[n(5)]
+    VolumeImported {
+        #[n(0)]
+        volume: String,
+        #[n(1)]
+        previous: u64,
+    },
+    #[n(6)]
+    AppImported,
+    /// `service` is `None` for a component.
+    #[n(7)]
+    OutOfMemory {
+        #[n(0)]
+        service: Option<String>,
+        #[n(1)]
+        limit_bytes: u64,
+    },
+    #[n(8)]
+    Health {
+        #[n(0)]
+        state: String,
+        #[n(1)]
+        summary: String,
+    },
+}
+
+impl Incident {
+    /// An annotation whose key is this and a kind goes to the timeline, and is not kept.
+    pub(in crate::cell) const PREFIX: &str = "event/";
+    /// This annotation is kept, and each new value also goes to the timeline.
+    pub const HEALTH_KEY: &str = "health/1";
+
+    /// The event's published name.
+    #[must_use]
+    pub const fn kind(&self) -> &'static str {
+        match self {
+            Self::RolloutFailed { .. } => "rollout_failed",
+            Self::Restarted => "restarted",
+            Self::RateRose { .. } => "price_rose",
+            Self::Resized { .. } => "resized",
+            Self::Restored { .. } => "restored",
+            Self::VolumeImported { .. } | Self::AppImported => "imported",
+            Self::OutOfMemory { .. } => "out_of_memory",
+            Self::Health { .. } => "health",
+        }
+    }
+
+    /// What a node submits to record it.
+    #[must_use]
+    pub fn report(&self) -> HostAction {
+        HostAction::Annotate { key: [Self::PREFIX, self.kind()].concat(), expected: 0, value: codec::encode(self) }
+    }
+}
+
+impl Change {
+    /// The kind of the incident that this carries, if it carries one.
+    #[must_use]
+    pub fn incident_kind(&self) -> Option<&str> {
+        self.carried().map(|(kind, _)| kind)
+    }
+
+    /// Also `None` for a kind from a later version.
+    #[must_use]
+    pub fn incident(&self) -> Option<Incident> {
+        codec::decode("incident", &BASE64.decode(self.carried()?.1.as_bytes()).ok()?).ok()
+    }
+
+    pub(in crate::cell) fn carrying(at: Location, kind: &str, incident: &[u8]) -> Self {
+        let note = Note::Crashed { service: Some(kind.into()), error: BASE64.encode(incident) };
+        Self::Noted { by: Location { node: MARKER, ..at }, note }
+    }
+
+    pub(in crate::cell) fn carries(&self, kind: &str, incident: &[u8]) -> bool {
+        self.carried().is_some_and(|it| it.0 == kind && it.1 == BASE64.encode(incident))
+    }
+
+    fn carried(&self) -> Option<(&str, &str)> {
+        let Self::Noted { by, note: Note::Crashed { service: Some(kind), error } } = self else { return None };
+        (by.node == MARKER).then_some((kind, error))
+    }
+}
