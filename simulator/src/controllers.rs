@@ -14,6 +14,9 @@ use crate::{Cores, Options, Report, Scenario, alike, host, spectator::Nobody, wo
 #[non_exhaustive]
 pub struct Controllers {
     pub bug: Option<Bug>,
+    /// Tenants keep changing releases and secrets until the faults are over, and most of those changes do not start.
+    /// The scenario itself must then change neither.
+    pub rollouts: bool,
 }
 
 impl Controllers {
@@ -28,6 +31,9 @@ impl Controllers {
         let options = Options { cores: Cores::One, ..Options::default() };
         let mut world = World::new(host::open::<Node>, scenario, seed, &options);
         world.add_controllers(self.bug);
+        if self.rollouts {
+            world.add_rollouts();
+        }
         world.run_before(&mut Nobody);
         world.report(seed, began.elapsed()).0
     }

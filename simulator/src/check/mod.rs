@@ -17,3 +17,4 @@ pub(crate) mod residence;
 pub(crate) mod converge;
 pub(crate) mod stated;
 pub(crate) mod controllers;
+pub(crate) mod rollouts;

@@ -166,10 +166,11 @@ impl World {
 
     pub(super) fn instance(&mut self, node: u32, turn: &InstanceTurn) {
         let InstanceTurn { life, id, generation, release, bad } = *turn;
-        let host = self.host(node);
-        if host.life != life {
+        if self.host(node).life != life {
             return;
         }
+        let bad = release.is_some_and(|release| self.end_start(node, id.cell, release, bad));
+        let host = self.host(node);
         let mut change = InstanceChange::Stopped;
         if let Some(release) = release {
             let Some(running) = host.instances.get_mut(&id).filter(|running| running.generation == generation) else {

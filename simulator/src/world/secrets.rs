@@ -82,7 +82,8 @@ impl World {
 
     /// An instance starts: it reads what its tenant set.
     pub(super) fn starts_with_secrets(&mut self, node: u32, start: &Start) {
-        if start.secrets.values.is_empty() {
+        // Those of a run with rollouts have a check of their own.
+        if start.secrets.values.is_empty() || self.has_rollouts() {
             return;
         }
         let identity = &self.hosts[node as usize].identity;

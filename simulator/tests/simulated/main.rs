@@ -4,6 +4,7 @@ mod common;
 
 mod billing;
 mod controllers;
+mod rollouts;
 mod converge;
 mod countries;
 mod crowd;

@@ -1,6 +1,7 @@
 //! Executes the app controllers on each simulated node. `tasks` stands in for what they start outside the cell.
 
 mod tasks;
+mod rollouts;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -26,6 +27,8 @@ pub(super) struct Control {
     /// Numbers slots and timers, so that a late event reaches no successor.
     serial: u64,
     check: Controlled,
+    has_rollouts: bool,
+    starts: rollouts::Starts,
 }
 
 /// A node, an app and one of its controllers.
@@ -58,12 +61,24 @@ pub(super) enum Step {
     Booted,
     Timer(Handle, u64),
     Ended(Handle, Ended),
+    /// Each tenant changes its app.
+    Change,
+    /// The release that follows an app's staged secrets.
+    Release(usize, Box<(cell::rollout::Intent, cell::TenantAction)>),
 }
 
 impl World {
     pub(crate) fn add_controllers(&mut self, bug: Option<Bug>) {
         let rng = self.seed.split("controllers").rng();
-        self.control = Some(Control { bug, rng, slots: BTreeMap::new(), serial: 0, check: Controlled::default() });
+        self.control = Some(Control {
+            bug,
+            rng,
+            slots: BTreeMap::new(),
+            serial: 0,
+            check: Controlled::default(),
+            has_rollouts: false,
+            starts: BTreeMap::new(),
+        });
         self.apps.iter_mut().for_each(|app| app.is_controlled = true);
     }
 
@@ -76,6 +91,7 @@ impl World {
     pub(super) fn kill_controllers(&mut self, node: u32) {
         if let Some(control) = &mut self.control {
             control.slots.retain(|key, _| key.0 != node);
+            control.starts.retain(|key, _| key.0 != node);
             control.check.commands_stop(node, None);
         }
     }
@@ -91,6 +107,9 @@ impl World {
         let key = (node, instance.cell, Concern::Command(instance.number));
         control.slots.remove(&key);
         control.check.commands_stop(node, Some(instance));
+        if let Order::Start(start) = order {
+            self.begin_start(node, start);
+        }
         if let Some(release) = release {
             self.wake_or_create(
                 key,
@@ -101,6 +120,8 @@ impl World {
 
     pub(super) fn control_step(&mut self, node: u32, step: Step) {
         match step {
+            Step::Change => self.change_apps(),
+            Step::Release(app, change) => self.send_change(app, change.0, change.1),
             Step::Booted if !self.runs(node) => {}
             Step::Booted => {
                 self.ask(node, Waiting::Offered, None, Command::Admit(Box::default()), ASK_MAX);
@@ -149,6 +170,12 @@ impl World {
         let Some(control) = &self.control else { return };
         let mut found = Vec::new();
         for (_, app) in self.apps.iter().filter(|app| app.is_wanted()).filter_map(|app| app.newest()) {
+            if control.has_rollouts {
+                found.extend(crate::check::rollouts::unfinished(app));
+                if app.rollout().is_some_and(|it| !it.reverts.is_empty()) {
+                    self.tally.count("apps_reverted");
+                }
+            }
             let Some(leader) = app.leader.and_then(|leader| self.numbers.get(&leader)) else { continue };
             found.extend(control.check.overdue(app, self.hosts[*leader as usize].clock.now(self.at).wall));
         }

@@ -7,7 +7,9 @@ use bocage_protocol::{
         Action, Controller as _, View,
         certificates::{self, Certificate, Certificates, Issuer, Outcome, SealedKey, Source, Stage, Task},
         cron::{self, Cron, Tick},
+        health::Reporter,
         release_command::ReleaseCommand,
+        rollout::Judge,
         webhook::{Cursor, Delivery, Webhook},
     },
     cell::{Answer, Barrier, Query},
@@ -35,6 +37,8 @@ pub(super) enum Concern {
     Cron,
     Certificates,
     Webhook,
+    Rollout,
+    Health,
     /// Of this instance.
     Command(u64),
 }
@@ -42,6 +46,8 @@ pub(super) enum Concern {
 pub(super) enum Machine {
     Cron(Cron),
     Certificates(Issuer),
+    Rollout(Judge),
+    Health(Reporter),
     /// With the delivery whose events are being read.
     Webhook(Webhook, Option<Delivery>),
     /// With its instance and release.
@@ -57,8 +63,10 @@ pub(in crate::world) enum Ended {
 }
 
 impl Machine {
-    pub(super) fn of_every_app() -> [(Concern, Self); 3] {
+    pub(super) fn of_every_app() -> [(Concern, Self); 5] {
         [
+            (Concern::Rollout, Self::Rollout(Judge::default())),
+            (Concern::Health, Self::Health(Reporter::default())),
             (Concern::Cron, Self::Cron(Cron::default())),
             (Concern::Certificates, Self::Certificates(Issuer::default())),
             (Concern::Webhook, Self::Webhook(Webhook::default(), None)),
@@ -86,8 +94,11 @@ impl World {
         let node = handle.key.0;
         let orderer = Certificates::of(view.app).order.and_then(|order| self.numbers.get(&order.by));
         let reaches_orderer = orderer.is_some_and(|peer| self.hosts[node as usize].peers.contains(peer));
+        let seen = self.control().starts.get(&(node, handle.key.1)).map(|it| it.seen.clone());
         let Some(slot) = self.slot(handle) else { return Action::Idle };
         match &mut slot.machine {
+            Machine::Rollout(judge) => judge.step(view, &()).map(|task| match task {}),
+            Machine::Health(reporter) => reporter.step(view, &seen).map(|task| match task {}),
             Machine::Cron(cron) => {
                 let facts = cron::Facts::new(|_, time| Some(Timestamp((time.0 / TICK_MS + 1) * TICK_MS)), Some(0));
                 cron.step(view, &facts).map(|tick| {
