@@ -20,7 +20,7 @@ use hyper::body::Incoming;
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
-use super::problem::body_interrupted;
+use super::{error_page, problem::body_interrupted};
 use crate::{
     Directed, Peers, Storage, TrustedProxy, admission,
     body::{self, Body, KEPT_BYTES_MAX, Keeping, Replay},
@@ -111,12 +111,16 @@ impl Entry {
         let (method, version) = (request.method().clone(), request.version());
         let began = Instant::now();
         let request = request.map(|body| Body::new(Upload::new(body, version)));
-        let response = match self.storage.as_deref().filter(|storage| storage.recognises(&request)) {
+        let is_browser = error_page::is_wanted(request.headers());
+        let mut response = match self.storage.as_deref().filter(|storage| storage.recognises(&request)) {
             Some(storage) => {
                 crate::storage::answer(storage, request, |request| Box::pin(self.route(request, client, true))).await
             }
             None => self.route(request, client, false).await,
         };
+        if error_page::take_mark(&mut response) && is_browser {
+            response = Box::pin(error_page::of(response)).await;
+        }
         if let Some(metrics) = &self.metrics {
             metrics.observe(response.status(), began.elapsed());
         }

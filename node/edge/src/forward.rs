@@ -81,5 +81,11 @@ impl Forwarder {
 }
 
 fn untouched(why: &str) -> Tried {
-    Tried::Failed { perhaps_done: false, why: problem(&Refusal::definite(Code::Unreachable, why)) }
+    Tried::Failed {
+        perhaps_done: false,
+        why: problem(&Refusal::definite(
+            Code::Unreachable,
+            format!("the node that runs the app cannot be reached ({why})"),
+        )),
+    }
 }

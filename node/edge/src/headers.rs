@@ -20,6 +20,8 @@ pub(super) const REFUSED: HeaderName = HeaderName::from_static("x-bocage-refused
 
 /// Beside [`REFUSED`]: the instance runs, but is past its admission limit.
 pub(super) const BUSY: HeaderName = HeaderName::from_static("x-bocage-busy");
+/// Beside [`NODE`]: the node made this error, and not the app.
+pub(super) const PROBLEM: HeaderName = HeaderName::from_static("x-bocage-problem");
 
 /// The client's trace, or a new one; the header is set for whoever comes next.
 pub(super) fn trace(headers: &mut HeaderMap) -> TraceId {
@@ -71,11 +73,15 @@ pub(super) fn addressed(headers: &mut HeaderMap) -> Option<(InstanceId, Duration
 /// seconds and rounded up (RFC 9111, 5.1).
 pub(super) fn answered_by<B>(response: &mut http::Response<B>, node: NodeId) {
     let rested = response.extensions().get::<Rested>().copied();
+    let is_problem = response.extensions().get::<bocage_protocol::refusal::Refusal>().is_some();
     let headers = response.headers_mut();
     if let Some(Rested(age)) = rested {
         headers.insert(header::AGE, HeaderValue::from(age.as_secs() + u64::from(age.subsec_nanos() > 0)));
     }
     sanitise(headers);
+    if is_problem {
+        headers.insert(PROBLEM, HeaderValue::from_static("true"));
+    }
     if let Ok(value) = HeaderValue::from_str(&node.short()) {
         headers.insert(NODE, value);
     }

@@ -27,6 +27,7 @@ mod idempotency;
 mod headers;
 mod body;
 mod problem;
+mod error_page;
 mod metrics;
 
 use std::{net::IpAddr, sync::Arc, time::Duration};

@@ -41,7 +41,11 @@ pub(super) async fn serve(
 /// What the visitor is told. Backtraces and the guest's own error texts go only to the app's log.
 pub(super) fn failure(error: &RunError) -> Response<Body> {
     let refusal = match error {
-        RunError::NotRunning | RunError::Busy { .. } => Refusal::definite(Code::Unreachable, error.to_string()),
+        RunError::NotRunning => Refusal::definite(
+            Code::Unreachable,
+            "the app is not accepting requests, because it is starting or has stopped",
+        ),
+        RunError::Busy { .. } => Refusal::definite(Code::Unreachable, error.to_string()),
         RunError::Malformed(_) => Refusal::definite(Code::Invalid, error.to_string()),
         RunError::Trapped(_) | RunError::Refused(_) => {
             Refusal::indefinite(Code::InstanceFailed, "the app failed; its log has the details")
