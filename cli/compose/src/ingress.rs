@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use bocage_workload::{Ingress, ReleaseCommand, Restart};
+use bocage_workload::{Condition, Ingress, ReleaseCommand, Restart};
 
 use crate::{
     Location, Project,
@@ -33,9 +33,15 @@ impl Project {
         };
         self.app.ingress =
             service.clone().zip(port).map(|(service, port)| Ingress { service, port, http2: self.pending.http2 });
+        let awaited = self.app.services.iter().flat_map(|it| &it.depends_on);
+        let jobs: Vec<_> =
+            awaited.filter(|it| it.condition == Condition::Completed).map(|it| it.service.clone()).collect();
         for other in self.app.services.iter_mut().filter(|it| self.pending.default_restart.contains(&it.name)) {
-            other.restart =
-                if service.as_ref() == Some(&other.name) { Restart::Always } else { Restart::OnFailure(None) };
+            other.restart = match &other.name {
+                name if jobs.contains(name) => Restart::Never,
+                name if service.as_ref() == Some(name) => Restart::Always,
+                _ => Restart::OnFailure(None),
+            };
         }
         if let Some((command, at)) = self.pending.release_command.clone() {
             let only = self.app.services.first().filter(|_| self.app.services.len() == 1).map(|it| it.name.clone());

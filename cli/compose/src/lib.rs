@@ -61,6 +61,7 @@ pub struct Project {
     pub settings: toml::Table,
     /// Complete after [`Project::finish`], which also warns of each image `VOLUME` without a mount.
     pub warnings: Vec<String>,
+    declared_secrets: Vec<String>,
     setting_locations: BTreeMap<String, Location>,
     pending: finish::Pending,
 }
@@ -83,6 +84,12 @@ pub enum Content {
 }
 
 impl Project {
+    /// Every secret that the file declares, even for services that are not deployed. None may become a variable.
+    #[must_use]
+    pub fn declared_secrets(&self) -> &[String] {
+        &self.declared_secrets
+    }
+
     /// Where a key of `settings`, such as `place.home`, or `volumes.NAME` was written, or else its nearest parent.
     #[must_use]
     pub fn locate(&self, key: &str) -> Option<&Location> {

@@ -26,6 +26,13 @@ impl Translator<'_> {
         Ok(())
     }
 
+    pub(crate) fn declare_secrets(&mut self) {
+        for (key, secret) in self.root.get("secrets").and_then(|it| it.map().ok()).into_iter().flatten() {
+            let external = external_name(secret).filter(|_| is_external(secret).unwrap_or(false));
+            self.project.declared_secrets.push(external.and_then(Node::as_text).unwrap_or(key).into());
+        }
+    }
+
     pub(crate) fn configs(&mut self, service: &mut Service, node: &Node) -> Result {
         for (target, source) in self.by_target(node.list("configs"), "", &keys::CONFIG_USE)? {
             let config = self.declared("configs", source.text()?, source)?;
@@ -53,7 +60,7 @@ impl Translator<'_> {
         let secret = self.declared("secrets", source.text()?, source)?;
         self.check_keys(secret, &keys::SECRET)?;
         if is_external(secret)? {
-            let name = secret.get("name").or_else(|| secret.get("external")?.get("name")).unwrap_or(source);
+            let name = external_name(secret).unwrap_or(source);
             let name = valid_name(name.text()?, name)?;
             if !self.project.external_secrets.contains(&name) {
                 self.project.external_secrets.push(name.clone());
@@ -92,4 +99,8 @@ impl Translator<'_> {
         self.variables.budget.spend(text.len(), &node.at)?;
         Ok(Content::Bytes(text.into()))
     }
+}
+
+fn external_name(secret: &Node) -> Option<&Node> {
+    secret.get("name").or_else(|| secret.get("external")?.get("name"))
 }

@@ -31,6 +31,7 @@ pub(crate) fn project(Document { root, variables, override_file }: Document) -> 
     for (name, node) in translator.active.clone() {
         translator.attempt(|it| it.service(name, node));
     }
+    translator.declare_secrets();
     translator.extension();
     translator.conclude()
 }

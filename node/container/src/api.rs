@@ -42,6 +42,25 @@ pub struct PodStatus {
     pub services: Vec<ServiceStatus>,
 }
 
+/// A [`PodStatus`] with what only newer runners report.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PodReport {
+    #[serde(flatten)]
+    pub status: PodStatus,
+    /// By service.
+    #[serde(default)]
+    pub out_of_memory: std::collections::BTreeMap<String, OutOfMemory>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct OutOfMemory {
+    /// Rises when the kernel has killed any of the service's processes.
+    pub count: u32,
+    pub limit_bytes: u64,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceStatus {
     pub name: String,

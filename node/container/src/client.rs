@@ -81,6 +81,11 @@ impl Client {
         self.call(Request::List).await
     }
 
+    /// As [`Self::list`], in more detail.
+    pub async fn report(&self) -> Result<Vec<crate::PodReport>> {
+        self.call(Request::List).await
+    }
+
     /// Connects to a service, or with `None` to the first that listens on the port.
     pub async fn connect(&self, pod: &str, service: Option<&str>, port: u16) -> Result<TcpStream> {
         self.socket(Request::Connect { pod: pod.into(), service: service.map(Into::into), port }).await

@@ -17,7 +17,9 @@ mod layers;
 mod holder;
 mod host;
 
-pub use api::{Error, ErrorKind, Exec, Info, Launch, Line, PodStatus, Result, ServiceState, ServiceStatus};
+pub use api::{
+    Error, ErrorKind, Exec, Info, Launch, Line, OutOfMemory, PodReport, PodStatus, Result, ServiceState, ServiceStatus,
+};
 pub use client::Client;
 pub use config::{Config, Outbound};
 pub use holder::user::{User, resolve_user};

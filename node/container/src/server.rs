@@ -155,7 +155,7 @@ impl Runner {
             Request::Stop { pod } => self.remove(&pod, |pod| pod.stop.cancel(), &client).await,
             Request::Kill { pod } => self.remove(&pod, |pod| pod.kill.cancel(), &client).await,
             Request::List => {
-                let list = |it: &Self| Ok(it.all().iter().map(|pod| pod.status(&it.cgroups)).collect::<Vec<_>>());
+                let list = |it: &Self| Ok(it.all().iter().map(|pod| pod.report(&it.cgroups)).collect::<Vec<_>>());
                 reply(&client, self.on_thread(list).await).await
             }
             Request::Connect { pod, service, port } => {

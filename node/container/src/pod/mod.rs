@@ -12,13 +12,13 @@ use std::sync::{Arc, OnceLock, Weak};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::holder::Plan;
-use crate::holder::handle::Holder;
-use crate::host::cgroup::Cgroups;
-use crate::net::buckets::Backlog;
-use crate::net::ingress::Ingress;
-use crate::net::lease::Lease;
-use crate::{Error, ErrorKind, Launch, PodStatus, Result, ServiceState, ServiceStatus};
+use crate::{
+    Error, ErrorKind, Launch, PodStatus, Result, ServiceState, ServiceStatus,
+    api::{OutOfMemory, PodReport},
+    holder::{Plan, handle::Holder},
+    host::cgroup::Cgroups,
+    net::{buckets::Backlog, ingress::Ingress, lease::Lease},
+};
 
 pub(crate) struct Pod {
     pub(crate) name: String,
@@ -53,6 +53,7 @@ struct Progress {
     restarts: u32,
     last_exit: Option<String>,
     earlier_cpu_micros: u64,
+    out_of_memory: Option<OutOfMemory>,
     /// Why it is not healthy yet, and the fix.
     obstacle: Option<String>,
 }
@@ -105,7 +106,7 @@ impl Pod {
         self.sandbox.get().ok_or_else(starting)?.upgrade().ok_or_else(|| self.stopped())
     }
 
-    pub(crate) fn status(&self, cgroups: &Cgroups) -> PodStatus {
+    pub(crate) fn report(&self, cgroups: &Cgroups) -> PodReport {
         let service = |(index, it): (usize, Progress)| {
             let runs = matches!(it.state, ServiceState::Starting | ServiceState::Running);
             let usage = runs.then(|| cgroups.usage(&self.container_id(index)));
@@ -120,8 +121,12 @@ impl Pod {
         };
         let ready = self.is_ready() && !self.stop.is_cancelled();
         let services = self.state.borrow().services.clone();
+        let out_of_memory = services.iter().filter_map(|it| Some((it.name.clone(), it.out_of_memory?))).collect();
         let services = services.into_iter().enumerate().map(service).collect();
-        PodStatus { pod: self.name.clone(), label: self.label.clone(), ready, services }
+        PodReport {
+            status: PodStatus { pod: self.name.clone(), label: self.label.clone(), ready, services },
+            out_of_memory,
+        }
     }
 
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {

@@ -149,7 +149,9 @@ impl<'a> Supervisor<'a> {
             return Err(Error::app(format!("it {}\n{}", exit.cause, exit.advice())));
         }
         let services = self.sandbox.plan.services().len();
-        let mut excused = !again || !self.sandbox.lease.is_held();
+        // A policy with a number of attempts gets all of them, within the start timeout.
+        let is_counted = matches!(self.service.restart, Restart::OnFailure(Some(_)));
+        let mut excused = !again || is_counted || !self.sandbox.lease.is_held();
         for other in 0..services {
             excused = excused || self.is_warming_up(other).await;
         }
@@ -238,8 +240,16 @@ impl<'a> Supervisor<'a> {
             if kills > std::mem::replace(&mut reported, kills) {
                 let text = format!("bocage: a process ran out of memory at the limit of {limit} MiB and was killed");
                 self.pod.log.output(self.index, true, text);
+                self.count_oom_kill();
             }
         }
+    }
+
+    fn count_oom_kill(&self) {
+        self.update(|it| {
+            let kills = it.out_of_memory.get_or_insert_default();
+            (kills.count, kills.limit_bytes) = (kills.count.saturating_add(1), self.service.limits.memory_bytes);
+        });
     }
 
     async fn start(&self, container: usize) -> Result<Run> {
@@ -281,6 +291,7 @@ impl<'a> Supervisor<'a> {
         let (cause, fix) = if status == 0 {
             (cause, None)
         } else if self.sandbox.plan.cgroups.oom_kills(&self.pod.container_id(run.container)) > 0 {
+            self.count_oom_kill();
             let limit = self.service.limits.memory_bytes >> 20;
             (format!("ran out of memory at its limit of {limit} MiB"), Some("Raise its memory limit.".into()))
         } else if last.ends_with("exec format error") {
