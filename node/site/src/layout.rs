@@ -4,7 +4,7 @@
 //! the options are empty marker files, so opening a site needs only the manifest.
 
 pub(crate) const VERSION_MARKER: &str = ".bocage/site-1";
-pub(crate) const SPA_MARKER: &str = ".bocage/spa";
+pub const SPA_MARKER: &str = ".bocage/spa";
 pub(crate) const INDEX: &str = "index.html";
 pub(crate) const NOT_FOUND: &str = "404.html";
 pub(crate) const WELL_KNOWN: &str = ".well-known";

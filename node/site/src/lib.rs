@@ -19,7 +19,7 @@ mod error;
 pub use cache::Cache;
 pub use content::Body;
 pub use error::{Error, Result};
-pub use layout::Encoding;
+pub use layout::{Encoding, SPA_MARKER};
 pub use pack::{Options, Packed, exposure, pack};
 pub use request::{AcceptEncoding, decode_path, lists_etag, parse_ranges};
 pub use site::Site;

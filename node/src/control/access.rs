@@ -116,7 +116,7 @@ async fn check_token(
         return Err(no(Code::Unauthorised, "the deploy token was revoked: create another with bocage tokens create"));
     }
     let is_allowed = match (method, path.strip_prefix(&format!("/v1/cells/{}", token.cell))) {
-        ("GET", Some("" | "/domains")) | ("POST", Some("/commands")) => true,
+        ("GET", Some("" | "/domains" | "/release" | "/releases" | "/contents")) | ("POST", Some("/commands")) => true,
         ("GET", Some(rest)) if rest.split('?').next() == Some("/changes") => true,
         ("GET", None) if path == "/v1/status" || path == format!("/v1/apps?tenant={tenant}&app={}", app.app) => true,
         _ => path.starts_with("/v1/content/") || path.starts_with("/v1/trees"),

@@ -1,7 +1,7 @@
 //! What the control API says, in JSON: the names are promises. Fields are only ever added.
 use bocage_protocol::{
     app::{Kind, cron, failure},
-    cell::{Description, GrowthLimit, InstanceState, TenantCommand},
+    cell::{Description, GrowthLimit, InstanceState, TenantCommand, rollout::Severity},
     command::{KeysShown, NodeStatus, PlanShown},
     id::{CellId, NodeId, OperatorId},
     identity::{Endorsed, Genesis, Signed, Succession},
@@ -621,6 +621,7 @@ fn instance(lease: &bocage_protocol::cell::LeaseInfo, view: &View<'_>) -> Instan
         _ if !view.reaches(lease.node) => ("unreachable", None),
         InstanceState::Starting if lease.retired.is_some() => ("stopping", None),
         InstanceState::Starting => ("starting", None),
+        InstanceState::Running if view.severity(lease) == Some(Severity::Starting) => ("starting", None),
         InstanceState::Running if lease.is_parked() => ("parked", None),
         InstanceState::Running => ("running", lease.served.as_ref().and_then(|served| served.stuck.clone())),
         InstanceState::Failed(why) => ("failed", Some(why.clone())),

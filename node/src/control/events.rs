@@ -30,6 +30,7 @@ use super::{
     Control,
     api::AppStatus,
     auth::AUTHORIZATION,
+    rollout::FullStatus,
     routes::{COMMAND_MAX, Known, No, Said, Shared, ask, hosted, must_be_tenant, no, unexpected},
 };
 use crate::history::{self, health::View, wording};
@@ -142,14 +143,14 @@ async fn events(
 /// Get an app's status as one voter last saw it, even without a quorum.
 #[utoipa::path(get, path = "/v1/cells/{cell}/last-status", params(("cell" = String, Path)),
     responses((status = 200, body = AppStatus)))]
-async fn last_status(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<AppStatus> {
+async fn last_status(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<FullStatus> {
     let mut app = Arc::unwrap_or_clone(own(&control, cell).await?);
     must_be_tenant(known, app.tenant)?;
     app.progress.clear();
     if !view(&control, &app).has_quorum() {
         (app.leader, app.grade) = (None, bocage_protocol::placement::Grade::Nothing);
     }
-    Ok(Json(AppStatus::seen(&view(&control, &app))))
+    Ok(Json(FullStatus::seen(&view(&control, &app))))
 }
 
 /// One voter's summary of an app.

@@ -20,6 +20,7 @@ mod keys;
 mod logs;
 pub mod recover;
 pub mod roll;
+pub mod rollout;
 pub mod sovereignty;
 mod routes;
 mod containers;

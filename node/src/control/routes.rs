@@ -24,17 +24,17 @@ use serde::Deserialize;
 use utoipa::OpenApi;
 
 use super::{
-    Control, access,
-    api::{self, AppStatus},
+    Control, access, api,
     auth::{Caller, Via},
     billing, changes, containers,
     doctor::{self, Around, Health, Relaying},
     domains, events, evidence, forward,
     hoster::{self, Managed},
+    rollout::FullStatus,
     trees::{self, Hosted},
     tunnel, volumes,
 };
-use crate::{edge::problem, handle::Ask, settings::wall, transfer::ContentStore as _};
+use crate::{edge::problem, handle::Ask, history::health::View, settings::wall, transfer::ContentStore as _};
 
 /// A command is answered within this.
 pub(super) const COMMAND_MAX: Duration = Duration::from_secs(10);
@@ -103,7 +103,7 @@ pub(super) type Said<T> = Result<Json<T>, No>;
 struct Api;
 
 fn openapi() -> utoipa::openapi::OpenApi {
-    [
+    let mut api = [
         trees::Api::openapi(),
         access::Api::openapi(),
         domains::Api::openapi(),
@@ -116,10 +116,13 @@ fn openapi() -> utoipa::openapi::OpenApi {
         containers::Api::openapi(),
         volumes::Api::openapi(),
         super::buckets::Api::openapi(),
+        super::rollout::Api::openapi(),
         super::traffic::Api::openapi(),
     ]
     .into_iter()
-    .fold(Api::openapi(), utoipa::openapi::OpenApi::merge_from)
+    .fold(Api::openapi(), utoipa::openapi::OpenApi::merge_from);
+    super::rollout::extend_status_schema(&mut api);
+    api
 }
 
 /// The paths that name one of the app's nodes.
@@ -194,6 +197,7 @@ fn private_reads() -> Router<Shared> {
         .route("/v1/cells/{cell}/logs", get(super::logs::logs))
         .route("/v1/cells/{cell}/terms", get(billing::terms))
         .merge(super::buckets::routes())
+        .merge(super::rollout::routes())
         .merge(domains::routes())
         .merge(super::sovereignty::app_routes())
 }
@@ -207,6 +211,7 @@ pub(super) fn peer_router(control: Shared) -> Router {
         .route("/v1/bill", post(billing::bill))
         .route_layer(middleware::from_fn_with_state((Arc::clone(&control), Via::Peer), enter))
         .route(crate::billing::PEER_PATH, post(billing::from_peer))
+        .route(crate::history::log_copies::PEER_PATH, post(super::logs::copy))
         .route(evidence::PEER_PATH, get(evidence::for_peer))
         .with_state(control)
 }
@@ -337,8 +342,8 @@ pub(super) async fn describe(control: &Control, known: Known, cell: CellId) -> R
 
 /// Get an app's replicas, instances and releases.
 #[utoipa::path(get, path = "/v1/cells/{cell}", params(("cell" = String, Path)), responses((status = 200, body = api::AppStatus)))]
-async fn cell_status(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<AppStatus> {
-    Ok(Json(AppStatus::of(&describe(&control, known, cell).await?)))
+async fn cell_status(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<FullStatus> {
+    Ok(Json(FullStatus::seen(&View::of_leader(&describe(&control, known, cell).await?))))
 }
 
 /// Submit a tenant's signed command to an app.

@@ -8,6 +8,7 @@ use axum::{
     routing::{get, post},
 };
 use bocage_protocol::{
+    cell::history::Incident,
     id::NodeId,
     refusal::{Code, Refusal},
 };
@@ -19,9 +20,10 @@ use utoipa::{OpenApi, ToSchema};
 
 use super::{
     Local,
-    routes::{No, Said, Shared, no},
+    routes::{No, Said, Shared, no, unexpected},
     tunnel::{App, Upgrade},
 };
+use crate::history::record_incident;
 
 /// An app's volumes, as one replica sees them.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -159,7 +161,15 @@ async fn change_volumes(local: Local, app: App, body: Bytes) -> Said<Option<Snap
     let (client, group) = replica(&local, &app)?;
     let taken = match serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))? {
         VolumeAction::Snapshot => Some(client.snapshot(group).await?),
-        VolumeAction::Restore { snapshot, volume } => Some(client.restore(group, snapshot, volume.as_deref()).await?),
+        VolumeAction::Restore { snapshot, volume } => {
+            // Spawned, so that the event is recorded even if the client hangs up.
+            let restore = tokio::spawn(async move {
+                let before = client.restore(group, snapshot, volume.as_deref()).await?;
+                record_incident(&local.host, &app, Incident::Restored { snapshot, volume, previous: before.id }).await;
+                Ok::<_, Error>(before)
+            });
+            Some(restore.await.map_err(|_| unexpected())??)
+        }
         VolumeAction::DeleteSnapshot { snapshot } => client.delete_snapshot(group, snapshot).await.map(|()| None)?,
         VolumeAction::Delete { volume } => client.delete_volume(group, &volume).await.map(|()| None)?,
     };
@@ -194,6 +204,10 @@ async fn import_volume(local: Local, app: App, upgrade: Upgrade, Query(which): Q
     let (client, group) = replica(&local, &app)?;
     Ok(upgrade.accept(move |mut stream| async move {
         let result = client.import(group, &which.volume, &mut stream).await;
+        if let Ok(before) = &result {
+            record_incident(&local.host, &app, Incident::VolumeImported { volume: which.volume, previous: before.id })
+                .await;
+        }
         let line = serde_json::to_string(&result.map(Snapshot::from).map_err(|error| error.to_string()))? + "\n";
         stream.write_all(line.as_bytes()).await?;
         stream.shutdown().await?;

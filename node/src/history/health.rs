@@ -1,10 +1,15 @@
-//! An app's health in one word and one sentence.
+//! An app's health in one word and one sentence. Status, lists, events and metrics all get it from [`View::health`].
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, convert::Infallible};
 
 use bocage_protocol::{
-    app::{Kind, failure},
-    cell::{Cause, Description, InstanceState, LeaseInfo, Placement, history::Location},
+    app::{Kind, failure, health::Journal},
+    cell::{
+        Cause, Description, InstanceState, LeaseInfo, Placement,
+        billing::Amount,
+        history::Location,
+        rollout::{Observations, Phase, Severity, Trouble},
+    },
     id::NodeId,
 };
 
@@ -12,11 +17,27 @@ use super::{
     shown::{AppHealth, AppSummary, Move},
     wording::{clause, copies, instances, place, plain},
 };
+use crate::apps::Executor;
 
 /// An app, and which of its nodes do not respond.
 pub(crate) struct View<'a> {
     pub(crate) app: &'a Description,
     lost: BTreeSet<NodeId>,
+    observations: Observations,
+}
+
+/// Puts changes of health in the timeline. It goes by recorded outages, because a new daemon has no connections yet.
+pub(super) struct Recorder;
+
+impl Executor<Journal> for Recorder {
+    async fn facts(&self, app: &Description) -> (String, String) {
+        let AppHealth { state, summary } = View::new(app, std::iter::empty()).health();
+        (state, summary)
+    }
+
+    async fn execute(&self, _: &Description, task: Infallible) -> Infallible {
+        task
+    }
 }
 
 impl<'a> View<'a> {
@@ -44,7 +65,7 @@ impl<'a> View<'a> {
                 lost.insert(node);
             }
         }
-        Self { app, lost }
+        Self { app, lost, observations: app.observations() }
     }
 
     pub(crate) fn reaches(&self, node: NodeId) -> bool {
@@ -64,7 +85,21 @@ impl<'a> View<'a> {
     }
 
     fn serving(&self) -> impl Iterator<Item = &LeaseInfo> {
-        self.leases().filter(|it| it.state == InstanceState::Running)
+        self.leases().filter(|it| it.state == InstanceState::Running && self.severity(it) <= Some(Severity::Degraded))
+    }
+
+    pub(crate) fn severity(&self, lease: &LeaseInfo) -> Option<Severity> {
+        self.trouble(lease).map(|it| it.severity)
+    }
+
+    fn trouble(&self, lease: &LeaseInfo) -> Option<&Trouble> {
+        self.observations.of(lease.instance.number)?.trouble.as_ref()
+    }
+
+    /// The worst that any node observes, if it is at least this severe.
+    fn worst(&self, least: Severity) -> Option<String> {
+        let (trouble, lease) = self.leases().filter_map(|it| Some((self.trouble(it)?, it))).max_by_key(|it| it.0)?;
+        (trouble.severity >= least).then(|| format!("at {} {}", place(&lease.into()), clause(&trouble.detail)))
     }
 
     fn locations(&self) -> impl Iterator<Item = Location> {
@@ -97,13 +132,22 @@ impl<'a> View<'a> {
             ("stopped", "The maximum is 0 instances. The data is kept.".into())
         } else if self.serving().next().is_some() {
             return None;
+        } else if app.rollout().is_some_and(|it| it.phase == Phase::Staged) {
+            ("starting", "It is waiting for its secrets. If its first deploy was interrupted, deploy again.".into())
+        } else if let Some(trouble) = self.worst(Severity::Down) {
+            ("down", format!("Not serving: {trouble}."))
         } else if let Some(error) = self.failure().map(str::to_owned).or_else(|| failure::message(app)) {
             ("down", format!("No instance is running: {}.", clause(&error)))
         } else if let Some(lease) = self.leases().next() {
             ("starting", format!("An instance is starting at {}.", place(&lease.into())))
         } else {
-            ("down", "No instance is running, and no node has taken a new one yet.".into())
+            ("down", format!("No instance is running, and no node has taken a new one yet.{}", self.price_hint()))
         })
+    }
+
+    fn price_hint(&self) -> String {
+        let hint = |most| format!(" An instance may cost up to {most} a month: place.max_price replaces that ceiling.");
+        ceiling(self.app).map(hint).unwrap_or_default()
     }
 
     fn failure(&self) -> Option<&str> {
@@ -118,14 +162,16 @@ impl<'a> View<'a> {
         let (app, reachable) = (self.app, self.reachable_voters());
         let (wanted, min) = (app.policy.voters as usize, app.policy.scale.min as usize);
         let at_home = self.serving().filter(|it| !app.policy.is_away(it.jurisdiction)).count();
-        let problem = if let Some(at) = self.locations().find(|it| !self.reaches(it.node)) {
+        let problem = if let Some(trouble) = self.worst(Severity::Degraded) {
+            trouble
+        } else if let Some(at) = self.locations().find(|it| !self.reaches(it.node)) {
             format!("{} is not responding; {reachable} of {} copies can be reached", place(&at), app.voters().count())
         } else if let Some(error) = self.failure() {
             format!("release {} failed to start on a node: {}", app.current, clause(error))
         } else if reachable < wanted {
             format!("the data has only {reachable} of {wanted} copies")
         } else if at_home < min {
-            format!("from only {at_home} of {}", instances(min))
+            return Some(format!("Serving, but from only {at_home} of {}.{}", instances(min), self.price_hint()));
         } else if app.moves().any(|(it, _)| it.cause == Cause::Claim)
             || app.members.iter().any(|it| it.is_misplaced(&app.policy))
             || self.leases().any(|it| !app.policy.allows(it.jurisdiction))
@@ -174,6 +220,12 @@ impl<'a> View<'a> {
     }
 }
 
+/// The most that an instance may cost in a month, if the default ceiling applies.
+pub(crate) fn ceiling(app: &Description) -> Option<Amount> {
+    let ceiling = app.rollout()?.ceiling?;
+    Some(Amount::monthly(ceiling.limit(&app.policy)?, ceiling.currency))
+}
+
 #[cfg(test)]
 mod tests {
     use bocage_protocol::cell::{InstanceLoad, Objection, Objections, State, fixture};
@@ -202,6 +254,21 @@ mod tests {
         );
         assert_eq!(state(&[], |app| app.policy.scale.min = 2), "degraded");
         assert_eq!(state(&[], |app| app.policy.scale.max = 0), "stopped");
+    }
+
+    #[test]
+    fn what_the_node_observes_overrides_a_running_lease() {
+        for (severity, expected) in
+            [(Severity::Degraded, "degraded"), (Severity::Starting, "starting"), (Severity::Down, "down")]
+        {
+            let mut seen = Observations::default();
+            seen.instances.entry(1).or_default().1.trouble = Some(Trouble::new(severity, "why"));
+            let observe = |app: &mut Description| {
+                app.rules = bocage_protocol::cell::state::RULES_OF_ROLLOUTS;
+                bocage_protocol::app::Record::replacing(&seen, app).apply(app, NodeId::default(), 1);
+            };
+            assert_eq!(state(&[], observe), expected);
+        }
     }
 
     #[test]

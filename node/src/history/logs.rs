@@ -1,5 +1,6 @@
 //! Copies apps' output to disk, as two rotating files of JSON lines per app.
 //!
+//! Two smaller files hold the [copies](super::log_copies) of other nodes' lines.
 //! Requests never wait for it, and it does not sync. Readers add the lines that are only in memory.
 
 use std::{
@@ -16,6 +17,7 @@ use bocage_protocol::{id::CellId, time::Timestamp};
 use bocage_task::{blocking, lock};
 use tokio::time::sleep;
 
+use super::log_copies::Outbox;
 use crate::{
     apps::Host,
     runtime::{LogLine, Logs, Stream},
@@ -26,6 +28,8 @@ use crate::{
 const DIRECTORY: &str = "logs/1";
 /// Each of an app's two log files.
 const FILE_BYTES_MAX: u64 = 4 << 20;
+/// Each of an app's two files of other nodes' lines.
+const COPY_BYTES_MAX: u64 = 128 << 10;
 /// All log files of a node. Beyond it the older files go first, and then the largest.
 const LOGS_BYTES_MAX: u64 = 256 << 20;
 /// The total is checked whenever this much has been written.
@@ -44,11 +48,12 @@ struct Writer {
 
 pub(super) async fn run(host: &Host, output: &Arc<Logs>) {
     let writer = Arc::new(Mutex::new(Writer::new(&host.folder, output.clone())));
+    let outbox = Outbox::default();
     let write = async {
         loop {
             output.printed().await;
             let writer = writer.clone();
-            blocking(move || lock(&writer).flush()).await;
+            outbox.add(blocking(move || lock(&writer).flush()).await);
             sleep(FLUSH).await;
         }
     };
@@ -59,13 +64,27 @@ pub(super) async fn run(host: &Host, output: &Arc<Logs>) {
             blocking(move || keep_only(&folder, &hosted)).await;
         }
     };
-    tokio::join!(write, sweep);
+    tokio::join!(write, sweep, outbox.run(host));
 }
 
 /// An app's lines in the node's `folder`, oldest first.
 pub(crate) fn stored(folder: &Path, cell: CellId) -> Vec<LogLine> {
+    read(paths(folder, cell))
+}
+
+/// The lines that other nodes have sent, in the order of their arrival.
+pub(crate) fn copied(folder: &Path, cell: CellId) -> Vec<LogLine> {
+    read(copy_paths(folder, cell))
+}
+
+pub(super) fn store_copies(folder: &Path, cell: CellId, lines: &[LogLine]) -> io::Result<()> {
+    static UNCHECKED_BYTES: Mutex<u64> = Mutex::new(0);
+    append(folder, copy_paths(folder, cell), COPY_BYTES_MAX, lines, &mut lock(&UNCHECKED_BYTES))
+}
+
+fn read(paths: [PathBuf; 2]) -> Vec<LogLine> {
     // The newer file first: a rotation in between then repeats lines, which are left out, and loses no recent ones.
-    let [newer, older] = paths(folder, cell).map(|path| fs::read(path).unwrap_or_default());
+    let [newer, older] = paths.map(|path| fs::read(path).unwrap_or_default());
     let is_repeated = older.starts_with(&newer);
     parse(&older).chain(parse(&newer).filter(|_| !is_repeated)).collect()
 }
@@ -90,19 +109,25 @@ impl Writer {
         Self { folder: folder.into(), output, started: wall(), unchecked_bytes: CHECK_BYTES, is_failing: false }
     }
 
-    fn flush(&mut self) {
+    /// Returns the new lines, even if the disk did not take them.
+    fn flush(&mut self) -> Vec<LogLine> {
+        let mut all = Vec::new();
         for (lines, dropped) in self.output.take_new() {
-            let error = self.append(lines, dropped).err();
+            let lines = self.unstored(lines, dropped);
+            let Some(paths) = lines.first().map(|line| paths(&self.folder, line.instance.cell)) else { continue };
+            let error = append(&self.folder, paths, FILE_BYTES_MAX, &lines, &mut self.unchecked_bytes).err();
+            all.extend(lines);
             if !std::mem::replace(&mut self.is_failing, error.is_some())
                 && let Some(error) = error
             {
                 tracing::warn!(%error, "cannot store apps' logs");
             }
         }
+        all
     }
 
-    fn append(&mut self, mut lines: Vec<LogLine>, dropped: usize) -> io::Result<()> {
-        let Some(first) = lines.first().cloned() else { return Ok(()) };
+    fn unstored(&self, mut lines: Vec<LogLine>, dropped: usize) -> Vec<LogLine> {
+        let Some(first) = lines.first().cloned() else { return lines };
         let cell = first.instance.cell;
         if first.at < self.started {
             // The runner replays the output of a pod that outlived the last daemon.
@@ -111,25 +136,40 @@ impl Writer {
             let text = format!("bocage: {dropped} lines came too fast to be stored").into();
             lines.insert(0, LogLine { stream: Stream::Stderr, text, ..first });
         }
-        // The line break comes first, so that a torn line does not spoil the next one.
-        let mut bytes = Vec::new();
-        for line in &lines {
-            bytes.push(b'\n');
-            serde_json::to_writer(&mut bytes, line)?;
-        }
-        self.unchecked_bytes += bytes.len() as u64;
-        if self.unchecked_bytes >= CHECK_BYTES {
-            self.unchecked_bytes = bytes.len() as u64;
-            shrink(&self.folder, LOGS_BYTES_MAX - CHECK_BYTES);
-        }
-        let [newer, older] = paths(&self.folder, cell);
-        match newer.metadata() {
-            Ok(file) if file.len() + bytes.len() as u64 > FILE_BYTES_MAX => fs::rename(&newer, older)?,
-            Ok(_) => {}
-            Err(_) => fs::DirBuilder::new().recursive(true).mode(0o700).create(self.folder.join(DIRECTORY))?,
-        }
-        File::options().create(true).append(true).open(newer)?.write_all(&bytes)
+        lines
     }
+}
+
+fn append(
+    folder: &Path,
+    [newer, older]: [PathBuf; 2],
+    file_bytes_max: u64,
+    lines: &[LogLine],
+    unchecked_bytes: &mut u64,
+) -> io::Result<()> {
+    let bytes = encode(lines);
+    *unchecked_bytes += bytes.len() as u64;
+    if *unchecked_bytes >= CHECK_BYTES {
+        *unchecked_bytes = bytes.len() as u64;
+        // Own lines and copies are counted separately.
+        shrink(folder, LOGS_BYTES_MAX - 2 * CHECK_BYTES);
+    }
+    match newer.metadata() {
+        Ok(file) if file.len() + bytes.len() as u64 > file_bytes_max => fs::rename(&newer, older)?,
+        Ok(_) => {}
+        Err(_) => fs::DirBuilder::new().recursive(true).mode(0o700).create(folder.join(DIRECTORY))?,
+    }
+    File::options().create(true).append(true).open(newer)?.write_all(&bytes)
+}
+
+/// The line break comes first, so that a torn line does not spoil the next one.
+pub(super) fn encode(lines: &[LogLine]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for line in lines {
+        bytes.push(b'\n');
+        serde_json::to_writer(&mut bytes, line).expect("it is plain JSON");
+    }
+    bytes
 }
 
 impl Drop for Writer {
@@ -142,12 +182,17 @@ fn paths(folder: &Path, cell: CellId) -> [PathBuf; 2] {
     ["jsonl", "old"].map(|extension| folder.join(format!("{DIRECTORY}/{cell}.{extension}")))
 }
 
+fn copy_paths(folder: &Path, cell: CellId) -> [PathBuf; 2] {
+    ["copy", "old-copy"].map(|extension| folder.join(format!("{DIRECTORY}/{cell}.{extension}")))
+}
+
 fn files(folder: &Path) -> impl Iterator<Item = PathBuf> {
     fs::read_dir(folder.join(DIRECTORY)).into_iter().flatten().flatten().map(|entry| entry.path())
 }
 
 fn shrink(folder: &Path, bytes_max: u64) {
-    let rank = |path: PathBuf| Some((path.extension()? == "old", path.metadata().ok()?.len(), path));
+    let rank =
+        |path: PathBuf| Some((path.extension()?.to_str()?.starts_with("old"), path.metadata().ok()?.len(), path));
     let mut total = 0;
     for (_, bytes, path) in files(folder).filter_map(rank).collect::<BTreeSet<_>>() {
         total += bytes;

@@ -7,6 +7,8 @@ mod crashes;
 pub mod evidence;
 pub(crate) mod health;
 pub mod logs;
+pub(crate) mod log_copies;
+mod incidents;
 pub(crate) mod shown;
 pub(crate) mod webhook;
 mod witness;
@@ -15,13 +17,18 @@ pub(crate) mod wording;
 use std::{sync::Arc, time::Duration};
 
 use bocage_protocol::{
-    cell::{Answer, Barrier, Query, history::Event},
+    cell::{
+        Answer, Barrier, Description, HostAction, Query,
+        history::{Event, Incident},
+    },
     command::{Command, Reply},
     id::CellId,
     refusal::{Code, Refusal},
 };
+use tokio::time::{sleep, timeout};
 
 use crate::{
+    apps::Host,
     handle::{Ask, NodeHandle},
     runtime::WasmRuntime,
     workloads::Workloads,
@@ -29,16 +36,38 @@ use crate::{
 
 /// The time for a read from any one replica.
 const READ_MAX: Duration = Duration::from_secs(10);
+/// An event is lost if its cell has no quorum for this long.
+const RECORD_MAX: Duration = Duration::from_mins(1);
 
 /// The background work, which never ends.
 pub(crate) async fn run(workloads: Arc<Workloads>, runtime: Arc<WasmRuntime>) {
     let host = &workloads.host;
     tokio::join!(
         witness::run(host),
+        host.apps.control(Arc::new(health::Recorder)),
         crashes::run(host, &workloads.containers),
         webhook::run(host, runtime),
         logs::run(host, &host.logs)
     );
+}
+
+/// Submits a report for the timeline, and repeats it through an election.
+async fn record(host: Arc<Host>, cell: CellId, action: HostAction) {
+    let submit = async {
+        while let Some(app) = host.apps.get(cell).await.filter(|app| app.history().is_some())
+            && host.apps.report(&app, action.clone()).await.is_err()
+        {
+            sleep(Duration::from_secs(2)).await;
+        }
+    };
+    let _ = timeout(RECORD_MAX, submit).await;
+}
+
+/// Waits briefly for the event, and then keeps trying in the background. Older rules have no incidents.
+pub(crate) async fn record_incident(host: &Arc<Host>, app: &Description, incident: Incident) {
+    if app.rollout().is_some() {
+        let _ = timeout(Duration::from_secs(2), tokio::spawn(record(host.clone(), app.cell, incident.report()))).await;
+    }
 }
 
 /// Reads from one replica, this node's if it votes. It needs no quorum, and may be stale.

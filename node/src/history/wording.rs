@@ -11,14 +11,20 @@ use bocage_protocol::{
 use super::shown::Event;
 
 /// The kind, the level and the message.
-type Worded = (&'static str, &'static str, String);
+pub(super) type Worded = (&'static str, &'static str, String);
 
-const INFO: &str = "info";
-const WARNING: &str = "warning";
-const ERROR: &str = "error";
+pub(super) const INFO: &str = "info";
+pub(super) const WARNING: &str = "warning";
+pub(super) const ERROR: &str = "error";
 
 pub(crate) fn event(event: &history::Event) -> Event {
-    let (kind, level, message) = word(&event.change);
+    let (kind, level, message) = match (&event.change, event.change.incident_kind()) {
+        (Change::Noted { by, .. }, Some(kind)) => {
+            let known = event.change.incident().and_then(|it| super::incidents::word(&it, by));
+            known.unwrap_or_else(|| (kind, INFO, format!("This node is too old to describe the event {kind:?}.")))
+        }
+        (change, _) => word(change),
+    };
     Event {
         id: event.id,
         time: rfc3339(event.time),
@@ -52,7 +58,7 @@ fn word(change: &Change) -> Worded {
         Change::GrowthLimited(limit) => {
             ("growth_limited", WARNING, format!("The load needs more instances than {} allows.", limit_name(*limit)))
         }
-        Change::SecretsChanged => ("secrets", INFO, "Secrets were changed, or a restart was requested.".into()),
+        Change::SecretsChanged => ("secrets", INFO, "Stored a new version of the secrets.".into()),
         Change::Deleted => ("deleted", INFO, "Deleted.".into()),
         Change::InstanceStarted { at, is_failover: true, .. } => {
             ("failover", INFO, format!("Restarted at {}. No committed data was lost.", place(at)))
@@ -61,8 +67,7 @@ fn word(change: &Change) -> Worded {
             ("instance_started", INFO, format!("Instance {instance} is serving release {release} at {}.", place(at)))
         }
         Change::InstanceFailed { at, instance, error, serving } => {
-            let what =
-                serving.map_or("failed".into(), |it| format!("still serves release {it}, because an update failed"));
+            let what = serving.map_or("failed".into(), |it| format!("could not update from release {it}"));
             ("instance_failed", ERROR, format!("Instance {instance} at {} {what}: {}.", place(at), clause(error)))
         }
         Change::InstanceStopped { at, instance, reason } => {

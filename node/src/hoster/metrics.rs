@@ -15,7 +15,7 @@ use prometheus_client::{
 use tokio::sync::Mutex;
 
 use super::{Hoster, usage};
-use crate::shares::gauges::ShareGauges;
+use crate::{history::health::View, shares::gauges::ShareGauges};
 
 /// Scrapes within this time share one measurement, which reads every app's description.
 const FRESH: Duration = Duration::from_secs(2);
@@ -30,6 +30,7 @@ pub(super) struct Gauges {
     leaderless: Gauge,
     under_replicated: Gauge,
     instances: Labelled,
+    health: Labelled,
     evicting: Gauge,
     cpu: Labelled,
     memory: Labelled,
@@ -55,6 +56,7 @@ impl Gauges {
             leaderless: add(to, "raft_leaderless_cells", "Replicas that know no leader"),
             under_replicated: add(to, "raft_under_replicated_cells", "Cells led here that lack a working voter"),
             instances: add(to, "instances", "Instances on this node, by state"),
+            health: add(to, "apps", "Apps led here, by the health that their tenants see"),
             evicting: add(to, "apps_evicting", "Evicted apps that have not moved yet"),
             cpu: add(to, "offer_cpu_millicores", "CPU offered and reserved"),
             memory: add(to, "offer_memory_bytes", "Memory offered and reserved"),
@@ -110,6 +112,11 @@ impl Hoster {
         for state in ["starting", "running", "parked", "stopping", "failed"] {
             let leases = apps.iter().flat_map(|app| self.leases(app)).filter(|lease| usage::state(lease) == state);
             set(&gauges.instances.get_or_create(&[("state", state)]), leases.count());
+        }
+        let is_up = |node| node == status.node || self.host.mesh.is_up(node);
+        let states: Vec<_> = with_role("leader").map(|app| View::of_voter(app, is_up).health().state).collect();
+        for state in ["healthy", "idle", "starting", "degraded", "down", "stopped"] {
+            set(&gauges.health.get_or_create(&[("health", state)]), states.iter().filter(|it| *it == state).count());
         }
         set(&gauges.evicting, apps.iter().filter_map(|app| self.eviction(app)).count());
         if let Reply::Shares(view) = self.ask(Command::Shares).await? {

@@ -10,6 +10,7 @@ use bocage_protocol::{
 use bocage_task::lock;
 use tokio::sync::watch;
 
+use super::vitals::Vitals;
 use crate::handle::NodeHandle;
 
 pub(super) struct Activator {
@@ -17,6 +18,7 @@ pub(super) struct Activator {
     instance: InstanceId,
     generation: u64,
     meter: Mutex<Meter>,
+    pub(super) vitals: Mutex<Vitals>,
     /// Keeps a sampler's final 0 from overtaking the first report of the next one.
     sampling: tokio::sync::Mutex<()>,
     /// Until a start has succeeded or failed.
@@ -33,6 +35,7 @@ impl Activator {
             instance,
             generation,
             meter: Mutex::default(),
+            vitals: Mutex::default(),
             sampling: tokio::sync::Mutex::default(),
             parked: watch::Sender::new(false),
         }

@@ -10,7 +10,13 @@ use std::{any::Any, collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bocage_protocol::{
-    app::Kind, capacity::Capabilities, cell::Description, id::InstanceId, identity::Keypair, io::Start, placement::Job,
+    app::Kind,
+    capacity::Capabilities,
+    cell::{Description, rollout::Trouble},
+    id::InstanceId,
+    identity::Keypair,
+    io::Start,
+    placement::Job,
 };
 use futures::future::BoxFuture;
 use http::{Request, Response};
@@ -68,7 +74,7 @@ pub(crate) trait Driver: Send + Sync {
     async fn run(self: Arc<Self>) {}
 }
 
-/// A release that is ready to start. The last one that started is kept, to start it again if its successor fails.
+/// A release that is ready to start. The last one that started is kept, to start it again if it stops.
 #[async_trait]
 pub(crate) trait Prepared: Send + Sync {
     /// Returns once it can take requests.
@@ -86,6 +92,11 @@ pub(crate) trait Running: Any + Send + Sync {
     /// Whether it also satisfies this order, without a restart.
     fn satisfies(&self, _start: &Start) -> bool {
         false
+    }
+
+    /// What keeps it from serving properly. It is called every second, and must not block.
+    fn trouble(&self) -> Option<Trouble> {
+        None
     }
 
     /// Runs a job's command.

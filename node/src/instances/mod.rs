@@ -2,6 +2,7 @@
 //!
 //! `orders` takes the machine's orders, and a `supervisor` per instance rolls it from release to release through its
 //! kind's [`Driver`]. [`Instances`] hands each request to what serves, past the `activator` that meters and wakes it.
+//! `observer` reports each instance's `vitals` to its cell.
 //! `jobs` runs cron ticks, and `upkeep` keeps the node's offer and replicas in line with the drivers.
 
 pub(crate) mod driver;
@@ -9,6 +10,8 @@ mod orders;
 mod supervisor;
 mod allowance;
 mod activator;
+mod vitals;
+mod observer;
 mod jobs;
 mod upkeep;
 
@@ -82,6 +85,7 @@ impl Instances {
         tokio::join!(
             upkeep::run(&self.host, &drivers),
             self.host.apps.control::<Cron>(self.clone()),
+            observer::run(&self),
             join_all(of_drivers)
         );
     }
@@ -169,9 +173,14 @@ impl Runtime for Instances {
     fn serve(&self, instance: InstanceId, request: Request<Body>, context: RequestContext) -> Served<'_> {
         Box::pin(async move {
             let began = Instant::now();
-            let entered = timeout_at(context.deadline.into(), self.enter(instance)).await;
-            let in_use = entered.ok().flatten().ok_or(RunError::NotRunning)?;
+            let activator = lock(&self.activators).get(&instance).cloned().ok_or(RunError::NotRunning)?;
+            lock(&activator.vitals).request(began);
+            let in_use =
+                timeout_at(context.deadline.into(), activator.clone().enter()).await.or(Err(RunError::NotRunning))?;
             let result = self.dispatch(instance, request, context).await;
+            if !result.as_ref().map_or_else(RunError::status, Response::status).is_server_error() {
+                lock(&activator.vitals).recover();
+            }
             self.traffic.observe(instance.cell, began, &result);
             Ok(result?.map(|body| keeping(body, in_use)))
         })

@@ -1,15 +1,17 @@
 //! Keeps one instance on the release that the state machine orders.
 //!
 //! A new release starts beside the old one and takes over once it is healthy. If the old one had to stop first, because
-//! it has volumes or was parked, it starts again when the new one fails.
+//! it has volumes or was parked, requests wait. When the new one fails, the cell orders the old one again.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bocage_protocol::{
     app::{Kind, failure},
+    cell::rollout::Revision,
     id::InstanceId,
     io::{Input, InstanceChange, Start},
 };
+use bocage_task::lock;
 use tokio::{sync::watch, time::sleep};
 
 use super::{
@@ -25,6 +27,9 @@ const DRAIN_MAX: Duration = Duration::from_secs(30);
 /// The same where the successor is waiting for its volumes.
 const WRITER_DRAIN_MAX: Duration = Duration::from_secs(3);
 
+/// After a failed start, requests wait this long for the cell to order the previous release.
+const REVERT_MAX: Duration = Duration::from_secs(15);
+
 pub(super) struct Supervisor {
     host: Arc<Host>,
     drivers: Arc<Drivers>,
@@ -32,8 +37,7 @@ pub(super) struct Supervisor {
     activator: Arc<Activator>,
     allowance: Allowance,
     serving: watch::Sender<Serving>,
-    /// The last release that started.
-    fallback: Option<Box<dyn Prepared>>,
+    last_started: Option<Box<dyn Prepared>>,
     /// Those that the instance may have run. Other drivers are not asked, so that a hung one delays only its own apps.
     kinds: BTreeSet<Kind>,
     has_volumes: bool,
@@ -54,7 +58,7 @@ impl Supervisor {
             activator,
             allowance: Allowance(first.resources),
             serving,
-            fallback: None,
+            last_started: None,
             kinds: BTreeSet::new(),
             has_volumes: false,
         }
@@ -68,6 +72,7 @@ impl Supervisor {
             let Wanted { start, is_parked } = orders.borrow_and_update().clone();
             if is_parked {
                 self.switch(Serving::Held);
+                self.end_start(false);
             }
             let changed = tokio::select! {
                 biased;
@@ -98,45 +103,65 @@ impl Supervisor {
 
     /// The steps are boxed, because every instance spends its life in this future.
     async fn follow(&mut self, start: &Start) {
-        Box::pin(self.roll_or_fall_back(start)).await;
+        Box::pin(self.roll_and_report(start)).await;
         while let Some(running) = self.running() {
             running.ended().await;
             self.serving.send_replace(Serving::Held);
             // Time for a runner to restart, or for the order that follows a fencing.
             sleep(Duration::from_secs(1)).await;
-            if let Err(failed) = self.fall_back().await {
+            if let Err(failed) = self.start_again().await {
                 Box::pin(self.report(start, InstanceChange::Lost(failed.summary))).await;
             }
         }
     }
 
-    async fn roll_or_fall_back(&mut self, start: &Start) {
+    async fn roll_and_report(&mut self, start: &Start) {
         let (was_parked, release) = (self.activator.is_parked(), start.release);
         // If this node has filled up meanwhile, the cell places the app elsewhere.
         if was_parked && let Err(why) = self.allowance.check_wake(&self.host, start).await {
             self.switch(Serving::Nothing);
             return self.report(start, InstanceChange::Lost(why)).await;
         }
-        match self.roll(start).await {
+        lock(&self.activator.vitals).begin_start(Revision::new(release, start.secrets.key_generation));
+        let result = self.roll(start).await;
+        self.end_start(result.is_ok());
+        match result {
             Ok(prepared) => {
-                self.fallback = Some(prepared);
+                self.last_started = Some(prepared);
                 self.report(start, InstanceChange::Started(release)).await;
                 self.record_failure(start, None).await;
-                if let Some(prepared) = &self.fallback {
+                if let Some(prepared) = &self.last_started {
                     prepared.confirm().await;
                 }
             }
-            Err(Failed { summary: why, details }) => {
-                let was_stopped = matches!(*self.serving.borrow(), Serving::Held);
-                let is_down =
-                    (was_stopped || was_parked) && self.running().is_none() && self.fall_back().await.is_err();
-                if details.is_some() {
-                    self.record_failure(start, details.as_deref()).await;
-                }
-                let change = if is_down { InstanceChange::Lost(why) } else { InstanceChange::Failed { release, why } };
-                self.report(start, change).await;
-            }
+            Err(failed) => self.fail(start, failed, was_parked).await,
         }
+    }
+
+    async fn fail(&mut self, start: &Start, Failed { summary: why, details }: Failed, was_parked: bool) {
+        let is_stopped = (was_parked || matches!(*self.serving.borrow(), Serving::Held)) && self.running().is_none();
+        let rollout = self.host.apps.get(self.instance.cell).await.and_then(|app| app.rollout()).unwrap_or_default();
+        let cell_reverts = rollout.can_revert && !rollout.has_old_client;
+        // Only where the cell does not restore the previous release at once, as under older rules.
+        let is_restored = is_stopped && !cell_reverts && rollout.cause().is_none() && self.start_again().await.is_ok();
+        if details.is_some() {
+            self.record_failure(start, details.as_deref()).await;
+        }
+        let failed = InstanceChange::Failed { release: start.release, why: why.clone() };
+        if !is_stopped || is_restored {
+            return self.report(start, failed).await;
+        }
+        if cell_reverts {
+            self.tell(start, failed).await;
+            sleep(REVERT_MAX).await;
+        }
+        self.switch(Serving::Nothing);
+        self.report(start, InstanceChange::Lost(why)).await;
+    }
+
+    fn end_start(&self, has_started: bool) {
+        lock(&self.activator.vitals).end_start(has_started);
+        self.host.apps.changed(Some(self.instance.cell));
     }
 
     async fn roll(&mut self, start: &Start) -> Result<Box<dyn Prepared>, Failed> {
@@ -159,12 +184,13 @@ impl Supervisor {
         Ok(prepared)
     }
 
-    async fn fall_back(&mut self) -> Result<(), Failed> {
-        let started = match &mut self.fallback {
+    async fn start_again(&mut self) -> Result<(), Failed> {
+        let started = match &mut self.last_started {
             Some(prepared) => prepared.start().await,
             None => Err("it stopped, and this node has no earlier release to start".into()),
         };
         self.switch(started.as_ref().cloned().map_or(Serving::Nothing, Serving::Running));
+        self.host.apps.changed(Some(self.instance.cell));
         started.map(drop)
     }
 
@@ -173,6 +199,7 @@ impl Supervisor {
     }
 
     fn switch(&self, to: Serving) {
+        lock(&self.activator.vitals).recover();
         if let Serving::Running(old) = self.serving.send_replace(to) {
             old.retire(if self.has_volumes { WRITER_DRAIN_MAX } else { DRAIN_MAX });
         }
@@ -199,6 +226,10 @@ impl Supervisor {
 
     async fn report(&self, start: &Start, change: InstanceChange) {
         self.activator.open();
+        self.tell(start, change).await;
+    }
+
+    async fn tell(&self, start: &Start, change: InstanceChange) {
         let input = Input::Instance { id: self.instance, generation: start.generation, change };
         let _ = self.host.apps.node.input(input).await;
     }

@@ -69,11 +69,13 @@ impl Components {
 impl Driver for Components {
     async fn prepare(
         self: Arc<Self>,
-        _: &Arc<Description>,
+        app: &Arc<Description>,
         start: &Start,
         _: bool,
     ) -> Result<Box<dyn Prepared>, Failed> {
-        let (secrets, mut start) = (open_secrets(start, &self.host.apps.keys)?, start.clone());
+        let (mut secrets, mut start) = (open_secrets(start, &self.host.apps.keys)?, start.clone());
+        let only_files = app.rollout().map(|it| it.file_secrets).unwrap_or_default();
+        secrets.retain(|(name, _)| !only_files.contains(name));
         start.env.extend(secrets.into_iter().map(|(name, value)| (name, String::from_utf8_lossy(&value).into_owned())));
         let (content, size_bytes) = start.workload.content().ok_or("the release has no component")?;
         let (wasm, source) = (self.wasm.clone(), Source::Path(self.contents.path(content)));

@@ -9,7 +9,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use bocage_node_core::runtime::{LogLine, LogSink, State, Stream};
+use bocage_node_core::runtime::{LogLine, LogSink, RunError, State, Stream};
 use bocage_protocol::{
     id::{ContentHash, InstanceId, TenantId},
     io::{Reading, Start},
@@ -100,8 +100,11 @@ impl App {
     }
 
     /// Adds to the app's timeline.
-    pub(super) fn crashed(&self, error: &str) {
-        self.logs.crashed(self.instance.cell, error);
+    pub(super) fn crashed(&self, error: &RunError) {
+        match error {
+            RunError::Memory { max_bytes } => self.logs.out_of_memory(self.instance.cell, *max_bytes),
+            _ => self.logs.crashed(self.instance.cell, &error.to_string()),
+        }
     }
 
     /// Keeps a line that the guest printed.

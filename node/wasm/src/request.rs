@@ -108,7 +108,7 @@ impl Run {
             app.report(&format!("bocage: {method} {}: {error}", uri.path()));
         }
         if let Err(error @ (RunError::Trapped(_) | RunError::Memory { .. } | RunError::Cpu { .. })) = &ended {
-            app.crashed(&error.to_string());
+            app.crashed(error);
         }
         // Set before the store is dropped, which ends the body.
         let _ = outcome.set(ended.clone());

@@ -27,6 +27,11 @@ pub trait LogSink: Send + Sync {
 
     /// A request ended because the component crashed.
     fn crashed(&self, _cell: CellId, _error: &str) {}
+
+    /// A request ended because the component reached its memory limit.
+    fn out_of_memory(&self, cell: CellId, max_bytes: u64) {
+        self.crashed(cell, &super::RunError::Memory { max_bytes }.to_string());
+    }
 }
 
 /// One line that an instance printed.
@@ -77,6 +82,8 @@ struct Apps {
     printed: u64,
     /// The first crash of each app since they were last taken.
     crashes: BTreeMap<CellId, String>,
+    /// The limit of each app that has run out of memory since they were last taken.
+    out_of_memory: BTreeMap<CellId, u64>,
 }
 
 #[derive(Default)]
@@ -134,6 +141,12 @@ impl Logs {
         self.with(|apps| std::mem::take(&mut apps.crashes))
     }
 
+    /// The apps that have run out of memory since the last call, with their limits. Those are also crashes.
+    #[must_use]
+    pub fn take_out_of_memory(&self) -> BTreeMap<CellId, u64> {
+        self.with(|apps| std::mem::take(&mut apps.out_of_memory))
+    }
+
     fn with<T>(&self, look: impl FnOnce(&mut Apps) -> T) -> T {
         // Every change leaves the map whole, so a panic elsewhere under the lock does not spoil it.
         look(&mut self.apps.lock().unwrap_or_else(PoisonError::into_inner))
@@ -144,6 +157,15 @@ impl LogSink for Logs {
     fn line(&self, line: LogLine) {
         self.with(|apps| apps.tail(line.instance.cell).push(line));
         self.printed.notify_one();
+    }
+
+    fn out_of_memory(&self, cell: CellId, max_bytes: u64) {
+        self.with(|apps| {
+            if apps.out_of_memory.len() < APPS_MAX {
+                apps.out_of_memory.insert(cell, max_bytes);
+            }
+        });
+        self.crashed(cell, &super::RunError::Memory { max_bytes }.to_string());
     }
 
     fn crashed(&self, cell: CellId, error: &str) {

@@ -13,7 +13,7 @@ use tokio::io::AsyncReadExt as _;
 use super::{Containers, Runner};
 use crate::{apps::Host, instances::driver::Failed, trees::Trees};
 
-pub(super) async fn description(trees: &Trees, app: &Description, workload: &Workload) -> Result<App, Failed> {
+pub(crate) async fn description(trees: &Trees, app: &Description, workload: &Workload) -> Result<App, Failed> {
     let (tree, mut bytes) = (trees.tree(app.tenant, workload).await?, Vec::new());
     let file = trees.read(app, &tree, APP_FILE).map_err(Failed::host)?;
     file.take(APP_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).await.map_err(Failed::host)?;

@@ -1,10 +1,11 @@
 //! Containers, which run in the privileged [`runner`] process.
 //!
 //! `launch` turns a release into a `pod`, from the layers that `images` has the runner unpack. `volumes` connects the
-//! runner's volume service to each app's cell.
+//! runner's volume service to each app's cell. `census` watches the pods' services.
 
 mod launch;
-mod images;
+pub(crate) mod images;
+mod census;
 pub(crate) mod pod;
 mod volumes;
 pub mod runner;
@@ -19,9 +20,13 @@ use bocage_protocol::{
     id::InstanceId,
     io::Start,
 };
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
 use self::{
+    census::Census,
     launch::{Release, pod_name},
     pod::{Label, Pod, Retiring},
     volumes::Volumes,
@@ -52,6 +57,7 @@ pub(crate) struct Runner {
     pub(crate) pods: bocage_container::Client,
     pub(crate) volumes: Volumes,
     retiring: Retiring,
+    pub(crate) census: watch::Sender<Census>,
 }
 
 pub(crate) fn needing_runner() -> Capabilities {
@@ -122,7 +128,12 @@ impl Driver for Containers {
 
     async fn run(self: Arc<Self>) {
         if let Some(runner) = &self.runner {
-            tokio::join!(runner.volumes.run(), self.stop_orphans(runner), images::collect_garbage(&self.host, runner));
+            tokio::join!(
+                runner.volumes.run(),
+                census::run(&runner.pods, &runner.census),
+                self.stop_orphans(runner),
+                images::collect_garbage(&self.host, runner)
+            );
         }
     }
 }
@@ -133,6 +144,7 @@ impl Containers {
             volumes: Volumes { host: host.clone(), client: bocage_volume::Client::new(runner::volume_socket(&socket)) },
             pods: bocage_container::Client::new(socket),
             retiring: Retiring::default(),
+            census: watch::Sender::new(Census::new()),
         });
         host.provide(needing_runner().when(runner.is_some()));
         Self { host, instances, buckets, runner }
@@ -170,6 +182,14 @@ impl Containers {
 
 impl From<bocage_container::Error> for Failed {
     fn from(error: bocage_container::Error) -> Self {
-        if error.kind == ErrorKind::App { Self::app(error.message) } else { Self::host(error.message) }
+        match error.kind {
+            ErrorKind::App => Self::app(error.message),
+            ErrorKind::Unreachable => {
+                // The message has the socket's path, which concerns only the operator.
+                tracing::warn!(%error, "cannot start a pod");
+                Self::host(census::RUNNER_DOWN)
+            }
+            ErrorKind::NotFound | ErrorKind::Refused | ErrorKind::Host => Self::host(error.message),
+        }
     }
 }

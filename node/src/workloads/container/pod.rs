@@ -11,7 +11,8 @@ use async_trait::async_trait;
 use bocage_container::{Client, Exec, PodStatus, exec::Frame};
 use bocage_edge::{Upstream, problem};
 use bocage_protocol::{
-    id::{CellId, InstanceId, TenantId},
+    cell::rollout::Trouble,
+    id::{CellId, ContentHash, InstanceId, TenantId},
     io::Start,
     placement::Job,
     refusal::{Code, Refusal},
@@ -23,7 +24,11 @@ use http::Request;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::{Runner, launch::pod_name};
+use super::{
+    Runner,
+    census::Census,
+    launch::{contents, pod_name},
+};
 use crate::{
     instances::driver::{Output, Running, Served},
     runtime::{Body, BoxError, LogLine, LogSink as _, Logs, RequestContext, Stream},
@@ -39,6 +44,9 @@ pub(crate) struct Label {
     pub(super) ingress: Option<Ingress>,
     /// Log lines name their service if there are several.
     pub(super) services: usize,
+    /// See [`contents`]. An older daemon leaves it out.
+    #[serde(default)]
+    pub(super) contents: Option<ContentHash>,
 }
 
 impl Label {
@@ -58,6 +66,7 @@ pub(crate) struct Pod {
     upstream: Option<Upstream>,
     client: Client,
     retiring: Retiring,
+    census: watch::Receiver<Census>,
 }
 
 impl Pod {
@@ -73,7 +82,15 @@ impl Pod {
             };
             Upstream::new(connect, http2)
         });
-        let pod = Arc::new(Self { name, created: Instant::now(), label, upstream, client, retiring });
+        let pod = Arc::new(Self {
+            name,
+            created: Instant::now(),
+            label,
+            upstream,
+            client,
+            retiring,
+            census: runner.census.subscribe(),
+        });
         tokio::spawn(pod.clone().copy_logs(logs.clone()));
         pod
     }
@@ -116,7 +133,11 @@ impl Running for Pod {
     }
 
     fn satisfies(&self, start: &Start) -> bool {
-        self.name == pod_name(start)
+        self.name == pod_name(start) || self.label.contents == Some(contents(start))
+    }
+
+    fn trouble(&self) -> Option<Trouble> {
+        self.census.borrow().trouble(&self.name, self.created, self.label.ingress.as_ref().map(|it| &it.service[..]))
     }
 
     async fn execute(&self, job: &Job, output: &mut Output<'_>) -> Result<(), BoxError> {

@@ -1,19 +1,24 @@
 //! What an app prints, from all nodes that run it: this node's own lines, and those that it fetches from its peers.
-use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
+mod merge;
+
+use std::{collections::BTreeMap, convert::Infallible, future::ready, sync::Arc, time::Duration};
 
 use axum::{
+    Extension,
     body::Body,
     extract::{OriginalUri, Path, Query, State},
     http::{HeaderMap, HeaderValue},
     response::{IntoResponse as _, Response},
 };
 use bocage_protocol::{
+    cell::history::Location,
     codec::{self, Blob},
     command::{Command, Reply},
     id::{CellId, NodeId},
 };
 use bocage_task::blocking;
 use bytes::Bytes;
+use futures::{StreamExt as _, stream};
 use minicbor::{Decode, Encode};
 use serde::Deserialize;
 use tokio::{
@@ -26,10 +31,14 @@ use super::{
     Control,
     auth::AUTHORIZATION,
     routes::{Known, No, describe, hosted, must_be_tenant},
+    trees::Hosted,
 };
 use crate::{
     handle::Ask,
-    history::logs::{missing, stored},
+    history::{
+        log_copies,
+        logs::{copied, missing, stored},
+    },
     runtime::LogLine,
     settings::wall,
     transport::{Mesh, MeshStream, Purpose},
@@ -42,6 +51,8 @@ const LINE_BYTES_MAX: u64 = 64 << 10;
 /// A peer that does not answer so long is left out.
 const PEER_MAX: Duration = Duration::from_secs(3);
 
+/// A peer that pauses this long within its stored lines counts as not answering.
+const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// Lines that each node sends unless a start time is given.
 const TAIL_LINES_MAX: usize = 1_000;
 /// Readers that hold an app's stored lines in memory at once, with a start time and as many without. Others wait.
@@ -56,6 +67,9 @@ pub(super) struct How {
     #[serde(default)]
     follow: bool,
     since: Option<u64>,
+    /// Adds a line with the key `unanswered` for each node that does not answer, or stops answering.
+    #[serde(default)]
+    notices: bool,
 }
 
 /// Lines of an app, one JSON object each.
@@ -71,6 +85,7 @@ pub(super) async fn logs(
         cell,
         follow: how.follow,
         since: how.since,
+        copies: Some(true),
         path: uri.path_and_query().map_or_else(String::new, ToString::to_string),
         authorization: headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok().map(str::to_owned)),
     });
@@ -82,29 +97,43 @@ pub(super) async fn logs(
     };
     must_be_tenant(known, description.tenant)?;
     // An instance that failed or moved has lost its lease, but its node is usually a voter and still has the output.
-    let former = description.voters().filter(|node| *node == control.me || control.mesh.is_up(*node));
-    let hosts: BTreeSet<NodeId> = description.leases.iter().map(|lease| lease.node).chain(former).collect();
-    let (lines, mut gathered) = mpsc::channel::<Bytes>(LINES_MAX);
-    for host in hosts {
-        let lines = lines.clone();
-        if host == control.me {
-            let control = Arc::clone(&control);
-            tokio::spawn(async move { own(&control, cell, how, &lines).await });
-        } else {
-            let (mesh, asked) = (control.mesh.clone(), asked.clone());
-            tokio::spawn(async move { of_peer(&mesh, host, &asked, &lines).await });
-        }
-    }
-    drop(lines);
-    let body = futures::stream::poll_fn(move |cx| gathered.poll_recv(cx).map(|line| line.map(Ok::<_, Infallible>)));
+    let voters = description.members.iter().filter(|member| member.votes).map(Location::from);
+    let hosts: BTreeMap<_, _> =
+        voters.chain(description.leases.iter().map(Location::from)).map(|it| (it.node, it)).collect();
+    let sources = hosts.into_values().map(|host| {
+        let ((lines, mut gathered), control, asked) = (mpsc::channel(LINES_MAX), control.clone(), asked.clone());
+        let node = host.node;
+        tokio::spawn(async move {
+            if node == control.me {
+                own(&control, cell, how, true, &lines).await;
+            } else if of_peer(&control.mesh, node, &asked, how.follow, &lines).await.is_none() && how.notices {
+                let Location { operator, site, .. } = host;
+                let notice =
+                    serde_json::json!({ "unanswered": { "node_id": node, "operator": operator, "site": site } });
+                let _ = lines.send(format!("{notice}\n").into()).await;
+            }
+        });
+        stream::poll_fn(move |cx| gathered.poll_recv(cx)).map(move |line| (node, line))
+    });
+    let mut merge = merge::Merge::default();
+    let body = stream::select_all(sources).filter(move |(node, line)| ready(merge.is_new(*node, line)));
+    let body = body.map(|(_, line)| Ok::<_, Infallible>(line));
     Ok(([("content-type", "application/jsonl")], Body::from_stream(body)).into_response())
 }
 
-async fn own(control: &Control, cell: CellId, how: How, lines: &mpsc::Sender<Bytes>) {
+/// Takes another node's newest lines.
+pub(super) async fn copy(host: Hosted, Extension(peer): Extension<NodeId>, batch: Bytes) {
+    log_copies::receive(&host, peer, &batch).await;
+}
+
+async fn own(control: &Control, cell: CellId, how: How, with_copies: bool, lines: &mpsc::Sender<Bytes>) {
     let (turn, folder) = (READERS[usize::from(how.since.is_some())].acquire().await, control.folder.clone());
-    let mut past = blocking(move || stored(&folder, cell)).await;
+    let (mut past, copies) =
+        blocking(move || (stored(&folder, cell), with_copies.then(|| copied(&folder, cell)))).await;
     let (tail, mut news) = control.logs.follow(cell);
     past.extend(missing(tail, &past));
+    past.extend(copies.unwrap_or_default());
+    past.sort_by_key(|line| line.at);
     let skipped = if how.since.is_some() { 0 } else { past.len().saturating_sub(TAIL_LINES_MAX) };
     let past: Vec<_> =
         past.into_iter().skip(skipped).filter(|line| Some(line.at.0) >= how.since).map(|line| json(&line)).collect();
@@ -159,34 +188,36 @@ struct Asked {
     /// Milliseconds since the Unix epoch.
     #[n(4)]
     since: Option<u64>,
+    /// Also its copies of other nodes' lines. An older node would show those twice, and does not ask.
+    #[n(5)]
+    copies: Option<bool>,
 }
 
 /// A request is no longer.
 const ASKED_BYTES_MAX: usize = 4 << 10;
 
-/// Fetches a peer's lines until either side closes.
-async fn of_peer(mesh: &Mesh, host: NodeId, asked: &Blob, lines: &mpsc::Sender<Bytes>) {
-    let Ok(Ok(mut stream)) = timeout(PEER_MAX, mesh.open(host, Purpose::Logs)).await else { return };
-    let Ok(len) = u16::try_from(asked.len()) else { return };
-    let sent = async {
-        stream.write_all(&len.to_be_bytes()).await?;
-        stream.write_all(asked).await?;
-        stream.flush().await
-    };
-    if sent.await.is_err() {
-        return;
-    }
+/// Fetches a peer's lines until either side closes. `None`: some may be missing.
+async fn of_peer(mesh: &Mesh, host: NodeId, asked: &Blob, follow: bool, lines: &mpsc::Sender<Bytes>) -> Option<()> {
+    let mut stream = timeout(PEER_MAX, mesh.open(host, Purpose::Logs)).await.ok()?.ok()?;
+    // Probing ends the link to a dead peer well before the timeout.
+    let _probing = (!follow).then(|| mesh.watch(host));
+    stream.write_all(&u16::try_from(asked.len()).ok()?.to_be_bytes()).await.ok()?;
+    stream.write_all(asked).await.ok()?;
+    stream.flush().await.ok()?;
     let mut reader = BufReader::new(stream);
     loop {
         let mut line = Vec::new();
         let mut rest = (&mut reader).take(LINE_BYTES_MAX);
         let read = tokio::select! {
-            read = rest.read_until(b'\n', &mut line) => read,
-            () = lines.closed() => return,
+            read = rest.read_until(b'\n', &mut line) => read.ok()?,
+            () = tokio::time::sleep(SILENCE_MAX), if !follow => return None,
+            () = lines.closed() => return Some(()),
         };
-        if !matches!(read, Ok(bytes) if bytes > 0) || lines.send(line.into()).await.is_err() {
-            return;
+        if read == 0 {
+            return (!follow && mesh.is_up(host)).then_some(());
         }
+        line.ends_with(b"\n").then_some(())?;
+        lines.send(line.into()).await.ok()?;
     }
 }
 
@@ -213,7 +244,13 @@ async fn answer(from: NodeId, mut stream: MeshStream, control: &Control) -> std:
         return stream.shutdown().await;
     }
     let (lines, mut gathered) = mpsc::channel(LINES_MAX);
-    let source = own(control, asked.cell, How { follow: asked.follow, since: asked.since }, &lines);
+    let source = own(
+        control,
+        asked.cell,
+        How { follow: asked.follow, since: asked.since, notices: false },
+        asked.copies == Some(true),
+        &lines,
+    );
     tokio::pin!(source);
     let mut ended = false;
     loop {

@@ -1,0 +1,195 @@
+//! An app's rollout, its retained releases in full, and the settings that are stored with a release's files.
+
+use axum::{
+    Json, Router,
+    body::Bytes,
+    extract::{Path, State},
+    routing::get,
+};
+use bocage_protocol::{
+    app::{Kind, failure, rollout::is_unobservable},
+    cell::{
+        Answer, Description, Query,
+        rollout::{Deployment, Phase, Revision},
+        state::RESPONSES_STORE,
+    },
+    id::CellId,
+    refusal::Code,
+};
+use serde::{Deserialize, Serialize};
+use utoipa::{
+    OpenApi, ToSchema,
+    openapi::{RefOr, Schema},
+};
+
+use super::{
+    api::AppStatus,
+    routes::{Known, No, Said, Shared, describe, no, read, unexpected},
+    trees::Hosted,
+};
+use crate::{
+    history::health::{self, View},
+    workloads::container::images,
+};
+
+/// An app's status with its rollout.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FullStatus {
+    #[serde(flatten)]
+    pub status: AppStatus,
+    /// Absent if the node or some of the app's voters are too old.
+    #[serde(default)]
+    pub rollout: Option<Rollout>,
+    /// The most that an instance may cost in a month while the app has no `max_price`, such as `4.20 EUR`.
+    #[serde(default)]
+    pub price_ceiling: Option<String>,
+    /// The same for an hour, in millionths of the currency's minor unit.
+    #[serde(default)]
+    pub price_ceiling_per_hour_micro: Option<u64>,
+}
+
+/// How far the current release and secrets have come.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Rollout {
+    /// `staged`, `starting`, `healthy` or `failed`.
+    pub phase: String,
+    pub target: Version,
+    /// A failure would restore the last healthy release and secrets.
+    pub can_revert: bool,
+    /// Its instances' nodes have not reported on it, and may be too old to.
+    pub is_unobserved: bool,
+    /// The latest ones, oldest first.
+    pub reverts: Vec<Revert>,
+}
+
+/// A release's number and a generation of secrets. Both only rise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Version {
+    pub release: u64,
+    pub secrets: u64,
+}
+
+/// The cell undid every change after `restored`, up to `failed`, which resulted in `current`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Revert {
+    pub failed: Version,
+    pub restored: Version,
+    pub current: Version,
+    /// Advice and log lines may follow the first line.
+    pub error: String,
+}
+
+/// The settings that are stored with the current release's files.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Contents {
+    /// It is a single-page site.
+    pub spa: bool,
+    /// Its services, if it runs containers.
+    #[schema(value_type = Option<Object>)]
+    pub containers: Option<bocage_workload::App>,
+}
+
+#[derive(OpenApi)]
+#[openapi(paths(releases, contents), components(schemas(FullStatus)))]
+pub(super) struct Api;
+
+/// Publishes the fields of [`FullStatus`] under the released name, which generated clients use.
+pub(super) fn extend_status_schema(api: &mut utoipa::openapi::OpenApi) {
+    let schemas = &mut api.components.get_or_insert_default().schemas;
+    if let Some(RefOr::T(Schema::AllOf(mut full))) = schemas.remove("FullStatus")
+        && let Some(RefOr::T(Schema::Object(added))) = full.items.pop()
+        && let Some(RefOr::T(Schema::Object(status))) = schemas.get_mut("AppStatus")
+    {
+        status.properties.extend(added.properties);
+    }
+}
+
+pub(super) fn routes() -> Router<Shared> {
+    Router::new().route("/v1/cells/{cell}/releases", get(releases)).route("/v1/cells/{cell}/contents", get(contents))
+}
+
+/// List an app's retained releases with their settings and signers.
+///
+/// The response is a CBOR-encoded array of `Deployment`, oldest first.
+#[utoipa::path(get, path = "/v1/cells/{cell}/releases", params(("cell" = String, Path)),
+    responses((status = 200, body = Vec<u8>)))]
+async fn releases(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Result<Bytes, No> {
+    let query = Query::Get { store: RESPONSES_STORE.into(), key: Deployment::KEY.into() };
+    let Answer::Value(all) = read(&control, known, cell, query).await? else { return Err(unexpected()) };
+    Ok(all.ok_or_else(|| no(Code::Unsupported, "the app's leader is too old to list releases in full"))?.value.0)
+}
+
+/// Get the services or site options of an app's current release.
+#[utoipa::path(get, path = "/v1/cells/{cell}/contents", params(("cell" = String, Path)),
+    responses((status = 200, body = Contents)))]
+async fn contents(
+    host: Hosted,
+    State(control): State<Shared>,
+    known: Known,
+    Path(cell): Path<CellId>,
+) -> Said<Contents> {
+    let app = describe(&control, known, cell).await?;
+    let (workload, mut contents) = (&app.release().ok_or_else(unexpected)?.workload, Contents::default());
+    let absent = || no(Code::Unreachable, "this node cannot read the current release's files: try again");
+    match Kind::of_app(&app) {
+        Kind::Site => {
+            let tree = host.trees.tree(app.tenant, workload).await.map_err(|_| absent())?;
+            contents.spa = tree.file(bocage_site::SPA_MARKER).is_some();
+        }
+        Kind::Container => {
+            contents.containers = Some(images::description(&host.trees, &app, workload).await.map_err(|_| absent())?);
+        }
+        _ => {}
+    }
+    Ok(Json(contents))
+}
+
+impl FullStatus {
+    pub(super) fn seen(view: &View<'_>) -> Self {
+        let price_ceiling = health::ceiling(view.app).map(|it| it.to_string());
+        let price_ceiling_per_hour_micro = view.app.rollout().and_then(|it| it.ceiling?.limit(&view.app.policy));
+        Self {
+            status: AppStatus::seen(view),
+            rollout: Rollout::of(view.app),
+            price_ceiling,
+            price_ceiling_per_hour_micro,
+        }
+    }
+}
+
+impl Rollout {
+    fn of(app: &Description) -> Option<Self> {
+        let rollout = app.rollout()?;
+        let version = |it: Revision| Version { release: it.release, secrets: it.secrets };
+        let phase = match rollout.phase {
+            Phase::Staged => "staged",
+            Phase::Healthy => "healthy",
+            Phase::Failed(_) => "failed",
+            _ => "starting",
+        };
+        let reverts = rollout.reverts.iter().map(|it| Revert {
+            failed: version(it.failed),
+            restored: version(it.restored),
+            current: version(it.current),
+            error: failure::message_of(app, it.failed).unwrap_or_else(|| it.error.clone()),
+        });
+        Some(Self {
+            phase: phase.into(),
+            target: version(rollout.target),
+            can_revert: rollout.can_revert,
+            is_unobserved: is_unobservable(app, &rollout),
+            reverts: reverts.collect(),
+        })
+    }
+
+    /// The revert that started this rollout, if one did.
+    #[must_use]
+    pub fn cause(&self) -> Option<&Revert> {
+        self.reverts.last().filter(|revert| revert.current == self.target)
+    }
+}

@@ -1,0 +1,70 @@
+//! Incidents as sentences.
+
+use bocage_protocol::cell::{
+    billing::{Amount, charge},
+    history::{Incident, Location},
+    rollout::Revision,
+};
+
+use super::wording::{ERROR, INFO, WARNING, Worded, clause, place};
+
+/// `None` for a kind from a later version.
+pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
+    let undo = |snapshot| format!("Snapshot {snapshot} has the previous contents.");
+    let (level, message) = match incident {
+        Incident::RolloutFailed { failed, restored, error } => (ERROR, rollout(*failed, *restored, clause(error))),
+        Incident::Restarted => (INFO, "A restart was requested.".into()),
+        Incident::RateRose { from, to, currency } => {
+            let [from, to] =
+                [from, to].map(|it| Amount { micros: charge(*it, 3_600_000, *currency), currency: *currency });
+            (WARNING, format!("The price of the app's reserved resources rose from {from} to {to} an hour."))
+        }
+        Incident::Resized { volume, to_bytes: 0, .. } => (WARNING, format!("Removed volume {volume}.")),
+        Incident::Resized { volume, from_bytes, to_bytes } => {
+            (INFO, format!("Resized volume {volume} from {} to {}.", size(*from_bytes), size(*to_bytes)))
+        }
+        Incident::Restored { snapshot, volume, previous } => {
+            let what = volume.as_ref().map_or("all volumes".into(), |name| format!("volume {name}"));
+            (WARNING, format!("Restored {what} from snapshot {snapshot}. {}", undo(previous)))
+        }
+        Incident::VolumeImported { volume, previous } => {
+            (WARNING, format!("Imported an archive into volume {volume}. {}", undo(previous)))
+        }
+        Incident::AppImported => (INFO, "Importing the app from an export file.".into()),
+        Incident::OutOfMemory { service, limit_bytes } => {
+            let what = service.as_ref().map_or("A request".into(), |name| format!("Service {name}"));
+            (ERROR, format!("{what} at {} ran out of memory at its limit of {}.", place(by), size(*limit_bytes)))
+        }
+        Incident::Health { state, summary } => {
+            let level = match &state[..] {
+                "down" => ERROR,
+                "degraded" | "starting" => WARNING,
+                _ => INFO,
+            };
+            (level, format!("The app is {state}. {summary}"))
+        }
+        _ => return None,
+    };
+    Some((incident.kind(), level, message))
+}
+
+fn rollout(failed: Revision, restored: Option<Revision>, error: &str) -> String {
+    let release = failed.release;
+    match restored {
+        None => format!("Release {release} did not start: {error}."),
+        Some(to) if to.release == release => {
+            format!("Release {release} did not restart: {error}. It keeps its previous secrets.")
+        }
+        Some(to) => {
+            format!("Release {release} did not start: {error}. Returning to release {} and its secrets.", to.release)
+        }
+    }
+}
+
+fn size(bytes: u64) -> String {
+    if bytes.is_multiple_of(1 << 30) {
+        format!("{} GiB", bytes >> 30)
+    } else {
+        format!("{} MiB", bytes.div_ceil(1 << 20))
+    }
+}

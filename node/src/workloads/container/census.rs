@@ -1,0 +1,138 @@
+//! The runner's latest list of pods, and what it says about each one's health.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use bocage_container::{Client, PodReport, ServiceState, ServiceStatus};
+use bocage_protocol::cell::rollout::{Severity, Trouble};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
+
+const POLL: Duration = Duration::from_secs(2);
+/// The pods of a runner that takes longer to list them count as down.
+const LIST_MAX: Duration = Duration::from_secs(6);
+/// A service that restarts twice within this time is in a crash loop, even while it runs.
+const CRASH_LOOP: Duration = Duration::from_secs(90);
+pub(super) const RUNNER_DOWN: &str = "the node's container runner is not responding";
+
+pub(crate) struct Census {
+    asked: Instant,
+    /// By name. `None`: the runner did not answer.
+    pub(crate) pods: Option<BTreeMap<String, PodReport>>,
+    /// The restarts that were seen within [`CRASH_LOOP`], by pod, each with its service.
+    restarts: BTreeMap<String, Vec<(String, Instant)>>,
+}
+
+pub(super) async fn run(client: &Client, census: &watch::Sender<Census>) {
+    loop {
+        let asked = Instant::now();
+        let pods = timeout(LIST_MAX, client.report()).await.ok().and_then(Result::ok);
+        let pods = pods.map(|all| all.into_iter().map(|it| (it.status.pod.clone(), it)).collect());
+        census.send_modify(|it| it.update(asked, pods));
+        sleep(POLL).await;
+    }
+}
+
+impl Census {
+    pub(super) fn new() -> Self {
+        Self { asked: Instant::now(), pods: None, restarts: BTreeMap::new() }
+    }
+
+    fn update(&mut self, asked: Instant, pods: Option<BTreeMap<String, PodReport>>) {
+        for (name, now) in pods.iter().flatten() {
+            let before = self.pods.as_ref().and_then(|it| it.get(name)).filter(|it| it.status.ready);
+            for (old, new) in before.iter().flat_map(|it| &it.status.services).zip(&now.status.services) {
+                if new.restarts > old.restarts {
+                    self.restarts.entry(name.clone()).or_default().push((new.name.clone(), asked));
+                }
+            }
+        }
+        self.restarts.retain(|_, seen| {
+            seen.retain(|(_, at)| asked - *at < CRASH_LOOP);
+            !seen.is_empty()
+        });
+        (self.asked, self.pods) = (asked, pods);
+    }
+
+    fn crash_loop(&self, pod: &str) -> Option<Trouble> {
+        let services = self.restarts.get(pod)?.iter().map(|(service, _)| service);
+        let name = services.clone().filter(|name| services.clone().filter(|it| it == name).count() > 1).min()?;
+        Some(Trouble::new(Severity::Degraded, &format!("service {name} keeps restarting")))
+    }
+
+    /// `public` is the service that takes the pod's requests.
+    pub(super) fn trouble(&self, pod: &str, created: Instant, public: Option<&str>) -> Option<Trouble> {
+        match self.pods.as_ref().map(|pods| pods.get(pod)) {
+            _ if self.asked < created + POLL => None,
+            None => Some(Trouble::new(Severity::Down, RUNNER_DOWN)),
+            Some(None) => Some(Trouble::new(Severity::Down, "its containers have stopped")),
+            Some(Some(report)) => of_services(&report.status.services, public)
+                .or_else(|| self.crash_loop(pod))
+                .filter(|_| report.status.ready),
+        }
+    }
+}
+
+/// The text has no counts or times, because each change of it is replicated.
+fn of_services(services: &[ServiceStatus], public: Option<&str>) -> Option<Trouble> {
+    let any_runs = services.iter().any(|it| it.state == ServiceState::Running);
+    let troubles = services.iter().filter_map(|it| {
+        let is_vital = public.map_or(!any_runs, |name| name == it.name);
+        let next = match it.state {
+            ServiceState::Running => return None,
+            ServiceState::Completed if !is_vital => return None,
+            ServiceState::Waiting | ServiceState::Starting | ServiceState::Restarting => "is restarting",
+            ServiceState::Completed | ServiceState::Failed | ServiceState::Stopped => "is not restarted",
+        };
+        let detail = format!("service {} {}, and {next}", it.name, it.last_exit.as_deref().unwrap_or("stopped"));
+        let severity = if is_vital { Severity::Down } else { Severity::Degraded };
+        Some((severity, it.state != ServiceState::Completed, detail))
+    });
+    troubles.max().map(|(severity, _, detail)| Trouble::new(severity, &detail))
+}
+
+#[cfg(test)]
+mod tests {
+    use ServiceState::{Completed, Failed, Restarting, Running, Starting};
+
+    use super::*;
+
+    #[test]
+    fn a_crash_loop_is_trouble_between_its_crashes() {
+        let (mut census, created) = (Census::new(), Instant::now());
+        for (second, restarts, expected) in [(10, 5, false), (20, 6, false), (60, 7, true), (120, 7, false)] {
+            let service = serde_json::json!({
+                "name": "web", "state": "running", "restarts": restarts, "memory_bytes": 0, "cpu_micros": 0
+            });
+            let pods = serde_json::json!({ "a": { "pod": "a", "label": "", "ready": true, "services": [service] } });
+            census.update(created + Duration::from_secs(second), serde_json::from_value(pods).unwrap());
+            assert_eq!(census.trouble("a", created, None).is_some(), expected, "second {second}");
+        }
+    }
+
+    #[test]
+    fn the_public_service_decides_between_down_and_degraded() {
+        for (web, other, public, expected) in [
+            (Running, Completed, Some("web"), None),
+            (Running, Restarting, Some("web"), Some(Severity::Degraded)),
+            (Starting, Running, Some("web"), Some(Severity::Down)),
+            (Completed, Running, Some("web"), Some(Severity::Down)),
+            (Failed, Running, None, Some(Severity::Degraded)),
+            (Failed, Completed, None, Some(Severity::Down)),
+        ] {
+            let services = [("web", web), ("other", other)].map(|(name, state)| ServiceStatus {
+                name: name.into(),
+                state,
+                restarts: 0,
+                last_exit: None,
+                memory_bytes: 0,
+                cpu_micros: 0,
+            });
+            assert_eq!(of_services(&services, public).map(|it| it.severity), expected, "{web} and {other}");
+        }
+    }
+}
