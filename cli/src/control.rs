@@ -10,6 +10,7 @@ use bocage_node::{
         drain::{Drain, Leave, Left},
         export::Captured,
         recover::Recovered,
+        rollout::FullStatus,
     },
     keyfile::KeyFile,
     public::invites::to_text,
@@ -26,7 +27,6 @@ use bocage_protocol::{
 };
 use bytes::Bytes;
 use http::{HeaderValue, Method, Response, header};
-
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -123,6 +123,10 @@ impl Control {
     }
 
     pub(crate) async fn app_status(&self, cell: CellId) -> Result<AppStatus, Failure> {
+        self.get(&format!("/v1/cells/{cell}")).await
+    }
+
+    pub(crate) async fn full_status(&self, cell: CellId) -> Result<FullStatus, Failure> {
         self.get(&format!("/v1/cells/{cell}")).await
     }
 
@@ -246,12 +250,16 @@ impl Control {
             asked.headers.push((header::UPGRADE, HeaderValue::from_static(bocage_node::control::tunnel::PROTOCOL)));
             asked
         };
-        self.open(asked).await?.upgrade().await.map_err(|error| self.broken(error.into()))
+        let upgraded = async { self.open(asked).await?.upgrade().await.map_err(|error| self.broken(error.into())) };
+        upgraded.await.map_err(|failure| if is_read(&Method::POST, path) { failure.of_a_read() } else { failure })
     }
 
     /// Asks; the answer comes line by line.
     pub(crate) async fn stream(&self, path: &str) -> Result<Response<reqwest::Body>, Failure> {
-        self.open(|audience| self.asked(Method::GET, path, Bytes::new(), audience)).await.map(Response::from)
+        self.open(|audience| self.asked(Method::GET, path, Bytes::new(), audience))
+            .await
+            .map(Response::from)
+            .map_err(Failure::of_a_read)
     }
 
     async fn send<'a>(&self, asked: impl Fn(Option<Audience>) -> Asked<'a>) -> Result<reqwest::Response, Broken> {
@@ -289,7 +297,9 @@ impl Control {
                 Ok(answer) => problem(&answer),
                 Err(broken) => self.broken(broken),
             };
-            open |= failure.exit == Exit::Indefinite && method != Method::GET;
+            let is_read = is_read(&method, path);
+            let failure = if is_read { failure.of_a_read() } else { failure };
+            open |= failure.exit == Exit::Indefinite && !is_read;
             if repeat == Repeat::Never || !failure.is_passing() || began.elapsed() > PATIENCE {
                 return Err(if open { failure.after_an_open_attempt() } else { failure });
             }
@@ -331,6 +341,14 @@ impl Control {
             }
         }
     }
+}
+
+/// Some reads are posted, because they have a body or open a stream.
+fn is_read(method: &Method, path: &str) -> bool {
+    let route = path.split('?').next().unwrap_or_default();
+    method == Method::GET
+        || ["/v1/plan", "/v1/bill", "/v1/earnings"].contains(&route)
+        || ["/capture", "/tree", "/connect", "/domains/check"].iter().any(|end| route.ends_with(end))
 }
 
 /// What the API reads at a path.

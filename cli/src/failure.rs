@@ -126,6 +126,16 @@ impl Failure {
         Self { next, is_definite: problem.certainty == "definite", ..Self::new(exit, &problem.code, problem.detail) }
     }
 
+    /// Replaces the advice about a change that may have been applied. Scripts depend on the exit code, which stays.
+    pub(crate) fn of_a_read(self) -> Self {
+        if self.exit != Exit::Indefinite {
+            return self;
+        }
+        self.next(
+            "try again, or choose another node with --node; to see which voters answer: bocage recover APP --look",
+        )
+    }
+
     /// The last of several attempts failed for certain, but an earlier one may have been done.
     pub(crate) fn after_an_open_attempt(self) -> Self {
         if self.exit == Exit::Indefinite {

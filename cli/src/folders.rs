@@ -69,3 +69,8 @@ pub(crate) fn images() -> Result<PathBuf, Failure> {
 pub(crate) fn statements() -> Result<PathBuf, Failure> {
     Ok(xdg()?.data_dir().join("bocage/statements"))
 }
+
+/// Records the directory that each app was last deployed from.
+pub(crate) fn projects() -> Result<PathBuf, Failure> {
+    Ok(xdg()?.data_dir().join("bocage/projects"))
+}

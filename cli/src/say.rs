@@ -1,6 +1,7 @@
 //! How things are said: results on stdout, everything else on stderr; colour only where it is seen.
-use std::io::Write as _;
+use std::{io::Write as _, sync::Mutex};
 
+use bocage_task::lock;
 use clap::ValueEnum;
 use comfy_table::{Table, presets};
 use jiff::{Timestamp, tz::TimeZone};
@@ -118,7 +119,20 @@ pub(crate) fn to_stderr(text: &str) {
 
 /// Prints a warning on stderr, even with `--quiet`.
 pub(crate) fn warning(text: impl std::fmt::Display) {
+    if let Some(recorded) = &mut *lock(&RECORDED) {
+        if recorded.contains(&text.to_string()) {
+            return;
+        }
+        recorded.push(text.to_string());
+    }
     to_stderr(&format!("warning: {text}\n"));
+}
+
+static RECORDED: Mutex<Option<Vec<String>>> = Mutex::new(None);
+
+/// Returns the warnings since the first call, for a result that lists them. From then on each is printed once.
+pub(crate) fn recorded_warnings() -> Vec<String> {
+    lock(&RECORDED).get_or_insert_default().clone()
 }
 
 /// One a line.

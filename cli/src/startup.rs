@@ -6,7 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bocage_node::control::api::{AppStatus, Instance};
+use bocage_node::control::{
+    api::{AppStatus, Instance},
+    rollout::FullStatus,
+};
 use bocage_protocol::id::CellId;
 
 use crate::{
@@ -18,7 +21,7 @@ use crate::{
 /// Nodes allow a compilation 15 minutes. The rest covers downloading and queueing.
 const START_MAX: Duration = Duration::from_mins(20);
 /// Time for the cell to place an instance when none is starting. It searches every ten seconds.
-const PLACE_MAX: Duration = Duration::from_secs(15);
+pub(crate) const PLACE_MAX: Duration = Duration::from_secs(15);
 /// A node that is busy compiling may fail status requests for this long.
 const SILENCE_MAX: Duration = Duration::from_mins(2);
 /// Replacements to wait for per required instance. The cell itself never stops replacing failed instances.
@@ -26,7 +29,7 @@ const REPLACEMENTS_MAX: usize = 3;
 /// The delay before the first progress line.
 const REPORT_AFTER: Duration = Duration::from_secs(1);
 /// The longest interval between progress lines.
-const REPORT_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Goal {
@@ -63,7 +66,7 @@ pub(crate) async fn wait(control: &Control, cell: CellId, goal: Goal) -> Result<
     let (began, mut changes) = (Instant::now(), Changes::of_app(cell));
     let mut watch = Watch::default();
     loop {
-        let status = poll(control, cell).await?;
+        let status = poll(control, cell).await?.status;
         let elapsed = began.elapsed();
         if let Some(result) = watch.observe(goal, &status, elapsed, |line| control.say.step(line)) {
             return Ok(Outcome { status, failure: result.err() });
@@ -72,10 +75,10 @@ pub(crate) async fn wait(control: &Control, cell: CellId, goal: Goal) -> Result<
     }
 }
 
-async fn poll(control: &Control, cell: CellId) -> Result<AppStatus, Failure> {
+pub(crate) async fn poll(control: &Control, cell: CellId) -> Result<FullStatus, Failure> {
     let began = Instant::now();
     loop {
-        match control.app_status(cell).await {
+        match control.full_status(cell).await {
             Ok(status) => return Ok(status),
             Err(failure) if failure.is_passing() && began.elapsed() < SILENCE_MAX => {
                 control.say.step(format!("{}; still waiting", failure.what));
@@ -90,7 +93,7 @@ async fn poll(control: &Control, cell: CellId) -> Result<AppStatus, Failure> {
 
 /// The history of one wait. Times are measured from its start.
 #[derive(Default)]
-struct Watch {
+pub(crate) struct Watch {
     most_ready: usize,
     last_ready: Duration,
     last_compiling: Duration,
@@ -98,7 +101,7 @@ struct Watch {
     was_compiling: bool,
     last_report: Duration,
     /// When to observe again even if nothing has changed.
-    next_timer: Duration,
+    pub(crate) next_timer: Duration,
     /// Numbers of the instances that have been seen starting or failed.
     attempts: BTreeSet<u64>,
     /// Remembered because the cell removes a failed instance as soon as it has a replacement.
@@ -107,13 +110,23 @@ struct Watch {
 
 impl Watch {
     /// Returns `None` to keep waiting.
-    fn observe(
+    pub(crate) fn observe(
         &mut self,
         goal: Goal,
         status: &AppStatus,
         now: Duration,
         mut report: impl FnMut(String),
     ) -> Option<Result<(), String>> {
+        // An older node does not show the cell's rollout, but its list of releases does show a revert.
+        if let Goal::Release(number) = goal
+            && let Some(undo) =
+                status.releases.iter().find(|it| it.number > number && it.rolled_back_to.is_some_and(|to| to < number))
+        {
+            return Some(Err(self
+                .last_failure
+                .take()
+                .unwrap_or_else(|| format!("release {} rolled it back", undo.number))));
+        }
         let (ready, unready): (Vec<_>, Vec<_>) =
             status.instances.iter().filter(|it| goal.includes(it)).partition(|it| goal.is_ready(it));
         self.attempts.extend(unready.iter().map(|it| it.number));
@@ -159,7 +172,7 @@ impl Watch {
         let keeps_failing = self.last_failure.is_some()
             && self.attempts.len() >= status.instances.len() + REPLACEMENTS_MAX * status.scale_min.max(1) as usize;
         if is_rejected || now > idle_at || keeps_failing {
-            let unplaced = "each needs a separate node with free capacity, within max_price";
+            let unplaced = "each needs a separate node with free capacity, within max_price or the price ceiling";
             return Some(Err(self.last_failure.take().unwrap_or_else(|| unplaced.to_owned())));
         }
         if now > self.last_ready + START_MAX {
@@ -194,14 +207,14 @@ fn operators(instances: &[&Instance]) -> String {
 pub(crate) async fn until_restarted(control: &Control, cell: CellId) -> Result<(), Failure> {
     let (began, mut changes) = (Instant::now(), Changes::of_app(cell));
     loop {
-        let status = poll(control, cell).await?;
+        let status = poll(control, cell).await?.status;
         let mut waiting = Vec::new();
         for it in status.instances.iter().filter(|it| status.kind == "container" && it.serves()) {
             if control.probe(&format!("{}/settled", crate::hosts::prefix(cell, &it.node_id))).await != Some(true) {
                 waiting.push(it);
             }
         }
-        if waiting.is_empty() {
+        if waiting.is_empty() && status.last_failure.is_none() {
             return Ok(());
         }
         // At first, a reason may be from before the change.

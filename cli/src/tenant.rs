@@ -6,7 +6,7 @@ use bocage_node::{
     settings::wall,
 };
 use bocage_protocol::{
-    cell::{Delegation, TenantAction, TenantCommand},
+    cell::{Delegation, TenantAction, TenantCommand, rollout::Intent},
     id::{CellId, OpId, SessionId, TenantId},
     identity::{Genesis, Keypair, Signed},
 };
@@ -98,9 +98,12 @@ impl Tenant {
 
     /// A command under an op of its own. Sent twice it happens once.
     pub(crate) fn command(&self, cell: Option<CellId>, action: TenantAction) -> Signed<TenantCommand> {
-        let mut session = [0; 16];
-        getrandom::fill(&mut session).expect("the operating system gives randomness");
-        self.command_as(cell, OpId { session: SessionId(session), seq: 1 }, action)
+        self.command_as(cell, new_op(), action)
+    }
+
+    /// For a release, a rollback or secrets. The cell reverts a failure at once, so [watch](crate::rollout) for that.
+    pub(crate) fn change(&self, cell: Option<CellId>, action: TenantAction, intent: Intent) -> Signed<TenantCommand> {
+        intent.sign(&self.key.keys, TenantCommand { tenant: self.id(), cell, op: new_op(), issued: wall(), action })
     }
 
     /// A command under this op.
@@ -116,4 +119,10 @@ fn path(named: Option<&PathBuf>) -> Result<PathBuf, Failure> {
 
 fn no_key(error: &KeyFileError) -> Failure {
     Failure::new(Exit::Unauthorised, "no-key", error.to_string())
+}
+
+fn new_op() -> OpId {
+    let mut session = [0; 16];
+    getrandom::fill(&mut session).expect("the operating system gives randomness");
+    OpId { session: SessionId(session), seq: 1 }
 }

@@ -28,6 +28,7 @@ const READS: &[Rule] = &[
     ("open --no-browser", Role::Tenant, 1, &[]),
     ("metrics", Role::Tenant, 1, &["since"]),
     ("events", Role::Tenant, 1, &[]),
+    ("releases", Role::Tenant, 1, &[]),
     ("logs", Role::Tenant, 1, &["follow"]),
     ("volumes list", Role::Tenant, 1, &[]),
     ("bucket list", Role::Tenant, 0, &[]),
@@ -43,7 +44,7 @@ const READS: &[Rule] = &[
 const OFFER: &[&str] = &["cpu", "memory", "disk", "cpu-price", "memory-price", "disk-price", "overcommit"];
 
 const ACTIONS: &[Rule] = &[
-    ("deploy", Role::Tenant, 0, &["image", "port", "name"]),
+    ("deploy", Role::Tenant, 0, &["image", "port", "name", "yes"]),
     ("scale", Role::Tenant, 1, &["min", "max"]),
     ("restart", Role::Tenant, 1, &[]),
     ("rollback", Role::Tenant, 1, &["to", "move"]),
@@ -107,6 +108,8 @@ impl Call {
                 OptionValue::Text(text) => flag(option, Some(text)),
             });
         }
+        // The page has no terminal on which to confirm.
+        line.extend((name == "deploy").then(|| "--strict".into()));
         line.push("--".into());
         line.extend(self.args.iter().map(OsString::from).chain(upload.map(OsString::from)));
         Ok(line)

@@ -35,6 +35,11 @@ pub(crate) struct Draft {
 pub(super) enum Origin {
     Manifest(Container),
     Compose(bocage_compose::Project),
+    /// The running release, with `--port` and the ports that its image exposes.
+    Kept {
+        port: Option<u16>,
+        exposed: Vec<u16>,
+    },
 }
 
 impl From<bocage_image::Error> for Failure {
@@ -79,6 +84,7 @@ impl Draft {
         let mut secrets = BTreeMap::new();
         match &mut self.origin {
             Origin::Manifest(container) => single::finish(&mut self.app, container)?,
+            Origin::Kept { port, exposed } => single::finish_kept(&mut self.app, *port, exposed),
             Origin::Compose(project) => {
                 for shipped in &project.files {
                     let (layer, path) = match &shipped.source {
@@ -110,11 +116,21 @@ impl Draft {
         let mut tree = Builder::new(owner);
         tree.add_bytes(APP_FILE, self.app.encode().into())?;
         files.iter().try_for_each(|(name, path)| tree.add_file(name, path))?;
-        Ok(Package {
-            secrets,
-            is_public: self.app.ingress.is_some(),
-            ..Package::of(manifest, Content::Containers(tree.finish()))
-        })
+        let mut package = Package::of(manifest, Content::Containers(tree.finish()));
+        (package.secrets, package.is_public) = (secrets, self.app.ingress.is_some());
+        package.contents.containers = Some(self.app);
+        Ok(package)
+    }
+
+    /// The app with the public port that was asked for.
+    pub(super) fn preview(&self) -> App {
+        let (mut app, service) = (self.app.clone(), self.app.services[0].name.clone());
+        if let Origin::Manifest(Container { public: true, port: Some(port), .. })
+        | Origin::Kept { port: Some(port), .. } = self.origin
+        {
+            app.ingress = Some(bocage_workload::Ingress { service, port, http2: false });
+        }
+        app
     }
 }
 

@@ -2,41 +2,46 @@
 
 mod compose;
 mod containers;
+mod inherit;
 mod jobs;
+mod naming;
 mod single;
 
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::{Path, PathBuf},
+};
 
 use bocage_blob::{Local, Owner};
+use bocage_node::control::rollout::Contents;
 use bocage_protocol::{
     capacity::Capabilities,
     cell::Release,
     id::TenantId,
     manifest::{Attachment, Manifest, Source},
-    placement::Policy,
     text,
 };
-use bocage_workload::app_name;
+use bocage_workload::{MountSource, app_name};
 use bytes::Bytes;
 use clap::Args;
 
 use self::containers::Draft;
 use crate::{
+    existing::Existing,
     failure::{Exit, Failure},
     manifest::{self, Found},
     say::{self, Say},
     upload::Content,
 };
 
-/// A site in such a directory is named after the directory above, so that two projects do not overwrite each other.
-const OUTPUT_DIRECTORIES: [&str; 8] = ["public", "dist", "build", "_site", "out", "www", "html", "public_html"];
 const DOCKERFILES: [&str; 2] = ["Dockerfile", "Containerfile"];
 
 #[derive(Debug, Args)]
 pub(crate) struct What {
     /// A manifest, compose file, Dockerfile or .wasm component, a directory with one, or a static site's directory
     #[arg(default_value = ".")]
-    path: std::path::PathBuf,
+    path: PathBuf,
     /// A container image to run without a manifest, such as nginx
     #[arg(long, value_name = "IMAGE", conflicts_with = "path")]
     image: Option<String>,
@@ -46,7 +51,27 @@ pub(crate) struct What {
 }
 
 /// Read and checked. Nothing is pulled or built yet.
-pub(crate) enum Project {
+pub(crate) struct Project {
+    parts: Parts,
+    pub(crate) bucket: Option<Attachment>,
+    pub(crate) given: Given,
+    /// The project's directory, unless the app was named with `--name` or after an image.
+    pub(crate) folder: Option<PathBuf>,
+    /// The name that release 0.2.0 gave this site.
+    pub(crate) former_name: Option<String>,
+}
+
+/// Where a project's settings come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Given {
+    /// The path is a manifest or compose file, or a directory with one.
+    Manifest,
+    /// A manifest further up names the path as its content.
+    Above,
+    Nothing,
+}
+
+enum Parts {
     Component(Package),
     Site(Found),
     Containers(Manifest, Draft),
@@ -59,6 +84,7 @@ pub(crate) struct Package {
     /// From a compose file.
     pub(crate) secrets: BTreeMap<String, Vec<u8>>,
     pub(crate) is_public: bool,
+    pub(crate) contents: Contents,
 }
 
 impl Package {
@@ -69,11 +95,9 @@ impl Package {
     fn of(mut manifest: Manifest, content: Content) -> Self {
         if let Content::Site(local) | Content::Containers(local) = &content {
             let replica = &mut manifest.policy.replica;
-            // Rounded, so that small changes need no more room.
-            replica.disk_bytes =
-                replica.disk_bytes.saturating_add(local.tree().size_bytes().next_multiple_of(16 << 20));
+            replica.disk_bytes = replica.disk_bytes.saturating_add(room_for(local.tree().size_bytes()));
         }
-        Self { manifest, content, secrets: BTreeMap::new(), is_public: true }
+        Self { manifest, content, secrets: BTreeMap::new(), is_public: true, contents: Contents::default() }
     }
 
     /// What the tenant signs.
@@ -85,17 +109,23 @@ impl Package {
 
 impl What {
     pub(crate) fn read(&self, name: Option<&str>) -> Result<Project, Failure> {
-        self.read_with_bucket(name).map(|(project, _)| project)
+        let (found, draft) = self.find()?;
+        let mut given = if found.file.is_some() || draft.is_some() { Given::Manifest } else { Given::Nothing };
+        let mut found = found.named(name)?;
+        let is_unnamed_site =
+            given == Given::Nothing && name.is_none() && matches!(found.manifest.source, Source::Site { .. });
+        if given == Given::Nothing
+            && self.image.is_none()
+            && let Some(above) = naming::manifest_above(&found, is_unnamed_site)?
+        {
+            (found, given) = (above, Given::Above);
+        }
+        let folder = found.folder.join(".").canonicalize().ok().filter(|_| name.is_none() && self.image.is_none());
+        let former_name = is_unnamed_site.then(|| naming::former_site_name(&self.path));
+        Ok(Project { bucket: found.bucket.take(), given, folder, former_name, parts: self.parts(found, draft)? })
     }
 
-    /// Also returns the manifest's `[bucket]`.
-    pub(crate) fn read_with_bucket(&self, name: Option<&str>) -> Result<(Project, Option<Attachment>), Failure> {
-        let (mut found, draft) = self.find()?;
-        let bucket = found.bucket.take();
-        Ok((self.project(found.named(name)?, draft)?, bucket))
-    }
-
-    fn project(&self, mut found: Found, draft: Option<Draft>) -> Result<Project, Failure> {
+    fn parts(&self, mut found: Found, draft: Option<Draft>) -> Result<Parts, Failure> {
         found.manifest.policy.cron.iter().try_for_each(jobs::check_schedule)?;
         if self.port.is_some() && (draft.is_some() || found.container.is_none()) {
             return Err(Failure::new(Exit::Usage, "port", "--port applies only to a single container")
@@ -105,13 +135,13 @@ impl What {
             container.port = self.port.or(container.port);
             let draft = draft.map_or_else(|| single::draft(&found, container), Ok)?;
             draft.reserve(&mut found.manifest.policy)?;
-            return Ok(Project::Containers(found.manifest, draft));
+            return Ok(Parts::Containers(found.manifest, draft));
         }
         if matches!(found.manifest.source, Source::Site { .. }) {
             found.manifest.policy.needs = Some(Capabilities::BLOBS | Capabilities::SITE);
-            return Ok(Project::Site(found));
+            return Ok(Parts::Site(found));
         }
-        found.package().map(Project::Component).map_err(|failure| match failure.exit {
+        found.package().map(Parts::Component).map_err(|failure| match failure.exit {
             Exit::NotFound => failure.next("build the component first, or correct its path"),
             _ => failure,
         })
@@ -138,10 +168,7 @@ impl What {
                 return implied(path, &directory_name(path), "container", &[("build", ".")]);
             }
             if has_any(path, |file| has_extension(file, &["html", "htm"])) {
-                let name = directory_name(path);
-                let name =
-                    if OUTPUT_DIRECTORIES.contains(&&name[..]) { directory_name(&path.join("..")) } else { name };
-                return implied(path, &name, "site", &[("path", ".")]);
+                return implied(path, &naming::site_name(path), "site", &[("path", ".")]);
             }
         }
         let file = path.file_name().unwrap_or_default().to_string_lossy();
@@ -169,24 +196,75 @@ impl What {
 }
 
 impl Project {
-    /// The app's name, and its policy without the size of its content.
-    pub(crate) fn outline(&self) -> (&str, &Policy) {
-        let (Self::Component(Package { manifest, .. })
-        | Self::Site(Found { manifest, .. })
-        | Self::Containers(manifest, _)) = self;
-        (&manifest.app, &manifest.policy)
+    /// Its policy lacks the size of its content.
+    pub(crate) const fn manifest(&self) -> &Manifest {
+        let (Parts::Component(Package { manifest, .. })
+        | Parts::Site(Found { manifest, .. })
+        | Parts::Containers(manifest, _)) = &self.parts;
+        manifest
+    }
+
+    pub(crate) fn has_manifest(&self) -> bool {
+        self.given != Given::Nothing
+    }
+
+    pub(crate) fn images(&self) -> impl Iterator<Item = &bocage_image::Source> {
+        self.draft().into_iter().flat_map(|draft| draft.images.values())
+    }
+
+    /// The warnings and contents that are known without the images.
+    pub(crate) fn preview(&self) -> (Vec<String>, Contents) {
+        let mut contents = Contents::default();
+        contents.containers = self.draft().map(Draft::preview);
+        (self.compose().map(|it| it.warnings.clone()).unwrap_or_default(), contents)
+    }
+
+    pub(crate) fn secrets(&self) -> BTreeMap<String, Vec<u8>> {
+        self.compose().map(|it| it.secrets.clone()).unwrap_or_default()
+    }
+
+    /// The secrets that must never become variables. An older CLI did not list those of the release that it deployed.
+    pub(crate) fn file_secrets(&self, existing: Option<&Existing>) -> Vec<String> {
+        let was_compose =
+            |it: &&Contents| it.containers.iter().flat_map(|it| &it.services).any(|it| it.name != single::SERVICE);
+        let before =
+            existing.and_then(|it| it.contents.as_ref()).filter(|it| self.compose().is_some() || was_compose(it));
+        let declared = self.compose().into_iter().flat_map(|it| it.declared_secrets().to_vec());
+        Vec::from_iter(declared.chain(before.into_iter().flat_map(mounted_secrets)).collect::<BTreeSet<_>>())
     }
 
     pub(crate) async fn package(self, tenant: TenantId, say: Say) -> Result<Package, Failure> {
-        match self {
-            Self::Component(package) => Ok(package),
-            Self::Site(found) => {
+        match self.parts {
+            Parts::Component(package) => Ok(package),
+            Parts::Site(found) => {
                 let local = pack_site(&found, Owner(tenant.0), say)?;
-                Ok(Package::of(found.manifest, Content::Site(local)))
+                let mut package = Package::of(found.manifest, Content::Site(local));
+                package.contents.spa = found.spa;
+                Ok(package)
             }
-            Self::Containers(manifest, draft) => Box::pin(draft.package(manifest, Owner(tenant.0), say)).await,
+            Parts::Containers(manifest, draft) => Box::pin(draft.package(manifest, Owner(tenant.0), say)).await,
         }
     }
+
+    const fn draft(&self) -> Option<&Draft> {
+        if let Parts::Containers(_, draft) = &self.parts { Some(draft) } else { None }
+    }
+
+    fn compose(&self) -> Option<&bocage_compose::Project> {
+        if let containers::Origin::Compose(project) = &self.draft()?.origin { Some(project) } else { None }
+    }
+}
+
+pub(crate) fn mounted_secrets(contents: &Contents) -> Vec<String> {
+    let mounts = contents.containers.iter().flat_map(|app| &app.services).flat_map(|service| &service.mounts);
+    let names =
+        mounts.filter_map(|it| if let MountSource::Secret(name) = &it.source { Some(name.clone()) } else { None });
+    Vec::from_iter(names.collect::<BTreeSet<_>>())
+}
+
+/// What each replica reserves for a release's files. It is rounded, so that small changes need no more room.
+const fn room_for(size_bytes: u64) -> u64 {
+    size_bytes.next_multiple_of(16 << 20)
 }
 
 fn pack_site(found: &Found, owner: Owner, say: Say) -> Result<Local, Failure> {
@@ -234,10 +312,13 @@ fn has_any(folder: &Path, is_wanted: impl Fn(&Path) -> bool) -> bool {
 
 /// As opposed to another tool's settings, such as `fly.toml` or `netlify.toml`.
 fn is_manifest(file: &Path) -> bool {
-    let has_workload = |text: String| {
+    file.ends_with("bocage.toml") || (has_extension(file, &["toml"]) && has_workload(file))
+}
+
+fn has_workload(file: &Path) -> bool {
+    let names_one = |text: String| {
         let starts = |word: &str| text.lines().any(|line| line.trim_start_matches([' ', '\t', '[']).starts_with(word));
         starts("app") && ["component", "container", "site"].into_iter().any(starts)
     };
-    file.ends_with("bocage.toml")
-        || (has_extension(file, &["toml"]) && fs::read(file).and_then(|it| text::decode(&it)).is_ok_and(has_workload))
+    fs::read(file).and_then(|it| text::decode(&it)).is_ok_and(names_one)
 }

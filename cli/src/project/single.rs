@@ -16,7 +16,7 @@ use crate::{
     say,
 };
 
-const SERVICE: &str = "app";
+pub(super) const SERVICE: &str = "app";
 /// Of databases, caches and queues. An `EXPOSE` alone never publishes them.
 const PRIVATE_PORTS: [u16; 12] = [1433, 2379, 3306, 5432, 5672, 5984, 6379, 8086, 8123, 9200, 11211, 27017];
 
@@ -98,15 +98,40 @@ pub(super) fn finish(app: &mut App, container: &Container) -> Result<(), Failure
         let (interval_ms, timeout_ms, start_period_ms) = (millis(*interval), millis(*timeout), millis(*grace_period));
         service.healthcheck = Some(Healthcheck { probe, interval_ms, timeout_ms, start_period_ms, retries: 3 });
     }
+    warn_of_bare_volumes(service);
+    Ok(())
+}
+
+/// The same for a new image in a running app. A port that came from the previous image follows the new one.
+pub(super) fn finish_kept(app: &mut App, port: Option<u16>, exposed_before: &[u16]) {
+    let service = &mut app.services[0];
+    let before = app.ingress.as_ref().map(|it| it.port);
+    let followed = match (exposed_before, &service.image.config.exposed_ports[..]) {
+        (&[old], &[new]) if before == Some(old) && !PRIVATE_PORTS.contains(&new) => Some(new),
+        _ => None,
+    };
+    if let Some(port) = port.or(followed) {
+        app.ingress.get_or_insert(Ingress { service: service.name.clone(), port, http2: false }).port = port;
+        if let Some(Healthcheck { probe: Probe::Http { port: checked, .. }, .. }) = &mut service.healthcheck {
+            *checked = port;
+        }
+    }
+    warn_of_bare_volumes(service);
+}
+
+fn warn_of_bare_volumes(service: &Service) {
     for path in &service.image.config.volumes {
-        if !container.volumes.values().any(|target| Path::new(path).starts_with(target)) {
+        if !service
+            .mounts
+            .iter()
+            .any(|it| matches!(it.source, MountSource::Volume(_)) && Path::new(path).starts_with(&it.target))
+        {
             say::warning(format!(
                 "the image declares VOLUME {path}, but no volume is mounted there, so its data is lost at each deploy \
                  or failover: add [volumes.data] with path = {path:?}"
             ));
         }
     }
-    Ok(())
 }
 
 /// Text is split into words, or given to the image's shell if it needs one.

@@ -4,17 +4,14 @@
 //!   read → upload bytes → plan ─ found the cell → wait until an instance runs → the edge answers
 //!                       └ there is one already: sign a new release to it ┘
 //! ```
-use std::{
-    fmt::Write as _,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
-use bocage_node::control::api::{App, AppStatus, Deployed, Problem};
+use bocage_node::control::{
+    api::{App, AppStatus, Deployed, Problem},
+    rollout::FullStatus,
+};
 use bocage_protocol::{
-    cell::{
-        TenantAction,
-        state::{RULES_OF_HTTP, RULES_OF_USAGE},
-    },
+    cell::{TenantAction, rollout::Intent},
     id::CellId,
     placement::Policy,
 };
@@ -22,19 +19,24 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    authority,
+    authority, ceiling,
     connection::{self, Asked},
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
     logins,
     project::{Package, What},
+    review::{self, Review},
+    rollout::{self, Change},
     say,
-    startup::{self, Goal, Outcome},
     target::Target,
     tenant::Tenant,
     upload::Content,
-    verb::{domains::report, rollback},
+    verb::{
+        bucket::{Account, attach},
+        domains::report,
+        rollback, secrets,
+    },
 };
 
 /// An app's first response may be slow on a node that is busy compiling.
@@ -63,6 +65,12 @@ pub(crate) struct Deploy {
     /// Return as soon as the release is committed, before an instance runs
     #[arg(long)]
     no_wait: bool,
+    /// Do not ask before widening where data may go, or dropping a domain or other settings
+    #[arg(long, short)]
+    yes: bool,
+    /// Without a terminal, fail instead of warning if a manifest widens placement or drops a domain
+    #[arg(long)]
+    strict: bool,
 }
 
 /// What a deploy comes to.
@@ -78,29 +86,49 @@ pub(crate) struct Live {
 
 impl Deploy {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let (project, bucket) = self.what.read_with_bucket(self.name.as_deref())?;
+        let mut project = self.what.read(self.name.as_deref())?;
         let tenant = at.tenant_at_first_use()?;
         let control = at.control(&tenant)?;
-        let mut package = project.package(tenant.id(), at.say).await?;
-        if let Some(bucket) = bucket {
-            let account = super::bucket::Account { control: &control, tenant: &tenant };
-            Box::pin(super::bucket::attach::attach(account, &bucket, &mut package)).await?;
+        let review = Review::of(&control, &tenant, &mut project).await?;
+        if !self.yes {
+            review.confirm(&project, self.strict)?;
         }
-        let Released { deployed, previous } = release(&control, &tenant, &package).await?;
-        let cell = deployed.cell.parse().expect("release gave a cell's id");
+        let (existing, bucket, folder) = (review.existing.as_ref(), project.bucket.take(), project.folder.take());
+        let (account, mut intent) = (Account { control: &control, tenant: &tenant }, Intent::default());
+        intent.file_secrets = project.file_secrets(existing);
+        let mut package = project.package(tenant.id(), at.say).await?;
+        if let Some(bucket) = &bucket {
+            Box::pin(attach::attach(account, bucket, &mut package)).await?;
+        }
         if tenant.delegation.is_none() {
-            super::secrets::merge(&control, &tenant, cell, &deployed.app, &package.secrets).await?;
+            intent.ceiling = ceiling::for_deploy(&control, &package.manifest.policy, existing).await?;
+        } else {
+            package.secrets.clear();
+        }
+        let Released { deployed, previous } = release(&control, &tenant, &package, intent).await?;
+        let cell = deployed.cell.parse().expect("release gave a cell's id");
+        if let Some(folder) = folder {
+            review::remember_folder(cell, &folder);
+        }
+        if tenant.delegation.is_none() {
             logins::refresh(&control).await;
-        } else if !package.secrets.is_empty() {
-            say::warning("a deploy token cannot set secrets, so the app keeps its current ones");
         }
         check_old_nodes(&control, cell, &package.manifest.policy).await?;
+        let started =
+            if self.no_wait { Ok(()) } else { until_running(&control, cell, deployed.release).await.map(drop) };
+        if let Some(bucket) = bucket.filter(|_| tenant.delegation.is_none())
+            && let Err(failure) = Box::pin(attach::revoke_unused(account, &bucket.name, &deployed.app, cell)).await
+        {
+            say::warning(format!("cannot revoke unused keys of bucket {}: {}", bucket.name, failure.what));
+        }
+        if let Err(failure) = started {
+            return Err(rollback::undo(&control, &tenant, cell, deployed.release, previous, failure).await);
+        }
         let edge = edge_of(&control).await?;
         let mut live = live(&deployed, &edge);
-        if !self.no_wait {
-            if let Err(failure) = until_running(&control, cell, deployed.release).await {
-                return Err(rollback::undo(&control, &tenant, cell, deployed.release, previous, failure).await);
-            }
+        if package.manifest.policy.scale.max == 0 {
+            say::warning(format!("{0} stays stopped. Start it: bocage scale {0} --min 1 --max 1", live.app));
+        } else if !self.no_wait {
             // A public endpoint says nothing about whether its plain edge is reachable.
             if !matches!(control.target, Target::Https(_)) {
                 until_answered(&edge, &deployed.host, "/").await?;
@@ -123,20 +151,7 @@ impl Deploy {
 /// Reports the settings that the app's cell is too old for.
 async fn check_old_nodes(control: &Control, cell: CellId, policy: &Policy) -> Result<(), Failure> {
     let Ok(status) = control.app_status(cell).await else { return Ok(()) };
-    let is_tuned =
-        policy.scale.target_concurrency != Policy::default().scale.target_concurrency || policy.cooldown_ms.is_some();
-    for (name, is_set, rules) in [
-        ("[http]", policy.http.is_some(), RULES_OF_HTTP),
-        ("[events]", policy.webhook.is_some(), bocage_protocol::cell::state::RULES_OF_EVENTS),
-        ("[[cron]]", !policy.cron.is_empty(), RULES_OF_USAGE),
-        ("autoscaling", is_tuned || policy.scale.parks(), RULES_OF_USAGE),
-    ] {
-        if is_set && status.cells.iter().any(|cell| cell.rules < rules) {
-            say::warning(format!(
-                "{name} is ignored because some of the app's nodes are too old: deploy again after they upgrade"
-            ));
-        }
-    }
+    review::warn_of_old_nodes(&status, policy);
     if policy.scale.parks() && status.scaling.is_none() && status.instances.is_empty() {
         return Err(Failure::new(
             Exit::Partial,
@@ -168,17 +183,27 @@ pub(crate) struct Released {
 }
 
 /// Uploads the bytes and brings the tenant's signed release to the mesh.
-pub(crate) async fn release(control: &Control, tenant: &Tenant, package: &Package) -> Result<Released, Failure> {
+pub(crate) async fn release(
+    control: &Control,
+    tenant: &Tenant,
+    package: &Package,
+    intent: Intent,
+) -> Result<Released, Failure> {
     let say = control.say;
     let app = &package.manifest.app;
     let there = control.app(tenant.id(), app).await?;
     super::plan::check_requirements(control, &package.manifest.policy).await?;
     package.content.upload(control).await?;
     if let Some(there) = there {
-        return release_to(control, tenant, package, there).await;
+        return release_to(control, tenant, package, there, intent).await;
     }
-    match found(control, tenant, app, &package.content, TenantAction::Release(Box::new(package.release()))).await {
+    let mut first = intent.clone();
+    first.awaits_secrets = !package.secrets.is_empty();
+    match found(control, tenant, app, &package.content, TenantAction::Release(Box::new(package.release())), first).await
+    {
         Ok(deployed) => {
+            let cell = deployed.cell.parse().expect("a node names cells by their ids");
+            secrets::merge(control, tenant, cell, app, &package.secrets).await?;
             tell_voters(control, &deployed).await;
             say.step(format!("created cell {}", say::short(&deployed.cell)));
             Ok(Released { deployed, previous: None })
@@ -187,36 +212,40 @@ pub(crate) async fn release(control: &Control, tenant: &Tenant, package: &Packag
             say.step(format!("{app} already exists; waiting for this node to discover it"));
             let there = heard_of(control, tenant, app).await?;
             let there = there.ok_or_else(|| taken.next("retry shortly, or choose another node with --node"))?;
-            release_to(control, tenant, package, there).await
+            release_to(control, tenant, package, there, intent).await
         }
         Err(failure) => Err(failure),
     }
 }
 
 /// The next release of an app that exists.
-async fn release_to(control: &Control, tenant: &Tenant, package: &Package, there: App) -> Result<Released, Failure> {
+async fn release_to(
+    control: &Control,
+    tenant: &Tenant,
+    package: &Package,
+    there: App,
+    mut intent: Intent,
+) -> Result<Released, Failure> {
     let say = control.say;
     let cell: CellId = there.cell.parse().expect("a node names cells by their ids");
-    let status = control.app_status(cell).await.ok();
-    if let Some(status) = &status {
-        authority::claim(control, tenant, cell, status).await;
+    let FullStatus { status, rollout, .. } = control.full_status(cell).await?;
+    authority::claim(control, tenant, cell, &status).await;
+    if let Some(rollout) = &rollout {
+        intent.secrets =
+            secrets::stage(control, tenant, cell, &there.app, &package.secrets, !rollout.can_revert).await?;
     }
-    for name in status.iter().flat_map(|status| &status.volumes) {
-        if package.manifest.policy.volumes.iter().all(|volume| volume.name != *name) {
-            let app = &there.app;
-            say::warning(format!(
-                "volume {name} is no longer mounted. Its data is kept until: bocage volumes rm {app} {name}"
-            ));
-        }
-    }
-    let previous = status.as_ref().and_then(rollback::newest_served);
-    let before = status.map(|status| (status.scale_min, status.scale_max));
+    let (previous, (was_min, was_max)) = (rollback::newest_served(&status), (status.scale_min, status.scale_max));
     let action = TenantAction::Release(Box::new(package.release()));
-    let command = tenant.command(Some(cell), action);
+    // Without an intent the nodes wait for the secrets to follow.
+    let command =
+        if rollout.is_some() { tenant.change(Some(cell), action, intent) } else { tenant.command(Some(cell), action) };
     let applied = package.content.while_copying(control, async || control.submit(cell, &command).await).await?;
     say.step(format!("release {} is committed", applied.number));
+    if rollout.is_none() {
+        secrets::merge(control, tenant, cell, &there.app, &package.secrets).await?;
+    }
     let (min, max) = (package.manifest.policy.scale.min, package.manifest.policy.scale.max);
-    if let Some((was_min, was_max)) = before.filter(|before| *before != (min, max)) {
+    if (was_min, was_max) != (min, max) {
         say.step(format!("the manifest sets {min} to {max} instances (previously {was_min} to {was_max})"));
     }
     super::status::tell_of_a_move(control, cell).await;
@@ -227,7 +256,10 @@ async fn release_to(control: &Control, tenant: &Tenant, package: &Package, there
 /// Says where the votes went, and why. The app stands whether or not a node can say so now.
 pub(super) async fn tell_voters(control: &Control, deployed: &Deployed) {
     let cell = deployed.cell.parse().expect("a node names cells by their ids");
-    let Ok(status) = control.app_status(cell).await else { return };
+    let Ok(FullStatus { status, price_ceiling, .. }) = control.full_status(cell).await else { return };
+    if let Some(most) = price_ceiling {
+        control.say.step(ceiling::describe(&most));
+    }
     let replicas = status.cells.iter().flat_map(|cell| &cell.replicas);
     for voter in replicas.filter(|replica| replica.role == "voter") {
         control.say.step(format!(
@@ -248,8 +280,9 @@ pub(crate) async fn found(
     app: &str,
     content: &Content,
     action: TenantAction,
+    intent: Intent,
 ) -> Result<Deployed, Failure> {
-    let deployed = create(control, tenant, app, content, action).await?;
+    let deployed = create(control, tenant, app, content, action, intent).await?;
     if let Ok(cell) = deployed.cell.parse()
         && let Ok(status) = control.app_status(cell).await
     {
@@ -264,11 +297,12 @@ async fn create(
     app: &str,
     content: &Content,
     action: TenantAction,
+    intent: Intent,
 ) -> Result<Deployed, Failure> {
     if let TenantAction::Release(release) = &action {
         super::plan::check_requirements(control, &release.policy).await?;
     }
-    let command = tenant.command(None, action);
+    let command = tenant.change(None, action, intent);
     let unknown = match content.while_copying(control, async || control.found(&tenant.key, command.clone()).await).await
     {
         Err(failure) if failure.exit == Exit::Indefinite => failure,
@@ -294,25 +328,7 @@ async fn heard_of(control: &Control, tenant: &Tenant, app: &str) -> Result<Optio
 
 /// Waits until an instance runs this release; says what became of those that do not.
 pub(crate) async fn until_running(control: &Control, cell: CellId, release: u64) -> Result<AppStatus, Failure> {
-    until_serving(control, cell, release, Goal::Release(release)).await
-}
-
-/// Waits for `goal`, and reports a miss as a failure of `release`.
-pub(super) async fn until_serving(
-    control: &Control,
-    cell: CellId,
-    release: u64,
-    goal: Goal,
-) -> Result<AppStatus, Failure> {
-    let Outcome { status, failure } = startup::wait(control, cell, goal).await?;
-    let Some(why) = failure else { return Ok(status) };
-    let (why, log) = why.split_at(why.find('\n').unwrap_or(why.len()));
-    let mut what = format!("release {release} is committed, but no instance of {} runs it: {why}", status.app);
-    if let Some(before) = status.instances.iter().filter(|it| it.serves()).find_map(|it| it.release) {
-        let _ = write!(what, "; release {before} is still serving");
-    }
-    Err(Failure::new(Exit::Partial, "not-running", what + &say::printable(log))
-        .next(format!("check `bocage status {0}` and `bocage logs {0}`", status.app)))
+    rollout::until_live(control, cell, Change::Release(release)).await
 }
 
 /// Waits until an edge answers for a host with anything but a refusal of its own.

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use bocage_blob::Owner;
 use bocage_node::{control::api::AppStatus, sealing};
 use bocage_protocol::{
-    cell::{Release, TenantAction, Workload, Write, state::BATCH_WRITES_MAX},
+    cell::{Release, TenantAction, Workload, Write, rollout::Intent, state::BATCH_WRITES_MAX},
     id::{CellId, OpId, SessionId, TenantId},
     placement::Scale,
 };
@@ -130,7 +130,10 @@ impl Importing<'_> {
         let mut release = Release { workload: content.workload(), ..self.release.clone() };
         (release.policy.scale.min, release.policy.scale.max) = (0, 0);
         let action = TenantAction::Release(Box::new(release));
-        let deployed = deploy::found(control, self.tenant, app, &content, action).await?;
+        let mut intent = Intent::default();
+        (intent.imports, intent.file_secrets) = (true, self.bundle.capture.file_secrets());
+        intent.ceiling = crate::ceiling::quote(control, &self.release.policy).await?;
+        let deployed = deploy::found(control, self.tenant, app, &content, action, intent).await?;
         control.say.step(format!("created cell {} with no instances", say::short(&deployed.cell)));
         Ok(deployed.cell.parse().expect("a node names cells by their ids"))
     }
@@ -236,7 +239,7 @@ impl Importing<'_> {
                 .next("restore the key that they were encrypted to: bocage keys restore")
         })?;
         let there = secrets::sealed(self.control, cell).await?;
-        secrets::seal(self.control, self.tenant, cell, &there, &values).await?;
+        secrets::seal(self.control, self.tenant, cell, &there, &values, Intent::default()).await?;
         Ok(())
     }
 

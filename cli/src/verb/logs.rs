@@ -46,6 +46,17 @@ struct Instance {
     number: u64,
 }
 
+#[derive(Deserialize)]
+struct Notice {
+    unanswered: Node,
+}
+
+#[derive(Deserialize)]
+struct Node {
+    operator: String,
+    site: String,
+}
+
 impl Logs {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let tenant = at.tenant()?;
@@ -53,7 +64,8 @@ impl Logs {
         let cell = control.cell_of(tenant.id(), &self.app).await?;
         let follow = self.follow;
         let since = self.since.map(|since| format!("&since={}", since.0)).unwrap_or_default();
-        let mut body = control.stream(&format!("/v1/cells/{cell}/logs?follow={follow}{since}")).await?.into_body();
+        let mut body =
+            control.stream(&format!("/v1/cells/{cell}/logs?follow={follow}&notices=true{since}")).await?.into_body();
         let (mut text, mut sorted) = (BytesMut::new(), Sorted::default());
         while let Some(frame) = body.frame().await {
             let frame = frame.map_err(|error| {
@@ -67,7 +79,11 @@ impl Logs {
             while let Some(end) = text.iter().position(|byte| *byte == b'\n') {
                 // Older nodes ignore `since`.
                 let (time, line) = render(&text[..end], at.say.is_json());
-                if time >= self.since.unwrap_or_default().0 {
+                if let Ok(Notice { unanswered: Node { operator, site } }) = serde_json::from_slice(&text[..end]) {
+                    say::warning(say::printable(&format!(
+                        "the node of {operator} in {site} did not answer, so lines may be missing"
+                    )));
+                } else if time >= self.since.unwrap_or_default().0 {
                     sorted.bytes += line.len();
                     sorted.lines.push((time, line));
                 }

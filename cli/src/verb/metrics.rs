@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use bocage_node::{
+    control::events::AppHealth,
     settings::wall,
     traffic::{HISTORY_MAX, TrafficSample, interval_ms},
 };
@@ -33,6 +34,7 @@ pub(crate) struct Metrics {
 
 #[derive(Serialize)]
 struct Report {
+    health: AppHealth,
     interval_ms: u64,
     total: Point,
     /// Oldest first. The last interval is still open.
@@ -75,7 +77,11 @@ impl Metrics {
             let path = format!("{}/traffic?seconds={}", hosts::prefix(cell, node), window.as_secs());
             control.probe::<Vec<TrafficSample>>(&path).await.ok_or_else(|| operator.clone())
         });
-        let report = Report::sum(asked.buffered(PARALLEL_MAX).collect().await, wall().0, window);
+        let mut report = Report::sum(asked.buffered(PARALLEL_MAX).collect().await, wall().0, window);
+        report.health = status.health.clone();
+        if !at.say.is_json() {
+            at.say.step(super::status::verdict(&status));
+        }
         for operator in &report.missing {
             say::warning(format!("a node of {} did not answer, so its requests are missing", say::printable(operator)));
         }
@@ -99,6 +105,7 @@ impl Report {
         }
         Self {
             interval_ms,
+            health: AppHealth::default(),
             total: Point::of(first * interval_ms, &total),
             points: sums.iter().map(|(time_ms, sum)| Point::of(*time_ms, sum)).collect(),
             missing: answers.into_iter().filter_map(Result::err).collect(),

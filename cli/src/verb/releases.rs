@@ -1,12 +1,40 @@
-//! `bocage releases APP`: the releases that the cell retains.
-use clap::Args;
+//! `bocage releases APP`: the releases that the cell retains, who deployed each, and what it changed.
 
-use crate::{failure::Failure, invocation::Invocation, say};
+use bocage_node::control::api::Release;
+use bocage_protocol::{
+    cell::rollout::{Deployment, Provenance},
+    id::NodeId,
+};
+use clap::Args;
+use serde::Serialize;
+
+use crate::{
+    control,
+    difference::{self, Difference},
+    failure::Failure,
+    invocation::Invocation,
+    say,
+};
+
+/// Changed settings that the table names for one release.
+const NAMED_MAX: usize = 5;
 
 #[derive(Debug, Args)]
 pub(crate) struct Releases {
     /// App name
     app: String,
+}
+
+#[derive(Serialize)]
+struct Row {
+    #[serde(flatten)]
+    release: Release,
+    /// `tenant key ID`, `token NAME` or `automatic`. Null if the cell did not record it.
+    by: Option<String>,
+    /// Null if the release before it is not retained.
+    changes: Option<Vec<Difference>>,
+    /// The cell undid it, because it did not start.
+    reverted: bool,
 }
 
 impl Releases {
@@ -15,25 +43,61 @@ impl Releases {
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
         let releases = control.app_status(cell).await?.releases;
-        at.say.result(&releases, |releases| {
-            say::table(
-                ["RELEASE", "DEPLOYED", "CONTENT", ""],
-                releases.iter().rev().map(|release| {
-                    let mut notes = Vec::new();
-                    if release.current {
-                        notes.push("current".to_owned());
-                    }
-                    notes.extend(release.rolled_back_to.map(|to| format!("rollback to {to}")));
-                    notes.extend(release.elsewhere.then(|| "different jurisdictions or requirements".to_owned()));
-                    [
-                        release.number.to_string(),
-                        say::time(release.deployed_ms),
-                        say::short(&release.content),
-                        notes.join(", "),
-                    ]
-                }),
-            )
+        // Older nodes lack the details.
+        let details = control.octets(&format!("/v1/cells/{cell}/releases")).await;
+        let details: Vec<Deployment> = details.and_then(|it| control::decode(&it)).unwrap_or_default();
+        let rows: Vec<_> = releases.into_iter().map(|release| Row::of(release, &details)).collect();
+        at.say.result(&rows, |rows| {
+            say::table(["RELEASE", "DEPLOYED", "CONTENT", "BY", "CHANGED", ""], rows.iter().rev().map(Row::cells))
         });
         Ok(())
+    }
+}
+
+impl Row {
+    fn of(release: Release, details: &[Deployment]) -> Self {
+        let [before, this] = [1, 0].map(|back| details.iter().find(|it| it.number + back == release.number));
+        let provenance = this.and_then(|it| it.provenance.as_ref());
+        let secrets = provenance.filter(|it| it.changed_secrets).map(|_| Difference::hidden("secrets".into(), false));
+        let changes = before.zip(this).map(|(old, new)| difference::of_releases(&old.release, &new.release));
+        Self {
+            release,
+            by: provenance.map(author),
+            changes: changes.map(|it| it.into_iter().chain(secrets).collect()),
+            reverted: provenance.is_some_and(|it| it.was_reverted),
+        }
+    }
+
+    fn cells(&self) -> [String; 6] {
+        let release = &self.release;
+        let notes = [
+            release.current.then(|| "current".to_owned()),
+            self.reverted.then(|| "did not start".to_owned()),
+            release.rolled_back_to.map(|to| format!("rollback to {to}")),
+            release.elsewhere.then(|| "different jurisdictions or requirements".to_owned()),
+        ];
+        let names: Vec<_> = self.changes.iter().flatten().map(|it| &it.setting[..]).collect();
+        let changed = match names.len() {
+            0 if self.changes.is_some() => "nothing".into(),
+            0 => "-".into(),
+            1..=NAMED_MAX => names.join(", "),
+            count => format!("{} and {} more", names[..NAMED_MAX].join(", "), count - NAMED_MAX),
+        };
+        [
+            release.number.to_string(),
+            say::time(release.deployed_ms),
+            say::short(&release.content),
+            say::printable(self.by.as_deref().unwrap_or("-")),
+            say::printable(&changed),
+            notes.into_iter().flatten().collect::<Vec<_>>().join(", "),
+        ]
+    }
+}
+
+fn author(provenance: &Provenance) -> String {
+    match (&provenance.token, provenance.signer) {
+        (Some(name), _) => format!("token {name}"),
+        (None, Some(key)) => format!("tenant key {}", NodeId(key.0).short()),
+        (None, None) => "automatic".into(),
     }
 }

@@ -2,13 +2,14 @@
 //!
 //! Nodes restart an instance whenever the generation of its secrets changes, so this commits the same secrets again.
 //! A rollback to the current release would also restart it, but would reset the scale and evict a retained release.
+use bocage_protocol::cell::rollout::Intent;
 use clap::Args;
 
-use super::{deploy, secrets};
+use super::secrets::{self, Updated};
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
-    startup::Goal,
+    rollout::{self, Change},
 };
 
 #[derive(Debug, Args)]
@@ -38,12 +39,13 @@ impl Restart {
             )
             .next(format!("start it: bocage scale {app} --min 1 --max {}", status.scale_max.max(1))));
         }
-        let (applied, _) =
-            secrets::update(&control, &tenant, cell, |before| secrets::decrypt(&tenant, app, before)).await?;
+        let mut intent = Intent::default();
+        intent.restarts = true;
+        let Updated { applied, generation, .. } =
+            secrets::update(&control, &tenant, cell, intent, |before| secrets::decrypt(&tenant, app, before)).await?;
         let release = status.releases.iter().find(|it| it.current).map_or(0, |it| it.number);
         if !self.no_wait {
-            deploy::until_serving(&control, cell, release, Goal::Restart(release)).await?;
-            crate::startup::until_restarted(&control, cell).await?;
+            rollout::until_live(&control, cell, Change::Restart(generation)).await?;
         }
         at.say.done(
             &applied,

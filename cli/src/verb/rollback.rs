@@ -1,6 +1,9 @@
 //! `bocage rollback APP`: an earlier release becomes current again, under a new number.
 use bocage_node::control::api::{AppStatus, Release};
-use bocage_protocol::{cell::TenantAction, id::CellId};
+use bocage_protocol::{
+    cell::{TenantAction, rollout::Intent, state::RULES_OF_ROLLOUTS},
+    id::CellId,
+};
 use clap::Args;
 
 use crate::{
@@ -53,7 +56,8 @@ impl Rollback {
                 self.app
             )));
         }
-        let applied = control.submit(cell, &tenant.command(Some(cell), TenantAction::Rollback { to })).await?;
+        let applied =
+            control.submit(cell, &tenant.change(Some(cell), TenantAction::Rollback { to }, Intent::default())).await?;
         super::status::tell_of_a_move(&control, cell).await;
         if !self.no_wait {
             super::deploy::until_running(&control, cell, applied.number).await?;
@@ -75,7 +79,7 @@ pub(super) fn newest_served(status: &AppStatus) -> Option<u64> {
     status.instances.iter().filter_map(|it| it.release).max()
 }
 
-/// Undoes a release whose containers do not start. Otherwise the next failover would start it and take the app down.
+/// Undoes a release whose containers do not start, in a cell whose rules are too old to do that itself.
 ///
 /// `previous` served before the deploy. It is the target if no host could keep or restart an earlier release.
 pub(super) async fn undo(
@@ -87,6 +91,9 @@ pub(super) async fn undo(
     failure: Failure,
 ) -> Failure {
     let Ok(status) = control.app_status(cell).await else { return failure };
+    if status.cells.iter().any(|it| it.rules >= RULES_OF_ROLLOUTS) {
+        return failure;
+    }
     let is_current = status.releases.iter().any(|it| it.current && it.number == release);
     let serving = newest_served(&status).or(previous);
     let Some(to) =

@@ -1,5 +1,5 @@
 //! `bocage scale APP`: how many instances run, from now on and without a new release.
-use bocage_node::control::api::Instance;
+use bocage_node::control::{api::Instance, rollout::FullStatus};
 use bocage_protocol::{cell::TenantAction, id::CellId};
 use clap::Args;
 
@@ -8,6 +8,7 @@ use crate::{
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
+    say,
     startup::{self, Goal, Outcome},
 };
 
@@ -38,7 +39,7 @@ impl Scale {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
-        let now = control.app_status(cell).await?;
+        let FullStatus { status: now, rollout, .. } = control.full_status(cell).await?;
         let min = self.bounds.min.unwrap_or(now.scale_min);
         let max =
             self.bounds.max.unwrap_or(if now.kind == "container" { now.scale_max.max(min) } else { now.scale_max });
@@ -55,6 +56,16 @@ impl Scale {
         if !self.detach && parks && now.scaling.is_some() && !now.instances.iter().any(Instance::serves) {
             let release = now.releases.iter().find(|it| it.current).map_or(0, |it| it.number);
             super::deploy::until_running(&control, cell, release).await?;
+        }
+        // A change that was made while the app was stopped is only tried now.
+        if let Some(pending) = rollout.filter(|it| it.can_revert)
+            && let Ok(FullStatus { rollout: Some(after), .. }) = control.full_status(cell).await
+            && let Some(revert) = after.reverts.iter().find(|it| it.failed == pending.target)
+        {
+            say::warning(format!(
+                "the last deploy or change of secrets did not start, and was undone: {}",
+                say::printable(&revert.error)
+            ));
         }
         at.say.done(&applied, format!("Scaled {}: {min} to {max} instances.", self.app));
         if parks {

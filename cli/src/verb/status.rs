@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 use bocage_node::control::{
     api::{AppStatus, Cell},
     domains::{Domain, Domains},
+    rollout::{FullStatus, Rollout},
 };
 use bocage_protocol::id::CellId;
 use clap::Args;
@@ -25,7 +26,8 @@ impl Status {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
-        let status = current(&control, cell, self.allow_stale).await?;
+        let full = current(&control, cell, self.allow_stale).await?;
+        let status = &full.status;
         super::billing::view::warn(&status.app, &status.billing);
         let running = status.instances.iter().filter(|it| status.kind == "container" && it.state == "running");
         let asked = running.take(SHOWN_INSTANCES_MAX).map(async |it| {
@@ -35,7 +37,7 @@ impl Status {
         });
         let services = futures::future::join_all(asked).await.into_iter().flatten().collect();
         let Domains { domains, .. } = control.probe(&report::path(cell)).await.unwrap_or_default();
-        at.say.result(&Report { status, services, domains }, |report| shown(&report.status) + &details(report));
+        at.say.result(&Report { full, services, domains }, |report| shown(&report.full.status) + &details(report));
         Ok(())
     }
 }
@@ -44,39 +46,43 @@ impl Status {
 const SLOW: Duration = Duration::from_secs(2);
 
 /// Without a quorum this fails, after it has shown what one voter knows.
-async fn current(control: &Control, cell: CellId, allow_stale: bool) -> Result<AppStatus, Failure> {
+async fn current(control: &Control, cell: CellId, allow_stale: bool) -> Result<FullStatus, Failure> {
     let path = format!("/v1/cells/{cell}/last-status");
     let warn = async {
         let last = loop {
             tokio::time::sleep(SLOW).await;
-            if let Some(last) = control.probe::<AppStatus>(&path).await.filter(|it| it.health.state == "down") {
+            if let Some(last) = control.probe(&path).await.filter(lacks_quorum) {
                 break last;
             }
         };
         if allow_stale {
             return Ok(last);
         }
-        control.say.step(format!("{} Waiting for a quorum.", verdict(&last)));
+        control.say.step(format!("{} Waiting for a quorum.", verdict(&last.status)));
         std::future::pending().await
     };
     let result = tokio::select! {
-        result = control.app_status(cell) => result,
+        result = control.full_status(cell) => result,
         stale = warn => stale,
     };
     let failure = match result {
         Err(failure) if failure.is_passing() => failure,
         result => return result,
     };
-    let Some(last) = control.probe::<AppStatus>(&path).await.filter(|it| it.health.state == "down") else {
+    let Some(last) = control.probe(&path).await.filter(lacks_quorum) else {
         return Err(failure);
     };
-    control.say.step(format!("\nAs one voter last saw it:\n{}", shown(&last)));
-    let what = format!("{} ({})", verdict(&last), failure.what);
+    control.say.step(format!("\nAs one voter last saw it:\n{}", shown(&last.status)));
+    let what = format!("{} ({})", verdict(&last.status), failure.what);
     Err(Failure { what, ..failure }
-        .next(format!("wait for its nodes to return, or see what is left: bocage recover {} --look", last.app)))
+        .next(format!("wait for its nodes to return, or see what is left: bocage recover {} --look", last.status.app)))
 }
 
-fn verdict(AppStatus { app, health, .. }: &AppStatus) -> String {
+fn lacks_quorum(FullStatus { status, .. }: &FullStatus) -> bool {
+    status.health.state == "down" && status.cells.iter().all(|cell| cell.leader.is_none())
+}
+
+pub(crate) fn verdict(AppStatus { app, health, .. }: &AppStatus) -> String {
     let state = say::printable(&health.state);
     let state = match &state[..] {
         "healthy" | "idle" => say::green(&state),
@@ -103,7 +109,7 @@ const SHOWN_INSTANCES_MAX: usize = 16;
 #[derive(serde::Serialize)]
 struct Report {
     #[serde(flatten)]
-    status: AppStatus,
+    full: FullStatus,
     services: Vec<Service>,
     domains: Vec<Domain>,
 }
@@ -115,8 +121,8 @@ struct Service {
     status: bocage_container::ServiceStatus,
 }
 
-fn details(Report { status, services, domains }: &Report) -> String {
-    let mut text = String::new();
+fn details(Report { full, services, domains }: &Report) -> String {
+    let (status, mut text) = (&full.status, String::new());
     if !services.is_empty() {
         let rows = services.iter().map(|Service { instance, status: it }| {
             [
@@ -145,6 +151,16 @@ fn details(Report { status, services, domains }: &Report) -> String {
     }
     for eviction in &status.evictions {
         let _ = writeln!(text, "\nevicted by {}", say::printable(eviction));
+    }
+    if let Some(most) = &full.price_ceiling {
+        let _ = writeln!(text, "\n{}", crate::ceiling::describe(most));
+    }
+    if let Some(revert) = full.rollout.as_ref().and_then(Rollout::cause) {
+        let undone =
+            format!("the last change did not start, so the app returned to release {}", revert.restored.release);
+        let _ = writeln!(text, "\n{}: {}", say::red(&undone), say::printable(&revert.error));
+    } else if full.rollout.as_ref().is_some_and(|it| it.can_revert) {
+        text.push_str("\nA change is being rolled out, and is undone if it does not start.\n");
     }
     if let Some(failure) = &status.last_failure {
         let _ = writeln!(text, "\n{}: {}", say::red("the last start failed"), say::printable(failure));
@@ -223,7 +239,7 @@ fn load(status: &AppStatus) -> Option<String> {
             "max" => "raise scale.max",
             "max_price" => "raise place.max_price",
             "budget" => "raise the monthly budget",
-            _ => "no other node in place.home has had room for an instance within max_price",
+            _ => "no other node in place.home has had room for an instance within max_price or the price ceiling",
         };
         let _ = writeln!(text, "{}: {fix}", say::red(&format!("growth is limited by {limit}")));
     }
@@ -255,7 +271,10 @@ pub(super) fn why_too_few(status: &AppStatus) -> &str {
     let failed = at_home("failed").and_then(|it| it.reason.as_deref());
     let starts = at_home("starting").map(|_| "more are starting");
     let lost = at_home("unreachable").map(|_| "a node is not responding");
-    failed.or(starts).or(lost).unwrap_or("each needs a separate node with free capacity, within max_price")
+    failed
+        .or(starts)
+        .or(lost)
+        .unwrap_or("each needs a separate node with free capacity, within max_price or the price ceiling")
 }
 
 /// What stands where the current release has no place for it, if anything does.

@@ -7,8 +7,10 @@ const nameField = (initial) => ({
   label: 'App name',
   initial,
   required: true,
-  hint: 'Lowercase letters, digits and hyphens. The name of an existing app replaces its release and settings.',
+  hint: 'Lowercase letters, digits and hyphens. An existing app gets a new release and keeps its settings.',
 });
+
+const allowLoss = { name: 'yes', type: 'checkbox', label: 'Allow it to drop settings or widen where data may go' };
 
 const deployed = ({ app, release }) => html`
   <p>Release ${release} is live. <a href=${appLink(app)}>Go to ${app}</a></p>`;
@@ -28,6 +30,7 @@ export const deployImage = (app) => ({
       max: 65535,
       hint: 'Optional if the image exposes one.',
     },
+    allowLoss,
   ],
   call: (options) => ({ command: 'deploy', options }),
   done: deployed,
@@ -37,11 +40,15 @@ export const uploadSite = (app) => ({
   title: 'Upload a site',
   icon: 'upload',
   text: 'Choose the directory that contains `index.html`. Its files become public.',
-  fields: [{ name: 'files', label: 'Directory', type: 'file', webkitdirectory: true, required: true }, nameField(app)],
-  call: ({ files = [], name }) => ({
+  fields: [
+    { name: 'files', label: 'Directory', type: 'file', webkitdirectory: true, required: true },
+    nameField(app),
+    allowLoss,
+  ],
+  call: ({ files = [], name, yes }) => ({
     command: 'deploy',
     args: [files[0]?.webkitRelativePath.split('/')[0] || 'DIRECTORY'],
-    options: { name },
+    options: { name, yes },
     files,
   }),
   done: deployed,

@@ -41,6 +41,8 @@ function splitStderr(stderr) {
 
 export const progressOf = (stderr) => splitStderr(stderr).progress;
 
+export const warningsOf = (stderr) => [...stderr.matchAll(/^warning: (.*)/gm)].map((match) => match[1]);
+
 function parseFailure(stderr, exit) {
   const { error } = splitStderr(stderr);
   if (!error) return failure(stderr.trim() || 'The command was interrupted.', { exit, stderr });
@@ -79,8 +81,7 @@ export async function run(call, { allowPartial, ...handlers }) {
     if (stdout && allowPartial && error.exit) return error.stderr;
     throw error;
   });
-  const warnings = [...stderr.matchAll(/^warning: (.*)/gm)].map((match) => match[1]);
-  return { data: JSON.parse(stdout || 'null'), warnings };
+  return { data: JSON.parse(stdout || 'null'), warnings: warningsOf(stderr) };
 }
 
 /** Copies a chosen directory to the server, and resolves to the upload's id. */

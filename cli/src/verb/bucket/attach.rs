@@ -2,17 +2,28 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use bocage_node::hosting::buckets::{BUCKET_HOST, keys::Scope};
-use bocage_protocol::{capacity::Capabilities, manifest::Attachment};
+use bocage_node::hosting::buckets::{
+    BUCKET_HOST,
+    keys::{Key, Scope},
+};
+use bocage_protocol::{
+    capacity::Capabilities,
+    id::CellId,
+    manifest::{Attachment, Manifest},
+};
 
 use super::Account;
 use crate::{
     failure::{Exit, Failure},
     project::Package,
+    say,
+    verb::secrets,
 };
 
-pub(crate) async fn attach(account: Account<'_>, bucket: &Attachment, package: &mut Package) -> Result<(), Failure> {
-    let (manifest, endpoint) = (&mut package.manifest, format!("http://{BUCKET_HOST}"));
+const KEY_ID: &str = "AWS_ACCESS_KEY_ID";
+
+pub(crate) fn add_variables(bucket: &Attachment, manifest: &mut Manifest) -> Result<(), Failure> {
+    let endpoint = format!("http://{BUCKET_HOST}");
     let mut env: BTreeMap<_, _> = manifest.env.iter().cloned().collect();
     if env.insert("AWS_ENDPOINT_URL_S3".into(), endpoint.clone()).is_some() {
         return Err(Failure::new(Exit::Usage, "manifest", "both [env] and [bucket] set AWS_ENDPOINT_URL_S3")
@@ -27,30 +38,63 @@ pub(crate) async fn attach(account: Account<'_>, bucket: &Attachment, package: &
     ] {
         env.entry(name.into()).or_insert_with(|| value.into());
     }
+    // It also makes a change of access show in `plan` and `releases`.
+    if bucket.read_only {
+        env.entry("BUCKET_READ_ONLY".into()).or_insert_with(|| "true".into());
+    }
     manifest.env = env.into_iter().collect();
     manifest.policy.needs = Some(manifest.policy.instance_needs() | Capabilities::BUCKET_ACCESS);
+    Ok(())
+}
+
+/// A change of `read_only` gets another key, so that the running release keeps its own until the new one has started.
+pub(crate) async fn attach(account: Account<'_>, bucket: &Attachment, package: &mut Package) -> Result<(), Failure> {
+    add_variables(bucket, &mut package.manifest)?;
     if account.tenant.delegation.is_some() {
         account.control.say.step("a deploy token cannot change bucket keys, so the app keeps its current one");
         return Ok(());
     }
-    let (storage, label) = (account.bucket(&bucket.name).await?, format!("attached to {}", manifest.app));
+    let (storage, label) = (account.bucket(&bucket.name).await?, label(&package.manifest.app));
     let existing = storage.keys().await?.keys.into_iter().find_map(|(id, key)| match key.scope {
-        Scope::Bucket { bucket: name, secret } if key.name == label && name == bucket.name => Some((id, secret)),
+        Scope::Bucket { bucket: name, secret }
+            if key.name == label && name == bucket.name && key.read_only == bucket.read_only =>
+        {
+            Some((id, secret))
+        }
         _ => None,
     });
-    let (id, secret) = if let Some((id, secret)) = existing {
-        storage
-            .change_keys(|keys| _ = keys.keys.entry(id.clone()).and_modify(|key| key.read_only = bucket.read_only))
-            .await?;
-        (id, secret)
-    } else {
-        storage.add_key(&bucket.name, &label, bucket.read_only).await?
+    let (id, secret) = match existing {
+        Some(key) => key,
+        None => storage.add_key(&bucket.name, &label, bucket.read_only).await?,
     };
     let secrets = [
-        ("AWS_ACCESS_KEY_ID", id),
+        (KEY_ID, id),
         ("AWS_SECRET_ACCESS_KEY", secret),
         ("BUCKET_PUBLIC_ENDPOINT", storage.endpoint(Duration::ZERO).await?),
     ];
     package.secrets.extend(secrets.map(|(name, value)| (name.into(), value.into())));
     Ok(())
+}
+
+/// Once a rollout has ended, revokes the key that the app no longer holds.
+pub(crate) async fn revoke_unused(account: Account<'_>, bucket: &str, app: &str, cell: CellId) -> Result<(), Failure> {
+    let storage = account.bucket(bucket).await?;
+    let is_attached = |key: &Key| {
+        key.name == label(app) && matches!(&key.scope, Scope::Bucket { bucket: name, .. } if name == bucket)
+    };
+    if storage.keys().await?.keys.values().filter(|key| is_attached(key)).count() < 2 {
+        return Ok(());
+    }
+    if account.control.full_status(cell).await?.rollout.is_some_and(|it| it.can_revert) {
+        say::warning(format!(
+            "the app's previous key stays valid until the next deploy: see bocage bucket keys list {bucket}"
+        ));
+        return Ok(());
+    }
+    let held = secrets::current(account.control, account.tenant, cell, app).await?.remove(KEY_ID).unwrap_or_default();
+    storage.change_keys(|keys| keys.keys.retain(|id, key| !is_attached(key) || id.as_bytes() == held)).await
+}
+
+fn label(app: &str) -> String {
+    format!("attached to {app}")
 }

@@ -6,7 +6,7 @@ use bocage_blob::{Builder, Owner};
 use bocage_node::hosting::buckets::{INDEX_DISK_BYTES, POOL, SIZE_VARIABLE};
 use bocage_protocol::{
     capacity::Capabilities,
-    cell::{Release, TenantAction},
+    cell::{Release, TenantAction, rollout::Intent},
     placement::{HttpPolicy, Policy},
 };
 use clap::Args;
@@ -85,7 +85,7 @@ impl Settings {
             .upload(&crate::control::Control { say: crate::say::Say { quiet: true, ..control.say }, ..control.clone() })
             .await?;
         let deployed =
-            deploy::found(control, tenant, &app, &content, release).await.map_err(|failure| {
+            deploy::found(control, tenant, &app, &content, release, Intent::default()).await.map_err(|failure| {
                 match failure.code.as_str() {
                     "unplaceable" => {
                         failure.next("a bucket needs three operators with room: widen --home, or ask for more quota")

@@ -9,7 +9,7 @@ use bocage_node::{
         keys::{Keys, SECRET},
     },
 };
-use bocage_protocol::{codec, id::CellId};
+use bocage_protocol::{cell::rollout::Intent, codec, id::CellId};
 
 use crate::{
     changes::Changes,
@@ -135,7 +135,7 @@ impl Storage<'_> {
         };
         let before = self.keys().await?;
         if changed(before.clone()) != before {
-            secrets::update(self.account.control, self.account.tenant, self.cell, |sealed| {
+            secrets::update(self.account.control, self.account.tenant, self.cell, Intent::default(), |sealed| {
                 Ok([(SECRET.into(), codec::encode(&changed(self.decrypt(sealed)?)).to_vec())].into())
             })
             .await?;

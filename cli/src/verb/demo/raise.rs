@@ -6,7 +6,7 @@ use std::{
 };
 
 use bocage_node::control::api::Plan;
-use bocage_protocol::id::CellId;
+use bocage_protocol::{cell::rollout::Intent, id::CellId};
 use bytes::Bytes;
 
 use super::{
@@ -227,7 +227,7 @@ async fn place(
 ) -> Result<bocage_node::control::api::Deployed, Failure> {
     let began = Instant::now();
     loop {
-        match deploy::release(control, tenant, package).await {
+        match deploy::release(control, tenant, package, Intent::default()).await {
             Err(failure) if is_too_early(&failure) && began.elapsed() < PLACED_MAX => {
                 control.say.detail(failure.what);
                 tokio::time::sleep(LOOK_EVERY).await;

@@ -6,12 +6,15 @@ use std::{
     path::PathBuf,
 };
 
+use bocage_protocol::cell::rollout::Intent;
 use clap::Args;
 
+use super::Updated;
 use crate::{
     dotenv,
     failure::{Exit, Failure},
     invocation::Invocation,
+    rollout::{self, Change},
     say,
 };
 
@@ -38,14 +41,15 @@ impl Import {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
-        let (applied, holders) = super::update(&control, &tenant, cell, |before| {
-            let mut values = super::decrypt(&tenant, &self.app, before)?;
-            values.extend(imported.iter().map(|(name, value)| (name.clone(), value.clone().into_bytes())));
-            Ok(values)
-        })
-        .await?;
+        let Updated { applied, holders, generation } =
+            super::update(&control, &tenant, cell, Intent::default(), |before| {
+                let mut values = super::decrypt(&tenant, &self.app, before)?;
+                values.extend(imported.iter().map(|(name, value)| (name.clone(), value.clone().into_bytes())));
+                Ok(values)
+            })
+            .await?;
         let (secrets, nodes) = (say::counted(imported.len(), "secret"), say::counted(holders, "node"));
-        crate::startup::until_restarted(&control, cell).await?;
+        rollout::until_live(&control, cell, Change::Secrets(generation)).await?;
         at.say.done(&applied, format!("Imported {secrets}, encrypted for {nodes}."));
         Ok(())
     }

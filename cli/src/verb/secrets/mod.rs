@@ -8,7 +8,11 @@ mod list;
 use std::collections::BTreeMap;
 
 use bocage_node::{control::api::Applied, sealing};
-use bocage_protocol::{cell::Secrets as Encrypted, id::CellId};
+use bocage_protocol::{
+    cell::{Secrets as Encrypted, TenantAction, rollout::Intent},
+    codec,
+    id::{CellId, ContentHash},
+};
 use clap::Subcommand;
 
 use crate::{
@@ -46,20 +50,27 @@ impl Secrets {
     }
 }
 
-/// Atomically replaces an app's secrets with the result of `change`, which runs again after a conflict. Also returns
-/// the number of nodes that can decrypt them.
+pub(crate) struct Updated {
+    pub(super) applied: Applied,
+    /// The number of nodes that can decrypt the secrets.
+    holders: usize,
+    pub(super) generation: u64,
+}
+
+/// Atomically replaces an app's secrets with the result of `change`, which runs again after a conflict.
 pub(super) async fn update(
     control: &Control,
     tenant: &Tenant,
     cell: CellId,
+    intent: Intent,
     mut change: impl FnMut(&Encrypted) -> Result<Values, Failure>,
-) -> Result<(Applied, usize), Failure> {
+) -> Result<Updated, Failure> {
     let mut tries = TRIES_MAX;
     loop {
         let sealed = set::sealed(control, cell).await?;
         let values: Vec<_> = change(&set::before(&sealed)?)?.into_iter().collect();
         tries -= 1;
-        match set::seal(control, tenant, cell, &sealed, &values).await {
+        match set::seal(control, tenant, cell, &sealed, &values, intent.clone()).await {
             Err(failure) if failure.exit == Exit::Conflict && tries > 0 => {}
             result => return result,
         }
@@ -86,12 +97,43 @@ pub(super) async fn merge(
     if new.is_empty() {
         return Ok(());
     }
-    let current = decrypt(tenant, app, &set::before(&set::sealed(control, cell).await?)?)?;
+    let current = current(control, tenant, cell, app).await?;
     if new.iter().any(|(name, value)| current.get(name) != Some(value)) {
-        update(control, tenant, cell, |before| {
+        update(control, tenant, cell, Intent::default(), |before| {
             Ok(decrypt(tenant, app, before)?.into_iter().chain(new.clone()).collect())
         })
         .await?;
     }
     Ok(())
+}
+
+/// As [`merge`], but they take effect only with the release that names the returned hash.
+pub(super) async fn stage(
+    control: &Control,
+    tenant: &Tenant,
+    cell: CellId,
+    app: &str,
+    new: &Values,
+    is_settled: bool,
+) -> Result<Option<ContentHash>, Failure> {
+    if new.is_empty() {
+        return Ok(None);
+    }
+    let sealed = set::sealed(control, cell).await?;
+    let mut values = decrypt(tenant, app, &set::before(&sealed)?)?;
+    // During a rollout, equal values could be reverted before the release arrives.
+    if is_settled && new.iter().all(|(name, value)| values.get(name) == Some(value)) {
+        return Ok(None);
+    }
+    values.extend(new.clone());
+    let (secrets, mut intent) = (set::encrypt(tenant, &sealed, &Vec::from_iter(values))?, Intent::default());
+    let hash = ContentHash::of(&codec::encode(&secrets));
+    intent.stages = true;
+    control.submit(cell, &tenant.change(Some(cell), TenantAction::Secrets(secrets), intent)).await?;
+    control.say.detail("the secrets are staged");
+    Ok(Some(hash))
+}
+
+pub(super) async fn current(control: &Control, tenant: &Tenant, cell: CellId, app: &str) -> Result<Values, Failure> {
+    decrypt(tenant, app, &set::before(&set::sealed(control, cell).await?)?)
 }

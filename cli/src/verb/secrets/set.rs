@@ -5,12 +5,9 @@ use std::{
     io::{BufRead as _, IsTerminal as _, Read as _},
 };
 
-use bocage_node::{
-    control::api::{Applied, Sealed},
-    sealing,
-};
+use bocage_node::{control::api::Sealed, sealing};
 use bocage_protocol::{
-    cell::{Secrets, TenantAction},
+    cell::{Secrets, TenantAction, rollout::Intent},
     codec,
     id::{CellId, NodeId},
     identity::PublicKey,
@@ -18,10 +15,12 @@ use bocage_protocol::{
 use clap::Args;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
+use super::Updated;
 use crate::{
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
+    rollout::{self, Change},
     say,
     tenant::Tenant,
 };
@@ -54,23 +53,24 @@ impl Set {
             self.allow_binary(&control.app_status(cell).await?.kind, reason)?;
         }
         let mut dropped = Vec::new();
-        let (applied, holders) = super::update(&control, &tenant, cell, |before| {
-            let mut values = if self.anew {
-                dropped =
-                    before.values.iter().map(|(name, _)| name.clone()).filter(|name| *name != self.name).collect();
-                super::Values::new()
-            } else {
-                super::decrypt(&tenant, &self.app, before)?
-            };
-            values.insert(self.name.clone(), value.clone());
-            Ok(values)
-        })
-        .await?;
+        let Updated { applied, holders, generation } =
+            super::update(&control, &tenant, cell, Intent::default(), |before| {
+                let mut values = if self.anew {
+                    dropped =
+                        before.values.iter().map(|(name, _)| name.clone()).filter(|name| *name != self.name).collect();
+                    super::Values::new()
+                } else {
+                    super::decrypt(&tenant, &self.app, before)?
+                };
+                values.insert(self.name.clone(), value.clone());
+                Ok(values)
+            })
+            .await?;
         let mut done = format!("Set {}, encrypted for {}.", self.name, say::counted(holders, "node"));
         if !dropped.is_empty() {
             let _ = write!(done, " Deleted secrets: {}.", dropped.join(", "));
         }
-        crate::startup::until_restarted(&control, cell).await?;
+        rollout::until_live(&control, cell, Change::Secrets(generation)).await?;
         at.say.done(&applied, done);
         Ok(())
     }
@@ -94,15 +94,22 @@ pub(crate) async fn sealed(control: &Control, cell: CellId) -> Result<Sealed, Fa
     control.get(&format!("/v1/cells/{cell}/secrets")).await
 }
 
-/// Gives an app these secrets instead of those that it was seen to have, under a new data key, sealed to those who hold it now:
-/// so many.
+/// Gives an app these secrets instead of those that it was seen to have, under a new data key, sealed to those who hold it now.
 pub(crate) async fn seal(
     control: &Control,
     tenant: &Tenant,
     cell: CellId,
     sealed: &Sealed,
     values: &[(String, Vec<u8>)],
-) -> Result<(Applied, usize), Failure> {
+    intent: Intent,
+) -> Result<Updated, Failure> {
+    let secrets = encrypt(tenant, sealed, values)?;
+    let generation = secrets.key_generation;
+    let applied = control.submit(cell, &tenant.change(Some(cell), TenantAction::Secrets(secrets), intent)).await?;
+    Ok(Updated { applied, holders: holders(sealed).len(), generation })
+}
+
+pub(super) fn encrypt(tenant: &Tenant, sealed: &Sealed, values: &[(String, Vec<u8>)]) -> Result<Secrets, Failure> {
     let holders = holders(sealed);
     if holders.is_empty() {
         let what = "this node has no encryption key for any of the app's nodes yet";
@@ -116,8 +123,7 @@ pub(crate) async fn seal(
         return Err(Failure::new(Exit::Usage, "too-large", what)
             .next("shorten the values, or delete unused secrets: bocage secrets unset APP NAME"));
     }
-    let applied = control.submit(cell, &tenant.command(Some(cell), TenantAction::Secrets(secrets))).await?;
-    Ok((applied, holders.len()))
+    Ok(secrets)
 }
 
 pub(crate) fn before(sealed: &Sealed) -> Result<Secrets, Failure> {

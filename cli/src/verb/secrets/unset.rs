@@ -1,9 +1,12 @@
 //! `bocage secrets unset`: deletes all of the named secrets, or none.
+use bocage_protocol::cell::rollout::Intent;
 use clap::Args;
 
+use super::Updated;
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
+    rollout::{self, Change},
 };
 
 #[derive(Debug, Args)]
@@ -21,7 +24,7 @@ impl Unset {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &app).await?;
-        let (applied, _) = super::update(&control, &tenant, cell, |before| {
+        let Updated { applied, generation, .. } = super::update(&control, &tenant, cell, Intent::default(), |before| {
             let mut values = super::decrypt(&tenant, &app, before)?;
             if let Some(missing) = names.iter().find(|name| !values.contains_key(*name)) {
                 let what = format!("{app} has no secret {missing:?}; nothing was deleted");
@@ -32,7 +35,7 @@ impl Unset {
             Ok(values)
         })
         .await?;
-        crate::startup::until_restarted(&control, cell).await?;
+        rollout::until_live(&control, cell, Change::Secrets(generation)).await?;
         at.say.done(&applied, format!("Deleted {}.", names.join(", ")));
         Ok(())
     }

@@ -1,8 +1,8 @@
 import { html, useEffect, useState } from '../../vendor/libraries.min.js';
-import { lineSplitter, stream } from '../../lib/api.js';
+import { lineSplitter, stream, warningsOf } from '../../lib/api.js';
 import { clock, time } from '../../lib/format.js';
 import { useVisible } from '../../lib/hooks.js';
-import { Card, Empty, Failure, Search, badge } from '../../ui/basics.js';
+import { Card, Empty, Failure, Notice, Search, badge } from '../../ui/basics.js';
 
 const LINES_MAX = 2000;
 const REDRAW_MS = 200;
@@ -23,9 +23,10 @@ function useLines({ app, instances }, live) {
       lines = [...lines, ...split(text).map((it) => JSON.parse(it))].sort((a, b) => a.at - b.at).slice(-LINES_MAX);
       redraw ??= setTimeout(() => {
         redraw = null;
-        setState({ lines });
+        setState(({ warnings }) => ({ lines, warnings }));
       }, REDRAW_MS);
     };
+    const onStderr = (text) => setState((before) => ({ ...before, warnings: warningsOf(text) }));
     const onEnd = (error) => {
       if (stop.signal.aborted) return;
       setState((before) => ({ ...before, error }));
@@ -33,7 +34,7 @@ function useLines({ app, instances }, live) {
     };
     setState((before) => ({ lines: before.lines }));
     const call = { command: 'logs', args: [app], options: { follow: true } };
-    stream(call, { signal: stop.signal, onStdout }).then(() => onEnd(), onEnd);
+    stream(call, { signal: stop.signal, onStdout, onStderr }).then(() => onEnd(), onEnd);
     return () => {
       stop.abort();
       clearTimeout(redraw);
@@ -52,7 +53,7 @@ const line = (it) => html`
 export function Logs({ status }) {
   const [paused, setPaused] = useState(false);
   const [filter, setFilter] = useState('');
-  const { lines, error } = useLines(status, useVisible() && !paused);
+  const { lines, error, warnings } = useLines(status, useVisible() && !paused);
   const shown = lines.filter((it) => it.text.toLowerCase().includes(filter.toLowerCase()));
   const actions = html`
     ${paused ? badge('idle', 'paused') : error ? badge('warn', 'reconnecting') : badge('good', 'live')}
@@ -60,6 +61,7 @@ export function Logs({ status }) {
     <button onClick=${() => setPaused(!paused)}>${paused ? 'Resume' : 'Pause'}</button>`;
   return html`
     <${Card} title="Logs" actions=${actions}>
+      ${warnings?.map((it) => html`<${Notice} tone="warn">${it}<//>`)}
       ${error && html`<${Failure} error=${error} />`}
       ${
         lines.length

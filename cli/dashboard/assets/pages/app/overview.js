@@ -56,12 +56,15 @@ function Verdict({
     cells,
     health,
     last_failure,
+    rollout,
     evictions,
     billing: { suspension },
   },
 }) {
   const recover = `Wait for its nodes to return, or see what is left: bocage recover ${app} --look`;
   const advice = !cells[0].leader && html`<p>${prose(recover)}</p>`;
+  const isCurrent = ({ release, secrets }) => release === rollout.target.release && secrets === rollout.target.secrets;
+  const revert = rollout?.reverts.find((it) => isCurrent(it.current));
   const warnings = [
     ...distinct(evictions).map((it) => `Evicted by ${it}`),
     ...(suspension ? [`Suspended from ${time(suspension.from_ms)}: ${suspension.reason}`] : []),
@@ -69,6 +72,7 @@ function Verdict({
   return html`
     ${health?.summary && html`<${Notice} tone=${toneOf(health.state)}>${prose(health.summary)}${advice}<//>`}
     ${last_failure && html`<${Notice} tone="bad" title="The last start failed"><pre>${last_failure}</pre><//>`}
+    ${revert && html`<${Notice} tone="warn" title="The last change was undone"><pre>${revert.error}</pre><//>`}
     ${warnings.map((it) => html`<${Notice} tone="warn">${it}<//>`)}`;
 }
 

@@ -8,7 +8,7 @@ use std::{
 use bocage_links::{Link, Links};
 use bocage_node::control::api::AppStatus;
 use bocage_processes::{Mesh, ProcessesError, Seat};
-use bocage_protocol::id::CellId;
+use bocage_protocol::{cell::rollout::Intent, id::CellId};
 use bocage_simulator::{Layout, validate::QUIET};
 use bytes::Bytes;
 use tokio::runtime::Runtime;
@@ -126,7 +126,7 @@ impl Nodes {
         let control = &self.controls[0];
         let began = Instant::now();
         let deployed = loop {
-            match self.wait(deploy::release(control, &self.tenant, &package)) {
+            match self.wait(deploy::release(control, &self.tenant, &package, Intent::default())) {
                 Err(failure)
                     if (failure.code == "unplaceable" || failure.is_passing()) && began.elapsed() < PATIENCE =>
                 {

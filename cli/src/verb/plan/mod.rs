@@ -1,4 +1,6 @@
 //! `bocage plan [PATH]`: the plan that a deploy would make, with price, what it survives, and why. Changes nothing.
+mod outline;
+
 use std::fmt::Write as _;
 
 use bocage_node::control::api::Plan as Shown;
@@ -9,11 +11,14 @@ use bocage_protocol::{
 };
 use clap::Args;
 
+use self::outline::Outline;
 use super::status::survives;
 use crate::{
+    ceiling,
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
+    review::{self, Review},
     say,
 };
 
@@ -21,30 +26,57 @@ use crate::{
 pub(crate) struct Plan {
     #[command(flatten)]
     what: crate::project::What,
+    /// App name (overrides the manifest)
+    #[arg(long, value_name = "APP")]
+    name: Option<String>,
+    /// Do not pull images, and leave out the checks that need them
+    #[arg(long)]
+    no_pull: bool,
+    /// Also build the images that come from a Dockerfile
+    #[arg(long, conflicts_with = "no_pull")]
+    build: bool,
 }
 
 impl Plan {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let project = self.what.read(None)?;
-        let (app, policy) = project.outline();
+        say::recorded_warnings();
+        let mut project = self.what.read(self.name.as_deref())?;
         let tenant = at.tenant_at_first_use()?;
         let control = at.control(&tenant)?;
-        check_requirements(&control, policy).await?;
+        let existing = Review::of(&control, &tenant, &mut project).await?.existing;
+        check_requirements(&control, &project.manifest().policy).await?;
+        let (manifest, outline) = self.outline(&control, &tenant, project, existing.as_ref()).await?;
+        let (app, policy) = (&manifest.app, &manifest.policy);
         let plan = control.plan(policy).await?;
-        if control.apps(tenant.id(), Some(app)).await?.iter().any(|found| found.app == app) {
+        let ceiling = ceiling::for_deploy(&control, policy, existing.as_ref()).await?;
+        let ceiling = ceiling.map(|it| it.per_hour).or_else(|| ceiling::kept(existing.as_ref()?, policy, &plan));
+        let price_ceiling =
+            ceiling.and_then(|it| Some(Amount::monthly(it, plan.currency.as_ref()?.parse().ok()?).to_string()));
+        if let Some(existing) = &existing {
+            review::warn_of_old_nodes(&existing.full.status, policy);
+            super::billing::view::warn(app, &existing.full.status.billing);
             at.say.step(format!(
                 "{app} is already deployed and keeps its placement (see `bocage status {app}`). Plan for a new app:"
             ));
         }
-        if policy.uses_blobs() {
-            at.say.step("The price excludes the storage of images and site files, which a plan does not read.");
+        if !outline.is_complete {
+            at.say.step("The price excludes the storage of images and site files, which were not read.");
         }
         let fsync_ms = fsync_ms(&plan).filter(|_| policy.has_volumes());
-        let quote = quote(&control, policy, &plan).await;
+        let quote = quote(&control, policy, &plan, ceiling).await;
         let [month_min_micros, month_max_micros] = [0, 1].map(|bound| quote.map(|it| it[bound].micros));
-        at.say.result(&Planned { plan, fsync_ms, month_min_micros, month_max_micros }, |it| {
-            shown(it, &cost(policy, &it.plan, quote))
-        });
+        at.say.result(
+            &Planned {
+                plan,
+                fsync_ms,
+                month_min_micros,
+                month_max_micros,
+                price_ceiling,
+                outline,
+                warnings: say::recorded_warnings(),
+            },
+            |it| shown(it, &cost(policy, &it.plan, quote)),
+        );
         Ok(())
     }
 }
@@ -72,16 +104,26 @@ struct Planned {
     fsync_ms: Option<u64>,
     month_min_micros: Option<u64>,
     month_max_micros: Option<u64>,
+    price_ceiling: Option<String>,
+    #[serde(flatten)]
+    outline: Outline,
+    warnings: Vec<String>,
 }
 
 /// A month at `min` and at `max`. Each further instance counts at the highest price among the nodes that could run one.
-async fn quote(control: &Control, policy: &Policy, plan: &Shown) -> Option<[Amount; 2]> {
+async fn quote(control: &Control, policy: &Policy, plan: &Shown, ceiling: Option<u64>) -> Option<[Amount; 2]> {
     let currency = plan.currency.as_ref()?.parse().ok()?;
     let max_price = Some(bocage_protocol::resources::Money { minor: u64::MAX, currency });
     let mut widest = Policy { allow_degraded: true, max_price, ..policy.clone() };
     widest.scale.min = widest.scale.max;
     let further = control.plan(&widest).await.map(|it| it.instance_prices_micro).unwrap_or_default();
-    let each = further.iter().chain(&plan.instance_prices_micro).max().copied().unwrap_or(0);
+    let each = further
+        .iter()
+        .filter(|it| ceiling.is_none_or(|most| **it <= most))
+        .chain(&plan.instance_prices_micro)
+        .max()
+        .copied()
+        .unwrap_or(0);
     let added = u64::from(policy.scale.max).saturating_sub(plan.instance_prices_micro.len() as u64);
     let [min, max] = [0, added]
         .map(|count| Amount::monthly(plan.price_per_hour_micro.saturating_add(each.saturating_mul(count)), currency));
@@ -112,7 +154,7 @@ fn fsync_ms(plan: &Shown) -> Option<u64> {
     round_trips.get(round_trips.len() / 2).copied()
 }
 
-fn shown(Planned { plan, fsync_ms, .. }: &Planned, cost: &str) -> String {
+fn shown(Planned { plan, fsync_ms, price_ceiling, outline, .. }: &Planned, cost: &str) -> String {
     let mut text = say::table(
         ["ROLE", "OPERATOR", "JURISDICTION", "SITE", "NODE", "REASON"],
         plan.placed.iter().map(|placed| {
@@ -128,10 +170,14 @@ fn shown(Planned { plan, fsync_ms, .. }: &Planned, cost: &str) -> String {
     );
     let _ = writeln!(text, "\nsurvives {}", survives(&plan.grade));
     let _ = writeln!(text, "costs {cost}");
+    if let Some(most) = price_ceiling {
+        let _ = writeln!(text, "{}", ceiling::describe(most));
+    }
     if let Some(ms) = fsync_ms {
         let _ =
             writeln!(text, "each fsync takes about {ms} ms more than on a local disk, estimated from the countries");
     }
+    text.push_str(&outline.text());
     if !plan.rejected.is_empty() {
         text.push_str("\nrejected nodes\n");
         let rows = plan.rejected.iter().map(|rejected| [say::short(&rejected.node_id), rejected.why.clone()]);

@@ -1,0 +1,148 @@
+//! The warnings that `plan` and `deploy` share, and the confirmation of a deploy that drops something.
+
+use std::{
+    fs,
+    os::unix::ffi::OsStrExt as _,
+    path::{Path, PathBuf},
+};
+
+use bocage_node::control::api::AppStatus;
+use bocage_protocol::{
+    cell::state::{RULES_OF_EVENTS, RULES_OF_HTTP, RULES_OF_USAGE},
+    id::CellId,
+    placement::Policy,
+};
+
+use crate::{
+    confirm::{self, Answer},
+    control::Control,
+    difference,
+    existing::Existing,
+    failure::{Exit, Failure},
+    folders,
+    project::{Given, Project},
+    say,
+    tenant::Tenant,
+};
+
+/// A project beside the app that it would replace.
+pub(crate) struct Review {
+    pub(crate) existing: Option<Existing>,
+    /// Each completes "this deploy".
+    losses: Vec<String>,
+    /// The app was last deployed from another directory on this machine.
+    is_from_elsewhere: bool,
+}
+
+impl Review {
+    /// Gives a project without a manifest the app's settings, and prints the warnings that need no image.
+    pub(crate) async fn of(control: &Control, tenant: &Tenant, project: &mut Project) -> Result<Self, Failure> {
+        let (existing, app) = (Existing::find(control, tenant, project).await?, project.manifest().app.clone());
+        if let Some(former) = project.former_name.as_ref().filter(|it| **it != app && tenant.delegation.is_none())
+            && control.app(tenant.id(), former).await?.is_some()
+        {
+            say::warning(format!(
+                "this deploys the app {app}. To update your app {former} instead, add --name {former}"
+            ));
+        }
+        warn_of_secrets(tenant, project, existing.as_ref());
+        let Some(old) = &existing else { return Ok(Self { existing, losses: Vec::new(), is_from_elsewhere: false }) };
+        let mut losses = project.inherit(old, control.say)?;
+        let new = project.manifest();
+        if let Some(old) = &old.release {
+            losses.extend(difference::widenings(&old.policy, &new.policy));
+            losses.extend(
+                old.domains.iter().filter(|it| !new.domains.contains(it)).map(|it| format!("drops the domain {it}")),
+            );
+            if let Some(price) = old.policy.max_price.filter(|_| new.policy.max_price.is_none()) {
+                say::warning(format!("this deploy removes the max_price of {price}"));
+            }
+        }
+        for loss in &losses {
+            say::warning(format!("this deploy {loss}"));
+        }
+        for name in old.full.status.volumes.iter().filter(|name| new.policy.volumes.iter().all(|it| it.name != **name))
+        {
+            say::warning(format!(
+                "volume {name} is no longer mounted. Its data is kept until: bocage volumes rm {app} {name}"
+            ));
+        }
+        let is_unrelated =
+            |last: &PathBuf| project.folder.as_ref().is_some_and(|it| !it.starts_with(last) && !last.starts_with(it));
+        let elsewhere = last_folder(old.cell).filter(|last| last.exists() && is_unrelated(last));
+        if let Some(last) = &elsewhere {
+            say::warning(format!("{app} was last deployed from {}. For a separate app, add --name", last.display()));
+        }
+        Ok(Self { existing, losses, is_from_elsewhere: elsewhere.is_some() })
+    }
+
+    /// Unless `is_strict`, a script is stopped only from losing something that no manifest of its own asked to lose.
+    pub(crate) fn confirm(&self, project: &Project, is_strict: bool) -> Result<(), Failure> {
+        if self.losses.is_empty() && !self.is_from_elsewhere {
+            return Ok(());
+        }
+        let app = &project.manifest().app;
+        let what = match confirm::ask(&format!("Type the app's name, {app}, to deploy anyway: "), app)? {
+            Answer::Yes => return Ok(()),
+            Answer::Nobody if self.losses.is_empty() || (project.given == Given::Manifest && !is_strict) => {
+                return Ok(());
+            }
+            Answer::Nobody => format!("this deploy {}", self.losses.join(", and ")),
+            Answer::Other => "the deploy was not confirmed".into(),
+        };
+        Err(Failure::new(Exit::Usage, "unconfirmed", format!("{what}; nothing was changed"))
+            .next("confirm with --yes, or choose another app with --name"))
+    }
+}
+
+fn warn_of_secrets(tenant: &Tenant, project: &Project, existing: Option<&Existing>) {
+    let (app, (_, contents)) = (&project.manifest().app, project.preview());
+    let (given, mounted) = (project.secrets(), crate::project::mounted_secrets(&contents));
+    let present = existing.map_or(&[][..], |it| &it.full.status.secrets);
+    if tenant.delegation.is_some() && !given.is_empty() {
+        say::warning("a deploy token cannot set secrets, so the app keeps its current ones");
+    }
+    for name in mounted.iter().filter(|name| !given.contains_key(*name) && !present.contains(name)) {
+        say::warning(format!(
+            "the secret {name} is not set, so this release cannot start: bocage secrets set {app} {name}"
+        ));
+    }
+    if existing.is_some_and(|it| it.full.rollout.is_none()) {
+        for name in project.file_secrets(existing).iter().filter(|it| present.contains(it) && !mounted.contains(it)) {
+            say::warning(format!(
+                "no service lists the secret {name}, and the app's older nodes give it to all of them as a variable: \
+                 bocage secrets unset {app} {name}"
+            ));
+        }
+    }
+}
+
+/// Reports the settings that the app's cell is too old for.
+pub(crate) fn warn_of_old_nodes(status: &AppStatus, policy: &Policy) {
+    let is_tuned =
+        policy.scale.target_concurrency != Policy::default().scale.target_concurrency || policy.cooldown_ms.is_some();
+    for (name, is_set, rules) in [
+        ("[http]", policy.http.is_some(), RULES_OF_HTTP),
+        ("[events]", policy.webhook.is_some(), RULES_OF_EVENTS),
+        ("[[cron]]", !policy.cron.is_empty(), RULES_OF_USAGE),
+        ("autoscaling", is_tuned || policy.scale.parks(), RULES_OF_USAGE),
+    ] {
+        if is_set && status.cells.iter().any(|cell| cell.rules < rules) {
+            say::warning(format!(
+                "{name} is ignored because some of the app's nodes are too old: deploy again after they upgrade"
+            ));
+        }
+    }
+}
+
+/// Best effort: it only serves a later warning.
+pub(crate) fn remember_folder(cell: CellId, folder: &Path) {
+    if let Ok(all) = folders::projects() {
+        let _ = fs::create_dir_all(&all)
+            .and_then(|()| fs::write(all.join(cell.to_string()), folder.as_os_str().as_bytes()));
+    }
+}
+
+fn last_folder(cell: CellId) -> Option<PathBuf> {
+    fs::read_to_string(folders::projects().ok()?.join(cell.to_string())).ok().map(Into::into)
+}

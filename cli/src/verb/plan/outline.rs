@@ -1,0 +1,171 @@
+//! What a deploy would run: its public port, limits and paths, and how it differs from the running release.
+
+use std::{collections::BTreeMap, fmt::Write as _, path::Path};
+
+use bocage_node::control::rollout::Contents;
+use bocage_protocol::{cell::Release, manifest::Manifest, placement::Policy};
+use bocage_workload::{MountSource, Service};
+use serde::Serialize;
+
+use super::Plan;
+use crate::{
+    control::Control,
+    difference::{self, Difference},
+    existing::Existing,
+    failure::Failure,
+    project::Project,
+    say,
+    tenant::Tenant,
+    verb::{bucket::attach, secrets},
+};
+
+#[derive(Serialize)]
+pub(super) struct Outline {
+    /// The images or files were read.
+    pub(super) is_complete: bool,
+    /// `SERVICE:PORT`. Null for a site or component, which is always public.
+    public_port: Option<String>,
+    limits: Vec<Limit>,
+    /// What all services together may write outside volumes. Null for a site or component.
+    scratch_bytes: Option<u64>,
+    paths: Vec<Mounted>,
+    /// Null for a new app.
+    changes: Option<Vec<Difference>>,
+}
+
+#[derive(Serialize)]
+struct Limit {
+    service: Option<String>,
+    memory_bytes: u64,
+    cpu_millis: u64,
+}
+
+#[derive(Serialize)]
+struct Mounted {
+    service: String,
+    path: String,
+    /// What is written there outlasts a deploy and a failover.
+    kept: bool,
+    source: String,
+}
+
+impl Plan {
+    /// Packages the project as a deploy would. If that is impossible or not wanted, it goes by the manifest alone.
+    pub(super) async fn outline(
+        &self,
+        control: &Control,
+        tenant: &Tenant,
+        mut project: Project,
+        existing: Option<&Existing>,
+    ) -> Result<(Manifest, Outline), Failure> {
+        let (mut manifest, (warnings, mut contents)) = (project.manifest().clone(), project.preview());
+        let (bucket, given, mut workload) = (project.bucket.take(), project.secrets(), None);
+        if self.no_pull && project.images().next().is_some() {
+            say::warning("the images were not pulled, so a deploy may give further warnings");
+        } else if !self.build && project.images().any(|it| matches!(it, bocage_image::Source::Build(_))) {
+            say::warning("the images were not built, so a deploy may give further warnings: add --build to see them");
+        } else {
+            match project.package(tenant.id(), control.say).await {
+                Ok(it) => (workload, manifest, contents) = (Some(it.content.workload()), it.manifest, it.contents),
+                Err(failure) => say::warning(format!("a deploy would fail now: {}", failure.what)),
+            }
+        }
+        if workload.is_none() {
+            warnings.iter().for_each(say::warning);
+        }
+        bucket.iter().try_for_each(|bucket| attach::add_variables(bucket, &mut manifest))?;
+        let mut outline = Outline::of(&manifest.policy, &contents, workload.is_some());
+        if let Some(existing @ Existing { release: Some(old), .. }) = existing {
+            let Manifest { app, env, policy, domains, .. } = manifest.clone();
+            let (workload, policy) =
+                (workload.unwrap_or_else(|| old.workload.clone()), policy.keeping_volumes_of(&old.policy));
+            let mut changes = difference::of_releases(old, &Release { app, workload, env, policy, domains });
+            if let Some(old) = existing.contents.as_ref().filter(|_| outline.is_complete) {
+                changes.extend(difference::of_contents(old, &contents));
+            }
+            changes.extend(of_secrets(control, tenant, existing, &given).await?);
+            outline.changes = Some(changes);
+        }
+        Ok((manifest, outline))
+    }
+}
+
+async fn of_secrets(
+    control: &Control,
+    tenant: &Tenant,
+    existing: &Existing,
+    given: &BTreeMap<String, Vec<u8>>,
+) -> Result<Vec<Difference>, Failure> {
+    if given.is_empty() {
+        return Ok(Vec::new());
+    }
+    let old = secrets::current(control, tenant, existing.cell, &existing.full.status.app).await?;
+    let changed = given.iter().filter(|(name, value)| old.get(*name) != Some(value));
+    Ok(changed.map(|(name, _)| Difference::hidden(format!("secrets.{name}"), !old.contains_key(name))).collect())
+}
+
+impl Outline {
+    fn of(policy: &Policy, contents: &Contents, is_complete: bool) -> Self {
+        let (app, instance) = (contents.containers.as_ref(), policy.instance);
+        let services = || app.into_iter().flat_map(|app| &app.services);
+        let whole = Limit { service: None, memory_bytes: instance.memory_bytes, cpu_millis: instance.cpu_millis };
+        let limit = |Service { name, limits, .. }: &Service| Limit {
+            service: Some(name.clone()),
+            memory_bytes: limits.memory_bytes,
+            cpu_millis: limits.cpu_millis,
+        };
+        Self {
+            is_complete,
+            public_port: app.and_then(|it| it.ingress.as_ref()).map(|it| format!("{}:{}", it.service, it.port)),
+            limits: services().map(limit).chain(app.is_none().then_some(whole)).collect(),
+            scratch_bytes: app.map(|it| it.scratch_bytes),
+            paths: services().flat_map(|service| paths(service, policy)).collect(),
+            changes: None,
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let mut text = "\n".to_owned();
+        for Limit { service, memory_bytes, cpu_millis } in &self.limits {
+            let (of, memory) = (service.as_deref().unwrap_or("an instance"), say::in_bytes(*memory_bytes));
+            let _ = writeln!(text, "limits of {of}: {memory} of memory, {cpu_millis}m of CPU reserved");
+        }
+        if let Some(scratch) = self.scratch_bytes.map(say::in_bytes) {
+            let none = if self.is_complete { "none" } else { "none, unless an image exposes one" };
+            let _ = writeln!(text, "public port: {}\n", self.public_port.as_deref().unwrap_or(none));
+            let rows = self.paths.iter().map(|it| {
+                [&it.service[..], &it.path, if it.kept { "yes" } else { "no" }, &it.source].map(say::printable)
+            });
+            let rest = ["all", "any other path", "no", &format!("scratch space, {scratch} in all")].map(String::from);
+            text.push_str(&say::table(["SERVICE", "PATH", "KEPT", "SOURCE"], rows.chain([rest])));
+        }
+        if let Some(changes) = &self.changes {
+            let scope = if self.is_complete { "" } else { ", apart from its content and services" };
+            let _ = writeln!(text, "\n{} to the running release{scope}", say::counted(changes.len(), "change"));
+            text.extend(changes.iter().map(|change| format!("  {change}\n")));
+        }
+        text
+    }
+}
+
+fn paths(service: &Service, policy: &Policy) -> Vec<Mounted> {
+    let mounted = service.mounts.iter().map(|mount| {
+        let source = match &mount.source {
+            MountSource::Volume(name) => {
+                let size = policy.volumes.iter().find(|it| it.name == *name).map_or(0, |it| it.size_bytes);
+                format!("volume {name}, {}", say::in_bytes(size))
+            }
+            MountSource::Secret(name) => format!("secret {name}"),
+            MountSource::Files(_) => "files of the release".into(),
+            MountSource::Scratch => "scratch space".into(),
+            MountSource::Tmpfs => "memory".into(),
+        };
+        (&mount.target, matches!(mount.source, MountSource::Volume(_)), source)
+    });
+    let is_bare = |path: &&String| !service.mounts.iter().any(|it| Path::new(path).starts_with(&it.target));
+    let bare =
+        service.image.config.volumes.iter().filter(is_bare).map(|path| (path, false, "the image's VOLUME".into()));
+    let all = mounted.chain(bare);
+    all.map(|(path, kept, source)| Mounted { service: service.name.clone(), path: path.clone(), kept, source })
+        .collect()
+}
