@@ -48,11 +48,11 @@ fn an_app_whose_new_release_does_not_start_goes_on_with_the_one_before() {
     let bad = demo.deploys(&format!("{MANIFEST}{STARVED}"));
     assert_eq!(bad.code, 7, "{}", bad.err);
     assert!(bad.err.contains("ran out of memory") && bad.err.contains("release 1 is still serving"), "{}", bad.err);
-    assert_eq!(demo.serves(), [1]);
+    assert_eq!(demo.serves(), [3], "the rollback to release 1");
 
     let good = demo.deploys(MANIFEST);
     assert_eq!(good.code, 0, "{}", good.err);
-    assert_eq!(demo.serves(), [3]);
+    assert_eq!(demo.serves(), [4]);
 }
 
 #[test]

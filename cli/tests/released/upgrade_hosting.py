@@ -136,6 +136,15 @@ class HostingTrial(Trial):
         for app in ("ticker", "notes", "pages"):
             need(self.rules(app) >= self.rules("copy"), f"{app} keeps an old state machine version")
 
+    def fail_a_deploy(self, binary: str) -> None:
+        """The release to return to was deployed before the upgrade."""
+        file = self.work / "broken.toml"
+        file.write_text("container.command = 'false'\n" + (self.work / "notes.toml").read_text())
+        command = [binary, "--node", self.nodes[0]["control"], "deploy", str(file)]
+        done = subprocess.run(command, env=self.env, capture_output=True, timeout=300, check=False)
+        need(done.returncode == 7, f"{binary}: a broken deploy exits with {done.returncode}: {done.stderr!r}")
+        self.soon(lambda: need(self.json(self.new, "status", "notes")["rollout"]["phase"] == "healthy", "no revert"))
+
     def run(self) -> str:
         result = super().run()
         self.step("jobs and writes continue on the newest state machine version")
@@ -143,6 +152,9 @@ class HostingTrial(Trial):
         self.await_ticks(self.ticks())
         self.soon(self.has_newest_rules)
         self.write()
+        self.step("a broken deploy fails with either CLI, and is undone")
+        for binary in (self.new, self.old):
+            self.fail_a_deploy(binary)
         self.whole(self.new)
         return (
             f"{result}, {self.pages} site releases, {self.files} files, {self.objects} objects, "

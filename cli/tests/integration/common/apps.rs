@@ -2,7 +2,7 @@
 use std::{
     io::{Read as _, Write as _},
     net::TcpStream,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use serde_json::Value;
@@ -38,14 +38,19 @@ impl Demo {
 
     /// The body of a 200 response, or else what happened.
     pub(crate) fn request(&self, node: usize, host: &str, line: &str, seconds: u64) -> Result<String, String> {
-        let mut response = String::new();
-        TcpStream::connect(self.field(node, "edge"))
-            .and_then(|mut stream| {
-                stream.set_read_timeout(Some(Duration::from_secs(seconds)))?;
-                stream.write_all(format!("{line} HTTP/1.0\r\nHost: {host}\r\nContent-Length: 0\r\n\r\n").as_bytes())?;
-                stream.read_to_string(&mut response)
-            })
-            .map_err(|error| error.to_string())?;
+        let (mut response, sent) = (String::new(), Instant::now());
+        let read = TcpStream::connect(self.field(node, "edge")).and_then(|mut stream| {
+            stream.set_read_timeout(Some(Duration::from_secs(seconds)))?;
+            stream.write_all(format!("{line} HTTP/1.0\r\nHost: {host}\r\nContent-Length: 0\r\n\r\n").as_bytes())?;
+            stream.read_to_string(&mut response)
+        });
+        super::truth::check(
+            &self.nodes()[node],
+            host,
+            sent,
+            response.split(' ').nth(1).is_none_or(|status| status.starts_with('5')),
+        );
+        read.map_err(|error| error.to_string())?;
         let body = response.split_once("\r\n\r\n").filter(|(head, _)| head.split(' ').nth(1) == Some("200"));
         body.map(|(_, body)| body.trim_end().to_owned()).ok_or(response)
     }

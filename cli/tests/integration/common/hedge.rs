@@ -11,7 +11,7 @@ use std::{
     process::Command,
     sync::Mutex,
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use serde_json::Value;
@@ -35,6 +35,7 @@ pub(crate) struct Demo {
     pub(crate) dir: PathBuf,
     pub(crate) said: Value,
     pub(super) is_isolated: bool,
+
     _ports: Vec<UnixDatagram>,
 }
 
@@ -176,10 +177,12 @@ pub(crate) fn control(node: &Value) -> &str {
 /// What a request for a host gets through the edge of a node; `None` when it failed.
 pub(crate) fn through(node: &Value, host: &str, method: &str, path: &str) -> Option<String> {
     let url = format!("http://{}{path}", node["edge"].as_str().expect("the demo says where its edges listen"));
-    let host = format!("Host: {host}");
-    let args = ["--silent", "--max-time", "10", "--fail", "-X", method, "-H", &host, &url];
+    let (header, sent) = (format!("Host: {host}"), Instant::now());
+    let args =
+        ["--silent", "--max-time", "10", "--fail", "-X", method, "-H", &header, "-w", "%{stderr}%{http_code}", &url];
     let output = Command::new("curl").args(args).output().expect("this test needs curl: apt-get install curl");
     let said = super::said(output);
+    super::truth::check(node, host, sent, said.err.starts_with(['0', '5']));
     (said.code == 0).then_some(said.out)
 }
 

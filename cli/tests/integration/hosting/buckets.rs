@@ -207,12 +207,20 @@ fn containers_and_components_reach_their_attached_bucket() {
     within(PATIENCE, "the pod reads the object", || {
         mesh.tries(&format!("bocage exec pod -- wget -qO- '{}'", url.trim())).out == "hello"
     });
+    let has_its_key = || mesh.tries(&format!("bocage exec pod -- wget -qO- '{}'", url.trim())).out == "hello";
+    mesh.tries("printf '\nread_only = true' >>pod/bocage.toml; sed 's/^allowed.*/command = \"false\"/' pod/bocage.toml >bad.toml; bocage deploy bad.toml").failed(7, &["is still serving"]);
+    assert!(
+        has_its_key()
+            && mesh.json("bucket keys list photos").as_array().unwrap().iter().all(|it| it["read_only"] == false)
+    );
     let host = mesh.live("bocage deploy wasm");
     for (url, expected) in [(url.trim(), "hello"), ("http://s3.bocage.internal/photos/a", "your own keys")] {
         within(PATIENCE, expected, || {
             mesh.get(0, &host, &format!("/fetch?{url}")).is_ok_and(|page| page.contains(expected))
         });
     }
+    mesh.sh("bocage deploy pod");
+    assert!(!has_its_key(), "the key that could write is revoked");
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-fn await_event(mesh: &Demo, kind: &str, text: &str) {
+pub(super) fn await_event(mesh: &Demo, kind: &str, text: &str) {
     let is_it = |event: &Value| event["kind"] == kind && event["message"].as_str().unwrap().contains(text);
     until(&format!("a {kind} event says {text:?}"), || list(&mesh.json("events shop")["events"]).iter().any(is_it));
 }
