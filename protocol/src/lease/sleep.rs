@@ -31,9 +31,9 @@ impl Leases {
                 self.set_asleep(now, cell, Some(from));
                 self.outbox.push(Output::Send { to: from, cell, message: Message::Slept { line, term, index } });
                 // A certificate can be renewed between two lease renewals, and none follows while the cell sleeps.
-                if description.applied < index
-                    && description.hosting.as_ref().is_some_and(|it| !it.annotations.is_empty())
-                {
+                // The rollout's record is always present, and a host needs it only together with a new release or secrets.
+                let mut keys = description.hosting.iter().flat_map(|it| it.annotations.keys());
+                if description.applied < index && keys.any(|key| key != crate::cell::rollout::Rollout::KEY) {
                     self.look(now, cell);
                 }
             }

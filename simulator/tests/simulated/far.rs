@@ -111,3 +111,14 @@ fn voters_that_start_after_a_death_abroad_replace_the_dead() {
     );
     assert_eq!(count(&clean(&scenario, 1), "replicas_repaired"), 2);
 }
+
+/// Seeds differ in which node holds the lease and when it renews.
+#[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
+fn a_distant_cell_sleeps_wherever_its_instance_runs() {
+    for seed in 1..=12 {
+        let [near, far] =
+            [40, 600].map(|ms| clean(&three(120, 30_000, &apart(ms)), seed).measures["sent_frames_per_node_s"]);
+        assert!(far < 2.0 * near, "seed {seed}: {far} frames a second, against {near}");
+    }
+}

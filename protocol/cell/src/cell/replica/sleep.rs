@@ -28,6 +28,13 @@ pub(super) struct Sleep {
     bedtime: Option<Bedtime>,
     /// Nodes of the cell whose answers came after the last bedtime was over, with nothing agreed since.
     late: BTreeSet<NodeId>,
+    /// How often the leader has sent `Sleep` since the last entry was applied.
+    attempts: u32,
+    /// When the leader quiesced, if that took several attempts.
+    slowly_at: Option<Instant>,
+    /// The leader quiesced slowly and was woken at once, so it halves the idle period. With distant voters, the period and the
+    /// attempts can otherwise fill the time between two lease renewals, and the cell never stays quiescent.
+    hurried: bool,
 }
 
 /// The leader has told all to sleep.
@@ -66,6 +73,7 @@ impl Replica {
         self.sleep.stirred = self.now.instant;
         self.sleep.bedtime = None;
         self.sleep.late.clear();
+        self.sleep.attempts = 0;
     }
 
     /// After a tick of a leader: is it time to sleep?
@@ -97,7 +105,8 @@ impl Replica {
     }
 
     fn was_quiet_for_long(&self) -> bool {
-        self.now.instant.since(self.sleep.stirred) >= self.config.quiet
+        let quiet = if self.sleep.hurried { self.config.quiet / 2 } else { self.config.quiet };
+        self.now.instant.since(self.sleep.stirred) >= quiet
     }
 
     /// Work wakes, and there is no bedtime while it waits.
@@ -116,6 +125,7 @@ impl Replica {
             return;
         }
         let (line, term, index) = (self.line(), self.raw.raft.term, self.raw.raft.raft_log.last_index());
+        self.sleep.attempts = self.sleep.attempts.saturating_add(1);
         let told = self.relied_on();
         for node in &told {
             self.send(*node, Message::Sleep { line, term, index });
@@ -154,6 +164,7 @@ impl Replica {
     fn sleep_if_all_do(&mut self) {
         let all_do = self.sleep.bedtime.take_if(|bedtime| bedtime.awaited.is_empty()).is_some();
         if all_do && self.is_quiet() {
+            self.sleep.slowly_at = (self.sleep.attempts > 1).then_some(self.now.instant);
             self.fall_asleep();
         }
     }
@@ -172,6 +183,7 @@ impl Replica {
         }
         self.outbox.push(Output::Sleeps(false));
         self.note_slept();
+        self.sleep.hurried = self.sleep.slowly_at.take().is_some_and(|at| self.now.instant.since(at) < BREATH);
         self.sleep.stirred = self.now.instant;
         self.next_tick = self.now.instant + self.config.tick;
         if self.is_leader() {
