@@ -37,6 +37,13 @@ pub(crate) struct Review {
 impl Review {
     /// Gives a project without a manifest the app's settings, and prints the warnings that need no image.
     pub(crate) async fn of(control: &Control, tenant: &Tenant, project: &mut Project) -> Result<Self, Failure> {
+        // A token is for one app, so a pipeline that used the former name can only have meant that one.
+        if let Some(former) = project.former_name.clone()
+            && let Some(token) = tenant.delegation.as_ref().and_then(|it| it.open().ok())
+            && control.app_status(token.cell).await?.app == former
+        {
+            project.rename(former);
+        }
         let (existing, app) = (Existing::find(control, tenant, project).await?, project.manifest().app.clone());
         if let Some(former) = project.former_name.as_ref().filter(|it| **it != app && tenant.delegation.is_none())
             && control.app(tenant.id(), former).await?.is_some()

@@ -113,13 +113,13 @@ async fn reverted(control: &Control, cell: CellId, change: Change, status: &AppS
     control.say.step(format!("it did not start; returning to release {to} and its secrets"));
     let now = match tokio::time::timeout(RESTORE_MAX, is_restored(control, cell, revert)).await.ok().flatten() {
         Some(true) if status.volumes.is_empty() => "is still serving",
-        Some(true) => "is serving again",
+        Some(true) => "is still serving, after a restart",
         Some(false) => "does not start any more either",
         None => "is current again, but is not serving yet",
     };
     let (what, next) = match change {
         Change::Release(number) => (
-            format!("release {number} of {app} did not start"),
+            format!("release {number} is committed, but did not start and was undone"),
             format!("fix it and deploy again; release {} is a rollback to {to}", revert.current.release),
         ),
         Change::Secrets(_) => (

@@ -204,6 +204,25 @@ impl Project {
         manifest
     }
 
+    pub(crate) fn rename(&mut self, app: String) {
+        let (Parts::Component(Package { manifest, .. })
+        | Parts::Site(Found { manifest, .. })
+        | Parts::Containers(manifest, _)) = &mut self.parts;
+        manifest.app = app;
+    }
+
+    /// Rejects a site without a manifest that looks like source code or holds keys.
+    pub(crate) fn check_exposure(&self) -> Result<(), Failure> {
+        let Parts::Site(Found { file: None, folder, .. }) = &self.parts else { return Ok(()) };
+        let is_source =
+            folder.join("package.json").exists().then_some("it has a package.json, so it looks like source code");
+        let exposure = bocage_site::exposure(folder, &bocage_site::Options { spa: false, exclude: Vec::new() })
+            .map_err(|it| invalid_site(&it))?;
+        let Some(risk) = exposure.as_deref().or(is_source) else { return Ok(()) };
+        Err(Failure::new(Exit::Usage, "site", format!("not publishing {}: {risk}", folder.display()))
+            .next("deploy the build's output directory, or confirm this one with [site] path in a bocage.toml"))
+    }
+
     pub(crate) fn has_manifest(&self) -> bool {
         self.given != Given::Nothing
     }
@@ -271,23 +290,14 @@ fn pack_site(found: &Found, owner: Owner, say: Say) -> Result<Local, Failure> {
     let Source::Site { path } = &found.manifest.source else { unreachable!("only sites are packed") };
     let options = bocage_site::Options { spa: found.spa, exclude: found.file.iter().cloned().collect() };
     let dir = found.folder.join(path);
-    let invalid = |error: bocage_site::Error| Failure::new(Exit::Usage, "site", error.to_string());
-    if found.file.is_none() {
-        let is_source =
-            found.folder.join("package.json").exists().then_some("it has a package.json, so it looks like source code");
-        if let Some(risk) = bocage_site::exposure(&dir, &options).map_err(invalid)?.as_deref().or(is_source) {
-            return Err(Failure::new(
-                Exit::Usage,
-                "site",
-                format!("not publishing {}: {risk}", found.folder.display()),
-            )
-            .next("deploy the build's output directory, or confirm this one with [site] path in a bocage.toml"));
-        }
-    }
-    let packed = bocage_site::pack(dir, owner, &options).map_err(invalid)?;
+    let packed = bocage_site::pack(dir, owner, &options).map_err(|it| invalid_site(&it))?;
     packed.warnings.iter().for_each(say::warning);
     say.step(format!("packed {}", say::counted(packed.files, "file")));
     Ok(packed.local)
+}
+
+fn invalid_site(error: &bocage_site::Error) -> Failure {
+    Failure::new(Exit::Usage, "site", error.to_string())
 }
 
 /// The manifest of a project that has none.

@@ -87,6 +87,7 @@ pub(crate) struct Live {
 impl Deploy {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let mut project = self.what.read(self.name.as_deref())?;
+        project.check_exposure()?;
         let tenant = at.tenant_at_first_use()?;
         let control = at.control(&tenant)?;
         let review = Review::of(&control, &tenant, &mut project).await?;

@@ -1,5 +1,8 @@
 //! `bocage rollback APP`: an earlier release becomes current again, under a new number.
-use bocage_node::control::api::{AppStatus, Release};
+use bocage_node::control::{
+    api::{AppStatus, Applied, Release},
+    rollout::{FullStatus, Revert, Rollout},
+};
 use bocage_protocol::{
     cell::{TenantAction, rollout::Intent, state::RULES_OF_ROLLOUTS},
     id::CellId,
@@ -10,6 +13,7 @@ use crate::{
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
+    say,
     tenant::Tenant,
 };
 
@@ -33,7 +37,14 @@ impl Rollback {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
-        let releases = control.app_status(cell).await?.releases;
+        let FullStatus { status: AppStatus { releases, .. }, rollout, .. } = control.full_status(cell).await?;
+        // `bocage deploy || bocage rollback` must not undo the working release too.
+        if let Some(revert) = rollout.as_ref().and_then(Rollout::cause)
+            && revert.failed.release != revert.restored.release
+            && self.to.is_none()
+        {
+            return self.confirm_revert(&control, cell, revert).await;
+        }
         let to = self.to.or_else(|| before(&releases)).ok_or_else(|| {
             let what = format!("{} has no earlier release to roll back to", self.app);
             Failure::new(Exit::Conflict, "no-release", what)
@@ -64,6 +75,20 @@ impl Rollback {
         }
         super::volumes::warn_of_unmounted(&control, cell, &self.app).await;
         at.say.done(&applied, format!("Rolled {} back to release {to}, as release {}.", self.app, applied.number));
+        Ok(())
+    }
+
+    async fn confirm_revert(&self, control: &Control, cell: CellId, revert: &Revert) -> Result<(), Failure> {
+        let (app, to, number) = (&self.app, revert.restored.release, revert.current.release);
+        say::warning(format!(
+            "release {} did not start, and was rolled back already. To go back further, add --to N",
+            revert.failed.release
+        ));
+        if !self.no_wait {
+            super::deploy::until_running(control, cell, number).await?;
+        }
+        let applied = Applied { index: 0, outcome: "released".into(), number };
+        control.say.done(&applied, format!("{app} stays on release {to}, as release {number}."));
         Ok(())
     }
 }

@@ -65,7 +65,11 @@ impl Plan {
         } else if !self.build && project.images().any(|it| matches!(it, bocage_image::Source::Build(_))) {
             say::warning("the images were not built, so a deploy may give further warnings: add --build to see them");
         } else {
-            match project.package(tenant.id(), control.say).await {
+            let packaged = async {
+                project.check_exposure()?;
+                project.package(tenant.id(), control.say).await
+            };
+            match packaged.await {
                 Ok(it) => (workload, manifest, contents) = (Some(it.content.workload()), it.manifest, it.contents),
                 Err(failure) => say::warning(format!("a deploy would fail now: {}", failure.what)),
             }

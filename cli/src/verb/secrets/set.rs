@@ -94,7 +94,7 @@ pub(crate) async fn sealed(control: &Control, cell: CellId) -> Result<Sealed, Fa
     control.get(&format!("/v1/cells/{cell}/secrets")).await
 }
 
-/// Gives an app these secrets instead of those that it was seen to have, under a new data key, sealed to those who hold it now.
+/// Replaces the secrets in `sealed` with these, under a new data key for the app's present nodes.
 pub(crate) async fn seal(
     control: &Control,
     tenant: &Tenant,

@@ -208,7 +208,9 @@ fn containers_and_components_reach_their_attached_bucket() {
         mesh.tries(&format!("bocage exec pod -- wget -qO- '{}'", url.trim())).out == "hello"
     });
     let has_its_key = || mesh.tries(&format!("bocage exec pod -- wget -qO- '{}'", url.trim())).out == "hello";
-    mesh.tries("printf '\nread_only = true' >>pod/bocage.toml; sed 's/^allowed.*/command = \"false\"/' pod/bocage.toml >bad.toml; bocage deploy bad.toml").failed(7, &["is still serving"]);
+    mesh.sh("printf '\nread_only = true' >>pod/bocage.toml");
+    mesh.tries("sed 's/^allowed.*/command = \"false\"/' pod/bocage.toml >bad.toml; bocage deploy bad.toml")
+        .failed(7, &["is still serving"]);
     assert!(
         has_its_key()
             && mesh.json("bucket keys list photos").as_array().unwrap().iter().all(|it| it["read_only"] == false)

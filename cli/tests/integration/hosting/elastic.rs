@@ -170,7 +170,7 @@ fn requests_sessions_and_jobs_wake_a_parked_container() {
     assert_eq!(mesh.sh("bocage exec shop -- sh -c 'sleep 4; echo still here'"), "still here\n");
     parked();
     mesh.tries("printf bad | bocage secrets set shop TOKEN").failed(7, &["did not restart", "status 4"]);
-    mesh.sh("bocage secrets unset shop TOKEN");
+    assert_eq!(mesh.sh("bocage secrets list shop"), "", "the bad secret was undone");
     parked();
     let _proxy = Process(mesh.shell("exec bocage -q proxy shop 1080:web:80 >proxy.log").spawn().unwrap());
     eventually("the proxy listens", || TcpStream::connect("127.0.0.1:1080").is_ok());
@@ -216,7 +216,7 @@ fn an_app_changes_its_kind_and_a_parked_one_falls_back_across_kinds() {
     mesh.await_page(0, host, "/", "a site");
     await_parked(mesh);
     deploy(&format!("{container}\ncontainer.command = 'false'\n{parks}"), "--no-wait");
-    let status = await_status(mesh, "the release has failed", |it| it["instances"][0]["reason"].is_string());
-    assert_eq!(status["instances"][0]["release"], 4, "{status}");
+    let status = await_status(mesh, "the release is undone", |it| it["instances"][0]["release"] == 6);
+    assert_eq!(status["releases"][5]["rolled_back_to"], 4, "{status}");
     mesh.await_page(0, host, "/", "a site");
 }

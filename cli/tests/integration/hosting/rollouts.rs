@@ -102,7 +102,8 @@ fn a_failing_job_runs_as_often_as_its_policy_says() {
     let mesh = Demo::isolated(3);
     let setup = "command: [mkdir, /data/admin], restart: 'no', volumes: [data:/data]";
     let web = "ports: [80], stop_signal: SIGKILL, depends_on: {setup: {condition: service_completed_successfully}}";
-    mesh.has("compose.yaml", format!("volumes: {{data: }}\nservices: {{web: {{image: '{busybox}', {web}}}, setup: {{image: '{busybox}', {setup}}}}}"));
+    let services = format!("web: {{image: '{busybox}', {web}}}, setup: {{image: '{busybox}', {setup}}}");
+    mesh.has("compose.yaml", format!("volumes: {{data: }}\nservices: {{{services}}}"));
     mesh.sh("bocage deploy --name served");
     mesh.tries("bocage restart served").failed(7, &["does not start any more"]);
     let jobs = [("once", "", 1), ("often", "restart: 'on-failure:7'", 8)];

@@ -43,7 +43,7 @@ fn only_invited_tenants_and_their_tokens_are_admitted() {
     assert_eq!(curl(&[&format!("{}/metrics", endpoint(first))]), b"");
 
     laptop.has("site/index.html", "one");
-    let deployed = laptop.asks(&["deploy", "site", "--node", &endpoint(second)]);
+    let deployed = laptop.asks(&["deploy", "site", "--name", "site", "--node", &endpoint(second)]);
     let token = laptop.asks(&["tokens", "create", "site"]);
     assert_eq!(laptop.asks(&["tokens", "list", "site"])[0]["id"], token["id"]);
     let in_ci = |args: &[&str]| said(ci.command(args).env("BOCAGE_TOKEN", text(&token["token"])).output().unwrap());

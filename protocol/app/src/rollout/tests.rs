@@ -41,7 +41,7 @@ fn verdicts() {
         ("a stopped app", |it| { crash(it); it.app.policy.scale.max = 0 }, None),
         ("every node failed", |it| stick(it, 3), Some((0, "Failed(\"no room"))),
         ("one may still succeed", |it| { stick(it, 2); keep_working(it) }, Some((1_200, "Failed(\"no room"))),
-        ("failures may be stale", |it| { stick(it, 3); edit(it, |it| it.needs_observation = true) }, Some((10, "Failed"))),
+        ("stale failures", |it| { stick(it, 3); edit(it, |it| it.needs_observation = true) }, Some((10, "Failed"))),
         ("no way back", |it| { stick(it, 3); edit(it, |it| it.can_revert = false) }, None),
         ("no instance", |it| it.app.leases.clear(), Some((45, "Failed(\"no node"))),
         ("it hangs", |_| {}, Some((1_200, "Failed(\"no instance"))),
@@ -63,6 +63,6 @@ fn verdicts() {
             world.app.rollout().filter(|it| it.phase != Phase::Starting).map(|it| (second, format!("{:?}", it.phase)))
         });
         assert_eq!(found.as_ref().map(|it| it.0), expected.map(|it| it.0), "{name}");
-        assert!(found.iter().zip(expected).all(|(found, expected)| found.1.starts_with(expected.1)), "{name}: {found:?}");
+        assert!(found.iter().zip(expected).all(|(it, expected)| it.1.starts_with(expected.1)), "{name}: {found:?}");
     }
 }

@@ -1,6 +1,6 @@
 //! Tracks the current revision until an instance has started it, and keeps the last healthy one until then.
 //!
-//! `begin` applies the tenant's changes, `revert` a voter's verdict, and `records` carries both to and from annotations.
+//! `begin` applies the tenant's changes, `revert` a voter's verdict, and `records` the annotations.
 
 mod begin;
 mod revert;
