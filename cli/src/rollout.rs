@@ -99,7 +99,7 @@ async fn follow(control: &Control, cell: CellId, change: Change) -> Result<Outco
         }
         match watch.observe(goal, &shown, began.elapsed(), |line| control.say.step(line)) {
             Some(Err(_)) if rollout.can_revert && rollout.phase == "starting" && status.removed_ms.is_none() => {
-                report(control, &status, &mut reported)
+                report(control, &status, &mut reported);
             }
             Some(result) => return Ok(Outcome { status, failure: result.err() }),
             None => {}
