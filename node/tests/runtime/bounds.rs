@@ -152,6 +152,11 @@ async fn what_a_guest_prints_goes_to_its_apps_logs_in_lines() {
     let world = World::new();
     world.start(EXERCISER).await.unwrap();
     world.get("/log").await.unwrap();
+    // An unterminated line is logged when the guest exits, which can be after its response.
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while world.logs.tail(INSTANCE.cell).len() < 4 && Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
     let lines = world.logs.tail(INSTANCE.cell);
     let said: Vec<_> = lines.iter().map(|line| (line.stream, &line.text[..line.text.len().min(14)])).collect();
     let long = "e".repeat(14);
