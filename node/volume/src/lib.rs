@@ -3,6 +3,7 @@
 //! The runner opens a [`Service`] and mounts through an [`Attachment`]. The daemon configures groups and carries their
 //! traffic through a [`Client`]. `docs/design/volumes.md` explains the design and the stored formats.
 mod types;
+mod condition;
 mod service;
 mod attachment;
 mod client;
@@ -22,6 +23,7 @@ mod host;
 
 pub use attachment::Attachment;
 pub use client::{Client, Dials, Export};
+pub use condition::{Condition, ReplicaState};
 #[doc(hidden)]
 pub use replica::memory::{fuzz, fuzz_seeds};
 pub use service::Service;
