@@ -31,6 +31,8 @@ pub struct Attachment {
     session: Session,
     volumes: BTreeMap<String, Mounted>,
     unmounted: CancellationToken,
+    /// The owner has called `stop_requested`, so it detaches by itself.
+    listens: Arc<AtomicBool>,
 }
 
 struct Mounted {
@@ -63,7 +65,11 @@ impl Attachment {
             closed.cancelled().await;
             tokio::task::spawn_blocking(|| drop(mounts));
         });
-        Ok(Self { group: Arc::downgrade(group), session, volumes, unmounted })
+        let listens = Arc::<AtomicBool>::default();
+        tokio::spawn(
+            session.closed.clone().run_until_cancelled_owned(stop_unattended(session.clone(), listens.clone())),
+        );
+        Ok(Self { group: Arc::downgrade(group), session, volumes, unmounted, listens })
     }
 
     /// The mount point of a volume that was listed at the time of the attach.
@@ -102,6 +108,14 @@ impl Attachment {
         self.session.closed.cancelled().await;
     }
 
+    /// Resolves when a restore or import is waiting for this writer. Stop using the volumes, and then detach.
+    ///
+    /// An attachment on which this has never been awaited is fenced instead.
+    pub async fn stop_requested(&self) {
+        self.listens.store(true, Ordering::Relaxed);
+        self.session.stopping.cancelled().await;
+    }
+
     /// Fails all waiting and later file operations, and unmounts in the background. Unsynced writes may be lost.
     pub fn abort(&self) {
         self.session.close();
@@ -124,6 +138,17 @@ impl Attachment {
         self.unmounted.cancelled().await;
         flushed
     }
+}
+
+/// Ends the session on a request to stop, unless its owner `listens` for that.
+async fn stop_unattended(session: Session, listens: Arc<AtomicBool>) {
+    session.stopping.cancelled().await;
+    if listens.load(Ordering::Relaxed) {
+        return session.closed.cancelled().await;
+    }
+    let overlay = session.overlay.clone();
+    let _ = timeout(FLUSH_MAX, try_blocking(move || overlay.sync())).await;
+    session.close();
 }
 
 impl fmt::Debug for Attachment {

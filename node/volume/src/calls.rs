@@ -7,7 +7,7 @@ use std::{
 
 use bocage_task::try_blocking;
 use serde::Serialize;
-use tokio::{net::UnixStream, sync::mpsc, time::timeout};
+use tokio::{io::AsyncReadExt, net::UnixStream, sync::mpsc, time::timeout};
 
 use crate::{
     Error, GroupId, Node, Result, Snapshot, archive,
@@ -15,6 +15,7 @@ use crate::{
     replica::command::{Action, Reason},
     service::Shared,
     socket::{CHUNK_BYTES, Call, read_frame, read_json, write_frame, write_json},
+    store::View,
 };
 
 /// A stalled export or import holds disk space, so it is ended after this time.
@@ -45,9 +46,18 @@ pub(crate) async fn handle(service: Arc<Shared>, mut stream: UnixStream) -> io::
         Call::DeleteSnapshot(group, id) => answer(stream, change(group, Action::DeleteSnapshot(id))).await,
         Call::Snapshot(group) => answer(stream, async { service.group(group)?.snapshot(Reason::Manual).await }).await,
         Call::Restore(group, id, volume) => {
-            answer(stream, async { service.group(group)?.restore(id, volume).await }).await
+            answer_or_cancel(stream, async { service.group(group)?.restore(id, volume).await }).await
         }
-        Call::Export(group, volume, snapshot) => export(&service, group, &volume, snapshot, stream).await,
+        Call::Empty(group, volume) => {
+            answer_or_cancel(stream, async { service.group(group)?.empty(volume).await }).await
+        }
+        Call::Condition(group) => write_json(&mut stream, &service.condition(group)).await,
+        Call::Export(group, volume, snapshot) => {
+            export(stream, async { service.group(group)?.read_volume(&volume, snapshot).await }).await
+        }
+        Call::ExportLocal(group, volume) => {
+            export(stream, async { service.group(group)?.read_local(&volume).await }).await
+        }
         Call::Import(group, volume) => {
             let result = import(&service, group, volume, &mut stream).await;
             write_json(&mut stream, &result).await
@@ -57,6 +67,20 @@ pub(crate) async fn handle(service: Arc<Shared>, mut stream: UnixStream) -> io::
 
 async fn answer<T: Serialize>(mut stream: UnixStream, result: impl Future<Output = Result<T>>) -> io::Result<()> {
     write_json(&mut stream, &result.await).await
+}
+
+async fn answer_or_cancel(mut stream: UnixStream, work: impl Future<Output = Result<Snapshot>>) -> io::Result<()> {
+    let result = unless_hung_up(&mut stream, work).await;
+    write_json(&mut stream, &result).await
+}
+
+/// The caller has nothing more to send, so a read ends only when it hangs up.
+async fn unless_hung_up<T>(stream: &mut UnixStream, work: impl Future<Output = Result<T>>) -> Result<T> {
+    tokio::select! {
+        biased;
+        _ = stream.read_u8() => Err(Error::Unavailable("the caller has hung up".into())),
+        result = work => result,
+    }
 }
 
 async fn accept(service: &Shared, from: Node, mut stream: UnixStream) -> io::Result<()> {
@@ -74,14 +98,8 @@ async fn accept(service: &Shared, from: Node, mut stream: UnixStream) -> io::Res
     }
 }
 
-async fn export(
-    service: &Shared,
-    group: GroupId,
-    volume: &str,
-    snapshot: Option<u64>,
-    mut stream: UnixStream,
-) -> io::Result<()> {
-    let source = async { service.group(group)?.read_volume(volume, snapshot).await }.await;
+async fn export(mut stream: UnixStream, source: impl Future<Output = Result<(View, u64)>>) -> io::Result<()> {
+    let source = unless_hung_up(&mut stream, source).await;
     write_json(&mut stream, &source.as_ref().map(|_| ())).await?;
     let (view, tree) = source?;
     let (sender, mut chunks) = mpsc::channel(2);
@@ -101,15 +119,22 @@ async fn export(
 async fn import(service: &Shared, group: GroupId, volume: String, stream: &mut UnixStream) -> Result<Snapshot> {
     let (group, (sender, chunks)) = (service.group(group)?, mpsc::channel(2));
     let receive = async move {
-        while let Ok(Ok(chunk)) = timeout(STALL_MAX, read_frame(stream)).await
-            && sender.send(chunk).await.is_ok()
-        {}
-        drop(sender);
-        std::future::pending().await
+        while let Ok(Ok(chunk)) = timeout(STALL_MAX, read_frame(stream)).await {
+            let is_last = chunk.is_empty();
+            if sender.send(chunk).await.is_err() {
+                // The import has failed, and is about to say why.
+                return std::future::pending().await;
+            }
+            if is_last {
+                return unless_hung_up(stream, std::future::pending()).await;
+            }
+        }
+        Err(Error::Invalid("cannot import the archive: the upload was interrupted".into()))
     };
     tokio::select! {
+        biased;
+        interrupted = receive => interrupted,
         result = group.import(volume, Inflow { chunks, current: Cursor::default(), ended: false }) => result,
-        never = receive => never,
     }
 }
 
@@ -143,6 +168,6 @@ impl Read for Inflow {
             let chunk = self.chunks.blocking_recv().ok_or_else(|| io::Error::other("the upload was interrupted"))?;
             (self.ended, self.current) = (chunk.is_empty(), Cursor::new(chunk));
         }
-        self.current.read(buffer)
+        Read::read(&mut self.current, buffer)
     }
 }

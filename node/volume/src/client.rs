@@ -15,7 +15,7 @@ use tokio::{
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 use crate::{
-    Desired, Error, GroupId, Node, Result, Snapshot, Status,
+    Condition, Desired, Error, GroupId, Node, Result, Snapshot, Status,
     socket::{self, CHUNK_BYTES, Call},
 };
 
@@ -56,6 +56,12 @@ impl Client {
         self.call(Call::Status(group)).await
     }
 
+    /// Never waits for the replica or its disk. Fails with [`Error::NotFound`] if this node has no replica, and with
+    /// [`Error::Invalid`] if the runner is too old for this call.
+    pub async fn condition(&self, group: GroupId) -> Result<Condition> {
+        self.call(Call::Condition(group)).await
+    }
+
     /// Deletes this node's replica, if it has one, and fences its attachment.
     pub async fn destroy(&self, group: GroupId) -> Result<()> {
         self.call(Call::Destroy(group)).await
@@ -75,14 +81,24 @@ impl Client {
         self.call(Call::DeleteSnapshot(group, snapshot)).await
     }
 
-    /// Replaces one volume, or all in the snapshot, and fences the writer. Returns the safety snapshot.
+    /// Replaces one volume, or all in the snapshot, and stops the writer. Returns the safety snapshot.
+    /// Dropping the future cancels it, as it does an import.
     pub async fn restore(&self, group: GroupId, snapshot: u64, volume: Option<&str>) -> Result<Snapshot> {
         self.call(Call::Restore(group, snapshot, volume.map(Into::into))).await
     }
 
     /// A tar archive of the volume as it is now, or as it was in a snapshot.
     pub async fn export(&self, group: GroupId, volume: &str, snapshot: Option<u64>) -> Result<Export> {
-        let mut stream = self.open(Call::Export(group, volume.into(), snapshot)).await?;
+        self.download(Call::Export(group, volume.into(), snapshot)).await
+    }
+
+    /// A tar archive of this node's own copy, which may be stale. It needs no quorum, and writes nothing to the disk.
+    pub async fn export_local(&self, group: GroupId, volume: &str) -> Result<Export> {
+        self.download(Call::ExportLocal(group, volume.into())).await
+    }
+
+    async fn download(&self, call: Call) -> Result<Export> {
+        let mut stream = self.open(call).await?;
         answer::<()>(&mut stream).await?;
         let chunks = futures::stream::try_unfold(stream, |mut stream| async move {
             let chunk = socket::read_frame(&mut stream).await?;
@@ -95,7 +111,7 @@ impl Client {
         Ok(Export(Box::pin(Box::pin(chunks).into_async_read().compat())))
     }
 
-    /// Replaces the volume with a tar archive, atomically, and fences the writer. Returns the safety snapshot.
+    /// Replaces the volume with a tar archive, atomically, and stops the writer. Returns the safety snapshot.
     pub async fn import(&self, group: GroupId, volume: &str, archive: impl AsyncRead) -> Result<Snapshot> {
         let mut stream = self.open(Call::Import(group, volume.into())).await?;
         let (mut reader, mut writer) = stream.split();
@@ -111,6 +127,11 @@ impl Client {
             }
         };
         Ok(tokio::try_join!(upload, answer(&mut reader))?.1)
+    }
+
+    /// Like an import of nothing, but the volume then counts as new. Returns the safety snapshot.
+    pub async fn empty(&self, group: GroupId, volume: &str) -> Result<Snapshot> {
+        self.call(Call::Empty(group, volume.into())).await
     }
 
     async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<T> {

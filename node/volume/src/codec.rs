@@ -58,10 +58,11 @@ pub(crate) fn corrupt(what: impl Into<String>) -> io::Error {
 }
 
 pub(crate) fn check_version(what: &str, found: u64, supported: u64) -> io::Result<()> {
-    if found == supported {
+    if (1..=supported).contains(&found) {
         return Ok(());
     }
-    let text = format!("{what} has format version {found}, and this build reads version {supported}\nUpgrade Bocage.");
+    let text =
+        format!("{what} has format version {found}, and this build reads up to version {supported}\nUpgrade Bocage.");
     Err(io::Error::new(io::ErrorKind::Unsupported, text))
 }
 

@@ -1,5 +1,7 @@
 //! The state of one replica, which the daemon reports to the app's cell.
 
+use std::io;
+
 use serde::{Deserialize, Serialize};
 
 use crate::VolumeStatus;
@@ -31,6 +33,8 @@ pub struct Condition {
     pub newest_snapshot: Option<u64>,
     /// Why it cannot take the daily snapshot or copy one. It names no path.
     pub snapshot_problem: Option<String>,
+    /// The version of the group's log. A runner that lacks this call cannot join a group above version 1.
+    pub log_version: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,4 +51,41 @@ pub enum ReplicaState {
     Failed,
     /// Its disk has no room for the log, the store or the image that it needs.
     Full,
+}
+
+/// Why a replica is out of service, in words for a tenant.
+#[derive(Clone)]
+pub(crate) struct Fault {
+    pub state: ReplicaState,
+    problem: String,
+}
+
+impl Fault {
+    pub(crate) fn of(error: &io::Error) -> Self {
+        let problem = match error.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => return Self::full("its disk is full"),
+            io::ErrorKind::InvalidData | io::ErrorKind::NotFound => "its files are damaged or missing".into(),
+            io::ErrorKind::Unsupported => "its data needs a newer version of Bocage".into(),
+            io::ErrorKind::TimedOut => "its disk does not answer".into(),
+            _ => without_paths(&error.to_string()),
+        };
+        Self { state: ReplicaState::Failed, problem }
+    }
+
+    pub(crate) fn full(problem: &str) -> Self {
+        Self { state: ReplicaState::Full, problem: problem.into() }
+    }
+
+    pub(crate) fn mark(self, condition: Condition) -> Condition {
+        Condition { state: self.state, problem: Some(self.problem), ..condition }
+    }
+}
+
+/// Reduces an I/O error's text to the operating system's reason.
+pub(crate) fn without_paths(error: &str) -> String {
+    match error.rsplit(": ").next().and_then(|cause| cause.split_once(" (os error")) {
+        Some((cause, _)) => format!("its disk fails: {cause}"),
+        None if error.contains('/') => "it has failed, and the runner's log says why".into(),
+        None => error.into(),
+    }
 }

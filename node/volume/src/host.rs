@@ -32,12 +32,27 @@ impl From<bocage_task::Interrupted> for Error {
 
 /// Opens one of a replica's files. A missing one counts as corruption.
 pub(crate) fn open_file(path: &Path, create: bool) -> io::Result<File> {
-    File::options().read(true).write(true).create(create).truncate(create).open(path).map_err(|error| {
+    explain(File::options().read(true).write(true).create(create).truncate(create).open(path), path, create)
+}
+
+/// Like [`open_file`], for reading only.
+pub(crate) fn read_file(path: &Path) -> io::Result<File> {
+    explain(File::open(path), path, false)
+}
+
+fn explain(opened: io::Result<File>, path: &Path, create: bool) -> io::Result<File> {
+    opened.map_err(|error| {
         if error.kind() == io::ErrorKind::NotFound && !create {
             return corrupt(format!("{} is missing", path.display()));
         }
         io::Error::new(error.kind(), format!("cannot open {}: {error}", path.display()))
     })
+}
+
+/// Practically unlimited if the file system does not report its size.
+pub(crate) fn free_bytes(path: &Path) -> io::Result<u64> {
+    let status = rustix::fs::statvfs(path)?;
+    Ok(if status.f_blocks == 0 { 1 << 52 } else { status.f_bavail.saturating_mul(status.f_frsize) })
 }
 
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {

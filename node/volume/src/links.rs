@@ -29,7 +29,7 @@ use crate::{
     socket::{read_frame, write_frame},
 };
 
-/// Covers log entries too: a replica skips an entry that it cannot decode, so a new command needs a new version.
+/// Of the framing only. Each group has a version of its own: see `replica::version`.
 const VERSION: u64 = 1;
 const RECEIPT_EVERY: Duration = Duration::from_millis(500);
 const SILENCE_MAX: Duration = Duration::from_secs(4);

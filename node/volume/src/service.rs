@@ -18,10 +18,11 @@ use tokio::{net::UnixListener, runtime::Handle, time::sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::{
-    Attachment, Desired, Epoch, Error, GroupId, Result, Status, calls,
+    Attachment, Condition, Desired, Epoch, Error, GroupId, Result, Status, calls,
+    condition::Fault,
     fuse::mount,
     group::{Group, home::Home},
-    host::sync_directory,
+    host::{free_bytes, sync_directory},
     links::Links,
     replica::command::Plan,
     socket,
@@ -45,6 +46,8 @@ pub(crate) struct Shared {
     pub links: Arc<Links>,
     pub stop: CancellationToken,
     groups: Mutex<BTreeMap<GroupId, Arc<Group>>>,
+    /// The groups that could not be created or loaded.
+    unopened: Mutex<BTreeMap<GroupId, Condition>>,
     /// Held while a group is created or destroyed.
     changing: tokio::sync::Mutex<()>,
 }
@@ -69,6 +72,7 @@ impl Service {
             links: Arc::new(Links::new(runtime.handle().clone())),
             stop: stop.clone(),
             groups: Mutex::default(),
+            unopened: Mutex::default(),
             changing: ().into(),
         });
         let service = Self { shared: shared.clone(), stopped: stopped.clone(), _running: Arc::new(stop.drop_guard()) };
@@ -143,16 +147,20 @@ impl Shared {
             let entry = entry?;
             let Ok(id) = blake3::Hash::from_hex(entry.file_name().as_encoded_bytes()) else { continue };
             let group = GroupId(id.into());
-            if let Err(error) = Home::load(entry.path()).and_then(|home| self.start(group, home)) {
+            if let Err(error) = self.start(group, Home::load(entry.path())) {
                 tracing::error!(?group, %error, "cannot open a volume group until it is configured again");
             }
         }
         Ok(())
     }
 
-    fn start(self: &Arc<Self>, id: GroupId, home: Home) -> io::Result<Arc<Group>> {
-        let group = Group::start(self, id, home)?;
+    fn start(self: &Arc<Self>, id: GroupId, home: io::Result<Home>) -> io::Result<Arc<Group>> {
+        let group = home.and_then(|home| Group::start(self, id, home)).inspect_err(|error| {
+            let condition = Condition { free_bytes: free_bytes(&self.directory).unwrap_or(0), ..Condition::default() };
+            lock(&self.unopened).insert(id, Fault::of(error).mark(condition));
+        })?;
         lock(&self.groups).insert(id, group.clone());
+        lock(&self.unopened).remove(&id);
         Ok(group)
     }
 
@@ -170,6 +178,11 @@ impl Shared {
             .ok_or_else(|| Error::NotFound("this node has no replica of the app's volumes".into()))
     }
 
+    pub(crate) fn condition(&self, id: GroupId) -> Result<Condition> {
+        let unopened = lock(&self.unopened).get(&id).cloned();
+        unopened.map_or_else(|| Ok(self.group(id)?.condition()), Ok)
+    }
+
     pub(crate) async fn list(&self) -> Vec<Status> {
         let groups: Vec<_> = lock(&self.groups).values().cloned().collect();
         join_all(groups.iter().map(|group| group.status())).await.into_iter().flatten().collect()
@@ -181,9 +194,9 @@ impl Shared {
         let group = match self.group(id) {
             Err(Error::NotFound(_)) if plan.wants(me) || may_found => {
                 let (shared, plan) = (self.clone(), plan.clone());
-                try_blocking::<_, Error>(move || {
-                    Ok(shared.start(id, Home::open(shared.path(id), me, plan, may_found)?)?)
-                })
+                try_blocking::<_, Error>(
+                    move || Ok(shared.start(id, Home::open(shared.path(id), me, plan, may_found))?),
+                )
                 .await?
             }
             Err(Error::NotFound(_)) => return Ok(()),
@@ -195,6 +208,7 @@ impl Shared {
 
     pub(crate) async fn destroy(&self, id: GroupId) -> Result<()> {
         let _changing = self.changing.lock().await;
+        lock(&self.unopened).remove(&id);
         let group = lock(&self.groups).remove(&id);
         if let Some(group) = group {
             group.close().await;

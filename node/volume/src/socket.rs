@@ -30,6 +30,10 @@ pub(crate) enum Call {
     /// Answered twice: before the archive and after it.
     Export(GroupId, String, Option<u64>),
     Import(GroupId, String),
+    Condition(GroupId),
+    /// Answered like `Export`.
+    ExportLocal(GroupId, String),
+    Empty(GroupId, String),
 }
 
 /// A path to the socket that fits the 108 bytes of an address. It is valid while the descriptor is open.

@@ -57,9 +57,9 @@ pub struct Desired {
     pub may_found: bool,
     pub voters: Vec<Node>,
     pub learners: Vec<Node>,
-    /// Sizes in bytes. A volume never shrinks.
+    /// Sizes in bytes. A volume that holds more keeps its data, but cannot grow.
     pub volumes: BTreeMap<String, u64>,
-    /// Daily snapshots to keep. Zero takes no more, and deletes none.
+    /// Days to keep a daily snapshot. Lowering it affects only new ones. Zero takes no more, and deletes none.
     pub snapshots_kept: u32,
 }
 

@@ -3,19 +3,21 @@ use std::{
     io,
     panic::{AssertUnwindSafe, catch_unwind},
     path::Path,
-    sync::{Arc, mpsc},
+    sync::{Arc, Weak, mpsc},
     time::Duration,
 };
 
+use bocage_task::lock;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{Group, Input, home::Home, running::Running};
+use super::{Group, Input, home::Home, monitor::Monitor, running::Running, salvage};
 use crate::{
     Error, Node, Result, Status,
+    condition::Fault,
     host::{boot_time, sync_directory},
     replica::{Event, Identity, TICK, command::Plan, control::Control},
     service::Shared,
-    store::wal::Wal,
+    store::{Store, View, wal::Wal},
 };
 
 const REOPEN_AFTER: Duration = Duration::from_secs(2);
@@ -31,13 +33,15 @@ pub(super) struct Driver {
     /// When to tick or, without a running replica, to open it.
     due: Duration,
     fetch: Option<AbortOnDropHandle<()>>,
-    /// The last failure, until the replica is back in service.
-    problem: Option<String>,
+    monitor: Monitor,
+    /// The replica stays closed while an export reads its files directly.
+    salvaged: Weak<Store>,
 }
 
 impl Driver {
     pub(super) fn new(service: Arc<Shared>, group: Arc<Group>, home: Home) -> Self {
-        Self { service, group, home, running: None, due: Duration::ZERO, fetch: None, problem: None }
+        let monitor = Monitor::new(&home);
+        Self { service, group, home, running: None, due: Duration::ZERO, fetch: None, monitor, salvaged: Weak::new() }
     }
 
     pub(super) fn run(mut self, inputs: &mpsc::Receiver<Input>) {
@@ -52,7 +56,12 @@ impl Driver {
 
     fn turn(&mut self, inputs: &mpsc::Receiver<Input>) -> io::Result<()> {
         if self.running.is_none() && boot_time() >= self.due {
-            self.open()?;
+            if self.salvaged.strong_count() == 0 {
+                self.open()?;
+            } else {
+                self.due = boot_time() + REOPEN_AFTER;
+            }
+            self.publish();
         }
         let wake = self.running.as_ref().and_then(Running::next_seal).map_or(self.due, |seal| seal.min(self.due));
         let first = inputs.recv_timeout(wake.saturating_sub(boot_time()));
@@ -60,13 +69,18 @@ impl Driver {
             input(self)?;
         }
         let (Some(running), now) = (&mut self.running, boot_time()) else { return Ok(()) };
-        if now >= self.due {
+        let ticks = now >= self.due;
+        if ticks {
             running.tick(now)?;
+            self.monitor.tick(now, &self.home, running)?;
             // Missed ticks are not made up for: a pause of this node says nothing about its peers.
             self.due = boot_time() + TICK;
         }
         for event in running.advance()? {
             self.handle(event);
+        }
+        if ticks {
+            self.publish();
         }
         Ok(())
     }
@@ -93,9 +107,10 @@ impl Driver {
     fn open(&mut self) -> io::Result<()> {
         // The last change of the identity may have failed at its final sync.
         sync_directory(&self.home.directory)?;
+        self.group.prepare()?;
         let running = Running::open(self.group.clone(), &self.home)?;
         if !running.replica.is_dormant() {
-            self.problem = None;
+            self.monitor.problem = None;
             if self.home.me.may_found {
                 self.home.update(Identity { may_found: false, ..self.home.me.clone() })?;
             }
@@ -119,19 +134,27 @@ impl Driver {
             let damaged = self.home.path();
             problem = match self.home.reset() {
                 Ok(()) => {
+                    self.monitor.forget_copy();
                     format!("{problem}; {} is set aside until another replica supplies a copy", damaged.display())
                 }
                 Err(error) => format!("{problem}; cannot start a new replica: {error}"),
             };
         }
-        if self.problem.as_ref() != Some(&problem) {
+        if !self.home.path().try_exists().unwrap_or(true) {
+            self.monitor.forget_copy();
+        }
+        if self.monitor.problem.as_ref() != Some(&problem) {
             tracing::error!(group = ?self.group.id, problem, "a volume replica failed");
         }
-        self.problem = Some(problem);
+        self.monitor.problem = Some(problem);
+        self.monitor.failed(Fault::of(&error), &self.home);
+        self.publish();
     }
 
     pub(super) fn running(&mut self) -> Result<&mut Running> {
-        self.running.as_mut().ok_or_else(|| self.problem.clone().map_or_else(Error::stopped, Error::Unavailable))
+        self.running
+            .as_mut()
+            .ok_or_else(|| self.monitor.problem.clone().map_or_else(Error::stopped, Error::Unavailable))
     }
 
     pub(super) fn configure(&mut self, node: Node, plan: Plan) -> Result<()> {
@@ -173,25 +196,45 @@ impl Driver {
         Wal::create(built, image.applied, image.term, &state)?;
         // The fetch stays, to report the result.
         (self.running, self.due) = (None, Duration::ZERO);
+        self.monitor.forget_copy();
         Ok(self.home.install(built)?)
     }
 
-    pub(super) fn status(&self) -> Status {
-        let me = &self.home.me;
-        let mut status = Status {
-            group: self.group.id,
-            leader: None,
-            writer: None,
-            replicas: Vec::new(),
-            caught_up: false,
-            peers: me.plan.nodes().filter(|node| *node != me.node).collect(),
-            volumes: Vec::new(),
-            snapshots: Vec::new(),
-            problem: self.problem.clone(),
+    /// This replica's own copy, whatever its state.
+    pub(super) fn local_view(&mut self) -> Result<View> {
+        let view = match &self.running {
+            Some(running) if self.monitor.fault.is_none() => {
+                salvage::with_whole_log(running.view(), &running.replica.disk().wal)?
+            }
+            // The next failure of an open replica would end the export.
+            _ => {
+                self.close();
+                if self.salvaged.strong_count() > 0 {
+                    return Err(Error::Unavailable(
+                        "another export is reading this failed replica\nTry again when it has finished.".into(),
+                    ));
+                }
+                let view = salvage::open(&self.home.path())?;
+                self.salvaged = Arc::downgrade(&view.store);
+                view
+            }
         };
-        if let Some(running) = &self.running {
-            running.describe(&mut status);
+        if view.control.applied == 0 {
+            return Err(Error::Unavailable(
+                "this node has no copy of the volumes yet\nExport from another replica.".into(),
+            ));
         }
-        status
+        Ok(view)
+    }
+
+    pub(super) fn status(&mut self) -> Status {
+        self.monitor.status(self.group.id, &self.home, self.running.as_ref())
+    }
+
+    fn publish(&mut self) {
+        let status = self.status();
+        let is_fetching = self.fetch.as_ref().is_some_and(|fetch| !fetch.is_finished());
+        let condition = self.monitor.condition(&self.home, self.running.as_ref(), is_fetching);
+        lock(&self.group.health).publish(status, condition);
     }
 }

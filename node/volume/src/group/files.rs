@@ -6,7 +6,10 @@ use raft::eraftpb::{Entry, HardState};
 use crate::{
     batch::{Batch, Key},
     host::boot_time,
-    replica::{control::Control, disk::Disk},
+    replica::{
+        control::Control,
+        disk::{Contents, Disk},
+    },
     store::{Repair, Store, wal::Wal},
 };
 
@@ -98,7 +101,7 @@ impl Files {
         Ok(())
     }
 
-    fn finish_saving(&mut self, wait: bool) -> io::Result<()> {
+    pub(super) fn finish_saving(&mut self, wait: bool) -> io::Result<()> {
         if let Some(thread) = self.saving.take_if(|thread| wait || thread.is_finished()) {
             self.saved = thread.join().map_err(|_| io::Error::other("a checkpoint panicked"))??;
         }
@@ -133,7 +136,9 @@ impl Disk for Files {
     fn append(&mut self, entries: &[Entry], state: &HardState) -> io::Result<()> {
         self.wal.append(entries, state)
     }
+}
 
+impl Contents for Files {
     fn write(&mut self, batch: Batch, control: &Control) -> io::Result<bool> {
         if !self.store.apply(batch, &self.sizes)? {
             return Ok(false);

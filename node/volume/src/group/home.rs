@@ -18,6 +18,7 @@ use crate::{
 
 const VERSION: u64 = 1;
 const GENERATION: &str = "replica-";
+const CURRENT: &str = "current";
 const TRASH: &str = "trash";
 
 pub(crate) struct Home {
@@ -56,6 +57,25 @@ impl Home {
 
     fn path_of(&self, generation: u64) -> PathBuf {
         self.directory.join(format!("{GENERATION}{generation:x}"))
+    }
+
+    /// Checks that the files are there and take writes, and records when the copy was last current.
+    pub(super) fn probe(&self, current_at: Option<u64>) -> io::Result<()> {
+        let path = self.path();
+        ["blocks", "index", "sums", "../identity"]
+            .iter()
+            .try_for_each(|name| open_file(&path.join(name), false).map(drop))?;
+        // In place, so that it needs no space.
+        let mut file = fs::File::options().write(true).create(true).truncate(false).open(path.join(CURRENT))?;
+        let time = current_at.unwrap_or(0).to_le_bytes();
+        file.write_all(&[&sum(&time)[..], &time].concat())?;
+        file.sync_data()
+    }
+
+    pub(super) fn current_at(&self) -> Option<u64> {
+        let bytes = fs::read(self.path().join(CURRENT)).ok()?;
+        let (_, time) = bytes.split_first_chunk().filter(|(expected, time)| **expected == sum(time))?;
+        Some(u64::from_le_bytes(time.try_into().ok()?)).filter(|time| *time > 0)
     }
 
     pub(super) fn update(&mut self, me: Identity) -> io::Result<()> {

@@ -3,6 +3,9 @@ mod driver;
 mod running;
 mod files;
 pub(crate) mod home;
+mod monitor;
+mod health;
+mod salvage;
 mod snapshots;
 mod transfer;
 mod replace;
@@ -11,10 +14,11 @@ use std::{
     collections::BTreeMap,
     io,
     path::PathBuf,
-    sync::{Arc, mpsc},
+    sync::{Arc, Mutex, OnceLock, mpsc},
     time::Duration,
 };
 
+use bocage_task::lock;
 use bytes::Bytes;
 use tokio::{
     runtime::Handle,
@@ -23,10 +27,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use self::{driver::Driver, home::Home, running::Running};
+use self::{driver::Driver, health::Health, home::Home, running::Running};
 use crate::{
-    Epoch, Error, GroupId, Node, Result, Status,
-    host::{random_id, remove_directory},
+    Condition, Epoch, Error, GroupId, Node, Result, Status,
+    host::{boot_time, random_id, remove_directory},
     links::{Budget, Links},
     overlay::Overlay,
     replica::{
@@ -39,6 +43,7 @@ use crate::{
 
 /// Long enough for several elections.
 const REQUEST_MAX: Duration = Duration::from_secs(20);
+const STATUS_MAX: Duration = Duration::from_secs(5);
 
 /// Work for the group's thread. An error takes the replica out of service.
 type Input = Box<dyn FnOnce(&mut Driver) -> io::Result<()> + Send>;
@@ -46,13 +51,14 @@ type Volumes = BTreeMap<String, Volume>;
 
 pub(crate) struct Group {
     id: GroupId,
-    /// For stores that are being built. Emptied at each start.
-    scratch: PathBuf,
+    directory: PathBuf,
     inbox: mpsc::Sender<Input>,
     budget: Budget,
     links: Arc<Links>,
     runtime: Handle,
-    blobs: bocage_blob::Store,
+    /// Opened with the replica, since that needs a disk that takes writes.
+    blobs: OnceLock<bocage_blob::Store>,
+    health: Mutex<Health>,
     /// The state as of the last entry other than a write.
     control: watch::Sender<Arc<Control>>,
     /// Held while an image is written, since each one reads the whole store.
@@ -66,6 +72,8 @@ pub(crate) struct Group {
 pub(crate) struct Session {
     pub overlay: Arc<Overlay>,
     pub closed: CancellationToken,
+    /// A restore or import is waiting for the writer to detach.
+    pub stopping: CancellationToken,
 }
 
 impl Session {
@@ -92,18 +100,16 @@ impl Drop for Scratch {
 
 impl Group {
     pub(crate) fn start(service: &Arc<Shared>, id: GroupId, home: Home) -> io::Result<Arc<Self>> {
-        let scratch = home.directory.join("scratch");
-        remove_directory(&scratch)?;
-        std::fs::create_dir(&scratch)?;
         let (inbox, inputs) = mpsc::channel();
         let group = Arc::new(Self {
             id,
-            scratch,
+            directory: home.directory.clone(),
             inbox,
             budget: Budget::new(),
             links: service.links.clone(),
             runtime: service.runtime.clone(),
-            blobs: bocage_blob::Store::open(home.directory.join("blobs"))?,
+            blobs: OnceLock::new(),
+            health: Mutex::new(Health::new(id)),
             control: watch::Sender::default(),
             imaging: Arc::default(),
             stop: service.stop.child_token(),
@@ -116,6 +122,21 @@ impl Group {
         })?;
         group.runtime.spawn(group.stop.clone().run_until_cancelled_owned(group.clone().keep_snapshots()));
         Ok(group)
+    }
+
+    /// Empties the scratch directory and opens the blobs, once after each start.
+    fn prepare(&self) -> io::Result<()> {
+        if self.blobs.get().is_none() {
+            let scratch = self.directory.join("scratch");
+            remove_directory(&scratch)?;
+            std::fs::create_dir(&scratch)?;
+            let _ = self.blobs.set(bocage_blob::Store::open(self.directory.join("blobs"))?);
+        }
+        Ok(())
+    }
+
+    fn blobs(&self) -> Result<bocage_blob::Store> {
+        self.blobs.get().cloned().ok_or_else(Error::stopped)
     }
 
     pub(crate) async fn close(&self) {
@@ -138,7 +159,19 @@ impl Group {
     }
 
     pub(crate) async fn status(&self) -> Result<Status> {
-        self.call(|driver| Ok(driver.status())).await
+        let status = timeout(STATUS_MAX, self.call(|driver| Ok(driver.status()))).await;
+        status.unwrap_or_else(|_| Ok(lock(&self.health).last_status()))
+    }
+
+    pub(crate) fn condition(&self) -> Condition {
+        lock(&self.health).condition(boot_time())
+    }
+
+    /// A view of this replica's own copy, and the volume's tree.
+    pub(crate) async fn read_local(&self, name: &str) -> Result<(View, u64)> {
+        let view = self.call(Driver::local_view).await?;
+        let tree = view.control.volumes.get(name).ok_or_else(|| Error::no_volume(name))?.tree;
+        Ok((view, tree))
     }
 
     /// Returns when this node is the writer and has its first lease.
@@ -166,7 +199,7 @@ impl Group {
     }
 
     fn scratch(&self) -> Scratch {
-        Scratch(self.scratch.join(format!("{:x}", random_id())))
+        Scratch(self.directory.join(format!("scratch/{:x}", random_id())))
     }
 
     async fn with<T: Send + 'static>(&self, work: impl FnOnce(&mut Running) -> T + Send + 'static) -> Result<T> {

@@ -1,15 +1,25 @@
 //! Restore and import. Both fill new trees through the log while the app keeps running, and one entry swaps them in.
-use std::{collections::BTreeMap, io::Read, sync::Arc};
+use std::{collections::BTreeMap, io::Read, sync::Arc, time::Duration};
 
 use bocage_task::try_blocking;
+use tokio::time::{Instant, sleep};
 
 use super::{Group, REQUEST_MAX, Volumes};
 use crate::{
     Error, Result, Snapshot, archive,
     fs::Fs,
     overlay::Overlay,
-    replica::command::{Action, Reason},
+    replica::{
+        command::{Action, Reason},
+        version,
+    },
 };
+
+/// A writer that has not detached by then is fenced. An orderly stop takes at most 15 minutes.
+const STOP_MAX: Duration = Duration::from_mins(16);
+/// The same for a writer whose replica is out of step.
+const ABSENCE_MAX: Duration = Duration::from_secs(10);
+const POLL_EVERY: Duration = Duration::from_millis(50);
 
 impl Group {
     pub(crate) async fn restore(self: &Arc<Self>, snapshot: u64, only: Option<String>) -> Result<Snapshot> {
@@ -42,7 +52,12 @@ impl Group {
         .await
     }
 
-    /// Returns the safety snapshot. That is taken last, so that it misses as few writes as possible.
+    pub(crate) async fn empty(self: &Arc<Self>, name: String) -> Result<Snapshot> {
+        self.read_volume(&name, None).await?;
+        self.replace([(name, 0)].into(), |_, _| Ok(())).await
+    }
+
+    /// Returns the safety snapshot. Dropping the future closes the stage, which lets a writer attach again.
     async fn replace(
         &self,
         volumes: BTreeMap<String, u64>,
@@ -57,6 +72,7 @@ impl Group {
                 filled = try_blocking::<_, Error>(move || fill(&overlay, &staged).and_then(|()| overlay.sync())) => filled?,
                 error = self.quorum_lost() => return Err(error),
             }
+            self.stop_writer(stream).await?;
             let safety = self.snapshot(Reason::Safety).await?;
             self.request(Action::Swap { stream }).await.map(|_| safety)
         };
@@ -70,9 +86,28 @@ impl Group {
         })
     }
 
+    /// Returns when there is no writer, and none can attach. In a log of version 1, only the swap fences the writer.
+    async fn stop_writer(&self, stream: u64) -> Result<()> {
+        if self.control().version() < version::SECOND {
+            return Ok(());
+        }
+        self.request(Action::StopWriter { stream, fence: false }).await?;
+        let (asked, mut seen) = (Instant::now(), Instant::now());
+        while let Some(writer) = self.control().writer.as_ref().map(|writer| writer.member) {
+            if self.with(move |running| running.replica.is_in_step(writer)).await? {
+                seen = Instant::now();
+            }
+            if asked.elapsed() > STOP_MAX || seen.elapsed() > ABSENCE_MAX || self.control().stream(stream).is_none() {
+                self.request(Action::StopWriter { stream, fence: true }).await?;
+            }
+            sleep(POLL_EVERY).await;
+        }
+        Ok(())
+    }
+
     async fn quorum_lost(&self) -> Error {
         loop {
-            tokio::time::sleep(REQUEST_MAX).await;
+            sleep(REQUEST_MAX).await;
             if let Err(error) = self.request(Action::Barrier).await {
                 return error;
             }

@@ -4,15 +4,15 @@ use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{Group, Session, Volumes, files::Files, home::Home};
+use super::{Group, Session, Volumes, files::Files, health::Inventory, home::Home};
 use crate::{
-    Epoch, Error, Node, ReplicaStatus, Result, Status, VolumeStatus,
+    Epoch, Error, Node, ReplicaStatus, Result, Status,
     batch::Key,
     codec::{Sum, decode},
     host::{boot_time, random_id},
     links::Packet,
     overlay::Overlay,
-    replica::{Event, Replica, command::Action},
+    replica::{Event, Replica, command::Action, message::Position},
     store::{Store, View},
 };
 
@@ -28,6 +28,7 @@ pub(super) struct Running {
     pub replica: Replica<Files>,
     /// The Raft id.
     pub member: u64,
+    pub opened: Duration,
     writer: Option<Writer>,
     requests: BTreeMap<u64, Reply<u64>>,
 }
@@ -55,6 +56,7 @@ impl Running {
             sessions: BTreeMap::new(),
             replica,
             member: home.me.id,
+            opened: boot_time(),
             writer: None,
             requests: BTreeMap::new(),
         })
@@ -81,6 +83,14 @@ impl Running {
         Ok(())
     }
 
+    /// Writes a checkpoint and waits for it.
+    pub(super) fn save_now(&mut self) -> io::Result<()> {
+        let (control, files) = (self.replica.control().clone(), self.replica.disk_mut());
+        files.finish_saving(true)?;
+        files.save(&control)?;
+        files.finish_saving(true)
+    }
+
     pub(super) fn next_seal(&self) -> Option<Duration> {
         self.sessions.values().filter_map(|session| session.overlay.next_seal()).min()
     }
@@ -98,12 +108,22 @@ impl Running {
         let applied = self.replica.control().applied;
         self.replica.disk_mut().wal.evict(applied);
         if std::mem::take(&mut self.replica.disk_mut().changed) {
-            for session in self.sessions.values() {
-                session.overlay.resize(self.replica.control().trees());
-            }
+            self.update_sessions();
             group.control.send_replace(Arc::new(self.replica.control().clone()));
         }
         Ok(events)
+    }
+
+    fn update_sessions(&self) {
+        let control = self.replica.control();
+        for stream in control.streams() {
+            let Some(session) = self.sessions.get(&stream.id) else { continue };
+            let limits = stream.volumes.iter().map(|(name, volume)| (volume.tree, control.limit(name, *volume)));
+            session.overlay.resize(limits.collect());
+            if control.bars_writers() {
+                session.stopping.cancel();
+            }
+        }
     }
 
     fn seal(&mut self, due_by: Duration) {
@@ -146,6 +166,7 @@ impl Running {
         let session = Session {
             overlay: Arc::new(Overlay::new(stream, self.store().clone(), wake)),
             closed: CancellationToken::new(),
+            stopping: CancellationToken::new(),
         };
         self.sessions.insert(stream, session.clone());
         session
@@ -223,17 +244,13 @@ impl Running {
                 caught_up: replica.is_caught_up(*id),
             });
         }
-        for (name, volume) in &control.volumes {
-            // The next tick reports a failure of the store.
-            let used = self.store().used(volume.tree).unwrap_or(0);
-            status.volumes.push(VolumeStatus {
-                name: name.clone(),
-                size: volume.size,
-                used,
-                listed: control.is_listed(name),
-            });
+    }
+
+    pub(super) fn inventory(&self) -> Inventory {
+        let mut inventory = Inventory::of(self.store(), self.replica.control(), self.member);
+        if let Position::Log { recovery, term, index } = self.replica.position() {
+            inventory.position = Some((recovery, term, index));
         }
-        let available = control.snapshots.iter().filter(|(_, record)| record.is_available());
-        status.snapshots = available.map(|(id, record)| record.describe(*id)).collect();
+        inventory
     }
 }

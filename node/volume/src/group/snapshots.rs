@@ -78,7 +78,7 @@ impl Group {
     }
 
     async fn obtain(&self, record: &Record) -> Result<()> {
-        let (blobs, content) = (self.blobs.clone(), record.content);
+        let (blobs, content) = (self.blobs()?, record.content);
         if try_blocking::<_, Error>(move || Ok(blobs.is_complete(Hash(content.root)))).await? {
             return Ok(());
         }
@@ -150,7 +150,7 @@ impl Group {
     /// Collects unused blobs and, on the leader, takes the daily snapshot.
     async fn upkeep(&self, now: u64) -> Result<()> {
         let (is_caught_up, leads) = self.with(|running| (running.is_caught_up(), running.replica.is_leader())).await?;
-        let (control, blobs) = (self.control(), self.blobs.clone());
+        let (control, blobs) = (self.control(), self.blobs()?);
         // A replica that lags may hold snapshots that its state does not list.
         if is_caught_up {
             let roots: Vec<_> = control.snapshots.values().map(|record| Hash(record.content.root)).collect();

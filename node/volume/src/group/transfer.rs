@@ -45,7 +45,7 @@ impl Group {
         reason: Reason,
     ) -> Result<(Content, Arc<Tree>)> {
         let turn = self.imaging.clone().lock_owned().await;
-        let (view, time, mut writer) = (view.await?, unix_seconds(), self.blobs.writer(Owner(self.id.0)));
+        let (view, time, mut writer) = (view.await?, unix_seconds(), self.blobs()?.writer(Owner(self.id.0)));
         try_blocking::<_, Error>(move || {
             let (input, output) = io::pipe()?;
             let dump = std::thread::Builder::new().spawn(move || {
@@ -63,17 +63,17 @@ impl Group {
 
     pub(super) fn read_blob(&self, content: Content) -> Result<BlobReader> {
         let root = Hash(content.root);
-        let tree = self.blobs.tree(root)?.ok_or(bocage_blob::Error::UnknownTree(root))?;
-        Ok(BlobReader(self.blobs.reader(&tree, FILE)?, self.stop.clone()))
+        let tree = self.blobs()?.tree(root)?.ok_or(bocage_blob::Error::UnknownTree(root))?;
+        Ok(BlobReader(self.blobs()?.reader(&tree, FILE)?, self.stop.clone()))
     }
 
     pub(super) async fn pull_blob(&self, content: Content, stream: UnixStream) -> Result<()> {
-        Ok(bocage_blob::pull_for(&self.blobs, Owner(self.id.0), Hash(content.root), content.bytes, stream).await?)
+        Ok(bocage_blob::pull_for(&self.blobs()?, Owner(self.id.0), Hash(content.root), content.bytes, stream).await?)
     }
 
     pub(crate) async fn serve_blob(&self, to: Node, content: Content, stream: UnixStream) -> Result<()> {
         self.authorise(to).await?;
-        Ok(bocage_blob::serve(&self.blobs, Hash(content.root), stream, |_| ()).await?)
+        Ok(bocage_blob::serve(&self.blobs()?, Hash(content.root), stream, |_| ()).await?)
     }
 
     async fn authorise(&self, node: Node) -> Result<()> {

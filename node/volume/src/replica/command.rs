@@ -51,6 +51,9 @@ pub(crate) enum Command {
         #[n(2)]
         action: Action,
     },
+    /// Later entries have this version.
+    #[n(6)]
+    Raise(#[n(0)] u64),
 }
 
 #[derive(Clone, Debug, Encode, Decode)]
@@ -93,6 +96,14 @@ pub(crate) enum Action {
     },
     #[n(6)]
     DeleteSnapshot(#[n(0)] u64),
+    /// Asks the writer to stop, or fences it. No other attaches while the stage `stream` is open. Since version 2.
+    #[n(7)]
+    StopWriter {
+        #[n(0)]
+        stream: u64,
+        #[n(1)]
+        fence: bool,
+    },
 }
 
 /// What a snapshot consists of.

@@ -6,16 +6,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bocage_raft::NUMBER_MAX;
 use minicbor::{Decode, Encode};
 
-use super::command::{Action, Change, Command, Content, Genesis, Plan, Reason, check_volumes};
+use super::{
+    command::{Action, Change, Command, Content, Genesis, Plan, Reason, check_volumes},
+    version,
+};
 use crate::{
     Epoch, Error, MEMBERS_MAX, NAME_BYTES_MAX, Node, Result, SNAPSHOTS_MAX, Snapshot, VOLUMES_MAX, batch::Batch,
 };
 
 /// Requests whose outcome is remembered, to recognise duplicates.
 const OUTCOMES_MAX: usize = 128;
-const SAFETY_SNAPSHOTS_MAX: usize = 8;
-/// Snapshots that no quorum holds yet.
-const PENDING_SNAPSHOTS_MAX: usize = 8;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Control {
@@ -61,6 +61,12 @@ pub(crate) struct Control {
     /// The index of the last outcome that was dropped.
     #[n(16)]
     forgotten: u64,
+    /// The log's version, once it is above the first.
+    #[n(17)]
+    raised: Option<u64>,
+    /// The last stage that asked the writer to stop.
+    #[n(18)]
+    barring: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -75,6 +81,7 @@ pub(crate) struct Member {
 pub(crate) struct Volume {
     #[n(0)]
     pub tree: u64,
+    /// The largest size that it has had, which bounds what the tree holds. See [`Control::limit`].
     #[n(1)]
     pub size: u64,
 }
@@ -113,6 +120,9 @@ pub(crate) struct Record {
     /// A quorum has held it.
     #[n(2)]
     pub complete: bool,
+    /// The retention under which a daily snapshot was taken. Since version 2.
+    #[n(3)]
+    pub days_kept: Option<u64>,
 }
 
 impl Record {
@@ -154,6 +164,12 @@ impl Control {
                 self.lease.take_if(|lease| lease.stream == stream);
             }
             Command::Configure(plan) => self.configure(plan),
+            Command::Raise(version) if version > self.version() => {
+                self.raised = Some(version);
+                self.settle();
+            }
+            Command::Request { action: Action::StopWriter { .. }, .. } if self.version() < version::SECOND => {}
+            Command::Raise(_) => {}
             Command::Request { id, after, action } => self.request(id, after, action),
         }
         None
@@ -183,7 +199,11 @@ impl Control {
 
     fn attach(&mut self, id: u64, member: u64, epoch: Epoch) {
         let Some(&Member { node, voter: true }) = self.members.get(&member) else { return };
-        if self.accepts(epoch, node) && epoch.recovery == self.recovery && self.stream(id).is_none() {
+        if self.accepts(epoch, node)
+            && epoch.recovery == self.recovery
+            && self.stream(id).is_none()
+            && !self.bars_writers()
+        {
             let mut volumes = self.volumes.clone();
             volumes.retain(|name, _| self.is_listed(name));
             self.writer = Some(Stream { id, member, sequence: 0, volumes });
@@ -229,6 +249,10 @@ impl Control {
             Action::Barrier => {}
             Action::DeleteVolume(name) => self.delete_volume(&name)?,
             Action::Stage { stream, member, volumes } => self.begin_stage(stream, member, volumes)?,
+            Action::StopWriter { stream, fence } => {
+                self.barring = Some(self.stage.as_ref().filter(|stage| stage.id == stream).ok_or(Error::Fenced)?.id);
+                self.writer.take_if(|_| fence);
+            }
             Action::Swap { stream } => {
                 let stage = self.stage.take_if(|stage| stage.id == stream).ok_or(Error::Fenced)?;
                 let volumes = self.volumes.clone().into_iter().chain(stage.volumes).collect();
@@ -243,8 +267,10 @@ impl Control {
                     )));
                 }
                 self.last_snapshot += 1;
-                self.snapshots
-                    .insert(self.last_snapshot, Record { content, holders: [member].into(), complete: false });
+                self.snapshots.insert(
+                    self.last_snapshot,
+                    Record { content, holders: [member].into(), complete: false, days_kept: None },
+                );
             }
             Action::Hold { member, snapshot } => {
                 self.snapshots.get_mut(&snapshot).ok_or_else(|| Error::no_snapshot(snapshot))?.holders.insert(member);
@@ -316,39 +342,19 @@ impl Control {
 
     /// Updates what follows from the members, the plan and the holders of snapshots.
     fn settle(&mut self) {
-        let voters: BTreeSet<u64> = self.voters().collect();
         self.writer.take_if(|stream| !self.members.contains_key(&stream.member));
         self.stage.take_if(|stream| !self.members.contains_key(&stream.member));
-        for record in self.snapshots.values_mut() {
-            record.holders.retain(|id| self.members.contains_key(id));
-            record.complete |= record.holders.intersection(&voters).count() > voters.len() / 2;
-        }
-        let Some(plan) = &self.plan else { return };
-        self.recovering &= voters.len() <= plan.voters.len() / 2;
-        // Zero also results from removing the last volume from the manifest, which must delete nothing.
-        if let kept @ 1.. = self.daily_snapshots_kept() {
-            self.keep_newest(kept, |record| record.complete && record.content.reason == Reason::Daily);
-        }
-        self.keep_newest(SAFETY_SNAPSHOTS_MAX, |record| record.complete && record.content.reason == Reason::Safety);
-        self.keep_newest(PENDING_SNAPSHOTS_MAX, |record| !record.complete);
+        self.recovering &= self.plan.as_ref().is_none_or(|plan| self.voters().count() <= plan.voters.len() / 2);
+        self.settle_snapshots();
     }
 
-    fn keep_newest(&mut self, count: usize, among: impl Fn(&Record) -> bool) {
-        if let Some((&expired, _)) = self.snapshots.iter().rev().filter(|(_, record)| among(record)).nth(count) {
-            self.snapshots.retain(|id, record| *id > expired || !among(record));
-        }
+    pub(crate) fn version(&self) -> u64 {
+        self.raised.unwrap_or(version::FIRST)
     }
 
-    /// `now` is in seconds since the Unix epoch.
-    pub(crate) fn needs_daily_snapshot(&self, now: u64) -> bool {
-        let is_recent =
-            |record: &Record| record.content.reason == Reason::Daily && record.content.time.abs_diff(now) < 86_400;
-        self.daily_snapshots_kept() > 0
-            && !self.snapshots.values().any(|record| record.is_available() && is_recent(record))
-    }
-
-    fn daily_snapshots_kept(&self) -> usize {
-        self.plan.as_ref().map_or(0, |plan| SNAPSHOTS_MAX.min(plan.snapshots_kept as usize))
+    /// A restore or import is about to swap its trees in.
+    pub(crate) fn bars_writers(&self) -> bool {
+        self.stage.as_ref().is_some_and(|stage| Some(stage.id) == self.barring)
     }
 
     pub(super) fn accepts(&self, epoch: Epoch, node: Node) -> bool {
@@ -375,7 +381,12 @@ impl Control {
         self.streams().find(|stream| stream.id == id)
     }
 
-    /// The size limit of each tree in use. Other trees are garbage.
+    /// The size up to which a writer lets the volume grow. It may already hold more.
+    pub(crate) fn limit(&self, name: &str, volume: Volume) -> u64 {
+        self.plan.as_ref().and_then(|plan| plan.volumes.get(name)).map_or(volume.size, |size| volume.size.min(*size))
+    }
+
+    /// The most that each tree in use can hold. Other trees are garbage.
     pub(crate) fn trees(&self) -> BTreeMap<u64, u64> {
         let staged = self.streams().flat_map(|stream| stream.volumes.values());
         self.volumes.values().chain(staged).map(|volume| (volume.tree, volume.size)).collect()

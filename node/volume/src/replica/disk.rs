@@ -6,8 +6,11 @@ use raft::{
     eraftpb::{Entry, EntryType, HardState, Snapshot},
 };
 
-use super::{command::Change, control::Control};
-use crate::{batch::Batch, codec::decode};
+use super::{command::Change, control::Control, version};
+use crate::{
+    batch::Batch,
+    codec::{check_version, decode},
+};
 
 // Raft looks only at an entry's type. All payloads are our own CBOR.
 pub(crate) const COMMAND: EntryType = EntryType::EntryNormal;
@@ -15,7 +18,7 @@ pub(crate) const CHANGE: EntryType = EntryType::EntryConfChangeV2;
 /// The wire format cannot express this type.
 pub(crate) const GENESIS: EntryType = EntryType::EntryConfChange;
 
-pub(crate) trait Disk {
+pub(crate) trait Disk: Contents {
     fn hard_state(&self) -> HardState;
     /// The indexes in the log. Of the first, only the term is known.
     fn range(&self) -> RangeInclusive<u64>;
@@ -23,14 +26,21 @@ pub(crate) trait Disk {
     fn entry(&self, index: u64) -> io::Result<Entry>;
     /// Replaces the log from the first of `entries` on. Durable on return.
     fn append(&mut self, entries: &[Entry], state: &HardState) -> io::Result<()>;
+}
+
+/// The part of a disk that entries are applied to.
+pub(crate) trait Contents {
     /// Stores a committed batch. Returns false, on every replica alike, if its writer has ignored a size limit.
     fn write(&mut self, batch: Batch, control: &Control) -> io::Result<bool>;
     /// Called after each entry other than a stored batch.
     fn changed(&mut self, control: &Control);
 }
 
-/// Applies a committed entry. A malformed one changes nothing but the applied index.
-pub(super) fn apply(disk: &mut impl Disk, control: &mut Control, entry: &Entry) -> io::Result<Applied> {
+/// Applies a committed entry. A malformed one changes nothing but the applied index, and a newer version is an error.
+pub(crate) fn apply(disk: &mut impl Contents, control: &mut Control, entry: &Entry) -> io::Result<Applied> {
+    if let Some(raised) = version::raised_by(entry).filter(|raised| *raised > control.version()) {
+        check_version("the volume's log", raised, version::LATEST)?;
+    }
     (control.applied, control.term) = (entry.index, entry.term);
     let mut applied = Applied::Other;
     match entry.entry_type {
@@ -55,7 +65,7 @@ pub(super) fn apply(disk: &mut impl Disk, control: &mut Control, entry: &Entry) 
     Ok(applied)
 }
 
-pub(super) enum Applied {
+pub(crate) enum Applied {
     Write(u64),
     Change(Change),
     Other,

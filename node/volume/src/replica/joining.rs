@@ -54,7 +54,7 @@ impl<D: Disk> Replica<D> {
         node != self.me.node && (self.me.plan.wants(node) || self.contacts().contains(&node))
     }
 
-    fn position(&self) -> Position {
+    pub(crate) fn position(&self) -> Position {
         let log = &self.node.raft.raft_log;
         match self.control.applied {
             0 if self.me.may_found => Position::Unfounded,
@@ -71,12 +71,12 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    pub(super) fn answer_hello(&mut self, sender: Node) {
+    pub(super) fn answer_hello(&mut self, sender: Node, position: Position) {
         let control = &self.control;
         let Some(plan) = control.plan.as_ref().filter(|_| !self.is_dormant()) else { return };
         if plan.wants(sender) || control.member_at(sender).is_some() {
             self.outgoing.push((sender, Body::Members(control.members.values().map(|member| member.node).collect())));
-        } else if !control.recovering {
+        } else if !control.recovering && (position <= Position::Unfounded || self.is_staffed(plan)) {
             self.outgoing
                 .push((sender, Body::Removed { revision: plan.revision, applied: (control.term, control.applied) }));
         }
@@ -84,10 +84,13 @@ impl<D: Disk> Replica<D> {
 
     /// Deleting data takes both the daemon's plan and a peer whose committed state is at least as new as our
     /// whole log. An entry that has not applied here yet may have added this replica again.
+    ///
+    /// A copy from an earlier recovery epoch may hold writes that the group lacks, so only the daemon deletes it.
     pub(super) fn consider_removal(&mut self, revision: u64, applied: (u64, u64)) {
         let log = &self.node.raft.raft_log;
-        let is_current =
-            revision >= self.me.plan.revision && (self.is_dormant() || applied >= (log.last_term(), log.last_index()));
+        let is_covered =
+            if self.is_dormant() { self.control.applied == 0 } else { applied >= (log.last_term(), log.last_index()) };
+        let is_current = revision >= self.me.plan.revision && is_covered;
         if is_current && !self.me.plan.wants(self.me.node) {
             self.events.push(Event::Removed);
         }

@@ -2,23 +2,30 @@
 //!
 //! A voter is demoted before it is removed. By the time that it deletes its data, a quorum therefore knows that its
 //! vote is no longer needed.
-use std::io;
+use std::{io, time::Duration};
 
 use raft::eraftpb::{ConfChange, ConfChangeType};
 
 use super::{
     Replica, SILENCE_MAX,
     command::{Change, Command, Plan},
+    control::Member,
     disk::{CHANGE, Disk},
-    message::Report,
 };
 use crate::{MEMBERS_MAX, codec::encode};
+
+/// A member that has been out of step for this long counts as dead or failed.
+const LAG_MAX: Duration = Duration::from_secs(10);
+/// The same for the member that runs a restore or import, which loses its work.
+const STAGE_LAG_MAX: Duration = Duration::from_secs(30);
 
 impl<D: Disk> Replica<D> {
     pub(super) fn review_members(&mut self) {
         if !std::mem::take(&mut self.review) {
             return;
         }
+        self.track_members();
+        self.review_version();
         if !self.control.has_reached(&self.me.plan) {
             self.propose(encode(&Command::Configure(self.me.plan.clone())));
             return;
@@ -27,10 +34,13 @@ impl<D: Disk> Replica<D> {
             return;
         }
         let report = self.make_report();
-        if self.fresh_report().is_none_or(|last| last.caught_up != report.caught_up) {
+        if self.fresh_report().is_none_or(|last| last.caught_up != report.caught_up || last.in_step != report.in_step) {
             self.node.ping();
         }
         self.report = Some((report, self.now));
+        if self.control.stage.as_ref().is_some_and(|stage| self.lag(stage.member) > STAGE_LAG_MAX) {
+            self.cancel_stage();
+        }
         let Some(plan) = self.control.plan.as_ref().filter(|_| !self.node.raft.has_pending_conf()) else { return };
         if let Some(change) = self.next_change(plan) {
             if let Some(index) = self.append(CHANGE, encode(&change)) {
@@ -46,29 +56,14 @@ impl<D: Disk> Replica<D> {
 
     fn next_change(&self, plan: &Plan) -> Option<Change> {
         let members = &self.control.members;
-        let is_staffed =
-            plan.voters.iter().all(|node| self.control.member_at(*node).is_some_and(|id| members[&id].voter));
-        let change = members.iter().filter(|(id, _)| **id != self.me.id).find_map(|(&id, member)| {
-            // Its node has come back empty, under another id.
-            let is_lost = self.peers.get(&member.node).is_some_and(|peer| peer.id != id);
-            let should_vote = plan.voters.contains(&member.node);
-            if member.voter {
-                let writes = self.control.writer.as_ref().is_some_and(|writer| writer.member == id);
-                let is_spare = is_lost || (!should_vote && is_staffed && !writes);
-                (is_spare && self.can_spare(id)).then_some(Change::Demote(id))
-            } else if is_lost || !plan.wants(member.node) {
-                Some(Change::Remove(id))
-            } else {
-                // With the entry that added it in its log, it ignores the notice of an earlier removal.
-                let has_joined = self.matched(id) >= self.node.raft.pending_conf_index;
-                (should_vote && has_joined && self.is_caught_up(id)).then_some(Change::Promote(id))
-            }
-        });
+        let mut others = members.iter().filter(|(id, _)| **id != self.me.id);
+        let change = others.find_map(|(id, member)| self.change_for(plan, *id, *member));
         change.or_else(|| {
             let mut missing = plan.nodes().filter(|node| self.control.member_at(*node).is_none());
             missing.find_map(|node| {
                 let peer = self.peers.get(&node)?;
                 let may_join = self.now <= peer.heard + SILENCE_MAX
+                    && peer.supports >= self.control.version()
                     && !members.contains_key(&peer.id)
                     && members.len() < MEMBERS_MAX;
                 may_join.then_some(Change::Add(peer.id, node))
@@ -76,10 +71,45 @@ impl<D: Disk> Replica<D> {
         })
     }
 
+    fn change_for(&self, plan: &Plan, id: u64, member: Member) -> Option<Change> {
+        // Its node has come back empty under another id, or with a build that cannot read the log.
+        let is_lost =
+            self.peers.get(&member.node).is_some_and(|peer| peer.id != id || peer.supports < self.control.version());
+        let (should_vote, is_down) = (plan.voters.contains(&member.node), self.lag(id) > LAG_MAX);
+        let writes = self.control.writer.as_ref().is_some_and(|writer| writer.member == id);
+        let may_leave = is_down || (self.is_staffed(plan) && !(writes && member.voter));
+        if member.voter {
+            ((is_lost || (!should_vote && may_leave)) && self.can_spare(id)).then_some(Change::Demote(id))
+        } else if is_lost {
+            Some(Change::Remove(id))
+        } else if plan.wants(member.node) {
+            // With the entry that added it in its log, it ignores the notice of an earlier removal.
+            let has_joined = self.matched(id) >= self.node.raft.pending_conf_index;
+            (should_vote && has_joined && self.is_in_step(id)).then_some(Change::Promote(id))
+        } else {
+            let copies = if is_down { 1 } else { plan.voters.len() / 2 + 1 };
+            let blocks_repair = self.control.members.len() == MEMBERS_MAX;
+            (blocks_repair || (may_leave && self.has_handed_over(plan, id, copies))).then_some(Change::Remove(id))
+        }
+    }
+
+    /// Whether every desired voter votes and is in step.
+    pub(super) fn is_staffed(&self, plan: &Plan) -> bool {
+        let serves = |id| self.control.members[&id].voter && self.is_in_step(id);
+        plan.voters.iter().all(|node| self.control.member_at(*node).is_some_and(serves))
+    }
+
+    /// Whether each of the member's snapshots has this many `copies` among the desired voters.
+    fn has_handed_over(&self, plan: &Plan, id: u64, copies: usize) -> bool {
+        let stays = |id: &&u64| self.control.node_of(**id).is_some_and(|node| plan.voters.contains(&node));
+        let mut held = self.control.snapshots.values().filter(|record| record.complete && record.holders.contains(&id));
+        held.all(|record| record.holders.iter().filter(stays).count() >= copies)
+    }
+
     /// Whether a quorum of the other voters is in step.
     fn can_spare(&self, id: u64) -> bool {
         let others = || self.control.voters().filter(|other| *other != id);
-        others().filter(|other| self.is_caught_up(*other)).count() > others().count() / 2
+        others().filter(|other| self.is_in_step(*other)).count() > others().count() / 2
     }
 
     pub(super) fn reconfigure(&mut self, change: Change) -> io::Result<()> {
@@ -98,40 +128,5 @@ impl<D: Disk> Replica<D> {
         // A new member starts to fetch its image at the first heartbeat.
         self.node.ping();
         Ok(())
-    }
-
-    /// On the leader: whether the member answers, and is at most two heartbeats behind.
-    pub(super) fn keeps_up(&self, id: u64) -> bool {
-        let peer = self.control.node_of(id).and_then(|node| self.peers.get(&node));
-        let answers = peer.is_some_and(|peer| peer.id == id && self.now <= peer.heard + SILENCE_MAX);
-        id == self.me.id || (answers && self.matched(id) >= self.marks[0])
-    }
-
-    fn matched(&self, id: u64) -> u64 {
-        self.node.raft.prs().get(id).map_or(0, |progress| progress.matched)
-    }
-
-    pub(super) fn make_report(&self) -> Report {
-        let ids = || self.control.members.keys().copied();
-        let snapshots = || self.control.snapshots.values().filter(|record| record.is_available());
-        Report {
-            floor: ids().map(|id| self.matched(id)).min().unwrap_or(0),
-            caught_up: ids()
-                .filter(|id| self.keeps_up(*id) && snapshots().all(|record| record.holders.contains(id)))
-                .collect(),
-        }
-    }
-
-    pub(super) fn fresh_report(&self) -> Option<&Report> {
-        self.report.as_ref().filter(|(_, time)| self.now <= *time + SILENCE_MAX).map(|(report, _)| report)
-    }
-
-    pub(crate) fn is_caught_up(&self, id: u64) -> bool {
-        self.fresh_report().is_some_and(|report| report.caught_up.contains(&id))
-    }
-
-    /// The index up to which no member needs the log.
-    pub(crate) fn floor(&self) -> u64 {
-        self.report.as_ref().map_or(0, |(report, _)| report.floor)
     }
 }

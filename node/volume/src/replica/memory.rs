@@ -8,7 +8,7 @@ use super::{
     Identity, Replica,
     command::{Command, Plan},
     control::Control,
-    disk::{self, CHANGE, COMMAND, Disk},
+    disk::{self, CHANGE, COMMAND, Contents, Disk},
 };
 use crate::{
     Node,
@@ -72,7 +72,9 @@ impl Disk for Memory {
         self.state = state.clone();
         Ok(())
     }
+}
 
+impl Contents for Memory {
     fn write(&mut self, batch: Batch, control: &Control) -> io::Result<bool> {
         self.written.extend(batch.keys().next().map(|key| (control.applied, *key)));
         Ok(true)
@@ -90,8 +92,9 @@ pub fn fuzz(bytes: &[u8]) {
     let mut replica = founder(0);
     for entry_type in [COMMAND, CHANGE] {
         let entry = Entry { entry_type, index: 2, term: 1, data: Bytes::copy_from_slice(bytes), ..Entry::default() };
-        disk::apply(&mut replica.disk().clone(), &mut replica.control.clone(), &entry)
-            .expect("no entry stops a replica");
+        if let Err(error) = disk::apply(&mut replica.disk().clone(), &mut replica.control.clone(), &entry) {
+            assert_eq!(error.kind(), io::ErrorKind::Unsupported, "only a newer version stops a replica");
+        }
     }
     replica.tick(Duration::ZERO);
     let mut decoder = minicbor::Decoder::new(bytes);

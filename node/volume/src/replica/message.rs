@@ -28,6 +28,9 @@ pub(crate) struct Envelope {
     pub from: u64,
     #[n(3)]
     pub body: Body,
+    /// The newest log version that the sender can apply. A build of version 1 leaves it out.
+    #[n(4)]
+    pub supports: Option<u64>,
 }
 
 #[derive(Clone, Debug, Encode, Decode)]
@@ -56,6 +59,9 @@ pub(crate) enum Body {
         #[n(1)]
         applied: (u64, u64),
     },
+    /// The same as `Raft`, but a build of version 1 cannot decode it.
+    #[n(6)]
+    Raised(#[n(0)] RaftMessage, #[n(1)] Option<Report>),
 }
 
 /// How advanced a copy is. Greater is better.
@@ -83,8 +89,24 @@ pub(crate) struct Report {
     /// Every member has the log up to here. Followers keep the rest, so that a new leader need not send an image.
     #[n(0)]
     pub floor: u64,
+    /// The members that are in step and hold the snapshots.
     #[n(1)]
     pub caught_up: BTreeSet<u64>,
+    /// The members whose logs keep up. A leader of version 1 leaves out this field and the later ones.
+    #[n(2)]
+    pub in_step: Option<BTreeSet<u64>>,
+    /// The followers that can seed a replica.
+    #[n(3)]
+    pub sources: Option<Vec<Node>>,
+    /// A live member is catching up, so the log is worth keeping for longer.
+    #[n(4)]
+    pub copying: Option<bool>,
+}
+
+impl Report {
+    pub(super) fn in_step(&self) -> &BTreeSet<u64> {
+        self.in_step.as_ref().unwrap_or(&self.caught_up)
+    }
 }
 
 #[derive(Clone, Debug, Encode, Decode)]

@@ -4,10 +4,13 @@
 //! handles every returned [`Event`] before the next input.
 pub(crate) mod command;
 pub(crate) mod control;
+mod retention;
+pub(crate) mod version;
 pub(crate) mod disk;
 pub(crate) mod message;
 mod proposals;
 mod writer;
+mod progress;
 mod membership;
 mod joining;
 pub(crate) mod memory;
@@ -81,7 +84,7 @@ pub(crate) enum Event {
         request: u64,
         result: Result<u64>,
     },
-    /// The log cannot bring this replica up to date. It needs an image from that node.
+    /// The log cannot bring this replica up to date. It needs an image from that leader or one of its followers.
     Fetch(Node),
     /// The replica must be opened again from its disk.
     Reopen,
@@ -93,10 +96,13 @@ struct Peer {
     id: u64,
     heard: Duration,
     position: Option<Position>,
+    supports: u64,
 }
 
 pub(crate) struct Replica<D: Disk> {
     me: Identity,
+    /// The newest log version that it announces.
+    supports: u64,
     control: Control,
     node: RawNode<Log<D>>,
     now: Duration,
@@ -108,6 +114,13 @@ pub(crate) struct Replica<D: Disk> {
     report: Option<(Report, Duration)>,
     /// The commit index at the last two heartbeats. A member that has the older one is keeping up.
     marks: [u64; 2],
+    leading_since: Option<Duration>,
+    /// On the leader: the members that are not in step, and since when.
+    lagging: BTreeMap<u64, Duration>,
+    /// The followers that the leader last named as able to seed this replica.
+    sources: Vec<Node>,
+    /// The end of the log when the replica was opened.
+    inherited: u64,
     claim: Option<Claim>,
     /// A lease, and the time from which it is known that it cannot be renewed.
     lapsing: Option<(Lease, Duration)>,
@@ -160,6 +173,11 @@ impl<D: Disk> Replica<D> {
             RawNode::new(&config, log, &slog::Logger::root(slog::Discard, slog::o!())).map_err(io::Error::other)?;
         Ok(Self {
             me,
+            supports: version::LATEST,
+            leading_since: None,
+            lagging: BTreeMap::new(),
+            sources: Vec::new(),
+            inherited: node.raft.raft_log.last_index(),
             marks: [control.applied; 2],
             control,
             node,
@@ -221,35 +239,41 @@ impl<D: Disk> Replica<D> {
     /// `sender` is authenticated. Whether it belongs to the group is checked here.
     pub(crate) fn receive(&mut self, now: Duration, sender: Node, envelope: Envelope) {
         self.now = now;
-        let Envelope { recovery, lineage, from, body } = envelope;
+        let Envelope { recovery, lineage, from, body, supports } = envelope;
         let is_foreign = !self.is_dormant()
             && (lineage.is_some_and(|lineage| lineage != self.control.lineage)
                 || self.control.node_of(from).is_some_and(|node| node != sender));
         if self.halted || recovery != self.me.plan.recovery || is_foreign || from == 0 || from == self.me.id {
             return;
         }
-        if matches!(body, Body::Hello(_)) {
-            self.answer_hello(sender);
+        if let Body::Hello(position) = body {
+            self.answer_hello(sender, position);
         }
         if !self.trusts(sender) {
             return;
         }
         let position = if let Body::Hello(position) = body { Some(position) } else { None };
-        let before = self.peers.insert(sender, Peer { id: from, heard: now, position });
+        let supports = supports.unwrap_or(version::FIRST);
+        let before = self.peers.insert(sender, Peer { id: from, heard: now, position, supports });
         self.review |= before.is_none_or(|peer| peer.id != from);
         match body {
-            Body::Raft(message, report) if message.to == self.me.id => self.step(sender, from, message, report),
+            Body::Raft(message, report) | Body::Raised(message, report) if message.to == self.me.id => {
+                self.step(sender, from, message, report)
+            }
             Body::Propose(command) if self.control.members.contains_key(&from) => {
                 self.accept_forwarded(from, command.0);
             }
             Body::Claim(epoch) => self.yield_to(sender, from, epoch),
             Body::Members(nodes) if nodes.len() <= MEMBERS_MAX => self.introduced = nodes,
             Body::Removed { revision, applied } => self.consider_removal(revision, applied),
-            Body::Hello(_) | Body::Raft(..) | Body::Propose(_) | Body::Members(_) => {}
+            Body::Hello(_) | Body::Raft(..) | Body::Raised(..) | Body::Propose(_) | Body::Members(_) => {}
         }
     }
 
     fn step(&mut self, sender: Node, from: u64, message: RaftMessage, report: Option<Report>) {
+        if let Some(report) = &report {
+            self.sources = report.sources.iter().flatten().copied().take(MEMBERS_MAX).collect();
+        }
         if self.is_dormant() {
             self.events.extend(report.map(|_| Event::Fetch(sender)));
             return;
@@ -274,7 +298,7 @@ impl<D: Disk> Replica<D> {
                 self.introduced.clear();
             }
         }
-        self.review |= self.is_leader() && !self.is_caught_up(from);
+        self.review |= self.is_leader() && !self.is_in_step(from);
         let _ = self.node.step(message);
     }
 
@@ -349,11 +373,23 @@ impl<D: Disk> Replica<D> {
                 self.node.report_snapshot(message.to, SnapshotStatus::Failure);
             }
             let report = (message.msg_type == MessageType::MsgHeartbeat).then(|| self.make_report());
-            self.send(message.to, Body::Raft(RaftMessage::of(message), report));
+            let is_raised = self.control.version() > version::FIRST
+                || message.entries.iter().any(|entry| version::raised_by(entry).is_some());
+            let body = if is_raised { Body::Raised } else { Body::Raft };
+            self.send(message.to, body(RaftMessage::of(message), report));
         }
         let lineage = (!self.is_dormant()).then_some(self.control.lineage);
         for (node, body) in self.outgoing.drain(..) {
-            send(node, Envelope { recovery: self.me.plan.recovery, lineage, from: self.me.id, body });
+            send(
+                node,
+                Envelope {
+                    recovery: self.me.plan.recovery,
+                    lineage,
+                    from: self.me.id,
+                    body,
+                    supports: Some(self.supports),
+                },
+            );
         }
     }
 

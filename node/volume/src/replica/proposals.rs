@@ -66,6 +66,13 @@ impl<D: Disk> Replica<D> {
         self.close_abandoned();
     }
 
+    /// Ends the restore or import in progress, whichever member runs it. The proposal may be lost.
+    pub(crate) fn cancel_stage(&mut self) {
+        if let Some(stream) = self.control.stage.as_ref().map(|stage| stage.id) {
+            self.propose(encode(&Command::Close { stream }));
+        }
+    }
+
     /// Closes the streams that the group attributes to this replica but that have ended here, as after a restart.
     pub(super) fn close_abandoned(&mut self) {
         let streams = self.control.streams().map(|stream| (stream.id, stream.member));
@@ -137,10 +144,13 @@ impl<D: Disk> Replica<D> {
                 || self.control.lease.is_some_and(|lease| (lease.stream, lease.member) == (id, from))
         };
         let is_allowed = match decode(&command) {
-            Ok(Command::Write { stream, .. } | Command::Close { stream }) => owns(stream),
+            Ok(Command::Write { stream, .. }) => owns(stream),
+            Ok(Command::Close { stream }) => {
+                owns(stream) || self.control.stage.as_ref().is_some_and(|stage| stage.id == stream)
+            }
             Ok(Command::Configure(plan)) => !self.control.has_reached(&plan),
             Ok(Command::Request { .. }) => true,
-            Ok(Command::Attach { .. } | Command::Lease { .. }) | Err(_) => false,
+            Ok(Command::Attach { .. } | Command::Lease { .. } | Command::Raise(_)) | Err(_) => false,
         };
         if is_allowed {
             self.append(COMMAND, command);

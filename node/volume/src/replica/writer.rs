@@ -70,6 +70,8 @@ impl<D: Disk> Replica<D> {
         let command = if self.control.stream(stream).is_none() {
             let is_ready = self.control.has_reached(&self.me.plan)
                 && !self.control.recovering
+                && !self.awaits_version()
+                && !self.control.bars_writers()
                 && epoch.recovery == self.control.recovery;
             is_ready.then_some(Command::Attach { stream, member: self.me.id, epoch })
         } else if self.may_renew(stream) {

@@ -1,5 +1,10 @@
 //! The block file: verified reads, repair from peers, and scrubbing.
-use std::{collections::BTreeMap, io, os::unix::fs::FileExt, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    os::unix::fs::{FileExt, MetadataExt},
+    time::Duration,
+};
 
 use bocage_task::lock;
 use rustix::fs::{FallocateFlags, fallocate};
@@ -37,10 +42,11 @@ impl Store {
                 continue;
             }
             let slot = slots.allocate();
-            if slot * BLOCK != start + run.len() as u64 {
+            let offset = (slot - self.first_slot) * BLOCK;
+            if offset != start + run.len() as u64 {
                 self.blocks.write_all_at(&run, start)?;
                 run.clear();
-                start = slot * BLOCK;
+                start = offset;
             }
             run.extend_from_slice(data);
             run.extend_from_slice(&ZEROS[data.len()..]);
@@ -55,8 +61,11 @@ impl Store {
         if pointer == Pointer::ZEROS {
             return Some(Data::default());
         }
+        let Some(slot) = pointer.slot.checked_sub(self.first_slot) else {
+            return self.base.as_ref()?.store.verified(pointer);
+        };
         let mut block = vec![0; BLOCK_BYTES];
-        self.blocks.read_exact_at(&mut block, pointer.slot * BLOCK).ok()?;
+        self.blocks.read_exact_at(&mut block, slot * BLOCK).ok()?;
         (sum(&block) == pointer.sum).then(|| Data(block.into()))
     }
 
@@ -121,6 +130,11 @@ impl Store {
             }
         }
         Ok(damaged)
+    }
+
+    /// The space that file data takes on the host.
+    pub(crate) fn disk_bytes(&self) -> io::Result<u64> {
+        Ok(self.blocks.metadata()?.blocks() * 512)
     }
 
     /// Returns some free space to the host, if its file system can punch holes.

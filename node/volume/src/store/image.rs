@@ -11,13 +11,11 @@ use super::{Store, View, extent};
 use crate::{
     batch::{Batch, Key, table},
     codec::{self, corrupt, decode, encode, read_frame, write_frame},
-    replica::control::Control,
+    replica::{control::Control, version},
 };
 
-const VERSION: u64 = 1;
-
 pub(crate) fn write(view: &View, output: &mut impl Write) -> io::Result<()> {
-    write_frame(output, &encode(&VERSION))?;
+    write_frame(output, &encode(&view.control.version()))?;
     write_frame(output, &encode(&view.control))?;
     for tree in view.control.trees().into_keys() {
         view.rows.each(Key::header(tree)..Key::header(tree + 1), |key, row| {
@@ -41,7 +39,7 @@ pub(crate) struct Image<R> {
 
 impl<R: Read> Image<R> {
     pub(crate) fn open(mut input: R) -> io::Result<Self> {
-        codec::check_version("the snapshot", decode(&read_frame(&mut input)?)?, VERSION)?;
+        codec::check_version("the snapshot", decode(&read_frame(&mut input)?)?, version::LATEST)?;
         let control: Control = decode(&read_frame(&mut input)?)?;
         if !control.is_valid() {
             return Err(corrupt("the snapshot describes an impossible group"));

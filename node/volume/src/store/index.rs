@@ -1,9 +1,8 @@
 //! The rows of a store: recent changes in memory, over a redb table that changes only at checkpoints.
 use std::{collections::BTreeMap, io, ops::Range, sync::Arc};
 
-use redb::{Database, ReadOnlyTable, ReadableDatabase, ReadableTable, TableDefinition};
+use redb::{Database, ReadOnlyTable, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
 
-use super::pages::Pages;
 use crate::{
     batch::Key,
     codec::{Data, corrupt},
@@ -16,11 +15,17 @@ const CACHE_BYTES: usize = 4 << 20;
 pub(crate) type Changes = BTreeMap<Key, Option<Data>>;
 type Table = ReadOnlyTable<&'static [u8], &'static [u8]>;
 
-pub(super) struct Index(Database);
+#[derive(Clone)]
+pub(super) struct Index(Arc<Database>);
 
 impl Index {
-    pub(super) fn open(pages: Pages) -> io::Result<Self> {
-        Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(pages).map(Self).map_err(failure)
+    pub(super) fn open(pages: impl StorageBackend) -> io::Result<Self> {
+        Database::builder()
+            .set_cache_size(CACHE_BYTES)
+            .create_with_backend(pages)
+            .map(Arc::new)
+            .map(Self)
+            .map_err(failure)
     }
 
     /// Atomic, and durable on return.

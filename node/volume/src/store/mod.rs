@@ -8,6 +8,7 @@ mod pages;
 pub(crate) mod extent;
 mod slots;
 mod blocks;
+mod fork;
 pub(crate) mod image;
 #[cfg(test)]
 mod tests;
@@ -34,10 +35,9 @@ use crate::{
     batch::{BLOCK, Batch, Key, files_max, table},
     codec::{self, Data, Sum, corrupt, decode},
     host::{open_file, sync_directory},
-    replica::control::Control,
+    replica::{control::Control, version},
 };
 
-const VERSION: u64 = 1;
 /// Rows of the format version, the number of slots and the control state, at indexes 0 to 2.
 const CHECKPOINT: Key = Key::new(0, 0, table::CHECKPOINT);
 /// A checkpoint is due after this many bytes or changed rows. They bound memory and the replay after a crash.
@@ -51,6 +51,9 @@ pub(crate) struct Store {
     index: Index,
     pages: Pages,
     blocks: File,
+    /// In a fork: the view that supplies the slots below `first_slot`. `blocks` holds the others.
+    base: Option<View>,
+    first_slot: u64,
     repair: Repair,
     state: Mutex<State>,
 }
@@ -95,10 +98,10 @@ impl Store {
     fn assemble(index: Index, pages: Pages, blocks: File, repair: Repair) -> io::Result<(Arc<Self>, Control)> {
         let rows = index.rows()?;
         let field = |index| rows.get(CHECKPOINT.at(index))?.ok_or_else(|| corrupt("the index has no checkpoint"));
-        codec::check_version("the volume store", decode(&field(0)?.0)?, VERSION)?;
+        codec::check_version("the volume store", decode(&field(0)?.0)?, version::LATEST)?;
         let (slots, control) = (Slots::load(&rows, decode(&field(1)?.0)?)?, decode(&field(2)?.0)?);
         let state = Mutex::new(State { rows, slots, unsaved: 0, streams: Vec::new() });
-        Ok((Arc::new(Self { index, pages, blocks, repair, state }), control))
+        Ok((Arc::new(Self { index, pages, blocks, base: None, first_slot: 0, repair, state }), control))
     }
 
     /// Cuts off remaining readers, so that the files can be opened again. To the files this is the same as a crash.
@@ -218,7 +221,7 @@ impl Store {
 
 fn checkpoint_rows(slots: u64, control: &Control) -> impl Iterator<Item = (Key, Option<Data>)> {
     (0..)
-        .zip([Data::of(&VERSION), Data::of(&slots), Data::of(control)])
+        .zip([Data::of(&control.version()), Data::of(&slots), Data::of(control)])
         .map(|(index, row)| (CHECKPOINT.at(index), Some(row)))
 }
 

@@ -17,10 +17,10 @@ use redb::{BackendError, StorageBackend};
 
 use crate::{
     codec::{Sum, corrupt, sum},
-    host::open_file,
+    host::{open_file, read_file},
 };
 
-const PAGE_BYTES: usize = 4096;
+pub(super) const PAGE_BYTES: usize = 4096;
 
 #[cfg(test)]
 thread_local!(pub(super) static ACCESSES_LEFT: std::cell::Cell<usize> = const { std::cell::Cell::new(usize::MAX) });
@@ -39,6 +39,11 @@ struct Files {
 impl Pages {
     pub(super) fn open(directory: &Path, create: bool) -> io::Result<Self> {
         let (pages, sums) = (open_file(&directory.join("index"), create)?, open_file(&directory.join("sums"), create)?);
+        Ok(Self(Arc::new(Files { pages, sums, failure: OnceLock::new() })))
+    }
+
+    pub(super) fn open_read_only(directory: &Path) -> io::Result<Self> {
+        let (pages, sums) = (read_file(&directory.join("index"))?, read_file(&directory.join("sums"))?);
         Ok(Self(Arc::new(Files { pages, sums, failure: OnceLock::new() })))
     }
 

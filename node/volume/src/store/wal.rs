@@ -18,17 +18,17 @@ use raft::eraftpb::{Entry, EntryType, HardState};
 
 use crate::{
     codec::{self, Data, corrupt, number, small, sum},
-    host::{open_file, sync_directory},
+    host::{open_file, read_file, sync_directory},
+    replica::version,
 };
 
-const VERSION: u64 = 1;
 const SEGMENT_BYTES: u64 = 8 << 20;
 /// The header has a page to itself, because it is rewritten in place.
 const RECORDS_START: u64 = 4096;
 /// A record's length and checksum.
 const PREFIX_BYTES: usize = 20;
-/// Bounds the memory for entries that are kept only for a lagging member.
-const ENTRIES_MAX: usize = 1 << 20;
+/// Bounds the memory for entries that are kept only for a lagging member, at 24 bytes each.
+const ENTRIES_MAX: usize = 1 << 23;
 const CACHE_ENTRIES_MAX: usize = 64;
 
 #[derive(Encode, Decode)]
@@ -64,22 +64,39 @@ pub(crate) struct Wal {
     /// Entries that await their commit.
     cache: BTreeMap<u64, Entry>,
     state: HardState,
+    /// In the header, where it keeps out a build that would misread the entries.
+    version: u64,
 }
 
 impl Wal {
     /// Starts a log that continues after the entry with this index and term.
     pub(crate) fn create(directory: &Path, index: u64, term: u64, state: &HardState) -> io::Result<()> {
-        let mut wal = Self::empty(directory, 0, create_segment(directory, 0)?);
+        let mut wal = Self::empty(directory, 0, create_segment(directory, 0, version::FIRST)?);
         wal.append(&[Entry { term, index, ..Entry::default() }], state)
     }
 
     pub(crate) fn open(directory: &Path) -> io::Result<Self> {
+        let mut wal = Self::open_read_only(directory)?;
+        wal.file = wal.open_newest()?;
+        // Records that were written but never synced are about to be treated as durable.
+        wal.file.set_len(wal.length)?;
+        wal.file.sync_data()?;
+        write_header(&wal.file, wal.version, wal.length)?;
+        sync_directory(directory)?;
+        Ok(wal)
+    }
+
+    pub(crate) fn open_newest(&self) -> io::Result<File> {
+        open_file(&segment_path(&self.directory, self.newest), false)
+    }
+
+    pub(crate) fn open_read_only(directory: &Path) -> io::Result<Self> {
         let mut numbers = Vec::new();
         for file in fs::read_dir(directory)? {
             numbers.extend(file?.file_name().to_str().and_then(|name| name.strip_prefix("log-")?.parse::<u64>().ok()));
         }
         let (oldest, newest) = (*numbers.iter().min().unwrap_or(&0), *numbers.iter().max().unwrap_or(&0));
-        let mut wal = Self::empty(directory, oldest, open_file(&segment_path(directory, newest), false)?);
+        let mut wal = Self::empty(directory, oldest, read_file(&segment_path(directory, newest))?);
         // After a failed sync, the page cache can show records that never reached the disk.
         let _ = rustix::fs::fadvise(&wal.file, 0, None, rustix::fs::Advice::DontNeed);
         for segment in oldest..=newest {
@@ -88,11 +105,6 @@ impl Wal {
         if wal.places.is_empty() {
             return Err(corrupt("the log is empty"));
         }
-        // Records that were written but never synced are about to be treated as durable.
-        wal.file.set_len(wal.length)?;
-        wal.file.sync_data()?;
-        write_header(&wal.file, wal.length)?;
-        sync_directory(directory)?;
         Ok(wal)
     }
 
@@ -107,12 +119,14 @@ impl Wal {
             places: VecDeque::new(),
             cache: BTreeMap::new(),
             state: HardState::default(),
+            version: version::FIRST,
         }
     }
 
     fn replay(&mut self, segment: u64, is_last: bool) -> io::Result<()> {
-        let file = open_file(&segment_path(&self.directory, segment), false)?;
-        let mut synced = read_header(&file)?;
+        let file = read_file(&segment_path(&self.directory, segment))?;
+        let (version, mut synced) = read_header(&file)?;
+        self.version = self.version.max(version);
         if !is_last {
             synced = synced.max(file.metadata()?.len());
         }
@@ -144,6 +158,11 @@ impl Wal {
 
     /// Durable on return. After an error the log must be opened again.
     pub(crate) fn append(&mut self, entries: &[Entry], state: &HardState) -> io::Result<()> {
+        if let Some(raised) = entries.iter().filter_map(version::raised_by).max() {
+            self.version = raised.clamp(self.version, version::LATEST);
+            write_header(&self.file, self.version, self.length)?;
+            self.file.sync_data()?;
+        }
         if entries.is_empty() {
             self.write(&Record { term: state.term, vote: state.vote, commit: state.commit, entry: None })?;
         }
@@ -161,13 +180,13 @@ impl Wal {
             }
         }
         self.file.sync_data()?;
-        write_header(&self.file, self.length)
+        write_header(&self.file, self.version, self.length)
     }
 
     fn write(&mut self, record: &Record) -> io::Result<()> {
         if self.length >= SEGMENT_BYTES {
             self.file.sync_data()?;
-            self.file = create_segment(&self.directory, self.newest + 1)?;
+            self.file = create_segment(&self.directory, self.newest + 1, self.version)?;
             (self.newest, self.length) = (self.newest + 1, RECORDS_START);
         }
         let body = codec::encode(record);
@@ -198,7 +217,7 @@ impl Wal {
         }
         let damaged = || corrupt(format!("log entry {index} is damaged"));
         let place = self.place(index).ok_or_else(damaged)?;
-        let record = read_record(&open_file(&segment_path(&self.directory, place.segment), false)?, place.offset)?;
+        let record = read_record(&read_file(&segment_path(&self.directory, place.segment))?, place.offset)?;
         let stored = record.and_then(|(record, _)| record.entry).filter(|entry| entry.0 == index);
         let (_, term, kind, data) = stored.ok_or_else(damaged)?;
         Ok(Entry {
@@ -212,6 +231,14 @@ impl Wal {
 
     pub(crate) fn evict(&mut self, applied: u64) {
         self.cache.retain(|index, _| *index > applied);
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        (self.newest - self.oldest) * SEGMENT_BYTES + self.length
+    }
+
+    pub(crate) fn entries(&self) -> usize {
+        self.places.len()
     }
 
     pub(crate) fn has_old_segments(&self) -> bool {
@@ -240,26 +267,27 @@ fn segment_path(directory: &Path, number: u64) -> PathBuf {
     directory.join(format!("log-{number:010}"))
 }
 
-fn create_segment(directory: &Path, number: u64) -> io::Result<File> {
+fn create_segment(directory: &Path, number: u64, version: u64) -> io::Result<File> {
     let draft = directory.join("log-new");
     let file = open_file(&draft, true)?;
-    write_header(&file, RECORDS_START)?;
+    write_header(&file, version, RECORDS_START)?;
     file.sync_data()?;
     fs::rename(draft, segment_path(directory, number))?;
     sync_directory(directory)?;
     Ok(file)
 }
 
-fn write_header(file: &File, synced: u64) -> io::Result<()> {
-    let fields = [VERSION.to_le_bytes(), synced.to_le_bytes()].concat();
+fn write_header(file: &File, version: u64, synced: u64) -> io::Result<()> {
+    let fields = [version.to_le_bytes(), synced.to_le_bytes()].concat();
     file.write_all_at(&[&fields[..], &sum(&fields)].concat(), 0)
 }
 
-fn read_header(file: &File) -> io::Result<u64> {
+/// The version and the synced length.
+fn read_header(file: &File) -> io::Result<(u64, u64)> {
     let header = read_at(file, 0, 32)?.filter(|header| sum(&header[..16]) == header[16..]);
     let header = header.ok_or_else(|| corrupt("a log segment's header is damaged"))?;
-    codec::check_version("the log", number(&header), VERSION)?;
-    Ok(number(&header[8..]))
+    codec::check_version("the log", number(&header), version::LATEST)?;
+    Ok((number(&header), number(&header[8..])))
 }
 
 /// The record and its length on disk, unless it is incomplete or fails its checksum.
