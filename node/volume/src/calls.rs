@@ -1,6 +1,6 @@
 //! Answers the calls on the service's socket.
 use std::{
-    io::{self, BufWriter, Cursor, Read, Write},
+    io::{self, BufWriter, Write},
     sync::Arc,
     time::Duration,
 };
@@ -14,7 +14,7 @@ use crate::{
     links::{self, Purpose},
     replica::command::{Action, Reason},
     service::Shared,
-    socket::{CHUNK_BYTES, Call, read_frame, read_json, write_frame, write_json},
+    socket::{CHUNK_BYTES, Call, Inflow, read_frame, read_json, write_frame, write_json},
     store::View,
 };
 
@@ -70,7 +70,7 @@ async fn answer<T: Serialize>(mut stream: UnixStream, result: impl Future<Output
 }
 
 async fn answer_or_cancel(mut stream: UnixStream, work: impl Future<Output = Result<Snapshot>>) -> io::Result<()> {
-    let result = unless_hung_up(&mut stream, work).await;
+    let result = unless_hung_up(&mut stream, Box::pin(work)).await;
     write_json(&mut stream, &result).await
 }
 
@@ -94,12 +94,13 @@ async fn accept(service: &Shared, from: Node, mut stream: UnixStream) -> io::Res
             service.links.receive(from, stream, deliver).await
         }
         Purpose::Image(group) => Ok(service.group(group)?.serve_image(from, stream).await?),
+        Purpose::Seed(group, request) => Ok(service.group(group)?.serve_seed(from, request, stream).await?),
         Purpose::Snapshot(group, content) => Ok(service.group(group)?.serve_blob(from, content, stream).await?),
     }
 }
 
 async fn export(mut stream: UnixStream, source: impl Future<Output = Result<(View, u64)>>) -> io::Result<()> {
-    let source = unless_hung_up(&mut stream, source).await;
+    let source = unless_hung_up(&mut stream, Box::pin(source)).await;
     write_json(&mut stream, &source.as_ref().map(|_| ())).await?;
     let (view, tree) = source?;
     let (sender, mut chunks) = mpsc::channel(2);
@@ -134,7 +135,7 @@ async fn import(service: &Shared, group: GroupId, volume: String, stream: &mut U
     tokio::select! {
         biased;
         interrupted = receive => interrupted,
-        result = group.import(volume, Inflow { chunks, current: Cursor::default(), ended: false }) => result,
+        result = group.import(volume, Inflow::new(chunks)) => result,
     }
 }
 
@@ -152,22 +153,5 @@ impl Write for Outflow {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
-    }
-}
-
-/// Passes an archive from its connection to a blocking thread. It fails unless the client marks the end.
-struct Inflow {
-    chunks: mpsc::Receiver<Vec<u8>>,
-    current: Cursor<Vec<u8>>,
-    ended: bool,
-}
-
-impl Read for Inflow {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if !self.ended && self.current.position() == self.current.get_ref().len() as u64 {
-            let chunk = self.chunks.blocking_recv().ok_or_else(|| io::Error::other("the upload was interrupted"))?;
-            (self.ended, self.current) = (chunk.is_empty(), Cursor::new(chunk));
-        }
-        Read::read(&mut self.current, buffer)
     }
 }

@@ -67,7 +67,7 @@ impl Fault {
             io::ErrorKind::InvalidData | io::ErrorKind::NotFound => "its files are damaged or missing".into(),
             io::ErrorKind::Unsupported => "its data needs a newer version of Bocage".into(),
             io::ErrorKind::TimedOut => "its disk does not answer".into(),
-            _ => without_paths(&error.to_string()),
+            _ => format!("its storage fails: {}", without_paths(&error.to_string())),
         };
         Self { state: ReplicaState::Failed, problem }
     }
@@ -84,8 +84,8 @@ impl Fault {
 /// Reduces an I/O error's text to the operating system's reason.
 pub(crate) fn without_paths(error: &str) -> String {
     match error.rsplit(": ").next().and_then(|cause| cause.split_once(" (os error")) {
-        Some((cause, _)) => format!("its disk fails: {cause}"),
-        None if error.contains('/') => "it has failed, and the runner's log says why".into(),
+        Some((cause, _)) => cause.to_lowercase(),
+        None if error.contains('/') => "see the runner's log".into(),
         None => error.into(),
     }
 }

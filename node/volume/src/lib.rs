@@ -11,6 +11,8 @@ mod calls;
 mod socket;
 mod links;
 mod group;
+mod space;
+mod aside;
 mod replica;
 mod batch;
 mod store;

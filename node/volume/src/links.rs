@@ -25,6 +25,7 @@ use crate::{
     GroupId, Node,
     batch::Key,
     codec::{self, Data, Sum, corrupt, decode, encode},
+    group::seeding,
     replica::{command::Content, message::Envelope},
     socket::{read_frame, write_frame},
 };
@@ -41,10 +42,13 @@ const QUEUE_BYTES_MAX: usize = 48 << 20;
 pub(crate) enum Purpose {
     #[n(0)]
     Messages,
+    /// Only to or from a build of version 1, which lacks `Seed`.
     #[n(1)]
     Image(#[n(0)] GroupId),
     #[n(2)]
     Snapshot(#[n(0)] GroupId, #[n(1)] Content),
+    #[n(3)]
+    Seed(#[n(0)] GroupId, #[n(1)] seeding::Request),
 }
 
 #[derive(Encode, Decode)]

@@ -18,24 +18,26 @@ use tokio::{net::UnixListener, runtime::Handle, time::sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::{
-    Attachment, Condition, Desired, Epoch, Error, GroupId, Result, Status, calls,
+    Attachment, Condition, Desired, Epoch, Error, GroupId, Result, Status, aside, calls,
     condition::Fault,
     fuse::mount,
-    group::{Group, home::Home},
-    host::{free_bytes, sync_directory},
+    group::{Configured, Group, home::Home},
+    host::{free_bytes, sync_directory, unix_seconds},
     links::Links,
     replica::command::Plan,
     socket,
+    space::Space,
 };
 
 const RETRY_AFTER: Duration = Duration::from_millis(100);
+const EXPIRE_EVERY: Duration = Duration::from_hours(1);
 
 /// Holds this node's replicas and mounts them. It stops when its last clone is dropped.
 ///
 /// It runs on threads of its own, so a caller that blocks on a mount cannot stall replication.
 #[derive(Clone)]
 pub struct Service {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     stopped: CancellationToken,
     _running: Arc<DropGuard>,
 }
@@ -44,6 +46,7 @@ pub(crate) struct Shared {
     directory: PathBuf,
     pub runtime: Handle,
     pub links: Arc<Links>,
+    pub space: Arc<Space>,
     pub stop: CancellationToken,
     groups: Mutex<BTreeMap<GroupId, Arc<Group>>>,
     /// The groups that could not be created or loaded.
@@ -67,6 +70,7 @@ impl Service {
         let (stop, stopped) = (CancellationToken::new(), CancellationToken::new());
         let runtime = tokio::runtime::Builder::new_current_thread().thread_name("volume-job").enable_all().build()?;
         let shared = Arc::new(Shared {
+            space: Arc::new(Space::new(directory.join("groups"))),
             directory,
             runtime: runtime.handle().clone(),
             links: Arc::new(Links::new(runtime.handle().clone())),
@@ -136,10 +140,20 @@ impl Service {
 
 impl Shared {
     async fn run(&self) {
-        self.stop.cancelled().await;
+        self.stop.run_until_cancelled(self.expire_copies()).await;
         let _changing = self.changing.lock().await;
         let groups = std::mem::take(&mut *lock(&self.groups));
         join_all(groups.values().map(|group| group.close())).await;
+    }
+
+    async fn expire_copies(&self) {
+        loop {
+            let groups = self.directory.join("groups");
+            if let Err(error) = try_blocking::<_, Error>(move || Ok(aside::expire(&groups, unix_seconds())?)).await {
+                tracing::warn!(%error, "cannot delete the copies of volumes that were set aside");
+            }
+            sleep(EXPIRE_EVERY).await;
+        }
     }
 
     fn reopen_groups(self: &Arc<Self>) -> io::Result<()> {
@@ -189,24 +203,51 @@ impl Shared {
     }
 
     pub(crate) async fn configure(self: &Arc<Self>, id: GroupId, desired: Desired) -> Result<()> {
-        let (plan, Desired { me, may_found, .. }) = (Plan::of(&desired)?, desired);
-        let changing = self.changing.lock().await;
-        let group = match self.group(id) {
-            Err(Error::NotFound(_)) if plan.wants(me) || may_found => {
-                let (shared, plan) = (self.clone(), plan.clone());
-                try_blocking::<_, Error>(
-                    move || Ok(shared.start(id, Home::open(shared.path(id), me, plan, may_found))?),
-                )
-                .await?
+        let (plan, Desired { me, mut may_found, .. }) = (Plan::of(&desired)?, desired);
+        loop {
+            let changing = self.changing.lock().await;
+            let group = match self.group(id) {
+                Err(Error::NotFound(_)) if plan.wants(me) || may_found => {
+                    let (shared, plan) = (self.clone(), plan.clone());
+                    try_blocking::<_, Error>(move || {
+                        let home = create_directories(&shared.directory)
+                            .and_then(|()| Home::open(shared.path(id), me, plan, may_found));
+                        Ok(shared.start(id, home)?)
+                    })
+                    .await?
+                }
+                Err(Error::NotFound(_)) => return Ok(()),
+                group => group?,
+            };
+            drop(changing);
+            let outcome = group.configure(me, plan.clone()).await?;
+            if outcome == Configured::Done {
+                return Ok(());
             }
-            Err(Error::NotFound(_)) => return Ok(()),
-            group => group?,
-        };
-        drop(changing);
-        group.configure(me, plan).await
+            may_found &= outcome == Configured::Foreign;
+            self.retire(id, &group).await?;
+        }
     }
 
+    /// Closes a replica that this node cannot use, and sets aside what is left of it.
+    async fn retire(&self, id: GroupId, group: &Arc<Group>) -> Result<()> {
+        group.close().await;
+        let _changing = self.changing.lock().await;
+        if lock(&self.groups).extract_if(id..=id, |_, current| Arc::ptr_eq(current, group)).count() == 0 {
+            return Ok(());
+        }
+        let path = self.path(id);
+        try_blocking(move || if path.exists() { Ok(aside::move_group(&path)?) } else { Ok(()) }).await
+    }
+
+    /// Deletes the replica, and the copies of it that were set aside.
     pub(crate) async fn destroy(&self, id: GroupId) -> Result<()> {
+        self.remove(id).await?;
+        let path = self.path(id);
+        try_blocking(move || Ok(aside::delete(&path)?)).await
+    }
+
+    pub(crate) async fn remove(&self, id: GroupId) -> Result<()> {
         let _changing = self.changing.lock().await;
         lock(&self.unopened).remove(&id);
         let group = lock(&self.groups).remove(&id);
@@ -218,11 +259,19 @@ impl Shared {
     }
 }
 
-/// Returns the lock that keeps a second service out.
-fn prepare(directory: &Path) -> io::Result<File> {
+fn create_directories(directory: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o711).create(directory.join("mounts"))?;
     DirBuilder::new().recursive(true).mode(0o700).create(directory.join("groups"))?;
-    directory.ancestors().take(2).try_for_each(sync_directory)?;
+    directory.ancestors().take(2).try_for_each(sync_directory)
+}
+
+/// Returns the lock that keeps a second service out.
+fn prepare(directory: &Path) -> io::Result<File> {
+    match create_directories(directory) {
+        // Its replicas can still be exported.
+        Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem && directory.join("groups").exists() => {}
+        result => result?,
+    }
     let exclusive = File::open(directory.join("groups"))?;
     exclusive.try_lock().map_err(|_| io::Error::other("another runner is using it"))?;
     clear_mounts(directory)?;

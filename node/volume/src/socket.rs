@@ -1,13 +1,16 @@
 //! The protocol on the service's socket: one JSON call per connection, then its answer or its stream.
 use std::{
-    io,
+    io::{self, Cursor, Read},
     os::fd::{AsRawFd, OwnedFd},
     path::{Path, PathBuf},
 };
 
 use rustix::fs::{Mode, OFlags};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    sync::mpsc,
+};
 
 use crate::{Desired, GroupId, Node, codec};
 
@@ -62,4 +65,27 @@ pub(crate) async fn read_json<T: DeserializeOwned>(input: &mut (impl AsyncRead +
 
 pub(crate) async fn write_json(output: &mut (impl AsyncWrite + Unpin), value: &impl Serialize) -> io::Result<()> {
     write_frame(output, &serde_json::to_vec(value)?).await
+}
+
+/// Passes frames from a connection to a blocking thread. It fails unless an empty one marks the end.
+pub(crate) struct Inflow {
+    chunks: mpsc::Receiver<Vec<u8>>,
+    current: Cursor<Vec<u8>>,
+    ended: bool,
+}
+
+impl Inflow {
+    pub(crate) fn new(chunks: mpsc::Receiver<Vec<u8>>) -> Self {
+        Self { chunks, current: Cursor::default(), ended: false }
+    }
+}
+
+impl Read for Inflow {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if !self.ended && self.current.position() == self.current.get_ref().len() as u64 {
+            let chunk = self.chunks.blocking_recv().ok_or_else(|| io::Error::other("the upload was interrupted"))?;
+            (self.ended, self.current) = (chunk.is_empty(), Cursor::new(chunk));
+        }
+        Read::read(&mut self.current, buffer)
+    }
 }

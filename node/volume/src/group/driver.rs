@@ -8,20 +8,28 @@ use std::{
 };
 
 use bocage_task::lock;
-use tokio_util::task::AbortOnDropHandle;
 
-use super::{Group, Input, home::Home, monitor::Monitor, running::Running, salvage};
+use super::{
+    Configured, Group, Input,
+    ballast::{self, Ballast},
+    home::Home,
+    monitor::Monitor,
+    running::Running,
+    salvage,
+    seeding::Fetch,
+};
 use crate::{
-    Error, Node, Result, Status,
+    Error, Node, ReplicaState, Result, Status, aside,
     condition::Fault,
-    host::{boot_time, sync_directory},
-    replica::{Event, Identity, TICK, command::Plan, control::Control},
+    host::{boot_time, free_bytes, sync_directory},
+    replica::{Event, Identity, TICK, command::Plan, control::Control, version},
     service::Shared,
     store::{Store, View, wal::Wal},
 };
 
 const REOPEN_AFTER: Duration = Duration::from_secs(2);
-const REFETCH_AFTER: Duration = Duration::from_secs(1);
+/// A node that has configured the replica this recently is still using it.
+const OWNED_FOR: Duration = Duration::from_mins(1);
 /// Inputs that share one sync of the log.
 const INPUTS_MAX: usize = 64;
 
@@ -32,7 +40,9 @@ pub(super) struct Driver {
     running: Option<Running>,
     /// When to tick or, without a running replica, to open it.
     due: Duration,
-    fetch: Option<AbortOnDropHandle<()>>,
+    fetch: Option<Fetch>,
+    ballast: Ballast,
+    owned_until: Duration,
     monitor: Monitor,
     /// The replica stays closed while an export reads its files directly.
     salvaged: Weak<Store>,
@@ -40,8 +50,19 @@ pub(super) struct Driver {
 
 impl Driver {
     pub(super) fn new(service: Arc<Shared>, group: Arc<Group>, home: Home) -> Self {
-        let monitor = Monitor::new(&home);
-        Self { service, group, home, running: None, due: Duration::ZERO, fetch: None, monitor, salvaged: Weak::new() }
+        let (monitor, ballast) = (Monitor::new(&home), Ballast::new(&home.directory));
+        Self {
+            service,
+            group,
+            home,
+            running: None,
+            due: Duration::ZERO,
+            fetch: None,
+            ballast,
+            owned_until: Duration::ZERO,
+            monitor,
+            salvaged: Weak::new(),
+        }
     }
 
     pub(super) fn run(mut self, inputs: &mpsc::Receiver<Input>) {
@@ -52,6 +73,7 @@ impl Driver {
                 self.fail(error);
             }
         }
+        self.group.space.release(self.group.id);
     }
 
     fn turn(&mut self, inputs: &mpsc::Receiver<Input>) -> io::Result<()> {
@@ -71,7 +93,10 @@ impl Driver {
         let (Some(running), now) = (&mut self.running, boot_time()) else { return Ok(()) };
         let ticks = now >= self.due;
         if ticks {
+            running.set_full(self.ballast.tick(now, free_bytes(&self.home.directory)?)?);
+            running.claim_space(&self.home.me.plan)?;
             running.tick(now)?;
+            self.fetch.take_if(|_| running.replica.is_current());
             self.monitor.tick(now, &self.home, running)?;
             // Missed ticks are not made up for: a pause of this node says nothing about its peers.
             self.due = boot_time() + TICK;
@@ -99,7 +124,7 @@ impl Driver {
                 self.close();
                 self.group.stop.cancel();
                 let (service, id) = (self.service.clone(), self.group.id);
-                self.group.runtime.spawn(async move { service.destroy(id).await });
+                self.group.runtime.spawn(async move { service.remove(id).await });
             }
         }
     }
@@ -129,8 +154,16 @@ impl Driver {
         let error = self.running.as_ref().and_then(|running| running.store().check().err()).unwrap_or(error);
         self.close();
         self.due = boot_time() + REOPEN_AFTER;
+        let mut fault = Fault::of(&error);
+        // Not every layer passes the kind of an error on.
+        if error.kind() == io::ErrorKind::Other && ballast::is_exhausted(&self.home.directory).unwrap_or(false) {
+            fault = Fault::of(&io::ErrorKind::StorageFull.into());
+        }
+        if fault.state == ReplicaState::Full {
+            self.ballast.release(boot_time());
+        }
         let mut problem = error.to_string();
-        if error.kind() == io::ErrorKind::InvalidData {
+        if error.kind() == io::ErrorKind::InvalidData && !self.home.is_gone() {
             let damaged = self.home.path();
             problem = match self.home.reset() {
                 Ok(()) => {
@@ -147,7 +180,7 @@ impl Driver {
             tracing::error!(group = ?self.group.id, problem, "a volume replica failed");
         }
         self.monitor.problem = Some(problem);
-        self.monitor.failed(Fault::of(&error), &self.home);
+        self.monitor.failed(fault, &self.home);
         self.publish();
     }
 
@@ -157,16 +190,23 @@ impl Driver {
             .ok_or_else(|| self.monitor.problem.clone().map_or_else(Error::stopped, Error::Unavailable))
     }
 
-    pub(super) fn configure(&mut self, node: Node, plan: Plan) -> Result<()> {
+    pub(super) fn configure(&mut self, node: Node, plan: Plan) -> Result<Configured> {
         let me = self.home.me.clone();
+        if self.home.is_gone() {
+            return Ok(Configured::Gone);
+        }
         if node != me.node {
+            if boot_time() >= self.owned_until {
+                return Ok(Configured::Foreign);
+            }
             let path = self.home.directory.display();
             return Err(Error::Invalid(format!(
                 "the replica in {path} belongs to another node\nGive each node its own runner."
             )));
         }
+        self.owned_until = boot_time() + OWNED_FOR;
         if plan.version() <= me.plan.version() {
-            return Ok(());
+            return Ok(Configured::Done);
         }
         let saved = self.home.update(Identity { plan, ..me });
         if self.home.me.plan.recovery > me.plan.recovery {
@@ -174,28 +214,32 @@ impl Driver {
         } else if let Some(running) = &mut self.running {
             running.replica.configure(self.home.me.plan.clone());
         }
-        Ok(saved?)
+        self.publish();
+        Ok(saved.map(|()| Configured::Done)?)
     }
 
-    fn fetch(&mut self, from: Node) {
-        if self.fetch.as_ref().is_some_and(|fetch| !fetch.is_finished()) {
-            return;
+    fn fetch(&mut self, leader: Node) {
+        let Some(Running { replica, .. }) = &self.running else { return };
+        let (sources, as_blob) = (replica.sources(leader), replica.supported_by(leader) == version::FIRST);
+        match self.fetch.as_ref().filter(|fetch| fetch.is_running()) {
+            Some(fetch) => drop(fetch.sources.send_replace(sources)),
+            None => self.fetch = Some(Fetch::start(&self.group, &self.home.me, sources, as_blob)),
         }
-        let group = self.group.clone();
-        self.fetch = Some(AbortOnDropHandle::new(self.group.runtime.spawn(async move {
-            if let Err(error) = group.fetch_image(from).await {
-                tracing::warn!(group = ?group.id, ?from, %error, "cannot copy volumes from a replica");
-            }
-            tokio::time::sleep(REFETCH_AFTER).await;
-        })));
     }
 
     /// Replaces the replica with the store in `built`, if that is still an improvement.
     pub(super) fn install(&mut self, built: &Path, image: &Control) -> Result<()> {
-        let Some(state) = self.running()?.replica.adopt(image) else { return Ok(()) };
+        let replica = &self.running()?.replica;
+        let Some(state) = replica.adopt(image) else { return Ok(()) };
+        let is_superseded = replica.is_dormant() && replica.control().applied > 0;
         Wal::create(built, image.applied, image.term, &state)?;
         // The fetch stays, to report the result.
         (self.running, self.due) = (None, Duration::ZERO);
+        if is_superseded {
+            aside::link_generation(&self.home.directory, &self.home.path())?;
+        }
+        self.group.garbage.notify_one();
+        lock(&self.group.health).copy_fault = None;
         self.monitor.forget_copy();
         Ok(self.home.install(built)?)
     }
@@ -233,7 +277,7 @@ impl Driver {
 
     fn publish(&mut self) {
         let status = self.status();
-        let is_fetching = self.fetch.as_ref().is_some_and(|fetch| !fetch.is_finished());
+        let is_fetching = self.fetch.as_ref().is_some_and(Fetch::is_running);
         let condition = self.monitor.condition(&self.home, self.running.as_ref(), is_fetching);
         lock(&self.group.health).publish(status, condition);
     }

@@ -14,8 +14,6 @@ use crate::{
 };
 
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(10);
-/// The log is kept for a lagging member until it exceeds the stored data by this much. An image is cheaper then.
-const LOG_SLACK_BYTES: u64 = 64 << 20;
 const SCRUB_EVERY: Duration = Duration::from_hours(7 * 24);
 /// After a start, and after a pass that found damage.
 const SCRUB_SOON: Duration = Duration::from_hours(1);
@@ -60,14 +58,11 @@ impl Files {
     }
 
     /// Does a bounded amount of upkeep. Returns whether to call `save`.
-    pub(super) fn tick(&mut self, now: Duration, applied: u64, floor: u64) -> io::Result<bool> {
+    pub(super) fn tick(&mut self, now: Duration, applied: u64, floor: u64, log_bytes_max: u64) -> io::Result<bool> {
         self.store.check()?;
         self.finish_saving(false)?;
         if self.wal.has_old_segments() {
-            let used: u64 = self.sizes.keys().map(|tree| self.store.used(*tree)).sum::<io::Result<_>>()?;
-            while boot_time() < now + crate::replica::TICK
-                && self.wal.compact(self.saved, floor, used + LOG_SLACK_BYTES)?
-            {}
+            while boot_time() < now + crate::replica::TICK && self.wal.compact(self.saved, floor, log_bytes_max)? {}
         }
         if self.has_garbage && self.store.backlog() < Some(1) {
             self.has_garbage = self.store.sweep(&self.sizes)?;

@@ -18,7 +18,9 @@ pub(super) struct Health {
     condition: Condition,
     published: Duration,
     patience: Duration,
-    pub copied_permille: u32,
+    /// Of the attempt in progress, and of the best one so far.
+    copied_permille: u32,
+    best_permille: u32,
     /// Why the image that it needs cannot be stored.
     pub copy_fault: Option<Fault>,
     pub daily_problem: Option<String>,
@@ -33,6 +35,7 @@ impl Health {
             published: boot_time(),
             patience: OPEN_MAX,
             copied_permille: 0,
+            best_permille: 0,
             copy_fault: None,
             daily_problem: None,
             holding_problem: None,
@@ -41,9 +44,17 @@ impl Health {
 
     pub(super) fn publish(&mut self, status: Status, condition: Condition) {
         if condition.state == ReplicaState::Current {
-            (self.copy_fault, self.copied_permille) = (None, 0);
+            (self.copy_fault, self.copied_permille, self.best_permille) = (None, 0, 0);
         }
         (self.status, self.condition, self.published, self.patience) = (status, condition, boot_time(), STALL_MAX);
+    }
+
+    /// A fault lasts until an attempt gets clearly further than those that failed.
+    pub(super) fn copied(&mut self, bytes: u64, total: u64) {
+        self.copied_permille = (bytes.saturating_mul(1000) / total.max(1)).min(999) as u32;
+        if self.copy_fault.is_none() || self.copied_permille > self.best_permille + 10 {
+            (self.copy_fault, self.best_permille) = (None, self.copied_permille);
+        }
     }
 
     pub(super) fn condition(&self, now: Duration) -> Condition {
@@ -59,7 +70,9 @@ impl Health {
         }
         match self.copy_fault.clone() {
             _ if age > self.patience => Fault::of(&io::ErrorKind::TimedOut.into()).mark(condition),
-            Some(fault) if condition.state == ReplicaState::Copying => fault.mark(condition),
+            Some(fault) if matches!(condition.state, ReplicaState::Copying | ReplicaState::Behind) => {
+                fault.mark(condition)
+            }
             _ => condition,
         }
     }

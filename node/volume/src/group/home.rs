@@ -78,6 +78,10 @@ impl Home {
         Some(u64::from_le_bytes(time.try_into().ok()?)).filter(|time| *time > 0)
     }
 
+    pub(super) fn is_gone(&self) -> bool {
+        matches!(self.directory.join("identity").try_exists(), Ok(false))
+    }
+
     pub(super) fn update(&mut self, me: Identity) -> io::Result<()> {
         self.save(me, self.generation)
     }

@@ -7,8 +7,12 @@ mod monitor;
 mod health;
 mod salvage;
 mod snapshots;
+mod upkeep;
 mod transfer;
+pub(crate) mod seeding;
 mod replace;
+mod limits;
+mod ballast;
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +26,7 @@ use bocage_task::lock;
 use bytes::Bytes;
 use tokio::{
     runtime::Handle,
-    sync::{oneshot, watch},
+    sync::{Notify, oneshot, watch},
     time::timeout,
 };
 use tokio_util::sync::CancellationToken;
@@ -38,6 +42,7 @@ use crate::{
         control::{Control, Volume},
     },
     service::Shared,
+    space::{self, Space},
     store::View,
 };
 
@@ -47,6 +52,8 @@ const STATUS_MAX: Duration = Duration::from_secs(5);
 
 /// Work for the group's thread. An error takes the replica out of service.
 type Input = Box<dyn FnOnce(&mut Driver) -> io::Result<()> + Send>;
+/// Trees by their roots, with the boot time until which each is kept.
+type Pins = BTreeMap<[u8; 32], (Arc<bocage_blob::Tree>, Duration)>;
 type Volumes = BTreeMap<String, Volume>;
 
 pub(crate) struct Group {
@@ -63,8 +70,25 @@ pub(crate) struct Group {
     control: watch::Sender<Arc<Control>>,
     /// Held while an image is written, since each one reads the whole store.
     imaging: Arc<tokio::sync::Mutex<()>>,
+    /// Held from reading the list of snapshots until the other blobs are deleted.
+    collecting: Arc<tokio::sync::Mutex<()>>,
+    /// Asks for a collection.
+    garbage: Notify,
+    /// New snapshots that the state may not list yet.
+    unlisted: Mutex<Pins>,
+    seeds: seeding::Seeds,
+    space: Arc<Space>,
     stop: CancellationToken,
     stopped: CancellationToken,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Configured {
+    Done,
+    /// The replica was left by another node.
+    Foreign,
+    /// Its directory has been deleted.
+    Gone,
 }
 
 /// One end of a local stream. Dropping either end closes the stream.
@@ -112,6 +136,11 @@ impl Group {
             health: Mutex::new(Health::new(id)),
             control: watch::Sender::default(),
             imaging: Arc::default(),
+            collecting: Arc::default(),
+            garbage: Notify::new(),
+            unlisted: Mutex::default(),
+            seeds: seeding::Seeds::default(),
+            space: service.space.clone(),
             stop: service.stop.child_token(),
             stopped: CancellationToken::new(),
         });
@@ -120,7 +149,7 @@ impl Group {
             Driver::new(service, driven, home).run(&inputs);
             drop((inputs, stopped));
         })?;
-        group.runtime.spawn(group.stop.clone().run_until_cancelled_owned(group.clone().keep_snapshots()));
+        group.runtime.spawn(group.stop.clone().run_until_cancelled_owned(group.clone().run_upkeep()));
         Ok(group)
     }
 
@@ -154,7 +183,7 @@ impl Group {
         }));
     }
 
-    pub(crate) async fn configure(&self, me: Node, plan: Plan) -> Result<()> {
+    pub(crate) async fn configure(&self, me: Node, plan: Plan) -> Result<Configured> {
         self.call(move |driver| driver.configure(me, plan)).await
     }
 
@@ -218,6 +247,13 @@ impl Group {
 
 impl From<bocage_blob::Error> for Error {
     fn from(error: bocage_blob::Error) -> Self {
-        Self::Io(error.to_string())
+        use bocage_blob::Error::{DiskFull, Io, Quota};
+        match error {
+            Quota { .. } | DiskFull { .. } => space::no_room("the snapshot"),
+            Io { cause, .. } if cause.get_ref().is_some_and(<dyn std::error::Error + Send + Sync>::is::<Self>) => {
+                cause.into()
+            }
+            error => Self::Io(error.to_string()),
+        }
     }
 }

@@ -107,6 +107,9 @@ impl Monitor {
                 condition.state = ReplicaState::Current;
             }
         }
+        if running.is_some_and(|running| running.is_full) {
+            return Fault::of(&io::ErrorKind::StorageFull.into()).mark(condition);
+        }
         condition
     }
 }

@@ -20,6 +20,17 @@ const STOP_MAX: Duration = Duration::from_mins(16);
 /// The same for a writer whose replica is out of step.
 const ABSENCE_MAX: Duration = Duration::from_secs(10);
 const POLL_EVERY: Duration = Duration::from_millis(50);
+const REHEARSAL_BYTES_MIN: u64 = 256 << 20;
+
+/// A snapshot that is deleted when dropped.
+struct Temporary(Arc<Group>, u64);
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        let (group, id) = (self.0.clone(), self.1);
+        self.0.runtime.spawn(async move { group.request(Action::DeleteSnapshot(id)).await });
+    }
+}
 
 impl Group {
     pub(crate) async fn restore(self: &Arc<Self>, snapshot: u64, only: Option<String>) -> Result<Snapshot> {
@@ -59,7 +70,7 @@ impl Group {
 
     /// Returns the safety snapshot. Dropping the future closes the stage, which lets a writer attach again.
     async fn replace(
-        &self,
+        self: &Arc<Self>,
         volumes: BTreeMap<String, u64>,
         fill: impl FnOnce(&Arc<Overlay>, &Volumes) -> Result<()> + Send + 'static,
     ) -> Result<Snapshot> {
@@ -71,19 +82,36 @@ impl Group {
             tokio::select! {
                 filled = try_blocking::<_, Error>(move || fill(&overlay, &staged).and_then(|()| overlay.sync())) => filled?,
                 error = self.quorum_lost() => return Err(error),
+                error = self.quota_exceeded() => return Err(error),
             }
+            self.with(|running| running.check_stage()).await??;
+            let _rehearsal = self.rehearse().await?;
             self.stop_writer(stream).await?;
-            let safety = self.snapshot(Reason::Safety).await?;
+            let safety = tokio::select! {
+                safety = self.snapshot(Reason::Safety) => safety?,
+                () = session.closed.cancelled() => return Err(Error::Fenced),
+            };
             self.request(Action::Swap { stream }).await.map(|_| safety)
         };
         steps.await.map_err(|error| match error {
             Error::Fenced => Error::Unavailable(
-                "another restore or import, or a failure of this replica, interrupted this one\n\
-                 Nothing changed. Try again."
+                "a replica has no room for the new contents or has failed, or another restore or import began\n\
+                 Nothing changed. Delete snapshots if space is short, and try again."
                     .into(),
             ),
             error => error,
         })
+    }
+
+    /// With much data, takes a first snapshot while the app still runs. The safety snapshot, for which it is stopped,
+    /// then has only the changes to copy.
+    async fn rehearse(self: &Arc<Self>) -> Result<Option<Temporary>> {
+        let used = self.with(|running| running.used(&running.replica.control().volumes)).await??;
+        let control = self.control();
+        if used < REHEARSAL_BYTES_MIN || control.writer.is_none() || control.version() < version::SECOND {
+            return Ok(None);
+        }
+        Ok(Some(Temporary(self.clone(), self.snapshot(Reason::Safety).await?.id)))
     }
 
     /// Returns when there is no writer, and none can attach. In a log of version 1, only the swap fences the writer.
@@ -103,6 +131,15 @@ impl Group {
             sleep(POLL_EVERY).await;
         }
         Ok(())
+    }
+
+    async fn quota_exceeded(&self) -> Error {
+        loop {
+            sleep(POLL_EVERY).await;
+            if let Ok(Err(error)) = self.with(|running| running.check_stage()).await {
+                return error;
+            }
+        }
     }
 
     async fn quorum_lost(&self) -> Error {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{Group, Session, Volumes, files::Files, health::Inventory, home::Home};
+use super::{Group, Session, Volumes, ballast, files::Files, health::Inventory, home::Home};
 use crate::{
     Epoch, Error, Node, ReplicaStatus, Result, Status,
     batch::Key,
@@ -22,13 +22,15 @@ const STRANGER_BYTES_MAX: usize = 256;
 type Reply<T> = oneshot::Sender<Result<T>>;
 
 pub(super) struct Running {
-    group: Arc<Group>,
+    pub group: Arc<Group>,
     /// Before `replica`, so that they close first.
     sessions: BTreeMap<u64, Session>,
     pub replica: Replica<Files>,
     /// The Raft id.
     pub member: u64,
     pub opened: Duration,
+    /// The ballast has been given up, so volumes may not grow.
+    pub is_full: bool,
     writer: Option<Writer>,
     requests: BTreeMap<u64, Reply<u64>>,
 }
@@ -57,6 +59,7 @@ impl Running {
             replica,
             member: home.me.id,
             opened: boot_time(),
+            is_full: false,
             writer: None,
             requests: BTreeMap::new(),
         })
@@ -76,11 +79,23 @@ impl Running {
             self.replica.cancel(id);
         }
         let (applied, floor) = (self.replica.control().applied, self.replica.floor());
-        if self.replica.disk_mut().tick(now, applied, floor)? {
+        let log_bytes_max = self.log_bytes_max()?;
+        if self.replica.disk_mut().tick(now, applied, floor, log_bytes_max)? {
             let control = self.replica.control().clone();
             self.replica.disk_mut().save(&control)?;
         }
         Ok(())
+    }
+
+    pub(super) fn set_full(&mut self, is_full: bool) {
+        if std::mem::replace(&mut self.is_full, is_full) != is_full {
+            self.update_sessions();
+        }
+    }
+
+    /// What is left of the ballast's space is for deleting snapshots and volumes, not for a writer.
+    fn is_exhausted(&self) -> io::Result<bool> {
+        Ok(self.is_full && ballast::is_exhausted(&self.group.directory)?)
     }
 
     /// Writes a checkpoint and waits for it.
@@ -99,6 +114,11 @@ impl Running {
         while let Some((&stream, _)) = self.sessions.iter().find(|(_, session)| session.overlay.is_closed()) {
             self.close(stream);
         }
+        if let Some(writer) = &self.writer
+            && self.is_exhausted()?
+        {
+            self.close(writer.stream);
+        }
         let now = boot_time();
         self.seal(now);
         let group = &self.group;
@@ -116,9 +136,13 @@ impl Running {
 
     fn update_sessions(&self) {
         let control = self.replica.control();
+        let room = |tree| if self.is_full { self.store().used(tree).unwrap_or(0) } else { u64::MAX };
         for stream in control.streams() {
             let Some(session) = self.sessions.get(&stream.id) else { continue };
-            let limits = stream.volumes.iter().map(|(name, volume)| (volume.tree, control.limit(name, *volume)));
+            let limits = stream
+                .volumes
+                .iter()
+                .map(|(name, volume)| (volume.tree, control.limit(name, *volume).min(room(volume.tree))));
             session.overlay.resize(limits.collect());
             if control.bars_writers() {
                 session.stopping.cancel();
@@ -174,6 +198,9 @@ impl Running {
 
     /// Fences this node's previous attachment, unless that has a higher epoch.
     pub(super) fn attach(&mut self, epoch: Epoch, reply: Reply<Volumes>) -> Result<Session> {
+        if self.is_exhausted()? {
+            return Err(Error::Unavailable("the replica's disk is full".into()));
+        }
         match &self.writer {
             Some(writer) if writer.epoch > epoch => return Err(Error::Fenced),
             Some(writer) => self.close(writer.stream),
@@ -223,7 +250,7 @@ impl Running {
         }
     }
 
-    pub(super) fn is_caught_up(&self) -> bool {
+    fn is_caught_up(&self) -> bool {
         self.replica.is_caught_up(self.member) && self.replica.control().plan.is_some()
     }
 

@@ -5,18 +5,24 @@ use std::{
     time::Duration,
 };
 
-use bocage_blob::{Hash, Owner, STALL_MAX, Tree};
-use bocage_task::try_blocking;
-use tokio::{net::UnixStream, time::timeout};
+use bocage_blob::{Hash, Owner, Quota, STALL_MAX, Tree};
+use bocage_task::{lock, try_blocking};
+use tokio::{
+    net::UnixStream,
+    time::{sleep, timeout},
+};
 use tokio_util::sync::CancellationToken;
 
-use super::Group;
+use super::{Group, limits::Allowance};
 use crate::{
     Error, Node, Result,
     codec::{decode, encode},
     host::unix_seconds,
     links::Purpose,
-    replica::command::{Content, Reason},
+    replica::{
+        command::{Content, Reason},
+        version,
+    },
     socket::{CHUNK_BYTES, read_frame, write_frame},
     store::{
         View,
@@ -27,6 +33,7 @@ use crate::{
 /// The only file of a blob tree.
 const FILE: &str = "image";
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(2);
+const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// Reads a blob until the group stops.
 pub(super) struct BlobReader(bocage_blob::Reader, CancellationToken);
@@ -38,27 +45,49 @@ impl Read for BlobReader {
 }
 
 impl Group {
-    /// The blob is safe from collection while the tree is held.
+    /// The blob is safe from collection while the tree is held. Dropping the future cancels the work.
     pub(super) async fn write_blob(
-        &self,
+        self: &Arc<Self>,
         view: impl Future<Output = Result<View>>,
         reason: Reason,
     ) -> Result<(Content, Arc<Tree>)> {
         let turn = self.imaging.clone().lock_owned().await;
-        let (view, time, mut writer) = (view.await?, unix_seconds(), self.blobs()?.writer(Owner(self.id.0)));
-        try_blocking::<_, Error>(move || {
-            let (input, output) = io::pipe()?;
-            let dump = std::thread::Builder::new().spawn(move || {
-                let mut output = BufWriter::with_capacity(CHUNK_BYTES, output);
-                image::write(&view, &mut output).and_then(|()| output.flush())
-            })?;
-            writer.add(FILE, input)?;
-            dump.join().map_err(|_| Error::stopped())??;
-            let tree = writer.finish()?;
+        let (view, time) = (view.await?, unix_seconds());
+        let (allowance, cancelled) = (Allowance::to_take(self, reason).await?, self.stop.child_token());
+        let (group, _wanted) = (self.clone(), cancelled.clone().drop_guard());
+        try_blocking(move || {
+            let written = group.store_image(view, &allowance, cancelled);
+            if written.is_err() {
+                // Frees the partial packs, and no tree.
+                let _ = group.blobs()?.collect(&[], Duration::MAX);
+                group.garbage.notify_one();
+            }
             drop(turn);
-            Ok((Content { root: tree.root().0, bytes: tree.size_bytes(), time, reason }, tree))
+            written.map(|tree| (Content { root: tree.root().0, bytes: tree.size_bytes(), time, reason }, tree))
         })
         .await
+    }
+
+    fn store_image(&self, view: View, allowance: &Allowance, cancelled: CancellationToken) -> Result<Arc<Tree>> {
+        let blobs = self.blobs()?;
+        // At best, it shares everything that is stored.
+        self.admit_blob(allowance, image::estimate(&view)?.saturating_sub(blobs.total_usage()))?;
+        let (mut writer, (input, output)) = (blobs.writer(Owner(self.id.0)), io::pipe()?);
+        let dump = std::thread::Builder::new().spawn(move || {
+            let mut output = BufWriter::with_capacity(CHUNK_BYTES, output);
+            image::write(&view, &mut output).and_then(|()| output.flush())
+        })?;
+        writer.add(FILE, allowance.clone().meter(input, cancelled))?;
+        dump.join().map_err(|_| Error::stopped())??;
+        let tree = writer.finish()?;
+        allowance.check(0).map(|_| tree)
+    }
+
+    /// Checks that `bytes` fit, and makes the blob store refuse a tree or pack that does not.
+    fn admit_blob(&self, allowance: &Allowance, bytes: u64) -> Result<()> {
+        let blobs = self.blobs()?;
+        blobs.set_quota(Quota { total_bytes: allowance.check(bytes)? + blobs.total_usage(), ..Quota::default() });
+        Ok(())
     }
 
     pub(super) fn read_blob(&self, content: Content) -> Result<BlobReader> {
@@ -67,8 +96,32 @@ impl Group {
         Ok(BlobReader(self.blobs()?.reader(&tree, FILE)?, self.stop.clone()))
     }
 
-    pub(super) async fn pull_blob(&self, content: Content, stream: UnixStream) -> Result<()> {
-        Ok(bocage_blob::pull_for(&self.blobs()?, Owner(self.id.0), Hash(content.root), content.bytes, stream).await?)
+    /// Calls `progress` with the bytes that have been stored.
+    pub(super) async fn pull_blob(
+        self: &Arc<Self>,
+        content: Content,
+        stream: UnixStream,
+        progress: impl Fn(u64),
+    ) -> Result<()> {
+        let (blobs, root) = (self.blobs()?, Hash(content.root));
+        let before = blobs.total_usage();
+        let admit = || {
+            let group = self.clone();
+            try_blocking(move || group.admit_blob(&Allowance::to_hold(&group, content.reason), 0))
+        };
+        admit().await?;
+        // Other groups compete for the unreserved space.
+        let watch = async {
+            loop {
+                sleep(CHECK_EVERY).await;
+                admit().await?;
+                progress(blobs.total_usage().saturating_sub(before));
+            }
+        };
+        tokio::select! {
+            pulled = bocage_blob::pull_for(&blobs, Owner(self.id.0), root, content.bytes, stream) => Ok(pulled?),
+            full = watch => full,
+        }
     }
 
     pub(crate) async fn serve_blob(&self, to: Node, content: Content, stream: UnixStream) -> Result<()> {
@@ -81,11 +134,18 @@ impl Group {
         is_member.then_some(()).ok_or_else(|| Error::Invalid(format!("node {node:?} is not a member of the group")))
     }
 
+    /// For a build of version 1.
+    ///
     /// Sends empty frames while it writes a fresh image, then the image's description, then the blob.
-    pub(crate) async fn serve_image(&self, to: Node, mut stream: UnixStream) -> Result<()> {
+    pub(crate) async fn serve_image(self: &Arc<Self>, to: Node, mut stream: UnixStream) -> Result<()> {
         self.authorise(to).await?;
-        let mut writing = std::pin::pin!(self.write_blob(self.with(|running| running.view()), Reason::Safety));
-        let (content, _tree) = loop {
+        let view = async {
+            let view = Some(self.with(|running| running.view()).await?)
+                .filter(|view| view.control.version() == version::FIRST);
+            view.ok_or_else(|| Error::Invalid(format!("node {to:?} must be upgraded to join the group")))
+        };
+        let mut writing = std::pin::pin!(self.write_blob(view, Reason::Safety));
+        let (content, tree) = loop {
             match timeout(KEEPALIVE_EVERY, &mut writing).await {
                 Ok(written) => {
                     break written.inspect_err(
@@ -96,22 +156,33 @@ impl Group {
             }
         };
         write_frame(&mut stream, &encode(&content)).await?;
-        self.serve_blob(to, content, stream).await
+        self.serve_blob(to, content, stream).await?;
+        drop(tree);
+        self.garbage.notify_one();
+        Ok(())
     }
 
+    /// From a build of version 1.
     pub(super) async fn fetch_image(self: &Arc<Self>, from: Node) -> Result<()> {
         let mut stream = self.links.dial(from, Purpose::Image(self.id)).await?;
-        let content = loop {
+        let content: Content = loop {
             let frame = timeout(STALL_MAX, read_frame(&mut stream)).await.map_err(io::Error::from)??;
             if !frame.is_empty() {
                 break decode(&frame)?;
             }
         };
-        self.pull_blob(content, stream).await?;
+        self.pull_blob(content, stream, |bytes| lock(&self.health).copied(bytes, content.bytes)).await?;
         let group = self.clone();
+        self.install_image(try_blocking(move || group.read_blob(content)).await?).await
+    }
+
+    /// Dropping the future cancels the work.
+    pub(super) async fn install_image(self: &Arc<Self>, input: impl Read + Send + 'static) -> Result<()> {
+        let (built, cancelled) = (self.scratch(), self.stop.child_token());
+        let input = Allowance::urgent(self, "a copy of the volumes").meter(input, cancelled.clone());
+        let _wanted = cancelled.drop_guard();
         let unpack = try_blocking::<_, Error>(move || {
-            let built = group.scratch();
-            let view = Image::open(group.read_blob(content)?)?.unpack(&built.0, None)?;
+            let view = Image::open(input)?.unpack(&built.0, None)?;
             view.store.close();
             Ok((built, view.control.clone()))
         });

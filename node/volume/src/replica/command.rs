@@ -104,6 +104,14 @@ pub(crate) enum Action {
         #[n(1)]
         fence: bool,
     },
+    /// The member has no room for a new snapshot, which is dropped once no quorum can hold it. Since version 2.
+    #[n(8)]
+    Decline {
+        #[n(0)]
+        member: u64,
+        #[n(1)]
+        snapshot: u64,
+    },
 }
 
 /// What a snapshot consists of.
@@ -198,6 +206,10 @@ impl Plan {
 
     pub(crate) fn version(&self) -> (u64, u64) {
         (self.recovery, self.revision)
+    }
+
+    pub(crate) fn size(&self) -> u64 {
+        self.volumes.values().copied().fold(0, u64::saturating_add)
     }
 
     pub(crate) fn nodes(&self) -> impl Iterator<Item = Node> {

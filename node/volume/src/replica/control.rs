@@ -123,6 +123,9 @@ pub(crate) struct Record {
     /// The retention under which a daily snapshot was taken. Since version 2.
     #[n(3)]
     pub days_kept: Option<u64>,
+    /// The members that had no room for it while it was incomplete. Since version 2.
+    #[n(4)]
+    pub declined: Option<BTreeSet<u64>>,
 }
 
 impl Record {
@@ -168,7 +171,8 @@ impl Control {
                 self.raised = Some(version);
                 self.settle();
             }
-            Command::Request { action: Action::StopWriter { .. }, .. } if self.version() < version::SECOND => {}
+            Command::Request { action: Action::StopWriter { .. } | Action::Decline { .. }, .. }
+                if self.version() < version::SECOND => {}
             Command::Raise(_) => {}
             Command::Request { id, after, action } => self.request(id, after, action),
         }
@@ -269,12 +273,13 @@ impl Control {
                 self.last_snapshot += 1;
                 self.snapshots.insert(
                     self.last_snapshot,
-                    Record { content, holders: [member].into(), complete: false, days_kept: None },
+                    Record { content, holders: [member].into(), complete: false, days_kept: None, declined: None },
                 );
             }
             Action::Hold { member, snapshot } => {
                 self.snapshots.get_mut(&snapshot).ok_or_else(|| Error::no_snapshot(snapshot))?.holders.insert(member);
             }
+            Action::Decline { member, snapshot } => self.decline(member, snapshot),
             Action::DeleteSnapshot(id) => drop(self.snapshots.remove(&id).ok_or_else(|| Error::no_snapshot(id))?),
         }
         Ok(self.last_snapshot)

@@ -258,7 +258,7 @@ impl<D: Disk> Replica<D> {
         self.review |= before.is_none_or(|peer| peer.id != from);
         match body {
             Body::Raft(message, report) | Body::Raised(message, report) if message.to == self.me.id => {
-                self.step(sender, from, message, report)
+                self.step(sender, from, message, report);
             }
             Body::Propose(command) if self.control.members.contains_key(&from) => {
                 self.accept_forwarded(from, command.0);

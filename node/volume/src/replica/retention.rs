@@ -44,6 +44,17 @@ impl Control {
         self.keep_newest(PENDING_SNAPSHOTS_MAX, |record| !record.complete);
     }
 
+    pub(super) fn decline(&mut self, member: u64, snapshot: u64) {
+        let voters: BTreeSet<u64> = self.voters().collect();
+        let Some(record) = self.snapshots.get_mut(&snapshot).filter(|record| !record.complete) else { return };
+        let declined = record.declined.get_or_insert_default();
+        declined.insert(member);
+        declined.retain(|id| voters.contains(id) && !record.holders.contains(id));
+        if voters.len() - declined.len() <= voters.len() / 2 {
+            self.snapshots.remove(&snapshot);
+        }
+    }
+
     /// Apply has no clock, so `now` is the time of a daily snapshot that has just become complete.
     fn expire(&mut self, days: u64, now: Option<u64>) {
         for record in self.snapshots.values_mut().filter(|record| record.content.reason == Reason::Daily) {

@@ -1,4 +1,4 @@
-//! An image is a whole replica as one byte stream. Stored as a blob, it is a snapshot or the seed of a new replica.
+//! An image is a whole replica as one byte stream. It seeds a new replica, and stored as a blob it is a snapshot.
 //!
 //! Each row and each extent is a frame of its own, so that unchanged data gives unchanged bytes and deduplicates.
 use std::{
@@ -7,12 +7,18 @@ use std::{
     path::Path,
 };
 
+use bocage_task::lock;
+
 use super::{Store, View, extent};
 use crate::{
-    batch::{Batch, Key, table},
+    batch::{BLOCK, Batch, Key, table},
     codec::{self, corrupt, decode, encode, read_frame, write_frame},
     replica::{control::Control, version},
 };
+
+/// Typical encoded sizes.
+const BLOCK_KEY_BYTES: u64 = 14;
+const ROW_BYTES: u64 = 64;
 
 pub(crate) fn write(view: &View, output: &mut impl Write) -> io::Result<()> {
     write_frame(output, &encode(&view.control.version()))?;
@@ -31,6 +37,16 @@ pub(crate) fn write(view: &View, output: &mut impl Write) -> io::Result<()> {
     write_frame(output, &[])
 }
 
+/// About the length of the view's image. Blocks of zeros count as used, but take no space.
+pub(crate) fn estimate(view: &View) -> io::Result<u64> {
+    let (mut blocks, mut rows) = (0, 0);
+    for tree in view.control.trees().into_keys() {
+        let usage = lock(&view.store.state).usage(tree)?;
+        (blocks, rows) = (blocks + usage.blocks, rows + usage.rows);
+    }
+    Ok(view.store.disk_bytes()?.min(blocks * BLOCK) + blocks * BLOCK_KEY_BYTES + rows * ROW_BYTES)
+}
+
 pub(crate) struct Image<R> {
     input: R,
     pub control: Control,
@@ -45,6 +61,10 @@ impl<R: Read> Image<R> {
             return Err(corrupt("the snapshot describes an impossible group"));
         }
         Ok(Self { input, sizes: control.trees(), control })
+    }
+
+    pub(crate) fn map_input<T>(self, wrap: impl FnOnce(R) -> T) -> Image<T> {
+        Image { input: wrap(self.input), control: self.control, sizes: self.sizes }
     }
 
     /// The next batch, and the one tree that it belongs to.

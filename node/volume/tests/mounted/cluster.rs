@@ -10,7 +10,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bocage_volume::{Attachment, Client, Desired, Epoch, GroupId, Node, Result, Service, Status};
+use bocage_volume::{
+    Attachment, Client, Condition, Desired, Epoch, GroupId, Node, ReplicaState, Result, Service, Status,
+};
 use nix::{
     mount::{MsFlags, mount},
     sched::{CloneFlags, unshare},
@@ -35,6 +37,25 @@ pub(crate) struct Network {
     pub isolated: BTreeSet<u8>,
     /// One way, for new streams.
     pub delay: Duration,
+    /// Of each node's uplink. Zero is unlimited.
+    pub bytes_per_second: u64,
+    /// The bytes that each node has sent, and until when its uplink is busy.
+    pub uplinks: BTreeMap<u8, (u64, Instant)>,
+    /// The streams of these nodes fail.
+    pub down: BTreeSet<u8>,
+}
+
+impl Network {
+    /// When the bytes have left the node, or `None` if the stream fails.
+    fn transmit(&mut self, from: u8, to: u8, bytes: usize) -> Option<Instant> {
+        if self.down.contains(&from) || self.down.contains(&to) {
+            return None;
+        }
+        let (sent, busy) = self.uplinks.entry(from).or_insert((0, Instant::now()));
+        let nanos = (bytes as u64 * 1_000_000_000).checked_div(self.bytes_per_second).unwrap_or(0);
+        (*sent, *busy) = (*sent + bytes as u64, Instant::now().max(*busy) + Duration::from_nanos(nanos));
+        Some(*busy)
+    }
 }
 
 pub(crate) struct Cluster {
@@ -103,9 +124,15 @@ impl Cluster {
                     continue;
                 };
                 let (delay, network) = (network.lock().unwrap().delay, network.clone());
-                tokio::spawn(pipe(local, remote, delay, move || {
-                    network.lock().unwrap().isolated.iter().any(|node| [index, to].contains(node))
-                }));
+                tokio::spawn(async move {
+                    let is_cut = || network.lock().unwrap().isolated.iter().any(|node| [index, to].contains(node));
+                    let due = |from, to, bytes| Some(network.lock().unwrap().transmit(from, to, bytes)? + delay);
+                    let ((local_in, local_out), (remote_in, remote_out)) = (local.into_split(), remote.into_split());
+                    let _ = tokio::join!(
+                        carry(local_in, remote_out, |bytes| due(index, to, bytes), &is_cut),
+                        carry(remote_in, local_out, |bytes| due(to, index, bytes), &is_cut),
+                    );
+                });
             }
         });
         self.configure(index);
@@ -160,6 +187,32 @@ impl Cluster {
         self.run(self.client(index).status(GROUP)).unwrap()
     }
 
+    pub(crate) fn condition(&self, index: u8) -> Condition {
+        self.run(self.client(index).condition(GROUP)).unwrap()
+    }
+
+    #[track_caller]
+    pub(crate) fn await_state(&self, index: u8, state: ReplicaState) {
+        until(|| self.condition(index).state == state);
+    }
+
+    /// Recovers as the daemon does: the survivor alone votes at first.
+    pub(crate) fn recover(&mut self, survivor: u8, others: &[u8]) {
+        self.change(|desired| {
+            (desired.recovery, desired.revision) = (desired.recovery + (1 << 20), 0);
+            (desired.voters, desired.learners) = (nodes([survivor]), nodes(others.iter().copied()));
+        });
+        until(|| self.condition(survivor).position.is_some_and(|position| position.0 == self.desired.recovery));
+        self.change(|desired| desired.voters.append(&mut desired.learners));
+    }
+
+    pub(crate) fn export_local(&self, index: u8) -> Vec<u8> {
+        let mut archive = Vec::new();
+        let mut export = self.run(self.client(index).export_local(GROUP, "data")).unwrap();
+        self.run(export.read_to_end(&mut archive)).unwrap();
+        archive
+    }
+
     /// Waits until each desired voter sees all of them as caught-up voters.
     #[track_caller]
     pub(crate) fn settle(&self) {
@@ -202,20 +255,21 @@ fn home(root: &Path, index: u8) -> PathBuf {
 
 pub(crate) async fn pipe<S: AsyncRead + AsyncWrite>(one: S, other: S, delay: Duration, is_cut: impl Fn() -> bool) {
     let ((one_in, one_out), (other_in, other_out)) = (tokio::io::split(one), tokio::io::split(other));
-    let _ = tokio::join!(carry(one_in, other_out, delay, &is_cut), carry(other_in, one_out, delay, &is_cut));
+    let due = |_| Some(Instant::now() + delay);
+    let _ = tokio::join!(carry(one_in, other_out, due, &is_cut), carry(other_in, one_out, due, &is_cut));
 }
 
 async fn carry(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
-    delay: Duration,
+    due: impl Fn(usize) -> Option<Instant>,
     is_cut: &impl Fn() -> bool,
 ) -> io::Result<()> {
-    let (queue, mut queued) = tokio::sync::mpsc::channel(64);
+    let (queue, mut queued) = tokio::sync::mpsc::channel(256);
     let read = async move {
         let mut buffer = vec![0; 64 << 10];
         while let Ok(length @ 1..) = from.read(&mut buffer).await {
-            let _ = queue.send((Instant::now() + delay, buffer[..length].to_vec())).await;
+            let _ = queue.send((due(length).ok_or(io::ErrorKind::ConnectionReset)?, buffer[..length].to_vec())).await;
         }
         Ok(())
     };

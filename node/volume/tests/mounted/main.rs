@@ -3,5 +3,8 @@ mod cluster;
 mod files;
 mod replication;
 mod backups;
+mod restores;
+mod disks;
+mod seeding;
 mod databases;
 mod benchmarks;

@@ -131,12 +131,56 @@ fn forced_recovery_continues_from_the_survivor() {
     write_synced(data.join("file"), b"survives").unwrap();
     let snapshot = cluster.run(cluster.client(0).snapshot(GROUP)).unwrap();
     (1..3).for_each(|index| cluster.wipe(index));
-    cluster.change(|desired| (desired.recovery, desired.revision, desired.voters) = (1, 0, nodes([0, 2, 3])));
+    cluster.recover(0, &[2, 3]);
     cluster.run(attachment.fenced());
     (2..4).for_each(|index| cluster.start(index));
     let (_attachment, data) = cluster.attach(3, 1);
     assert_eq!(fs::read(data.join("file")).unwrap(), b"survives");
     assert_eq!(cluster.status(3).snapshots, [snapshot]);
+}
+
+#[test]
+fn a_copy_that_a_recovery_supersedes_can_be_exported_and_is_set_aside() {
+    let mut cluster = Cluster::new(3, 16 * MIB);
+    let (_attachment, data) = cluster.attach(0, 1);
+    write_synced(data.join("file"), b"older").unwrap();
+    let older = cluster.export(2, None);
+    cluster.kill(2);
+    write_synced(data.join("file"), b"newer").unwrap();
+    // Node 1 has the last write, but has not heard of its commit.
+    cluster.isolate(1);
+    let newer = cluster.export_local(0);
+    cluster.wipe(0);
+    cluster.start(2);
+    cluster.recover(2, &[1]);
+    assert!(newer != older && cluster.export_local(1) == newer);
+    assert_eq!(cluster.status(1).volumes[0].used, 4096);
+    assert!(!cluster.condition(1).votes);
+    cluster.heal(1);
+    cluster.settle();
+    assert!(cluster.export(1, None) == older);
+
+    cluster.kill(1);
+    shell(&cluster.home(1), "cd groups; group=$(ls aside); rm -r $group; cp -r aside/$group/* $group");
+    cluster.isolate(1);
+    cluster.start(1);
+    assert!(cluster.export_local(1) == newer);
+    cluster.run(cluster.client(1).destroy(GROUP)).unwrap();
+    assert!(cluster.files(1, "*").is_empty());
+}
+
+#[test]
+fn a_replica_left_by_another_node_is_set_aside() {
+    let mut cluster = Cluster::new(3, 16 * MIB);
+    cluster.settle();
+    let shared = cluster.run(cluster.client(2).configure(GROUP, cluster.desired.clone()));
+    assert!(matches!(shared, Err(Error::Invalid(_))), "its node is still using it");
+    cluster.kill(2);
+    fs::rename(cluster.home(2), cluster.home(3)).unwrap();
+    cluster.change(|desired| desired.voters = nodes([0, 1, 3]));
+    cluster.start(3);
+    cluster.settle();
+    assert_eq!(cluster.files(3, "*/aside/*/blocks").len(), 1);
 }
 
 mod slow {

@@ -1,5 +1,7 @@
 //! Seeded faults against the replication and fencing machine: safety throughout, and liveness once they end.
 mod world;
+mod repairs;
+mod upgrades;
 
 use std::{cell::Cell, collections::BTreeSet, time::Duration};
 
@@ -80,10 +82,11 @@ impl World {
     }
 
     fn restore(&mut self, index: usize) {
-        let (stream, swap) = (self.id(), self.id());
+        let (stream, stop, swap) = (self.id(), self.id(), self.id());
         if let Some(replica) = self.replica(index) {
             replica
                 .request(stream, Action::Stage { stream, member: replica.me.id, volumes: [("data".into(), 0)].into() });
+            replica.request(stop, Action::StopWriter { stream, fence: stream % 2 == 0 });
             replica.request(swap, Action::Swap { stream });
         }
     }
@@ -330,5 +333,12 @@ mod slow {
     #[ignore = "slow"]
     fn acknowledged_writes_survive_many_more_seeds() {
         weather(24..1000);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn wipes_and_upgrades_are_survived_for_many_more_seeds() {
+        repairs::wipe_during(12..300);
+        upgrades::upgrade_during(8..300);
     }
 }

@@ -14,7 +14,14 @@ use rand_chacha::{
 use crate::{
     Epoch, Node,
     batch::{Batch, Key, table},
-    replica::{Event, Identity, Replica, TICK, command::Plan, control::Control, memory::Memory, message::Envelope},
+    replica::{
+        Event, Identity, Replica, TICK,
+        command::Plan,
+        control::Control,
+        memory::Memory,
+        message::{Body, Envelope},
+        version,
+    },
 };
 
 pub(super) const NODES: usize = 5;
@@ -61,6 +68,8 @@ pub(super) struct World {
     pub cuts: BTreeSet<(usize, usize)>,
     /// Messages are lost, duplicated and delayed.
     pub lossy: bool,
+    /// These nodes stand for builds of version 1.
+    pub outdated: BTreeSet<usize>,
     network: BTreeMap<(Duration, u64), (usize, Delivery)>,
     last_id: u64,
     /// The longest sequence of applied batches. A key's inode is its stream, and its index its sequence number.
@@ -93,6 +102,7 @@ impl World {
             hosts: BTreeMap::new(),
             cuts: BTreeSet::new(),
             lossy: false,
+            outdated: BTreeSet::new(),
             network: BTreeMap::new(),
             last_id: 100,
             history: Vec::new(),
@@ -149,7 +159,9 @@ impl World {
         let Some(host) = self.hosts.get_mut(&index) else { return };
         (host.me.plan, host.paused) = (self.plan.clone(), false);
         let open = || Replica::open(host.me.clone(), host.disk.clone(), host.checkpoint.clone(), self.now).unwrap();
-        host.replica.get_or_insert_with(open).configure(self.plan.clone());
+        let replica = host.replica.get_or_insert_with(open);
+        replica.supports = if self.outdated.contains(&index) { version::FIRST } else { version::LATEST };
+        replica.configure(self.plan.clone());
     }
 
     pub(super) fn crash(&mut self, index: usize) {
@@ -243,6 +255,8 @@ impl World {
         }
         let Some(replica) = self.replica(to) else { return };
         match delivery {
+            Delivery::Message(_, Envelope { body: Body::Raised(..), .. }) if replica.supports == version::FIRST => {}
+            Delivery::Image(control, _) if control.version() > replica.supports => {}
             Delivery::Message(from, envelope) => replica.receive(now, node(from), envelope),
             Delivery::Image(control, written) => {
                 let Some(state) = replica.adopt(&control) else { return };
@@ -314,7 +328,8 @@ impl World {
             }
             Event::Closed { stream } => drop(writer.take_if(|writer| writer.stream == stream)),
             Event::Done { .. } => {}
-            Event::Fetch(from) => {
+            Event::Fetch(leader) => {
+                let from = replica.sources(leader)[0];
                 let delay = Duration::from_millis(self.below(1500) as u64);
                 if let Some(source) = self.replica(from.0[0].into()) {
                     let image = Delivery::Image(source.control().clone(), source.disk().written.clone());
@@ -331,17 +346,46 @@ impl World {
 
     fn compare(&mut self, index: usize) -> Verdict {
         let control = self.hosts[&index].replica.as_ref().unwrap().control();
+        if control.recovery < self.plan.recovery && self.hosts[&index].me.plan.recovery == self.plan.recovery {
+            return Ok(());
+        }
         self.applied = self.applied.max(control.applied);
         if control.applied == self.applied && control.voters().any(|id| self.deleted.contains(&id)) {
             return Err("a voter has deleted its data");
         }
-        let written = &self.hosts[&index].replica.as_ref().unwrap().disk().written;
+        let Memory { log, written, .. } = self.hosts[&index].replica.as_ref().unwrap().disk();
+        if self.outdated.contains(&index) && log.iter().any(|entry| version::raised_by(entry).is_some()) {
+            return Err("an outdated replica holds a raised log");
+        }
         let common = written.len().min(self.history.len());
         if written[..common].last() != self.history[..common].last() {
             return Err("replicas have diverged");
         }
         self.history.extend(&written[common..]);
         Ok(())
+    }
+
+    /// Recovers as the daemon does: the survivor alone votes at first. Only writes that it lacks may be lost.
+    pub(super) fn recover_from(&mut self, survivor: usize) -> Verdict {
+        (0..NODES).for_each(|index| self.crash(index));
+        let voters = std::mem::replace(&mut self.plan.voters, [node(survivor)].into());
+        self.plan.learners = &voters - &self.plan.voters;
+        self.plan.recovery += 1 << 20;
+        // The daemon deletes former members' copies.
+        self.hosts.retain(|index, _| self.plan.wants(node(*index)));
+        (self.history, self.fenced, self.applied) = Default::default();
+        (0..NODES).for_each(|index| self.start(index));
+        self.run(Duration::from_secs(2))?;
+        self.plan.voters.append(&mut self.plan.learners);
+        self.plan.revision += 1;
+        Ok(())
+    }
+
+    /// Accepts the loss of the writes that a recovery did not keep, and returns whether there were any.
+    pub(super) fn write_off(&mut self) -> bool {
+        let kept: BTreeMap<_, _> = self.history.iter().map(|(_, key)| (key.inode, key.index)).collect();
+        let before = std::mem::replace(&mut self.acknowledged, kept);
+        before.iter().any(|(stream, sequence)| self.acknowledged.get(stream) < Some(sequence))
     }
 
     /// Checks the data of a replica that is up to date.

@@ -1,0 +1,158 @@
+//! Keeps a replica's log, stage and blobs within its room on the disk and its quota.
+use std::{
+    io::{self, Read},
+    sync::Arc,
+};
+
+use tokio_util::sync::CancellationToken;
+
+use super::{Group, Volumes, running::Running};
+use crate::{
+    Error, Result,
+    replica::command::{Plan, Reason},
+    space::{self, Claim},
+};
+
+/// The log is kept for an absent member until it exceeds the stored data by this much. An image is cheaper then.
+const LOG_SLACK_BYTES: u64 = 64 << 20;
+const LOG_ENTRIES_MAX: usize = 1 << 20;
+/// For a member that is copying, it is kept up to the quota and this much more.
+const COPYING_SLACK_BYTES: u64 = 1 << 30;
+/// Without any room, it is still kept for a member that is a moment behind.
+const LOG_BYTES_MIN: u64 = 16 << 20;
+/// Between two checks of the room. A stage of this size needs none.
+const STEP_BYTES: u64 = 1 << 20;
+
+impl Running {
+    pub(super) fn used(&self, volumes: &Volumes) -> io::Result<u64> {
+        volumes.values().map(|volume| self.store().used(volume.tree)).sum()
+    }
+
+    /// Reports this replica's use of the disk, and cancels a stage that has no room.
+    pub(super) fn claim_space(&mut self, plan: &Plan) -> io::Result<()> {
+        let group = &self.group;
+        let other = self.replica.disk().wal.bytes() + group.blobs()?.total_usage();
+        group.space.claim(group.id, Claim { size: plan.size(), live: self.store().disk_bytes()?, other });
+        if let Some(stage) = self.replica.control().stage.as_ref().filter(|_| !self.replica.control().bars_writers())
+            && self.used(&stage.volumes)? > STEP_BYTES
+            && group.space.room(group.id)?.urgent == 0
+        {
+            self.replica.cancel_stage();
+        }
+        Ok(())
+    }
+
+    /// How much of the log to keep for lagging members.
+    pub(super) fn log_bytes_max(&self) -> io::Result<u64> {
+        let wal = &self.replica.disk().wal;
+        Ok(if !wal.has_old_segments() || self.is_full {
+            0
+        } else if self.group.space.room(self.group.id)?.urgent == 0 {
+            LOG_BYTES_MIN
+        } else if self.replica.is_any_copying() {
+            self.quota().saturating_add(COPYING_SLACK_BYTES)
+        } else if wal.entries() > LOG_ENTRIES_MAX {
+            LOG_BYTES_MIN
+        } else {
+            let trees = self.replica.control().trees().into_keys();
+            trees.map(|tree| self.store().used(tree)).sum::<io::Result<u64>>()? + LOG_SLACK_BYTES
+        })
+    }
+
+    fn quota(&self) -> u64 {
+        space::quota(self.replica.control().plan.as_ref().map_or(0, Plan::size))
+    }
+
+    /// The data beyond the sizes in the plan, which includes all of an unlisted volume.
+    fn excess(&self, volumes: &Volumes) -> io::Result<u64> {
+        let planned = |name| self.replica.control().plan.as_ref()?.volumes.get(name).copied();
+        volumes
+            .iter()
+            .map(|(name, volume)| Ok(self.store().used(volume.tree)?.saturating_sub(planned(name).unwrap_or(0))))
+            .sum()
+    }
+
+    /// Fails if swapping the stage in would take the excess data over the quota, or further over it.
+    pub(super) fn check_stage(&self) -> Result<()> {
+        let control = self.replica.control();
+        let staged = control.stage.iter().flat_map(|stage| stage.volumes.clone());
+        let after = self.excess(&control.volumes.clone().into_iter().chain(staged).collect())?;
+        if after > self.quota().max(self.excess(&control.volumes)?) {
+            return Err(space::over_quota("the new contents", self.quota()));
+        }
+        Ok(())
+    }
+}
+
+/// What one piece of work may write.
+#[derive(Clone)]
+pub(super) struct Allowance {
+    group: Arc<Group>,
+    what: &'static str,
+    is_urgent: bool,
+    /// The quota, if it applies, and the part of it that excess data takes.
+    quota: Option<(u64, u64)>,
+}
+
+impl Allowance {
+    pub(super) fn spare(group: &Arc<Group>, what: &'static str) -> Self {
+        Self { group: group.clone(), what, is_urgent: false, quota: None }
+    }
+
+    pub(super) fn urgent(group: &Arc<Group>, what: &'static str) -> Self {
+        Self { is_urgent: true, ..Self::spare(group, what) }
+    }
+
+    /// The replica that took the snapshot has checked the quota.
+    pub(super) fn to_hold(group: &Arc<Group>, reason: Reason) -> Self {
+        if reason == Reason::Safety {
+            Self::urgent(group, "a snapshot of the current contents")
+        } else {
+            Self::spare(group, "the snapshot")
+        }
+    }
+
+    /// A safety snapshot is exempt from the quota, so that a restore stays possible.
+    pub(super) async fn to_take(group: &Arc<Group>, reason: Reason) -> Result<Self> {
+        let quota = group
+            .with(|running| running.excess(&running.replica.control().volumes).map(|excess| (running.quota(), excess)));
+        Ok(Self { quota: Some(quota.await??).filter(|_| reason != Reason::Safety), ..Self::to_hold(group, reason) })
+    }
+
+    /// Fails unless `bytes` more fit. Returns the room on the disk.
+    pub(super) fn check(&self, bytes: u64) -> Result<u64> {
+        if let Some((quota, excess)) = self.quota
+            && self.group.blobs()?.total_usage() + excess + bytes > quota
+        {
+            return Err(space::over_quota(self.what, quota));
+        }
+        let room = self.group.space.room(self.group.id)?;
+        let room = if self.is_urgent { room.urgent } else { room.spare };
+        if room > bytes { Ok(room) } else { Err(space::no_room(self.what)) }
+    }
+
+    /// The input of the work. Reading fails once the allowance is used up or the work is `cancelled`.
+    pub(super) fn meter<R>(self, input: R, cancelled: CancellationToken) -> Metered<R> {
+        Metered { allowance: self, input, cancelled, unchecked: 0 }
+    }
+}
+
+pub(super) struct Metered<R> {
+    allowance: Allowance,
+    input: R,
+    cancelled: CancellationToken,
+    unchecked: u64,
+}
+
+impl<R: Read> Read for Metered<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.cancelled.is_cancelled() {
+            return Err(Error::stopped().into());
+        }
+        if self.unchecked >= STEP_BYTES {
+            self.allowance.check(0)?;
+            self.unchecked = 0;
+        }
+        self.input.read(buffer).inspect(|length| self.unchecked += *length as u64)
+    }
+}
