@@ -56,8 +56,8 @@ impl Client {
         self.call(Call::Status(group)).await
     }
 
-    /// Never waits for the replica or its disk. Fails with [`Error::NotFound`] if this node has no replica, and with
-    /// [`Error::Invalid`] if the runner is too old for this call.
+    /// Never waits for the replica or its disk. Fails with [`Error::NotFound`] if this node has no replica,
+    /// [`Error::Unavailable`] while the replica first opens, and [`Error::Invalid`] if the runner lacks this call.
     pub async fn condition(&self, group: GroupId) -> Result<Condition> {
         self.call(Call::Condition(group)).await
     }

@@ -194,7 +194,7 @@ impl Shared {
 
     pub(crate) fn condition(&self, id: GroupId) -> Result<Condition> {
         let unopened = lock(&self.unopened).get(&id).cloned();
-        unopened.map_or_else(|| Ok(self.group(id)?.condition()), Ok)
+        unopened.map_or_else(|| self.group(id)?.condition(), Ok)
     }
 
     pub(crate) async fn list(&self) -> Vec<Status> {

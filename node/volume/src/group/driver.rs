@@ -93,7 +93,7 @@ impl Driver {
         let (Some(running), now) = (&mut self.running, boot_time()) else { return Ok(()) };
         let ticks = now >= self.due;
         if ticks {
-            running.set_full(self.ballast.tick(now, free_bytes(&self.home.directory)?)?);
+            running.is_full = self.ballast.tick(now, free_bytes(&self.home.directory)?)?;
             running.claim_space(&self.home.me.plan)?;
             running.tick(now)?;
             self.fetch.take_if(|_| running.replica.is_current());

@@ -17,7 +17,7 @@ pub(super) struct Health {
     status: Status,
     condition: Condition,
     published: Duration,
-    patience: Duration,
+    is_opening: bool,
     /// Of the attempt in progress, and of the best one so far.
     copied_permille: u32,
     best_permille: u32,
@@ -33,7 +33,7 @@ impl Health {
             status: blank_status(group),
             condition: Condition::default(),
             published: boot_time(),
-            patience: OPEN_MAX,
+            is_opening: true,
             copied_permille: 0,
             best_permille: 0,
             copy_fault: None,
@@ -46,7 +46,7 @@ impl Health {
         if condition.state == ReplicaState::Current {
             (self.copy_fault, self.copied_permille, self.best_permille) = (None, 0, 0);
         }
-        (self.status, self.condition, self.published, self.patience) = (status, condition, boot_time(), STALL_MAX);
+        (self.status, self.condition, self.published, self.is_opening) = (status, condition, boot_time(), false);
     }
 
     /// A fault lasts until an attempt gets clearly further than those that failed.
@@ -55,6 +55,11 @@ impl Health {
         if self.copy_fault.is_none() || self.copied_permille > self.best_permille + 10 {
             (self.copy_fault, self.best_permille) = (None, self.copied_permille);
         }
+    }
+
+    /// Nothing is known about the copy yet, which must not be taken for its absence.
+    pub(super) fn is_opening(&self, now: Duration) -> bool {
+        self.is_opening && now < self.published + OPEN_MAX
     }
 
     pub(super) fn condition(&self, now: Duration) -> Condition {
@@ -69,7 +74,7 @@ impl Health {
             }
         }
         match self.copy_fault.clone() {
-            _ if age > self.patience => Fault::of(&io::ErrorKind::TimedOut.into()).mark(condition),
+            _ if age > STALL_MAX => Fault::of(&io::ErrorKind::TimedOut.into()).mark(condition),
             Some(fault) if matches!(condition.state, ReplicaState::Copying | ReplicaState::Behind) => {
                 fault.mark(condition)
             }

@@ -192,8 +192,12 @@ impl Group {
         status.unwrap_or_else(|_| Ok(lock(&self.health).last_status()))
     }
 
-    pub(crate) fn condition(&self) -> Condition {
-        lock(&self.health).condition(boot_time())
+    pub(crate) fn condition(&self) -> Result<Condition> {
+        let (health, now) = (lock(&self.health), boot_time());
+        if health.is_opening(now) {
+            return Err(Error::Unavailable("the replica is still reading its log".into()));
+        }
+        Ok(health.condition(now))
     }
 
     /// A view of this replica's own copy, and the volume's tree.

@@ -12,7 +12,11 @@ use crate::{
     host::{boot_time, random_id},
     links::Packet,
     overlay::Overlay,
-    replica::{Event, Replica, command::Action, message::Position},
+    replica::{
+        Event, Replica,
+        command::Action,
+        message::{Position, Shortage},
+    },
     store::{Store, View},
 };
 
@@ -29,8 +33,10 @@ pub(super) struct Running {
     /// The Raft id.
     pub member: u64,
     pub opened: Duration,
-    /// The ballast has been given up, so volumes may not grow.
+    /// The ballast has been given up.
     pub is_full: bool,
+    /// What limits the local streams.
+    shortage: Option<Shortage>,
     writer: Option<Writer>,
     requests: BTreeMap<u64, Reply<u64>>,
 }
@@ -60,6 +66,7 @@ impl Running {
             member: home.me.id,
             opened: boot_time(),
             is_full: false,
+            shortage: None,
             writer: None,
             requests: BTreeMap::new(),
         })
@@ -87,15 +94,18 @@ impl Running {
         Ok(())
     }
 
-    pub(super) fn set_full(&mut self, is_full: bool) {
-        if std::mem::replace(&mut self.is_full, is_full) != is_full {
+    /// Stops the writer before it uses up the space that deletions need.
+    fn heed_shortage(&mut self) -> io::Result<()> {
+        let is_exhausted = self.is_full && ballast::is_exhausted(&self.group.directory)?;
+        self.replica.shortage = self.is_full.then_some(if is_exhausted { Shortage::Exhausted } else { Shortage::Full });
+        let shortage = self.replica.write_shortage();
+        if std::mem::replace(&mut self.shortage, shortage) != shortage {
             self.update_sessions();
         }
-    }
-
-    /// What is left of the ballast's space is for deleting snapshots and volumes, not for a writer.
-    fn is_exhausted(&self) -> io::Result<bool> {
-        Ok(self.is_full && ballast::is_exhausted(&self.group.directory)?)
+        if let Some(writer) = self.writer.as_ref().filter(|_| shortage == Some(Shortage::Exhausted)) {
+            self.close(writer.stream);
+        }
+        Ok(())
     }
 
     /// Writes a checkpoint and waits for it.
@@ -114,11 +124,7 @@ impl Running {
         while let Some((&stream, _)) = self.sessions.iter().find(|(_, session)| session.overlay.is_closed()) {
             self.close(stream);
         }
-        if let Some(writer) = &self.writer
-            && self.is_exhausted()?
-        {
-            self.close(writer.stream);
-        }
+        self.heed_shortage()?;
         let now = boot_time();
         self.seal(now);
         let group = &self.group;
@@ -136,7 +142,7 @@ impl Running {
 
     fn update_sessions(&self) {
         let control = self.replica.control();
-        let room = |tree| if self.is_full { self.store().used(tree).unwrap_or(0) } else { u64::MAX };
+        let room = |tree| if self.shortage.is_some() { self.store().used(tree).unwrap_or(0) } else { u64::MAX };
         for stream in control.streams() {
             let Some(session) = self.sessions.get(&stream.id) else { continue };
             let limits = stream
@@ -198,8 +204,8 @@ impl Running {
 
     /// Fences this node's previous attachment, unless that has a higher epoch.
     pub(super) fn attach(&mut self, epoch: Epoch, reply: Reply<Volumes>) -> Result<Session> {
-        if self.is_exhausted()? {
-            return Err(Error::Unavailable("the replica's disk is full".into()));
+        if self.shortage == Some(Shortage::Exhausted) {
+            return Err(Error::Unavailable("the replicas' disks are full".into()));
         }
         match &self.writer {
             Some(writer) if writer.epoch > epoch => return Err(Error::Fenced),

@@ -187,7 +187,7 @@ mod tests {
             assert_eq!(group.take_daily(u64::MAX, &mut thin_at).await.is_ok(), day < 7, "day {day}");
         }
         assert_eq!(group.control().snapshots.keys().copied().collect::<Vec<_>>(), [4, 6, 8, 10, 12]);
-        assert!(group.condition().snapshot_problem.unwrap().contains("quota of 80 MiB"));
+        assert!(group.condition().unwrap().snapshot_problem.unwrap().contains("quota of 80 MiB"));
         service.shutdown().await;
     }
 }

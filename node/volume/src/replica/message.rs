@@ -31,6 +31,20 @@ pub(crate) struct Envelope {
     /// The newest log version that the sender can apply. A build of version 1 leaves it out.
     #[n(4)]
     pub supports: Option<u64>,
+    #[n(5)]
+    pub shortage: Option<Shortage>,
+}
+
+/// Of space on a replica's disk. Greater is worse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub(crate) enum Shortage {
+    /// It has given up its ballast, so volumes may not grow.
+    #[n(0)]
+    Full,
+    /// What is left is for deleting snapshots and volumes, not for a writer.
+    #[n(1)]
+    Exhausted,
 }
 
 #[derive(Clone, Debug, Encode, Decode)]

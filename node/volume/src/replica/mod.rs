@@ -34,7 +34,7 @@ use self::{
     command::Plan,
     control::{Control, Lease},
     disk::{Applied, CHANGE, Disk, Log},
-    message::{Body, Envelope, Position, RaftMessage, Report},
+    message::{Body, Envelope, Position, RaftMessage, Report, Shortage},
     proposals::{Outbox, Request},
     writer::Claim,
 };
@@ -97,12 +97,15 @@ struct Peer {
     heard: Duration,
     position: Option<Position>,
     supports: u64,
+    shortage: Option<Shortage>,
 }
 
 pub(crate) struct Replica<D: Disk> {
     me: Identity,
     /// The newest log version that it announces.
     supports: u64,
+    /// The driver sets it, and peers learn it from each message.
+    pub shortage: Option<Shortage>,
     control: Control,
     node: RawNode<Log<D>>,
     now: Duration,
@@ -174,6 +177,7 @@ impl<D: Disk> Replica<D> {
         Ok(Self {
             me,
             supports: version::LATEST,
+            shortage: None,
             leading_since: None,
             lagging: BTreeMap::new(),
             sources: Vec::new(),
@@ -239,7 +243,7 @@ impl<D: Disk> Replica<D> {
     /// `sender` is authenticated. Whether it belongs to the group is checked here.
     pub(crate) fn receive(&mut self, now: Duration, sender: Node, envelope: Envelope) {
         self.now = now;
-        let Envelope { recovery, lineage, from, body, supports } = envelope;
+        let Envelope { recovery, lineage, from, body, supports, shortage } = envelope;
         let is_foreign = !self.is_dormant()
             && (lineage.is_some_and(|lineage| lineage != self.control.lineage)
                 || self.control.node_of(from).is_some_and(|node| node != sender));
@@ -254,7 +258,7 @@ impl<D: Disk> Replica<D> {
         }
         let position = if let Body::Hello(position) = body { Some(position) } else { None };
         let supports = supports.unwrap_or(version::FIRST);
-        let before = self.peers.insert(sender, Peer { id: from, heard: now, position, supports });
+        let before = self.peers.insert(sender, Peer { id: from, heard: now, position, supports, shortage });
         self.review |= before.is_none_or(|peer| peer.id != from);
         match body {
             Body::Raft(message, report) | Body::Raised(message, report) if message.to == self.me.id => {
@@ -388,6 +392,7 @@ impl<D: Disk> Replica<D> {
                     from: self.me.id,
                     body,
                     supports: Some(self.supports),
+                    shortage: self.shortage,
                 },
             );
         }

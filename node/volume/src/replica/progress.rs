@@ -1,11 +1,16 @@
 //! How far each member has come. The leader observes it, and reports it with its heartbeats.
 use std::{collections::BTreeSet, time::Duration};
 
-use super::{Replica, SILENCE_MAX, disk::Disk, message::Report, version};
+use super::{
+    Replica, SILENCE_MAX,
+    disk::Disk,
+    message::{Report, Shortage},
+    version,
+};
 use crate::Node;
 
 /// A lagging member that is silent for longer is no longer taken to be catching up.
-const COPYING_SILENCE_MAX: Duration = Duration::from_mins(1);
+const COPYING_SILENCE_MAX: Duration = Duration::from_secs(30);
 
 impl<D: Disk> Replica<D> {
     pub(super) fn track_members(&mut self) {
@@ -92,6 +97,14 @@ impl<D: Disk> Replica<D> {
     /// Whether its state has reached everything that it may have applied before it was opened.
     pub(crate) fn has_replayed(&self) -> bool {
         !self.is_dormant() && self.control.applied >= self.inherited.min(self.node.raft.raft_log.last_index())
+    }
+
+    /// The shortage that a write from here cannot avoid: this replica's own, or that of the best quorum.
+    pub(crate) fn write_shortage(&self) -> Option<Shortage> {
+        let live = self.control.voters().filter(|id| self.was_heard(*id, SILENCE_MAX));
+        let mut shortages: Vec<_> = live.map(|id| self.peers.get(&self.control.node_of(id)?)?.shortage).collect();
+        shortages.sort_unstable();
+        self.shortage.max(shortages.get(self.control.voters().count() / 2).copied().flatten())
     }
 
     /// The nodes to ask for an image, best first. The leader comes last, because it usually serves the app.

@@ -49,7 +49,8 @@ impl<D: Disk> Replica<D> {
     pub(super) fn review_version(&mut self) {
         let Some(since) = self.leading_since.filter(|_| self.control.version() < self.supports) else { return };
         let heard = |node: &Node| self.peers.get(node).map_or(since, |peer| peer.heard.max(since));
-        let present = self.contacts().into_iter().filter(|node| self.now < heard(node) + ABSENCE_MAX);
+        let nodes = self.control.members.values().map(|member| member.node).chain(self.me.plan.nodes());
+        let present = nodes.filter(|node| *node != self.me.node && self.now < heard(node) + ABSENCE_MAX);
         let version = present.map(|node| self.supported_by(node)).fold(self.supports, u64::min);
         if version > self.control.version() {
             self.append(COMMAND, encode(&Command::Raise(version)));

@@ -91,7 +91,7 @@ fn a_full_replica_can_delete_files_and_snapshots() {
     shell(&data, "rm file; sync .");
     cluster.run(client.delete_snapshot(GROUP, snapshot.id)).unwrap();
     cluster.await_state(0, ReplicaState::Current);
-    write_synced(data.join("more"), &noise(2, 31 * MIB / 8)).unwrap();
+    write_synced(data.join("more"), &noise(2, 4 * MIB)).unwrap();
 }
 
 #[test]
@@ -119,6 +119,35 @@ fn a_snapshot_that_no_quorum_has_room_for_is_refused_and_freed() {
 
 mod slow {
     use super::*;
+
+    #[test]
+    #[ignore = "slow"]
+    fn an_idle_replica_stays_failed_until_its_disk_takes_writes() {
+        let cluster = Cluster::new(3, MIB);
+        cluster.settle();
+        // Opening the replica succeeds each time, and a later write fails.
+        let file = Disk(cluster.files(2, "*/current").remove(0));
+        shell(file.0.parent().unwrap(), "mount --bind -o ro current current");
+        cluster.await_state(2, ReplicaState::Failed);
+        for _ in 0..800 {
+            assert_eq!(cluster.condition(2).state, ReplicaState::Failed);
+            std::thread::sleep(std::time::Duration::from_millis(10));
+        }
+        drop(file);
+        cluster.await_state(2, ReplicaState::Current);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn a_writer_stops_before_its_full_followers_lose_the_quorum() {
+        let mut cluster = Cluster::new(3, 1024 * MIB);
+        let _disks = [1, 2].map(|index| Disk::new(&mut cluster, index, 160));
+        let (_writer, data) = cluster.attach(0, 1);
+        assert!((0..100).any(|seed| write_synced(data.join(seed.to_string()), &noise(seed, 4 * MIB)).is_err()));
+        let (_writer, data) = cluster.attach(0, 1);
+        shell(&data, "rm *; sync .");
+        until(|| (1..3).any(|index| cluster.condition(index).free_bytes > 100 * MIB));
+    }
 
     #[test]
     #[ignore = "slow"]

@@ -77,6 +77,11 @@ fn acknowledged_writes_survive_upgrades_during_faults() {
 }
 
 #[test]
+fn a_former_member_does_not_hold_the_version_back() {
+    upgrade_during(177..178);
+}
+
+#[test]
 fn a_replica_halts_before_an_entry_of_a_newer_version() {
     let mut world = World::writing(0, 1, 0);
     let replica = world.replica(0).unwrap();
