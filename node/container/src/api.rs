@@ -51,6 +51,11 @@ pub struct PodReport {
     /// By service.
     #[serde(default)]
     pub out_of_memory: std::collections::BTreeMap<String, OutOfMemory>,
+    #[serde(default)]
+    pub is_stopping: bool,
+    /// Its services get unlimited time to become healthy, because they may be recovering its volumes.
+    #[serde(default)]
+    pub may_recover: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -67,6 +67,23 @@ impl Client {
         self.call(Request::Start(launch)).await
     }
 
+    /// As [`Self::start`], for a release that has served before. Only its public service must come up, and with volumes
+    /// that may take any time. An older runner starts it as a new release.
+    pub async fn resume(&self, launch: Launch) -> Result<()> {
+        match self.call(Request::Resume(launch.clone())).await {
+            Err(error) if error.message.starts_with(wire::UNKNOWN_REQUEST) => self.start(launch).await,
+            result => result,
+        }
+    }
+
+    /// As [`Self::exec`], in a new pod that runs none of its services and ends with the session. The exit status
+    /// arrives after the volumes are released.
+    pub async fn rescue(&self, launch: Launch, exec: Exec) -> Result<UnixStream> {
+        let stream = self.open(Request::Rescue { launch, exec }).await?;
+        self.reply::<()>(&stream).await?;
+        Ok(stream)
+    }
+
     /// Stops the services gracefully, dependents first. Resolves when the pod is gone, at once if there is none.
     pub async fn stop(&self, pod: &str) -> Result<()> {
         self.call(Request::Stop { pod: pod.into() }).await

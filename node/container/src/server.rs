@@ -28,12 +28,13 @@ use crate::{
     api::Context,
     host::{cgroup::Cgroups, directory::Directory, privilege::Mode, probe},
     layers::Layers,
-    pod::{Pod, admission, lifecycle, session::Session},
-    wire::{self, Request, ShortPath},
+    pod::{
+        Pod, Purpose, admission, lifecycle,
+        session::{self, Session},
+    },
+    wire::{self, Request, ShortPath, UNKNOWN_REQUEST},
 };
 
-/// Pods that have not stopped by then are killed. The systemd unit allows longer.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long `logs` waits for a concurrent `start`.
 const POD_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -126,6 +127,29 @@ async fn pass_socket(
     }
 }
 
+/// The exit status, or `None` if the session broke off. After an error the client has had no reply yet.
+async fn run_command(pod: &Pod, exec: Exec, client: &mut UnixStream) -> Result<Option<u8>> {
+    let sandbox = pod.sandbox()?;
+    let opened = pod.disconnect.run_until_cancelled(Session::open(&sandbox, exec)).await;
+    let session = opened.ok_or_else(|| pod.stopped())??;
+    if reply(client, Ok(())).await.is_err() {
+        return Ok(None);
+    }
+    Ok(pod.disconnect.run_until_cancelled(session.serve(client)).await.flatten())
+}
+
+async fn end_session(client: &mut UnixStream, outcome: Result<Option<u8>>) -> io::Result<()> {
+    match outcome {
+        Ok(Some(status)) => session::send_exit(client, status).await,
+        Ok(None) => Ok(()),
+        Err(error) => refuse(client, error).await,
+    }
+}
+
+fn closing() -> Error {
+    Error::new(ErrorKind::Unreachable, "the container runner is shutting down")
+}
+
 fn no_pod(name: &str) -> Error {
     Error::new(ErrorKind::NotFound, format!("there is no pod {name:?}"))
 }
@@ -135,7 +159,7 @@ impl Runner {
         let request = match wire::receive(&client).await {
             Ok((request, _)) => request,
             Err(error) => {
-                let message = format!("the runner cannot read the request: {error}\nRestart it to finish an upgrade.");
+                let message = format!("{UNKNOWN_REQUEST}: {error}\nRestart it to finish an upgrade.");
                 return refuse(&client, Error::host(message)).await;
             }
         };
@@ -151,7 +175,9 @@ impl Runner {
             Request::RetainLayers { keep } => {
                 reply(&client, self.on_thread(move |it| it.layers.retain(&keep)).await).await
             }
-            Request::Start(launch) => reply(&client, self.start(launch, &client).await).await,
+            Request::Start(launch) => reply(&client, self.start(launch, Purpose::Start, &client).await).await,
+            Request::Resume(launch) => reply(&client, self.start(launch, Purpose::Resume, &client).await).await,
+            Request::Rescue { launch, exec } => self.rescue(launch, exec, &mut client).await,
             Request::Stop { pod } => self.remove(&pod, |pod| pod.stop.cancel(), &client).await,
             Request::Kill { pod } => self.remove(&pod, |pod| pod.kill.cancel(), &client).await,
             Request::List => {
@@ -196,31 +222,47 @@ impl Runner {
         }
     }
 
-    async fn start(self: &Arc<Self>, launch: Launch, client: &UnixStream) -> Result<()> {
+    async fn start(self: &Arc<Self>, launch: Launch, purpose: Purpose, client: &UnixStream) -> Result<()> {
+        let pod = self.find_or_create(launch, purpose, client).await?;
+        self.started(&pod, client).await
+    }
+
+    async fn find_or_create(
+        self: &Arc<Self>,
+        launch: Launch,
+        purpose: Purpose,
+        client: &UnixStream,
+    ) -> Result<Arc<Pod>> {
         if let Ok(old) = self.find(&launch.pod)
             && old.stop.is_cancelled()
         {
             while_connected(client, old.gone.cancelled()).await.or_cannot("reach the client")?;
         }
-        let closing = || Error::new(ErrorKind::Unreachable, "the container runner is shutting down");
         let mut pod = Err(closing());
         // Under the table's lock, so that a shutdown sees every pod.
         self.pods.send_modify(|pods| match pods.get(&launch.pod) {
             _ if self.closing.is_cancelled() => {}
+            Some(_) if purpose == Purpose::Rescue => {
+                pod = Err(Error::app("the app already has a rescue session\nClose it first."));
+            }
             Some(existing) if existing.owner == launch.owner => pod = Ok(existing.clone()),
             Some(existing) => pod = Err(Error::app(format!("pod {} belongs to another owner", existing.name))),
             None => {
-                pod = admission::admit(launch).map(|launch| self.create(launch));
+                pod = admission::admit(launch).map(|launch| self.create(launch, purpose));
                 pods.extend(pod.iter().map(|pod| (pod.name.clone(), pod.clone())));
             }
         });
-        let started = while_connected(client, pod?.started()).await.or_cannot("reach the client")?;
+        pod
+    }
+
+    async fn started(&self, pod: &Pod, client: &UnixStream) -> Result<()> {
+        let started = while_connected(client, pod.started()).await.or_cannot("reach the client")?;
         started.map_err(|error| if self.closing.is_cancelled() { closing() } else { error })
     }
 
-    fn create(self: &Arc<Self>, launch: Launch) -> Arc<Pod> {
+    fn create(self: &Arc<Self>, launch: Launch, purpose: Purpose) -> Arc<Pod> {
         let prefix = format!("{}{}-", self.cgroups.prefix(), self.pods_created.fetch_add(1, Ordering::Relaxed));
-        let created = Arc::new(Pod::new(&launch, prefix));
+        let created = Arc::new(Pod::new(&launch, purpose, prefix));
         let (runner, pod) = (self.clone(), created.clone());
         tokio::spawn(async move {
             lifecycle::run(&runner, &pod, launch).await;
@@ -257,26 +299,29 @@ impl Runner {
     }
 
     async fn exec(&self, name: &str, exec: Exec, client: &mut UnixStream) -> io::Result<()> {
-        let sandbox = match self.find(name).and_then(|pod| pod.sandbox()) {
-            Ok(sandbox) => sandbox,
+        let outcome = async { run_command(&*self.find(name)?, exec, client).await }.await;
+        end_session(client, outcome).await
+    }
+
+    async fn rescue(self: &Arc<Self>, launch: Launch, exec: Exec, client: &mut UnixStream) -> io::Result<()> {
+        let pod = match self.find_or_create(launch, Purpose::Rescue, client).await {
+            Ok(pod) => pod,
             Err(error) => return refuse(client, error).await,
         };
-        let pod = &sandbox.pod;
-        match pod.disconnect.run_until_cancelled(Session::open(&sandbox, exec)).await {
-            Some(Ok(session)) => {
-                reply(client, Ok(())).await?;
-                pod.disconnect.run_until_cancelled(session.serve(client)).await.unwrap_or(Ok(()))
-            }
-            Some(Err(error)) => refuse(client, error).await,
-            None => refuse(client, pod.stopped()).await,
-        }
+        let outcome = match self.started(&pod, client).await {
+            Ok(()) => run_command(&pod, exec, client).await,
+            Err(error) => Err(error),
+        };
+        pod.stop.cancel();
+        pod.gone.cancelled().await;
+        end_session(client, outcome).await
     }
 
     async fn stop_all(&self) {
         self.closing.cancel();
         let stop = |pod: Arc<Pod>| async move {
             pod.stop.cancel();
-            if timeout(SHUTDOWN_TIMEOUT, pod.gone.cancelled()).await.is_err() {
+            if timeout(pod.stop_time, pod.gone.cancelled()).await.is_err() {
                 pod.kill.cancel();
                 pod.gone.cancelled().await;
             }

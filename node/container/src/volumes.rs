@@ -20,6 +20,10 @@ pub trait Attached: Send + Sync {
     fn is_leased(&self) -> bool;
     /// Resolves once another writer has taken over.
     fn fenced(&self) -> BoxFuture<'_, ()>;
+    /// Resolves when the pod should stop in order and detach, because a restore or import replaces its volumes.
+    fn stop_requested(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::pending())
+    }
     /// Fails all pending and future file operations. It may be called more than once.
     fn abort(&self);
     /// Called once, when the pod's processes are gone, after [`Self::abort`] too.

@@ -27,6 +27,9 @@ const MESSAGE_BYTES_MAX: usize = 32 << 20;
 /// File descriptors in one message.
 pub(crate) const FDS_MAX: usize = 16;
 
+/// Starts the error for a request that the runner does not know. Released runners send it, so it cannot change.
+pub(crate) const UNKNOWN_REQUEST: &str = "the runner cannot read the request";
+
 /// From the daemon to the runner, one per connection. The reply is a `Result`.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -36,6 +39,8 @@ pub(crate) enum Request {
     ImportLayer { owner: String, layer: Layer },
     RetainLayers { keep: Vec<(String, Digest)> },
     Start(Launch),
+    Resume(Launch),
+    Rescue { launch: Launch, exec: Exec },
     Stop { pod: String },
     Kill { pod: String },
     List,

@@ -8,6 +8,7 @@ mod check;
 mod image;
 mod names;
 mod service;
+mod stop;
 
 use serde::{Deserialize, Serialize};
 

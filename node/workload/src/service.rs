@@ -51,6 +51,11 @@ impl Service {
         [self.entrypoint.as_deref().unwrap_or(&image.entrypoint), command].concat()
     }
 
+    #[must_use]
+    pub fn mounts_volume(&self) -> bool {
+        self.mounts.iter().any(|mount| matches!(mount.source, MountSource::Volume(_)))
+    }
+
     pub(crate) fn layers(&self) -> impl Iterator<Item = &Layer> {
         self.image.layers.iter().chain(self.mounts.iter().filter_map(|mount| match &mount.source {
             MountSource::Files(layer) => Some(layer),

@@ -1,7 +1,8 @@
 //! A runner for this crate's tests: `bocage-test-runner DIR [clean | offline]`.
 //!
-//! Its volumes are plain directories under `DIR/volumes/KEY`, where the files `unleased` and `fenced` control them
-//! and `events` records the calls. The tests start it in a network namespace of their own, with their own resolver.
+//! Its volumes are plain directories under `DIR/volumes/KEY`, where the files `absent`, `unleased`, `replaced` and
+//! `fenced` control them and `events` records the calls. The tests start it in a network namespace of their own,
+//! with their own resolver.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -36,6 +37,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 struct Plain(PathBuf);
 
 impl Plain {
+    async fn until(&self, file: &str, exists: bool) {
+        while self.0.join(file).exists() != exists {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+
     fn record(&self, event: &str) {
         writeln!(File::options().create(true).append(true).open(self.0.join("events")).unwrap(), "{event}").unwrap();
     }
@@ -56,7 +63,11 @@ impl Volumes for Plain {
         let dir = self.0.join(key);
         fs::create_dir_all(dir.join("data")).unwrap();
         shift(&dir.join("data"), id_base);
-        Box::pin(async { Ok(Arc::new(Self(dir)) as _) })
+        Box::pin(async {
+            let attached = Self(dir);
+            attached.until("absent", false).await;
+            Ok(Arc::new(attached) as _)
+        })
     }
 }
 
@@ -79,11 +90,11 @@ impl Attached for Plain {
     }
 
     fn fenced(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            while !self.0.join("fenced").exists() {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        })
+        Box::pin(self.until("fenced", true))
+    }
+
+    fn stop_requested(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.until("replaced", true))
     }
 
     fn abort(&self) {

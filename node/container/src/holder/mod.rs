@@ -54,6 +54,8 @@ pub(crate) struct Plan {
     /// An unused path on the runner's disk.
     pub(crate) scratch: PathBuf,
     pub(crate) volumes: BTreeMap<String, Volume>,
+    /// No service runs, so a command is the first process of its container.
+    pub(crate) is_rescue: bool,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -62,7 +62,7 @@ fn start(plan: &Plan, container: usize, exec: Option<&Exec>, work: &Path) -> Res
     let process = spec::process(plan, container, exec)?;
     let mut command = runtime(plan);
     command.args(["--log-format", "json", "--log"]).arg(work.join("log"));
-    if exec.is_some() {
+    if exec.is_some() && !plan.is_rescue {
         fs::write(work.join("process"), process.to_string()).or_cannot("describe the process")?;
         command.args(["exec", "--process"]).arg(work.join("process"));
     } else {

@@ -52,6 +52,19 @@ impl Lease {
         }
     }
 
+    /// Gives up as soon as the lease lapses.
+    pub(crate) async fn while_held<T>(&self, future: impl Future<Output = T>) -> Option<T> {
+        let lapsed = async {
+            while self.is_held() {
+                sleep(TICK).await;
+            }
+        };
+        tokio::select! {
+            output = future => self.is_held().then_some(output),
+            () = lapsed => None,
+        }
+    }
+
     /// Copies both ways. If it fails or is dropped, both peers see a reset rather than a clean end.
     pub(crate) async fn relay(&self, a: TcpStream, b: TcpStream) {
         for stream in [&a, &b] {

@@ -18,6 +18,8 @@ use crate::{Exec, ServiceState};
 const SETTLE: Duration = Duration::from_secs(1);
 /// How long a service may listen only on other addresses than the ingress port.
 const WRONG_PORT_TIMEOUT: Duration = Duration::from_secs(20);
+/// Longer than the lease of volumes.
+const LAPSE_DELAY: Duration = Duration::from_secs(6);
 const LISTENING_INTERVAL: Duration = Duration::from_millis(500);
 /// The runtime's work for a check is not charged to the pod.
 const INTERVAL_MIN: Duration = Duration::from_millis(500);
@@ -27,7 +29,7 @@ const OUTPUT_BYTES_MAX: u64 = 400;
 const DISCARDED_BYTES_MAX: u64 = 16 << 20;
 
 /// The check that applies to a service.
-fn check_of(service: &Service) -> Option<Healthcheck> {
+pub(super) fn check_of(service: &Service) -> Option<Healthcheck> {
     let image = service.image.config.healthcheck.as_ref();
     let mut check = service.healthcheck.as_ref().or(image)?.clone();
     if check.probe == Probe::Inherit {
@@ -56,7 +58,8 @@ impl Supervisor<'_> {
         }
         let (check, lease) = (check_of(self.service), &self.sandbox.lease);
         // While the pod starts, its own timeout applies.
-        let limit = if self.pod.is_ready() { start_timeout(&self.sandbox.plan.launch.app) } else { Duration::MAX };
+        let is_timed = self.pod.is_ready() && !self.pod.may_recover();
+        let limit = if is_timed { start_timeout(&self.sandbox.plan.launch.app) } else { Duration::MAX };
         match lease.timeout(limit, self.become_healthy(check.as_ref())).await {
             Some(Ok(())) => self.update(|it| it.state = ServiceState::Running),
             Some(Err(problem)) => return problem,
@@ -71,12 +74,26 @@ impl Supervisor<'_> {
                 Err(problem) if lease.is_held() => {
                     failures += 1;
                     if failures >= check.retries {
-                        return problem;
+                        if self.is_at_fault(&check).await {
+                            return problem;
+                        }
+                        failures = 0;
                     }
                 }
                 _ => failures = 0,
             }
         }
+    }
+
+    /// Volumes stall as soon as their quorum is silent, but their lease lapses only seconds later. Failures therefore
+    /// count only if the lease outlasts them, and the check then fails once more.
+    async fn is_at_fault(&self, check: &Healthcheck) -> bool {
+        let lease = &self.sandbox.lease;
+        let fails_again = async {
+            sleep(LAPSE_DELAY).await;
+            self.probe(check).await.is_err()
+        };
+        !lease.can_lapse() || lease.while_held(fails_again).await == Some(true)
     }
 
     fn blocked_by(&self, problem: String) {
@@ -118,7 +135,7 @@ impl Supervisor<'_> {
             // Other ports on loopback are typical of an embedded database or debugger, not of a mistake.
             let suspect = listening.iter().any(|it| it.port() == port || !it.ip().is_loopback());
             elsewhere = if suspect { elsewhere + LISTENING_INTERVAL } else { Duration::ZERO };
-            if elsewhere >= patience {
+            if elsewhere >= patience && !self.pod.may_recover() {
                 return port_problem(port, &listening);
             }
             self.blocked_by(port_problem(port, &listening));

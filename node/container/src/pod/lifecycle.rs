@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::service::{KILL_TIMEOUT, Supervisor};
-use super::{Pod, Progress, Sandbox, admission, health, session};
+use super::{Pod, Purpose, Sandbox, admission, readiness, session};
 use crate::api::Context;
 use crate::holder::handle::Holder;
 use crate::holder::{Container, Plan, Volume};
@@ -23,7 +23,7 @@ use crate::net::ingress::Ingress;
 use crate::net::lease::Lease;
 use crate::net::outbound;
 use crate::server::Runner;
-use crate::{Attached, Error, ErrorKind, Launch, Result, ServiceState, layers};
+use crate::{Attached, Error, ErrorKind, Launch, Result, layers};
 
 /// For volumes to flush. Without a quorum they never would.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(20);
@@ -66,13 +66,23 @@ async fn live(runner: &Runner, pod: &Arc<Pod>, launch: Launch, resources: &mut R
         return Ok(());
     };
     let sandbox = &*sandbox?;
-    let services = join_all((0..sandbox.plan.services().len()).map(|index| Supervisor::new(sandbox, index).run()));
     let holder = resources.holder.as_mut().expect("the sandbox has a holder");
     tokio::select! {
         biased;
         _ = holder.wait() => Err(Error::host("the process that holds the pod's namespaces was killed")),
-        _ = futures::future::join(services, pod.stop.run_until_cancelled(await_ready(sandbox))) => Ok(()),
+        () = supervise(sandbox) => Ok(()),
     }
+}
+
+/// Returns when the pod is stopping and its services have stopped.
+async fn supervise(sandbox: &Sandbox) {
+    let pod = &sandbox.pod;
+    if pod.purpose == Purpose::Rescue {
+        pod.state.send_modify(|state| state.ready = true);
+        return pod.stop.cancelled().await;
+    }
+    let services = join_all((0..sandbox.plan.services().len()).map(|index| Supervisor::new(sandbox, index).run()));
+    futures::future::join(services, pod.stop.run_until_cancelled(readiness::decide(sandbox))).await;
 }
 
 async fn build(runner: &Runner, pod: &Arc<Pod>, launch: Launch, resources: &mut Resources) -> Result<Arc<Sandbox>> {
@@ -92,6 +102,7 @@ async fn build(runner: &Runner, pod: &Arc<Pod>, launch: Launch, resources: &mut 
         layers: runner.layers.directory_of(&launch.owner),
         scratch: runner.directory.temporary().join(&pod.prefix),
         volumes: resources.volumes.as_deref().map(|it| volumes(&launch.app, it)).transpose()?.unwrap_or_default(),
+        is_rescue: pod.purpose == Purpose::Rescue,
         launch,
     };
     let (holder, child) = Holder::spawn(&pod.name).await.or_cannot("start the pod")?;
@@ -117,9 +128,15 @@ async fn attach(runner: &Runner, pod: &Arc<Pod>, key: &str, id_base: u32) -> Res
     pod.spawn(async move {
         watched.fenced().await;
         let reason = "the instance was fenced: it may no longer write to its volumes";
-        fenced.log.note(0, reason);
+        fenced.log.note(0, &format!("{reason}; killing its services without a grace period"));
         fenced.fail(Error::new(ErrorKind::NotFound, reason));
         fenced.kill.cancel();
+    });
+    let (watched, replaced) = (attached.clone(), pod.clone());
+    pod.spawn(async move {
+        watched.stop_requested().await;
+        replaced.log.note(0, "stopping, because a restore or import replaces its volumes");
+        replaced.stop.cancel();
     });
     Ok(attached)
 }
@@ -143,22 +160,6 @@ fn volumes(app: &App, attached: &dyn Attached) -> Result<BTreeMap<String, Volume
         }
     }
     Ok(volumes)
-}
-
-async fn await_ready(sandbox: &Sandbox) {
-    let (pod, limit) = (&sandbox.pod, health::start_timeout(&sandbox.plan.launch.app));
-    let is_up = |it: &Progress| matches!(it.state, ServiceState::Running | ServiceState::Completed);
-    sandbox.lease.timeout(limit, pod.until(|state| state.services.iter().all(is_up))).await;
-    let services = pod.state.borrow().services.clone();
-    // A service that only waits for another has no obstacle of its own.
-    let late = services.iter().enumerate().filter(|it| !is_up(it.1)).min_by_key(|it| it.1.obstacle.is_none());
-    if let Some((index, late)) = late {
-        let obstacle = late.obstacle.as_deref().unwrap_or("it is still starting\nRaise the start timeout.");
-        pod.fail(pod.blame(index, Error::app(format!("not ready after {} s: {obstacle}", limit.as_secs_f32()))));
-    } else if !pod.stop.is_cancelled() {
-        pod.state.send_modify(|state| state.ready = true);
-        tracing::info!(pod = pod.name, "pod ready");
-    }
 }
 
 impl Resources {

@@ -3,11 +3,15 @@
 pub(crate) mod admission;
 pub(crate) mod lifecycle;
 mod service;
+mod readiness;
 mod health;
 pub(crate) mod session;
 mod log;
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::{
+    sync::{Arc, OnceLock, Weak},
+    time::Duration,
+};
 
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -20,10 +24,23 @@ use crate::{
     net::{buckets::Backlog, ingress::Ingress, lease::Lease},
 };
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// A release that has yet to prove that it starts.
+    Start,
+    /// A release that has served before.
+    Resume,
+    /// One command, and none of the services.
+    Rescue,
+}
+
 pub(crate) struct Pod {
     pub(crate) name: String,
     pub(crate) owner: String,
     label: String,
+    purpose: Purpose,
+    has_volumes: bool,
+    pub(crate) stop_time: Duration,
     /// Starts the ids of its containers, and no other pod's.
     prefix: String,
     pub(crate) log: log::Log,
@@ -56,6 +73,8 @@ struct Progress {
     out_of_memory: Option<OutOfMemory>,
     /// Why it is not healthy yet, and the fix.
     obstacle: Option<String>,
+    /// The failure after which a resumed pod stopped waiting for it.
+    skipped: Option<Error>,
 }
 
 /// A pod whose namespaces and mounts exist.
@@ -69,7 +88,7 @@ pub(crate) struct Sandbox {
 }
 
 impl Pod {
-    pub(crate) fn new(launch: &Launch, prefix: String) -> Self {
+    pub(crate) fn new(launch: &Launch, purpose: Purpose, prefix: String) -> Self {
         let names = launch.app.services.iter().map(|service| service.name.clone());
         let services = names.clone().map(|name| Progress { name, ..Progress::default() }).collect();
         let kill = CancellationToken::new();
@@ -77,6 +96,9 @@ impl Pod {
             name: launch.pod.clone(),
             owner: launch.owner.clone(),
             label: launch.label.clone(),
+            purpose,
+            has_volumes: launch.volumes.is_some(),
+            stop_time: launch.app.stop_time(),
             prefix,
             log: log::Log::new(names.collect()),
             state: watch::Sender::new(State { services, ..State::default() }),
@@ -126,6 +148,8 @@ impl Pod {
         PodReport {
             status: PodStatus { pod: self.name.clone(), label: self.label.clone(), ready, services },
             out_of_memory,
+            is_stopping: self.stop.is_cancelled(),
+            may_recover: self.may_recover(),
         }
     }
 
@@ -139,6 +163,11 @@ impl Pod {
 
     fn is_ready(&self) -> bool {
         self.state.borrow().ready
+    }
+
+    /// Crash recovery takes a time that depends on the data, and starts over if it is interrupted.
+    fn may_recover(&self) -> bool {
+        self.has_volumes && (self.purpose == Purpose::Resume || self.is_ready())
     }
 
     fn progress(&self, service: usize) -> Progress {

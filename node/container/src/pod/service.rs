@@ -13,12 +13,10 @@ use super::{Pod, Progress, Sandbox, admission};
 use crate::ServiceState::{Completed, Failed, Restarting, Running, Starting, Stopped, Waiting};
 use crate::holder::handle::{Process, SIGKILL};
 use crate::host::probe::architecture;
-use crate::{Error, Result};
+use crate::{Error, ErrorKind, Result};
 
 /// A process that survives `SIGKILL` for this long is waiting for a volume.
 pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(3);
-const GRACE_DEFAULT: Duration = Duration::from_secs(10);
-const GRACE_MAX: Duration = Duration::from_mins(5);
 const OOM_INTERVAL: Duration = Duration::from_secs(3);
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
@@ -26,17 +24,13 @@ const BACKOFF_MAX: Duration = Duration::from_secs(30);
 const STARTING_BACKOFF_MAX: Duration = Duration::from_secs(2);
 /// A run of this length resets the back-off.
 const STABLE: Duration = Duration::from_secs(10);
-/// Crashes that fail a start, for an app's only service and for one of several.
-const CRASHES_MAX: (u32, u32) = (3, 6);
-/// How long another service that is still coming up excuses crashes and delays the release command.
-const WARM_UP_MAX: Duration = Duration::from_mins(1);
 
 pub(super) struct Supervisor<'a> {
     pub(super) sandbox: &'a Sandbox,
     pub(super) pod: &'a Pod,
     pub(super) index: usize,
     pub(super) service: &'a Service,
-    created: Instant,
+    pub(super) created: Instant,
 }
 
 /// One run of a container.
@@ -47,12 +41,12 @@ struct Run {
     _stdin: Option<pipe::Sender>,
 }
 
-struct Exit {
-    success: bool,
+pub(super) struct Exit {
+    pub(super) success: bool,
     /// Completes "it ...".
-    cause: String,
+    pub(super) cause: String,
     /// Set if trying again would not help.
-    fix: Option<String>,
+    pub(super) fix: Option<String>,
 }
 
 impl<'a> Supervisor<'a> {
@@ -80,7 +74,7 @@ impl<'a> Supervisor<'a> {
         self.pod.state.send_modify(|state| change(&mut state.services[self.index]));
     }
 
-    fn dependents(&self) -> Vec<(usize, Condition)> {
+    pub(super) fn dependents(&self) -> Vec<(usize, Condition)> {
         let services = self.sandbox.plan.services().iter().enumerate();
         let edges = services.flat_map(|(index, service)| service.depends_on.iter().map(move |it| (index, it)));
         edges.filter(|it| it.1.service == self.service.name).map(|(index, it)| (index, it.condition)).collect()
@@ -99,14 +93,18 @@ impl<'a> Supervisor<'a> {
         loop {
             let started = Instant::now();
             let exit = match self.run_once(current).await {
-                Err(error) if !self.pod.is_ready() => return Err(error),
+                Err(error) if !self.pod.is_ready() && (error.kind != ErrorKind::App || !self.may_be_skipped()) => {
+                    return Err(error);
+                }
                 Err(error) => Exit::failure("could not start", &error.message),
                 Ok(exit) => exit,
             };
             *current = None;
             let again = self.record(&exit);
             if !self.pod.is_ready() {
-                self.check_start(&exit, again, &mut crashes).await?;
+                if let Err(error) = self.check_start(&exit, again, &mut crashes).await {
+                    self.tolerate(error, again).await?;
+                }
                 backoff = backoff.min(STARTING_BACKOFF_MAX);
             }
             if !again {
@@ -142,39 +140,6 @@ impl<'a> Supervisor<'a> {
         }
     }
 
-    /// Decides whether an exit fails the pod's start.
-    async fn check_start(&self, exit: &Exit, again: bool, crashes: &mut u32) -> Result<()> {
-        let completed = exit.success && self.sandbox.ingress_port(self.index).is_none();
-        if exit.fix.is_some() || !(again || completed) {
-            return Err(Error::app(format!("it {}\n{}", exit.cause, exit.advice())));
-        }
-        let services = self.sandbox.plan.services().len();
-        // A policy with a number of attempts gets all of them, within the start timeout.
-        let is_counted = matches!(self.service.restart, Restart::OnFailure(Some(_)));
-        let mut excused = !again || is_counted || !self.sandbox.lease.is_held();
-        for other in 0..services {
-            excused = excused || self.is_warming_up(other).await;
-        }
-        *crashes += u32::from(!excused);
-        if *crashes >= if services == 1 { CRASHES_MAX.0 } else { CRASHES_MAX.1 } {
-            let runs = self.pod.progress(self.index).restarts + 1;
-            return Err(Error::app(format!("it {} (crash loop, {runs} attempts)\n{}", exit.cause, exit.advice())));
-        }
-        Ok(())
-    }
-
-    /// Many apps crash until their database is up, which without a health check shows only by its exposed port.
-    async fn is_warming_up(&self, other: usize) -> bool {
-        let Progress { state, restarts, .. } = self.pod.progress(other);
-        let needs_this = self.dependents().iter().any(|it| it.0 == other);
-        if needs_this || restarts > 0 || !matches!(state, Starting | Running) || self.created.elapsed() > WARM_UP_MAX {
-            return false;
-        }
-        let exposes = !self.sandbox.plan.services()[other].image.config.exposed_ports.is_empty();
-        let is_closed = |open: Vec<std::net::SocketAddr>| open.iter().all(|it| it.ip().is_loopback());
-        state == Starting || (exposes && self.sandbox.holder.listening(other).await.is_ok_and(is_closed))
-    }
-
     async fn await_dependencies(&self) -> Result<()> {
         for dependency in &self.service.depends_on {
             let other = self.sandbox.index_of(&dependency.service)?;
@@ -183,7 +148,9 @@ impl<'a> Supervisor<'a> {
                 Condition::Healthy => matches!(state, Running | Completed),
                 Condition::Completed => state == Completed,
             };
-            self.pod.until(|state| is_met(state.services[other].state)).await;
+            self.pod
+                .until(|state| is_met(state.services[other].state) || state.services[other].skipped.is_some())
+                .await;
         }
         Ok(())
     }
@@ -267,7 +234,7 @@ impl<'a> Supervisor<'a> {
     async fn terminate(&self, run: &mut Run) {
         // After a failed start without volumes there is nothing to save, and the error should not wait.
         if self.pod.state.borrow().failure.is_none() || self.sandbox.lease.can_lapse() {
-            let grace = self.service.stop_grace_ms.map_or(GRACE_DEFAULT, Duration::from_millis).min(GRACE_MAX);
+            let grace = self.service.stop_grace();
             run.process.signal(admission::stop_signal(self.service).unwrap_or(SIGKILL));
             if timeout(grace, run.process.wait()).await.is_err() {
                 let seconds = grace.as_secs_f32();
@@ -320,7 +287,7 @@ impl Exit {
         Self { success: false, cause: format!("{cause}: {}", detail.lines().next().unwrap_or_default()), fix: None }
     }
 
-    fn advice(&self) -> &str {
+    pub(super) fn advice(&self) -> &str {
         match &self.fix {
             Some(fix) => fix,
             None if self.success => {

@@ -51,7 +51,7 @@ impl<'a> Session<'a> {
         let permit = sandbox.sessions.try_acquire().map_err(busy)?;
         sandbox.lease.held().await;
         let super::Progress { name, state, .. } = sandbox.pod.progress(service);
-        if !matches!(state, ServiceState::Starting | ServiceState::Running) {
+        if !sandbox.plan.is_rescue && !matches!(state, ServiceState::Starting | ServiceState::Running) {
             return Err(Error::app(format!("service {name:?} is not running ({state})\nSee `bocage logs` for why.")));
         }
         let terminal = exec.tty.is_some();
@@ -66,8 +66,8 @@ impl<'a> Session<'a> {
         Ok(Self { lease: &sandbox.lease, process, stdin, outputs, terminal, _permit: permit })
     }
 
-    /// Until the command exits, or the client leaves or sends an invalid frame, which kills the command.
-    pub(crate) async fn serve(self, client: &mut UnixStream) -> io::Result<()> {
+    /// Returns the exit status, unless the client leaves or sends an invalid frame, which kills the command.
+    pub(crate) async fn serve(self, client: &mut UnixStream) -> Option<u8> {
         let (mut reader, writer) = client.split();
         let sink = Sink { writer: Mutex::new(writer), lease: self.lease, exited: CancellationToken::new() };
         let output = async {
@@ -77,16 +77,21 @@ impl<'a> Session<'a> {
             };
             let pumps = futures::future::try_join_all(self.outputs.into_iter().map(|output| sink.pump(output)));
             let (status, _) = tokio::try_join!(exit, pumps)?;
-            sink.send(Frame::Exit(status.into())).await?;
-            sink.writer.lock().await.shutdown().await
+            self.lease.held().await;
+            io::Result::Ok(status)
         };
         tokio::select! {
-            result = feed(&mut reader, self.stdin, self.terminal, self.lease) => return result,
-            result = output => result?,
+            _ = feed(&mut reader, self.stdin, self.terminal, self.lease) => None,
+            status = output => status.ok(),
         }
-        // A client that is still sending would see its write fail before it has read the exit status.
-        timeout(Duration::from_secs(5), tokio::io::copy(&mut reader, &mut tokio::io::sink())).await?.map(drop)
     }
+}
+
+pub(crate) async fn send_exit(client: &mut UnixStream, status: u8) -> io::Result<()> {
+    Frame::Exit(status.into()).write(client).await?;
+    client.shutdown().await?;
+    // A client that is still sending would see its write fail before it has read the exit status.
+    timeout(Duration::from_secs(5), tokio::io::copy(client, &mut tokio::io::sink())).await?.map(drop)
 }
 
 /// A terminal's master side reads and writes like a pipe.

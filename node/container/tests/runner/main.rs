@@ -11,5 +11,7 @@ mod exec;
 mod isolation;
 mod network;
 mod volumes;
+mod recovery;
+mod rescue;
 mod shutdown;
 mod benchmark;
