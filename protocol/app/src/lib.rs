@@ -10,6 +10,7 @@ pub mod release_command;
 pub mod failure;
 pub mod rollout;
 pub mod health;
+pub mod data;
 pub mod cron;
 pub mod certificates;
 pub mod webhook;

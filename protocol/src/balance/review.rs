@@ -24,6 +24,8 @@ use crate::{
 const MOVING_PERMILLE_MAX: u64 = 250;
 /// A move for the cap is abandoned if no successor has appeared by then.
 const SEARCH_MAX: Duration = Duration::from_secs(20);
+/// The cap moves no replica with more data than this, because the copy would take too long.
+const MOVED_BYTES_MAX: u64 = 1 << 30;
 
 pub(super) struct Review<'a> {
     pub(super) me: NodeId,
@@ -102,12 +104,15 @@ impl Review<'_> {
     fn for_cap(&self, app: &Description) -> Option<Objection> {
         // Moving a volume's writer would restart a database.
         let is_writer = |node| app.policy.has_volumes() && app.leases.iter().any(|lease| lease.node == node);
+        let is_large = app.has_bulk_data()
+            && app.data().map_or(app.policy.replica.disk_bytes, |it| it.stored_bytes()) > MOVED_BYTES_MAX;
         let keeps_instances =
             Kind::of_app(app) == Kind::Bucket || app.scaling.as_ref().is_some_and(|it| it.desired > 0);
         holdings(app).filter(|it| !is_writer(it.node) && app.policy.is_home(it.place.jurisdiction)).find_map(
             |holding| {
                 let is_drawn = |measure| self.is_drawn(app, &holding, measure);
                 let what = match holding.placement {
+                    Placement::Replica(_) if is_large => return None,
                     Placement::Replica(_) if is_drawn(Measure::Votes) => "votes",
                     Placement::Replica(_) if app.voters().count() == 1 && is_drawn(Measure::Leaders) => "leaders",
                     Placement::Instance(_) if !keeps_instances && is_drawn(Measure::Instances) => "instances",
@@ -152,6 +157,7 @@ impl Review<'_> {
             && app.leases.iter().all(|lease| lease.state == InstanceState::Running)
             && !has_newcomer(app)
             && app.moves().next().is_none()
+            && app.data().is_none_or(|data| data.members.values().all(|it| it.report.is_in_service()))
     }
 }
 

@@ -105,6 +105,8 @@ impl Node {
                 let about = Surveyor::concerns(&input);
                 let view = about.map(|(cell, papers)| self.view_of_loss(now, cell, papers));
                 self.surveyor.look(view);
+                self.surveyor.has_bulk_data =
+                    about.and_then(|(cell, _)| self.leases.description(cell)).is_some_and(|app| app.has_bulk_data());
                 self.surveyor.handle_input(now, input);
                 Part::Surveyor
             }

@@ -140,6 +140,11 @@ impl Findings {
     /// # Errors
     /// Why not: always definite, nothing has changed.
     pub fn allows(&self, recovery: &Recovery) -> Result<(), Refusal> {
+        self.check(recovery, false)
+    }
+
+    /// With `has_bulk_data`, the survivor is chosen by that data, so its log need not be the newest.
+    pub(super) fn check(&self, recovery: &Recovery, has_bulk_data: bool) -> Result<(), Refusal> {
         let no = |code, detail: String| Err(Refusal::definite(code, detail));
         let Some(best) = self.best() else {
             return no(Code::NotFound, "no reachable node has state for this cell".to_owned());
@@ -161,7 +166,8 @@ impl Findings {
             let detail = "the surviving replica changed after the recovery was prepared: run bocage recover again";
             return no(Code::Conflict, detail.to_owned());
         }
-        if own.is_some_and(|own| rank(own) < rank(best)) {
+        let is_eligible = |own: &Holding| has_bulk_data && own.line == best.line && own.stopped.is_none();
+        if own.is_some_and(|own| rank(own) < rank(best) && !is_eligible(own)) {
             let (node, index) = (best.base.node.short(), best.base.index);
             let detail = format!("node {node} has newer state, up to index {index}: run bocage recover again");
             return no(Code::Conflict, detail);

@@ -195,6 +195,7 @@ struct Inquiry {
     answers: BTreeMap<NodeId, Report>,
     /// Nodes of the app's home were asked.
     knows_home: bool,
+    has_bulk_data: bool,
 }
 
 /// See the module.
@@ -209,6 +210,8 @@ pub struct Surveyor {
     inquiries: BTreeMap<u64, Inquiry>,
     last: u64,
     view: Option<View>,
+    /// The app in `view` has volumes or is a bucket.
+    pub(crate) has_bulk_data: bool,
     agenda: Agenda<u64>,
     outbox: Outbox<Output>,
 }
@@ -227,6 +230,7 @@ impl Surveyor {
             inquiries: BTreeMap::new(),
             last: 0,
             view: None,
+            has_bulk_data: false,
             agenda: Agenda::default(),
             outbox: Outbox::default(),
         }
@@ -317,7 +321,18 @@ impl Surveyor {
             Goal::Show | Goal::Carry(_) | Goal::Carried => deadline.min(now.instant + ANSWER_WITHIN),
         };
         let (asked, untold, answers) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
-        let inquiry = Inquiry { asker, cell, goal, deadline, ends, asked, untold, answers, knows_home: false };
+        let inquiry = Inquiry {
+            asker,
+            cell,
+            goal,
+            deadline,
+            ends,
+            asked,
+            untold,
+            answers,
+            knows_home: false,
+            has_bulk_data: self.has_bulk_data,
+        };
         self.inquiries.insert(self.last, inquiry);
         self.agenda.set(self.last, Some(Deadline { at: ends, reason: "what is left of a cell" }));
         Some(self.last)
@@ -406,7 +421,11 @@ impl Surveyor {
                 self.outbox.push(Output::Reply { request, result: Ok(Reply::Surveyed(Box::new(found))) });
             }
             Goal::Carry(papers) => {
-                let allowed = papers.statement.open().map_err(|_| unreadable()).and_then(|it| found.allows(&it));
+                let allowed = papers
+                    .statement
+                    .open()
+                    .map_err(|_| unreadable())
+                    .and_then(|it| found.check(&it, inquiry.has_bulk_data));
                 if let Err(refusal) = allowed {
                     self.agenda.set(id, None);
                     let reason = refusal.to_string();

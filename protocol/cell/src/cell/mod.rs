@@ -17,6 +17,7 @@ mod authority;
 pub mod billing;
 pub mod history;
 pub mod rollout;
+pub mod data;
 mod secrets;
 mod capture;
 mod recovery;

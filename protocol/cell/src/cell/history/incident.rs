@@ -3,7 +3,7 @@
 //! An incident is stored as a crash note by the zero node, which no key can sign for. Apply does not decode one that a
 //! node reports, so a new kind needs no new rules.
 
-use bocage_base::{codec, id::NodeId, resources::Currency};
+use bocage_base::{codec, id::NodeId, resources::Currency, time::Timestamp};
 use data_encoding::BASE64;
 use minicbor::{Decode, Encode};
 
@@ -80,6 +80,26 @@ pub enum Incident {
         #[n(1)]
         summary: String,
     },
+    #[n(9)]
+    VolumeFilling {
+        #[n(0)]
+        volume: String,
+        #[n(1)]
+        percent: u8,
+    },
+    /// Writes after `complete_until` may be lost.
+    #[n(10)]
+    VolumesRecovered {
+        #[n(0)]
+        complete_until: Option<Timestamp>,
+    },
+    #[n(11)]
+    VolumeEmptied {
+        #[n(0)]
+        volume: String,
+        #[n(1)]
+        previous: u64,
+    },
 }
 
 impl Incident {
@@ -100,6 +120,9 @@ impl Incident {
             Self::VolumeImported { .. } | Self::AppImported => "imported",
             Self::OutOfMemory { .. } => "out_of_memory",
             Self::Health { .. } => "health",
+            Self::VolumeFilling { .. } => "volume_filling",
+            Self::VolumesRecovered { .. } => "volumes_recovered",
+            Self::VolumeEmptied { .. } => "emptied",
         }
     }
 

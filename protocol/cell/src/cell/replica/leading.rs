@@ -266,6 +266,9 @@ impl Replica {
             stamp: self.stamp().max(state.time()),
             led_for,
             calm_for: led_for.min(self.now.instant.since(self.leading.returned)),
+            since_return: (self.leading.returned != Instant::default())
+                .then(|| self.now.instant.since(self.leading.returned)),
+            unlinked_for: self.missing.unlinked_for(self.me, self.now.instant),
         }
     }
 
@@ -285,6 +288,11 @@ impl Replica {
             }
             Step::EndCopy { replica, evidence } => {
                 self.repair(Proposed::EndCopy(replica), Repair::EndCopy { replica, evidence });
+            }
+            Step::Redirect { to: replica } => {
+                if let Some(evidence) = self.evidence(Some(replica)) {
+                    self.repair(Proposed::EndCopy(replica), Repair::EndCopy { replica, evidence });
+                }
             }
             Step::Retire { instance, generation } => self.retire(instance, generation),
             Step::End { instance, generation, evidence } => {
@@ -390,7 +398,7 @@ impl Replica {
             return Some(Evidence::Missed);
         }
         let late = state.is_joining_for_long() && state.joining().is_some_and(|(learner, _)| learner == replica);
-        (late || state.should_bring_home(member)).then_some(Evidence::Policy)
+        (late || state.should_bring_home(member) || state.lacks_data(replica)).then_some(Evidence::Policy)
     }
 
     /// The lease on a draining node that a newcomer relieves, where the policy has room for no other.

@@ -15,7 +15,7 @@ use bocage_membership::{
     record::{Keyring, RecordBody},
 };
 
-use super::{abroad, instances, votes::Votes, writer};
+use super::{abroad, data::Copies, instances, votes::Votes, writer};
 use crate::cell::{
     Evidence, InstanceState, LeaseInfo, Member, Need, State,
     state::{RULES_OF_DRAIN, RULES_OF_KEYS},
@@ -68,6 +68,10 @@ pub(super) struct Seen<'a> {
     pub(super) led_for: Duration,
     /// And so long no node that was lost has come back: what a host said before may be the word of a process that is no more.
     pub(super) calm_for: Duration,
+    /// The time since a lost node of the cell last came back, if one has.
+    pub(super) since_return: Option<Duration>,
+    /// How long this node has had no link to each of the others.
+    pub(super) unlinked_for: BTreeMap<NodeId, Duration>,
 }
 
 /// What this leader knows of a member's log.
@@ -107,6 +111,8 @@ pub(super) enum Step {
     Promote { learner: ReplicaId, leaves: Option<ReplicaId> },
     /// A copy away is no more, or nobody needs who joins.
     EndCopy { replica: ReplicaId, evidence: Evidence },
+    /// The learner is to take over this vote instead.
+    Redirect { to: ReplicaId },
     /// An instance gets no new requests.
     Retire { instance: InstanceId, generation: u64 },
     /// A lease ends for good.
@@ -136,6 +142,7 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>) -> Vec<Step> {
             steps.extend(votes.bring_home().or_else(|| votes.grow()));
             abroad::mend(state, seen, &mut steps);
         }
+        steps.extend(Copies { state, seen }.is_unsettled().then_some(Step::StayAwake));
     }
     if state.policy().has_volumes() {
         let step = writer::mend(state, seen);

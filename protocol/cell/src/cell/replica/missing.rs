@@ -63,6 +63,10 @@ impl Missing {
         self.linked.contains(&node)
     }
 
+    pub(super) fn unlinked_for(&self, me: NodeId, now: Instant) -> BTreeMap<NodeId, Duration> {
+        self.since.iter().filter(|(node, _)| **node != me).map(|(node, since)| (*node, now.since(*since))).collect()
+    }
+
     fn look(&mut self, state: &State, now: Instant) {
         self.looked = now;
         self.since.retain(|node, _| state.members().any(|member| member.node == *node));

@@ -35,6 +35,7 @@ mod announce;
 mod missing;
 mod clock;
 mod votes;
+mod data;
 mod wiped;
 mod sleep;
 mod dormant;

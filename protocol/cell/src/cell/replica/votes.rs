@@ -6,8 +6,11 @@
 //! sent away; so is one that has lost its disk where the app has no place for it any more, and one that is away though nobody calls it down.
 use bocage_base::id::ReplicaId;
 
-use super::mend::{CAUGHT_UP_WITHIN, Known, Seen, Step};
-use crate::cell::{Evidence, Member, Need, State, state::RULES_OF_DISMISSAL};
+use super::{
+    data::Copies,
+    mend::{CAUGHT_UP_WITHIN, Known, Seen, Step},
+};
+use crate::cell::{Evidence, Member, Need, State, data::DataBug, state::RULES_OF_DISMISSAL};
 
 /// The members that vote or are to, with what the leader sees of them.
 pub(super) struct Votes<'a> {
@@ -22,7 +25,8 @@ impl Votes<'_> {
             return self.bring_in(learner, replaces);
         }
         let voters = || self.state.members().filter(|member| member.votes);
-        let gone = voters().find(|voter| self.is_lost(voter));
+        let gone = voters().find(|voter| self.is_lost(voter) && !self.is_awaited(voter));
+        let gone = gone.or_else(|| voters().find(|voter| self.copies().has_failed(voter)));
         if let (None, Some(again)) = (gone, voters().find_map(|voter| self.rejoins(voter))) {
             return Some(again);
         }
@@ -51,12 +55,25 @@ impl Votes<'_> {
     /// Somebody joins, to take over a vote.
     fn bring_in(&self, replica: ReplicaId, replaces: Option<ReplicaId>) -> Option<Step> {
         let learner = self.member(replica)?;
-        let goes = self.is_lost(learner) || self.drains(learner) || self.state.evicts_member(learner);
+        let goes = self.is_lost(learner)
+            || self.drains(learner)
+            || self.state.evicts_member(learner)
+            || self.copies().has_failed(learner);
+        let needier = self.needier_than(learner, replaces);
+        if let Some(voter) = needier.iter().find(|it| self.is_lost(it) || self.copies().has_failed(it)) {
+            if self.state.may_redirect(voter.replica).is_ok() {
+                return Some(Step::Redirect { to: voter.replica });
+            }
+            if !self.is_awaited(voter) {
+                return Some(Step::EndCopy { replica, evidence: Evidence::Policy });
+            }
+        }
         let caught_up = self.known(learner).matched >= self.seen.joined_by && self.has_caught_up(learner);
         let is_there = !goes && !self.seen.is_wiped(learner) && self.known(learner).answers;
         if is_there
             && caught_up
             && self.state.holds_data(replica)
+            && needier.is_empty()
             && self.is_introduced(replaces)
             && self.understands(replica)
         {
@@ -71,6 +88,28 @@ impl Votes<'_> {
             return Some(search(Some(replica)));
         }
         self.rejoins(learner)
+    }
+
+    /// The voters without a reachable, current copy, if the learner came to replace one that has such a copy.
+    fn needier_than(&self, learner: &Member, replaces: Option<ReplicaId>) -> Vec<&Member> {
+        let leaver = replaces.and_then(|it| self.member(it)).filter(|it| it.node != learner.node);
+        let is_move =
+            self.state.keeps_data() && leaver.is_some_and(|it| self.copies().is_sound(it) && !self.is_lost(it));
+        if !is_move || DataBug::HeedlessMove.is_planted() {
+            return Vec::new();
+        }
+        // A wiped voter rejoins only after this learner, so it cannot be waited for.
+        self.state.members().filter(|it| it.votes && !self.copies().is_sound(it) && !self.seen.is_wiped(it)).collect()
+    }
+
+    fn is_awaited(&self, voter: &Member) -> bool {
+        self.copies().is_awaited(voter)
+            && !self.drains(voter)
+            && self.seen.revoked(self.state, voter.operator, voter.node).is_none()
+    }
+
+    const fn copies(&self) -> Copies<'_> {
+        Copies { state: self.state, seen: self.seen }
     }
 
     /// Whether the cell is better off without the learner that came for this voter.
@@ -96,12 +135,19 @@ impl Votes<'_> {
 
     /// Whether nothing speaks against a voter any more: it is there, and up to date.
     fn stays(&self, voter: &Member) -> bool {
-        !self.must_go(voter) && !self.seen.is_wiped(voter) && self.known(voter).answers && self.has_caught_up(voter)
+        !self.must_go(voter)
+            && !self.seen.is_wiped(voter)
+            && self.known(voter).answers
+            && self.has_caught_up(voter)
+            && !self.state.lacks_data(voter.replica)
     }
 
     /// Whether a successor is sought for it, unless somebody joins.
     fn must_go(&self, voter: &Member) -> bool {
-        self.is_lost(voter) || self.drains(voter) || self.state.should_bring_home(voter)
+        self.is_lost(voter)
+            || self.drains(voter)
+            || self.state.should_bring_home(voter)
+            || self.copies().has_failed(voter)
     }
 
     fn member(&self, replica: ReplicaId) -> Option<&Member> {

@@ -3,8 +3,14 @@
 
 use std::time::Duration;
 
-use super::mend::{Seen, Step, end_lease};
-use crate::cell::{Evidence, InstanceState, LeaseInfo, Member, Need, State};
+use super::{
+    data::Copies,
+    mend::{Seen, Step, end_lease},
+};
+use crate::cell::{
+    Evidence, InstanceState, LeaseInfo, Member, Need, State,
+    data::{DataState, Reported},
+};
 
 /// An unreachable writer keeps its lease this long after its last renewal, so that its daemon can restart.
 const SILENT_MAX: Duration = Duration::from_secs(8);
@@ -12,11 +18,19 @@ const SILENT_MAX: Duration = Duration::from_secs(8);
 const UNSEEN_MAX: Duration = Duration::from_secs(5);
 /// Each voter in turn is asked for this many seconds.
 const TURN_SECONDS: u64 = 3;
+/// After an outage links return one by one. Once another node is back, the writer has this long to follow.
+const RETURN_MAX: Duration = Duration::from_secs(15);
+/// The longest that a silent writer is excused by that, or by a voter that still hears it.
+const EXCUSED_MAX: Duration = Duration::from_mins(1);
+/// The writer moves if its copy lags for this long while another is current.
+const LAG_MAX: Duration = Duration::from_secs(10);
 
 pub(super) fn mend(state: &State, seen: &Seen<'_>) -> Option<Step> {
-    let lease = state.leases().next();
+    let (lease, copies) = (state.leases().next(), Copies { state, seen });
     if let Some(lease) = lease {
-        if let Some(evidence) = seen.ends(state, lease) {
+        if let Some(evidence) =
+            seen.ends(state, lease).filter(|it| *it != Evidence::Silent || !is_excused(copies, lease))
+        {
             return Some(end_lease(lease, evidence));
         }
         if state.policy().scale.max == 0 || lease.retired.is_some() || matches!(lease.state, InstanceState::Failed(_)) {
@@ -26,12 +40,8 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>) -> Option<Step> {
     if !is_needed(state, seen) {
         return lease.filter(|lease| !seen.lives(lease)).map(|_| Step::StayAwake);
     }
-    let is_up = |it: &Member| !seen.is_down(it.node) && !seen.is_unlinked(it.node) && !seen.is_wiped(it);
-    let is_willing = |it: &Member| {
-        state.policy().is_home(it.jurisdiction) && !state.evicts_member(it) && seen.drains(state, it.node).is_none()
-    };
     let others = state.members().filter(|it| it.votes && lease.is_none_or(|lease| lease.node != it.node));
-    let voters: Vec<_> = others.filter(|it| is_up(it) && is_willing(it)).collect();
+    let voters: Vec<_> = others.filter(|it| can_write(copies, it)).collect();
     let turn = usize::try_from(seen.led_for.as_secs() / TURN_SECONDS).ok()?;
     let voter = voters[turn.checked_rem(voters.len())?];
     Some(Step::Seek(Need::beside(voter.jurisdiction, voter.node)))
@@ -39,11 +49,39 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>) -> Option<Step> {
 
 /// Whether the app needs a new writer.
 pub(super) fn is_needed(state: &State, seen: &Seen<'_>) -> bool {
+    let copies = Copies { state, seen };
     let must_move = |lease: &LeaseInfo| {
-        (!seen.lives(lease) && seen.stamp > lease.renewed + SILENT_MAX && seen.led_for > UNSEEN_MAX)
+        let is_lost = !seen.lives(lease) && seen.stamp > lease.renewed + SILENT_MAX && seen.led_for > UNSEEN_MAX;
+        let voter = state.members().find(|it| it.votes && it.node == lease.node && !seen.is_wiped(it));
+        (is_lost && !is_excused(copies, lease))
             || seen.drains(state, lease.node).is_some()
             || state.is_misplaced(lease)
-            || !state.members().any(|it| it.votes && it.node == lease.node && !seen.is_wiped(it))
+            || voter.is_none_or(|voter| has_unusable_copy(copies, voter))
     };
     state.removed().is_none() && state.policy().scale.max > 0 && state.leases().all(must_move)
+}
+
+fn can_write(copies @ Copies { state, seen }: Copies<'_>, voter: &Member) -> bool {
+    copies.is_up(voter)
+        && state.policy().is_home(voter.jurisdiction)
+        && !state.evicts_member(voter)
+        && seen.drains(state, voter.node).is_none()
+        && state.reported(voter.replica).is_none_or(|it| it.report.is_in_service())
+}
+
+fn has_unusable_copy(copies: Copies<'_>, writer: &Member) -> bool {
+    let Some(own) = copies.state.reported(writer.replica) else { return false };
+    let lags_behind = |other: &Reported| copies.seen.stamp > own.changed.max(other.changed) + LAG_MAX;
+    match own.report.state {
+        DataState::Current => false,
+        DataState::Failed | DataState::Full => true,
+        DataState::Behind | DataState::Copying | DataState::Unavailable => copies.current().any(|it| lags_behind(it.1)),
+    }
+}
+
+/// Whether a silent writer is probably alive, so that a move would restart the app for nothing.
+fn is_excused(copies @ Copies { seen, .. }: Copies<'_>, lease: &LeaseInfo) -> bool {
+    let is_heard = copies.current().any(|(voter, it)| voter.node != lease.node && it.report.writer_leads);
+    (is_heard || seen.since_return.is_some_and(|time| time < RETURN_MAX))
+        && seen.stamp.since(lease.renewed).min(seen.led_for) < EXCUSED_MAX
 }

@@ -49,6 +49,10 @@ impl State {
         if self.rules >= RULES_OF_DISMISSAL && self.joining().is_some_and(|(learner, _)| learner == replica) {
             return self.dismiss(replica, evidence);
         }
+        let voter = self.members.voters().find(|it| it.replica == replica && self.keeps_data()).cloned();
+        if let Some(voter) = voter {
+            return self.redirect(&voter, evidence);
+        }
         let (member, since) = self.copy(replica)?;
         match evidence {
             Evidence::Policy if self.is_useless(member, since) => {}

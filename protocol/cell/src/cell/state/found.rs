@@ -106,9 +106,11 @@ impl State {
             scaling: None,
             history: None,
             rollouts: None,
+            data: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
         };
+        state.check_volume_size(&state.policy, None)?;
         state.begin_volumes();
         state.record_creation();
         state.begin_first_rollout(&genesis.release)?;

@@ -158,7 +158,8 @@ impl State {
 
     /// Whether a learner has the data that is stored outside the log.
     pub(in crate::cell) fn holds_data(&self, learner: ReplicaId) -> bool {
-        !self.policy.uses_blobs() || self.hosting.as_ref().is_some_and(|it| it.ready == Some(learner))
+        let is_ready = self.hosting.as_ref().is_some_and(|it| it.ready == Some(learner));
+        !self.policy.uses_blobs() || (is_ready && !self.lacks_data(learner))
     }
 
     /// Whether a lost instance is replaced before its lease expires, even at `scale.max`.
@@ -170,6 +171,7 @@ impl State {
     pub(super) fn keeping_volumes(&self, release: Release) -> Result<Release, Refusal> {
         let policy = release.policy.keeping_volumes_of(&self.policy);
         check_volumes(&release.workload, &policy)?;
+        self.check_volume_size(&policy, Some(&self.policy))?;
         Ok(Release { policy, ..release })
     }
 
@@ -182,5 +184,6 @@ impl State {
         self.leases.keep_only(founders.iter().map(|(_, node)| *node).find(|node| self.leases.on(*node).is_some()));
         let hosting = self.hosting.get_or_insert_default();
         (hosting.volume_founders, hosting.ready) = (founders, None);
+        self.begin_volume_epochs();
     }
 }

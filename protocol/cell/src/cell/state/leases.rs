@@ -85,6 +85,10 @@ impl Leases {
         stay.map(|held| held.cost)
     }
 
+    pub(super) const fn last_number(&self) -> u64 {
+        self.numbered
+    }
+
     pub(super) fn len(&self) -> usize {
         self.by_number.len()
     }

@@ -21,6 +21,8 @@ mod responses;
 mod access;
 mod hosting;
 mod bucket;
+mod volumes;
+mod data_reports;
 mod objections;
 mod authority;
 mod billing;
@@ -98,7 +100,10 @@ pub use sessions::{SESSION_KEPT, SESSION_RESULTS_MAX, SESSIONS_BYTES_MAX, SESSIO
 /// 22: required claims, objections, buckets and the timeline.
 /// 23: write groups.
 /// 24: rollouts, observed health, price ceilings and incidents.
-pub const RULES_MAX: u32 = 24;
+/// 25: data reports, and the recovery of volumes.
+pub const RULES_MAX: u32 = 25;
+/// From these rules on the cell keeps the records of [`super::data`], and `Repair::EndCopy` can redirect a learner.
+pub const RULES_OF_DATA: u32 = 25;
 /// From these rules on the cell keeps the records of [`super::rollout`], and reads a command's intent.
 pub const RULES_OF_ROLLOUTS: u32 = 24;
 /// From these rules on there is `Command::Group`.
@@ -261,6 +266,9 @@ pub struct State {
     /// `None` before rules 24.
     #[n(31)]
     rollouts: Option<Box<rollout::Rollouts>>,
+    /// `None` before rules 25, and without volumes or a bucket.
+    #[n(32)]
+    data: Option<Box<super::data::Data>>,
 }
 
 /// What applying an entry did.
@@ -301,6 +309,7 @@ impl State {
             self.update_meters();
             self.record_entry(&entry.command);
             self.follow_rollout();
+            self.follow_data();
         }
         self.chain(index, &codec::encode(entry), &mark(&effects.outcome));
         effects

@@ -62,6 +62,7 @@ impl State {
         next.chain(next.applied, &codec::encode(&recovered), b"");
         next.recovered = Some(Box::new(recovered));
         next.restart_account();
+        next.restart_data();
         next.record_recovery(self.time);
         Ok(next)
     }

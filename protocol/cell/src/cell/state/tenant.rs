@@ -8,7 +8,7 @@ use super::{
     place::{self, Keeper},
     release,
 };
-use crate::cell::{Outcome, Receipt, Release, ReleaseProof, TenantAction, TenantCommand, Write};
+use crate::cell::{Outcome, Receipt, Release, ReleaseProof, TenantAction, TenantCommand, Write, data::VolumeRecovery};
 
 impl State {
     /// In this order: who signed it; whether it was done before; whether it is for this cell and fresh; then what it says.
@@ -51,7 +51,10 @@ impl State {
         self.check_bucket(&action)?;
         self.check_spending(&action)?;
         match action {
-            TenantAction::Release(release) => {
+            TenantAction::Release(mut release) => {
+                if signed.key() != self.tenant_key {
+                    self.keep_retention(&mut release.policy);
+                }
                 self.roll_out_release(signed, |it| it.release(*release, it.proof_of(signed)?, receipts))
             }
             TenantAction::Authority(action) => self.change_authority(*action),
@@ -66,7 +69,10 @@ impl State {
                 self.keep_scale();
                 Ok(Effects::head(Outcome::Done))
             }
-            TenantAction::Write(writes) => self.write(index, &writes).map(Effects::quiet),
+            TenantAction::Write(writes) => match VolumeRecovery::of(&writes).filter(|_| self.keeps_data()) {
+                Some(recovery) => self.recover_volumes(&recovery),
+                None => self.write(index, &writes).map(Effects::quiet),
+            },
             TenantAction::Secrets(secrets) => self.roll_out_secrets(signed, secrets),
             TenantAction::Remove => {
                 self.removed = Some(self.time);
@@ -112,7 +118,9 @@ impl State {
         if self.rules >= RULES_OF_CHECKED_ROLLBACKS {
             self.hides_no_keys(&retained.release)?;
         }
-        let release = self.keeping_volumes(retained.release.clone())?;
+        let mut release = self.keeping_volumes(retained.release.clone())?;
+        self.check_rolled_back_volumes(&release.policy)?;
+        self.keep_retention(&mut release.policy);
         Ok(self.make_current(release, retained.proof.clone(), Some(to)))
     }
 

@@ -9,9 +9,10 @@ use minicbor::Decode;
 
 use crate::cell::{
     Annotation, Hosting, Outcome, Versioned,
+    data::Data,
     history::Incident,
     rollout::{Deployment, Observations, Phase, Rollout, Trouble},
-    state::{Effects, RULES_OF_ROLLOUTS, State, leases::cut, no},
+    state::{Effects, RULES_OF_DATA, RULES_OF_ROLLOUTS, State, leases::cut, no},
 };
 
 /// The kind and the encoding of an event that a node reports.
@@ -31,6 +32,7 @@ impl State {
         match (&key[..], kind) {
             (Rollout::KEY, _) => self.judge(new.by, read(&new.value)?)?,
             (Observations::KEY, _) => self.take_observation(new.by, read(&new.value)?)?,
+            (Data::KEY, _) if self.rules >= RULES_OF_DATA => self.take_data_report(new.by, read(&new.value)?)?,
             (_, None) => return self.annotate(key, expected, new),
             (_, Some(kind)) if kind.len() + new.value.len() > INCIDENT_BYTES_MAX => {
                 return Err(no(Code::Invalid, format!("an event is limited to {INCIDENT_BYTES_MAX} bytes")));
@@ -88,6 +90,9 @@ impl State {
         hosting.annotations.remove(Observations::KEY);
         if !rollouts.observations.instances.is_empty() {
             hosting.annotations.insert(Observations::KEY.into(), annotation(codec::encode(&rollouts.observations)));
+        }
+        if let Some(data) = self.published_data() {
+            hosting.annotations.insert(Data::KEY.into(), annotation(codec::encode(&data)));
         }
         Some(hosting)
     }

@@ -32,6 +32,7 @@ impl State {
                 release.policy.set_volume(volume);
             }
         }
+        self.keep_retention(&mut release.policy);
         Some((fallback, self.keeping_volumes(release).ok()?))
     }
 

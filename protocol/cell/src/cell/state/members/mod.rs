@@ -1,4 +1,6 @@
 //! The members of a cell: who votes, who is learning to, who left. Raft's own membership follows this one.
+mod redirect;
+
 use std::{collections::BTreeMap, time::Duration};
 
 use bocage_base::{
@@ -349,6 +351,7 @@ impl State {
                 let misplaced = !place::allows(&self.policy, self.rules, Role::Vote, member.jurisdiction);
                 if misplaced
                     || self.evicts_member(member)
+                    || self.lacks_data(replica)
                     || self.brings_quorum_home(member, newcomer)
                     || grade(voters) > self.members.grade()
                 {
@@ -408,6 +411,7 @@ impl State {
             Evidence::Drain(presence) => self.drains(presence, member.node),
             Evidence::Missed => self.may_give_up(learner),
             Evidence::Policy if self.time > joining.since + JOIN_MAX || self.evicts_member(member) => Ok(()),
+            Evidence::Policy if self.lacks_data(learner) => Ok(()),
             Evidence::Policy => Err(no(Code::Conflict, "the learner still has time to catch up")),
             Evidence::Silent => Err(no(Code::Invalid, "silence ends a lease, not a membership")),
         }

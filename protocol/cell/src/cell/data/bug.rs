@@ -1,0 +1,43 @@
+//! Bugs that the simulator injects, to show that its checks find them.
+
+use std::{cell::Cell, marker::PhantomData};
+
+/// It has no effect in a release build without the feature `planted`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DataBug {
+    /// A member does not report that its disk has failed.
+    UnreportedFault,
+    /// A recovery ranks survivors by the cell's log alone.
+    RecoveryByLog,
+    /// A planned move replaces a healthy voter although another one is lost.
+    HeedlessMove,
+}
+
+thread_local! {
+    static PLANTED: Cell<Option<DataBug>> = const { Cell::new(None) };
+}
+
+/// While it lives, this thread's machines and controllers have the bug.
+#[derive(Debug)]
+#[must_use = "the bug ends with it"]
+pub struct PlantedDataBug(Option<DataBug>, PhantomData<*const ()>);
+
+impl PlantedDataBug {
+    pub fn new(bug: Option<DataBug>) -> Self {
+        Self(PLANTED.replace(bug), PhantomData)
+    }
+}
+
+impl Drop for PlantedDataBug {
+    fn drop(&mut self) {
+        PLANTED.set(self.0);
+    }
+}
+
+impl DataBug {
+    #[must_use]
+    pub fn is_planted(self) -> bool {
+        cfg!(any(debug_assertions, feature = "planted")) && PLANTED.get() == Some(self)
+    }
+}

@@ -1,0 +1,71 @@
+//! What the leader concludes from the members' data reports. Without reports, it finds nothing wrong.
+
+use std::time::Duration;
+
+use super::mend::Seen;
+use crate::cell::{
+    Member, State,
+    data::{DataState, Reported},
+};
+
+/// A member whose disk has failed or is full for this long is replaced.
+const BROKEN_MAX: Duration = Duration::from_secs(15);
+/// So is one whose copy makes no progress for this long, although it has a source.
+const NO_PROGRESS_MAX: Duration = Duration::from_mins(10);
+/// The longest wait for an unreachable voter that reports can ask for.
+const REPAIR_DELAY_MAX: Duration = Duration::from_hours(24);
+
+#[derive(Clone, Copy)]
+pub(super) struct Copies<'a> {
+    pub(super) state: &'a State,
+    pub(super) seen: &'a Seen<'a>,
+}
+
+impl<'a> Copies<'a> {
+    pub(super) fn is_up(self, member: &Member) -> bool {
+        !self.seen.is_down(member.node)
+            && !self.seen.is_unlinked(member.node)
+            && !self.seen.is_wiped(member)
+            && !self.seen.away.contains(&member.replica)
+    }
+
+    /// Whether it is reachable, and nothing is known to be wrong with its copy.
+    pub(super) fn is_sound(self, member: &Member) -> bool {
+        self.is_up(member) && !self.state.lacks_data(member.replica)
+    }
+
+    /// The reachable voters whose copies are current.
+    pub(super) fn current(self) -> impl Iterator<Item = (&'a Member, &'a Reported)> {
+        let voters = self.state.members().filter(move |it| it.votes && self.is_sound(it));
+        voters.filter_map(move |it| Some((it, self.state.reported(it.replica)?)))
+    }
+
+    /// Whether its copy will not become current where it is. Without a current copy to replace it from, it stays.
+    pub(super) fn has_failed(self, member: &Member) -> bool {
+        let source_since = self.current().map(|(_, it)| it.changed).min();
+        let (Some(own), Some(source_since)) = (self.state.reported(member.replica), source_since) else { return false };
+        match own.report.state {
+            DataState::Current => false,
+            state if state.is_broken() && self.seen.stamp > own.changed + BROKEN_MAX => true,
+            // A bucket's replica shows no progress while it checks the chunks that it has.
+            DataState::Behind if self.state.policy().is_bucket() => false,
+            _ => self.seen.stamp > own.advanced.max(source_since) + NO_PROGRESS_MAX,
+        }
+    }
+
+    /// Whether an unreachable voter may still return sooner than a new copy would be made. That is worth the risk
+    /// only while every other voter is current.
+    pub(super) fn is_awaited(self, voter: &Member) -> bool {
+        let delays: Vec<_> = self.current().map(|(_, it)| it.report.repair_delay).collect();
+        let others = self.state.members().filter(|it| it.votes).count() - 1;
+        let gone_for = self.seen.unlinked_for.get(&voter.node);
+        delays.len() >= others.max(2)
+            && !self.state.lacks_data(voter.replica)
+            && gone_for.is_some_and(|time| *time < delays.into_iter().fold(REPAIR_DELAY_MAX, Duration::min))
+    }
+
+    /// Whether a deadline is running, which needs the cell's time to advance.
+    pub(super) fn is_unsettled(self) -> bool {
+        self.state.members().any(|it| self.state.lacks_data(it.replica)) && self.current().next().is_some()
+    }
+}
