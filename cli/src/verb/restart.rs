@@ -5,7 +5,10 @@
 use bocage_protocol::cell::rollout::Intent;
 use clap::Args;
 
-use super::secrets::{self, Updated};
+use super::{
+    exec::rescue,
+    secrets::{self, Updated},
+};
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -14,7 +17,8 @@ use crate::{
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The release, scale, data and secrets stay the same. Running instances serve while they reload."
+    after_help = "The release, scale, data and secrets stay the same. Running instances serve while they reload, except that \
+                  an app with volumes stops first."
 )]
 pub(crate) struct Restart {
     /// App name
@@ -45,7 +49,11 @@ impl Restart {
             secrets::update(&control, &tenant, cell, intent, |before| secrets::decrypt(&tenant, app, before)).await?;
         let release = status.releases.iter().find(|it| it.current).map_or(0, |it| it.number);
         if !self.no_wait {
-            rollout::until_live(&control, cell, Change::Restart(generation)).await?;
+            // With volumes the old containers have stopped, and the cause may be in their files.
+            let advise = |it: Failure| {
+                if it.code == "not-running" && !status.volumes.is_empty() { it.next(rescue::advice(app)) } else { it }
+            };
+            rollout::until_live(&control, cell, Change::Restart(generation)).await.map_err(advise)?;
         }
         at.say.done(
             &applied,

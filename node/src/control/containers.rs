@@ -19,13 +19,19 @@ use super::{
     routes::{No, Said, Shared, no},
     tunnel::{App, Upgrade},
 };
-use crate::{instances::InUse, workloads::container::pod::Pod};
+use crate::{
+    instances::InUse,
+    workloads::container::{
+        pod::Pod,
+        rescue::{Rescue, until_over},
+    },
+};
 
 /// A pod that has just started or woken gets this long to open a private port.
 const LISTEN_MAX: Duration = Duration::from_secs(5);
 
 #[derive(OpenApi)]
-#[openapi(paths(services, settled, exec, connect, download))]
+#[openapi(paths(services, settled, exec, rescue, connect, download))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
@@ -33,6 +39,7 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/v1/cells/{cell}/nodes/{node}/services", get(services))
         .route("/v1/cells/{cell}/nodes/{node}/settled", get(settled))
         .route("/v1/cells/{cell}/nodes/{node}/exec", post(exec))
+        .route("/v1/cells/{cell}/nodes/{node}/rescue", post(rescue))
         .route("/v1/cells/{cell}/nodes/{node}/connect", post(connect))
         .route("/v1/cells/{cell}/nodes/{node}/tree", post(download))
 }
@@ -89,6 +96,24 @@ async fn exec(local: Local, app: App, upgrade: Upgrade, body: Bytes) -> Result<R
     let in_use = wake(&local, &app).await;
     let (client, pod) = running(&local, &app).await?;
     Ok(upgrade.pipe_keeping(client.exec(&pod.name, exec).await?, in_use))
+}
+
+/// Run a command on the volumes of an app that is scaled to 0, without its services. The body is as for `exec`.
+#[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/rescue",
+    params(("cell" = String, Path), ("node" = String, Path)),
+    responses((status = 101)))]
+async fn rescue(local: Local, app: App, upgrade: Upgrade, body: Bytes) -> Result<Response, No> {
+    let exec = serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))?;
+    let runner = local.containers.runner().map_err(|why| no(Code::Unsupported, why))?;
+    let Rescue { launch, exec, app } = Box::pin(Rescue::prepare(&local.containers, app.cell, exec)).await?;
+    let mut session = runner.pods.rescue(launch, exec).await?;
+    let over = until_over(local.host.clone(), app);
+    Ok(upgrade.accept(|mut client| async move {
+        tokio::select! {
+            _ = tokio::io::copy_bidirectional(&mut client, &mut session) => {}
+            () = over => {}
+        }
+    }))
 }
 
 #[derive(Deserialize)]

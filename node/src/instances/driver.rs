@@ -123,7 +123,7 @@ pub(crate) struct Missing {
 #[derive(Debug)]
 pub(crate) struct Failed {
     /// For the lease, which any node can read.
-    pub(super) summary: String,
+    pub(crate) summary: String,
     /// For the app's failure record, which only its tenant and nodes can read.
     pub(super) details: Option<String>,
 }

@@ -7,6 +7,7 @@ mod events;
 mod fire;
 mod health;
 mod heavy;
+mod rescue;
 mod rollouts;
 mod settings;
 mod secret_files;

@@ -105,7 +105,7 @@ fn a_failing_job_runs_as_often_as_its_policy_says() {
     let services = format!("web: {{image: '{busybox}', {web}}}, setup: {{image: '{busybox}', {setup}}}");
     mesh.has("compose.yaml", format!("volumes: {{data: }}\nservices: {{{services}}}"));
     mesh.sh("bocage deploy --name served");
-    mesh.tries("bocage restart served").failed(7, &["does not start any more"]);
+    mesh.sh("bocage restart served");
     let jobs = [("once", "", 1), ("often", "restart: 'on-failure:7'", 8)];
     for (app, policy, _) in jobs {
         let web = "ports: [80], depends_on: {job: {condition: service_completed_successfully}}";
@@ -121,7 +121,9 @@ fn a_failing_job_runs_as_often_as_its_policy_says() {
         assert_eq!(mesh.sh(&format!("bocage logs {app}")).matches("job | ran").count(), runs);
         assert_eq!(mesh.json(&format!("status {app}"))["health"]["state"], "down");
     }
-    assert_eq!(mesh.sh("bocage logs served").matches("File exists").count(), 2, "the restart and its revert");
+    assert_eq!(mesh.sh("bocage logs served").matches("File exists").count(), 1, "the restart");
+    let health = &mesh.json("status served")["health"];
+    assert!(health["state"] == "degraded" && health.to_string().contains("setup exited with status 1"), "{health}");
     mesh.tries("bocage restart once").failed(7, &["status 3"]);
     assert_eq!(mesh.sh("bocage logs once").matches("job | ran").count(), 2);
 }

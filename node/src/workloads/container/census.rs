@@ -70,16 +70,22 @@ impl Census {
             _ if self.asked < created + POLL => None,
             None => Some(Trouble::new(Severity::Down, RUNNER_DOWN)),
             Some(None) => Some(Trouble::new(Severity::Down, "its containers have stopped")),
-            Some(Some(report)) => of_services(&report.status.services, public)
-                .or_else(|| self.crash_loop(pod))
-                .filter(|_| report.status.ready),
+            Some(Some(report)) if report.is_stopping => {
+                Some(Trouble::new(Severity::Starting, "an instance is restarting"))
+            }
+            Some(Some(report)) => {
+                of_services(&report.status.services, public, report.may_recover && self.crash_loop(pod).is_none())
+                    .or_else(|| self.crash_loop(pod))
+                    .filter(|_| report.status.ready)
+            }
         }
     }
 }
 
 /// The text has no counts or times, because each change of it is replicated.
-fn of_services(services: &[ServiceStatus], public: Option<&str>) -> Option<Trouble> {
+fn of_services(services: &[ServiceStatus], public: Option<&str>, may_recover: bool) -> Option<Trouble> {
     let any_runs = services.iter().any(|it| it.state == ServiceState::Running);
+    let any_starts = services.iter().any(|it| it.state == ServiceState::Starting);
     let troubles = services.iter().filter_map(|it| {
         let is_vital = public.map_or(!any_runs, |name| name == it.name);
         let next = match it.state {
@@ -88,8 +94,16 @@ fn of_services(services: &[ServiceStatus], public: Option<&str>) -> Option<Troub
             ServiceState::Waiting | ServiceState::Starting | ServiceState::Restarting => "is restarting",
             ServiceState::Completed | ServiceState::Failed | ServiceState::Stopped => "is not restarted",
         };
-        let detail = format!("service {} {}, and {next}", it.name, it.last_exit.as_deref().unwrap_or("stopped"));
-        let severity = if is_vital { Severity::Down } else { Severity::Degraded };
+        let detail = match (&it.last_exit, it.state) {
+            (None, ServiceState::Waiting | ServiceState::Starting) => format!("service {} is not ready yet", it.name),
+            (exit, _) => format!("service {} {}, and {next}", it.name, exit.as_deref().unwrap_or("stopped")),
+        };
+        let severity = match it.state {
+            _ if !is_vital => Severity::Degraded,
+            ServiceState::Starting if may_recover => Severity::Starting,
+            ServiceState::Completed if may_recover && public.is_none() && any_starts => return None,
+            _ => Severity::Down,
+        };
         Some((severity, it.state != ServiceState::Completed, detail))
     });
     troubles.max().map(|(severity, _, detail)| Trouble::new(severity, &detail))
@@ -115,6 +129,23 @@ mod tests {
     }
 
     #[test]
+    fn a_pod_that_recovers_or_stops_counts_as_starting() {
+        for (state, flag, expected) in [
+            ("starting", "may_recover", Severity::Starting),
+            ("failed", "may_recover", Severity::Down),
+            ("running", "is_stopping", Severity::Starting),
+        ] {
+            let (mut census, created) = (Census::new(), Instant::now());
+            let service = serde_json::json!({
+                "name": "db", "state": state, "restarts": 1, "memory_bytes": 0, "cpu_micros": 0
+            });
+            let pod = serde_json::json!({ "pod": "a", "label": "", "ready": true, "services": [service], flag: true });
+            census.update(created + POLL, Some([("a".into(), serde_json::from_value(pod).unwrap())].into()));
+            assert_eq!(census.trouble("a", created, None).unwrap().severity, expected, "{state}");
+        }
+    }
+
+    #[test]
     fn the_public_service_decides_between_down_and_degraded() {
         for (web, other, public, expected) in [
             (Running, Completed, Some("web"), None),
@@ -132,7 +163,7 @@ mod tests {
                 memory_bytes: 0,
                 cpu_micros: 0,
             });
-            assert_eq!(of_services(&services, public).map(|it| it.severity), expected, "{web} and {other}");
+            assert_eq!(of_services(&services, public, false).map(|it| it.severity), expected, "{web} and {other}");
         }
     }
 }

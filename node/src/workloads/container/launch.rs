@@ -3,13 +3,16 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use bocage_container::{Launch, has_bucket};
+use bocage_container::{Client, Launch, has_bucket};
 use bocage_protocol::{
     app::{Controller as _, failure, release_command::ReleaseCommand},
     capacity::Capabilities,
-    cell::{Description, rollout::Phase},
+    cell::{
+        Description,
+        rollout::{Phase, Revision},
+    },
     codec,
-    id::{ContentHash, TenantId},
+    id::{CellId, ContentHash, TenantId},
     io::Start,
 };
 use bocage_workload::{App, Mount, MountSource, Restart, Service};
@@ -18,11 +21,12 @@ use tokio::time::sleep;
 use super::{
     Containers, images,
     pod::{Label, Pod},
+    rescue,
     runner::VolumeKey,
 };
 use crate::{
     instances::driver::{Failed, Prepared, Running, open_secrets},
-    runtime::{LogLine, LogSink as _, Logs, Stream},
+    runtime::{LogLine, LogSink as _, Stream},
     settings::wall,
 };
 
@@ -33,6 +37,7 @@ pub(super) struct Release {
     label: Label,
     /// The lock on the release command. An adopted pod may have taken it under an earlier daemon.
     may_hold_lock: bool,
+    has_served: bool,
 }
 
 /// Releases that differ only in policy or domains share a pod, so they cause no restart.
@@ -50,19 +55,31 @@ impl Release {
     pub(super) async fn new(containers: Arc<Containers>, app: &Description, start: &Start) -> Result<Self, Failed> {
         let mut secrets = open_secrets(start, &containers.host.apps.keys)?;
         let mut description = images::unpack(&containers, app, &start.workload).await?;
-        let lacks = |mount: &Mount| matches!(&mount.source, MountSource::Secret(name) if secrets.iter().all(|it| it.0 != *name));
+        let lacks = |mount: &Mount| lacks_secret(mount, &secrets);
         let rollout = app.rollout();
         let may_follow = rollout.as_ref().is_none_or(|it| it.has_old_client || it.is_first);
         if may_follow && description.services.iter().flat_map(|service| &service.mounts).any(lacks) {
             // An older CLI sets its compose file's secrets right after the release, and that cancels this start.
             sleep(Duration::from_secs(10)).await;
         }
-        let only_files = rollout.map(|it| it.file_secrets).unwrap_or_default();
-        secrets.retain(|(name, _)| !only_files.contains(name) || is_mounted(&description, name));
-        omit_unusable_secrets(&containers.host.logs, start, &description, &mut secrets);
-        if !app.policy.instance_needs().contains(Capabilities::OUTBOUND) {
-            description.outbound = Some(Vec::new());
+        for name in restrict(app, &mut description, &mut secrets) {
+            let text = format!("the secret {name:?} is binary, so it is not set as a variable: mount it as a file");
+            let (instance, release) = (start.instance, start.release);
+            containers.host.logs.line(LogLine {
+                at: wall(),
+                instance,
+                release,
+                stream: Stream::Stderr,
+                text: text.into(),
+            });
         }
+        let inputs = Some(ContentHash::of(&codec::encode(&(&start.workload, &start.env, &secrets))));
+        let has_served = has_served(app, start)
+            || containers
+                .pods(start.instance)
+                .await
+                .iter()
+                .any(|(_, label, is_ready)| *is_ready && label.inputs == inputs);
         let (cell, number) = (start.instance.cell, start.instance.number);
         let label = Label {
             cell,
@@ -71,6 +88,7 @@ impl Release {
             ingress: description.ingress.clone(),
             services: description.services.len(),
             contents: Some(contents(start)),
+            inputs,
         };
         let launch = Launch {
             pod: pod_name(start),
@@ -80,9 +98,16 @@ impl Release {
             env: start.env.clone(),
             secrets,
             run_release_command: false,
-            volumes: app.policy.has_volumes().then(|| VolumeKey { cell, recovery: app.line, lease: number }.encode()),
+            volumes: app.policy.has_volumes().then(|| VolumeKey::of_lease(app, number).encode()),
         };
-        Ok(Self { may_hold_lock: launch.app.release_command.is_some(), tenant: app.tenant, containers, launch, label })
+        Ok(Self {
+            may_hold_lock: launch.app.release_command.is_some(),
+            has_served,
+            tenant: app.tenant,
+            containers,
+            launch,
+            label,
+        })
     }
 
     /// Waits for the back-off after a failure, for another instance's release command, and for the volumes.
@@ -108,7 +133,8 @@ impl Release {
     /// from the tenant, or from a revert.
     fn would_repeat_a_job(&self, app: &Description) -> bool {
         let is_limited = |it: &Service| matches!(it.restart, Restart::Never | Restart::OnFailure(Some(_)));
-        failure::message(app).is_some()
+        !self.has_served
+            && failure::message(app).is_some()
             && app.rollout().is_some_and(|it| it.phase != Phase::Healthy)
             && self.launch.app.services.iter().any(is_limited)
     }
@@ -124,11 +150,16 @@ impl Prepared for Release {
         let (runner, launch) = (self.containers.runner()?, self.launch.clone());
         self.launch.run_release_command = false;
         runner.retiring.wait(self.label.instance(), |name| launch.volumes.is_some() || name == launch.pod).await;
+        if launch.volumes.is_some() {
+            stop_predecessors(&runner.pods, self.label.cell, self.label.number).await?;
+            runner.pods.stop(&rescue::pod_name(self.label.cell)).await?;
+        }
         let pod = Pod::follow(runner, &self.containers.host.logs, launch.pod.clone(), self.label.clone());
         if has_bucket(&launch.env) {
             pod.attach(self.containers.buckets.clone(), self.tenant);
         }
-        runner.pods.start(launch).await?;
+        if self.has_served { runner.pods.resume(launch).await } else { runner.pods.start(launch).await }?;
+        self.has_served = true;
         Ok(pod)
     }
 
@@ -142,17 +173,49 @@ impl Prepared for Release {
     }
 }
 
-/// The runner rejects a binary secret that no service mounts, which would stop a failover, or a rollback to a release
-/// from before the mount.
-fn omit_unusable_secrets(logs: &Logs, start: &Start, app: &App, secrets: &mut Vec<(String, Vec<u8>)>) {
-    let is_unusable = |(name, value): &mut (String, Vec<u8>)| {
-        (value.contains(&0) || str::from_utf8(value).is_err()) && !is_mounted(app, name)
+/// Whether the cell knows that the release can start, so that a slow or partial start is no reason to give up.
+fn has_served(app: &Description, start: &Start) -> bool {
+    let Some(rollout) =
+        app.rollout().filter(|it| it.target == Revision::new(start.release, start.secrets.key_generation))
+    else {
+        return false;
     };
-    for (name, _) in secrets.extract_if(.., is_unusable) {
-        let text = format!("the secret {name:?} is binary, so it is not set as a variable: mount it as a file");
-        let (instance, release) = (start.instance, start.release);
-        logs.line(LogLine { at: wall(), instance, release, stream: Stream::Stderr, text: text.into() });
+    // Such as a larger volume for an app that is down. It has had its strict attempt, and there is no way back.
+    let repeats_workload = matches!(rollout.phase, Phase::Failed(_))
+        && !rollout.is_first
+        && app.policy.has_volumes()
+        && app.releases.iter().any(|it| it.number < start.release && it.workload == start.workload);
+    rollout.phase == Phase::Healthy || rollout.cause().is_some() || repeats_workload
+}
+
+/// Takes away the outbound access and the secrets that a pod must not get.
+///
+/// Returns the binary secrets that no service mounts. The runner would reject them, which would stop a failover, or a
+/// rollback to a release from before the mount.
+pub(super) fn restrict(app: &Description, description: &mut App, secrets: &mut Vec<(String, Vec<u8>)>) -> Vec<String> {
+    if !app.policy.instance_needs().contains(Capabilities::OUTBOUND) {
+        description.outbound = Some(Vec::new());
     }
+    let only_files = app.rollout().map(|it| it.file_secrets).unwrap_or_default();
+    secrets.retain(|(name, _)| !only_files.contains(name) || is_mounted(description, name));
+    let is_unusable = |(name, value): &mut (String, Vec<u8>)| {
+        (value.contains(&0) || str::from_utf8(value).is_err()) && !is_mounted(description, name)
+    };
+    secrets.extract_if(.., is_unusable).map(|(name, _)| name).collect()
+}
+
+pub(super) fn lacks_secret(mount: &Mount, secrets: &[(String, Vec<u8>)]) -> bool {
+    matches!(&mount.source, MountSource::Secret(name) if secrets.iter().all(|it| it.0 != *name))
+}
+
+/// Lets the pods of an app's leases before `number` stop in order. The next attachment would fence them.
+pub(super) async fn stop_predecessors(pods: &Client, cell: CellId, number: u64) -> bocage_container::Result<()> {
+    for pod in pods.list().await? {
+        if Label::of(&pod).is_some_and(|it| it.cell == cell && it.number < number) {
+            pods.stop(&pod.pod).await?;
+        }
+    }
+    Ok(())
 }
 
 fn is_mounted(app: &App, secret: &str) -> bool {

@@ -6,6 +6,7 @@
 mod launch;
 pub(crate) mod images;
 mod census;
+pub(crate) mod rescue;
 pub(crate) mod pod;
 mod volumes;
 pub mod runner;

@@ -47,6 +47,9 @@ pub(crate) struct Label {
     /// See [`contents`]. An older daemon leaves it out.
     #[serde(default)]
     pub(super) contents: Option<ContentHash>,
+    /// The same with the decrypted secrets, so that it survives `bocage restart`. It never leaves the node.
+    #[serde(default)]
+    pub(super) inputs: Option<ContentHash>,
 }
 
 impl Label {

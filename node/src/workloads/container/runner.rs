@@ -8,7 +8,7 @@ use std::{
 };
 
 use bocage_container::{Attached, Config, Volumes};
-use bocage_protocol::id::CellId;
+use bocage_protocol::{cell::Description, id::CellId};
 use bocage_volume::{Attachment, Epoch, GroupId, Service};
 use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
 use serde::{Deserialize, Serialize};
@@ -21,12 +21,28 @@ pub const SOCKET: &str = crate::settings::RUNNER_SOCKET;
 /// Which volumes a pod mounts, and under which lease.
 #[derive(Serialize, Deserialize)]
 pub(super) struct VolumeKey {
-    pub(super) cell: CellId,
-    pub(super) recovery: u64,
-    pub(super) lease: u64,
+    cell: CellId,
+    recovery: u64,
+    lease: u64,
 }
 
+/// Once all voters know of rescue sessions, each lease number is followed by this many epochs for them.
+const EPOCHS_PER_LEASE: u64 = 1 << 32;
+
 impl VolumeKey {
+    pub(super) fn of_lease(app: &Description, number: u64) -> Self {
+        // A lease that has ended must not outrank a successor that attached under the older rules.
+        let is_scaled = app.data().is_some() && app.leases.iter().any(|it| it.instance.number == number);
+        let lease = if is_scaled { number.saturating_mul(EPOCHS_PER_LEASE) } else { number };
+        Self { cell: app.cell, recovery: app.volume_epoch(), lease }
+    }
+
+    /// Above all past leases and below all future ones. The cell's log index orders the sessions in between.
+    pub(super) fn of_rescue(app: &Description) -> Option<Self> {
+        let lease = app.data()?.last_lease.checked_mul(EPOCHS_PER_LEASE)? + app.applied.min(EPOCHS_PER_LEASE - 1);
+        Some(Self { cell: app.cell, recovery: app.volume_epoch(), lease })
+    }
+
     pub(super) fn encode(&self) -> String {
         serde_json::to_string(self).expect("it is plain JSON")
     }

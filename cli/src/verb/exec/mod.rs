@@ -1,5 +1,7 @@
 //! `bocage exec APP COMMAND`: runs a command in a running container.
 
+pub(super) mod rescue;
+
 use std::{
     io::{self, IsTerminal as _, Read as _, Write as _},
     process::ExitCode,
@@ -12,9 +14,11 @@ use tokio::{
     io::{AsyncRead, AsyncWrite},
     signal::unix::{SignalKind, signal},
     sync::mpsc,
+    task::JoinSet,
 };
 
 use crate::{
+    control::Control,
     failure::{Exit, Failure},
     hosts,
     invocation::Invocation,
@@ -24,6 +28,7 @@ use crate::{
 #[command(after_help = "Examples:
   bocage exec shop
   bocage exec shop --service db -- psql -U postgres < dump.sql
+  bocage exec --rescue shop -- rm /data/big.log
 
 The exit status is the command's.")]
 pub(crate) struct Exec {
@@ -38,6 +43,9 @@ pub(crate) struct Exec {
     /// Instance number [default: the newest running one]
     #[arg(long, value_name = "N")]
     instance: Option<u64>,
+    /// Stop the app, run the command on its volumes without its services, and then restore its scale
+    #[arg(long, conflicts_with = "instance")]
+    rescue: bool,
     /// User in the container [default: the service's]
     #[arg(long, short)]
     user: Option<String>,
@@ -53,18 +61,34 @@ impl Exec {
     pub(crate) async fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
-        let node = hosts::of_container(&control, control.cell_of(tenant.id(), &self.app).await?, self.instance).await?;
+        let cell = control.cell_of(tenant.id(), &self.app).await?;
         let tty = terminal_size().filter(|_| !self.no_tty && io::stdin().is_terminal());
         let exec = bocage_container::Exec { service: self.service, command: self.command, user: self.user, tty };
-        let body = serde_json::to_vec(&exec).expect("it is plain JSON").into();
-        let (reader, writer) = tokio::io::split(control.upgrade(&format!("{node}/exec"), body).await?);
-        let _raw = tty.and_then(|_| Raw::enter());
-        tokio::spawn(send_input(writer));
-        show_output(reader).await.map_err(|error| {
-            Failure::new(Exit::Indefinite, "lost", format!("the session ended before the command did: {error}"))
-                .next(format!("check whether the instance restarted: bocage status {}", self.app))
-        })
+        if self.rescue {
+            return Box::pin(rescue::run(&control, &tenant, cell, &exec)).await;
+        }
+        let attempt = async {
+            let node = hosts::of_container(&control, cell, self.instance).await?;
+            session(&control, &format!("{node}/exec"), &self.app, &exec).await
+        };
+        match attempt.await {
+            Err(failure) if failure.exit != Exit::Indefinite => Err(rescue::suggest(&control, cell, failure).await),
+            result => result,
+        }
     }
+}
+
+async fn session(control: &Control, path: &str, app: &str, exec: &bocage_container::Exec) -> Result<ExitCode, Failure> {
+    let body = serde_json::to_vec(exec).expect("it is plain JSON").into();
+    let (reader, writer) = tokio::io::split(control.upgrade(path, body).await?);
+    let _raw = exec.tty.and_then(|_| Raw::enter());
+    // Dropping it closes the connection, which ends the command.
+    let mut input = JoinSet::new();
+    input.spawn(send_input(writer));
+    show_output(reader).await.map_err(|error| {
+        Failure::new(Exit::Indefinite, "lost", format!("the session ended before the command did: {error}"))
+            .next(format!("check whether the instance restarted: bocage status {app}"))
+    })
 }
 
 async fn send_input(mut to: impl AsyncWrite + Unpin) -> io::Result<()> {
