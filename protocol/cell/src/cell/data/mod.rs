@@ -10,17 +10,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use bocage_base::{
     codec,
     id::{NodeId, ReplicaId},
+    refusal::{Code, Refusal},
     time::Timestamp,
 };
+use bocage_scheduling::placement::Policy;
 use minicbor::{Decode, Encode};
+
+use super::{
+    Description, TenantAction, Write,
+    state::{RESPONSES_STORE, RULES_OF_DATA},
+};
 
 pub use self::{
     bug::{DataBug, PlantedDataBug},
     report::{DataReport, DataState, FILLING_PERCENT, FULL_PERCENT},
-};
-use super::{
-    Description, TenantAction, Write,
-    state::{RESPONSES_STORE, RULES_OF_DATA},
 };
 
 /// The sizes of one app's volumes together. A snapshot or seed is one blob, which cannot hold much more.
@@ -147,4 +150,16 @@ impl Description {
         let learners = members.map(|it| it.node).filter(|node| !voters.contains(node)).collect();
         VolumePlan { epoch: self.volume_epoch(), voters, learners }
     }
+}
+
+/// Enforces [`VOLUME_BYTES_MAX`]. Volumes that were larger `before` may stay so.
+pub fn check_volume_size(policy: &Policy, before: Option<&Policy>) -> Result<(), Refusal> {
+    let total = |it: &Policy| it.volumes.iter().fold(0, |sum: u64, volume| sum.saturating_add(volume.size_bytes));
+    if total(policy) <= VOLUME_BYTES_MAX.max(before.map_or(0, total)) {
+        return Ok(());
+    }
+    let (asked, most) = (total(policy).div_ceil(1 << 30), VOLUME_BYTES_MAX >> 30);
+    let advice = "use smaller sizes, or a bucket for large files";
+    let detail = format!("the app's volumes would have {asked} GiB in all, and the limit is {most} GiB: {advice}");
+    Err(Refusal::definite(Code::Invalid, detail))
 }

@@ -6,7 +6,7 @@ use bocage_scheduling::placement::Policy;
 use super::{Effects, RULES_OF_DATA, Refusal, State, no};
 use crate::cell::{
     Outcome,
-    data::{Data, VOLUME_BYTES_MAX, VolumeRecovery},
+    data::{Data, VolumeRecovery, check_volume_size},
     history::Incident,
 };
 
@@ -51,18 +51,8 @@ impl State {
         Ok(Effects::head(Outcome::Done))
     }
 
-    /// Volumes that were larger than the limit `before` may stay so.
     pub(super) fn check_volume_size(&self, policy: &Policy, before: Option<&Policy>) -> Result<(), Refusal> {
-        let total = |it: &Policy| it.volumes.iter().fold(0, |sum: u64, volume| sum.saturating_add(volume.size_bytes));
-        if self.rules < RULES_OF_DATA || total(policy) <= VOLUME_BYTES_MAX.max(before.map_or(0, total)) {
-            return Ok(());
-        }
-        let (asked, most) = (total(policy).div_ceil(1 << 30), VOLUME_BYTES_MAX >> 30);
-        let detail = format!(
-            "the app's volumes would have {asked} GiB in all, and the limit is {most} GiB: use smaller sizes, or a \
-             bucket for large files"
-        );
-        Err(no(Code::Invalid, detail))
+        if self.rules < RULES_OF_DATA { Ok(()) } else { check_volume_size(policy, before) }
     }
 
     /// A rollback has no receipts, so it cannot claim more space than the voters have reserved.

@@ -11,6 +11,7 @@ mod mending;
 mod standing;
 mod draining;
 mod hosting;
+mod data;
 mod bucket;
 mod authority;
 mod billing;
