@@ -51,6 +51,9 @@ pub(crate) enum Command {
         #[n(2)]
         action: Action,
     },
+    /// Later entries have this version.
+    #[n(6)]
+    Raise(#[n(0)] u64),
 }
 
 #[derive(Clone, Debug, Encode, Decode)]
@@ -93,6 +96,22 @@ pub(crate) enum Action {
     },
     #[n(6)]
     DeleteSnapshot(#[n(0)] u64),
+    /// Asks the writer to stop, or fences it. No other attaches while the stage `stream` is open. Since version 2.
+    #[n(7)]
+    StopWriter {
+        #[n(0)]
+        stream: u64,
+        #[n(1)]
+        fence: bool,
+    },
+    /// The member has no room for a new snapshot, which is dropped once no quorum can hold it. Since version 2.
+    #[n(8)]
+    Decline {
+        #[n(0)]
+        member: u64,
+        #[n(1)]
+        snapshot: u64,
+    },
 }
 
 /// What a snapshot consists of.
@@ -187,6 +206,10 @@ impl Plan {
 
     pub(crate) fn version(&self) -> (u64, u64) {
         (self.recovery, self.revision)
+    }
+
+    pub(crate) fn size(&self) -> u64 {
+        self.volumes.values().copied().fold(0, u64::saturating_add)
     }
 
     pub(crate) fn nodes(&self) -> impl Iterator<Item = Node> {
