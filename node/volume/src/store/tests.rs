@@ -161,3 +161,17 @@ fn the_log_is_truncated_behind_the_checkpoint_and_the_slowest_member() {
         assert_eq!((wal.range(), wal.entry(7).unwrap().term, wal.hard_state().vote), (6..=8, 2, 3));
     }
 }
+
+#[test]
+fn segments_carry_the_version_from_an_uncommitted_raise_on() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    let version_of = |segment: u64| codec::number(&fs::read(path.join(format!("log-{segment:010}"))).unwrap());
+    Wal::create(path, 0, 0, &HardState::default()).unwrap();
+    assert_eq!(version_of(0), 1);
+    let data = codec::encode(&crate::replica::command::Command::Raise(2));
+    let raise = Entry { index: 1, term: 1, data, ..Entry::default() };
+    Wal::open(path).unwrap().append(&[raise], &HardState::default()).unwrap();
+    append(&mut Wal::open(path).unwrap(), 2..12, 1, 1 << 20);
+    assert_eq!([0, 1].map(version_of), [2, 2]);
+}
