@@ -21,6 +21,8 @@ pub(crate) const FILE_NAME_BYTES_MAX: usize = 255;
 pub(crate) const PATH_BYTES_MAX: usize = 4095;
 /// An inode with the longest symbolic link fits.
 const ROW_BYTES_MAX: usize = PATH_BYTES_MAX + 256;
+/// All extended attributes of one file.
+pub(crate) const XATTR_BYTES_MAX: u64 = 128 << 10;
 pub(crate) const ROOT: u64 = 1;
 
 /// Inodes plus additional hard links in a volume of `size` bytes.
@@ -187,6 +189,9 @@ pub(crate) struct Inode {
     pub parent: u64,
     #[n(11)]
     pub target: Data,
+    /// The encoded length of its extended attributes, if it has any.
+    #[n(12)]
+    pub xattr_bytes: Option<u64>,
 }
 
 impl Inode {
@@ -206,6 +211,7 @@ impl Inode {
             changed: now,
             parent: ROOT,
             target: Data::default(),
+            xattr_bytes: None,
         }
     }
 
@@ -215,7 +221,20 @@ impl Inode {
 
     pub(crate) fn parse(row: &Data) -> Option<Self> {
         let inode: Self = codec::decode(&row.0).ok()?;
-        (inode.size <= FILE_BYTES_MAX && inode.blocks <= FILE_BLOCKS_MAX && inode.mode <= 0o7777).then_some(inode)
+        (inode.size <= FILE_BYTES_MAX
+            && inode.blocks <= FILE_BLOCKS_MAX
+            && inode.mode <= 0o7777
+            && inode.xattr_bytes <= Some(XATTR_BYTES_MAX))
+        .then_some(inode)
+    }
+
+    /// Its mode without the set-id bits that a write or a change of owner clears.
+    pub(crate) fn unprivileged_mode(&self) -> u16 {
+        match self.kind {
+            Kind::Directory => self.mode,
+            _ if self.mode & 0o010 == 0 => self.mode & !0o4000,
+            _ => self.mode & !0o6000,
+        }
     }
 
     pub(crate) fn touch(&mut self) {

@@ -53,6 +53,8 @@ struct State {
     sealed: VecDeque<(Batch, usize)>,
     committed: u64,
     sizes: BTreeMap<u64, u64>,
+    /// Of the group's log.
+    version: u64,
 }
 
 impl State {
@@ -146,7 +148,19 @@ impl Overlay {
     }
 
     /// Visits the allocated blocks of a file, from `first` up to block number `end`.
-    pub(crate) fn blocks(&self, mut first: Key, end: u64, mut visit: impl FnMut(Key, Block)) -> Result<()> {
+    pub(crate) fn blocks(&self, first: Key, end: u64, mut visit: impl FnMut(Key, Block)) -> Result<()> {
+        self.blocks_while(first, end, |key, block| {
+            visit(key, block);
+            true
+        })
+    }
+
+    pub(crate) fn blocks_while(
+        &self,
+        mut first: Key,
+        end: u64,
+        mut visit: impl FnMut(Key, Block) -> bool,
+    ) -> Result<()> {
         while first.index < end {
             let state = lock(&self.state);
             let page = self
@@ -165,8 +179,8 @@ impl Overlay {
                 );
             }
             drop(state);
-            for (index, block) in blocks {
-                visit(first.at(index), block);
+            if !blocks.into_iter().all(|(index, block)| visit(first.at(index), block)) {
+                break;
             }
             first = next;
         }
@@ -179,6 +193,14 @@ impl Overlay {
 
     pub(crate) fn resize(&self, sizes: BTreeMap<u64, u64>) {
         lock(&self.state).sizes = sizes;
+    }
+
+    pub(crate) fn version(&self) -> u64 {
+        lock(&self.state).version
+    }
+
+    pub(crate) fn set_version(&self, version: u64) {
+        lock(&self.state).version = version;
     }
 
     pub(crate) fn next_seal(&self) -> Option<Duration> {

@@ -127,6 +127,10 @@ impl Attached for Mounted {
         self.0.fenced().boxed()
     }
 
+    fn stop_requested(&self) -> BoxFuture<'_, ()> {
+        self.0.stop_requested().boxed()
+    }
+
     fn abort(&self) {
         self.0.abort();
     }

@@ -7,22 +7,23 @@ use std::{
 
 use tar::{EntryType, GnuExtSparseHeader, GnuSparseHeader, Header};
 
-use super::TAR_BLOCK_BYTES;
+use super::{TAR_BLOCK_BYTES, padding, pax};
 use crate::{
     batch::{BLOCK, Entry, Inode, Key, Kind, ROOT, Time, ZEROS, table},
-    codec::{corrupt, small},
+    codec::{corrupt, decode, small},
+    fs::xattrs::shadow,
     store::{View, extent},
 };
 
-/// Data regions of a sparse file. Later holes are written as zeros.
-const REGIONS_MAX: usize = 1 << 16;
+/// Data regions of a sparse file. Beyond that, its smallest holes are written as zeros.
+const REGIONS_MAX: usize = 1 << 19;
 /// Memory for the paths of files with several links. Further ones are written as copies.
 const LINKED_BYTES_MAX: usize = 128 << 20;
 /// Sixteen times the longest path that a system call accepts.
 const NESTED_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) fn export(view: &View, tree: u64, output: impl Write) -> io::Result<()> {
-    let mut archive = Archive { view, tree, output, linked: BTreeMap::new(), linked_bytes: 0 };
+    let mut archive = Archive::new(view, tree, output);
     let mut path = b"./".to_vec();
     archive.add(&path, ROOT, &root(view, tree)?)?;
     // The open directories: the next entry to look at, and the length of the directory's path.
@@ -78,7 +79,11 @@ struct Archive<'a, W> {
     linked_bytes: usize,
 }
 
-impl<W: Write> Archive<'_, W> {
+impl<'a, W: Write> Archive<'a, W> {
+    fn new(view: &'a View, tree: u64, output: W) -> Self {
+        Self { view, tree, output, linked: BTreeMap::new(), linked_bytes: 0 }
+    }
+
     fn add(&mut self, path: &[u8], number: u64, inode: &Inode) -> io::Result<()> {
         let mut header = Header::new_gnu();
         header.set_mode(inode.mode.into());
@@ -95,6 +100,9 @@ impl<W: Write> Archive<'_, W> {
         {
             self.linked_bytes += path.len() + 64;
             self.linked.insert(number, path.to_vec());
+        }
+        if let Some(length) = inode.xattr_bytes {
+            self.xattrs(number, length)?;
         }
         match inode.kind {
             Kind::File => self.file(header, path, Key::new(self.tree, number, table::BLOCK), inode.size),
@@ -153,18 +161,25 @@ impl<W: Write> Archive<'_, W> {
     }
 
     fn regions(&self, file: Key, size: u64) -> io::Result<Vec<Range<u64>>> {
-        let (mut regions, blocks) = (Vec::<Range<u64>>::new(), size.div_ceil(BLOCK));
+        let (mut regions, blocks) = (Regions::default(), size.div_ceil(BLOCK));
         self.view.rows.each(extent::keys_of(file, blocks), |key, row| {
             for (block, _) in extent::pointers(key, &row, 0..blocks) {
-                let (start, is_full) = (block.index * BLOCK, regions.len() == REGIONS_MAX);
-                match regions.last_mut() {
-                    Some(last) if last.end == start || is_full => last.end = size.min(start + BLOCK),
-                    _ => regions.push(start..size.min(start + BLOCK)),
-                }
+                regions.add(block.index * BLOCK..size.min((block.index + 1) * BLOCK));
             }
             Ok(())
         })?;
-        Ok(regions)
+        Ok(regions.all)
+    }
+
+    /// A pax header for the entry that follows.
+    fn xattrs(&mut self, number: u64, length: u64) -> io::Result<()> {
+        let mut stored = Archive::new(self.view, self.tree, Vec::new());
+        stored.contents(Key::new(self.tree, shadow(number), table::BLOCK), 0..length)?;
+        let (records, mut header) = (pax::encode(&decode(&stored.output)?), Header::new_ustar());
+        header.set_size(records.len() as u64);
+        self.header(header, EntryType::XHeader, b"././@PaxHeader", &[])?;
+        self.output.write_all(&records)?;
+        self.zeros(padding(records.len() as u64))
     }
 
     fn contents(&mut self, file: Key, region: Range<u64>) -> io::Result<()> {
@@ -189,6 +204,27 @@ impl<W: Write> Archive<'_, W> {
     }
 }
 
+#[derive(Default)]
+struct Regions {
+    all: Vec<Range<u64>>,
+    /// Holes up to this length count as data.
+    bridged: u64,
+}
+
+impl Regions {
+    fn add(&mut self, region: Range<u64>) {
+        match self.all.last_mut() {
+            Some(last) if region.start - last.end <= self.bridged => last.end = region.end,
+            _ => self.all.push(region),
+        }
+        while self.all.len() > REGIONS_MAX {
+            self.bridged = BLOCK.max(2 * self.bridged);
+            self.all
+                .dedup_by(|next, last| (next.start - last.end <= self.bridged).then(|| last.end = next.end).is_some());
+        }
+    }
+}
+
 /// Returns the regions that did not fit.
 fn describe<'a>(fields: &mut [GnuSparseHeader], regions: &'a [Range<u64>]) -> &'a [Range<u64>] {
     for (field, region) in fields.iter_mut().zip(regions) {
@@ -198,6 +234,16 @@ fn describe<'a>(fields: &mut [GnuSparseHeader], regions: &'a [Range<u64>]) -> &'
     &regions[fields.len().min(regions.len())..]
 }
 
-fn padding(size: u64) -> u64 {
-    size.next_multiple_of(TAR_BLOCK_BYTES as u64) - size
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_hole_is_kept_after_too_many_small_ones() {
+        let (mut regions, last) = (Regions::default(), 2 * REGIONS_MAX as u64);
+        for block in (0..=last).step_by(2).chain([1 << 30]) {
+            regions.add(block * BLOCK..(block + 1) * BLOCK);
+        }
+        assert_eq!(regions.all, [0..(last + 1) * BLOCK, BLOCK << 30..(BLOCK << 30) + BLOCK]);
+    }
 }

@@ -1,24 +1,21 @@
 //! Unpacks a tar archive into an empty tree. Paths are resolved inside that tree only, and never through a link.
-use std::{
-    cell::Cell,
-    io::{self, BufRead, BufReader, Read},
-};
+use std::io::{self, BufRead, BufReader, Read};
 
 use rustix::io::Errno;
 use tar::EntryType;
 
-use super::TAR_BLOCK_BYTES;
+use super::{
+    reader::{Member, Reader},
+    reject,
+};
 use crate::{
     Error, Result,
-    batch::{BLOCK_BYTES, Inode, Kind, ROOT, Time, ZEROS},
+    batch::{BLOCK, Inode, Kind, ROOT, Time, ZEROS},
     codec::{Data, small},
     fs::Fs,
 };
 
-/// The headers of one entry, which the `tar` crate holds in memory, or the padding after the last.
-const HEADER_BYTES_MAX: u64 = 16 << 20;
-const WRITE_BYTES: usize = 128 << 10;
-const COMPRESSED: [&[u8]; 5] = [b"\x1f\x8b", b"\x28\xb5\x2f\xfd", b"\xfd7zXZ", b"BZh91AY", b"PK\x03\x04"];
+const WRITE_BYTES: u64 = 128 << 10;
 
 /// `root` supplies the owner of the root, and of other directories that the archive does not list.
 pub(crate) fn import(fs: Fs, root: &Inode, input: impl Read) -> Result<()> {
@@ -32,29 +29,10 @@ fn explain(what: &str, error: io::Error) -> Error {
     let reason = match Errno::from_io_error(&error) {
         Some(Errno::IO) => return Error::Fenced,
         Some(Errno::NOSPC) => "the archive does not fit in the volume\nExtend the volume first.".into(),
-        _ => error.to_string(),
+        // The `tar` crate's messages quote a header's raw bytes.
+        _ => error.to_string().replace(|it: char| it.is_control() && it != '\n', "?"),
     };
     error.downcast().unwrap_or_else(|_| Error::Invalid(format!("cannot import {what}: {reason}")))
-}
-
-fn reject<T>(reason: &str) -> io::Result<T> {
-    Err(io::Error::other(reason))
-}
-
-const TRUNCATED: &str = "it is truncated, or not a tar archive";
-
-/// Fails at the end of the input, which the `tar` crate would accept between entries, and beyond an allowance.
-struct Strict<'a, R>(R, &'a Cell<u64>);
-
-impl<R: Read> Read for Strict<'_, R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.0.read(buffer)?;
-        let Some(allowance) = self.1.get().checked_sub(length as u64) else {
-            return reject("an entry's headers are too long");
-        };
-        self.1.set(allowance);
-        if length == 0 && !buffer.is_empty() { reject(TRUNCATED) } else { Ok(length) }
-    }
 }
 
 struct Unpacker {
@@ -63,53 +41,30 @@ struct Unpacker {
 }
 
 impl Unpacker {
-    fn unpack(&mut self, mut input: impl BufRead) -> io::Result<()> {
-        let start = input.fill_buf()?;
-        if COMPRESSED.iter().any(|magic| start.starts_with(magic)) {
-            return reject("it is compressed\nDecompress it to a plain tar archive first.");
+    fn unpack(&mut self, input: impl BufRead) -> io::Result<()> {
+        let mut reader = Reader::new(input)?;
+        while let Some(member) = reader.next_member()? {
+            let shown = || format!("{:?}", String::from_utf8_lossy(&member.path[..member.path.len().min(256)]));
+            self.add(&member, &mut reader).map_err(|error| explain(&shown(), error))?;
         }
-        let allowance = Cell::new(HEADER_BYTES_MAX);
-        for entry in tar::Archive::new(Strict(&mut input, &allowance)).entries()? {
-            // The crate's message quotes the header's raw bytes.
-            let mut entry =
-                entry.map_err(|error| io::Error::other(error.to_string().replace(char::is_control, "?")))?;
-            let path = entry.path_bytes().into_owned();
-            allowance.set(u64::MAX);
-            let shown = || format!("{:?}", String::from_utf8_lossy(&path[..path.len().min(256)]));
-            self.add(&path, &mut entry).map_err(|error| explain(&shown(), error))?;
-            allowance.set(HEADER_BYTES_MAX);
-        }
-        // The crate stops at the first block of zeros, even if damage put it there.
-        let mut rest = Vec::new();
-        match input.take(HEADER_BYTES_MAX).read_to_end(&mut rest)? {
-            ..TAR_BLOCK_BYTES => reject(TRUNCATED),
-            length if length as u64 == HEADER_BYTES_MAX || !rest.chunks(BLOCK_BYTES).all(is_zero) => {
-                reject("there is data after its end")
-            }
-            _ => Ok(self.fs.mark_seeded()?),
-        }
+        Ok(self.fs.mark_seeded()?)
     }
 
-    fn add(&mut self, path: &[u8], entry: &mut tar::Entry<impl Read>) -> io::Result<()> {
-        let Some(inode) = read_inode(entry, path)? else { return Ok(()) };
-        let Some(name) = self.resolve(path)? else {
+    fn add(&mut self, member: &Member, reader: &mut Reader<impl BufRead>) -> io::Result<()> {
+        let inode = read_inode(member)?;
+        let Some(name) = self.resolve(&member.path)? else {
             return if inode.kind == Kind::Directory {
-                self.describe(ROOT, &inode)
+                self.finish(ROOT, &inode, member)
             } else {
                 reject("the root must be a directory")
             };
         };
-        let linked = entry
-            .header()
-            .entry_type()
-            .is_hard_link()
-            .then(|| self.link_target(&entry.link_name_bytes().unwrap_or_default()))
-            .transpose()?;
+        let linked = member.header.entry_type().is_hard_link().then(|| self.link_target(&member.target)).transpose()?;
         let parent = self.fs.inode(name.0)?;
         // As with tar, a later entry replaces an earlier one.
         match self.fs.find(name)? {
             Some(old) if old.kind == Kind::Directory && inode.kind == Kind::Directory => {
-                return self.describe(old.inode, &inode);
+                return self.finish(old.inode, &inode, member);
             }
             Some(old) if Some(old.inode) == linked => return Ok(()),
             Some(old) => drop(self.fs.remove(name, old.kind == Kind::Directory)?),
@@ -120,9 +75,9 @@ impl Unpacker {
         } else {
             let (number, _) = self.fs.create(name, inode.clone())?;
             if inode.kind == Kind::File {
-                self.fill(number, entry)?;
+                self.fill(number, member, reader)?;
             }
-            self.describe(number, &inode)?;
+            self.finish(number, &inode, member)?;
         }
         self.describe(name.0, &parent)
     }
@@ -152,21 +107,39 @@ impl Unpacker {
         Ok(last.map(|name| (directory, name)))
     }
 
-    fn fill(&mut self, number: u64, entry: &mut tar::Entry<impl Read>) -> io::Result<()> {
-        let (size, is_sparse) = (entry.size(), entry.header().entry_type().is_gnu_sparse());
-        if is_sparse {
-            self.fs.set_attributes(number, Some(size), |_| ())?;
+    fn fill(&mut self, number: u64, member: &Member, reader: &mut Reader<impl BufRead>) -> io::Result<()> {
+        if member.is_sparse {
+            self.fs.set_attributes(number, Some(member.size), |_| ())?;
         }
-        let step = if is_sparse { BLOCK_BYTES } else { WRITE_BYTES };
-        let mut buffer = vec![0; small(size.min(step as u64))];
-        for offset in (0..size).step_by(step) {
-            let piece = &mut buffer[..small((size - offset).min(step as u64))];
-            entry.read_exact(piece)?;
-            if !is_sparse || !is_zero(piece) {
-                self.fs.write(number, offset, piece)?;
+        let step = if member.is_sparse { BLOCK } else { WRITE_BYTES };
+        let mut buffer = vec![0; small(member.size.min(step))];
+        for mut region in member.regions.iter().cloned() {
+            while !region.is_empty() {
+                let length = (region.end - region.start).min(step - region.start % step);
+                let piece = &mut buffer[..small(length)];
+                reader.read(piece)?;
+                if !member.is_sparse || !ZEROS.starts_with(piece) {
+                    self.fs.write(number, region.start, piece)?;
+                }
+                region.start += length;
             }
         }
         Ok(())
+    }
+
+    fn finish(&mut self, number: u64, like: &Inode, member: &Member) -> io::Result<()> {
+        let xattrs = member.records.xattrs();
+        if !xattrs.is_empty() && matches!(like.kind, Kind::File | Kind::Directory) {
+            match self.fs.replace_xattrs(number, &xattrs) {
+                // A group with an older replica imports as that replica does, without attributes.
+                Err(Errno::OPNOTSUPP) => {}
+                Err(Errno::TOOBIG) => {
+                    return reject("its extended attributes are too large\nLeave them out with `tar --no-xattrs`.");
+                }
+                result => result?,
+            }
+        }
+        self.describe(number, like)
     }
 
     fn describe(&mut self, number: u64, like: &Inode) -> io::Result<()> {
@@ -177,42 +150,29 @@ impl Unpacker {
     }
 }
 
-fn is_zero(block: &[u8]) -> bool {
-    ZEROS.starts_with(block)
-}
-
-/// `None` for an entry that describes the archive instead of a file.
-fn read_inode(entry: &mut tar::Entry<impl Read>, path: &[u8]) -> io::Result<Option<Inode>> {
-    let kind = match entry.header().entry_type() {
+fn read_inode(Member { header, records, path, target, .. }: &Member) -> io::Result<Inode> {
+    let kind = match header.entry_type() {
         EntryType::Regular if path.ends_with(b"/") => Kind::Directory,
         EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse | EntryType::Link => Kind::File,
         EntryType::Directory => Kind::Directory,
         EntryType::Symlink => Kind::Symlink,
         EntryType::Fifo => Kind::Fifo,
-        EntryType::XGlobalHeader => return Ok(None),
         EntryType::Char | EntryType::Block => {
             return reject("a volume cannot hold devices\nLeave it out with `tar --exclude`.");
         }
         _ => return reject("its type is not supported\nCreate a full, single-volume archive."),
     };
-    if entry
-        .pax_extensions()?
-        .into_iter()
-        .flatten()
-        .flatten()
-        .any(|field| field.key_bytes().starts_with(b"GNU.sparse."))
-    {
-        return reject("sparse files in the pax format are not supported\nCreate the archive with `tar --format=gnu`.");
-    }
-    let header = entry.header();
     // Some programs leave the owner blank.
-    let id = |id: io::Result<u64>| u32::try_from(id.unwrap_or(0)).or_else(|_| reject("its owner is out of range"));
-    let mut inode = Inode::new(kind, header.mode()?, id(header.uid())?, id(header.gid())?);
+    let id = |key, id: io::Result<u64>| {
+        u32::try_from(records.number(key)?.unwrap_or(id.unwrap_or(0))).or_else(|_| reject("its owner is out of range"))
+    };
+    let mut inode = Inode::new(kind, header.mode()?, id("uid", header.uid())?, id("gid", header.gid())?);
     inode.modified = Time(header.mtime()?.cast_signed().saturating_mul(Time::SECOND));
     if kind == Kind::Symlink {
-        let target = entry.link_name_bytes().filter(|target| !target.is_empty() && !target.contains(&0));
-        inode.target =
-            target.map_or_else(|| reject("the link has no valid target"), |target| Ok(Data::copy(&target)))?;
+        if target.is_empty() || target.contains(&0) {
+            return reject("the link has no valid target");
+        }
+        inode.target = Data::copy(target);
     }
-    Ok(Some(inode))
+    Ok(inode)
 }

@@ -19,7 +19,31 @@ impl Fs {
         self.contents(number, offset.min(size)..offset.saturating_add(length).min(size))
     }
 
-    fn contents(&self, number: u64, range: Range<u64>) -> Result<Vec<u8>> {
+    /// `SEEK_DATA`. Reserved blocks count as data.
+    pub(crate) fn next_data(&self, number: u64, offset: u64) -> Result<u64> {
+        let (size, mut found) = (self.inode(number)?.size, None);
+        self.overlay.blocks_while(self.block_key(number, offset / BLOCK), size.div_ceil(BLOCK), |key, _| {
+            found = Some(offset.max(key.index * BLOCK));
+            false
+        })?;
+        found.filter(|_| offset < size).ok_or(Errno::NXIO)
+    }
+
+    /// `SEEK_HOLE`. The end of the file counts as a hole.
+    pub(crate) fn next_hole(&self, number: u64, offset: u64) -> Result<u64> {
+        let (size, mut next) = (self.inode(number)?.size, offset / BLOCK);
+        if offset >= size {
+            return Err(Errno::NXIO);
+        }
+        self.overlay.blocks_while(self.block_key(number, next), size.div_ceil(BLOCK), |key, _| {
+            let is_adjacent = key.index == next;
+            next += u64::from(is_adjacent);
+            is_adjacent
+        })?;
+        Ok((next * BLOCK).clamp(offset, size))
+    }
+
+    pub(super) fn contents(&self, number: u64, range: Range<u64>) -> Result<Vec<u8>> {
         if range.is_empty() {
             return Ok(Vec::new());
         }
@@ -38,6 +62,11 @@ impl Fs {
     }
 
     pub(crate) fn write(&mut self, number: u64, offset: u64, data: &[u8]) -> Result<()> {
+        self.write_as(number, offset, data, true)
+    }
+
+    /// A write by an unprivileged user clears the file's set-id bits.
+    pub(crate) fn write_as(&mut self, number: u64, offset: u64, data: &[u8], is_privileged: bool) -> Result<()> {
         let end = span(offset, data.len() as u64)?.end;
         if data.is_empty() {
             return Ok(());
@@ -54,6 +83,9 @@ impl Fs {
                 fs.draft.blocks.insert(fs.block_key(number, block), Data(bytes.into()));
             }
             inode.size = inode.size.max(end);
+            if !is_privileged {
+                inode.mode = inode.unprivileged_mode();
+            }
             Ok(())
         })
     }

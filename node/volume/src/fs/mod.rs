@@ -3,6 +3,7 @@
 //! The kernel checks permissions, keeps locks, and rejects the renaming of a directory into itself.
 mod names;
 mod data;
+pub(crate) mod xattrs;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -215,6 +216,7 @@ impl Fs {
 
     fn delete(&mut self, number: u64, inode: &Inode) {
         self.draft.rows.insert(Key::new(self.tree, number, table::INODE), None);
+        self.free_xattrs(number, inode);
         if inode.blocks > 0 {
             self.draft.holes.push((self.block_key(number, 0), FILE_BLOCKS_MAX));
         }

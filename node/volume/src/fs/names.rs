@@ -38,37 +38,74 @@ impl Fs {
         })
     }
 
-    pub(crate) fn create(&mut self, name: Name, mut inode: Inode) -> Result<(u64, Inode)> {
+    pub(crate) fn create(&mut self, name: Name, inode: Inode) -> Result<(u64, Inode)> {
         if inode.target.0.len() > PATH_BYTES_MAX {
             return Err(Errno::NAMETOOLONG);
         }
         self.transact(|fs| {
-            let number = fs.header.last_inode.checked_add(1).ok_or(Errno::NOSPC)?;
-            fs.header.last_inode = number;
+            let number = fs.next_number()?;
             let parent = fs.add_name(name, number, inode.kind)?;
-            if parent.mode & SET_GID != 0 {
-                inode.gid = parent.gid;
-                if inode.kind == Kind::Directory {
-                    inode.mode |= SET_GID;
-                }
-            }
-            inode.parent = name.0;
-            inode.size += inode.target.0.len() as u64;
-            fs.put(number, &inode);
-            Ok((number, inode))
+            fs.add_inode(number, Inode { parent: name.0, ..inode }, &parent)
         })
     }
 
+    /// `O_TMPFILE`: an orphan from the start, which the caller must hold.
+    pub(crate) fn create_unnamed(&mut self, directory: u64, inode: Inode) -> Result<(u64, Inode)> {
+        let parent = self.inode(directory)?;
+        let created = self.transact(|fs| {
+            let number = fs.next_number()?;
+            fs.draft.rows.insert(fs.orphan_key(number), Some(Data::default()));
+            fs.add_inode(number, Inode { links: 0, ..inode }, &parent)
+        })?;
+        self.orphans.insert(created.0);
+        Ok(created)
+    }
+
+    fn next_number(&mut self) -> Result<u64> {
+        self.header.last_inode = self.header.last_inode.checked_add(1).ok_or(Errno::NOSPC)?;
+        Ok(self.header.last_inode)
+    }
+
+    fn add_inode(&mut self, number: u64, mut inode: Inode, parent: &Inode) -> Result<(u64, Inode)> {
+        self.charge_file()?;
+        if parent.mode & SET_GID != 0 {
+            inode.gid = parent.gid;
+            if inode.kind == Kind::Directory {
+                inode.mode |= SET_GID;
+            }
+        }
+        inode.size += inode.target.0.len() as u64;
+        self.put(number, &inode);
+        Ok((number, inode))
+    }
+
+    fn charge_file(&mut self) -> Result<()> {
+        if self.space().free_files == 0 {
+            return Err(Errno::NOSPC);
+        }
+        self.header.files += 1;
+        Ok(())
+    }
+
+    /// Of the files without a name, the kernel links only those from `O_TMPFILE`.
     pub(crate) fn link(&mut self, number: u64, name: Name) -> Result<Inode> {
-        self.transact(|fs| {
+        let linked = self.transact(|fs| {
             fs.update(number, |fs, inode| {
-                if inode.kind == Kind::Directory || inode.links == 0 {
+                if inode.kind == Kind::Directory {
                     return Err(Errno::PERM);
                 }
+                fs.add_name(name, number, inode.kind)?;
+                if inode.links == 0 {
+                    fs.draft.rows.insert(fs.orphan_key(number), None);
+                } else {
+                    fs.charge_file()?;
+                }
                 inode.links = inode.links.checked_add(1).ok_or(Errno::MLINK)?;
-                fs.add_name(name, number, inode.kind).map(drop)
+                Ok(())
             })
-        })
+        })?;
+        self.orphans.remove(&number);
+        Ok(linked)
     }
 
     /// Returns the inode that had the name.
@@ -115,10 +152,6 @@ impl Fs {
         if self.find(name)?.is_some() {
             return Err(Errno::EXIST);
         }
-        if self.space().free_files == 0 {
-            return Err(Errno::NOSPC);
-        }
-        self.header.files += 1;
         self.set_name(name, None, Some((number, kind)))
     }
 

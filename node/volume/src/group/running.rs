@@ -144,6 +144,7 @@ impl Running {
                 .iter()
                 .map(|(name, volume)| (volume.tree, control.limit(name, *volume).min(room(volume.tree))));
             session.overlay.resize(limits.collect());
+            session.overlay.set_version(control.version());
             if control.bars_writers() {
                 session.stopping.cancel();
             }

@@ -12,6 +12,8 @@ mod fork;
 pub(crate) mod image;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod power_cut;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -2,7 +2,7 @@
 use std::{
     fs::{self, File},
     io::{self, BufRead, BufReader, ErrorKind},
-    os::unix::fs::{FileExt, MetadataExt, PermissionsExt, lchown, symlink},
+    os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, lchown, symlink},
     path::Path,
     process::{Command, Stdio},
 };
@@ -11,7 +11,9 @@ use rand_chacha::{
     ChaCha8Rng,
     rand_core::{RngCore, SeedableRng},
 };
-use rustix::fs::{Advice, CWD, FallocateFlags, RenameFlags, fadvise, fallocate, renameat_with, statvfs};
+use rustix::fs::{
+    Advice, AtFlags, CWD, FallocateFlags, RenameFlags, fadvise, fallocate, linkat, renameat_with, statvfs,
+};
 
 use crate::cluster::{Cluster, MIB, listing, noise, shell, until, write_synced};
 
@@ -110,6 +112,38 @@ fn a_full_volume_gives_enospc_and_grows_while_mounted() {
     until(|| statvfs(&data).unwrap().f_blocks == 2048);
     write_synced(data.join("c"), &noise(3, 7 * MIB)).unwrap();
     assert_eq!(cluster.status(0).volumes[0].used, 8 * MIB);
+}
+
+#[test]
+fn a_volume_without_free_blocks_or_inodes_is_mounted_and_emptied() {
+    let cluster = Cluster::new(1, MIB);
+    let (attachment, data) = cluster.attach(0, 1);
+    shell(&data, "mkdir d; head -c 1M /dev/urandom >big; cd d; ! touch $(seq 1100)");
+    cluster.run(attachment.detach()).unwrap();
+    let (_attachment, data) = cluster.attach(0, 2);
+    assert_eq!(shell(&data, "stat -fc '%f %d' ."), "0 0");
+    shell(&data, "truncate -s -1 big; mv big d; sync .; rm -r d; sync .");
+    until(|| shell(&data, "stat -fc '%f %d' .") == "256 1023");
+}
+
+#[test]
+fn an_unnamed_file_stays_only_if_it_is_linked() {
+    let cluster = Cluster::new(1, MIB);
+    let (attachment, data) = cluster.attach(0, 1);
+    let [linked, closed, open] = [(); 3].map(|()| {
+        let file = File::options().write(true).custom_flags(libc::O_TMPFILE).open(&data).unwrap();
+        file.write_all_at(b"text", 0).unwrap();
+        file
+    });
+    assert_eq!((linked.metadata().unwrap().nlink(), fs::read_dir(&data).unwrap().count()), (0, 0));
+    assert_eq!(rustix::fs::ioctl_blksszget(&linked), Err(rustix::io::Errno::NOTTY));
+    linkat(&linked, "", CWD, data.join("named"), AtFlags::EMPTY_PATH).unwrap();
+    drop((linked, closed));
+    until(|| shell(&data, "stat -fc '%f %d' .") == "254 1021");
+    open.sync_all().unwrap();
+    attachment.abort();
+    let (_attachment, data) = cluster.attach(0, 2);
+    assert_eq!(shell(&data, "stat -fc '%f %d' .; stat -c '%n %h' *; cat named"), "255 1022\nnamed 1\ntext");
 }
 
 #[test]

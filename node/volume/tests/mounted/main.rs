@@ -1,6 +1,8 @@
 //! Tests through real FUSE mounts. They need root and `/dev/fuse`.
 mod cluster;
 mod files;
+mod xattrs;
+mod sparse;
 mod replication;
 mod backups;
 mod restores;
