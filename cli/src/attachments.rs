@@ -20,7 +20,7 @@ use crate::{
     control::Control,
     failure::{Exit, Failure},
     hosts, say,
-    verb::volumes::Replica,
+    verb::volumes::{Replica, Wanted},
 };
 
 pub(crate) const RELEASE: &str = "release.tar";
@@ -83,17 +83,21 @@ pub(crate) async fn download(
     download_tree(control, cell, release, folder).await?;
     if !release.policy.volumes.is_empty() {
         fs::create_dir_all(folder.join(VOLUMES)).map_err(failed)?;
-        let replica = Replica::find(control, cell).await?;
-        let snapshot = replica.snapshot().await?.id;
+        let replica = Replica::find(control, cell, Wanted::Readable).await?;
+        // Only several changing volumes need a snapshot to be consistent, and it needs room and a quorum.
+        let needs_snapshot = replica.is_current() && release.policy.volumes.len() > 1;
+        let snapshot = if needs_snapshot { Some(replica.snapshot().await?.id) } else { None };
         let exported = async {
             for name in release.policy.volumes.iter().map(|it| &it.name).filter(|name| bocage_workload::is_name(name)) {
-                replica.export(name, Some(snapshot), File::create(folder.join(volume(name))).map_err(failed)?).await?;
+                replica.export(name, snapshot, File::create(folder.join(volume(name))).map_err(failed)?).await?;
                 names.push(volume(name));
             }
             Ok::<_, Failure>(())
         }
         .await;
-        if let Err(failure) = replica.act::<()>(&VolumeAction::DeleteSnapshot { snapshot }).await {
+        if let Some(snapshot) = snapshot
+            && let Err(failure) = replica.act::<()>(&VolumeAction::DeleteSnapshot { snapshot }).await
+        {
             say::warning(format!("cannot delete the export's snapshot {snapshot}: {}", failure.what));
         }
         exported?;

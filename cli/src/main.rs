@@ -38,6 +38,7 @@ mod existing;
 mod difference;
 mod review;
 mod ceiling;
+mod copies;
 mod dotenv;
 mod verb;
 mod manifest;

@@ -51,7 +51,13 @@ impl Change {
 pub(crate) async fn until_live(control: &Control, cell: CellId, change: Change) -> Result<AppStatus, Failure> {
     let Outcome { status, failure } = follow(control, cell, change).await?;
     if let Some(why) = failure {
-        return Err(not_running(&status, change, &why));
+        let mut failure = not_running(&status, change, &why);
+        let is_first = |it: FullStatus| it.rollout.is_some_and(|rollout| rollout.is_first);
+        if !status.volumes.is_empty() && control.full_status(cell).await.is_ok_and(is_first) {
+            failure.what =
+                format!("{}\n{}", failure.what.trim_end(), crate::copies::after_failed_first_start(&status.app));
+        }
+        return Err(failure);
     }
     if !matches!(change, Change::Release(_)) {
         startup::until_restarted(control, cell).await?;

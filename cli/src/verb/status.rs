@@ -10,7 +10,7 @@ use bocage_protocol::id::CellId;
 use clap::Args;
 
 use super::domains::report;
-use crate::{control::Control, failure::Failure, hosts, invocation::Invocation, say};
+use crate::{control::Control, copies, failure::Failure, hosts, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct Status {
@@ -46,7 +46,7 @@ impl Status {
 const SLOW: Duration = Duration::from_secs(2);
 
 /// Without a quorum this fails, after it has shown what one voter knows.
-async fn current(control: &Control, cell: CellId, allow_stale: bool) -> Result<FullStatus, Failure> {
+pub(super) async fn current(control: &Control, cell: CellId, allow_stale: bool) -> Result<FullStatus, Failure> {
     let path = format!("/v1/cells/{cell}/last-status");
     let warn = async {
         let last = loop {
@@ -143,6 +143,13 @@ fn details(Report { full, services, domains }: &Report) -> String {
     if !status.volumes.is_empty() {
         let _ = writeln!(text, "\nvolumes: {}", status.volumes.join(", "));
     }
+    if full.copies.iter().any(|it| it.state != "current") {
+        let rows = status.cells.iter().flat_map(|cell| &cell.replicas).map(|it| {
+            let state = copies::state(&full.copies, &it.node_id).unwrap_or("unknown".into());
+            [it.role.clone(), it.operator.clone(), say::short(&it.node_id), state]
+        });
+        let _ = write!(text, "\n{}", say::table(["COPY", "OPERATOR", "NODE", "STATE"], rows));
+    }
     if status.kind == "bucket" {
         let _ = writeln!(text, "\nFor its objects and endpoint, see: bocage bucket list");
     }
@@ -164,6 +171,9 @@ fn details(Report { full, services, domains }: &Report) -> String {
     }
     if let Some(failure) = &status.last_failure {
         let _ = writeln!(text, "\n{}: {}", say::red("the last start failed"), say::printable(failure));
+        if full.rollout.as_ref().is_some_and(|it| it.is_first) && !status.volumes.is_empty() {
+            let _ = writeln!(text, "\n{}", copies::after_failed_first_start(&status.app));
+        }
     }
     text
 }

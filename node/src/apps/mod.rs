@@ -5,6 +5,8 @@
 mod control;
 pub(crate) mod cron;
 mod host;
+mod links;
+pub(crate) mod testimony;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

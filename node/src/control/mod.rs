@@ -19,6 +19,7 @@ mod hoster;
 mod keys;
 mod logs;
 pub mod recover;
+pub mod copies;
 pub mod roll;
 pub mod rollout;
 pub mod sovereignty;

@@ -19,7 +19,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{
-    api,
+    Local, api,
+    copies::{FullSurvey, check_base},
     routes::{COMMAND_MAX, Known, No, Said, Shared, ask, decode, no, unexpected},
 };
 
@@ -135,7 +136,12 @@ pub struct Recovered {
 /// Assess a cell's quorum loss. Available to the app's tenant and to operators, who may need to sign.
 #[utoipa::path(get, path = "/v1/cells/{cell}/survey", params(("cell" = String, Path)),
     responses((status = 200, body = Survey), (status = 404, body = api::Problem)))]
-pub(super) async fn survey(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<Survey> {
+pub(super) async fn survey(
+    local: Option<Local>,
+    State(control): State<Shared>,
+    known: Known,
+    Path(cell): Path<CellId>,
+) -> Said<FullSurvey> {
     let Reply::Surveyed(found) = ask(&control, COMMAND_MAX, Command::Survey { cell }).await? else {
         return Err(unexpected());
     };
@@ -146,13 +152,13 @@ pub(super) async fn survey(State(control): State<Shared>, known: Known, Path(cel
     if !known.0.is_tenant(tenant) && !known.0.is_operator() {
         return Err(no(Code::Unauthorised, "this app belongs to another tenant"));
     }
-    Ok(Json(Survey::of(*found, app)))
+    Ok(Json(FullSurvey::of(*found, app, local.as_ref().map(|it| &*it.0)).await))
 }
 
 /// Recover a cell. The body is the CBOR of `RecoveryPapers`.
 #[utoipa::path(post, path = "/v1/recoveries", request_body = Vec<u8>,
     responses((status = 200, body = Recovered), (status = 409, body = api::Problem)))]
-pub(super) async fn recover(State(control): State<Shared>, body: Bytes) -> Said<Recovered> {
+pub(super) async fn recover(local: Option<Local>, State(control): State<Shared>, body: Bytes) -> Said<Recovered> {
     let read = decode::<RecoveryPapers>("recovery", &body).and_then(|papers| {
         Verified::check(papers, |_| false).map_err(|error| no(Code::Unauthorised, error.to_string()))
     });
@@ -160,13 +166,17 @@ pub(super) async fn recover(State(control): State<Shared>, body: Bytes) -> Said<
         tracing::warn!(%refusal, "rejected an invalid recovery");
         control.node.recoveries_refused().inc();
     })?;
-    let command = Command::Recover(Box::new(papers.into_inner()));
+    let papers = papers.into_inner();
+    if let Ok(recovery) = papers.statement.open() {
+        check_base(local.as_ref().map(|it| &*it.0), &recovery).await?;
+    }
+    let command = Command::Recover(Box::new(papers));
     let Reply::Recovered { line } = ask(&control, RECOVERY_MAX, command).await? else { return Err(unexpected()) };
     Ok(Json(Recovered { line }))
 }
 
 impl Survey {
-    fn of(found: Findings, app: String) -> Self {
+    pub(super) fn of(found: Findings, app: String) -> Self {
         let role = |votes: bool| if votes { "voter" } else { "learner" }.to_owned();
         let majority = found.has_majority();
         let survivors = found.held.into_iter().map(|(node, held)| Survivor {

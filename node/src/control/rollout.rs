@@ -17,13 +17,11 @@ use bocage_protocol::{
     refusal::Code,
 };
 use serde::{Deserialize, Serialize};
-use utoipa::{
-    OpenApi, ToSchema,
-    openapi::{RefOr, Schema},
-};
+use utoipa::{OpenApi, ToSchema};
 
 use super::{
     api::AppStatus,
+    copies::DataCopy,
     routes::{Known, No, Said, Shared, describe, no, read, unexpected},
     trees::Hosted,
 };
@@ -47,6 +45,9 @@ pub struct FullStatus {
     /// The same for an hour, in millionths of the currency's minor unit.
     #[serde(default)]
     pub price_ceiling_per_hour_micro: Option<u64>,
+    /// What the reachable members last reported about the app's volumes, or the bucket's objects.
+    #[serde(default)]
+    pub copies: Vec<DataCopy>,
 }
 
 /// How far the current release and secrets have come.
@@ -58,6 +59,9 @@ pub struct Rollout {
     pub target: Version,
     /// A failure would restore the last healthy release and secrets.
     pub can_revert: bool,
+    /// No release of the app has started yet.
+    #[serde(default)]
+    pub is_first: bool,
     /// Its instances' nodes have not reported on it, and may be too old to.
     pub is_unobserved: bool,
     /// The latest ones, oldest first.
@@ -97,17 +101,6 @@ pub struct Contents {
 #[derive(OpenApi)]
 #[openapi(paths(releases, contents), components(schemas(FullStatus)))]
 pub(super) struct Api;
-
-/// Publishes the fields of [`FullStatus`] under the released name, which generated clients use.
-pub(super) fn extend_status_schema(api: &mut utoipa::openapi::OpenApi) {
-    let schemas = &mut api.components.get_or_insert_default().schemas;
-    if let Some(RefOr::T(Schema::AllOf(mut full))) = schemas.remove("FullStatus")
-        && let Some(RefOr::T(Schema::Object(added))) = full.items.pop()
-        && let Some(RefOr::T(Schema::Object(status))) = schemas.get_mut("AppStatus")
-    {
-        status.properties.extend(added.properties);
-    }
-}
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new().route("/v1/cells/{cell}/releases", get(releases)).route("/v1/cells/{cell}/contents", get(contents))
@@ -158,6 +151,7 @@ impl FullStatus {
             rollout: Rollout::of(view.app),
             price_ceiling,
             price_ceiling_per_hour_micro,
+            copies: DataCopy::reported(view),
         }
     }
 }
@@ -182,6 +176,7 @@ impl Rollout {
             phase: phase.into(),
             target: version(rollout.target),
             can_revert: rollout.can_revert,
+            is_first: rollout.is_first,
             is_unobserved: is_unobservable(app, &rollout),
             reverts: reverts.collect(),
         })

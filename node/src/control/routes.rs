@@ -21,7 +21,10 @@ use bocage_protocol::{
     resources::{Price, Resources},
 };
 use serde::Deserialize;
-use utoipa::OpenApi;
+use utoipa::{
+    OpenApi,
+    openapi::{RefOr, Schema},
+};
 
 use super::{
     Control, access, api,
@@ -121,8 +124,21 @@ fn openapi() -> utoipa::openapi::OpenApi {
     ]
     .into_iter()
     .fold(Api::openapi(), utoipa::openapi::OpenApi::merge_from);
-    super::rollout::extend_status_schema(&mut api);
+    for (full, released) in [("FullStatus", "AppStatus"), ("FullSurvey", "Survey"), ("FullVolumes", "Volumes")] {
+        extend_schema(&mut api, full, released);
+    }
     api
+}
+
+/// Publishes the fields of a struct that flattens a released one under the released name, which generated clients use.
+fn extend_schema(api: &mut utoipa::openapi::OpenApi, full: &str, released: &str) {
+    let schemas = &mut api.components.get_or_insert_default().schemas;
+    if let Some(RefOr::T(Schema::AllOf(mut full))) = schemas.remove(full)
+        && let Some(RefOr::T(Schema::Object(added))) = full.items.pop()
+        && let Some(RefOr::T(Schema::Object(schema))) = schemas.get_mut(released)
+    {
+        schema.properties.extend(added.properties);
+    }
 }
 
 /// The paths that name one of the app's nodes.
@@ -213,6 +229,7 @@ pub(super) fn peer_router(control: Shared) -> Router {
         .route(crate::billing::PEER_PATH, post(billing::from_peer))
         .route(crate::history::log_copies::PEER_PATH, post(super::logs::copy))
         .route(evidence::PEER_PATH, get(evidence::for_peer))
+        .route(crate::apps::testimony::PEER_PATH, get(super::copies::for_peer))
         .with_state(control)
 }
 
@@ -361,6 +378,7 @@ async fn submit(
     let signed: Signed<TenantCommand> = decode("tenant command", &body)?;
     let opened = verify(&signed)?;
     trees::check_content(host.as_ref(), known, &opened, Some(cell)).await?;
+    volumes::check_size(&control, known, &opened.action, Some(cell)).await?;
     if let TenantAction::Write(writes) = &opened.action
         && let Some(here) = hosted(&control, cell).await?
         && writes.iter().any(|write| here.policy.converges(write.store()))
@@ -540,6 +558,7 @@ async fn deploy(host: Option<Hosted>, known: Known, State(control): State<Shared
     tenant.verify().map_err(|error| no(Code::Unauthorised, error.to_string()))?;
     let command = verify(&release)?;
     trees::check_content(host.as_ref(), known, &command, None).await?;
+    volumes::check_size(&control, known, &command.action, None).await?;
     let TenantAction::Release(wanted) = command.action else {
         return Err(no(Code::Invalid, "creating a cell requires a release"));
     };

@@ -13,7 +13,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use bocage_protocol::{
-    cell::Description,
+    cell::{Answer, Description, Query},
     id::{CellId, NodeId},
     refusal::Code,
 };
@@ -26,10 +26,11 @@ use serde::Deserialize;
 use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
 
 use super::{
-    HEADER_BYTES_MAX, HEADERS_MAX,
+    HEADER_BYTES_MAX, HEADERS_MAX, Local,
     routes::{Known, No, Shared, describe, hosted, must_be_tenant, no},
 };
 use crate::{
+    history,
     runtime::BoxError,
     transport::{Mesh, Purpose, with_credit},
 };
@@ -48,6 +49,7 @@ pub(super) type App = axum::Extension<Arc<Description>>;
 
 /// Middleware: checks that the app is the caller's, and relays the request unless it is for this node.
 pub(super) async fn to_node(
+    local: Option<Local>,
     State(control): State<Shared>,
     known: Known,
     Path(Destination { cell, node }): Path<Destination>,
@@ -56,7 +58,11 @@ pub(super) async fn to_node(
 ) -> Result<Response, No> {
     let app = match hosted(&control, cell).await?.filter(|app| app.is_hosted_by(node)) {
         Some(app) => app,
-        None => Arc::new(describe(&control, known, cell).await?),
+        // Any voter's description will do, so that a copy can be exported without a quorum.
+        None => match history::read(&control.node, cell, Query::Describe).await {
+            Ok(Answer::Description(app)) if app.is_hosted_by(node) => app.into(),
+            _ => Arc::new(describe(&control, known, cell).await?),
+        },
     };
     must_be_tenant(known, app.tenant)?;
     if !app.is_hosted_by(node) {
@@ -65,6 +71,11 @@ pub(super) async fn to_node(
     if node == control.me {
         request.extensions_mut().insert(app);
         return Ok(next.run(request).await);
+    }
+    if let Some(local) =
+        local.filter(|_| app.leader.is_none_or(|leader| leader != control.me && !control.mesh.is_up(leader)))
+    {
+        local.host.link_to(node).await;
     }
     // The leader has a link to each of the app's nodes.
     let hop = app.leader.filter(|leader| *leader != control.me && !control.mesh.is_up(node)).unwrap_or(node);

@@ -1,5 +1,7 @@
 //! A tenant's operations on volumes, at one of their replicas.
 
+use std::time::Duration;
+
 use axum::{
     Json, Router,
     body::{Body, Bytes},
@@ -8,22 +10,23 @@ use axum::{
     routing::{get, post},
 };
 use bocage_protocol::{
-    cell::history::Incident,
-    id::NodeId,
+    cell::{TenantAction, data::check_volume_size, history::Incident},
+    id::{CellId, NodeId},
     refusal::{Code, Refusal},
 };
 use bocage_volume::{Client, Error, GroupId, Node};
 use serde::{Deserialize, Serialize};
-use tokio::io::AsyncWriteExt as _;
+use tokio::{io::AsyncWriteExt as _, time::sleep};
 use tokio_util::io::ReaderStream;
 use utoipa::{OpenApi, ToSchema};
 
 use super::{
-    Local,
-    routes::{No, Said, Shared, no, unexpected},
+    Control, Local,
+    copies::{DataCopy, FullSurvey},
+    routes::{Known, No, Said, Shared, describe, no},
     tunnel::{App, Upgrade},
 };
-use crate::history::record_incident;
+use crate::history::{health::View, record_incident};
 
 /// An app's volumes, as one replica sees them.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -34,6 +37,20 @@ pub struct Volumes {
     pub snapshots: Vec<Snapshot>,
     /// The answering replica follows a leader and is up to date.
     pub current: bool,
+}
+
+/// The same with the state of each copy.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FullVolumes {
+    #[serde(flatten)]
+    pub seen: Volumes,
+    /// The answering replica's own copy, as it is now.
+    #[serde(default)]
+    pub copy: Option<DataCopy>,
+    /// What the reachable members last reported to the cell.
+    #[serde(default)]
+    pub copies: Vec<DataCopy>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -82,7 +99,10 @@ pub enum VolumeAction {
 }
 
 #[derive(OpenApi)]
-#[openapi(paths(list_volumes, change_volumes, export_volume, import_volume), components(schemas(VolumeAction)))]
+#[openapi(
+    paths(list_volumes, change_volumes, export_volume, import_volume, empty_volume),
+    components(schemas(VolumeAction, FullVolumes, FullSurvey))
+)]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
@@ -90,6 +110,7 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/v1/cells/{cell}/nodes/{node}/volumes", get(list_volumes).post(change_volumes))
         .route("/v1/cells/{cell}/nodes/{node}/volumes/export", get(export_volume))
         .route("/v1/cells/{cell}/nodes/{node}/volumes/import", post(import_volume))
+        .route("/v1/cells/{cell}/nodes/{node}/volumes/empty", post(empty_volume))
 }
 
 impl From<Error> for No {
@@ -118,7 +139,7 @@ fn replica(local: &Local, app: &App) -> Result<(Client, GroupId), No> {
 #[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/volumes",
     params(("cell" = String, Path), ("node" = String, Path)),
     responses((status = 200, body = Volumes)))]
-async fn list_volumes(local: Local, app: App) -> Said<Volumes> {
+async fn list_volumes(local: Local, app: App) -> Said<FullVolumes> {
     let (client, group) = replica(&local, &app)?;
     let status = client.status(group).await?;
     let mounted = local.containers.runner().map_err(|why| no(Code::NotFound, why))?.volumes.mounted(&app).await;
@@ -136,7 +157,7 @@ async fn list_volumes(local: Local, app: App) -> Said<Volumes> {
         .into(),
         current: it.caught_up,
     });
-    Ok(Json(Volumes {
+    let seen = Volumes {
         replicas: replicas.collect(),
         volumes: status
             .volumes
@@ -150,7 +171,11 @@ async fn list_volumes(local: Local, app: App) -> Said<Volumes> {
             .collect(),
         snapshots: status.snapshots.into_iter().map(Snapshot::from).collect(),
         current: status.caught_up,
-    }))
+    };
+    let (me, mesh) = (local.host.apps.me, &local.host.mesh);
+    let copy = local.report(&app).await.map(|report| DataCopy::of(me, &report));
+    let copies = DataCopy::reported(&View::of_voter(&app, |node| node == me || mesh.is_up(node)));
+    Ok(Json(FullVolumes { seen, copy, copies }))
 }
 
 /// Apply the `VolumeAction` in the JSON body. Returns the snapshot that it took, if any.
@@ -162,13 +187,10 @@ async fn change_volumes(local: Local, app: App, body: Bytes) -> Said<Option<Snap
     let taken = match serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))? {
         VolumeAction::Snapshot => Some(client.snapshot(group).await?),
         VolumeAction::Restore { snapshot, volume } => {
-            // Spawned, so that the event is recorded even if the client hangs up.
-            let restore = tokio::spawn(async move {
-                let before = client.restore(group, snapshot, volume.as_deref()).await?;
-                record_incident(&local.host, &app, Incident::Restored { snapshot, volume, previous: before.id }).await;
-                Ok::<_, Error>(before)
-            });
-            Some(restore.await.map_err(|_| unexpected())??)
+            // A client that hangs up drops this future, which cancels the restore.
+            let before = client.restore(group, snapshot, volume.as_deref()).await?;
+            record_incident(&local.host, &app, Incident::Restored { snapshot, volume, previous: before.id }).await;
+            Some(before)
         }
         VolumeAction::DeleteSnapshot { snapshot } => client.delete_snapshot(group, snapshot).await.map(|()| None)?,
         VolumeAction::Delete { volume } => client.delete_volume(group, &volume).await.map(|()| None)?,
@@ -180,19 +202,33 @@ async fn change_volumes(local: Local, app: App, body: Bytes) -> Said<Option<Snap
 struct Which {
     volume: String,
     snapshot: Option<u64>,
+    #[serde(default)]
+    stale: bool,
 }
 
-/// Download a volume as a tar archive.
+/// Download a volume as a tar archive. With `stale`, it comes from this replica's copy, which needs no quorum.
 #[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/volumes/export",
     params(("cell" = String, Path), ("node" = String, Path), ("volume" = String, Query),
-        ("snapshot" = Option<u64>, Query)),
+        ("snapshot" = Option<u64>, Query), ("stale" = Option<bool>, Query)),
     responses((status = 200, body = Vec<u8>)))]
 async fn export_volume(local: Local, app: App, Query(which): Query<Which>) -> Result<Body, No> {
     let (client, group) = replica(&local, &app)?;
-    Ok(Body::from_stream(ReaderStream::with_capacity(
-        client.export(group, &which.volume, which.snapshot).await?,
-        64 << 10,
-    )))
+    let archive = match which.snapshot {
+        None if which.stale => client.export_local(group, &which.volume).await?,
+        snapshot => client.export(group, &which.volume, snapshot).await?,
+    };
+    Ok(Body::from_stream(ReaderStream::with_capacity(archive, 64 << 10)))
+}
+
+/// Empty a volume, so that the next start fills it from the image. Returns the snapshot of the old contents.
+#[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/volumes/empty",
+    params(("cell" = String, Path), ("node" = String, Path), ("volume" = String, Query)),
+    responses((status = 200, body = Snapshot)))]
+async fn empty_volume(local: Local, app: App, Query(Which { volume, .. }): Query<Which>) -> Said<Snapshot> {
+    let (client, group) = replica(&local, &app)?;
+    let before = client.empty(group, &volume).await?;
+    record_incident(&local.host, &app, Incident::VolumeEmptied { volume, previous: before.id }).await;
+    Ok(Json(before.into()))
 }
 
 /// Replace a volume. Send a tar archive and half-close; one line of JSON answers with `Ok` and the snapshot of the old
@@ -203,7 +239,18 @@ async fn export_volume(local: Local, app: App, Query(which): Query<Which>) -> Re
 async fn import_volume(local: Local, app: App, upgrade: Upgrade, Query(which): Query<Which>) -> Result<Response, No> {
     let (client, group) = replica(&local, &app)?;
     Ok(upgrade.accept(move |mut stream| async move {
-        let result = client.import(group, &which.volume, &mut stream).await;
+        let (archive, mut answer) = tokio::io::split(&mut stream);
+        // After the half-close, only a failing write shows that the client has gone. JSON ignores the spaces.
+        let hang_up = async {
+            while answer.write_all(b" ").await.is_ok() && answer.flush().await.is_ok() {
+                sleep(Duration::from_millis(500)).await;
+            }
+        };
+        let result = tokio::select! {
+            result = client.import(group, &which.volume, archive) => result,
+            () = hang_up => return Ok(0),
+        };
+        drop(answer);
         if let Ok(before) = &result {
             record_incident(&local.host, &app, Incident::VolumeImported { volume: which.volume, previous: before.id })
                 .await;
@@ -214,4 +261,20 @@ async fn import_volume(local: Local, app: App, upgrade: Upgrade, Query(which): Q
         // Closing with unread input would reset the connection and lose the answer.
         tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
     }))
+}
+
+/// Rejects oversize volumes before placement does, which would only report a lack of capacity.
+pub(super) async fn check_size(
+    control: &Control,
+    known: Known,
+    action: &TenantAction,
+    cell: Option<CellId>,
+) -> Result<(), No> {
+    let TenantAction::Release(release) = action else { return Ok(()) };
+    match (check_volume_size(&release.policy, None), cell) {
+        (Err(_), Some(cell)) => {
+            Ok(check_volume_size(&release.policy, Some(&describe(control, known, cell).await?.policy))?)
+        }
+        (result, _) => Ok(result?),
+    }
 }

@@ -2,11 +2,12 @@
 
 use bocage_protocol::cell::{
     billing::{Amount, charge},
+    data::FULL_PERCENT,
     history::{Incident, Location},
     rollout::Revision,
 };
 
-use super::wording::{ERROR, INFO, WARNING, Worded, clause, place};
+use super::wording::{ERROR, INFO, WARNING, Worded, clause, place, rfc3339};
 
 /// `None` for a kind from a later version.
 pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
@@ -29,6 +30,15 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
         }
         Incident::VolumeImported { volume, previous } => {
             (WARNING, format!("Imported an archive into volume {volume}. {}", undo(previous)))
+        }
+        Incident::VolumeEmptied { volume, previous } => {
+            (WARNING, format!("Emptied volume {volume}. {}", undo(previous)))
+        }
+        Incident::VolumeFilling { volume, percent: FULL_PERCENT.. } => (ERROR, format!("Volume {volume} is full.")),
+        Incident::VolumeFilling { volume, percent } => (WARNING, format!("Volume {volume} is {percent}% full.")),
+        Incident::VolumesRecovered { complete_until } => {
+            let which = complete_until.map_or("Recent writes".into(), |it| format!("Writes after {}", rfc3339(it)));
+            (WARNING, format!("Recovered the volumes from one copy. {which} may be lost."))
         }
         Incident::AppImported => (INFO, "Importing the app from an export file.".into()),
         Incident::OutOfMemory { service, limit_bytes } => {

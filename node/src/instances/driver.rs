@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use bocage_protocol::{
     app::Kind,
     capacity::Capabilities,
-    cell::{Description, rollout::Trouble},
+    cell::{Description, data::DataReport, rollout::Trouble},
     id::InstanceId,
     identity::Keypair,
     io::Start,
@@ -50,9 +50,9 @@ pub(crate) trait Driver: Send + Sync {
     /// Stops what cancelled starts and earlier daemons left of an instance, unless it is `serving` or `wanted`.
     async fn stop_strays(&self, _instance: InstanceId, _serving: Option<&dyn Running>, _wanted: Option<&Start>) {}
 
-    /// Whether this node has the app's data that is stored outside the cell, so that it may become a voter.
-    async fn has_data(&self, _app: &Description) -> bool {
-        true
+    /// The state of this node's copy of the data that is stored outside the cell, if the app has any.
+    async fn report(&self, _app: &Description) -> Option<DataReport> {
+        None
     }
 
     /// Why this node cannot keep that data.

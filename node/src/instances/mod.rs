@@ -23,7 +23,11 @@ use std::{
 };
 
 use bocage_edge::keeping;
-use bocage_protocol::{app::cron::Cron, id::InstanceId, io::Start};
+use bocage_protocol::{
+    app::{cron::Cron, data::DataReporter},
+    id::InstanceId,
+    io::Start,
+};
 use bocage_task::lock;
 use futures::future::join_all;
 use http::{Request, Response};
@@ -34,12 +38,13 @@ use self::{
     driver::{Driver, Drivers, Running, Served},
     supervisor::Supervisor,
 };
-pub(crate) use self::{activator::InUse, orders::Orders};
 use crate::{
     apps::Host,
     runtime::{Body, RequestContext, RunError, Runtime},
     traffic::Traffic,
 };
+
+pub(crate) use self::{activator::InUse, orders::Orders};
 
 pub(crate) struct Instances {
     host: Arc<Host>,
@@ -86,6 +91,8 @@ impl Instances {
             upkeep::run(&self.host, &drivers),
             self.host.apps.control::<Cron>(self.clone()),
             observer::run(&self),
+            self.host.apps.control::<DataReporter>(Arc::new(observer::Copies(drivers.clone()))),
+            self.host.keep_links(),
             join_all(of_drivers)
         );
     }

@@ -1,4 +1,4 @@
-//! Gives the health and rollout controllers what this node sees of its instances.
+//! Gives the health, rollout and data controllers what this node sees of its instances and copies.
 
 use std::{
     collections::BTreeMap,
@@ -8,16 +8,17 @@ use std::{
 };
 
 use bocage_protocol::{
-    app::{health::Reporter, rollout::Judge},
+    app::{Kind, data::DataReporter, health::Reporter, rollout::Judge},
     cell::{
         Description,
+        data::DataReport,
         rollout::{Observation, Severity, Trouble},
     },
     id::InstanceId,
 };
 use bocage_task::lock;
 
-use super::{Instances, Serving};
+use super::{Instances, Serving, driver::Drivers};
 use crate::apps::Executor;
 
 const POLL: Duration = Duration::from_secs(1);
@@ -74,6 +75,18 @@ impl Executor<Reporter> for Instances {
 
 impl Executor<Judge> for Instances {
     async fn facts(&self, _: &Description) {}
+
+    async fn execute(&self, _: &Description, task: Infallible) -> Infallible {
+        task
+    }
+}
+
+pub(super) struct Copies(pub(super) Arc<Drivers>);
+
+impl Executor<DataReporter> for Copies {
+    async fn facts(&self, app: &Description) -> Option<DataReport> {
+        self.0.get(&Kind::of_app(app))?.report(app).await
+    }
 
     async fn execute(&self, _: &Description, task: Infallible) -> Infallible {
         task

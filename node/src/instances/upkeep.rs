@@ -6,7 +6,7 @@ use bocage_blob::{Hash, Quota};
 use bocage_protocol::{
     app::Kind,
     capacity::Capabilities,
-    cell::{Description, Eviction, HostAction, state::RULES_OF_HOSTING},
+    cell::{Description, Eviction, HostAction, data::DataState, state::RULES_OF_HOSTING},
     command::{Command, Reply},
     id::CellId,
 };
@@ -81,7 +81,9 @@ impl Upkeep<'_> {
         let current = &app.release()?.workload;
         let is_ready = app.hosting.as_ref().is_some_and(|it| it.ready == Some(member.replica));
         if !member.votes && !is_ready && app.policy.is_home(member.jurisdiction) {
-            if self.host.trees.bring(&app, current).await && driver.has_data(&app).await {
+            if self.host.trees.bring(&app, current).await
+                && driver.report(&app).await.is_none_or(|it| it.state == DataState::Current)
+            {
                 // For rollbacks. An old release that no node has any more must not block a repair.
                 for release in &app.releases {
                     self.host.trees.bring(&app, &release.workload).await;

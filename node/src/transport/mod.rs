@@ -20,13 +20,16 @@ use std::{
 
 use bocage_protocol::{
     frame::Frame,
-    id::NodeId,
+    id::{NodeId, OperatorId},
     identity::{Admitted, Keypair},
     io::{Over, Path},
     membership::Address,
     wire::WireRange,
 };
 use libp2p::{Multiaddr, Stream};
+use link::{Link, Links};
+use streams::Kind;
+use swarm::Order;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     sync::{OwnedSemaphorePermit, mpsc},
@@ -70,10 +73,6 @@ pub use peer::{ADDRESS_HELP, is_address, node_of, node_of_address, peer_of, tcp_
 pub use pulse::WatchGuard;
 pub use relay::Config as RelayConfig;
 pub use setup::probe;
-
-use link::{Link, Links};
-use streams::Kind;
-use swarm::Order;
 
 /// Streams of one purpose that wait to be taken in. At the bound a new one is closed and counted.
 const INCOMING_MAX: usize = 256;
@@ -382,6 +381,11 @@ impl Mesh {
     #[must_use]
     pub fn is_up(&self, peer: NodeId) -> bool {
         self.0.links.of(peer).is_some()
+    }
+
+    /// The operator in a linked peer's certificate, if the mesh has admitted it.
+    pub(crate) fn member_operator(&self, peer: NodeId) -> Option<OperatorId> {
+        self.0.links.of(peer).filter(|link| self.0.members.has(link))?.operator.get().copied()
     }
 
     /// What the link goes over; `None` when there is none.

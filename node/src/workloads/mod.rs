@@ -7,7 +7,11 @@ pub(crate) mod container;
 
 use std::sync::Arc;
 
-use bocage_protocol::{app::Kind, capacity::Capabilities};
+use bocage_protocol::{
+    app::Kind,
+    capacity::Capabilities,
+    cell::{Description, data::DataReport},
+};
 
 use self::{bucket::Buckets, component::Components, container::Containers, site::Sites};
 use crate::{
@@ -51,5 +55,10 @@ impl Workloads {
             (Kind::Bucket, buckets.clone()),
         ];
         Self { host, instances, drivers: Arc::new(drivers.into()), containers, buckets }
+    }
+
+    /// The state of this node's copy of the app's volumes or objects.
+    pub(crate) async fn report(&self, app: &Description) -> Option<DataReport> {
+        self.drivers.get(&Kind::of_app(app))?.report(app).await
     }
 }

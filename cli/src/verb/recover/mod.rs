@@ -2,22 +2,28 @@
 //!
 //! It looks first, shows what is left and what would be lost at worst, and asks. Where the app names operators that must
 //! agree, it writes a file for them to sign; `--with FILE` then carries it out.
+mod report;
+
 use std::{
     fmt::Write as _,
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
-use bocage_node::control::recover::{Loss, Recovered, Survey, Survivor};
+use bocage_node::control::{
+    copies::FullSurvey,
+    recover::{Recovered, Survey, Survivor},
+};
 use bocage_protocol::{
-    cell::{Base, RECOVERY_VALID_MAX, Recovery, RecoveryPapers},
-    id::ReplicaId,
+    cell::{Base, RECOVERY_VALID_MAX, Recovery, RecoveryPapers, data::VolumeRecovery},
+    id::{CellId, ReplicaId},
     identity::Endorsed,
-    time::Timestamp,
 };
 use clap::Args;
 use serde::Serialize;
+use tokio::time::sleep;
 
+use self::report::shown;
 use crate::{
     confirm::{self, Answer},
     control::Control,
@@ -27,6 +33,9 @@ use crate::{
     tenant::Tenant,
 };
 
+/// The wait for members to report that the volumes have no quorum.
+const REPORTS_MAX: Duration = Duration::from_secs(15);
+
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   bocage recover guestbook --look                       show surviving replicas and worst-case data loss
@@ -34,8 +43,8 @@ use crate::{
   bocage operator recover guestbook.recovery            sign that file as an operator
   bocage recover guestbook --with guestbook.recovery    recover with the signed file
 
-Recovery is rejected while the app has a quorum. A replica that returns from an earlier recovery epoch
-stops and retains its state, which you can export with: bocage export APP --line N")]
+Recovery is rejected while both the app and its volumes have a quorum. A replica that returns from an earlier
+recovery epoch stops and retains its state, which you can export with: bocage export APP --line N")]
 pub(crate) struct Recover {
     /// App name
     app: String,
@@ -61,7 +70,7 @@ pub(crate) struct Recover {
 struct Outcome {
     app: String,
     /// What was found.
-    survey: Option<Survey>,
+    survey: Option<FullSurvey>,
     /// The line that has begun.
     line: Option<u64>,
     /// The file that operators are to sign.
@@ -79,34 +88,48 @@ impl Recover {
             return self.carry_out(at, &control, &papers, None).await;
         }
         let cell = control.cell_of(tenant.id(), &self.app).await?;
-        let survey: Survey = control.get(&format!("/v1/cells/{cell}/survey")).await?;
+        let full: FullSurvey = control.get(&format!("/v1/cells/{cell}/survey")).await?;
         if self.look {
-            at.say.result(&survey, shown);
+            at.say.result(&full, shown);
             return Ok(());
         }
         if !at.say.is_json() {
-            say::to_stderr(&shown(&survey));
+            say::to_stderr(&shown(&full));
         }
-        let survivor = self.may_go_on(&survey)?;
+        let (survey, survivor) = (&full.survey, self.may_go_on(&full)?);
         if !self.yes {
-            self.confirm(&survey)?;
+            self.confirm(survey)?;
         }
-        let papers = sign(&tenant, &survey, survivor, self.accept_fork)?;
+        if let Some(epoch) = full.lost_volume_epoch.filter(|_| survey.majority) {
+            let recovery = VolumeRecovery::new(epoch, survivor.node_id.parse().map_err(|_| unread("invalid node ID"))?);
+            recover_volumes(&control, &tenant, cell, &recovery).await?;
+            let (app, node) = (self.app, say::short(&survivor.node_id));
+            let happened = format!(
+                "Recovered the volumes of {app} from node {node}. The others now copy them: bocage status {app}"
+            );
+            at.say.done(
+                &Outcome { app, line: Some(survey.line), survey: Some(full), file: None, threshold: 0 },
+                happened,
+            );
+            return Ok(());
+        }
+        let papers = sign(&tenant, survey, survivor, self.accept_fork)?;
         if survey.threshold == 0 {
-            return self.carry_out(at, &control, &papers, Some(survey)).await;
+            return self.carry_out(at, &control, &papers, Some(full)).await;
         }
         let file = self.to.clone().unwrap_or_else(|| PathBuf::from(format!("{}.recovery", self.app)));
         recovery::write(&file, &papers)?;
         let threshold = survey.threshold;
-        let happened = told(&self.app, &file, &survey);
-        let outcome = Outcome { app: self.app, survey: Some(survey), line: None, file: Some(file), threshold };
+        let happened = told(&self.app, &file, survey);
+        let outcome = Outcome { app: self.app, survey: Some(full), line: None, file: Some(file), threshold };
         at.say.done(&outcome, happened);
         Ok(())
     }
 
     /// The survivor from which the app would go on, if it may.
-    fn may_go_on<'a>(&self, survey: &'a Survey) -> Result<&'a Survivor, Failure> {
-        if survey.majority {
+    fn may_go_on<'a>(&self, full: &'a FullSurvey) -> Result<&'a Survivor, Failure> {
+        let survey = &full.survey;
+        if survey.majority && full.lost_volume_epoch.is_none() {
             let what = format!(
                 "{} of {} voters of {} are reachable: the app has a quorum and needs no recovery",
                 survey.voters_there, survey.voters, self.app
@@ -114,7 +137,7 @@ impl Recover {
             let next = format!("check the app: bocage status {}", self.app);
             return Err(Failure::new(Exit::Conflict, "majority", what).next(next));
         }
-        if !survey.cut_off.is_empty() && !self.accept_fork {
+        if !survey.majority && !survey.cut_off.is_empty() && !self.accept_fork {
             let what = format!(
                 "no node in home jurisdiction {} is reachable; {} may still be running there",
                 survey.cut_off.join(", "),
@@ -139,8 +162,12 @@ impl Recover {
             Failure::new(Exit::Usage, "unconfirmed", format!("{what}; nothing was changed"))
                 .next(format!("to skip confirmation: bocage recover {app} --yes"))
         };
-        let question =
-            format!("This permanently ends recovery epoch {} of {app}. Type the app name to confirm: ", survey.line);
+        let effect = if survey.majority {
+            format!("replaces the other copies of the volumes of {app}")
+        } else {
+            format!("permanently ends recovery epoch {} of {app}", survey.line)
+        };
+        let question = format!("This {effect}. Type the app name to confirm: ");
         match confirm::ask(&question, app)? {
             Answer::Yes => Ok(()),
             Answer::Other => Err(unsure("the name does not match")),
@@ -155,10 +182,10 @@ impl Recover {
         at: &Invocation,
         control: &Control,
         papers: &RecoveryPapers,
-        survey: Option<Survey>,
+        survey: Option<FullSurvey>,
     ) -> Result<(), Failure> {
         let Recovered { line } = control.recover(papers).await?;
-        let threshold = survey.as_ref().map_or(0, |survey| survey.threshold);
+        let threshold = survey.as_ref().map_or(0, |full| full.survey.threshold);
         let happened = format!(
             "Recovered {} in recovery epoch {line}. It has one voter until others catch up: bocage status {}",
             self.app, self.app
@@ -169,12 +196,35 @@ impl Recover {
     }
 }
 
+/// The cell agrees once its members' reports show the loss too, which takes a few seconds.
+async fn recover_volumes(
+    control: &Control,
+    tenant: &Tenant,
+    cell: CellId,
+    recovery: &VolumeRecovery,
+) -> Result<(), Failure> {
+    let began = Instant::now();
+    loop {
+        match control.submit(cell, &tenant.command(Some(cell), recovery.action())).await {
+            Err(failure) if failure.code == "conflict" && began.elapsed() < REPORTS_MAX => {
+                sleep(Duration::from_secs(1)).await
+            }
+            Err(failure) if failure.code == "invalid" => {
+                let what = "some of the app's nodes are too old to recover its volumes";
+                return Err(Failure::new(Exit::Failed, "other-version", what).next("ask their operators to upgrade"));
+            }
+            result => return result.map(drop),
+        }
+    }
+}
+
+fn unread(what: &str) -> Failure {
+    Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {what}"))
+        .next("compare the CLI's version (`bocage --version`) with the node's (GET /version)")
+}
+
 /// What the tenant signs.
 fn sign(tenant: &Tenant, survey: &Survey, from: &Survivor, fork: bool) -> Result<RecoveryPapers, Failure> {
-    let unread = |what: &str| {
-        Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {what}"))
-            .next("compare the CLI's version (`bocage --version`) with the node's (GET /version)")
-    };
     let base = Base {
         node: from.node_id.parse().map_err(|_| unread("invalid node ID"))?,
         replica: ReplicaId(from.replica),
@@ -208,90 +258,4 @@ fn told(app: &str, file: &Path, survey: &Survey) -> String {
     }
     let _ = write!(text, "Then: bocage recover {app} --with {}", file.display());
     text
-}
-
-/// What is left, for people.
-fn shown(survey: &Survey) -> String {
-    let mut text = format!(
-        "{}  recovery epoch {}, {} of {} voters reachable\n",
-        say::bold(&survey.app),
-        survey.line,
-        survey.voters_there,
-        survey.voters
-    );
-    let rows = survey.survivors.iter().map(|held| {
-        [
-            say::short(&held.node_id),
-            held.role.clone(),
-            format!("epoch {}", held.line),
-            held.index.to_string(),
-            say::time(held.newest_ms),
-            match (&held.stopped, held.alone_for_ms) {
-                (Some(why), _) => format!("stopped: {why}"),
-                (None, Some(ms)) => format!("isolated for {}", spoken(ms)),
-                (None, None) => "isolated since startup".to_owned(),
-            },
-        ]
-    });
-    text.push_str(&say::table(["SURVIVOR", "ROLE", "EPOCH", "INDEX", "NEWEST", ""], rows));
-    for missing in &survey.missing {
-        let why = missing.why.as_deref().unwrap_or("unreachable");
-        let _ = writeln!(
-            text,
-            "missing: {} {} in {}: {why}",
-            missing.role,
-            say::short(&missing.node_id),
-            missing.jurisdiction
-        );
-    }
-    for kept in &survey.kept {
-        let node = say::short(&kept.node_id);
-        let _ = writeln!(
-            text,
-            "recovery epoch {} is retained on {node} up to index {}: bocage export {} --line {}",
-            kept.line, kept.index, survey.app, kept.line
-        );
-    }
-    if survey.majority {
-        text.push_str("No recovery is needed: a quorum is reachable.\n");
-    } else if !survey.survivors.is_empty() {
-        text.push_str(&worst(&survey.loss, Timestamp(survey.at_ms)));
-    }
-    for law in &survey.cut_off {
-        let _ = writeln!(
-            text,
-            "No node in home jurisdiction {law} is reachable. The app may still be running there, \
-             so recovering now risks a split brain."
-        );
-    }
-    if survey.threshold > 0 {
-        let all = survey.operators.len();
-        let _ = writeln!(
-            text,
-            "Recovery requires signatures from you and {} of {}.",
-            survey.threshold,
-            say::counted(all, "operator")
-        );
-    }
-    text
-}
-
-/// What a recovery would lose at worst.
-fn worst(loss: &Loss, now: Timestamp) -> String {
-    let window = loss.window_ms.unwrap_or_else(|| now.0.saturating_sub(loss.newest_ms));
-    let known = match loss.entries_known {
-        0 => "no reachable node knows of a missing write".to_owned(),
-        known => {
-            format!("{} known to be missing", say::counted(usize::try_from(known).unwrap_or(usize::MAX), "write"))
-        }
-    };
-    format!(
-        "worst case: writes acknowledged in the last {} (since {}) are lost; {known}\n",
-        spoken(window),
-        say::time(now.0.saturating_sub(window))
-    )
-}
-
-fn spoken(ms: u64) -> String {
-    say::duration(Duration::from_secs(ms.div_ceil(1_000)))
 }

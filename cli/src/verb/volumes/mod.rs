@@ -1,5 +1,6 @@
 //! `bocage volumes`: an app's replicated directories and their snapshots.
 
+mod choice;
 mod replica;
 
 use std::{
@@ -17,11 +18,13 @@ use serde_json::json;
 use crate::{
     confirm::{self, Answer},
     control::Control,
+    copies,
     failure::{Exit, Failure},
     invocation::Invocation,
     quantity, say,
 };
 
+pub(crate) use choice::Wanted;
 pub(crate) use replica::Replica;
 
 #[derive(Debug, Subcommand)]
@@ -61,6 +64,9 @@ pub(crate) enum Volumes {
         /// Export this snapshot and not the current contents
         #[arg(long, value_name = "N")]
         snapshot: Option<u64>,
+        /// Read the copy at this operator or node, even if it is out of date
+        #[arg(long, value_name = "OPERATOR")]
+        replica: Option<String>,
     },
     /// Replace a volume with a tar archive, and restart the app
     Import {
@@ -71,6 +77,13 @@ pub(crate) enum Volumes {
         /// Uncompressed tar archive, or - for stdin
         #[arg(default_value = "-")]
         file: PathBuf,
+    },
+    /// Reset a volume to the image's files, keeping its contents in a snapshot
+    Empty {
+        #[command(flatten)]
+        of: Confirmed,
+        /// Volume name [default: all mounted volumes]
+        volume: Option<String>,
     },
     /// Delete a volume that is no longer mounted, or a snapshot
     Rm {
@@ -119,11 +132,18 @@ impl Volumes {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let app = match &self {
             Self::List(of) | Self::Snapshot(of) | Self::Extend { of, .. } | Self::Export { of, .. } => &of.app,
-            Self::Restore { of, .. } | Self::Import { of, .. } | Self::Rm { of, .. } => &of.app,
+            Self::Restore { of, .. } | Self::Import { of, .. } | Self::Empty { of, .. } | Self::Rm { of, .. } => {
+                &of.app
+            }
         };
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
-        let replica = Replica::find(&control, control.cell_of(tenant.id(), app).await?).await?;
+        let wanted = match &self {
+            Self::Export { replica: Some(name), .. } => Wanted::Named(name),
+            Self::List(_) | Self::Export { .. } => Wanted::Readable,
+            _ => Wanted::Current,
+        };
+        let replica = Replica::find(&control, control.cell_of(tenant.id(), app).await?, wanted).await?;
         let replaced = |before: api::Snapshot| {
             at.say.done(
                 &json!({ "previous": before }),
@@ -150,6 +170,21 @@ impl Volumes {
                     .map_err(|error| Failure::io(file.display(), &error))?;
                 of.confirm(&format!("replaces everything in volume {volume} of {app}"))?;
                 replaced(replica.import(volume, tokio::fs::File::from(source)).await?);
+            }
+            Self::Empty { of, volume } => {
+                let mounted = replica.state.seen.volumes.iter().filter(|it| it.mounted).map(|it| &it.name[..]);
+                let names: Vec<_> = volume.as_deref().map_or_else(|| mounted.collect(), |name| vec![name]);
+                let Some((first, others)) = names.split_first() else {
+                    return Err(
+                        Failure::new(Exit::Usage, "no-volumes", format!("{app} mounts no volume")).next("name one")
+                    );
+                };
+                of.confirm(&format!("deletes everything in {} of {app}", names.join(" and ")))?;
+                let before = replica.empty(first).await?;
+                for name in others {
+                    replica.empty(name).await?;
+                }
+                replaced(before);
             }
             Self::Rm { of, volume: Some(volume), .. } => {
                 of.confirm(&format!("deletes volume {volume} of {app}"))?;
@@ -186,11 +221,13 @@ async fn export(replica: &Replica<'_>, volume: &str, snapshot: Option<u64>, file
     partial.as_file().sync_all().and_then(|()| bocage_node::durable::rename(partial.path(), file)).map_err(failed)
 }
 
-fn shown(state: &api::Volumes) -> String {
+fn shown(api::FullVolumes { seen: state, copies, .. }: &api::FullVolumes) -> String {
     let volumes =
         state.volumes.iter().map(|it| [it.name.clone(), say::in_bytes(it.size_bytes), say::in_bytes(it.used_bytes)]);
     let replicas = state.replicas.iter().map(|it| {
-        let state = if it.current { "up to date" } else { "behind or unreachable" };
+        let reported = copies::state(copies, &it.node_id)
+            .filter(|_| copies.iter().any(|copy| copy.node_id == it.node_id && copy.state != "current"));
+        let state = if it.current { "up to date" } else { reported.as_deref().unwrap_or("behind or unreachable") };
         [it.role.clone(), it.operator.as_deref().unwrap_or("(leaving)").into(), say::short(&it.node_id), state.into()]
     });
     let mut text = say::table(["VOLUME", "SIZE", "USED"], volumes)
@@ -213,9 +250,9 @@ fn shown(state: &api::Volumes) -> String {
 /// For after a rollback, which may go to a release from before a volume.
 pub(super) async fn warn_of_unmounted(control: &Control, cell: CellId, app: &str) {
     if control.app_status(cell).await.is_ok_and(|status| !status.volumes.is_empty())
-        && let Ok(replica) = Replica::find(control, cell).await
+        && let Ok(replica) = Replica::find(control, cell, Wanted::Current).await
     {
-        for volume in replica.state.volumes.iter().filter(|volume| !volume.mounted) {
+        for volume in replica.state.seen.volumes.iter().filter(|volume| !volume.mounted) {
             say::warning(format!(
                 "this release of {app} does not mount volume {}, so what it writes is not kept",
                 volume.name

@@ -5,18 +5,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bocage_node::control::volumes::{Snapshot, Volume, VolumeAction, Volumes};
+use bocage_node::control::volumes::{FullVolumes, Snapshot, Volume, VolumeAction, Volumes};
 use bocage_protocol::{cell::TenantAction, id::CellId, placement};
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWriteExt as _, BufReader};
 
+use super::choice::{Wanted, choose};
 use crate::{
     changes::Changes,
     control::{self, Control, Repeat, encode},
+    copies,
     failure::{Exit, Failure},
-    hosts,
     progress::Progress,
     say,
     tenant::Tenant,
@@ -29,18 +30,26 @@ pub(crate) struct Replica<'a> {
     control: &'a Control,
     cell: CellId,
     path: String,
-    pub(super) state: Volumes,
+    pub(super) state: FullVolumes,
 }
 
 impl<'a> Replica<'a> {
-    pub(crate) async fn find(control: &'a Control, cell: CellId) -> Result<Self, Failure> {
-        let (node, state) = hosts::of_volumes(control, cell).await?;
-        Ok(Self { control, cell, path: format!("{node}/volumes"), state })
+    pub(crate) async fn find(control: &'a Control, cell: CellId, wanted: Wanted<'_>) -> Result<Self, Failure> {
+        let (path, state) = choose(control, cell, wanted).await?;
+        if let Some(copy) = state.copy.as_ref().filter(|_| !state.seen.current) {
+            let (node, age) = (say::short(&copy.node_id), copies::age(copy));
+            say::warning(format!("using the copy on node {node}, which is not in step with a quorum: it is {age}"));
+        }
+        Ok(Self { control, cell, path, state })
+    }
+
+    pub(crate) const fn is_current(&self) -> bool {
+        self.state.seen.current
     }
 
     fn volume(&self, name: &str) -> Result<&Volume, Failure> {
-        self.state.volumes.iter().find(|it| it.name == name).ok_or_else(|| {
-            let names: Vec<_> = self.state.volumes.iter().map(|it| &it.name[..]).collect();
+        self.state.seen.volumes.iter().find(|it| it.name == name).ok_or_else(|| {
+            let names: Vec<_> = self.state.seen.volumes.iter().map(|it| &it.name[..]).collect();
             Failure::new(Exit::NotFound, "not-found", format!("there is no volume {name:?}"))
                 .next(format!("use one of: {}", names.join(", ")))
         })
@@ -54,6 +63,13 @@ impl<'a> Replica<'a> {
 
     pub(crate) async fn snapshot(&self) -> Result<Snapshot, Failure> {
         self.act(&VolumeAction::Snapshot).await
+    }
+
+    /// Returns the snapshot of what it held.
+    pub(super) async fn empty(&self, name: &str) -> Result<Snapshot, Failure> {
+        self.volume(name)?;
+        let path = format!("{}/empty?volume={}", self.path, encode(name));
+        control::read(&self.control.post(&path, Bytes::new(), Repeat::Never).await?)
     }
 
     pub(super) async fn extend(&self, tenant: &Tenant, name: &str, size_bytes: u64) -> Result<(), Failure> {
@@ -95,7 +111,7 @@ impl<'a> Replica<'a> {
 
     pub(crate) async fn export(&self, name: &str, snapshot: Option<u64>, mut to: impl Write) -> Result<(), Failure> {
         let total = self.volume(name).map(|it| it.used_bytes).or_else(|absent| snapshot.map(|_| 0).ok_or(absent))?;
-        let which = snapshot.map(|id| format!("&snapshot={id}")).unwrap_or_default();
+        let which = snapshot.map_or_else(|| format!("&stale={}", !self.is_current()), |id| format!("&snapshot={id}"));
         let mut body =
             self.control.stream(&format!("{}/export?volume={}{which}", self.path, encode(name))).await?.into_body();
         let (progress, mut done) = (Progress::new(self.control.say, format!("exporting {name}")), 0);
@@ -127,10 +143,12 @@ impl<'a> Replica<'a> {
         };
         let mut answer = BufReader::new(reader).lines();
         let line = tokio::select! { line = answer.next_line() => line, failed = send => failed };
-        let line = line.and_then(|line| Ok(line.ok_or(std::io::ErrorKind::ConnectionReset)?)).map_err(|error| {
-            Failure::new(Exit::Indefinite, "lost", format!("the import was interrupted: {error}"))
-                .next("import it again")
-        })?;
+        let line = line
+            .and_then(|line| Ok(line.filter(|it| !it.trim().is_empty()).ok_or(std::io::ErrorKind::ConnectionReset)?))
+            .map_err(|error| {
+                Failure::new(Exit::Indefinite, "lost", format!("the import was interrupted: {error}"))
+                    .next("import it again")
+            })?;
         control::read::<Result<_, String>>(line.as_bytes())?.map_err(|why| Failure::new(Exit::Failed, "import", why))
     }
 }

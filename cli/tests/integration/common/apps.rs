@@ -76,6 +76,19 @@ impl Demo {
         host.unwrap()
     }
 
+    /// The nodes of the app's voters or learners.
+    pub(crate) fn members(&self, app: &str, role: &str) -> Vec<usize> {
+        let status = self.json(&format!("status {app}"));
+        let replicas =
+            || status["cells"][0]["replicas"].as_array().into_iter().flatten().filter(|it| it["role"] == role);
+        self.indices().filter(|node| replicas().any(|it| it["node_id"] == self.field(*node, "node_id"))).collect()
+    }
+
+    /// Waits until a command prints the text.
+    pub(crate) fn await_output(&self, script: &str, text: &str) {
+        within(PATIENCE, text, || self.tries(&format!("sleep 0.3; {script}")).out.contains(text));
+    }
+
     /// Waits until the app's cell and volumes each have three voters that are up to date.
     pub(crate) fn await_three_copies(&self, app: &str) {
         let are_three = |replicas: &Value, is_current: fn(&Value) -> bool| {

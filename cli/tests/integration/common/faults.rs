@@ -80,6 +80,11 @@ impl Demo {
         self.sh(&format!("nft 'table ip cut {{ chain in {{ type filter hook input priority 0; {rules} }}; }}'"));
     }
 
+    /// Drops all traffic between the nodes.
+    pub(crate) fn silence(&self) {
+        self.indices().for_each(|node| self.partition(node));
+    }
+
     pub(crate) fn heal(&self) {
         self.sh("nft delete table ip cut");
     }

@@ -215,5 +215,6 @@ impl Drop for Demo {
             }
         }
         self.person.types(&["demo", "stop", "--dir", self.dir.to_str().unwrap()]);
+        self.indices().filter(|_| self.is_isolated).for_each(|node| self.remove_disk(node));
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod nodes;
 pub(crate) mod hedge;
 mod apps;
 mod truth;
+pub(crate) mod disks;
 pub(crate) mod faults;
 pub(crate) mod hoster;
 pub(crate) mod network;

@@ -38,8 +38,12 @@ pub(super) struct Ledger {
 
 impl Ledger {
     pub(super) fn deploy(nodes: usize) -> Self {
+        Self::deploy_on(|| Demo::isolated(nodes))
+    }
+
+    pub(super) fn deploy_on(start: impl FnOnce() -> Demo) -> Self {
         let (python, postgres) = (image("python"), image("postgres"));
-        let mesh = Demo::isolated(nodes);
+        let mesh = start();
         mesh.has(
             "compose.yaml",
             format!(

@@ -2,6 +2,7 @@
 
 mod buckets;
 mod containers;
+mod disks;
 mod elastic;
 mod events;
 mod fire;

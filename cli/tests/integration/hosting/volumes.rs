@@ -1,5 +1,8 @@
 use super::{image, under_load};
-use crate::common::{faults::DAEMON, hedge::Demo};
+use crate::common::{
+    faults::{DAEMON, RUNNER},
+    hedge::Demo,
+};
 
 fn manifest(image: &str, command: &str, volume: &str) -> String {
     format!(
@@ -44,7 +47,13 @@ fn deploys_hold_requests_and_delete_nothing() {
     assert_eq!(mesh.host_of("notes"), writer);
     let fill = "bocage exec notes -- dd if=/dev/zero of=/www/fill bs=1M count=12 conv=fsync";
     mesh.tries(fill).failed(1, &["No space left"]);
-    mesh.tries("bocage volumes extend notes data 900GiB").failed(1, &["capacity"]);
+    mesh.await_output(
+        "bocage status notes",
+        "is degraded. Serving, but it cannot write more data. Volume data is full",
+    );
+    assert!(mesh.sh("bocage events notes").contains("Volume data is full"));
+    mesh.tries("bocage volumes extend notes data 230GiB").failed(1, &["capacity"]);
+    mesh.tries("bocage volumes extend notes data 900GiB").failed(1, &["the limit is 240 GiB"]);
     mesh.sh("bocage volumes extend notes data 32MiB");
     mesh.sh(&format!("{fill}; bocage exec notes ls /tmp/mark"));
     mesh.tries("bocage scale notes --max 2").failed(1, &["one instance"]);
@@ -94,4 +103,41 @@ fn a_volume_moves_off_a_draining_node_and_is_recovered_from_one_copy() {
     (0..4).filter(|node| ![drained, survivor].contains(node)).for_each(|node| mesh.burn(node));
     mesh.sh("bocage recover notes --yes --accept-fork");
     mesh.await_page(survivor, host, "/note", "two");
+}
+
+#[test]
+fn two_founders_suffice_and_a_failed_first_start_can_be_undone() {
+    let (busybox, mesh) = (image("busybox"), Demo::isolated(3));
+    let set_up = "mkdir /www/db && test -n \"$READY\" && exec httpd -f -h /www";
+    mesh.has("bocage.toml", manifest(&busybox, set_up, "data"));
+    // Its offer still lists volumes for some seconds.
+    mesh.signal("STOP", &[2], &[RUNNER]);
+    mesh.tries("bocage deploy").failed(7, &["half set up", "bocage volumes empty notes"]);
+    mesh.sh("bocage scale notes --min 0 --max 0; bocage volumes empty notes --yes");
+    mesh.has("bocage.toml", manifest(&busybox, &format!("READY=1; {set_up}"), "data"));
+    mesh.sh("bocage deploy; bocage scale notes --min 1 --max 1");
+    mesh.await_output("bocage exec notes cat /www/index.html", "hello");
+    mesh.signal("CONT", &[2], &[RUNNER]);
+    mesh.await_three_copies("notes");
+}
+
+#[test]
+fn recovery_ignores_a_survivor_without_data_and_a_lone_copy_can_be_exported() {
+    let (mesh, host, _) = &notes(|| Demo::with_disks(3));
+    mesh.await_three_copies("notes");
+    let writer = mesh.host_of("notes");
+    let (intact, empty) = ((writer + 1) % 3, (writer + 2) % 3);
+    let through = |node, command| format!("bocage --node {} {command}", mesh.field(node, "control"));
+    mesh.signal("KILL", &[writer, intact], &[DAEMON, RUNNER]);
+    mesh.replace_disks(&[empty]);
+    mesh.tries(&through(empty, "recover notes --yes --accept-fork")).failed(3, &["it has no copy of the volumes"]);
+
+    mesh.signal("KILL", &[empty], &[DAEMON]);
+    mesh.restart(intact, &[RUNNER, DAEMON]);
+    mesh.await_output(&through(intact, "volumes export notes data | tar -xO --wildcards '*note'"), "one");
+    mesh.restart(empty, &[DAEMON]);
+    mesh.await_output(&through(intact, "status notes"), "The volumes have no quorum");
+    mesh.sh(&through(intact, "export notes notes.tar"));
+    mesh.sh(&through(empty, "recover notes --yes"));
+    mesh.await_page(intact, host, "/note", "one");
 }

@@ -1,5 +1,7 @@
 //! An app's health in one word and one sentence. Status, lists, events and metrics all get it from [`View::health`].
 
+mod data;
+
 use std::{collections::BTreeSet, convert::Infallible};
 
 use bocage_protocol::{
@@ -7,6 +9,7 @@ use bocage_protocol::{
     cell::{
         Cause, Description, InstanceState, LeaseInfo, Placement,
         billing::Amount,
+        data::Data,
         history::Location,
         rollout::{Observations, Phase, Severity, Trouble},
     },
@@ -24,6 +27,7 @@ pub(crate) struct View<'a> {
     pub(crate) app: &'a Description,
     lost: BTreeSet<NodeId>,
     observations: Observations,
+    data: Data,
 }
 
 /// Puts changes of health in the timeline. It goes by recorded outages, because a new daemon has no connections yet.
@@ -65,7 +69,7 @@ impl<'a> View<'a> {
                 lost.insert(node);
             }
         }
-        Self { app, lost, observations: app.observations() }
+        Self { app, lost, observations: app.observations(), data: app.data().unwrap_or_default() }
     }
 
     pub(crate) fn reaches(&self, node: NodeId) -> bool {
@@ -107,7 +111,7 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn health(&self) -> AppHealth {
-        let (state, summary) =
+        let (state, mut summary) =
             self.not_serving().or_else(|| Some(("degraded", self.problem()?))).unwrap_or_else(|| {
                 let data = copies(self.reachable_voters() as u64);
                 match self.serving().filter(|it| !it.is_parked()).count() {
@@ -115,6 +119,7 @@ impl<'a> View<'a> {
                     count => ("healthy", format!("Serving from {}, with {data} of the data.", instances(count))),
                 }
             });
+        summary.extend(self.data_notes());
         AppHealth { state: state.into(), summary: plain(&summary) }
     }
 
@@ -130,6 +135,10 @@ impl<'a> View<'a> {
             ("stopped", format!("Suspended by the billing hoster: {}.", clause(&suspension.reason)))
         } else if app.policy.scale.max == 0 {
             ("stopped", "The maximum is 0 instances. The data is kept.".into())
+        } else if let Some(summary) = self.lost_volume_quorum() {
+            ("down", summary)
+        } else if let Some(fault) = self.leases().find_map(|it| self.volume_fault(it.node)) {
+            ("down", format!("Not serving: {fault}."))
         } else if self.serving().next().is_some() {
             return None;
         } else if app.rollout().is_some_and(|it| it.phase == Phase::Staged) {
@@ -166,6 +175,8 @@ impl<'a> View<'a> {
             trouble
         } else if let Some(at) = self.locations().find(|it| !self.reaches(it.node)) {
             format!("{} is not responding; {reachable} of {} copies can be reached", place(&at), app.voters().count())
+        } else if let Some(problem) = self.data_problem() {
+            problem
         } else if let Some(error) = self.failure() {
             format!("release {} failed to start on a node: {}", app.current, clause(error))
         } else if reachable < wanted {

@@ -11,6 +11,7 @@ mod instance;
 pub mod keys;
 mod peers;
 mod replicas;
+mod report;
 mod routing;
 mod status;
 
@@ -23,7 +24,12 @@ use std::{
 use async_trait::async_trait;
 use bocage_container::BUCKET_HOST;
 use bocage_edge::{Entry, PeerClient};
-use bocage_protocol::{capacity::Capabilities, cell::Description, id::CellId, io::Start};
+use bocage_protocol::{
+    capacity::Capabilities,
+    cell::{Description, data::DataReport},
+    id::CellId,
+    io::Start,
+};
 use bocage_task::lock;
 
 use self::{instance::Instance, routing::Router};
@@ -98,8 +104,8 @@ impl Driver for Buckets {
         Ok(Box::new(instance::Release { buckets: self, start: start.clone() }))
     }
 
-    async fn has_data(&self, app: &Description) -> bool {
-        self.has_objects_of(app)
+    async fn report(&self, app: &Description) -> Option<DataReport> {
+        self.data_report(app).await
     }
 
     fn objection(&self, app: &Description) -> Option<&'static str> {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use bocage_protocol::{
-    app::Kind,
+    app::{Kind, data::Departure},
     cell::Description,
     id::{CellId, ReplicaId},
 };
@@ -21,7 +21,7 @@ use super::{Buckets, INDEX_DISK_BYTES, cell::Cell};
 
 /// Other apps change the room that is left without changing the bucket.
 const AGAIN: Duration = Duration::from_secs(30);
-/// A former member keeps its chunks for this long after the cell confirmed its replacement.
+/// A former member keeps its chunks for this long after the voters confirmed that they have all of them.
 const FORMER_MAX: Duration = Duration::from_hours(1);
 
 type Departures = Mutex<BTreeMap<CellId, Instant>>;
@@ -71,7 +71,7 @@ impl Buckets {
         lock(&self.replicas).get(&app.cell).is_some_and(is_complete)
     }
 
-    fn bucket_path(&self, cell: CellId) -> PathBuf {
+    pub(super) fn bucket_path(&self, cell: CellId) -> PathBuf {
         self.host.folder.join("buckets").join(cell.to_string())
     }
 
@@ -89,6 +89,7 @@ impl Buckets {
                 if let Err(error) = self.keep_replica(&app).await {
                     tracing::warn!(%cell, %error, "cannot open a bucket's chunks");
                 }
+                let _ = self.host.record_witnesses(&app).await;
                 return Some(AGAIN);
             }
         } else {
@@ -100,6 +101,7 @@ impl Buckets {
         if is_removed || self.has_left(cell, departures).await {
             lock(departures).remove(&cell);
             let _ = tokio::fs::remove_dir_all(path).await;
+            self.host.forget_witnesses(cell).await;
         }
         Some(AGAIN * 10)
     }
@@ -107,9 +109,13 @@ impl Buckets {
     /// Data is never deleted because its bucket is unreachable.
     async fn has_left(&self, cell: CellId, departures: &Departures) -> bool {
         let Some(app) = self.host.apps.current(cell).await else { return false };
-        let is_replaced = app.members.iter().all(|member| member.node != self.host.apps.me);
-        app.removed.is_some()
-            || (is_replaced && lock(departures).entry(cell).or_insert_with(Instant::now).elapsed() > FORMER_MAX)
+        match self.host.departure(&app).await {
+            Departure::Removed => true,
+            Departure::Replaced { .. } => {
+                lock(departures).entry(cell).or_insert_with(Instant::now).elapsed() > FORMER_MAX
+            }
+            _ => false,
+        }
     }
 
     async fn keep_replica(self: &Arc<Self>, app: &Description) -> bocage_s3::Result {

@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use bocage_container::{ErrorKind, has_bucket};
 use bocage_protocol::{
     capacity::Capabilities,
-    cell::{Description, InstanceState},
+    cell::{Description, InstanceState, data::DataReport},
     id::InstanceId,
     io::Start,
 };
@@ -102,12 +102,11 @@ impl Driver for Containers {
         }
     }
 
-    async fn has_data(&self, app: &Description) -> bool {
-        match &self.runner {
-            _ if !app.policy.has_volumes() => true,
-            Some(runner) => runner.volumes.has_caught_up(app.cell).await,
-            None => false,
+    async fn report(&self, app: &Description) -> Option<DataReport> {
+        if !app.policy.has_volumes() {
+            return None;
         }
+        Some(volumes::report::of(self.runner.as_ref().map(|runner| &runner.volumes.client), app).await)
     }
 
     /// Unpacks the images now, so that a failover does not have to.

@@ -1,10 +1,13 @@
 //! Tells the runner's volume service what each app's cell has committed, and carries its traffic.
 
-use std::{collections::BTreeSet, fs, path::PathBuf, sync::Arc, time::Duration};
+pub(super) mod report;
+mod streams;
+
+use std::{fs, path::PathBuf, sync::Arc, time::Duration};
 
 use bocage_protocol::{
+    app::data::Departure,
     cell::{Description, REMOVAL_GRACE},
-    command::Command,
     id::{CellId, NodeId},
     time::Timestamp,
 };
@@ -12,28 +15,27 @@ use bocage_task::blocking;
 use bocage_volume::{Client, Desired, GroupId, Node, Status};
 use bocage_workload::{Mount, MountSource};
 use serde::{Deserialize, Serialize};
-use tokio::{
-    io::copy_bidirectional_with_sizes,
-    time::{Instant, sleep, timeout},
-};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::images;
-use crate::{apps::Host, durable, runtime::BoxError, settings::wall, transport::Purpose};
+use crate::{apps::Host, durable, runtime::BoxError, settings::wall};
 
 const AGAIN: Duration = Duration::from_secs(2);
-const BUFFER_BYTES: usize = 64 << 10;
-/// A new writer waits this long for a reachable predecessor to shut down cleanly, and then fences it.
+/// A new writer waits this much longer than a clean stop of a reachable predecessor may take, and then fences it.
 const HAND_OVER_MAX: Duration = Duration::from_secs(15);
 /// An instance fails if its node's replica is not usable after this long, and another voter gets its turn.
 const CATCH_UP_MAX: Duration = Duration::from_mins(2);
+/// A replaced replica that its group cannot remove, such as one on a failed disk, is deleted after this time.
+const REPLACED_MAX: Duration = Duration::from_hours(1);
 
 /// In the node's directory, apart from the data. If the runner has lost a replica that is recorded here, the node
 /// rejoins the group and does not create it again.
 #[derive(Serialize, Deserialize)]
 struct Record {
     founders: Vec<NodeId>,
+    /// The volumes' recovery epoch.
     line: u64,
-    /// When the cell confirmed that this node is no longer a member.
+    /// When the voters first confirmed that they have the data without this node.
     left: Option<Timestamp>,
 }
 
@@ -85,27 +87,27 @@ impl Volumes {
         let founders = &app.hosting.as_ref().ok_or("the app has no volume group")?.volume_founders;
         let seat = app.members.iter().rfind(|member| member.node == me).map(|member| (member.replica, me));
         let may_found = !path.try_exists()? && seat.is_some_and(|seat| founders.contains(&seat));
-        let new = Record { founders: founders.iter().map(|(_, node)| *node).collect(), line: app.line, left: None };
+        let new =
+            Record { founders: founders.iter().map(|(_, node)| *node).collect(), line: app.volume_epoch(), left: None };
         self.client.configure(GroupId(cell.0), Desired { may_found, ..self.desired(&app, &new) }).await?;
         if record.is_none_or(|old| old.line != new.line || old.left.is_some()) {
             self.record(cell, &new).await?;
         }
+        self.host.record_witnesses(&app).await?;
         // Repeated, in case the runner has lost its disk.
         Ok(Some(AGAIN * 5))
     }
 
     fn desired(&self, app: &Description, record: &Record) -> Desired {
-        let voters: BTreeSet<_> = app.voters().collect();
-        let learners =
-            app.members.iter().filter(|it| !voters.contains(&it.node) && app.policy.is_home(it.jurisdiction));
+        let plan = app.volume_plan();
         Desired {
             me: Node(self.host.apps.me.0),
             revision: app.applied,
-            recovery: app.line,
+            recovery: record.line,
             founders: record.founders.iter().map(|node| Node(node.0)).collect(),
             may_found: false,
-            learners: learners.map(|member| Node(member.node.0)).collect(),
-            voters: voters.iter().map(|node| Node(node.0)).collect(),
+            learners: plan.learners.iter().map(|node| Node(node.0)).collect(),
+            voters: plan.voters.iter().map(|node| Node(node.0)).collect(),
             volumes: app.policy.volumes.iter().map(|volume| (volume.name.clone(), volume.size_bytes)).collect(),
             snapshots_kept: app.policy.volumes.iter().map(|volume| volume.snapshots).max().unwrap_or(0),
         }
@@ -113,36 +115,41 @@ impl Volumes {
 
     /// Looks after a replica whose app has left this node. The group normally removes it within seconds.
     async fn leave(&self, cell: CellId, record: Record) -> Result<Option<Duration>, BoxError> {
-        if let Err(error) = self.client.status(GroupId(cell.0)).await {
-            return if matches!(error, bocage_volume::Error::NotFound(_)) { Ok(None) } else { Err(error.into()) };
+        if matches!(self.client.status(GroupId(cell.0)).await, Err(bocage_volume::Error::NotFound(_))) {
+            self.host.forget_witnesses(cell).await;
+            return Ok(None);
         }
         // Data is never deleted because its app is unreachable.
         let Some(app) = self.host.apps.current(cell).await else { return Ok(Some(AGAIN * 15)) };
+        let is_same_epoch = match self.host.departure(&app).await {
+            Departure::Removed => return self.destroy(cell).await,
+            Departure::Replaced { epoch } => epoch == record.line,
+            _ => return Ok(Some(AGAIN * 5)),
+        };
+        // A copy from before a recovery may hold writes that the recovery lost.
         let away_for = wall().since(record.left.unwrap_or(wall()));
-        if app.removed.is_some() || (!app.is_hosted_by(self.host.apps.me) && away_for > REMOVAL_GRACE) {
+        if away_for > if is_same_epoch { REPLACED_MAX } else { REMOVAL_GRACE } {
             return self.destroy(cell).await;
         }
-        if app.line == record.line {
-            self.client.configure(GroupId(cell.0), self.desired(&app, &record)).await?;
-        }
-        if record.left.is_none() && !app.is_hosted_by(self.host.apps.me) {
+        let desired = self.desired(&app, &record);
+        if record.left.is_none() {
             self.record(cell, &Record { left: Some(wall()), ..record }).await?;
         }
-        Ok(Some(away_for.clamp(AGAIN, Duration::from_hours(1))))
+        if is_same_epoch && let Err(error) = self.client.configure(GroupId(cell.0), desired).await {
+            tracing::debug!(%cell, %error, "cannot tell a replica that it has been replaced");
+        }
+        Ok(Some(away_for.clamp(AGAIN, REPLACED_MAX)))
     }
 
     async fn destroy(&self, cell: CellId) -> Result<Option<Duration>, BoxError> {
         self.client.destroy(GroupId(cell.0)).await?;
         let _ = tokio::fs::remove_file(self.record_path(cell)).await;
+        self.host.forget_witnesses(cell).await;
         Ok(None)
     }
 
     async fn status(&self, cell: CellId) -> Option<Status> {
         self.client.status(GroupId(cell.0)).await.ok()
-    }
-
-    pub(super) async fn has_caught_up(&self, cell: CellId) -> bool {
-        self.status(cell).await.is_some_and(|status| status.caught_up)
     }
 
     /// The volumes that the current release mounts, if its description is here.
@@ -180,50 +187,5 @@ impl Volumes {
             }
         };
         timeout(CATCH_UP_MAX, wait).await.map_err(|_| "its volumes have no quorum: see `bocage volumes list`")
-    }
-
-    async fn dial(&self) {
-        let mut dials = self.client.dials();
-        loop {
-            let Ok((peer, mut local)) = dials.next().await else {
-                sleep(AGAIN / 8).await;
-                continue;
-            };
-            let mesh = self.host.mesh.clone();
-            tokio::spawn(async move {
-                let mut remote = mesh.open(NodeId(peer.0), Purpose::Volume).await?;
-                Ok::<_, BoxError>(
-                    copy_bidirectional_with_sizes(&mut local, &mut remote, BUFFER_BYTES, BUFFER_BYTES).await?,
-                )
-            });
-        }
-    }
-
-    async fn accept(&self) {
-        let Some(mut incoming) = self.host.mesh.incoming(Purpose::Volume) else { return };
-        while let Some((peer, mut remote)) = incoming.recv().await {
-            let client = self.client.clone();
-            tokio::spawn(async move {
-                let mut local = client.accept(Node(peer.0)).await?;
-                copy_bidirectional_with_sizes(&mut local, &mut remote, BUFFER_BYTES, BUFFER_BYTES).await
-            });
-        }
-    }
-
-    /// A group may need a node for longer than its cell does.
-    async fn keep_links(&self) {
-        let (mut linked, mut known) = (BTreeSet::new(), BTreeSet::new());
-        loop {
-            sleep(AGAIN).await;
-            let Ok(groups) = self.client.list().await else { continue };
-            let cells: BTreeSet<_> = groups.iter().map(|status| CellId(status.group.0)).collect();
-            cells.symmetric_difference(&known).for_each(|cell| self.host.apps.changed(Some(*cell)));
-            known = cells;
-            let peers: BTreeSet<_> =
-                groups.iter().flat_map(|status| &status.peers).map(|peer| NodeId(peer.0)).collect();
-            if peers != linked && self.host.apps.ask(Command::Link(peers.clone())).await.is_ok() {
-                linked = peers;
-            }
-        }
     }
 }

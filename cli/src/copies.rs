@@ -1,0 +1,37 @@
+//! Words the state of a copy of an app's data.
+
+use std::time::Duration;
+
+use bocage_node::{control::copies::DataCopy, settings::wall};
+
+use crate::say;
+
+/// For a table. `None` if the node has not reported.
+pub(crate) fn state(copies: &[DataCopy], node: &str) -> Option<String> {
+    let copy = copies.iter().rfind(|it| it.node_id == node)?;
+    Some(say::printable(&match (&copy.state[..], &copy.problem) {
+        ("current", _) => "up to date".into(),
+        ("copying", _) if copy.copied_percent > 0 => format!("copying, {}% done", copy.copied_percent),
+        ("copying", _) if copy.position.is_none() => "no copy yet".into(),
+        ("behind" | "copying", _) => age(copy),
+        ("failed", Some(problem)) => format!("disk failed: {problem}"),
+        ("failed" | "full", _) => format!("disk {}", copy.state),
+        ("unavailable", _) => "runner not answering".into(),
+        (other, _) => other.into(),
+    }))
+}
+
+pub(crate) fn age(copy: &DataCopy) -> String {
+    copy.complete_until_ms.map_or("possibly behind".into(), |ms| {
+        let ago = say::duration(Duration::from_secs(wall().0.saturating_sub(ms).div_ceil(1_000)));
+        format!("complete until {} ({ago} ago)", say::time(ms))
+    })
+}
+
+/// For an app with volumes that has never started.
+pub(crate) fn after_failed_first_start(app: &str) -> String {
+    format!(
+        "The volumes keep what the failed start wrote. A database that was only half set up may refuse to start, or \
+         lack its users and tables.\nTo start afresh, fix the cause, run `bocage volumes empty {app}` and deploy again."
+    )
+}

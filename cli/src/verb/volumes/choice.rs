@@ -1,0 +1,102 @@
+//! Chooses the replica that a command uses.
+
+use std::time::{Duration, Instant};
+
+use bocage_node::control::{api::AppStatus, volumes::FullVolumes};
+use bocage_protocol::id::CellId;
+use futures::{StreamExt as _, stream::FuturesOrdered};
+
+use crate::{
+    control::Control,
+    failure::{Exit, Failure},
+    hosts, say,
+    verb::status,
+};
+
+/// Covers an election, and the creation of a new app's volumes.
+const REPLICA_WAIT_MAX: Duration = Duration::from_secs(30);
+/// After this long without a current replica, a read uses the newest copy.
+const CURRENT_WAIT_MAX: Duration = Duration::from_secs(8);
+const AGAIN: Duration = Duration::from_millis(250);
+
+#[derive(Clone, Copy)]
+pub(crate) enum Wanted<'a> {
+    Current,
+    /// A current one, or else the newest.
+    Readable,
+    /// The one at this operator, or on this node.
+    Named(&'a str),
+}
+
+/// Returns the replica's path in the control API, and what it reports.
+pub(super) async fn choose(
+    control: &Control,
+    cell: CellId,
+    wanted: Wanted<'_>,
+) -> Result<(String, FullVolumes), Failure> {
+    let began = Instant::now();
+    loop {
+        let status = status::current(control, cell, !matches!(wanted, Wanted::Current)).await?.status;
+        let ask = async |node: &str| {
+            let path = format!("{}/volumes", hosts::prefix(cell, node));
+            control.probe::<FullVolumes>(&path).await.map(|state| (path, state))
+        };
+        let (mut answers, mut stale) =
+            (nodes(&status, wanted)?.into_iter().map(ask).collect::<FuturesOrdered<_>>(), Vec::new());
+        while let Some(answer) = answers.next().await {
+            let Some((path, state)) = answer else { continue };
+            if state.seen.current
+                && status.volumes.iter().all(|name| state.seen.volumes.iter().any(|it| it.name == *name))
+            {
+                return Ok((path, state));
+            }
+            stale.push((path, state));
+        }
+        if status.volumes.is_empty() && stale.is_empty() {
+            return Err(Failure::new(Exit::NotFound, "no-volumes", format!("{} has no volumes", status.app))
+                .next("add [volumes.NAME] with a path to its manifest, or a named volume to its compose file"));
+        }
+        stale.retain(|(_, state)| !state.seen.volumes.is_empty() && state.copy.is_some());
+        let newest = stale.into_iter().max_by_key(|(_, state)| state.copy.as_ref().map(|it| it.position));
+        match (wanted, newest) {
+            (Wanted::Named(_), Some(copy)) => return Ok(copy),
+            (Wanted::Named(name), None) => {
+                return Err(Failure::new(
+                    Exit::NotFound,
+                    "no-copy",
+                    format!("{name} has no readable copy, or does not answer"),
+                )
+                .next(format!("see the other replicas: bocage volumes list {}", status.app)));
+            }
+            (Wanted::Readable, Some(copy)) if began.elapsed() > CURRENT_WAIT_MAX => return Ok(copy),
+            _ if began.elapsed() > REPLICA_WAIT_MAX => {
+                return Err(Failure::new(
+                    Exit::Failed,
+                    "unreachable",
+                    format!("the volumes of {} have no quorum", status.app),
+                )
+                .next(format!("see which copies are left: bocage recover {} --look", status.app)));
+            }
+            _ => tokio::time::sleep(AGAIN).await,
+        }
+    }
+}
+
+/// The leader first.
+fn nodes<'a>(status: &'a AppStatus, wanted: Wanted<'_>) -> Result<Vec<&'a str>, Failure> {
+    let mut replicas: Vec<_> = status.cells.iter().flat_map(|cell| &cell.replicas).collect();
+    replicas.sort_by_key(|it| status.cells.iter().all(|cell| cell.leader.as_ref() != Some(&it.node_id)));
+    if let Wanted::Named(name) = wanted {
+        let all: Vec<_> = replicas.iter().map(|it| say::printable(&it.operator)).collect();
+        replicas.retain(|it| it.operator == name || it.node_id == name || say::short(&it.node_id) == name);
+        if replicas.is_empty() {
+            return Err(Failure::new(
+                Exit::NotFound,
+                "not-found",
+                format!("{} has no replica at {name:?}", status.app),
+            )
+            .next(format!("use one of: {}", all.join(", "))));
+        }
+    }
+    Ok(replicas.into_iter().map(|it| &it.node_id[..]).collect())
+}

@@ -1,0 +1,68 @@
+//! Gives each runner a real file system of its own for its volumes, and makes it fail.
+
+use std::process::Command;
+
+use super::{faults::RUNNER, hedge::Demo, nodes::eventually, succeed};
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum DiskFault {
+    /// The kernel finds an error, and refuses further writes.
+    ReadOnly,
+    Full,
+    /// The file system is shut down without a flush, and returns `EIO`.
+    Dead,
+}
+
+impl Demo {
+    /// An isolated demo, whose mounts only this thread and its children see.
+    pub(crate) fn with_disks(nodes: usize) -> Self {
+        // SAFETY: only this thread's mounts change, not its file descriptor table.
+        unsafe { rustix::thread::unshare_unsafe(rustix::thread::UnshareFlags::NEWNS) }.expect("this test needs root");
+        succeed(Command::new("mount").args(["--make-rprivate", "/"]));
+        let demo = Self::isolated(nodes);
+        demo.replace_disks(&demo.indices().collect::<Vec<_>>());
+        demo
+    }
+
+    /// Restarts the runners on empty disks.
+    pub(crate) fn replace_disks(&self, nodes: &[usize]) {
+        self.signal("KILL", nodes, &[RUNNER]);
+        for &node in nodes {
+            self.remove_disk(node);
+            self.sh(&format!(
+                "truncate -s 6G disk; mkfs.ext4 -q -m0 -N 20000 -E lazy_journal_init disk
+                mount -o loop,errors=remount-ro,noinit_itable disk {}; rm disk",
+                self.groups(node)
+            ));
+            self.restart(node, &[RUNNER]);
+        }
+        for &node in nodes {
+            let socket = self.dir(node).join("runner.sock");
+            eventually("the runner listens", || std::os::unix::net::UnixStream::connect(&socket).is_ok());
+        }
+    }
+
+    pub(super) fn remove_disk(&self, node: usize) {
+        self.tries(&format!("umount --lazy {}", self.groups(node)));
+    }
+
+    pub(crate) fn break_disk(&self, node: usize, fault: DiskFault) {
+        let script = match fault {
+            DiskFault::ReadOnly => "echo test >/sys/fs/ext4/${device#/dev/}/trigger_fs_error",
+            DiskFault::Full => "fallocate -l 6G filler || cat /dev/zero >rest || true",
+            // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH.
+            DiskFault::Dead => {
+                r#"python3 -c 'import fcntl, os, struct; fcntl.ioctl(os.open(".", 0), 0x8004587D, struct.pack("I", 2))'"#
+            }
+        };
+        self.sh(&format!(
+            "cd {} || exit 1; device=$(findmnt -no SOURCE --mountpoint .)
+            case $device in /dev/loop*) {script} ;; *) exit 1 ;; esac",
+            self.groups(node)
+        ));
+    }
+
+    fn groups(&self, node: usize) -> String {
+        format!("{}/runner/volumes/groups", self.field(node, "dir"))
+    }
+}

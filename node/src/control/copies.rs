@@ -1,0 +1,138 @@
+//! The copies of an app's volumes or of a bucket's objects, and their part in a recovery.
+
+use axum::{body::Bytes, extract::Path};
+use bocage_protocol::{
+    app::data::{self, Survivor, Testimony},
+    cell::{Member, Recovery, data::DataReport},
+    codec,
+    id::{CellId, NodeId},
+    refusal::Code,
+    survey::Findings,
+};
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{
+    Local,
+    recover::Survey,
+    routes::{No, no},
+};
+use crate::{history::health::View, workloads::Workloads};
+
+/// One node's copy of an app's volumes, or of a bucket's objects.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct DataCopy {
+    pub node_id: String,
+    /// `current`, `behind`, `copying`, `failed`, `full`, or `unavailable` if the node's runner does not answer.
+    pub state: String,
+    pub problem: Option<String>,
+    /// The recovery epoch, term and index of the last entry in the volumes' log. Null without a whole copy.
+    pub position: Option<[u64; 3]>,
+    /// It has every write that was acknowledged before this time.
+    pub complete_until_ms: Option<u64>,
+    /// While it is `copying`.
+    pub copied_percent: u32,
+    pub stored_bytes: u64,
+    /// On the node's disk.
+    pub free_bytes: u64,
+    pub newest_snapshot_ms: Option<u64>,
+}
+
+/// An assessment of quorum loss that includes the app's volumes or objects.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FullSurvey {
+    #[serde(flatten)]
+    pub survey: Survey,
+    /// In the order of `survivors`.
+    #[serde(default)]
+    pub copies: Vec<DataCopy>,
+    /// The volumes' recovery epoch, if they have no quorum. They then need a recovery even if the cell has one.
+    #[serde(default)]
+    pub lost_volume_epoch: Option<u64>,
+}
+
+impl DataCopy {
+    pub(super) fn of(node: NodeId, report: &DataReport) -> Self {
+        Self {
+            node_id: node.to_string(),
+            state: report.state.name().into(),
+            problem: report.problem.clone(),
+            position: report.position.map(Into::into),
+            complete_until_ms: report.current_at.map(|it| it.0),
+            copied_percent: report.copied_permille / 10,
+            stored_bytes: report.stored_bytes,
+            free_bytes: report.free_bytes,
+            newest_snapshot_ms: report.newest_snapshot.map(|it| it.0),
+        }
+    }
+
+    /// What the reachable members last reported to the cell.
+    pub(super) fn reported(view: &View<'_>) -> Vec<Self> {
+        view.app.members.iter().filter_map(|it: &Member| Some(Self::of(it.node, view.report(it)?))).collect()
+    }
+}
+
+impl FullSurvey {
+    /// Orders the survivors by their data, and marks those without any. A client that knows nothing of copies then
+    /// chooses correctly too.
+    pub(super) async fn of(mut found: Findings, app: String, local: Option<&Workloads>) -> Self {
+        let usable = found.held.iter().filter(|(_, it)| it.line == found.line && it.stopped.is_none());
+        let ask = |(node, votes)| async move { (node, votes, testimony(local, node, found.cell).await) };
+        let nodes: Vec<_> = usable.map(|(node, it)| (*node, it.votes)).collect();
+        let answers = join_all(nodes.into_iter().map(ask)).await;
+        let mut survivors: Vec<_> = answers.iter().map(|it| Survivor::new(it.0, it.1, it.2.as_ref())).collect();
+        if survivors.iter().any(|it| it.report.is_some()) {
+            data::rank(&mut survivors);
+            prefer(&mut found, &survivors);
+        }
+        let epoch = answers.iter().filter_map(|it| Some(it.2.as_ref()?.epoch)).max();
+        Self {
+            survey: Survey::of(found, app),
+            copies: survivors.iter().filter_map(|it| Some(DataCopy::of(it.node, it.report.as_ref()?))).collect(),
+            lost_volume_epoch: epoch.filter(|_| data::has_lost_quorum(&survivors)),
+        }
+    }
+}
+
+/// `ranked` is not empty.
+fn prefer(found: &mut Findings, ranked: &[Survivor]) {
+    let newest = found.held[0].1.base.index;
+    found.held.sort_by_key(|(node, _)| ranked.iter().position(|it| it.node == *node).unwrap_or(usize::MAX));
+    for ((_, holding), survivor) in found.held.iter_mut().zip(ranked) {
+        holding.stopped = survivor.objection().map(Into::into);
+    }
+    let (keeps_log, base, loss) = (found.has_majority(), &found.held[0].1, &mut found.loss);
+    loss.entries = if keeps_log { 0 } else { loss.entries + newest.saturating_sub(base.base.index) };
+    (loss.window_ms, loss.newest) = (base.alone_ms, base.stamp);
+    if let Some(complete_until) = ranked[0].report.as_ref().and_then(|it| it.current_at) {
+        loss.newest = loss.newest.min(complete_until);
+        loss.window_ms = loss.window_ms.map(|window| window.max(found.at.0.saturating_sub(complete_until.0)));
+    }
+}
+
+/// A recovery may have been signed a day ago, and its survivor may have lost the data since.
+pub(super) async fn check_base(local: Option<&Workloads>, recovery: &Recovery) -> Result<(), No> {
+    let (node, testimony) = (recovery.base.node, testimony(local, recovery.base.node, recovery.cell).await);
+    Survivor::new(node, true, testimony.as_ref()).objection().map_or(Ok(()), |why| {
+        let detail = format!("cannot recover from node {}, because {why}: run bocage recover again", node.short());
+        Err(no(Code::Conflict, detail))
+    })
+}
+
+async fn testimony(local: Option<&Workloads>, node: NodeId, cell: CellId) -> Option<Testimony> {
+    let host = &local?.host;
+    if node != host.apps.me {
+        return host.testimony_of(node, cell).await;
+    }
+    let app = host.apps.get(cell).await?;
+    Some(Testimony::new(&app, local?.report(&app).await))
+}
+
+/// Any node of the mesh may ask, as it may survey a cell.
+pub(super) async fn for_peer(local: Local, Path(cell): Path<CellId>) -> Result<Bytes, No> {
+    let own = testimony(Some(&local), local.host.apps.me, cell).await;
+    Ok(codec::encode(&own.ok_or_else(|| no(Code::NotFound, "this node does not host the app"))?).0)
+}

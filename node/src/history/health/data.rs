@@ -1,0 +1,138 @@
+//! What the data reports of reachable members add to an app's health.
+
+use bocage_protocol::{
+    cell::{
+        Member,
+        data::{DataReport, DataState, FULL_PERCENT},
+    },
+    id::NodeId,
+};
+
+use super::View;
+use crate::history::wording::{clause, place};
+
+impl View<'_> {
+    pub(crate) fn report(&self, member: &Member) -> Option<&DataReport> {
+        self.data.of(member.replica).filter(|_| self.reaches(member.node))
+    }
+
+    fn reports(&self) -> impl Iterator<Item = (&Member, &DataReport)> {
+        self.app.members.iter().filter_map(|member| Some((member, self.report(member)?)))
+    }
+
+    pub(super) fn current_copies(&self) -> usize {
+        self.reachable_voters() - self.reports().filter(|(by, it)| by.votes && it.state != DataState::Current).count()
+    }
+
+    /// Why an instance on this node cannot use its volumes.
+    pub(super) fn volume_fault(&self, node: NodeId) -> Option<String> {
+        let (member, report) = self.reports().filter(|(by, _)| by.node == node).last()?;
+        (self.app.policy.has_volumes() && report.state.is_broken()).then(|| fault(member, report))
+    }
+
+    /// A sentence, with the way out.
+    pub(super) fn lost_volume_quorum(&self) -> Option<String> {
+        let (app, voters) = (&self.app.app, || self.reports().filter(|(by, _)| by.votes));
+        let is_new = self.app.rollout().is_some_and(|it| it.is_first) && !voters().any(|(_, it)| it.state.is_broken());
+        if !self.app.policy.has_volumes()
+            || is_new
+            || voters().count() < self.reachable_voters()
+            || self.reports().any(|(by, it)| it.has_leader || self.data.base == Some(by.node))
+        {
+            return None;
+        }
+        let faults = voters().filter(|(_, it)| it.state != DataState::Behind).map(|(by, it)| fault(by, it));
+        let lost = self.app.members.iter().filter(|it| it.votes && !self.reaches(it.node));
+        let faults: Vec<_> = faults.chain(lost.map(|it| format!("{} is not responding", place(&it.into())))).collect();
+        let why = if faults.is_empty() { "their replicas have no leader".into() } else { faults.join("; ") };
+        Some(format!("The volumes have no quorum: {why}. If that lasts, run `bocage recover {app}`."))
+    }
+
+    /// A clause about the worst that is wrong with the copies of an app that serves.
+    pub(super) fn data_problem(&self) -> Option<String> {
+        let voters = || self.reports().filter(|(by, _)| by.votes);
+        if let Some((by, report)) = voters().find(|(_, it)| it.state != DataState::Current) {
+            let (current, all) = (self.current_copies(), self.app.voters().count());
+            return Some(format!("{}; {current} of {all} copies are current", fault(by, report)));
+        }
+        if let Some(missing) = voters().map(|(_, it)| it.missing_chunks).min().filter(|count| *count > 0) {
+            return Some(format!("some objects are unreadable, because no copy has {missing} of their chunks"));
+        }
+        if self.fullest().is_some_and(|(_, percent)| percent >= FULL_PERCENT) {
+            return Some("it cannot write more data".into());
+        }
+        let (by, problem) = voters().find_map(|(by, it)| Some((by, it.snapshot_problem.as_ref()?)))?;
+        Some(format!("snapshots fail at {}: {}", place(&by.into()), clause(problem)))
+    }
+
+    /// Sentences that follow any summary.
+    pub(super) fn data_notes(&self) -> impl Iterator<Item = String> {
+        let app = &self.app.app;
+        let filling = self.fullest().map(|(volume, percent)| {
+            let how = if percent >= FULL_PERCENT { "full" } else { "nearly full" };
+            format!(" Volume {volume} is {how}: delete files, or run `bocage volumes extend {app} {volume} SIZE`.")
+        });
+        let joining = self.reports().find(|(by, it)| !by.votes && it.state == DataState::Copying);
+        let progress = joining
+            .map(|(by, it)| format!(" A new copy at {} is {}% done.", place(&by.into()), it.copied_permille / 10));
+        filling.into_iter().chain(progress).filter(|_| self.app.removed.is_none())
+    }
+
+    fn fullest(&self) -> Option<(&String, u8)> {
+        self.reports().flat_map(|(_, it)| &it.used_percent).map(|(name, used)| (name, *used)).max_by_key(|it| it.1)
+    }
+}
+
+fn fault(by: &Member, report: &DataReport) -> String {
+    let at = place(&by.into());
+    match (report.state, &report.problem) {
+        (DataState::Failed, Some(problem)) => format!("the disk at {at} has failed ({})", clause(problem)),
+        (DataState::Failed, None) => format!("the disk at {at} has failed"),
+        (DataState::Full, _) => format!("the disk at {at} is full"),
+        (DataState::Unavailable, _) => format!("the runner at {at} does not answer"),
+        (DataState::Copying, _) if report.copied_permille > 0 => {
+            format!("the copy at {at} is {}% rebuilt", report.copied_permille / 10)
+        }
+        (DataState::Copying, _) if report.position.is_none() => format!("{at} has no copy"),
+        _ => format!("the copy at {at} is behind"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bocage_protocol::{
+        app::Record as _,
+        cell::{InstanceState, State, data::Data, fixture, state::RULES_OF_DATA},
+        placement::Volume,
+    };
+
+    use super::{
+        DataState::{Behind, Copying, Current, Failed, Full},
+        *,
+    };
+
+    #[test]
+    fn health_follows_the_copies_and_not_the_voters() {
+        for (states, used, expected) in [
+            ([Current, Current, Current], None, ("healthy", "with 3 copies")),
+            ([Current, Current, Current], Some(80), ("healthy", "data is nearly full")),
+            ([Current, Current, Current], Some(100), ("degraded", "data is full")),
+            ([Current, Full, Current], None, ("degraded", "is full; 2 of 3 copies")),
+            ([Failed, Current, Current], None, ("down", "has failed")),
+            ([Behind, Copying, Copying], None, ("down", "bocage recover")),
+        ] {
+            let mut app = State::found(&fixture::genesis(&fixture::hosts(3))).unwrap().description();
+            (app.rules, app.leases[0].state) = (RULES_OF_DATA, InstanceState::Running);
+            app.policy.set_volume(Volume { name: "data".into(), size_bytes: 1 << 20, snapshots: 0 });
+            let mut data = Data::default();
+            for (member, state) in app.members.iter().zip(states) {
+                let report = &mut data.members.entry(member.replica).or_default().report;
+                (report.state, report.has_leader) = (state, state == Current);
+                report.used_percent.extend(used.map(|percent| ("data".into(), percent)));
+            }
+            data.replacing(&app).apply(&mut app, NodeId::default(), 1);
+            let health = View::of_voter(&app, |_| true).health();
+            assert!(health.state == expected.0 && health.summary.contains(expected.1), "{states:?}: {health:?}");
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Turns the condition of the runner's replica into a data report.
+
+use std::time::Duration;
+
+use bocage_protocol::{
+    cell::{
+        Description,
+        data::{DataReport, DataState},
+    },
+    time::Timestamp,
+};
+use bocage_volume::{Client, Condition, Error, GroupId, ReplicaState, Status};
+use tokio::time::timeout;
+
+/// A runner that takes longer to describe a replica counts as unavailable.
+const CONDITION_MAX: Duration = Duration::from_secs(3);
+
+pub(crate) async fn of(client: Option<&Client>, app: &Description) -> DataReport {
+    let ask = async {
+        let group = GroupId(app.cell.0);
+        let condition = match client?.condition(group).await {
+            Err(Error::Invalid(_)) => client?.status(group).await.map(|status| of_old_runner(status, app)),
+            condition => condition,
+        };
+        if matches!(condition, Err(Error::NotFound(_))) { Some(Condition::default()) } else { condition.ok() }
+    };
+    let mut report = DataReport::default();
+    let Ok(Some(it)) = timeout(CONDITION_MAX, ask).await else {
+        report.state = DataState::Unavailable;
+        return report;
+    };
+    report.state = match it.state {
+        ReplicaState::Current => DataState::Current,
+        ReplicaState::Behind => DataState::Behind,
+        ReplicaState::Copying => DataState::Copying,
+        ReplicaState::Full => DataState::Full,
+        _ => DataState::Failed,
+    };
+    let time = |seconds: u64| Timestamp(seconds.saturating_mul(1_000));
+    (report.problem, report.snapshot_problem) = (it.problem, it.snapshot_problem);
+    (report.position, report.copied_permille, report.free_bytes) = (it.position, it.copied_permille, it.free_bytes);
+    (report.votes, report.has_leader, report.writer_leads) = (it.votes, it.has_leader, it.writer_leads);
+    (report.current_at, report.newest_snapshot) = (it.current_at.map(time), it.newest_snapshot.map(time));
+    for volume in it.volumes {
+        report.stored_bytes += volume.used;
+        let percent = volume.used.saturating_mul(100) / volume.size.max(1);
+        report.used_percent.insert(volume.name, percent.min(100) as u8);
+    }
+    report
+}
+
+/// A runner that has not been restarted since release 0.2.0 has only a status, without the position of its log.
+fn of_old_runner(status: Status, app: &Description) -> Condition {
+    let mut it = Condition::default();
+    it.position = (!status.replicas.is_empty()).then(|| (app.volume_epoch(), 0, 0));
+    it.state = match it.position {
+        Some(_) if status.caught_up => ReplicaState::Current,
+        Some(_) => ReplicaState::Behind,
+        None => ReplicaState::Copying,
+    };
+    it.votes = status.replicas.iter().any(|replica| replica.voter && !status.peers.contains(&replica.node));
+    (it.has_leader, it.volumes) = (status.leader.is_some(), status.volumes);
+    it
+}
