@@ -25,11 +25,12 @@ use crate::{
     GroupId, Node,
     batch::Key,
     codec::{self, Data, Sum, corrupt, decode, encode},
+    group::seeding,
     replica::{command::Content, message::Envelope},
     socket::{read_frame, write_frame},
 };
 
-/// Covers log entries too: a replica skips an entry that it cannot decode, so a new command needs a new version.
+/// Of the framing only. Each group has a version of its own: see `replica::version`.
 const VERSION: u64 = 1;
 const RECEIPT_EVERY: Duration = Duration::from_millis(500);
 const SILENCE_MAX: Duration = Duration::from_secs(4);
@@ -41,10 +42,13 @@ const QUEUE_BYTES_MAX: usize = 48 << 20;
 pub(crate) enum Purpose {
     #[n(0)]
     Messages,
+    /// Only to or from a build of version 1, which lacks `Seed`.
     #[n(1)]
     Image(#[n(0)] GroupId),
     #[n(2)]
     Snapshot(#[n(0)] GroupId, #[n(1)] Content),
+    #[n(3)]
+    Seed(#[n(0)] GroupId, #[n(1)] seeding::Request),
 }
 
 #[derive(Encode, Decode)]

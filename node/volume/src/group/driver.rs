@@ -3,23 +3,33 @@ use std::{
     io,
     panic::{AssertUnwindSafe, catch_unwind},
     path::Path,
-    sync::{Arc, mpsc},
+    sync::{Arc, Weak, mpsc},
     time::Duration,
 };
 
-use tokio_util::task::AbortOnDropHandle;
+use bocage_task::lock;
 
-use super::{Group, Input, home::Home, running::Running};
+use super::{
+    Configured, Group, Input,
+    ballast::{self, Ballast},
+    home::Home,
+    monitor::Monitor,
+    running::Running,
+    salvage,
+    seeding::Fetch,
+};
 use crate::{
-    Error, Node, Result, Status,
-    host::{boot_time, sync_directory},
-    replica::{Event, Identity, TICK, command::Plan, control::Control},
+    Error, Node, ReplicaState, Result, Status, aside,
+    condition::Fault,
+    host::{boot_time, free_bytes, sync_directory},
+    replica::{Event, Identity, TICK, command::Plan, control::Control, version},
     service::Shared,
-    store::wal::Wal,
+    store::{Store, View, wal::Wal},
 };
 
 const REOPEN_AFTER: Duration = Duration::from_secs(2);
-const REFETCH_AFTER: Duration = Duration::from_secs(1);
+/// A node that has configured the replica this recently is still using it.
+const OWNED_FOR: Duration = Duration::from_mins(1);
 /// Inputs that share one sync of the log.
 const INPUTS_MAX: usize = 64;
 
@@ -30,14 +40,29 @@ pub(super) struct Driver {
     running: Option<Running>,
     /// When to tick or, without a running replica, to open it.
     due: Duration,
-    fetch: Option<AbortOnDropHandle<()>>,
-    /// The last failure, until the replica is back in service.
-    problem: Option<String>,
+    fetch: Option<Fetch>,
+    ballast: Ballast,
+    owned_until: Duration,
+    monitor: Monitor,
+    /// The replica stays closed while an export reads its files directly.
+    salvaged: Weak<Store>,
 }
 
 impl Driver {
     pub(super) fn new(service: Arc<Shared>, group: Arc<Group>, home: Home) -> Self {
-        Self { service, group, home, running: None, due: Duration::ZERO, fetch: None, problem: None }
+        let (monitor, ballast) = (Monitor::new(&home), Ballast::new(&home.directory));
+        Self {
+            service,
+            group,
+            home,
+            running: None,
+            due: Duration::ZERO,
+            fetch: None,
+            ballast,
+            owned_until: Duration::ZERO,
+            monitor,
+            salvaged: Weak::new(),
+        }
     }
 
     pub(super) fn run(mut self, inputs: &mpsc::Receiver<Input>) {
@@ -48,11 +73,17 @@ impl Driver {
                 self.fail(error);
             }
         }
+        self.group.space.release(self.group.id);
     }
 
     fn turn(&mut self, inputs: &mpsc::Receiver<Input>) -> io::Result<()> {
         if self.running.is_none() && boot_time() >= self.due {
-            self.open()?;
+            if self.salvaged.strong_count() == 0 {
+                self.open()?;
+            } else {
+                self.due = boot_time() + REOPEN_AFTER;
+            }
+            self.publish();
         }
         let wake = self.running.as_ref().and_then(Running::next_seal).map_or(self.due, |seal| seal.min(self.due));
         let first = inputs.recv_timeout(wake.saturating_sub(boot_time()));
@@ -60,13 +91,21 @@ impl Driver {
             input(self)?;
         }
         let (Some(running), now) = (&mut self.running, boot_time()) else { return Ok(()) };
-        if now >= self.due {
+        let ticks = now >= self.due;
+        if ticks {
+            running.set_full(self.ballast.tick(now, free_bytes(&self.home.directory)?)?);
+            running.claim_space(&self.home.me.plan)?;
             running.tick(now)?;
+            self.fetch.take_if(|_| running.replica.is_current());
+            self.monitor.tick(now, &self.home, running)?;
             // Missed ticks are not made up for: a pause of this node says nothing about its peers.
             self.due = boot_time() + TICK;
         }
         for event in running.advance()? {
             self.handle(event);
+        }
+        if ticks {
+            self.publish();
         }
         Ok(())
     }
@@ -85,7 +124,7 @@ impl Driver {
                 self.close();
                 self.group.stop.cancel();
                 let (service, id) = (self.service.clone(), self.group.id);
-                self.group.runtime.spawn(async move { service.destroy(id).await });
+                self.group.runtime.spawn(async move { service.remove(id).await });
             }
         }
     }
@@ -93,9 +132,10 @@ impl Driver {
     fn open(&mut self) -> io::Result<()> {
         // The last change of the identity may have failed at its final sync.
         sync_directory(&self.home.directory)?;
+        self.group.prepare()?;
         let running = Running::open(self.group.clone(), &self.home)?;
         if !running.replica.is_dormant() {
-            self.problem = None;
+            self.monitor.problem = None;
             if self.home.me.may_found {
                 self.home.update(Identity { may_found: false, ..self.home.me.clone() })?;
             }
@@ -114,36 +154,59 @@ impl Driver {
         let error = self.running.as_ref().and_then(|running| running.store().check().err()).unwrap_or(error);
         self.close();
         self.due = boot_time() + REOPEN_AFTER;
+        let mut fault = Fault::of(&error);
+        // Not every layer passes the kind of an error on.
+        if error.kind() == io::ErrorKind::Other && ballast::is_exhausted(&self.home.directory).unwrap_or(false) {
+            fault = Fault::of(&io::ErrorKind::StorageFull.into());
+        }
+        if fault.state == ReplicaState::Full {
+            self.ballast.release(boot_time());
+        }
         let mut problem = error.to_string();
-        if error.kind() == io::ErrorKind::InvalidData {
+        if error.kind() == io::ErrorKind::InvalidData && !self.home.is_gone() {
             let damaged = self.home.path();
             problem = match self.home.reset() {
                 Ok(()) => {
+                    self.monitor.forget_copy();
                     format!("{problem}; {} is set aside until another replica supplies a copy", damaged.display())
                 }
                 Err(error) => format!("{problem}; cannot start a new replica: {error}"),
             };
         }
-        if self.problem.as_ref() != Some(&problem) {
+        if !self.home.path().try_exists().unwrap_or(true) {
+            self.monitor.forget_copy();
+        }
+        if self.monitor.problem.as_ref() != Some(&problem) {
             tracing::error!(group = ?self.group.id, problem, "a volume replica failed");
         }
-        self.problem = Some(problem);
+        self.monitor.problem = Some(problem);
+        self.monitor.failed(fault, &self.home);
+        self.publish();
     }
 
     pub(super) fn running(&mut self) -> Result<&mut Running> {
-        self.running.as_mut().ok_or_else(|| self.problem.clone().map_or_else(Error::stopped, Error::Unavailable))
+        self.running
+            .as_mut()
+            .ok_or_else(|| self.monitor.problem.clone().map_or_else(Error::stopped, Error::Unavailable))
     }
 
-    pub(super) fn configure(&mut self, node: Node, plan: Plan) -> Result<()> {
+    pub(super) fn configure(&mut self, node: Node, plan: Plan) -> Result<Configured> {
         let me = self.home.me.clone();
+        if self.home.is_gone() {
+            return Ok(Configured::Gone);
+        }
         if node != me.node {
+            if boot_time() >= self.owned_until {
+                return Ok(Configured::Foreign);
+            }
             let path = self.home.directory.display();
             return Err(Error::Invalid(format!(
                 "the replica in {path} belongs to another node\nGive each node its own runner."
             )));
         }
+        self.owned_until = boot_time() + OWNED_FOR;
         if plan.version() <= me.plan.version() {
-            return Ok(());
+            return Ok(Configured::Done);
         }
         let saved = self.home.update(Identity { plan, ..me });
         if self.home.me.plan.recovery > me.plan.recovery {
@@ -151,47 +214,71 @@ impl Driver {
         } else if let Some(running) = &mut self.running {
             running.replica.configure(self.home.me.plan.clone());
         }
-        Ok(saved?)
+        self.publish();
+        Ok(saved.map(|()| Configured::Done)?)
     }
 
-    fn fetch(&mut self, from: Node) {
-        if self.fetch.as_ref().is_some_and(|fetch| !fetch.is_finished()) {
-            return;
+    fn fetch(&mut self, leader: Node) {
+        let Some(Running { replica, .. }) = &self.running else { return };
+        let (sources, as_blob) = (replica.sources(leader), replica.supported_by(leader) == version::FIRST);
+        match self.fetch.as_ref().filter(|fetch| fetch.is_running()) {
+            Some(fetch) => drop(fetch.sources.send_replace(sources)),
+            None => self.fetch = Some(Fetch::start(&self.group, &self.home.me, sources, as_blob)),
         }
-        let group = self.group.clone();
-        self.fetch = Some(AbortOnDropHandle::new(self.group.runtime.spawn(async move {
-            if let Err(error) = group.fetch_image(from).await {
-                tracing::warn!(group = ?group.id, ?from, %error, "cannot copy volumes from a replica");
-            }
-            tokio::time::sleep(REFETCH_AFTER).await;
-        })));
     }
 
     /// Replaces the replica with the store in `built`, if that is still an improvement.
     pub(super) fn install(&mut self, built: &Path, image: &Control) -> Result<()> {
-        let Some(state) = self.running()?.replica.adopt(image) else { return Ok(()) };
+        let replica = &self.running()?.replica;
+        let Some(state) = replica.adopt(image) else { return Ok(()) };
+        let is_superseded = replica.is_dormant() && replica.control().applied > 0;
         Wal::create(built, image.applied, image.term, &state)?;
         // The fetch stays, to report the result.
         (self.running, self.due) = (None, Duration::ZERO);
+        if is_superseded {
+            aside::link_generation(&self.home.directory, &self.home.path())?;
+        }
+        self.group.garbage.notify_one();
+        lock(&self.group.health).copy_fault = None;
+        self.monitor.forget_copy();
         Ok(self.home.install(built)?)
     }
 
-    pub(super) fn status(&self) -> Status {
-        let me = &self.home.me;
-        let mut status = Status {
-            group: self.group.id,
-            leader: None,
-            writer: None,
-            replicas: Vec::new(),
-            caught_up: false,
-            peers: me.plan.nodes().filter(|node| *node != me.node).collect(),
-            volumes: Vec::new(),
-            snapshots: Vec::new(),
-            problem: self.problem.clone(),
+    /// This replica's own copy, whatever its state.
+    pub(super) fn local_view(&mut self) -> Result<View> {
+        let view = match &self.running {
+            Some(running) if self.monitor.fault.is_none() => {
+                salvage::with_whole_log(running.view(), &running.replica.disk().wal)?
+            }
+            // The next failure of an open replica would end the export.
+            _ => {
+                self.close();
+                if self.salvaged.strong_count() > 0 {
+                    return Err(Error::Unavailable(
+                        "another export is reading this failed replica\nTry again when it has finished.".into(),
+                    ));
+                }
+                let view = salvage::open(&self.home.path())?;
+                self.salvaged = Arc::downgrade(&view.store);
+                view
+            }
         };
-        if let Some(running) = &self.running {
-            running.describe(&mut status);
+        if view.control.applied == 0 {
+            return Err(Error::Unavailable(
+                "this node has no copy of the volumes yet\nExport from another replica.".into(),
+            ));
         }
-        status
+        Ok(view)
+    }
+
+    pub(super) fn status(&mut self) -> Status {
+        self.monitor.status(self.group.id, &self.home, self.running.as_ref())
+    }
+
+    fn publish(&mut self) {
+        let status = self.status();
+        let is_fetching = self.fetch.as_ref().is_some_and(Fetch::is_running);
+        let condition = self.monitor.condition(&self.home, self.running.as_ref(), is_fetching);
+        lock(&self.group.health).publish(status, condition);
     }
 }

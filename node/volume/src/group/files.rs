@@ -6,13 +6,14 @@ use raft::eraftpb::{Entry, HardState};
 use crate::{
     batch::{Batch, Key},
     host::boot_time,
-    replica::{control::Control, disk::Disk},
+    replica::{
+        control::Control,
+        disk::{Contents, Disk},
+    },
     store::{Repair, Store, wal::Wal},
 };
 
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(10);
-/// The log is kept for a lagging member until it exceeds the stored data by this much. An image is cheaper then.
-const LOG_SLACK_BYTES: u64 = 64 << 20;
 const SCRUB_EVERY: Duration = Duration::from_hours(7 * 24);
 /// After a start, and after a pass that found damage.
 const SCRUB_SOON: Duration = Duration::from_hours(1);
@@ -57,14 +58,11 @@ impl Files {
     }
 
     /// Does a bounded amount of upkeep. Returns whether to call `save`.
-    pub(super) fn tick(&mut self, now: Duration, applied: u64, floor: u64) -> io::Result<bool> {
+    pub(super) fn tick(&mut self, now: Duration, applied: u64, floor: u64, log_bytes_max: u64) -> io::Result<bool> {
         self.store.check()?;
         self.finish_saving(false)?;
         if self.wal.has_old_segments() {
-            let used: u64 = self.sizes.keys().map(|tree| self.store.used(*tree)).sum::<io::Result<_>>()?;
-            while boot_time() < now + crate::replica::TICK
-                && self.wal.compact(self.saved, floor, used + LOG_SLACK_BYTES)?
-            {}
+            while boot_time() < now + crate::replica::TICK && self.wal.compact(self.saved, floor, log_bytes_max)? {}
         }
         if self.has_garbage && self.store.backlog() < Some(1) {
             self.has_garbage = self.store.sweep(&self.sizes)?;
@@ -98,7 +96,7 @@ impl Files {
         Ok(())
     }
 
-    fn finish_saving(&mut self, wait: bool) -> io::Result<()> {
+    pub(super) fn finish_saving(&mut self, wait: bool) -> io::Result<()> {
         if let Some(thread) = self.saving.take_if(|thread| wait || thread.is_finished()) {
             self.saved = thread.join().map_err(|_| io::Error::other("a checkpoint panicked"))??;
         }
@@ -133,7 +131,9 @@ impl Disk for Files {
     fn append(&mut self, entries: &[Entry], state: &HardState) -> io::Result<()> {
         self.wal.append(entries, state)
     }
+}
 
+impl Contents for Files {
     fn write(&mut self, batch: Batch, control: &Control) -> io::Result<bool> {
         if !self.store.apply(batch, &self.sizes)? {
             return Ok(false);
