@@ -227,8 +227,12 @@ pub(crate) async fn until_restarted(control: &Control, cell: CellId) -> Result<(
                 status.app,
                 crate::say::printable(why)
             );
-            return Err(Failure::new(Exit::Partial, "not-running", what)
-                .next("the old containers still serve, but a failover would not: correct the secrets"));
+            let next = if status.volumes.is_empty() {
+                "the old containers still serve, but a failover would not: correct the secrets".into()
+            } else {
+                format!("see whether it serves: bocage status {}", status.app)
+            };
+            return Err(Failure::new(Exit::Partial, "not-running", what).next(next));
         }
         changes.wait_for_effect(control).await;
     }

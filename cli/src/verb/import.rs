@@ -212,7 +212,7 @@ impl Importing<'_> {
         if self.release.policy.volumes.is_empty() || !is_untouched(&self.control.app_status(cell).await?) {
             return Ok(());
         }
-        let replica = Replica::find(self.control, cell).await?;
+        let replica = Replica::find(self.control, cell, super::volumes::Wanted::Current).await?;
         for volume in &self.release.policy.volumes {
             let Some(attachment) = self.bundle.attachments.get(&attachments::volume(&volume.name)) else { continue };
             let file =

@@ -10,7 +10,11 @@ use axum::{
     routing::{get, post},
 };
 use bocage_protocol::{
-    cell::{TenantAction, data::check_volume_size, history::Incident},
+    cell::{
+        TenantAction,
+        data::{DataReport, DataState, check_volume_size},
+        history::Incident,
+    },
     id::{CellId, NodeId},
     refusal::{Code, Refusal},
 };
@@ -157,6 +161,10 @@ async fn list_volumes(local: Local, app: App) -> Said<FullVolumes> {
         .into(),
         current: it.caught_up,
     });
+    let report = local.report(&app).await;
+    // A copy that lacks a snapshot, or room, must still take the commands that free space.
+    let is_in_step =
+        |it: &DataReport| it.has_leader && it.votes && matches!(it.state, DataState::Current | DataState::Full);
     let seen = Volumes {
         replicas: replicas.collect(),
         volumes: status
@@ -170,10 +178,10 @@ async fn list_volumes(local: Local, app: App) -> Said<FullVolumes> {
             })
             .collect(),
         snapshots: status.snapshots.into_iter().map(Snapshot::from).collect(),
-        current: status.caught_up,
+        current: status.caught_up || report.as_ref().is_some_and(is_in_step),
     };
     let (me, mesh) = (local.host.apps.me, &local.host.mesh);
-    let copy = local.report(&app).await.map(|report| DataCopy::of(me, &report));
+    let copy = report.map(|report| DataCopy::of(me, &report));
     let copies = DataCopy::reported(&View::of_voter(&app, |node| node == me || mesh.is_up(node)));
     Ok(Json(FullVolumes { seen, copy, copies }))
 }

@@ -12,6 +12,7 @@ use crate::{
     failure::{Exit, Failure},
     hosts, say,
     tenant::Tenant,
+    verb::volumes::{Wanted, choose},
 };
 
 pub(super) async fn run(control: &Control, tenant: &Tenant, cell: CellId, exec: &Exec) -> Result<ExitCode, Failure> {
@@ -45,8 +46,8 @@ pub(super) async fn run(control: &Control, tenant: &Tenant, cell: CellId, exec: 
 
 /// Prefers the writer, which has the images, and which refuses a second session while it runs one.
 async fn path(control: &Control, cell: CellId) -> Result<String, Failure> {
-    let (answering, volumes) = hosts::of_volumes(control, cell).await?;
-    let voters = volumes.replicas.iter().filter(|it| it.current && it.role != "learner" && it.operator.is_some());
+    let (answering, volumes) = choose(control, cell, Wanted::Current).await?;
+    let voters = volumes.seen.replicas.iter().filter(|it| it.current && it.role != "learner" && it.operator.is_some());
     let nodes = voters.map(|it| (it.role == "writer", hosts::prefix(cell, &it.node_id)));
     let best = nodes.max_by_key(|(is_writer, node)| (*is_writer, *node == answering));
     Ok(format!("{}/rescue", best.map_or(answering, |(_, node)| node)))

@@ -28,8 +28,8 @@ pub(crate) enum Wanted<'a> {
     Named(&'a str),
 }
 
-/// Returns the replica's path in the control API, and what it reports.
-pub(super) async fn choose(
+/// Returns the node's prefix in the control API, and what it reports.
+pub(crate) async fn choose(
     control: &Control,
     cell: CellId,
     wanted: Wanted<'_>,
@@ -38,8 +38,8 @@ pub(super) async fn choose(
     loop {
         let status = status::current(control, cell, !matches!(wanted, Wanted::Current)).await?.status;
         let ask = async |node: &str| {
-            let path = format!("{}/volumes", hosts::prefix(cell, node));
-            control.probe::<FullVolumes>(&path).await.map(|state| (path, state))
+            let path = hosts::prefix(cell, node);
+            control.probe::<FullVolumes>(&format!("{path}/volumes")).await.map(|state| (path, state))
         };
         let (mut answers, mut stale) =
             (nodes(&status, wanted)?.into_iter().map(ask).collect::<FuturesOrdered<_>>(), Vec::new());

@@ -24,7 +24,7 @@ use crate::{
     quantity, say,
 };
 
-pub(crate) use choice::Wanted;
+pub(crate) use choice::{Wanted, choose};
 pub(crate) use replica::Replica;
 
 #[derive(Debug, Subcommand)]

@@ -35,12 +35,12 @@ pub(crate) struct Replica<'a> {
 
 impl<'a> Replica<'a> {
     pub(crate) async fn find(control: &'a Control, cell: CellId, wanted: Wanted<'_>) -> Result<Self, Failure> {
-        let (path, state) = choose(control, cell, wanted).await?;
+        let (node, state) = choose(control, cell, wanted).await?;
         if let Some(copy) = state.copy.as_ref().filter(|_| !state.seen.current) {
             let (node, age) = (say::short(&copy.node_id), copies::age(copy));
             say::warning(format!("using the copy on node {node}, which is not in step with a quorum: it is {age}"));
         }
-        Ok(Self { control, cell, path, state })
+        Ok(Self { control, cell, path: format!("{node}/volumes"), state })
     }
 
     pub(crate) const fn is_current(&self) -> bool {

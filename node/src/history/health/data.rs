@@ -27,7 +27,8 @@ impl View<'_> {
     /// Why an instance on this node cannot use its volumes.
     pub(super) fn volume_fault(&self, node: NodeId) -> Option<String> {
         let (member, report) = self.reports().filter(|(by, _)| by.node == node).last()?;
-        (self.app.policy.has_volumes() && report.state.is_broken()).then(|| fault(member, report))
+        (self.app.policy.has_volumes() && report.state.is_broken() && !report.writer_leads)
+            .then(|| fault(member, report))
     }
 
     /// A sentence, with the way out.

@@ -168,13 +168,25 @@ impl Volumes {
         groups.iter().filter(votes).map(|status| CellId(status.group.0)).collect()
     }
 
+    /// How long the last writer may take to stop. It may still run the previous release.
+    async fn stop_time(&self, app: &Description) -> Duration {
+        let mut longest = Duration::ZERO;
+        for release in app.releases.iter().rev().take(2) {
+            if let Ok(description) = images::description(&self.host.trees, app, &release.workload).await {
+                longest = longest.max(description.stop_time());
+            }
+        }
+        longest
+    }
+
     /// Waits until this node can mount all of the release's volumes.
     pub(super) async fn await_usable(&self, app: &Description) -> Result<(), &'static str> {
-        let began = Instant::now();
+        let (began, stop_time) = (Instant::now(), self.stop_time(app).await);
         let is_usable = |status: Status| {
             let is_closing = |writer: Node| {
-                let answers = status.replicas.iter().any(|it| it.node == writer && it.caught_up);
-                answers && self.host.mesh.is_up(NodeId(writer.0)) && began.elapsed() < HAND_OVER_MAX
+                let answers =
+                    status.leader == Some(writer) || status.replicas.iter().any(|it| it.node == writer && it.caught_up);
+                answers && self.host.mesh.is_up(NodeId(writer.0)) && began.elapsed() < stop_time + HAND_OVER_MAX
             };
             let exists = |name: &String| status.volumes.iter().any(|it| it.name == *name && it.listed);
             status.leader.is_some()
@@ -186,6 +198,8 @@ impl Volumes {
                 sleep(Duration::from_millis(50)).await;
             }
         };
-        timeout(CATCH_UP_MAX, wait).await.map_err(|_| "its volumes have no quorum: see `bocage volumes list`")
+        timeout(stop_time + CATCH_UP_MAX, wait)
+            .await
+            .map_err(|_| "its volumes have no quorum: see `bocage volumes list`")
     }
 }
