@@ -79,8 +79,9 @@ impl Group {
         let steps = async {
             self.request(Action::Stage { stream, member, volumes }).await?;
             let staged = self.control().stream(stream).ok_or(Error::Fenced)?.volumes.clone();
+            let filling = try_blocking::<_, Error>(move || fill(&overlay, &staged).and_then(|()| overlay.sync()));
             tokio::select! {
-                filled = try_blocking::<_, Error>(move || fill(&overlay, &staged).and_then(|()| overlay.sync())) => filled?,
+                filled = filling => filled?,
                 error = self.quorum_lost() => return Err(error),
                 error = self.quota_exceeded() => return Err(error),
             }

@@ -90,7 +90,9 @@ impl Seed {
             next = tokio::select! {
                 next = streams.recv() => next,
                 result = self.send(stream, received) => match result {
-                    Err(error) if error.kind() != io::ErrorKind::TimedOut => timeout(ABANDON_AFTER, streams.recv()).await.ok().flatten(),
+                    Err(error) if error.kind() != io::ErrorKind::TimedOut => {
+                        timeout(ABANDON_AFTER, streams.recv()).await.ok().flatten()
+                    }
                     _ => None,
                 },
             };
