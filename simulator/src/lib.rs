@@ -20,6 +20,7 @@ mod observe;
 pub mod scene;
 mod spectator;
 mod world;
+mod volume;
 mod liar;
 mod check;
 mod seals;

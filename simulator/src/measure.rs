@@ -57,6 +57,12 @@ pub(crate) const NAMES: &[&str] = &[
     "broadcast_max_ms",
     "converged_after_ms",
     "apps_lost_with_their_majority",
+    "volume_lost",
+    "volume_quorum_lost",
+    "volume_writer_moves",
+    "volume_rollback_ms",
+    "volume_degraded_ms",
+    "volume_outage_max_ms",
 ];
 
 /// The unit of a measure, which is the end of its name.

@@ -18,3 +18,4 @@ pub(crate) mod converge;
 pub(crate) mod stated;
 pub(crate) mod controllers;
 pub(crate) mod rollouts;
+pub(crate) mod volumes;

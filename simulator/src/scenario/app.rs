@@ -72,7 +72,7 @@ pub struct App {
     /// How long load must stay low before an instance is retired or parked. Left out: 30.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cooldown_s: Option<u64>,
-    /// Requests that drive the autoscaler.
+    /// Requests that drive the autoscaler, and the data in a volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<super::Load>,
 }
@@ -151,13 +151,17 @@ impl App {
             converging: if self.converging { vec![SHARED.to_owned()] } else { Vec::new() },
             ..default
         };
-        Release {
+        let mut release = Release {
             app: name.to_owned(),
             workload: Workload::Component { hash: component, size_bytes: self.component_bytes as u64 },
             env: Vec::new(),
             policy,
             domains: Vec::new(),
+        };
+        if let Some(volume) = self.volume() {
+            volume.equip(&mut release);
         }
+        release
     }
 
     /// One with so many voters, at home anywhere.

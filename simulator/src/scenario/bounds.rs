@@ -64,6 +64,7 @@ impl Scenario {
         }
         self.validate_numbers(places)?;
         self.validate_kinds(places)?;
+        self.validate_volumes(places)?;
         self.validate_apps(places)?;
         for (kind, name) in self.knobs.policies() {
             if let Some(help) = policy::help(kind, name.get_ref()) {

@@ -37,11 +37,23 @@ pub struct Load {
     pub service_ms: u64,
     /// Requests that an instance serves at once. Further ones queue.
     pub workers: u32,
+    /// Stored data and the writes to it. With it, requests are optional.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume: Option<super::Volume>,
 }
 
 impl Default for Load {
     fn default() -> Self {
-        Self { rates: Vec::new(), trace: None, function: None, times: 1.0, faster: 1.0, service_ms: 100, workers: 100 }
+        Self {
+            rates: Vec::new(),
+            trace: None,
+            function: None,
+            times: 1.0,
+            faster: 1.0,
+            service_ms: 100,
+            workers: 100,
+            volume: None,
+        }
     }
 }
 
@@ -55,7 +67,7 @@ impl Load {
             ("service_ms", (1..=600_000).contains(&self.service_ms), "must be 1 to 600000"),
             ("workers", self.workers > 0, "must be at least 1"),
             ("function", self.function.is_none(), "needs trace"),
-            ("rates", !self.rates.is_empty(), "or trace is required"),
+            ("rates", !self.rates.is_empty() || self.volume.is_some(), "or trace is required"),
             ("rates", self.rates.iter().all(is_valid), &format!("must be 0 to {RATE_MAX} a second, from time 0 on")),
             ("rates", self.rates.is_sorted_by(|a, b| a[0] < b[0]), "must have rising times"),
         ];

@@ -20,6 +20,7 @@ mod model;
 pub(crate) mod machine;
 mod tables;
 mod validate;
+mod volume;
 
 use std::path::{Path, PathBuf};
 
@@ -42,6 +43,7 @@ pub use tables::{
     Stop, Workload,
 };
 pub use validate::{Layout, Question, Seat, Validate, Way};
+pub use volume::{Volume, VolumeFault, VolumeFaultKind, VolumeRole};
 
 pub(crate) use app::SHARED;
 pub(crate) use mistake::{nearest, suggestion};

@@ -127,6 +127,7 @@ impl World {
         self.tally.running.set(self.at, self.up.len() as u64);
         self.end_vigils(node);
         self.kill_controllers(node);
+        self.forget_volumes(node);
         self.edges_lost(node, silently);
         self.break_flows(Some(node), silently);
         self.checks.eviction.ended(node);

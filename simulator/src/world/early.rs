@@ -86,7 +86,7 @@ impl Steps {
     pub(super) fn new(options: &Options, scenario: &Scenario, sites_apart: u64) -> Self {
         // Who looks into nodes, or changes what they do, does so in their turn.
         let looks = options.recorded || options.probed || options.tape.is_some() || options.diary.is_some();
-        let plain = !looks && options.bug.is_none() && scenario.liar.is_empty();
+        let plain = !looks && options.bug.is_none() && scenario.liar.is_empty() && !scenario.has_volumes();
         let cores = if plain { options.cores } else { Cores::One };
         Self { cores, helper: None, early: FxHashMap::default(), sites_apart, looks_in: 0, count: 0, misjudged: false }
     }

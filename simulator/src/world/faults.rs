@@ -81,6 +81,17 @@ impl World {
         }
     }
 
+    /// Begins a fault that is not on the timeline, because its node was not known before.
+    pub(super) fn add_fault(&mut self, spec: scenario::Fault) {
+        let number = u32::try_from(self.faults.len()).expect("faults are fewer than numbers");
+        let (line, stream) = (self.lines.len(), self.seed.split_for("added fault", &number.to_be_bytes()));
+        self.lines.push(FaultShown { what: spec.what, at_s: spec.at_s, is_churn: false, touched: 0 });
+        let (after, lasts) = (spec.at_s * SECOND, spec.for_s.map(|seconds| seconds * SECOND));
+        let due = Due { spec, after, lasts, line, declared: false, stream };
+        self.faults.push(Fault { due, holds: Vec::new(), began: None, healed: None, touched: 0 });
+        self.fault(number);
+    }
+
     /// What befell the world.
     pub(crate) fn faults_shown(&self) -> Vec<FaultShown> {
         let mut lines = self.lines.clone();
@@ -219,6 +230,7 @@ impl World {
                 self.checks.eviction.wiped(id);
                 self.apps.iter_mut().for_each(|app| app.recoveries.lines.wiped(node));
                 self.deaths.forgotten_by(node);
+                self.wipe_volumes(node);
             }
             What::Rot => {
                 self.keep_down(number, node, false);
@@ -316,6 +328,7 @@ impl World {
         host.state = State::Gone;
         host.disk.wipe();
         host.content.clear();
+        self.wipe_volumes(node);
         self.witness_is_lost(node);
     }
 

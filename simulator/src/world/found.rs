@@ -219,6 +219,9 @@ impl World {
                 self.turns.founded(cell, &genesis);
                 this.host = host;
                 self.tally.deploys.add(at - this.began);
+                if self.apps[app as usize].volume().is_some() {
+                    self.running().into_iter().for_each(|node| self.reconcile(node, cell));
+                }
                 self.add_clients(app);
                 self.share_later(app);
                 self.secret_later(app, SECRET_AFTER);
@@ -256,6 +259,7 @@ impl World {
         self.plan_watch();
         self.plan_probe();
         self.plan_load();
+        self.plan_volumes();
     }
 
     fn add_clients(&mut self, app: u32) {
@@ -308,8 +312,12 @@ impl App {
         self.spec.min == 0 && self.spec.max > 0
     }
 
-    pub(super) const fn load(&self) -> Option<&scenario::Load> {
-        self.spec.load.as_ref()
+    pub(super) fn load(&self) -> Option<&scenario::Load> {
+        self.spec.load.as_ref().filter(|load| !load.rates.is_empty())
+    }
+
+    pub(super) fn volume(&self) -> Option<&scenario::Volume> {
+        self.spec.volume()
     }
 
     pub(super) fn target_concurrency(&self) -> u32 {

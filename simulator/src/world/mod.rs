@@ -13,6 +13,7 @@ mod links;
 mod vigils;
 mod runtime;
 mod control;
+mod volumes;
 mod found;
 mod herald;
 mod clients;
@@ -169,7 +170,7 @@ enum Event {
 }
 
 /// An instance starts, or stops.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 struct InstanceTurn {
     life: u32,
     id: InstanceId,
@@ -359,6 +360,7 @@ pub(crate) struct World {
     /// Their numbers, once they are deployed.
     by_cell: FxHashMap<CellId, u32>,
     control: Option<control::Control>,
+    volumes: volumes::Volumes,
     launches: Vec<launch::Launch>,
     clients: Vec<Client>,
     countries: countries::Countries,
@@ -456,6 +458,7 @@ impl World {
             apps: Vec::new(),
             by_cell: FxHashMap::default(),
             control: None,
+            volumes: volumes::Volumes::default(),
             launches: Vec::new(),
             clients: Vec::new(),
             countries: countries::Countries::default(),
@@ -501,6 +504,7 @@ impl World {
             population,
         };
         this.found();
+        this.add_volumes();
         this.plan_liars();
         this
     }
@@ -564,6 +568,7 @@ impl World {
             Event::Transferred { life, slot } => self.transferred(node, life, slot),
             Event::FlowEnds { ticket } => self.flow_ends(ticket),
             Event::Control(step) => self.control_step(node, *step),
+            Event::Instance(turn) if self.awaits_volume(node, &turn) => {}
             Event::Instance(turn) => self.instance(node, &turn),
             Event::Client { client, ticket, step } => self.client(client, ticket, step),
             Event::Fault { fault } => self.fault(fault),

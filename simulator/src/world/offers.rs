@@ -244,8 +244,11 @@ impl World {
             self.hosts[node as usize].drained_until.is_some_and(|until| until.saturating_add(STEADY_AFTER) > self.at)
         };
         let app = self.by_cell.get(&description.cell).map(|app| &self.apps[*app as usize]);
-        let left =
-            |node: u32| app.is_some_and(|app| self.may_move_from(app, node)) || self.sheds_excess(description, node);
+        let left = |node: u32| {
+            app.is_some_and(|app| self.may_move_from(app, node))
+                || self.sheds_excess(description, node)
+                || self.may_lose_volume(description.cell, node)
+        };
         let steady = |node: NodeId| {
             let number = self.numbers.get(&node).copied().filter(|_| self.stood.is_some());
             number.is_some_and(|node| self.is_well(node, STEADY_AFTER) && !drained(node) && !left(node))

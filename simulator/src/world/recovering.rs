@@ -7,7 +7,7 @@ use std::{
 };
 
 use bocage_protocol::{
-    cell::{Line, Recovery, RecoveryPapers},
+    cell::{Holding, Line, Recovery, RecoveryPapers},
     command::{Command, Reply},
     identity::{Endorsed, Lineage},
     notice::Notice,
@@ -84,32 +84,29 @@ impl World {
             return self.tally.count("surveys_with_a_majority");
         }
         let fork = self.faults[rescue.fault as usize].due.spec.fork;
-        // A person signs one after the other.
-        let signed = self.apps[rescue.app as usize].recoveries.promised.keys().filter_map(|line| line.recovered).max();
-        let made = signed.map_or(found.at, |last| found.at.max(last + Duration::from_millis(1)));
-        let Some(papers) = self.papers(rescue.app, &found, made, fork) else {
+        let Some(base) = found.best() else {
             self.tally.count("surveys_without_a_survivor");
             return self.survey_later(rescue);
         };
-        let recoveries = &mut self.apps[rescue.app as usize].recoveries;
-        recoveries.promised.insert(Line { number: found.line + 1, recovered: Some(made) }, found.loss.newest);
-        if fork {
-            recoveries.lines.accept_fork();
-        }
-        self.ask_in_time(node, Waiting::Recovered(rescue), None, Command::Recover(Box::new(papers)), ANSWERED_WITHIN);
+        let command = self.sign_recovery(rescue.app, &found, base, fork);
+        self.ask_in_time(node, Waiting::Recovered(rescue), None, command, ANSWERED_WITHIN);
     }
 
-    fn papers(&self, app: u32, found: &Findings, made: Timestamp, fork: bool) -> Option<RecoveryPapers> {
-        let this = &self.apps[app as usize];
-        let base = found.best()?.base;
-        let until = made + Duration::from_hours(1);
+    pub(super) fn sign_recovery(&mut self, app: u32, found: &Findings, from: &Holding, fork: bool) -> Command {
+        let this = &mut self.apps[app as usize];
+        // A person signs one after the other.
+        let signed = this.recoveries.promised.keys().filter_map(|line| line.recovered).max();
+        let made = signed.map_or(found.at, |last| found.at.max(last + Duration::from_millis(1)));
+        let newest = if found.best() == Some(from) { found.loss.newest } else { from.stamp };
+        this.recoveries.promised.insert(Line { number: found.line + 1, recovered: Some(made) }, newest);
+        if fork {
+            this.recoveries.lines.accept_fork();
+        }
+        let (base, until) = (from.base, made + Duration::from_hours(1));
         let recovery = Recovery { mesh: found.mesh, cell: found.cell, line: found.line, base, fork, made, until };
         let tenant = Lineage::first(this.tenant.genesis.open().expect("made by this world"));
-        Some(RecoveryPapers {
-            statement: Endorsed::draft(&recovery).with(&this.tenant.keys),
-            tenant,
-            operators: Vec::new(),
-        })
+        let statement = Endorsed::draft(&recovery).with(&this.tenant.keys);
+        Command::Recover(Box::new(RecoveryPapers { statement, tenant, operators: Vec::new() }))
     }
 
     /// A tenant hears that his recovery was carried out, or not.

@@ -1,6 +1,5 @@
 //! Content stores and runtimes: bytes that go from host to host, instances that start and stop.
 use bocage_protocol::{
-    cell::Workload,
     id::{NodeId, TransferId},
     io::{Content, ContentKind, Input, InstanceChange, Order, TransferFault},
 };
@@ -126,10 +125,7 @@ impl World {
                 self.starts_with_secrets(node, &start);
                 let (id, generation, release) = (start.instance, start.generation, Some(start.release));
                 let bad = self.is_bad_here(node, &start);
-                let component = match start.workload {
-                    Workload::Component { hash, .. } => Some(hash),
-                    Workload::Container { .. } | Workload::Site { .. } => None,
-                };
+                let component = start.workload.stored().map(|(hash, _)| hash);
                 let instances = &mut self.host(node).instances;
                 if instances.get(&id).is_some_and(|running| running.generation > generation) {
                     return;

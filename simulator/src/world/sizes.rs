@@ -51,7 +51,10 @@ impl World {
             End::Taken(_) => Some((Property::Removal, self.left_running(app, &honest)?)),
         };
         let explained = |app: &App| wrong(app).map(|(of, what)| (of, format!("{what}: {}", self.explain(app))));
-        let able = self.apps.iter().filter(|app| app.cell.is_some() && !self.is_lost(app));
+        let able = self
+            .apps
+            .iter()
+            .filter(|app| app.cell.is_some_and(|cell| !self.has_lost_its_volume(cell)) && !self.is_lost(app));
         for (property, what) in able.filter_map(explained).take(EXPLAINED_MAX).collect::<Vec<_>>() {
             self.violated(property, None, what);
         }

@@ -564,6 +564,7 @@ impl World {
 
     fn end(&mut self) {
         self.over = true;
+        self.end_volumes();
         self.count_pulses(self.at);
         if self.scenario.check.convergence {
             self.look_at_views();
@@ -658,6 +659,7 @@ impl World {
         measures.note("home_availability_percent", self.home_availability());
         self.measure_holdings(&mut measures);
         self.loads.measure(&mut measures);
+        self.measure_volumes(&mut measures);
         measures.note("deploy_p50_ms", tally.deploys.percentile_ms(500));
         measures.note("deploy_max_ms", tally.deploys.percentile_ms(1_000));
         let deaths = self.deaths.samples();

@@ -38,6 +38,7 @@ mod secrets;
 mod shards;
 mod sleepers;
 mod validate;
+mod volumes;
 
 /// As that of the CLI: with the system's they take longer.
 #[global_allocator]

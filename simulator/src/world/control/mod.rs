@@ -61,6 +61,7 @@ pub(super) enum Step {
     Booted,
     Timer(Handle, u64),
     Ended(Handle, Ended),
+    Volumes(super::volumes::Step),
     /// Each tenant changes its app.
     Change,
     /// The release that follows an app's staged secrets.
@@ -69,6 +70,11 @@ pub(super) enum Step {
 
 impl World {
     pub(crate) fn add_controllers(&mut self, bug: Option<Bug>) {
+        self.start_control(bug);
+        self.apps.iter_mut().for_each(|app| app.is_controlled = true);
+    }
+
+    pub(super) fn start_control(&mut self, bug: Option<Bug>) {
         let rng = self.seed.split("controllers").rng();
         self.control = Some(Control {
             bug,
@@ -79,7 +85,6 @@ impl World {
             has_rollouts: false,
             starts: BTreeMap::new(),
         });
-        self.apps.iter_mut().for_each(|app| app.is_controlled = true);
     }
 
     pub(super) fn boot_controllers(&mut self, node: u32) {
@@ -110,7 +115,7 @@ impl World {
         if let Order::Start(start) = order {
             self.begin_start(node, start);
         }
-        if let Some(release) = release {
+        if let Some(release) = release.filter(|_| self.apps.iter().any(|app| app.is_controlled)) {
             self.wake_or_create(
                 key,
                 Machine::Command(ReleaseCommand::new(instance.number, release), instance, release),
@@ -120,11 +125,12 @@ impl World {
 
     pub(super) fn control_step(&mut self, node: u32, step: Step) {
         match step {
+            Step::Volumes(step) => self.volume_step(step),
             Step::Change => self.change_apps(),
             Step::Release(app, change) => self.send_change(app, change.0, change.1),
             Step::Booted if !self.runs(node) => {}
             Step::Booted => {
-                self.ask(node, Waiting::Offered, None, Command::Admit(Box::default()), ASK_MAX);
+                self.ask(node, Waiting::Offered, None, Command::Admit(Box::new(self.admission(node))), ASK_MAX);
                 for cell in self.apps.iter().filter_map(|app| app.cell).collect::<Vec<_>>() {
                     self.reconcile(node, cell);
                 }
@@ -169,7 +175,9 @@ impl World {
     pub(super) fn end_controllers(&mut self) {
         let Some(control) = &self.control else { return };
         let mut found = Vec::new();
-        for (_, app) in self.apps.iter().filter(|app| app.is_wanted()).filter_map(|app| app.newest()) {
+        for (_, app) in
+            self.apps.iter().filter(|app| app.is_controlled && app.is_wanted()).filter_map(|app| app.newest())
+        {
             if control.has_rollouts {
                 found.extend(crate::check::rollouts::unfinished(app));
                 if app.rollout().is_some_and(|it| !it.reverts.is_empty()) {
@@ -184,9 +192,10 @@ impl World {
         }
     }
 
-    fn reconcile(&mut self, node: u32, cell: CellId) {
-        if self.by_cell.contains_key(&cell) {
-            for (concern, machine) in Machine::of_every_app() {
+    pub(super) fn reconcile(&mut self, node: u32, cell: CellId) {
+        self.refresh_view(node, cell);
+        if let Some(app) = self.by_cell.get(&cell) {
+            for (concern, machine) in Machine::of(&self.apps[*app as usize]) {
                 self.wake_or_create((node, cell, concern), machine);
             }
         }

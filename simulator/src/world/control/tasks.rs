@@ -7,6 +7,7 @@ use bocage_protocol::{
         Action, Controller as _, View,
         certificates::{self, Certificate, Certificates, Issuer, Outcome, SealedKey, Source, Stage, Task},
         cron::{self, Cron, Tick},
+        data::DataReporter,
         health::Reporter,
         release_command::ReleaseCommand,
         rollout::Judge,
@@ -25,7 +26,7 @@ use super::{ASK_MAX, Handle, Step};
 use crate::{
     check::controllers::HOSTNAME,
     report::Property,
-    world::{Waiting, World},
+    world::{Waiting, World, found::App},
 };
 
 const TICK_MS: u64 = 10_000;
@@ -39,6 +40,7 @@ pub(super) enum Concern {
     Webhook,
     Rollout,
     Health,
+    Data,
     /// Of this instance.
     Command(u64),
 }
@@ -48,6 +50,7 @@ pub(super) enum Machine {
     Certificates(Issuer),
     Rollout(Judge),
     Health(Reporter),
+    Data(DataReporter),
     /// With the delivery whose events are being read.
     Webhook(Webhook, Option<Delivery>),
     /// With its instance and release.
@@ -63,14 +66,23 @@ pub(in crate::world) enum Ended {
 }
 
 impl Machine {
-    pub(super) fn of_every_app() -> [(Concern, Self); 5] {
-        [
+    pub(super) fn of(app: &App) -> Vec<(Concern, Self)> {
+        let mut machines = vec![
             (Concern::Rollout, Self::Rollout(Judge::default())),
             (Concern::Health, Self::Health(Reporter::default())),
-            (Concern::Cron, Self::Cron(Cron::default())),
-            (Concern::Certificates, Self::Certificates(Issuer::default())),
-            (Concern::Webhook, Self::Webhook(Webhook::default(), None)),
-        ]
+        ];
+        if app.is_controlled {
+            machines.extend([
+                (Concern::Cron, Self::Cron(Cron::default())),
+                (Concern::Certificates, Self::Certificates(Issuer::default())),
+                (Concern::Webhook, Self::Webhook(Webhook::default(), None)),
+            ]);
+        }
+        if let Some(volume) = app.volume() {
+            let reporter = DataReporter::with_repair_delay(volume.repair_delay_s.map(Duration::from_secs));
+            machines.push((Concern::Data, Self::Data(reporter)));
+        }
+        machines
     }
 }
 
@@ -95,10 +107,12 @@ impl World {
         let orderer = Certificates::of(view.app).order.and_then(|order| self.numbers.get(&order.by));
         let reaches_orderer = orderer.is_some_and(|peer| self.hosts[node as usize].peers.contains(peer));
         let seen = self.control().starts.get(&(node, handle.key.1)).map(|it| it.seen.clone());
+        let copy = self.data_report(node, handle.key.1);
         let Some(slot) = self.slot(handle) else { return Action::Idle };
         match &mut slot.machine {
             Machine::Rollout(judge) => judge.step(view, &()).map(|task| match task {}),
             Machine::Health(reporter) => reporter.step(view, &seen).map(|task| match task {}),
+            Machine::Data(reporter) => reporter.step(view, &copy).map(|task| match task {}),
             Machine::Cron(cron) => {
                 let facts = cron::Facts::new(|_, time| Some(Timestamp((time.0 / TICK_MS + 1) * TICK_MS)), Some(0));
                 cron.step(view, &facts).map(|tick| {

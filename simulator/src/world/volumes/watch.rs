@@ -1,0 +1,261 @@
+//! Shows the [checker](crate::check::volumes) what is true of each volume, and measures it.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use bocage_protocol::{
+    cell::{Description, Member, data::DataState},
+    id::CellId,
+};
+
+use super::recover::Attempt;
+use crate::{
+    Property,
+    check::volumes::{Promises, Version},
+    measure::{Measures, ms, ratio},
+    scenario::VolumeFaultKind,
+    volume::{Log, TICK},
+    world::{Beat, Event, SECOND, WORLD, World},
+};
+
+/// The tenant runs `recover` this long after the faults, once, unless the app is fully replicated.
+const RECOVER_AFTER: u64 = 90 * SECOND;
+/// Silence of up to this length must not move the writer.
+const PAUSE_S_MAX: u64 = 12;
+/// Long enough for any consequence of a fault to show.
+const CALM: u64 = 30 * SECOND;
+
+#[derive(Default)]
+pub(super) struct Watch {
+    promises: Promises,
+    /// The time, node and lease number of the last write.
+    wrote: Option<(u64, u32, Option<u64>)>,
+    /// Until then, nothing has happened that justifies another writer.
+    steady_until: u64,
+    /// When it last was neither beyond help, nor serving with as many copies as there is room for.
+    unsettled: u64,
+    has_run_recover: bool,
+    recoveries: u64,
+    writer_moves: u64,
+    outage_max: u64,
+    degraded: u64,
+}
+
+impl World {
+    pub(super) fn watch_volume(&mut self, app: u32, wrote: &[u32]) {
+        for node in wrote {
+            self.watch_write(app, *node);
+        }
+        let (at, Some(view)) = (self.at, self.volume(app).newest.clone()) else { return };
+        for node in self.numbered(view.members.iter().map(|it| it.node)) {
+            let is_current = self.is_current(app, node);
+            self.watch(app).promises.observe(at, node, is_current);
+        }
+        let healthy = self.serving_voters(app, &view).count();
+        let could_serve = self.network.is_whole() && self.network.is_calm() && healthy > view.voters().count() / 2;
+        let found = self.watch(app).promises.fails_over(at, could_serve);
+        self.note_volume(app, Property::Availability, found);
+
+        let (is_whole, is_settled) = (healthy >= view.policy.voters as usize, self.unfinished(app).is_none());
+        let is_due = self.healed.is_some_and(|healed| at >= healed + RECOVER_AFTER);
+        let watch = self.watch(app);
+        if let Some((last, ..)) = watch.wrote {
+            watch.outage_max = watch.outage_max.max(at - last);
+            watch.degraded += if is_whole { 0 } else { TICK };
+        }
+        if !is_settled {
+            watch.unsettled = at;
+        }
+        if is_due && !is_whole && !std::mem::replace(&mut watch.has_run_recover, true) {
+            self.survey_volume(Attempt::first(app));
+        }
+    }
+
+    fn watch_write(&mut self, app: u32, node: u32) {
+        self.tally.count("volume_writes");
+        let (at, version) = (self.at, self.version(app, node).expect("a writer has a copy"));
+        let lease = self.volume(app).group.replicas[&node].claim;
+        let watch = self.watch(app);
+        let mut found = watch.promises.wrote(at, version);
+        if watch.wrote.replace((at, node, lease)).is_some_and(|before| (before.1, before.2) != (node, lease)) {
+            watch.writer_moves += 1;
+            if at < watch.steady_until {
+                found = found.and(Err("a short silence has moved the writer".into()));
+            }
+        }
+        self.note_volume(app, Property::Always, found);
+    }
+
+    pub(super) fn watch_fault(&mut self, app: u32, what: VolumeFaultKind, for_s: Option<u64>) {
+        let at = self.at;
+        let is_alone = self.faults.iter().all(|it| it.due.line >= self.scenario.fault.len() && it.began.is_some())
+            && self.volumes.faults.iter().all(|it| it.until.saturating_add(CALM) < at)
+            && self.volume(app).watch.unsettled + CALM / 3 < at;
+        self.volumes.apps.values_mut().for_each(|volume| volume.watch.steady_until = 0);
+        if let (VolumeFaultKind::Silence | VolumeFaultKind::BrokenLink, Some(for_s @ ..=PAUSE_S_MAX), true) =
+            (what, for_s, is_alone)
+        {
+            self.tally.count("volume_pauses_checked");
+            self.watch(app).steady_until = at + for_s * SECOND + CALM;
+        }
+    }
+
+    pub(super) fn watch_cell(&mut self, app: u32, view: &Arc<Description>) {
+        let newest = &mut self.volume_mut(app).newest;
+        if newest.as_ref().is_some_and(|it| it.position() > view.position()) {
+            return;
+        }
+        let Some(before) = newest.replace(Arc::clone(view)) else { return };
+        if before.volume_epoch() == view.volume_epoch() {
+            let (before, after) = (self.numbered(before.voters()), self.numbered(view.voters()));
+            let found = self.volume(app).watch.promises.swapped(self.at, &before, &after);
+            self.note_volume(app, Property::Always, found);
+        } else {
+            self.tally.count("volume_recoveries");
+            self.watch(app).recoveries += 1;
+        }
+    }
+
+    pub(super) fn watch_recovery(&mut self, app: u32, asker: u32, base: u32) {
+        let reachable = self.intact(app).filter(|(node, _)| self.can_call(asker, *node));
+        let (newest, base) = (reachable.map(|(_, log)| (log.epoch, log.writes)).max(), self.version(app, base));
+        let mut found = self.watch(app).promises.recovers(base, newest);
+        if self.volume(app).watch.has_run_recover && self.has_quorums(app) {
+            found = found.and(Err("it needs a recovery, although a quorum's copies have survived".into()));
+        }
+        self.note_volume(app, Property::Always, found);
+    }
+
+    pub(super) fn watch_deletion(&mut self, app: u32, node: u32) {
+        self.tally.count("volume_copies_deleted");
+        let others = self.intact(app).filter(|it| it.0 != node).map(|(_, log)| (log.epoch, log.writes)).max();
+        self.note_volume(app, Property::Always, Promises::deletes(self.version(app, node), others));
+    }
+
+    /// `settle_s` has to allow for the slowest repair, so a run of volumes alone does not wait for all of it.
+    pub(super) fn end_once_settled(&mut self) {
+        let is_settled = |it: &super::Volume| self.healed.is_some_and(|at| self.at > at.max(it.watch.unsettled) + CALM);
+        if self.volumes.apps.values().filter(|it| is_settled(it)).count() == self.apps.len()
+            && (self.checks.convergence.agree() && !self.tally.clients_stopped)
+            && !std::mem::replace(&mut self.volumes.is_ending, true)
+        {
+            self.queue.push(self.at, WORLD, Event::Beat(Beat::Stop));
+            self.queue.push(self.at + CALM, WORLD, Event::Beat(Beat::Over));
+        }
+    }
+
+    pub(in crate::world) fn end_volumes(&mut self) {
+        for app in self.volume_apps() {
+            self.note_volume(app, Property::Eventually, self.unfinished(app).map_or(Ok(()), |what| Err(what.into())));
+            if self.is_volume_lost(app) {
+                self.tally.count("volumes_lost");
+                self.checks.convergence.spare(&self.apps[app as usize].name);
+                self.checks.convergence.excuse(&self.apps[app as usize].name);
+            }
+        }
+    }
+
+    /// What the app still owes.
+    fn unfinished(&self, app: u32) -> Option<&'static str> {
+        let volume = self.volume(app);
+        let view = volume.newest.as_ref().filter(|_| !self.is_volume_lost(app))?;
+        if volume.watch.wrote.is_none_or(|(at, ..)| self.at > at + SECOND) {
+            return Some("it does not serve, although an intact copy exists");
+        }
+        let is_willing = |node: &u32| self.faults_at(*node, VolumeFaultKind::Evict).all(|it| it.app != app);
+        let able = self.members().into_iter().filter(|node| self.runner_fault(*node).is_none()).filter(is_willing);
+        let places = able.map(|node| self.network.place(node)).filter(|it| view.policy.is_home(it.jurisdiction));
+        let (room, wanted) = (places.map(|it| it.operator).collect::<BTreeSet<_>>().len(), view.policy.voters as usize);
+        let is_whole = self.serving_voters(app, view).filter(is_willing).count() == wanted;
+        (room >= wanted && !is_whole).then_some("it is not fully replicated, although there is room")
+    }
+
+    fn is_volume_lost(&self, app: u32) -> bool {
+        self.intact(app).next().is_none()
+    }
+
+    pub(in crate::world) fn has_lost_its_volume(&self, cell: CellId) -> bool {
+        self.volume_app(cell).is_some_and(|app| self.is_volume_lost(app))
+    }
+
+    /// Whether the state of its volume is a reason for the cell to take this node's vote.
+    pub(in crate::world) fn may_lose_volume(&self, cell: CellId, node: u32) -> bool {
+        self.volume_app(cell).is_some_and(|app| {
+            !self.volume(app).watch.promises.has_been(self.at, node, true)
+                || self.volumes.faults.iter().any(|it| it.node == Some(node) && self.at < it.until.saturating_add(CALM))
+        })
+    }
+
+    /// The whole copies under a runner and on a disk that work.
+    fn intact(&self, app: u32) -> impl Iterator<Item = (u32, &Log)> {
+        let logs = self.volume(app).group.replicas.iter().filter_map(|(node, it)| Some((*node, it.log.as_ref()?)));
+        logs.filter(|(node, _)| self.has_working_runner(*node) && !self.is_out(*node))
+    }
+
+    /// Whether the disks of a quorum of the group, and of a quorum of the cell, have survived.
+    fn has_quorums(&self, app: u32) -> bool {
+        let volume = self.volume(app);
+        let newest = self.intact(app).map(|(_, log)| log).max_by_key(|log| log.position());
+        let (Some(log), Some(view)) = (newest, &volume.newest) else { return false };
+        let copies = self.intact(app).map(|(node, _)| node).filter(|node| volume.group.is_member(log, *node));
+        let seats = view.members.iter().filter(|it| self.holds_vote(view, it)).count();
+        log.epoch == view.volume_epoch() && log.is_quorum(&copies.collect()) && seats > view.voters().count() / 2
+    }
+
+    fn holds_vote(&self, view: &Description, member: &Member) -> bool {
+        member.votes
+            && !self.is_out(self.numbers[&member.node])
+            && !self.checks.eviction.is_forfeit(view.cell, member.replica)
+    }
+
+    /// The cell's voters whose copies are current and count towards the group's quorum.
+    fn serving_voters(&self, app: u32, view: &Description) -> impl Iterator<Item = u32> {
+        let voters = view.members.iter().filter(|it| self.holds_vote(view, it)).map(|it| self.numbers[&it.node]);
+        voters.filter(move |node| self.is_responsive(*node) && self.replica_report(app, *node).is_in_service())
+    }
+
+    fn is_current(&self, app: u32, node: u32) -> bool {
+        self.is_responsive(node) && self.replica_report(app, node).state == DataState::Current
+    }
+
+    fn version(&self, app: u32, node: u32) -> Option<Version> {
+        self.volume(app).group.replicas.get(&node)?.log.as_ref().map(|log| (log.epoch, log.writes))
+    }
+
+    fn watch(&mut self, app: u32) -> &mut Watch {
+        &mut self.volume_mut(app).watch
+    }
+
+    fn note_volume(&mut self, app: u32, property: Property, found: Result<(), String>) {
+        let name = &self.apps[app as usize].name;
+        let found = found.map_err(|what| format!("{name}: {what} ({})", self.explain_volume(app)));
+        self.note(property, None, found);
+    }
+
+    fn explain_volume(&self, app: u32) -> String {
+        let volume = self.volume(app);
+        let cell = volume.newest.iter().map(|view| {
+            let learners = self.numbered(view.members.iter().filter(|it| !it.votes).map(|it| it.node));
+            let (voters, leases) = (self.numbered(view.voters()), self.numbered(view.leases.iter().map(|it| it.node)));
+            format!("epoch {}, voters {voters:?}, learners {learners:?}, lease {leases:?}", view.volume_epoch())
+        });
+        let copies = volume.group.replicas.iter().map(|(node, replica)| {
+            let state = if self.runs(*node) { self.replica_report(app, *node).state.name() } else { "down" };
+            let log = replica.log.as_ref().map(|log| (log.epoch, log.voters().collect::<Vec<_>>()));
+            let log = log.map(|(epoch, voters)| format!(" in epoch {epoch} of {voters:?}")).unwrap_or_default();
+            format!("node {node} {state}{log}")
+        });
+        cell.chain(copies).collect::<Vec<_>>().join("; ")
+    }
+
+    pub(in crate::world) fn measure_volumes(&self, measures: &mut Measures) {
+        let apps = self.volume_apps();
+        let watch = |app: u32| &self.volume(app).watch;
+        let mean = |of: &dyn Fn(u32) -> u64| ratio(apps.iter().copied().map(of).sum(), apps.len() as u64);
+        measures.note("volume_lost", mean(&|app| self.is_volume_lost(app).into()));
+        measures.note("volume_quorum_lost", mean(&|app| (watch(app).recoveries > 0 || !self.has_quorums(app)).into()));
+        measures.note("volume_writer_moves", mean(&|app| watch(app).writer_moves));
+        measures.note("volume_rollback_ms", mean(&|app| watch(app).promises.lost_writes).map(|it| it * ms(TICK)));
+        measures.note("volume_degraded_ms", mean(&|app| watch(app).degraded).map(|it| it * ms(1)));
+        measures.note("volume_outage_max_ms", apps.iter().map(|app| watch(*app).outage_max).max().map(ms));
+    }
+}
