@@ -2,11 +2,13 @@
 
 mod buckets;
 mod containers;
+mod disks;
 mod elastic;
 mod events;
 mod fire;
 mod health;
 mod heavy;
+mod rescue;
 mod rollouts;
 mod settings;
 mod secret_files;

@@ -4,15 +4,19 @@ use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{Group, Session, Volumes, files::Files, home::Home};
+use super::{Group, Session, Volumes, ballast, files::Files, health::Inventory, home::Home};
 use crate::{
-    Epoch, Error, Node, ReplicaStatus, Result, Status, VolumeStatus,
+    Epoch, Error, Node, ReplicaStatus, Result, Status,
     batch::Key,
     codec::{Sum, decode},
     host::{boot_time, random_id},
     links::Packet,
     overlay::Overlay,
-    replica::{Event, Replica, command::Action},
+    replica::{
+        Event, Replica,
+        command::Action,
+        message::{Position, Shortage},
+    },
     store::{Store, View},
 };
 
@@ -22,12 +26,17 @@ const STRANGER_BYTES_MAX: usize = 256;
 type Reply<T> = oneshot::Sender<Result<T>>;
 
 pub(super) struct Running {
-    group: Arc<Group>,
+    pub group: Arc<Group>,
     /// Before `replica`, so that they close first.
     sessions: BTreeMap<u64, Session>,
     pub replica: Replica<Files>,
     /// The Raft id.
     pub member: u64,
+    pub opened: Duration,
+    /// The ballast has been given up.
+    pub is_full: bool,
+    /// What limits the local streams.
+    shortage: Option<Shortage>,
     writer: Option<Writer>,
     requests: BTreeMap<u64, Reply<u64>>,
 }
@@ -55,6 +64,9 @@ impl Running {
             sessions: BTreeMap::new(),
             replica,
             member: home.me.id,
+            opened: boot_time(),
+            is_full: false,
+            shortage: None,
             writer: None,
             requests: BTreeMap::new(),
         })
@@ -74,11 +86,34 @@ impl Running {
             self.replica.cancel(id);
         }
         let (applied, floor) = (self.replica.control().applied, self.replica.floor());
-        if self.replica.disk_mut().tick(now, applied, floor)? {
+        let log_bytes_max = self.log_bytes_max()?;
+        if self.replica.disk_mut().tick(now, applied, floor, log_bytes_max)? {
             let control = self.replica.control().clone();
             self.replica.disk_mut().save(&control)?;
         }
         Ok(())
+    }
+
+    /// Stops the writer before it uses up the space that deletions need.
+    fn heed_shortage(&mut self) -> io::Result<()> {
+        let is_exhausted = self.is_full && ballast::is_exhausted(&self.group.directory)?;
+        self.replica.shortage = self.is_full.then_some(if is_exhausted { Shortage::Exhausted } else { Shortage::Full });
+        let shortage = self.replica.write_shortage();
+        if std::mem::replace(&mut self.shortage, shortage) != shortage {
+            self.update_sessions();
+        }
+        if let Some(writer) = self.writer.as_ref().filter(|_| shortage == Some(Shortage::Exhausted)) {
+            self.close(writer.stream);
+        }
+        Ok(())
+    }
+
+    /// Writes a checkpoint and waits for it.
+    pub(super) fn save_now(&mut self) -> io::Result<()> {
+        let (control, files) = (self.replica.control().clone(), self.replica.disk_mut());
+        files.finish_saving(true)?;
+        files.save(&control)?;
+        files.finish_saving(true)
     }
 
     pub(super) fn next_seal(&self) -> Option<Duration> {
@@ -89,6 +124,7 @@ impl Running {
         while let Some((&stream, _)) = self.sessions.iter().find(|(_, session)| session.overlay.is_closed()) {
             self.close(stream);
         }
+        self.heed_shortage()?;
         let now = boot_time();
         self.seal(now);
         let group = &self.group;
@@ -98,12 +134,26 @@ impl Running {
         let applied = self.replica.control().applied;
         self.replica.disk_mut().wal.evict(applied);
         if std::mem::take(&mut self.replica.disk_mut().changed) {
-            for session in self.sessions.values() {
-                session.overlay.resize(self.replica.control().trees());
-            }
+            self.update_sessions();
             group.control.send_replace(Arc::new(self.replica.control().clone()));
         }
         Ok(events)
+    }
+
+    fn update_sessions(&self) {
+        let control = self.replica.control();
+        let room = |tree| if self.shortage.is_some() { self.store().used(tree).unwrap_or(0) } else { u64::MAX };
+        for stream in control.streams() {
+            let Some(session) = self.sessions.get(&stream.id) else { continue };
+            let limits = stream
+                .volumes
+                .iter()
+                .map(|(name, volume)| (volume.tree, control.limit(name, *volume).min(room(volume.tree))));
+            session.overlay.resize(limits.collect());
+            if control.bars_writers() {
+                session.stopping.cancel();
+            }
+        }
     }
 
     fn seal(&mut self, due_by: Duration) {
@@ -146,6 +196,7 @@ impl Running {
         let session = Session {
             overlay: Arc::new(Overlay::new(stream, self.store().clone(), wake)),
             closed: CancellationToken::new(),
+            stopping: CancellationToken::new(),
         };
         self.sessions.insert(stream, session.clone());
         session
@@ -153,6 +204,9 @@ impl Running {
 
     /// Fences this node's previous attachment, unless that has a higher epoch.
     pub(super) fn attach(&mut self, epoch: Epoch, reply: Reply<Volumes>) -> Result<Session> {
+        if self.shortage == Some(Shortage::Exhausted) {
+            return Err(Error::Unavailable("the replicas' disks are full".into()));
+        }
         match &self.writer {
             Some(writer) if writer.epoch > epoch => return Err(Error::Fenced),
             Some(writer) => self.close(writer.stream),
@@ -202,7 +256,7 @@ impl Running {
         }
     }
 
-    pub(super) fn is_caught_up(&self) -> bool {
+    fn is_caught_up(&self) -> bool {
         self.replica.is_caught_up(self.member) && self.replica.control().plan.is_some()
     }
 
@@ -223,17 +277,13 @@ impl Running {
                 caught_up: replica.is_caught_up(*id),
             });
         }
-        for (name, volume) in &control.volumes {
-            // The next tick reports a failure of the store.
-            let used = self.store().used(volume.tree).unwrap_or(0);
-            status.volumes.push(VolumeStatus {
-                name: name.clone(),
-                size: volume.size,
-                used,
-                listed: control.is_listed(name),
-            });
+    }
+
+    pub(super) fn inventory(&self) -> Inventory {
+        let mut inventory = Inventory::of(self.store(), self.replica.control(), self.member);
+        if let Position::Log { recovery, term, index } = self.replica.position() {
+            inventory.position = Some((recovery, term, index));
         }
-        let available = control.snapshots.iter().filter(|(_, record)| record.is_available());
-        status.snapshots = available.map(|(id, record)| record.describe(*id)).collect();
+        inventory
     }
 }
