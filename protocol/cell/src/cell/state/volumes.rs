@@ -10,8 +10,8 @@ use crate::cell::{
     history::Incident,
 };
 
-/// Room for recoveries of the volumes alone, between two of the cell. Its survivor may not have heard of them.
-const EPOCHS_PER_LINE: u64 = 1 << 20;
+/// Room for a timestamp in milliseconds.
+const EPOCHS_PER_LINE: u64 = 1 << 42;
 
 impl State {
     /// In epoch 0 a quorum of the founders can start the group. Any later one needs all of them.
@@ -19,9 +19,11 @@ impl State {
         self.enter_volume_epoch(0);
     }
 
-    /// After a recovery of the cell.
+    /// After a recovery of the cell. Its survivor may not have heard of recoveries of the volumes alone, or of a rival
+    /// recovery of the cell, so the epoch follows from the line's number and time.
     pub(super) fn restart_data(&mut self) {
-        self.enter_volume_epoch(self.line.saturating_mul(EPOCHS_PER_LINE));
+        let made = self.which_line().recovered.map_or(0, |made| made.0 % EPOCHS_PER_LINE);
+        self.enter_volume_epoch(self.line.saturating_mul(EPOCHS_PER_LINE).saturating_add(made));
     }
 
     fn enter_volume_epoch(&mut self, epoch: u64) {

@@ -5,7 +5,7 @@ use bocage_scheduling::placement::Volume;
 
 use super::{Story, definite, fixture, refusal};
 use crate::cell::{
-    Eviction, Evidence, HostAction, Outcome, Repair, Role, TenantAction,
+    Base, Eviction, Evidence, HostAction, Outcome, Repair, Role, TenantAction,
     data::{
         Data, DataReport,
         DataState::{self, Behind, Copying, Current, Failed},
@@ -68,6 +68,18 @@ fn volumes_are_recovered_once_from_a_copy_and_only_without_a_quorum() {
     assert_eq!(story.state.leases().count(), 0);
     story.has_copy(2, copy(Current, Some(1)));
     assert_eq!(story.state.description().volume_plan().voters.len(), 3);
+}
+
+#[test]
+fn the_later_of_two_rival_recoveries_has_the_higher_volume_epoch() {
+    let story = story();
+    let epochs = [0, 1].map(|host| {
+        let (by, now) = (story.host(host), Timestamp(story.state.time().0 + host as u64 * 1_000));
+        let base = Base { node: by.node(), replica: ReplicaId(host as u64 + 1), term: 1, index: story.state.applied() };
+        let papers = fixture::recovery(&story.state, base, &story.founding.tenant, &[], now);
+        fixture::recovered(&story.state, papers, &by, now).unwrap().description().volume_epoch()
+    });
+    assert!(0 < epochs[0] && epochs[0] < epochs[1], "{epochs:?}");
 }
 
 #[test]
