@@ -41,7 +41,6 @@ impl Survivor {
             _ if self.is_bucket => {
                 (report.stored_bytes == 0 && report.state == DataState::Copying).then_some("it has none of the objects")
             }
-            DataState::Full => Some("its disk is full"),
             _ => report.position.is_none().then_some("it has no copy of the volumes"),
         }
     }

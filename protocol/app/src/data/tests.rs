@@ -99,6 +99,18 @@ fn recovery_prefers_the_newest_usable_copy_to_the_newest_cell_log() {
 }
 
 #[test]
+fn a_full_disk_only_breaks_ties_between_copies() {
+    for (index, best) in [(7, 1), (8, 0)] {
+        let survivor = |(n, state, index)| {
+            Survivor::new(NodeId([n; 32]), true, Some(&Testimony::new(&world().app, Some(report(state, Some(index))))))
+        };
+        let mut survivors = [(0, DataState::Full, index), (1, Behind, 7)].map(survivor);
+        rank(&mut survivors);
+        assert_eq!((survivors[0].node.0[0], survivors[0].objection()), (best, None));
+    }
+}
+
+#[test]
 fn a_bucket_recovers_from_a_whole_copy_before_a_partial_one() {
     let survivor = |(n, (state, stored_bytes))| {
         let mut testimony = Testimony::new(&world().app, Some(report(state, None)));

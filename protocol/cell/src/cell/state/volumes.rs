@@ -6,7 +6,7 @@ use bocage_scheduling::placement::Policy;
 use super::{Effects, RULES_OF_DATA, Refusal, State, no};
 use crate::cell::{
     Outcome,
-    data::{Data, VolumeRecovery, check_volume_size},
+    data::{Data, DataState, VolumeRecovery, check_volume_size},
     history::Incident,
 };
 
@@ -39,7 +39,7 @@ impl State {
             return conflict("the volumes have been recovered meanwhile: check `bocage status`");
         }
         let base = self.replica_of(recovery.base).and_then(|id| self.reported(id)).map(|it| &it.report);
-        let Some(base) = base.filter(|it| it.position.is_some() && !it.state.is_broken()) else {
+        let Some(base) = base.filter(|it| it.position.is_some() && it.state != DataState::Failed) else {
             return conflict("that node has not reported a usable copy of the volumes: run `bocage recover` again");
         };
         let reports = self.members.voters().filter_map(|voter| self.reported(voter.replica));
