@@ -329,7 +329,9 @@ impl Replica {
         let displaced = || state.displaced().filter(|_| *need == Need::instance());
         let relieved = self.relief().filter(|_| need.role == Seeking::Instance).map(|relief| relief.instance);
         let relieved = relieved.or_else(displaced).map(|instance| instance.number);
-        let tried = self.leading.searches.tried(need, self.now.instant);
+        let mut tried = self.leading.searches.tried(need, self.now.instant);
+        // Otherwise two cheap nodes with broken disks replace each other for ever.
+        tried.extend(state.former_learners().filter(|_| need.replaces.is_some_and(|it| state.lacks_data(it))));
         let replaced = state.members().filter(|member| Some(member.replica) == need.replaces).map(|member| member.node);
         Brief {
             replica_prices: state.replica_prices().collect(),

@@ -383,6 +383,12 @@ impl State {
         side.is_some_and(|side| voter.jurisdiction != side && self.lacks_quorum_on(side))
     }
 
+    /// The nodes of the learners that have come and gone since a voter last joined.
+    pub(in crate::cell) fn former_learners(&self) -> impl Iterator<Item = NodeId> {
+        let newest = self.members.voters().map(|voter| voter.replica).max();
+        self.members.left().filter(move |(replica, _)| Some(*replica) > newest).map(|(_, node)| node)
+    }
+
     /// What each member costs an hour.
     pub(in crate::cell) fn replica_prices(&self) -> impl Iterator<Item = (ReplicaId, u64)> {
         self.members.by_id.iter().map(|(replica, seat)| (*replica, seat.cost.per_hour))
