@@ -355,6 +355,11 @@ impl Replica {
             return;
         }
         self.leading.searches.end(need, found.as_ref().map(|found| NodeId(found.1.key().0)), now);
+        // A reinstalled node may have no runner, or may not want the app back.
+        let is_refused = found.is_none() && need.role == Seeking::Replica && self.rejoins(need).is_some();
+        if is_refused && self.state.as_ref().is_some_and(State::keeps_data) {
+            return self.take_step(Step::Seek(Need::vote(need.replaces)));
+        }
         let (Some((mut candidate, grant)), Some(state)) = (found.map(|found| *found), &self.state) else { return };
         candidate.credentials = state.unshown(candidate.credentials);
         let repair = match need.role {
@@ -398,6 +403,9 @@ impl Replica {
         }
         if self.missed(state).contains(&replica) {
             return Some(Evidence::Missed);
+        }
+        if self.wiped.has(replica) && state.keeps_data() {
+            return Some(Evidence::Wiped(member.node));
         }
         let late = state.is_joining_for_long() && state.joining().is_some_and(|(learner, _)| learner == replica);
         (late || state.should_bring_home(member) || state.lacks_data(replica)).then_some(Evidence::Policy)

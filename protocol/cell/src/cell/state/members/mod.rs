@@ -343,6 +343,7 @@ impl State {
         };
         match evidence {
             Evidence::Down(verdicts) => leases::down(verdicts, member.node, self.time),
+            Evidence::Wiped(node) if *node == member.node && self.keeps_data() => Ok(()),
             Evidence::Wiped(node) => wiped(*node, member, newcomer),
             Evidence::Revoked(ruled) => self.revoked(ruled, member.node, member.operator),
             Evidence::Drain(presence) => self.drains(presence, member.node),
@@ -412,6 +413,7 @@ impl State {
         };
         match evidence {
             Evidence::Down(verdicts) => leases::down(verdicts, member.node, self.time),
+            Evidence::Wiped(node) if *node == member.node && self.keeps_data() => Ok(()),
             Evidence::Wiped(node) => wiped(*node, member, newcomer),
             Evidence::Revoked(ruled) => self.revoked(ruled, member.node, member.operator),
             Evidence::Drain(presence) => self.drains(presence, member.node),

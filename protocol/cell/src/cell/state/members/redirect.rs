@@ -20,6 +20,7 @@ impl State {
             Evidence::Missed => self.may_give_up(voter.replica)?,
             Evidence::Drain(presence) => self.drains(presence, voter.node)?,
             Evidence::Policy if self.lacks_data(voter.replica) => {}
+            Evidence::Wiped(node) if *node == voter.node => {}
             Evidence::Policy | Evidence::Silent | Evidence::Wiped(_) => {
                 return Err(no(Code::Conflict, "nothing shows that this voter is lost"));
             }
