@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::mend::Seen;
 use crate::cell::{
     Member, State,
-    data::{DataState, Reported},
+    data::{DataReport, DataState, Reported},
 };
 
 /// A member whose disk has failed or is full for this long is replaced.
@@ -21,6 +21,11 @@ pub(super) struct Copies<'a> {
     pub(super) seen: &'a Seen<'a>,
 }
 
+/// A volume's replica on a full disk continues in the space that it has reserved, but cannot grow.
+pub(super) fn runs_while_full(report: &DataReport) -> bool {
+    report.state == DataState::Full && report.position.is_some() && report.votes && report.has_leader
+}
+
 impl<'a> Copies<'a> {
     pub(super) fn is_up(self, member: &Member) -> bool {
         !self.seen.is_down(member.node)
@@ -34,15 +39,22 @@ impl<'a> Copies<'a> {
         self.is_up(member) && !self.state.lacks_data(member.replica)
     }
 
+    /// The reachable voters that a new copy can be made from.
+    fn sources(self) -> impl Iterator<Item = &'a Reported> {
+        let voters = self.state.members().filter(move |it| it.votes && self.is_up(it));
+        let reports = voters.filter_map(move |it| self.state.reported(it.replica));
+        reports.filter(|it| it.report.state == DataState::Current || runs_while_full(&it.report))
+    }
+
     /// The reachable voters whose copies are current.
     pub(super) fn current(self) -> impl Iterator<Item = (&'a Member, &'a Reported)> {
         let voters = self.state.members().filter(move |it| it.votes && self.is_sound(it));
         voters.filter_map(move |it| Some((it, self.state.reported(it.replica)?)))
     }
 
-    /// Whether its copy will not become current where it is. Without a current copy to replace it from, it stays.
+    /// Whether its copy will not become current where it is. Without a source to replace it from, it stays.
     pub(super) fn has_failed(self, member: &Member) -> bool {
-        let source_since = self.current().map(|(_, it)| it.changed).min();
+        let source_since = self.sources().map(|it| it.changed).min();
         let (Some(own), Some(source_since)) = (self.state.reported(member.replica), source_since) else { return false };
         match own.report.state {
             DataState::Current => false,
@@ -66,6 +78,6 @@ impl<'a> Copies<'a> {
 
     /// Whether a deadline is running, which needs the cell's time to advance.
     pub(super) fn is_unsettled(self) -> bool {
-        self.state.members().any(|it| self.state.lacks_data(it.replica)) && self.current().next().is_some()
+        self.state.members().any(|it| self.state.lacks_data(it.replica)) && self.sources().next().is_some()
     }
 }

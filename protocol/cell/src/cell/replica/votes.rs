@@ -30,6 +30,7 @@ impl Votes<'_> {
         if let (None, Some(again)) = (gone, voters().find_map(|voter| self.rejoins(voter))) {
             return Some(again);
         }
+        let gone = gone.or_else(|| voters().find(|voter| self.needs_new_copy(voter) && !self.is_awaited(voter)));
         let gone = gone.or_else(|| voters().find(|voter| self.drains(voter)));
         gone.map(|voter| search(Some(voter.replica))).or_else(|| self.state.wants_another_voter().then(|| search(None)))
     }
@@ -60,7 +61,7 @@ impl Votes<'_> {
             || self.state.evicts_member(learner)
             || self.copies().has_failed(learner);
         let needier = self.needier_than(learner, replaces);
-        if let Some(voter) = needier.iter().find(|it| self.is_lost(it) || self.copies().has_failed(it)) {
+        if let Some(voter) = needier.iter().find(|it| self.needs_new_copy(it)) {
             if self.state.may_redirect(voter.replica).is_ok() {
                 return Some(Step::Redirect { to: voter.replica });
             }
@@ -93,13 +94,22 @@ impl Votes<'_> {
     /// The voters without a reachable, current copy, if the learner came to replace one that has such a copy.
     fn needier_than(&self, learner: &Member, replaces: Option<ReplicaId>) -> Vec<&Member> {
         let leaver = replaces.and_then(|it| self.member(it)).filter(|it| it.node != learner.node);
-        let is_move =
-            self.state.keeps_data() && leaver.is_some_and(|it| self.copies().is_sound(it) && !self.is_lost(it));
+        let is_move = self.state.keeps_data() && leaver.is_some_and(|it| self.has_copy(it));
         if !is_move || DataBug::HeedlessMove.is_planted() {
             return Vec::new();
         }
-        // A wiped voter rejoins only after this learner, so it cannot be waited for.
-        self.state.members().filter(|it| it.votes && !self.copies().is_sound(it) && !self.seen.is_wiped(it)).collect()
+        let stay = self.state.members().filter(|it| it.votes && Some(it.replica) != replaces);
+        stay.filter(|it| !self.has_copy(it) || !self.copies().is_up(it)).collect()
+    }
+
+    /// Whether nothing worse than a brief loss of contact is known of its copy.
+    fn has_copy(&self, voter: &Member) -> bool {
+        !self.state.lacks_data(voter.replica) && !self.is_lost(voter) && !self.seen.is_wiped(voter)
+    }
+
+    /// Whether it has no current copy, and will not get one by waiting.
+    fn needs_new_copy(&self, voter: &Member) -> bool {
+        self.state.keeps_data() && !self.has_copy(voter) && (self.must_go(voter) || self.seen.is_wiped(voter))
     }
 
     fn is_awaited(&self, voter: &Member) -> bool {

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use super::{
-    data::Copies,
+    data::{Copies, runs_while_full},
     mend::{Seen, Step, end_lease},
 };
 use crate::cell::{
     Evidence, InstanceState, LeaseInfo, Member, Need, State,
-    data::{DataState, Reported},
+    data::{DataReport, DataState, Reported},
 };
 
 /// An unreachable writer keeps its lease this long after its last renewal, so that its daemon can restart.
@@ -40,8 +40,7 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>) -> Option<Step> {
     if !is_needed(state, seen) {
         return lease.filter(|lease| !seen.lives(lease)).map(|_| Step::StayAwake);
     }
-    let others = state.members().filter(|it| it.votes && lease.is_none_or(|lease| lease.node != it.node));
-    let voters: Vec<_> = others.filter(|it| can_write(copies, it)).collect();
+    let voters = candidates(copies, lease);
     let turn = usize::try_from(seen.led_for.as_secs() / TURN_SECONDS).ok()?;
     let voter = voters[turn.checked_rem(voters.len())?];
     Some(Step::Seek(Need::beside(voter.jurisdiction, voter.node)))
@@ -49,24 +48,35 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>) -> Option<Step> {
 
 /// Whether the app needs a new writer.
 pub(super) fn is_needed(state: &State, seen: &Seen<'_>) -> bool {
-    let copies = Copies { state, seen };
     let must_move = |lease: &LeaseInfo| {
-        let is_lost = !seen.lives(lease) && seen.stamp > lease.renewed + SILENT_MAX && seen.led_for > UNSEEN_MAX;
-        let voter = state.members().find(|it| it.votes && it.node == lease.node && !seen.is_wiped(it));
-        (is_lost && !is_excused(copies, lease))
+        let report = state.replica_of(lease.node).and_then(|it| state.reported(it));
+        has_stopped(Copies { state, seen }, lease)
             || seen.drains(state, lease.node).is_some()
             || state.is_misplaced(lease)
-            || voter.is_none_or(|voter| has_unusable_copy(copies, voter))
+            || report.is_some_and(|it| it.report.state == DataState::Full)
     };
     state.removed().is_none() && state.policy().scale.max > 0 && state.leases().all(must_move)
 }
 
-fn can_write(copies @ Copies { state, seen }: Copies<'_>, voter: &Member) -> bool {
-    copies.is_up(voter)
-        && state.policy().is_home(voter.jurisdiction)
-        && !state.evicts_member(voter)
-        && seen.drains(state, voter.node).is_none()
-        && state.reported(voter.replica).is_none_or(|it| it.report.is_in_service())
+/// Whether the writer cannot serve at all.
+fn has_stopped(copies @ Copies { state, seen }: Copies<'_>, lease: &LeaseInfo) -> bool {
+    let is_lost = !seen.lives(lease) && seen.stamp > lease.renewed + SILENT_MAX && seen.led_for > UNSEEN_MAX;
+    let voter = state.members().find(|it| it.votes && it.node == lease.node && !seen.is_wiped(it));
+    (is_lost && !is_excused(copies, lease)) || voter.is_none_or(|voter| has_unusable_copy(copies, voter))
+}
+
+/// The voters to ask. One that is leaving or has a full disk is only better than no writer.
+fn candidates<'a>(copies @ Copies { state, seen }: Copies<'a>, lease: Option<&LeaseInfo>) -> Vec<&'a Member> {
+    let report = |voter: &Member| state.reported(voter.replica).map(|it| &it.report);
+    let others = state.members().filter(|it| it.votes && lease.is_none_or(|lease| lease.node != it.node));
+    let able = others.filter(|it| copies.is_up(it) && state.policy().is_home(it.jurisdiction));
+    let (fit, mut unfit): (Vec<_>, Vec<_>) = able.partition(|it| {
+        !state.evicts_member(it)
+            && seen.drains(state, it.node).is_none()
+            && report(it).is_none_or(DataReport::is_in_service)
+    });
+    unfit.retain(|it| report(it).is_some_and(|report| report.is_in_service() || runs_while_full(report)));
+    if fit.is_empty() && lease.is_none_or(|lease| has_stopped(copies, lease)) { unfit } else { fit }
 }
 
 fn has_unusable_copy(copies: Copies<'_>, writer: &Member) -> bool {
@@ -74,7 +84,8 @@ fn has_unusable_copy(copies: Copies<'_>, writer: &Member) -> bool {
     let lags_behind = |other: &Reported| copies.seen.stamp > own.changed.max(other.changed) + LAG_MAX;
     match own.report.state {
         DataState::Current => false,
-        DataState::Failed | DataState::Full => true,
+        DataState::Failed => true,
+        DataState::Full => !runs_while_full(&own.report),
         DataState::Behind | DataState::Copying | DataState::Unavailable => copies.current().any(|it| lags_behind(it.1)),
     }
 }

@@ -5,6 +5,7 @@ mod elections;
 mod catching_up;
 mod callers;
 mod mending;
+mod data;
 mod draining;
 mod hostile;
 mod sleeping;
