@@ -179,11 +179,12 @@ impl Group {
 
     fn write(&self, log: &mut Log, node: u32, claim: Option<u64>, at: u64, in_step: &BTreeSet<u32>) -> bool {
         log.writer.take_if(|writer| in_step.contains(writer) && self.replicas[writer].claim.is_none());
+        log.deposed = log.writer.filter(|writer| *writer != node).map(|_| log.deposed.unwrap_or(at));
         let Some(lease) = claim else { return false };
-        if log.writer.replace(node).is_some_and(|before| before != node) {
-            log.writable_at = at + LEASE_WAIT;
+        if let Some(deposed) = log.deposed.take() {
+            log.writable_at = deposed + LEASE_WAIT;
         }
-        log.lease = lease;
+        (log.writer, log.lease) = (Some(node), lease);
         log.writes += u64::from(at >= log.writable_at);
         at >= log.writable_at
     }

@@ -28,6 +28,8 @@ pub(crate) struct Log {
     pub(super) writer: Option<u32>,
     /// The highest lease number that has attached.
     pub(super) lease: u64,
+    /// When an entry first committed under another leader than that writer.
+    pub(super) deposed: Option<u64>,
     pub(super) writable_at: u64,
 }
 

@@ -5,6 +5,7 @@ mod pods;
 mod faults;
 mod recover;
 mod watch;
+mod truth;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

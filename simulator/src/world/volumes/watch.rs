@@ -2,18 +2,15 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use bocage_protocol::{
-    cell::{Description, Member, data::DataState},
-    id::CellId,
-};
+use bocage_protocol::{cell::Description, id::CellId};
 
 use super::recover::Attempt;
 use crate::{
     Property,
-    check::volumes::{Promises, Version},
+    check::volumes::Promises,
     measure::{Measures, ms, ratio},
     scenario::VolumeFaultKind,
-    volume::{Log, TICK},
+    volume::TICK,
     world::{Beat, Event, SECOND, WORLD, World},
 };
 
@@ -46,12 +43,17 @@ impl World {
             self.watch_write(app, *node);
         }
         let (at, Some(view)) = (self.at, self.volume(app).newest.clone()) else { return };
+        let wiped =
+            self.numbered(view.members.iter().filter(|it| it.votes && !self.holds_vote(&view, it)).map(|it| it.node));
         for node in self.numbered(view.members.iter().map(|it| it.node)) {
-            let is_current = self.is_current(app, node);
+            let is_current = self.is_current(app, node) && !wiped.contains(&node);
             self.watch(app).promises.observe(at, node, is_current);
         }
         let healthy = self.serving_voters(app, &view).count();
-        let could_serve = self.network.is_whole() && self.network.is_calm() && healthy > view.voters().count() / 2;
+        let could_serve = self.network.is_whole()
+            && self.network.is_calm()
+            && healthy > view.voters().count() / 2
+            && self.serving_voters(app, &view).any(|node| self.is_willing(app, node));
         let found = self.watch(app).promises.fails_over(at, could_serve);
         self.note_volume(app, Property::Availability, found);
 
@@ -161,20 +163,15 @@ impl World {
         if volume.watch.wrote.is_none_or(|(at, ..)| self.at > at + SECOND) {
             return Some("it does not serve, although an intact copy exists");
         }
-        let is_willing = |node: &u32| self.faults_at(*node, VolumeFaultKind::Evict).all(|it| it.app != app);
+        let is_willing = |node: &u32| self.is_willing(app, *node);
+        // After its recovery a cell grows to three voters, because it must not pass through four.
+        let wanted =
+            if view.line > 1 { view.voters().count().max(3) } else { usize::MAX }.min(view.policy.voters as usize);
         let able = self.members().into_iter().filter(|node| self.runner_fault(*node).is_none()).filter(is_willing);
         let places = able.map(|node| self.network.place(node)).filter(|it| view.policy.is_home(it.jurisdiction));
-        let (room, wanted) = (places.map(|it| it.operator).collect::<BTreeSet<_>>().len(), view.policy.voters as usize);
+        let room = places.map(|it| it.operator).collect::<BTreeSet<_>>().len();
         let is_whole = self.serving_voters(app, view).filter(is_willing).count() == wanted;
         (room >= wanted && !is_whole).then_some("it is not fully replicated, although there is room")
-    }
-
-    fn is_volume_lost(&self, app: u32) -> bool {
-        self.intact(app).next().is_none()
-    }
-
-    pub(in crate::world) fn has_lost_its_volume(&self, cell: CellId) -> bool {
-        self.volume_app(cell).is_some_and(|app| self.is_volume_lost(app))
     }
 
     /// Whether the state of its volume is a reason for the cell to take this node's vote.
@@ -185,42 +182,6 @@ impl World {
         })
     }
 
-    /// The whole copies under a runner and on a disk that work.
-    fn intact(&self, app: u32) -> impl Iterator<Item = (u32, &Log)> {
-        let logs = self.volume(app).group.replicas.iter().filter_map(|(node, it)| Some((*node, it.log.as_ref()?)));
-        logs.filter(|(node, _)| self.has_working_runner(*node) && !self.is_out(*node))
-    }
-
-    /// Whether the disks of a quorum of the group, and of a quorum of the cell, have survived.
-    fn has_quorums(&self, app: u32) -> bool {
-        let volume = self.volume(app);
-        let newest = self.intact(app).map(|(_, log)| log).max_by_key(|log| log.position());
-        let (Some(log), Some(view)) = (newest, &volume.newest) else { return false };
-        let copies = self.intact(app).map(|(node, _)| node).filter(|node| volume.group.is_member(log, *node));
-        let seats = view.members.iter().filter(|it| self.holds_vote(view, it)).count();
-        log.epoch == view.volume_epoch() && log.is_quorum(&copies.collect()) && seats > view.voters().count() / 2
-    }
-
-    fn holds_vote(&self, view: &Description, member: &Member) -> bool {
-        member.votes
-            && !self.is_out(self.numbers[&member.node])
-            && !self.checks.eviction.is_forfeit(view.cell, member.replica)
-    }
-
-    /// The cell's voters whose copies are current and count towards the group's quorum.
-    fn serving_voters(&self, app: u32, view: &Description) -> impl Iterator<Item = u32> {
-        let voters = view.members.iter().filter(|it| self.holds_vote(view, it)).map(|it| self.numbers[&it.node]);
-        voters.filter(move |node| self.is_responsive(*node) && self.replica_report(app, *node).is_in_service())
-    }
-
-    fn is_current(&self, app: u32, node: u32) -> bool {
-        self.is_responsive(node) && self.replica_report(app, node).state == DataState::Current
-    }
-
-    fn version(&self, app: u32, node: u32) -> Option<Version> {
-        self.volume(app).group.replicas.get(&node)?.log.as_ref().map(|log| (log.epoch, log.writes))
-    }
-
     fn watch(&mut self, app: u32) -> &mut Watch {
         &mut self.volume_mut(app).watch
     }
@@ -229,22 +190,6 @@ impl World {
         let name = &self.apps[app as usize].name;
         let found = found.map_err(|what| format!("{name}: {what} ({})", self.explain_volume(app)));
         self.note(property, None, found);
-    }
-
-    fn explain_volume(&self, app: u32) -> String {
-        let volume = self.volume(app);
-        let cell = volume.newest.iter().map(|view| {
-            let learners = self.numbered(view.members.iter().filter(|it| !it.votes).map(|it| it.node));
-            let (voters, leases) = (self.numbered(view.voters()), self.numbered(view.leases.iter().map(|it| it.node)));
-            format!("epoch {}, voters {voters:?}, learners {learners:?}, lease {leases:?}", view.volume_epoch())
-        });
-        let copies = volume.group.replicas.iter().map(|(node, replica)| {
-            let state = if self.runs(*node) { self.replica_report(app, *node).state.name() } else { "down" };
-            let log = replica.log.as_ref().map(|log| (log.epoch, log.voters().collect::<Vec<_>>()));
-            let log = log.map(|(epoch, voters)| format!(" in epoch {epoch} of {voters:?}")).unwrap_or_default();
-            format!("node {node} {state}{log}")
-        });
-        cell.chain(copies).collect::<Vec<_>>().join("; ")
     }
 
     pub(in crate::world) fn measure_volumes(&self, measures: &mut Measures) {
