@@ -329,7 +329,9 @@ impl Replica {
         let displaced = || state.displaced().filter(|_| *need == Need::instance());
         let relieved = self.relief().filter(|_| need.role == Seeking::Instance).map(|relief| relief.instance);
         let relieved = relieved.or_else(displaced).map(|instance| instance.number);
-        let tried = self.leading.searches.tried(need, self.now.instant);
+        let mut tried = self.leading.searches.tried(need, self.now.instant);
+        // Otherwise two cheap nodes with broken disks replace each other for ever.
+        tried.extend(state.former_learners().filter(|_| need.replaces.is_some_and(|it| state.lacks_data(it))));
         let replaced = state.members().filter(|member| Some(member.replica) == need.replaces).map(|member| member.node);
         Brief {
             replica_prices: state.replica_prices().collect(),
@@ -353,6 +355,11 @@ impl Replica {
             return;
         }
         self.leading.searches.end(need, found.as_ref().map(|found| NodeId(found.1.key().0)), now);
+        // A reinstalled node may have no runner, or may not want the app back.
+        let is_refused = found.is_none() && need.role == Seeking::Replica && self.rejoins(need).is_some();
+        if is_refused && self.state.as_ref().is_some_and(State::keeps_data) {
+            return self.take_step(Step::Seek(Need::vote(need.replaces)));
+        }
         let (Some((mut candidate, grant)), Some(state)) = (found.map(|found| *found), &self.state) else { return };
         candidate.credentials = state.unshown(candidate.credentials);
         let repair = match need.role {
@@ -396,6 +403,9 @@ impl Replica {
         }
         if self.missed(state).contains(&replica) {
             return Some(Evidence::Missed);
+        }
+        if self.wiped.has(replica) && state.keeps_data() {
+            return Some(Evidence::Wiped(member.node));
         }
         let late = state.is_joining_for_long() && state.joining().is_some_and(|(learner, _)| learner == replica);
         (late || state.should_bring_home(member) || state.lacks_data(replica)).then_some(Evidence::Policy)

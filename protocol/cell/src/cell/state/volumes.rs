@@ -6,12 +6,12 @@ use bocage_scheduling::placement::Policy;
 use super::{Effects, RULES_OF_DATA, Refusal, State, no};
 use crate::cell::{
     Outcome,
-    data::{Data, VolumeRecovery, check_volume_size},
+    data::{Data, DataState, VolumeRecovery, check_volume_size},
     history::Incident,
 };
 
-/// Room for recoveries of the volumes alone, between two of the cell. Its survivor may not have heard of them.
-const EPOCHS_PER_LINE: u64 = 1 << 20;
+/// Room for a timestamp in milliseconds.
+const EPOCHS_PER_LINE: u64 = 1 << 42;
 
 impl State {
     /// In epoch 0 a quorum of the founders can start the group. Any later one needs all of them.
@@ -19,9 +19,11 @@ impl State {
         self.enter_volume_epoch(0);
     }
 
-    /// After a recovery of the cell.
+    /// After a recovery of the cell. Its survivor may not have heard of recoveries of the volumes alone, or of a rival
+    /// recovery of the cell, so the epoch follows from the line's number and time.
     pub(super) fn restart_data(&mut self) {
-        self.enter_volume_epoch(self.line.saturating_mul(EPOCHS_PER_LINE));
+        let made = self.which_line().recovered.map_or(0, |made| made.0 % EPOCHS_PER_LINE);
+        self.enter_volume_epoch(self.line.saturating_mul(EPOCHS_PER_LINE).saturating_add(made));
     }
 
     fn enter_volume_epoch(&mut self, epoch: u64) {
@@ -37,7 +39,7 @@ impl State {
             return conflict("the volumes have been recovered meanwhile: check `bocage status`");
         }
         let base = self.replica_of(recovery.base).and_then(|id| self.reported(id)).map(|it| &it.report);
-        let Some(base) = base.filter(|it| it.position.is_some() && !it.state.is_broken()) else {
+        let Some(base) = base.filter(|it| it.position.is_some() && it.state != DataState::Failed) else {
             return conflict("that node has not reported a usable copy of the volumes: run `bocage recover` again");
         };
         let reports = self.members.voters().filter_map(|voter| self.reported(voter.replica));

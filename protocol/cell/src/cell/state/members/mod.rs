@@ -343,6 +343,7 @@ impl State {
         };
         match evidence {
             Evidence::Down(verdicts) => leases::down(verdicts, member.node, self.time),
+            Evidence::Wiped(node) if *node == member.node && self.keeps_data() => Ok(()),
             Evidence::Wiped(node) => wiped(*node, member, newcomer),
             Evidence::Revoked(ruled) => self.revoked(ruled, member.node, member.operator),
             Evidence::Drain(presence) => self.drains(presence, member.node),
@@ -383,6 +384,12 @@ impl State {
         side.is_some_and(|side| voter.jurisdiction != side && self.lacks_quorum_on(side))
     }
 
+    /// The nodes of the learners that have come and gone since a voter last joined.
+    pub(in crate::cell) fn former_learners(&self) -> impl Iterator<Item = NodeId> {
+        let newest = self.members.voters().map(|voter| voter.replica).max();
+        self.members.left().filter(move |(replica, _)| Some(*replica) > newest).map(|(_, node)| node)
+    }
+
     /// What each member costs an hour.
     pub(in crate::cell) fn replica_prices(&self) -> impl Iterator<Item = (ReplicaId, u64)> {
         self.members.by_id.iter().map(|(replica, seat)| (*replica, seat.cost.per_hour))
@@ -406,6 +413,7 @@ impl State {
         };
         match evidence {
             Evidence::Down(verdicts) => leases::down(verdicts, member.node, self.time),
+            Evidence::Wiped(node) if *node == member.node && self.keeps_data() => Ok(()),
             Evidence::Wiped(node) => wiped(*node, member, newcomer),
             Evidence::Revoked(ruled) => self.revoked(ruled, member.node, member.operator),
             Evidence::Drain(presence) => self.drains(presence, member.node),
