@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::mend::Seen;
+use super::{mend::Seen, missing::UNLINKED_AFTER};
 use crate::cell::{
     Member, State,
     data::{DataReport, DataState, Reported},
@@ -31,7 +31,7 @@ impl<'a> Copies<'a> {
         !self.seen.is_down(member.node)
             && !self.seen.is_unlinked(member.node)
             && !self.seen.is_wiped(member)
-            && !self.seen.away.contains(&member.replica)
+            && self.seen.unlinked_for.get(&member.node).is_none_or(|time| *time < UNLINKED_AFTER)
     }
 
     /// Whether it is reachable, and nothing is known to be wrong with its copy.

@@ -22,6 +22,8 @@ use crate::cell::{
 pub(super) const MISSED_AFTER: Duration = Duration::from_mins(5);
 /// One that this node has had no link to for so long is away: it is not waited for, and is told what it missed when it is back.
 const AWAY_AFTER: Duration = Duration::from_mins(1);
+/// A node that has restarted is told of no lost link. A member that it has not reached by then is unreachable.
+pub(super) const UNLINKED_AFTER: Duration = Duration::from_secs(5);
 /// It is looked so often.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// A word that the state does not show is said again after so long; to another leader at once.
@@ -61,6 +63,10 @@ impl Missing {
 
     pub(super) fn is_linked(&self, node: NodeId) -> bool {
         self.linked.contains(&node)
+    }
+
+    pub(super) fn is_unreached(&self, node: NodeId, now: Instant) -> bool {
+        self.since.get(&node).is_some_and(|since| now.since(*since) >= UNLINKED_AFTER)
     }
 
     pub(super) fn unlinked_for(&self, me: NodeId, now: Instant) -> BTreeMap<NodeId, Duration> {

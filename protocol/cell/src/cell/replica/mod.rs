@@ -597,10 +597,13 @@ impl Replica {
         if self.is_leader() {
             let prs = self.raw.raft.prs();
             let known = |id: u64| prs.get(id).map(|progress| (ReplicaId(id), progress.matched));
-            let there = description.members.iter().filter(|member| !self.leading.lacks(member.node));
+            let lacks = |node| {
+                self.leading.lacks(node) || (node != self.me && self.missing.is_unreached(node, self.now.instant))
+            };
+            let there = description.members.iter().filter(|member| !lacks(member.node));
             description.progress = there.filter_map(|member| known(member.replica.0)).collect();
             if description.progress.len() < description.members.len() {
-                description.grade = self.state.as_ref()?.grade_without(|node| self.leading.lacks(node));
+                description.grade = self.state.as_ref()?.grade_without(lacks);
             }
         }
         Some(description)

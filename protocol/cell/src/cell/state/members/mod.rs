@@ -286,7 +286,7 @@ impl State {
 
         let why = format!(
             "{}: {} at {} in {} said yes",
-            reason(vote, evidence),
+            reason(vote, evidence, vote.is_some_and(|it| self.lacks_data(it))),
             place.operator_name,
             place.site,
             place.jurisdiction
@@ -517,7 +517,7 @@ pub(super) fn wiped(node: NodeId, member: &Member, newcomer: &Place) -> Result<(
     Err(no(Code::Invalid, "a wiped disk is told by its own node, which rejoins"))
 }
 
-fn reason(vote: Option<ReplicaId>, evidence: &Evidence) -> String {
+fn reason(vote: Option<ReplicaId>, evidence: &Evidence, lacks_data: bool) -> String {
     let taken = vote.map_or_else(|| "a further vote".to_owned(), |vote| format!("the vote of replica {}", vote.0));
     match evidence {
         Evidence::Down(_) => format!("{taken}, whose node is down"),
@@ -525,6 +525,7 @@ fn reason(vote: Option<ReplicaId>, evidence: &Evidence) -> String {
         Evidence::Revoked(_) => format!("{taken}, whose node was revoked"),
         Evidence::Drain(_) => format!("{taken}, whose node drains"),
         Evidence::Missed => format!("{taken}, whom most voters miss"),
+        Evidence::Policy if lacks_data => format!("{taken}, whose copy of the data is unusable"),
         Evidence::Policy | Evidence::Silent => format!("{taken}, as the policy wants it"),
     }
 }
