@@ -13,16 +13,16 @@ pub(crate) fn state(copies: &[DataCopy], node: &str) -> Option<String> {
         ("current", _) => "up to date".into(),
         ("copying", _) if copy.copied_percent > 0 => format!("copying, {}% done", copy.copied_percent),
         ("copying", _) if copy.position.is_none() => "no copy yet".into(),
-        ("behind" | "copying", _) => age(copy),
-        ("failed", Some(problem)) => format!("disk failed: {problem}"),
+        ("behind" | "copying", _) => age(copy.complete_until_ms),
+        ("failed", Some(problem)) => format!("failed: {problem}"),
         ("failed" | "full", _) => format!("disk {}", copy.state),
         ("unavailable", _) => "runner not answering".into(),
         (other, _) => other.into(),
     }))
 }
 
-pub(crate) fn age(copy: &DataCopy) -> String {
-    copy.complete_until_ms.map_or("possibly behind".into(), |ms| {
+pub(crate) fn age(complete_until_ms: Option<u64>) -> String {
+    complete_until_ms.map_or("possibly behind".into(), |ms| {
         let ago = say::duration(Duration::from_secs(wall().0.saturating_sub(ms).div_ceil(1_000)));
         format!("complete until {} ({ago} ago)", say::time(ms))
     })

@@ -173,6 +173,7 @@ pub(super) fn guarded(control: &Shared, via: Via) -> Router<Shared> {
         .route("/v1/content/{hash}", put(upload))
         .route("/v1/cells/{cell}/commands", post(submit))
         .route("/v1/cells/{cell}/survey", get(super::recover::survey))
+        .route("/v1/cells/{cell}/retained", get(volumes::export_retained))
         .route("/v1/recoveries", post(super::recover::recover))
         .merge(trees::routes())
         .merge(access::routes())

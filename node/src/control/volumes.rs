@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::{
     Json, Router,
     body::{Body, Bytes},
-    extract::Query,
+    extract::{Path, Query},
     response::Response,
     routing::{get, post},
 };
@@ -27,10 +27,13 @@ use utoipa::{OpenApi, ToSchema};
 use super::{
     Control, Local,
     copies::{DataCopy, FullSurvey},
-    routes::{Known, No, Said, Shared, describe, no},
+    routes::{Known, No, Said, Shared, describe, must_be_tenant, no},
     tunnel::{App, Upgrade},
 };
 use crate::history::{health::View, record_incident};
+
+/// A response header: the exported copy has every write that was acknowledged before this time.
+pub const COMPLETE_UNTIL: &str = "bocage-complete-until";
 
 /// An app's volumes, as one replica sees them.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -104,7 +107,7 @@ pub enum VolumeAction {
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(list_volumes, change_volumes, export_volume, import_volume, empty_volume),
+    paths(list_volumes, change_volumes, export_volume, export_retained, import_volume, empty_volume),
     components(schemas(VolumeAction, FullVolumes, FullSurvey))
 )]
 pub(super) struct Api;
@@ -207,7 +210,7 @@ async fn change_volumes(local: Local, app: App, body: Bytes) -> Said<Option<Snap
 }
 
 #[derive(Deserialize)]
-struct Which {
+pub(super) struct Which {
     volume: String,
     snapshot: Option<u64>,
     #[serde(default)]
@@ -226,6 +229,30 @@ async fn export_volume(local: Local, app: App, Query(which): Query<Which>) -> Re
         snapshot => client.export(group, &which.volume, snapshot).await?,
     };
     Ok(Body::from_stream(ReaderStream::with_capacity(archive, 64 << 10)))
+}
+
+/// Download a volume from the copy on the node that receives the request, even if that node has left the app.
+#[utoipa::path(get, path = "/v1/cells/{cell}/retained",
+    params(("cell" = String, Path), ("volume" = String, Query)),
+    responses((status = 200, body = Vec<u8>,
+        headers(("bocage-complete-until" = u64, description = "Milliseconds since the Unix epoch")))))]
+pub(super) async fn export_retained(
+    local: Local,
+    known: Known,
+    Path(cell): Path<CellId>,
+    Query(which): Query<Which>,
+) -> Result<Response, No> {
+    let (volumes, group) =
+        (&local.containers.runner().map_err(|why| no(Code::NotFound, why))?.volumes, GroupId(cell.0));
+    let absent = || no(Code::NotFound, "this node has no copy of the app's volumes: choose another with --node");
+    must_be_tenant(known, volumes.tenant_of(cell).await.ok_or_else(absent)?)?;
+    let current_at = volumes.client.condition(group).await?.current_at;
+    let archive = volumes.client.export_local(group, &which.volume).await?;
+    let mut response = Response::new(Body::from_stream(ReaderStream::with_capacity(archive, 64 << 10)));
+    if let Some(seconds) = current_at {
+        response.headers_mut().insert(COMPLETE_UNTIL, seconds.saturating_mul(1_000).into());
+    }
+    Ok(response)
 }
 
 /// Empty a volume, so that the next start fills it from the image. Returns the snapshot of the old contents.

@@ -207,7 +207,7 @@ async fn recover_volumes(
     loop {
         match control.submit(cell, &tenant.command(Some(cell), recovery.action())).await {
             Err(failure) if failure.code == "conflict" && began.elapsed() < REPORTS_MAX => {
-                sleep(Duration::from_secs(1)).await
+                sleep(Duration::from_secs(1)).await;
             }
             Err(failure) if failure.code == "invalid" => {
                 let what = "some of the app's nodes are too old to recover its volumes";

@@ -1,12 +1,12 @@
 //! `bocage volumes`: an app's replicated directories and their snapshots.
 
 mod choice;
+mod download;
 mod replica;
 
 use std::{
     fmt::Write as _,
     fs::File,
-    io::IsTerminal as _,
     path::{Path, PathBuf},
 };
 
@@ -67,6 +67,9 @@ pub(crate) enum Volumes {
         /// Read the copy at this operator or node, even if it is out of date
         #[arg(long, value_name = "OPERATOR")]
         replica: Option<String>,
+        /// Read the copy on the node given by --node, which may have left the app in a recovery
+        #[arg(long, conflicts_with_all = ["snapshot", "replica"])]
+        retained: bool,
     },
     /// Replace a volume with a tar archive, and restart the app
     Import {
@@ -138,6 +141,11 @@ impl Volumes {
         };
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
+        if let Self::Export { volume, file, retained: true, .. } = &self {
+            // An app without any reachable member can be named by its cell.
+            let cell = control.cell_of(tenant.id(), app).await.or_else(|failure| app.parse().or(Err(failure)))?;
+            return download::save(file, async |to| download::retained(&control, cell, volume, to).await).await;
+        }
         let wanted = match &self {
             Self::Export { replica: Some(name), .. } => Wanted::Named(name),
             Self::List(_) | Self::Export { .. } => Wanted::Readable,
@@ -164,7 +172,9 @@ impl Volumes {
                 of.confirm(&format!("replaces the data of {app} with snapshot {snapshot}"))?;
                 replaced(replica.act(&VolumeAction::Restore { snapshot: *snapshot, volume: volume.clone() }).await?);
             }
-            Self::Export { volume, file, snapshot, .. } => export(&replica, volume, *snapshot, file).await?,
+            Self::Export { volume, file, snapshot, .. } => {
+                download::save(file, async |to| replica.export(volume, *snapshot, to).await).await?
+            }
             Self::Import { of, volume, file } => {
                 let source = File::open(if file == "-" { Path::new("/dev/stdin") } else { file })
                     .map_err(|error| Failure::io(file.display(), &error))?;
@@ -200,25 +210,6 @@ impl Volumes {
         }
         Ok(())
     }
-}
-
-async fn export(replica: &Replica<'_>, volume: &str, snapshot: Option<u64>, file: &Path) -> Result<(), Failure> {
-    if file == "-" {
-        if std::io::stdout().is_terminal() {
-            return Err(
-                Failure::new(Exit::Usage, "terminal", "an archive cannot be shown on a terminal").next("name a file")
-            );
-        }
-        return replica.export(volume, snapshot, std::io::stdout()).await;
-    }
-    if file.exists() {
-        return Err(Failure::new(Exit::Conflict, "exists", format!("{} already exists", file.display()))
-            .next("choose another file name"));
-    }
-    let failed = |error| Failure::io(file.display(), &error);
-    let partial = tempfile::NamedTempFile::new_in(file.with_file_name(".")).map_err(failed)?;
-    replica.export(volume, snapshot, &partial).await?;
-    partial.as_file().sync_all().and_then(|()| bocage_node::durable::rename(partial.path(), file)).map_err(failed)
 }
 
 fn shown(api::FullVolumes { seen: state, copies, .. }: &api::FullVolumes) -> String {

@@ -8,17 +8,18 @@ use std::{
 use bocage_node::control::volumes::{FullVolumes, Snapshot, Volume, VolumeAction, Volumes};
 use bocage_protocol::{cell::TenantAction, id::CellId, placement};
 use bytes::Bytes;
-use http_body_util::BodyExt as _;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWriteExt as _, BufReader};
 
-use super::choice::{Wanted, choose};
+use super::{
+    choice::{Wanted, choose},
+    download,
+};
 use crate::{
     changes::Changes,
     control::{self, Control, Repeat, encode},
     copies,
     failure::{Exit, Failure},
-    progress::Progress,
     say,
     tenant::Tenant,
 };
@@ -37,7 +38,7 @@ impl<'a> Replica<'a> {
     pub(crate) async fn find(control: &'a Control, cell: CellId, wanted: Wanted<'_>) -> Result<Self, Failure> {
         let (node, state) = choose(control, cell, wanted).await?;
         if let Some(copy) = state.copy.as_ref().filter(|_| !state.seen.current) {
-            let (node, age) = (say::short(&copy.node_id), copies::age(copy));
+            let (node, age) = (say::short(&copy.node_id), copies::age(copy.complete_until_ms));
             say::warning(format!("using the copy on node {node}, which is not in step with a quorum: it is {age}"));
         }
         Ok(Self { control, cell, path: format!("{node}/volumes"), state })
@@ -109,24 +110,12 @@ impl<'a> Replica<'a> {
         Ok(())
     }
 
-    pub(crate) async fn export(&self, name: &str, snapshot: Option<u64>, mut to: impl Write) -> Result<(), Failure> {
+    pub(crate) async fn export(&self, name: &str, snapshot: Option<u64>, to: impl Write) -> Result<(), Failure> {
         let total = self.volume(name).map(|it| it.used_bytes).or_else(|absent| snapshot.map(|_| 0).ok_or(absent))?;
         let which = snapshot.map_or_else(|| format!("&stale={}", !self.is_current()), |id| format!("&snapshot={id}"));
-        let mut body =
+        let body =
             self.control.stream(&format!("{}/export?volume={}{which}", self.path, encode(name))).await?.into_body();
-        let (progress, mut done) = (Progress::new(self.control.say, format!("exporting {name}")), 0);
-        let unwritten = |error| Failure::io("cannot write the archive", &error);
-        while let Some(frame) = body.frame().await {
-            let cut = |error| {
-                Failure::new(Exit::Failed, "lost", format!("the archive is incomplete: {error}"))
-                    .next("export it again")
-            };
-            let bytes = frame.map_err(cut)?.into_data().unwrap_or_default();
-            to.write_all(&bytes).map_err(unwritten)?;
-            done += bytes.len() as u64;
-            progress.set(done, total.max(done));
-        }
-        to.flush().map_err(unwritten)
+        download::receive(self.control, name, total, body, to).await
     }
 
     /// Returns the snapshot of what was replaced.

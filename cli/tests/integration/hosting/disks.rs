@@ -47,7 +47,10 @@ impl Ledger {
                 // A replica can free a little space, which the filler then takes too.
                 !matches!(fault, DiskFault::Full) || !self.insert(edge, 2) || mesh.host_of("ledger") != writer
             });
-            mesh.await_output("bocage apps", &format!("the disk at {}", mesh.field(writer, "operator")));
+            mesh.await_output(
+                "bocage apps --output json",
+                if matches!(fault, DiskFault::Full) { ") is full" } else { ") has failed" },
+            );
         });
         within(PATIENCE, "the replica is replaced", || {
             sleep(Duration::from_secs(1));

@@ -44,7 +44,7 @@ fn a_rescue_shell_frees_a_full_volume() {
 fn planned_stops_wait_for_the_grace_period() {
     let script = r#"stop() { sleep $$(cat /www/delay); printf "saved " >>/www/log; exit; }; trap stop TERM;
       printf "start " >>/www/log; echo 2 >/www/delay; httpd -h /www; sleep 600 & wait"#;
-    let mesh = notes(5, script, "stop_grace_period: 60s");
+    let mesh = notes(5, script, "stop_signal: SIGTERM, stop_grace_period: 60s");
     let host = &mesh.live("bocage deploy");
     let log = |stops: usize| format!("{}start", "start saved ".repeat(stops));
     let snapshot = &mesh.json("volumes snapshot notes")["id"];

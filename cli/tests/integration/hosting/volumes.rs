@@ -135,6 +135,8 @@ fn recovery_ignores_a_survivor_without_data_and_a_lone_copy_can_be_exported() {
     mesh.signal("KILL", &[empty], &[DAEMON]);
     mesh.restart(intact, &[RUNNER, DAEMON]);
     mesh.await_output(&through(intact, "volumes export notes data | tar -xO --wildcards '*note'"), "one");
+    let retained = through(intact, "volumes export notes data --retained | tar -xO note");
+    assert_eq!(mesh.sh(&retained), "one\n");
     mesh.restart(empty, &[DAEMON]);
     mesh.await_output(&through(intact, "status notes"), "The volumes have no quorum");
     mesh.sh(&through(intact, "export notes notes.tar"));

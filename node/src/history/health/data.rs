@@ -87,8 +87,8 @@ impl View<'_> {
 fn fault(by: &Member, report: &DataReport) -> String {
     let at = place(&by.into());
     match (report.state, &report.problem) {
-        (DataState::Failed, Some(problem)) => format!("the disk at {at} has failed ({})", clause(problem)),
-        (DataState::Failed, None) => format!("the disk at {at} has failed"),
+        (DataState::Failed, Some(problem)) => format!("the copy at {at} has failed ({})", clause(problem)),
+        (DataState::Failed, None) => format!("the copy at {at} has failed"),
         (DataState::Full, _) => format!("the disk at {at} is full"),
         (DataState::Unavailable, _) => format!("the runner at {at} does not answer"),
         (DataState::Copying, _) if report.copied_permille > 0 => {

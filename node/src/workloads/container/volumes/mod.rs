@@ -8,7 +8,7 @@ use std::{fs, path::PathBuf, sync::Arc, time::Duration};
 use bocage_protocol::{
     app::data::Departure,
     cell::{Description, REMOVAL_GRACE},
-    id::{CellId, NodeId},
+    id::{CellId, NodeId, TenantId},
     time::Timestamp,
 };
 use bocage_task::blocking;
@@ -25,8 +25,6 @@ const AGAIN: Duration = Duration::from_secs(2);
 const HAND_OVER_MAX: Duration = Duration::from_secs(15);
 /// An instance fails if its node's replica is not usable after this long, and another voter gets its turn.
 const CATCH_UP_MAX: Duration = Duration::from_mins(2);
-/// A replaced replica that its group cannot remove, such as one on a failed disk, is deleted after this time.
-const REPLACED_MAX: Duration = Duration::from_hours(1);
 
 /// In the node's directory, apart from the data. If the runner has lost a replica that is recorded here, the node
 /// rejoins the group and does not create it again.
@@ -37,6 +35,9 @@ struct Record {
     line: u64,
     /// When the voters first confirmed that they have the data without this node.
     left: Option<Timestamp>,
+    /// Who may export the replica after that. Release 0.2.0 leaves it out.
+    #[serde(default)]
+    tenant: Option<TenantId>,
 }
 
 pub(crate) struct Volumes {
@@ -59,6 +60,15 @@ impl Volumes {
         self.host.folder.join("volumes").join(cell.to_string())
     }
 
+    async fn recorded(&self, cell: CellId) -> Option<Record> {
+        serde_json::from_slice(&tokio::fs::read(self.record_path(cell)).await.ok()?).ok()
+    }
+
+    /// The tenant of an app that has, or had, a replica here.
+    pub(crate) async fn tenant_of(&self, cell: CellId) -> Option<TenantId> {
+        self.recorded(cell).await?.tenant
+    }
+
     async fn record(&self, cell: CellId, record: &Record) -> Result<(), BoxError> {
         let (path, text) = (self.record_path(cell), serde_json::to_vec(record)?);
         Ok(blocking(move || {
@@ -74,7 +84,7 @@ impl Volumes {
         if app.as_ref().is_some_and(|app| !app.policy.has_volumes()) {
             return Ok(None);
         }
-        let record: Option<Record> = tokio::fs::read(&path).await.ok().and_then(|it| serde_json::from_slice(&it).ok());
+        let record = self.recorded(cell).await;
         if app.as_ref().is_some_and(|app| app.removed.is_some()) {
             return self.destroy(cell).await;
         }
@@ -87,10 +97,14 @@ impl Volumes {
         let founders = &app.hosting.as_ref().ok_or("the app has no volume group")?.volume_founders;
         let seat = app.members.iter().rfind(|member| member.node == me).map(|member| (member.replica, me));
         let may_found = !path.try_exists()? && seat.is_some_and(|seat| founders.contains(&seat));
-        let new =
-            Record { founders: founders.iter().map(|(_, node)| *node).collect(), line: app.volume_epoch(), left: None };
+        let new = Record {
+            founders: founders.iter().map(|(_, node)| *node).collect(),
+            line: app.volume_epoch(),
+            left: None,
+            tenant: Some(app.tenant),
+        };
         self.client.configure(GroupId(cell.0), Desired { may_found, ..self.desired(&app, &new) }).await?;
-        if record.is_none_or(|old| old.line != new.line || old.left.is_some()) {
+        if record.is_none_or(|old| old.line != new.line || old.left.is_some() || old.tenant.is_none()) {
             self.record(cell, &new).await?;
         }
         self.host.record_witnesses(&app).await?;
@@ -126,9 +140,9 @@ impl Volumes {
             Departure::Replaced { epoch } => epoch == record.line,
             _ => return Ok(Some(AGAIN * 5)),
         };
-        // A copy from before a recovery may hold writes that the recovery lost.
+        // The group removes neither a copy from before a recovery, nor one on a failed disk.
         let away_for = wall().since(record.left.unwrap_or(wall()));
-        if away_for > if is_same_epoch { REPLACED_MAX } else { REMOVAL_GRACE } {
+        if away_for > REMOVAL_GRACE {
             return self.destroy(cell).await;
         }
         let desired = self.desired(&app, &record);
@@ -138,7 +152,7 @@ impl Volumes {
         if is_same_epoch && let Err(error) = self.client.configure(GroupId(cell.0), desired).await {
             tracing::debug!(%cell, %error, "cannot tell a replica that it has been replaced");
         }
-        Ok(Some(away_for.clamp(AGAIN, REPLACED_MAX)))
+        Ok(Some(away_for.clamp(AGAIN, Duration::from_hours(1))))
     }
 
     async fn destroy(&self, cell: CellId) -> Result<Option<Duration>, BoxError> {
@@ -159,11 +173,12 @@ impl Volumes {
         Some(services.into_iter().flat_map(|service| service.mounts).filter_map(name).collect())
     }
 
-    /// The apps whose volumes still count on this node's vote.
+    /// The apps whose volumes still count on this node's vote, or on its snapshots.
     pub(crate) async fn votes(&self) -> Vec<CellId> {
         let groups = self.client.list().await.unwrap_or_default();
         let votes = |group: &&Status| {
-            group.leader.is_some() && group.replicas.iter().any(|it| it.voter && it.node.0 == self.host.apps.me.0)
+            group.leader.is_some()
+                && group.replicas.iter().any(|it| (it.voter || it.caught_up) && it.node.0 == self.host.apps.me.0)
         };
         groups.iter().filter(votes).map(|status| CellId(status.group.0)).collect()
     }

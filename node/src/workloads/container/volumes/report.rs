@@ -14,6 +14,8 @@ use tokio::time::timeout;
 
 /// A runner that takes longer to describe a replica counts as unavailable.
 const CONDITION_MAX: Duration = Duration::from_secs(3);
+/// A write of this size is refused whole, so a small volume is full before its last per cent.
+const WRITE_BYTES: u64 = 256 << 10;
 
 pub(crate) async fn of(client: Option<&Client>, app: &Description) -> DataReport {
     let ask = async {
@@ -43,7 +45,8 @@ pub(crate) async fn of(client: Option<&Client>, app: &Description) -> DataReport
     (report.current_at, report.newest_snapshot) = (it.current_at.map(time), it.newest_snapshot.map(time));
     for volume in it.volumes {
         report.stored_bytes += volume.used;
-        let percent = volume.used.saturating_mul(100) / volume.size.max(1);
+        let is_full = volume.size.saturating_sub(volume.used) < WRITE_BYTES.min(volume.size / 10);
+        let percent = if is_full { 100 } else { volume.used.saturating_mul(100) / volume.size.max(1) };
         report.used_percent.insert(volume.name, percent.min(100) as u8);
     }
     report
