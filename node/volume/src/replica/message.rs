@@ -1,6 +1,6 @@
 //! Messages between replicas. raft 0.7 panics on input that it does not expect, so its messages travel in our own
 //! encoding and are validated before each step.
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use bocage_raft::Receiver;
 use minicbor::{Decode, Encode};
@@ -33,6 +33,9 @@ pub(crate) struct Envelope {
     pub supports: Option<u64>,
     #[n(5)]
     pub shortage: Option<Shortage>,
+    /// The sender's term, and the time since it last supported a leader of an earlier one.
+    #[n(6)]
+    pub silence: Option<(u64, Duration)>,
 }
 
 /// Of space on a replica's disk. Greater is worse.

@@ -10,6 +10,7 @@ pub(crate) mod disk;
 pub(crate) mod message;
 mod proposals;
 mod writer;
+mod silence;
 mod progress;
 mod membership;
 mod joining;
@@ -36,6 +37,7 @@ use self::{
     disk::{Applied, CHANGE, Disk, Log},
     message::{Body, Envelope, Position, RaftMessage, Report, Shortage},
     proposals::{Outbox, Request},
+    silence::Support,
     writer::Claim,
 };
 use crate::{MEMBERS_MAX, Node, Result, codec::corrupt};
@@ -98,6 +100,8 @@ struct Peer {
     position: Option<Position>,
     supports: u64,
     shortage: Option<Shortage>,
+    /// See [`Replica::last_support`].
+    supported: Option<(u64, Duration)>,
 }
 
 pub(crate) struct Replica<D: Disk> {
@@ -127,6 +131,7 @@ pub(crate) struct Replica<D: Disk> {
     claim: Option<Claim>,
     /// A lease, and the time from which it is known that it cannot be renewed.
     lapsing: Option<(Lease, Duration)>,
+    support: Support,
     outboxes: BTreeMap<u64, Outbox>,
     requests: BTreeMap<u64, Request>,
     /// The term and leader that pending proposals were sent to.
@@ -192,6 +197,7 @@ impl<D: Disk> Replica<D> {
             report: None,
             claim: None,
             lapsing: None,
+            support: Support::new(now),
             outboxes: BTreeMap::new(),
             requests: BTreeMap::new(),
             route: (0, 0),
@@ -243,7 +249,7 @@ impl<D: Disk> Replica<D> {
     /// `sender` is authenticated. Whether it belongs to the group is checked here.
     pub(crate) fn receive(&mut self, now: Duration, sender: Node, envelope: Envelope) {
         self.now = now;
-        let Envelope { recovery, lineage, from, body, supports, shortage } = envelope;
+        let Envelope { recovery, lineage, from, body, supports, shortage, silence } = envelope;
         let is_foreign = !self.is_dormant()
             && (lineage.is_some_and(|lineage| lineage != self.control.lineage)
                 || self.control.node_of(from).is_some_and(|node| node != sender));
@@ -258,7 +264,8 @@ impl<D: Disk> Replica<D> {
         }
         let position = if let Body::Hello(position) = body { Some(position) } else { None };
         let supports = supports.unwrap_or(version::FIRST);
-        let before = self.peers.insert(sender, Peer { id: from, heard: now, position, supports, shortage });
+        let supported = silence.map(|(term, age)| (term, now.saturating_sub(age)));
+        let before = self.peers.insert(sender, Peer { id: from, heard: now, position, supports, shortage, supported });
         self.review |= before.is_none_or(|peer| peer.id != from);
         match body {
             Body::Raft(message, report) | Body::Raised(message, report) if message.to == self.me.id => {
@@ -298,6 +305,7 @@ impl<D: Disk> Replica<D> {
                 return;
             }
             self.report = report.map(|report| (report, self.now));
+            self.support.note(message.term, self.now);
             if self.control.members.contains_key(&from) {
                 self.introduced.clear();
             }
@@ -358,6 +366,7 @@ impl<D: Disk> Replica<D> {
             let applied = disk::apply(&mut self.node.mut_store().disk, &mut self.control, entry)?;
             if let Applied::Change(change) = applied {
                 self.reconfigure(change)?;
+                self.support.members_changed = self.now;
             }
             self.review |= !matches!(applied, Applied::Write(_));
             // No follower is waiting for the leader's own writes, so their commit travels with the next message.
@@ -383,6 +392,8 @@ impl<D: Disk> Replica<D> {
             self.send(message.to, body(RaftMessage::of(message), report));
         }
         let lineage = (!self.is_dormant()).then_some(self.control.lineage);
+        let (term, supported) = self.last_support();
+        let silence = lineage.map(|_| (term, self.now.saturating_sub(supported)));
         for (node, body) in self.outgoing.drain(..) {
             send(
                 node,
@@ -393,6 +404,7 @@ impl<D: Disk> Replica<D> {
                     body,
                     supports: Some(self.supports),
                     shortage: self.shortage,
+                    silence,
                 },
             );
         }

@@ -4,8 +4,8 @@
 //!
 //! A writer renews by a ReadIndex round, as the leader of the term in which its `Lease` entry was committed, and
 //! counts from the start of the round. No round that starts after a later term has committed an entry can succeed.
-//! So a successor counts from the moment at which it applied such an entry, which is usually before it is asked to
-//! attach.
+//! So a successor counts from the moment at which it applied such an entry, or from the earlier one that `silence`
+//! establishes.
 use std::time::Duration;
 
 use raft::eraftpb::MessageType;
@@ -56,6 +56,8 @@ impl<D: Disk> Replica<D> {
         if lapsing != self.lapsing.map(|lapsing| lapsing.0) {
             self.lapsing = lapsing.map(|lease| (lease, self.now));
         }
+        self.lapsing =
+            self.lapsing.map(|(lease, since)| (lease, since.min(self.last_renewal(lease.term).unwrap_or(since))));
         let Some(claim @ Claim { stream, epoch, .. }) = self.claim else { return };
         if !self.control.accepts(epoch, self.me.node) {
             self.claim = None;
@@ -116,6 +118,7 @@ impl<D: Disk> Replica<D> {
 
     fn renew(&mut self, claim: Claim) {
         self.claim = Some(Claim { renewed: self.node.raft.term, ..claim });
+        self.support.note(self.node.raft.term, self.now);
         self.node.read_index(encode(&(claim.stream, self.now)).into());
         if self.node.raft.prs().is_singleton() {
             // A sole voter needs no round, but its learners still need the heartbeat.

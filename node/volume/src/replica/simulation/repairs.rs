@@ -144,3 +144,31 @@ pub(super) fn wipe_during(seeds: std::ops::Range<u64>) {
 fn after_wipes_at_any_time_one_copy_and_at_most_one_recovery_suffice() {
     wipe_during(0..12);
 }
+
+#[test]
+fn the_wait_for_a_lost_writers_lease_overlaps_the_election() -> Verdict {
+    for (seed, successor) in (0..8).flat_map(|seed| [(seed, 1), (seed, 2)]) {
+        let mut world = World::writing(seed, 3, 0);
+        world.run(10 * SECOND)?;
+        world.isolate(0);
+        world.attach(successor);
+        world.run(7 * SECOND)?;
+        assert!(world.is_leased(successor) && !world.is_leased(0), "seed {seed}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_successor_that_was_cut_off_does_not_count_from_its_own_last_heartbeat() -> Verdict {
+    for seed in 0..8 {
+        let mut world = World::writing(seed, 3, 0);
+        world.isolate(1);
+        world.run(10 * SECOND)?;
+        world.heal();
+        world.isolate(0);
+        world.attach(1);
+        world.run(10 * SECOND)?;
+        assert!(world.is_leased(1), "seed {seed}");
+    }
+    Ok(())
+}
