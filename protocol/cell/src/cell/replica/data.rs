@@ -30,8 +30,13 @@ impl<'a> Copies<'a> {
     pub(super) fn is_up(self, member: &Member) -> bool {
         !self.seen.is_down(member.node)
             && !self.seen.is_unlinked(member.node)
-            && !self.seen.is_wiped(member)
+            && !self.is_wiped(member)
             && self.seen.unlinked_for.get(&member.node).is_none_or(|time| *time < UNLINKED_AFTER)
+    }
+
+    /// While its node rejoins under a new id, the old seat keeps its vote and its last report, but has no copy.
+    pub(super) fn is_wiped(self, member: &Member) -> bool {
+        self.seen.is_wiped(member) || self.state.replica_of(member.node) != Some(member.replica)
     }
 
     /// Whether it is reachable, and nothing is known to be wrong with its copy.

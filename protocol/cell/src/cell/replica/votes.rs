@@ -25,6 +25,10 @@ impl Votes<'_> {
             return self.bring_in(learner, replaces);
         }
         let voters = || self.state.members().filter(|member| member.votes);
+        // Neither of two voters can be swapped, so a recovered cell gains its third first.
+        if self.state.wants_another_voter() && voters().count() == 2 && !self.state.policy().allow_degraded {
+            return Some(search(None));
+        }
         let gone = voters().find(|voter| self.is_lost(voter) && !self.is_awaited(voter));
         let gone = gone.or_else(|| voters().find(|voter| self.copies().has_failed(voter)));
         if let (None, Some(again)) = (gone, voters().find_map(|voter| self.rejoins(voter))) {

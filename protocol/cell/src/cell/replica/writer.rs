@@ -61,7 +61,7 @@ pub(super) fn is_needed(state: &State, seen: &Seen<'_>) -> bool {
 /// Whether the writer cannot serve at all.
 fn has_stopped(copies @ Copies { state, seen }: Copies<'_>, lease: &LeaseInfo) -> bool {
     let is_lost = !seen.lives(lease) && seen.stamp > lease.renewed + SILENT_MAX && seen.led_for > UNSEEN_MAX;
-    let voter = state.members().find(|it| it.votes && it.node == lease.node && !seen.is_wiped(it));
+    let voter = state.members().find(|it| it.votes && it.node == lease.node && !copies.is_wiped(it));
     (is_lost && !is_excused(copies, lease)) || voter.is_none_or(|voter| has_unusable_copy(copies, voter))
 }
 

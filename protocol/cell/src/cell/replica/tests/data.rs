@@ -13,9 +13,11 @@ use bocage_base::{
 use bocage_membership::identity::Signed;
 use bocage_scheduling::placement::Volume;
 
-use self::Fact::{Dead, Evicts, Hears, Is, Joins, Progress, Ready, Returned, Unlinked, Wait, Wiped};
+use self::Fact::{
+    Dead, Evicts, Hears, Is, Joins, Progress, Ready, Recovered, Rejoins, Returned, Unlinked, Wait, Wiped,
+};
 use crate::cell::{
-    CellGenesis, Command, Entry, Eviction, Evidence, HostAction, HostReport, Need, Outcome, Repair, Role, State,
+    Base, CellGenesis, Command, Entry, Eviction, Evidence, HostAction, HostReport, Need, Outcome, Repair, Role, State,
     Workload,
     data::{
         Data, DataReport,
@@ -42,6 +44,10 @@ enum Fact {
     Evicts(u64),
     /// Replica 4 comes for this one's vote.
     Joins(u64),
+    /// Its node is back with an empty disk, as a learner.
+    Rejoins(u64),
+    /// The cell continues from replica 1 alone, and has gained node 2 again.
+    Recovered,
     Progress(u32),
     Ready,
     Unlinked(u64),
@@ -92,13 +98,19 @@ impl Cell {
                 self.act(by, HostAction::Evict(Eviction { replica, instance, reason: "why".into(), made: self.now }));
             }
             Joins(voter) => {
-                let (candidate, grant) = (host(4).candidate(), host(4).grant_to(&self.state, Role::Learn));
                 let is_wiped = self.wiped.contains(&ReplicaId(voter));
                 let evidence = if is_wiped { Evidence::Wiped(host(voter).node()) } else { Evidence::Policy };
-                let add = Repair::AddLearner { replaces: Some(ReplicaId(voter)), evidence, candidate, grant };
-                self.apply(Command::Repair(Box::new(add)));
-                self.apply(host(4).support(&self.state, ReplicaId(4), RULES_MAX));
+                self.add(4, Some(voter), evidence);
                 self.learn(Progress(0));
+            }
+            Rejoins(voter) => self.add(voter, Some(voter), Evidence::Wiped(host(voter).node())),
+            Recovered => {
+                let base = Base { node: host(1).node(), replica: ReplicaId(1), term: 1, index: self.state.applied() };
+                let papers = fixture::recovery(&self.state, base, &fixture::Party::tenant("tess"), &[], self.now);
+                self.state = fixture::recovered(&self.state, papers, &host(1), self.now).unwrap();
+                self.add(2, None, Evidence::Policy);
+                self.act(2, HostAction::Ready(self.seat(2)));
+                self.apply(Command::Repair(Box::new(Repair::Promote { learner: self.seat(2), leaves: None })));
             }
             Ready => {
                 self.learn(Is(4, Current));
@@ -115,15 +127,26 @@ impl Cell {
         }
     }
 
+    fn seat(&self, node: u64) -> ReplicaId {
+        self.state.replica_of(host(node).node()).unwrap()
+    }
+
+    fn add(&mut self, node: u64, replaces: Option<u64>, evidence: Evidence) {
+        let (candidate, grant) = (host(node).candidate(), host(node).grant_to(&self.state, Role::Learn));
+        let add = Repair::AddLearner { replaces: replaces.map(ReplicaId), evidence, candidate, grant };
+        self.apply(Command::Repair(Box::new(add)));
+        self.apply(host(node).support(&self.state, self.seat(node), RULES_MAX));
+    }
+
     fn report(&mut self, by: u64, report: DataReport) {
         let members =
-            [(ReplicaId(by), Reported { report, serial: self.state.applied(), ..Reported::default() })].into();
+            [(self.seat(by), Reported { report, serial: self.state.applied(), ..Reported::default() })].into();
         let value = codec::encode(&Data { members, ..Data::default() });
         self.act(by, HostAction::Annotate { key: Data::KEY.into(), expected: 0, value });
     }
 
     fn act(&mut self, by: u64, action: HostAction) {
-        let report = HostReport { cell: self.state.cell(), line: 1, action };
+        let report = HostReport { cell: self.state.cell(), line: self.state.line(), action };
         self.apply(Command::Report(Signed::seal(&host(by).keys, &report)));
     }
 
@@ -191,6 +214,13 @@ fn a_member_is_replaced_when_its_copy_will_not_become_current() {
 }
 
 #[test]
+fn a_recovered_cell_gains_a_third_voter_before_it_replaces_one() {
+    for state in [Current, Full, Failed] {
+        assert_eq!(votes(&[Recovered, Is(1, state), Is(2, Current), Wait(16)]), Some(Step::Seek(Need::vote(None))));
+    }
+}
+
+#[test]
 fn a_move_yields_to_a_voter_without_a_copy() {
     let promote = Step::Promote { learner: ReplicaId(4), leaves: Some(ReplicaId(3)) };
     let redirect = Step::Redirect { to: ReplicaId(2) };
@@ -236,6 +266,8 @@ fn the_writer_moves_only_to_a_better_copy() {
         (&[Is(1, Failed)], Some(2)),
         (&[Is(1, Full)], Some(2)),
         (&[Wiped(1)], Some(2)),
+        (&[Rejoins(1)], Some(2)),
+        (&[Is(1, Failed), Rejoins(2)], Some(3)),
         (&[Is(1, Failed), Is(2, Copying)], Some(3)),
         (&[Is(1, Failed), Unlinked(2)], Some(3)),
         (&[Is(1, Failed), Is(2, Behind), Is(3, Copying)], None),
