@@ -38,6 +38,8 @@ impl Replica {
         witness.eventually("a joint membership is left", is_joint.then_some(cell));
         witness.eventually("leadership is handed over, or kept", self.handing.map(|handing| (cell, handing)));
         let could = state.members().filter(|it| self.is_linked(it.node) && !self.wiped.has(it.replica));
+        // The old id of a node that rejoins stays a member until its data has been copied.
+        let could = could.filter(|it| state.replica_of(it.node) == Some(it.replica));
         let (peers, committed) = (self.raw.raft.prs(), self.raw.raft.raft_log.committed);
         let matched = could.filter_map(|it| Some((cell, it.node, peers.get(it.replica.0)?.matched)));
         witness.eventually("a member that is linked catches up", matched.filter(|(.., index)| *index < committed));
