@@ -17,7 +17,7 @@ use bocage_scheduling::placement::Policy;
 use minicbor::{Decode, Encode};
 
 use super::{
-    Description, TenantAction, Write,
+    Description, Member, TenantAction, Write,
     state::{RESPONSES_STORE, RULES_OF_DATA},
 };
 
@@ -140,6 +140,14 @@ impl Description {
     #[must_use]
     pub fn volume_epoch(&self) -> u64 {
         self.data().and_then(|data| data.epoch).unwrap_or(self.line)
+    }
+
+    /// Whether a node that has no record of the volumes may start them as a founder. One that has reported a copy has
+    /// been wiped since, and must not vote under its old id.
+    #[must_use]
+    pub fn may_found_volumes(&self, member: &Member) -> bool {
+        self.hosting.as_ref().is_some_and(|it| it.volume_founders.contains(&(member.replica, member.node)))
+            && self.data().is_none_or(|data| data.of(member.replica).is_none_or(|it| it.position.is_none()))
     }
 
     #[must_use]

@@ -83,6 +83,15 @@ fn the_later_of_two_rival_recoveries_has_the_higher_volume_epoch() {
 }
 
 #[test]
+fn a_founder_that_has_had_a_copy_does_not_found_the_volumes_again() {
+    let mut story = story();
+    story.has_copy(0, copy(Current, Some(0)));
+    story.has_copy(1, copy(Failed, None));
+    let app = story.state.description();
+    assert!(app.members.iter().map(|it| app.may_found_volumes(it)).eq([false, true, true]));
+}
+
+#[test]
 fn volumes_from_older_rules_keep_their_epoch_and_their_size() {
     let mut story = Story::of(3).by_rules(24);
     story.containers(Some(VOLUME_BYTES_MAX + 1), 2);
