@@ -54,6 +54,11 @@ impl Restart {
                 if it.code == "not-running" && !status.volumes.is_empty() { it.next(rescue::advice(app)) } else { it }
             };
             rollout::until_live(&control, cell, Change::Restart(generation)).await.map_err(advise)?;
+            if let Ok(now) = control.app_status(cell).await
+                && now.health.state == "degraded"
+            {
+                crate::say::warning(super::status::verdict(&now));
+            }
         }
         at.say.done(
             &applied,

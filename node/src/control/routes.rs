@@ -575,8 +575,11 @@ async fn deploy(host: Option<Hosted>, known: Known, State(control): State<Shared
 #[utoipa::path(post, path = "/v1/plan", request_body = Vec<u8>, responses((status = 200, body = api::Plan)))]
 async fn plan(State(control): State<Shared>, body: Bytes) -> Said<api::Plan> {
     let policy: Policy = decode("policy", &body)?;
+    // An existing app may be above the limit, so that only explains a failure.
+    let oversize = cell::data::check_volume_size(&policy, None).err();
     let command = Command::Plan { policy: Box::new(policy) };
-    let Reply::Planned(plan) = ask(&control, COMMAND_MAX, command).await? else { return Err(unexpected()) };
+    let planned = ask(&control, COMMAND_MAX, command).await.map_err(|refused| oversize.map_or(refused, No));
+    let Reply::Planned(plan) = planned? else { return Err(unexpected()) };
     Ok(Json((*plan).into()))
 }
 

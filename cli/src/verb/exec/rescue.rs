@@ -70,7 +70,10 @@ fn interruption() -> std::io::Result<impl Future<Output = u8>> {
 /// Points to the rescue shell if the app has volumes and does not serve.
 pub(super) async fn suggest(control: &Control, cell: CellId, failure: Failure) -> Failure {
     match control.app_status(cell).await {
-        Ok(it) if !it.volumes.is_empty() && matches!(&it.health.state[..], "down" | "starting" | "stopped") => {
+        Ok(it) if !it.volumes.is_empty() && it.health.state == "starting" => {
+            failure.next(format!("it is starting, so try again; if that lasts, {}", advice(&it.app)))
+        }
+        Ok(it) if !it.volumes.is_empty() && matches!(&it.health.state[..], "down" | "stopped") => {
             failure.next(advice(&it.app))
         }
         _ => failure,

@@ -176,6 +176,14 @@ impl Volumes {
                 download::save(file, async |to| replica.export(volume, *snapshot, to).await).await?
             }
             Self::Import { of, volume, file } => {
+                if file.is_dir() {
+                    return Err(Failure::new(
+                        Exit::Usage,
+                        "import",
+                        format!("{} is a directory, not an archive", file.display()),
+                    )
+                    .next("pack its contents first: tar -cf data.tar -C DIRECTORY ."));
+                }
                 let source = File::open(if file == "-" { Path::new("/dev/stdin") } else { file })
                     .map_err(|error| Failure::io(file.display(), &error))?;
                 of.confirm(&format!("replaces everything in volume {volume} of {app}"))?;
@@ -189,7 +197,7 @@ impl Volumes {
                         Failure::new(Exit::Usage, "no-volumes", format!("{app} mounts no volume")).next("name one")
                     );
                 };
-                of.confirm(&format!("deletes everything in {} of {app}", names.join(" and ")))?;
+                of.confirm(&format!("takes a snapshot, then deletes everything in {} of {app}", names.join(" and ")))?;
                 let before = replica.empty(first).await?;
                 for name in others {
                     replica.empty(name).await?;
@@ -216,9 +224,14 @@ fn shown(api::FullVolumes { seen: state, copies, .. }: &api::FullVolumes) -> Str
     let volumes =
         state.volumes.iter().map(|it| [it.name.clone(), say::in_bytes(it.size_bytes), say::in_bytes(it.used_bytes)]);
     let replicas = state.replicas.iter().map(|it| {
-        let reported = copies::state(copies, &it.node_id)
-            .filter(|_| copies.iter().any(|copy| copy.node_id == it.node_id && copy.state != "current"));
-        let state = if it.current { "up to date" } else { reported.as_deref().unwrap_or("behind or unreachable") };
+        let copy = copies.iter().rfind(|copy| copy.node_id == it.node_id);
+        let reported = copies::state(copies, &it.node_id);
+        let state = match copy.zip(reported.as_deref()) {
+            _ if it.current => "up to date",
+            Some((copy, reported)) if copy.state != "current" => reported,
+            _ if state.snapshots.is_empty() => "behind or unreachable",
+            _ => "copying snapshots, behind or unreachable",
+        };
         [it.role.clone(), it.operator.as_deref().unwrap_or("(leaving)").into(), say::short(&it.node_id), state.into()]
     });
     let mut text = say::table(["VOLUME", "SIZE", "USED"], volumes)

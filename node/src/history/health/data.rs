@@ -13,7 +13,9 @@ use crate::history::wording::{clause, place};
 
 impl View<'_> {
     pub(crate) fn report(&self, member: &Member) -> Option<&DataReport> {
-        self.data.of(member.replica).filter(|_| self.reaches(member.node))
+        // A wiped node keeps its old seat, with an outdated report, until its new one has the data.
+        let newest = self.app.members.iter().rfind(|it| it.node == member.node)?;
+        self.data.of(newest.replica).filter(|_| self.reaches(member.node))
     }
 
     fn reports(&self) -> impl Iterator<Item = (&Member, &DataReport)> {

@@ -34,7 +34,8 @@ pub fn accept(
     let need = roles.iter().fold(Resources::default(), |sum, (_, need)| sum.plus(need));
     let free = terms.total.less(used);
     if !free.covers(&need) {
-        let detail = format!("not enough capacity for tenant {}: it needs {need}, {free} is left", tenant.short());
+        let detail =
+            format!("not enough capacity for tenant {}: it needs {need}, but only {free} is left", tenant.short());
         return Err(Refusal::definite(Code::Full, detail));
     }
     Ok(roles.iter().map(|(_, need)| terms.price.per_hour(need)).collect())

@@ -171,6 +171,9 @@ pub(super) fn shortage(policy: &Policy, sifted: &Sifted<'_>, shortage: Shortage,
             if !policy.home.is_empty() {
                 message.push_str("add a jurisdiction to home, ");
             }
+            if !policy.volumes.is_empty() {
+                message.push_str("use smaller volumes, ");
+            }
             message.push_str("lower [resources], or set allow_degraded");
             Unplaceable { rule: Rule::Voters, message }
         }

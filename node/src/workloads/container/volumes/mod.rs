@@ -95,8 +95,8 @@ impl Volumes {
             };
         };
         let founders = &app.hosting.as_ref().ok_or("the app has no volume group")?.volume_founders;
-        let seat = app.members.iter().rfind(|member| member.node == me).map(|member| (member.replica, me));
-        let may_found = !path.try_exists()? && seat.is_some_and(|seat| founders.contains(&seat));
+        let seat = app.members.iter().rfind(|member| member.node == me);
+        let may_found = !path.try_exists()? && seat.is_some_and(|seat| app.may_found_volumes(seat));
         let new = Record {
             founders: founders.iter().map(|(_, node)| *node).collect(),
             line: app.volume_epoch(),

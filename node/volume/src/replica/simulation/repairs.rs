@@ -164,11 +164,13 @@ fn a_successor_that_was_cut_off_does_not_count_from_its_own_last_heartbeat() -> 
         let mut world = World::writing(seed, 3, 0);
         world.isolate(1);
         world.run(10 * SECOND)?;
+        let writer = world.replica(0).unwrap();
+        let (term, lost) = (writer.control().term, writer.now);
         world.heal();
         world.isolate(0);
-        world.attach(1);
         world.run(10 * SECOND)?;
-        assert!(world.is_leased(1), "seed {seed}");
+        let dated = world.replica(1).unwrap().last_renewal(term).unwrap();
+        assert!(dated.abs_diff(lost) < 3 * SECOND / 2, "seed {seed}: {dated:?} and {lost:?}");
     }
     Ok(())
 }

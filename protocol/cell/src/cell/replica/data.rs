@@ -12,6 +12,8 @@ use crate::cell::{
 const BROKEN_MAX: Duration = Duration::from_secs(15);
 /// So is one whose copy makes no progress for this long, although it has a source.
 const NO_PROGRESS_MAX: Duration = Duration::from_mins(10);
+/// So is a learner that has had the data for this long, but still lacks the release's files.
+const RELEASE_COPY_MAX: Duration = Duration::from_hours(1);
 /// The longest wait for an unreachable voter that reports can ask for.
 const REPAIR_DELAY_MAX: Duration = Duration::from_hours(24);
 
@@ -62,12 +64,16 @@ impl<'a> Copies<'a> {
         let source_since = self.sources().map(|it| it.changed).min();
         let (Some(own), Some(source_since)) = (self.state.reported(member.replica), source_since) else { return false };
         match own.report.state {
-            DataState::Current => false,
+            DataState::Current => self.lacks_release(member) && self.seen.stamp > own.changed + RELEASE_COPY_MAX,
             state if state.is_broken() && self.seen.stamp > own.changed + BROKEN_MAX => true,
             // A bucket's replica shows no progress while it checks the chunks that it has.
             DataState::Behind if self.state.policy().is_bucket() => false,
             _ => self.seen.stamp > own.advanced.max(source_since) + NO_PROGRESS_MAX,
         }
+    }
+
+    fn lacks_release(self, member: &Member) -> bool {
+        self.state.joining().is_some_and(|(learner, _)| learner == member.replica && !self.state.holds_data(learner))
     }
 
     /// Whether an unreachable voter may still return sooner than a new copy would be made. That is worth the risk
@@ -83,6 +89,7 @@ impl<'a> Copies<'a> {
 
     /// Whether a deadline is running, which needs the cell's time to advance.
     pub(super) fn is_unsettled(self) -> bool {
-        self.state.members().any(|it| self.state.lacks_data(it.replica)) && self.sources().next().is_some()
+        self.state.members().any(|it| self.state.lacks_data(it.replica) || self.lacks_release(it))
+            && self.sources().next().is_some()
     }
 }

@@ -203,6 +203,8 @@ fn a_member_is_replaced_when_its_copy_will_not_become_current() {
         (&[Dead(2), Is(3, Behind)], Some(2)),
         (&[Is(2, Copying), Dead(2)], Some(2)),
         // Learners.
+        (&[Evicts(3), Joins(3), Is(4, Current), Wait(3_600)], None),
+        (&[Evicts(3), Joins(3), Is(4, Current), Wait(3_601)], Some(4)),
         (&[Evicts(3), Joins(3), Wait(601)], Some(4)),
         (&[Evicts(3), Joins(3), Wait(500), Progress(1), Wait(500)], None),
         (&[Evicts(3), Joins(3), Progress(9), Wait(500), Progress(1), Wait(500)], Some(4)),
