@@ -32,6 +32,7 @@ pub(crate) fn age(complete_until_ms: Option<u64>) -> String {
 pub(crate) fn after_failed_first_start(app: &str) -> String {
     format!(
         "The volumes keep what the failed start wrote. A database that was only half set up may refuse to start, or \
-         lack its users and tables.\nTo start afresh, fix the cause, run `bocage volumes empty {app}` and deploy again."
+         lack its users and tables.\nTo start afresh, deploy the fix first. Then run `bocage volumes empty {app}` \
+         and `bocage restart {app}`."
     )
 }

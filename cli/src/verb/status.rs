@@ -44,6 +44,8 @@ impl Status {
 
 /// After this long without an answer, a single voter is asked.
 const SLOW: Duration = Duration::from_secs(2);
+/// The time that a node may spend on dead voters before it asks a live one.
+const DEAD_VOTERS_MAX: Duration = Duration::from_secs(8);
 
 /// Without a quorum this fails, after it has shown what one voter knows.
 pub(super) async fn current(control: &Control, cell: CellId, allow_stale: bool) -> Result<FullStatus, Failure> {
@@ -51,7 +53,7 @@ pub(super) async fn current(control: &Control, cell: CellId, allow_stale: bool) 
     let warn = async {
         let last = loop {
             tokio::time::sleep(SLOW).await;
-            if let Some(last) = control.probe(&path).await.filter(lacks_quorum) {
+            if let Some(last) = control.long_poll(&path, DEAD_VOTERS_MAX).await.ok().filter(lacks_quorum) {
                 break last;
             }
         };
@@ -69,7 +71,7 @@ pub(super) async fn current(control: &Control, cell: CellId, allow_stale: bool) 
         Err(failure) if failure.is_passing() => failure,
         result => return result,
     };
-    let Some(last) = control.probe(&path).await.filter(lacks_quorum) else {
+    let Some(last) = control.long_poll(&path, DEAD_VOTERS_MAX).await.ok().filter(lacks_quorum) else {
         return Err(failure);
     };
     control.say.step(format!("\nAs one voter last saw it:\n{}", shown(&last.status)));

@@ -57,7 +57,9 @@ pub(crate) async fn choose(
                 .next("add [volumes.NAME] with a path to its manifest, or a named volume to its compose file"));
         }
         stale.retain(|(_, state)| !state.seen.volumes.is_empty() && state.copy.is_some());
-        let newest = stale.into_iter().max_by_key(|(_, state)| state.copy.as_ref().map(|it| it.position));
+        let newest = stale
+            .into_iter()
+            .max_by_key(|(_, state)| state.copy.as_ref().map(|it| (it.position, it.complete_until_ms)));
         match (wanted, newest) {
             (Wanted::Named(_), Some(copy)) => return Ok(copy),
             (Wanted::Named(name), None) => {

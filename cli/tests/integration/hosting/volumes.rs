@@ -101,6 +101,8 @@ fn a_volume_moves_off_a_draining_node_and_is_recovered_from_one_copy() {
     mesh.await_three_copies("notes");
     let survivor = (0..4).find(|node| ![drained, writer].contains(node)).unwrap();
     (0..4).filter(|node| ![drained, survivor].contains(node)).for_each(|node| mesh.burn(node));
+    let export = format!("bocage --node {} volumes export notes data", mesh.field(drained, "control"));
+    mesh.await_output(&format!("{export} | tar -xO note"), "two");
     mesh.sh("bocage recover notes --yes --accept-fork");
     mesh.await_page(survivor, host, "/note", "two");
 }
@@ -113,9 +115,10 @@ fn two_founders_suffice_and_a_failed_first_start_can_be_undone() {
     // Its offer still lists volumes for some seconds.
     mesh.signal("STOP", &[2], &[RUNNER]);
     mesh.tries("bocage deploy").failed(7, &["half set up", "bocage volumes empty notes"]);
-    mesh.sh("bocage scale notes --min 0 --max 0; bocage volumes empty notes --yes");
+
     mesh.has("bocage.toml", manifest(&busybox, &format!("READY=1; {set_up}"), "data"));
-    mesh.sh("bocage deploy; bocage scale notes --min 1 --max 1");
+    mesh.tries("bocage deploy").failed(7, &["bocage volumes empty notes"]);
+    mesh.sh("bocage volumes empty notes --yes && bocage restart notes");
     mesh.await_output("bocage exec notes cat /www/index.html", "hello");
     mesh.signal("CONT", &[2], &[RUNNER]);
     mesh.await_three_copies("notes");

@@ -75,9 +75,12 @@ impl View<'_> {
             let how = if percent >= FULL_PERCENT { "full" } else { "nearly full" };
             format!(" Volume {volume} is {how}: delete files, or run `bocage volumes extend {app} {volume} SIZE`.")
         });
-        let joining = self.reports().find(|(by, it)| !by.votes && it.state == DataState::Copying);
-        let progress = joining
-            .map(|(by, it)| format!(" A new copy at {} is {}% done.", place(&by.into()), it.copied_permille / 10));
+        let progress = self.reports().find(|(by, _)| !by.votes).and_then(|(by, it)| match it.state {
+            DataState::Copying => {
+                Some(format!(" A new copy at {} is {}% done.", place(&by.into()), it.copied_permille / 10))
+            }
+            state => state.is_broken().then(|| format!(" The new copy needs another node: {}.", fault(by, it))),
+        });
         filling.into_iter().chain(progress).filter(|_| self.app.removed.is_none())
     }
 

@@ -189,7 +189,12 @@ impl Group {
 
     pub(crate) async fn status(&self) -> Result<Status> {
         let status = timeout(STATUS_MAX, self.call(|driver| Ok(driver.status()))).await;
-        status.unwrap_or_else(|_| Ok(lock(&self.health).last_status()))
+        let health = lock(&self.health);
+        let mut status = status.unwrap_or_else(|_| Ok(health.last_status()))?;
+        if health.copy_fault.is_some() {
+            status.problem = health.condition(boot_time()).problem.or(status.problem);
+        }
+        Ok(status)
     }
 
     pub(crate) fn condition(&self) -> Result<Condition> {

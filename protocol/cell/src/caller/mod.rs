@@ -294,7 +294,12 @@ impl Caller {
         let any_replica = matches!(call.what, What::Read { barrier: Barrier::AtLeast(_), .. });
         let local = located.voters.contains(&self.me).then_some(self.me);
         let leader = located.leader.filter(|leader| !lost(leader));
-        let first = if any_replica { local.or(leader) } else { leader.or(local) };
+        // A description is most needed when the cell has lost its quorum, and with it the leader.
+        let describes = matches!(&call.what, What::Read { queries, .. } if matches!(queries[..], [Query::Describe]));
+        let linked = || {
+            leader.iter().chain(&located.voters).copied().find(|it| describes && self.linked.contains(it) && !lost(it))
+        };
+        let first = if any_replica { local.or_else(linked).or(leader) } else { leader.or(local) };
         if let Some(first) = first
             && (call.attempts == 0 || (!any_replica && leader.is_some_and(|leader| call.asked != Some(leader))))
         {

@@ -354,6 +354,7 @@ impl Replica {
         if !self.is_leader() {
             return;
         }
+        let found = found.filter(|found| !self.replaces_its_broken_self(need, NodeId(found.1.key().0)));
         self.leading.searches.end(need, found.as_ref().map(|found| NodeId(found.1.key().0)), now);
         // A reinstalled node may have no runner, or may not want the app back.
         let is_refused = found.is_none() && need.role == Seeking::Replica && self.rejoins(need).is_some();
@@ -380,6 +381,14 @@ impl Replica {
             }
         };
         self.proposals.push_own(Command::Repair(Box::new(repair)));
+    }
+
+    /// A learner with a bad disk gains nothing from a new seat. It keeps its own until another node is found.
+    fn replaces_its_broken_self(&self, need: &Need, found: NodeId) -> bool {
+        let (Some(state), Some(replica)) = (&self.state, need.replaces) else { return false };
+        state.replica_of(found) == Some(replica)
+            && !self.wiped.has(replica)
+            && state.reported(replica).is_some_and(|it| it.report.state.is_broken())
     }
 
     /// Whether the newcomer is the member itself, whose node has nothing of the cell any more.
