@@ -86,6 +86,8 @@ impl Eviction {
         let before = std::mem::replace(before, now);
         // A line begins with one voter, whoever else has survived.
         if is_recovered {
+            // A rival line gives out the same ids.
+            self.forfeit.retain(|(cell, _)| *cell != of.cell);
             return Ok(());
         }
         let now = &self.voters[&of.cell].2;

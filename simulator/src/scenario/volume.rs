@@ -26,7 +26,7 @@ pub struct Volume {
     pub write_kbit: u64,
     /// The wait for an unreachable voter. Left out: it follows from the size, as in the daemon.
     pub repair_delay_s: Option<u64>,
-    /// How long a former member keeps a copy that has been replaced. Left out: an hour, or 7 days after a recovery.
+    /// How long a former member keeps a copy that has been replaced. Left out: 7 days.
     pub keep_s: Option<u64>,
     /// The mean time until a node with a replica is destroyed and replaced. Left out: never.
     pub host_lifetime_s: Option<u64>,

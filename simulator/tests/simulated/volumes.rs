@@ -83,6 +83,7 @@ fn each_kind_of_fault_has_its_way_out() {
         ("0 replace standby", 0, 0, 0),
         ("0 replace writer", 0, 0, 0),
         ("20 replace writer", 15, 1, 0),
+        ("20 wipe writer 1", 20, 1, 0),
         ("20 runner-down writer", 30, 1, 0),
         ("20 runner-wiped writer", 30, 1, 0),
         ("20 disk-full writer", 5, 1, 0),

@@ -20,8 +20,7 @@ use crate::{
 
 /// A node whose runner is down for this long asks to be replaced.
 const RUNNER_DOWN_MAX: u64 = 60 * SECOND;
-const KEEP_S: u64 = 3_600;
-const KEEP_AFTER_RECOVERY_S: u64 = 7 * 86_400;
+const KEEP_S: u64 = 7 * 86_400;
 
 /// In the daemon's directory, so a wiped runner does not found the group again.
 #[derive(Clone, Copy)]
@@ -128,7 +127,7 @@ impl World {
         let founders: Vec<u32> = seats.iter().map(|(_, node)| self.numbers[node]).collect();
         let record = Record { epoch: plan.epoch, witnesses: witnesses_needed(view), replaced: None };
         let volume = self.volume_mut(app);
-        let may_found = volume.records.insert(node, record).is_none() && seats.contains(&(member.replica, member.node));
+        let may_found = volume.records.insert(node, record).is_none() && view.may_found_volumes(member);
         volume.group.configure(node, &plan, may_found.then_some(&founders));
     }
 
@@ -162,7 +161,7 @@ impl World {
         let verdict = Departure::judge(self.hosts[node as usize].id, record.witnesses, &answers);
         let Departure::Replaced { epoch } = verdict else { return };
         let is_same_epoch = epoch == record.epoch;
-        let keep_s = volume.spec.keep_s.unwrap_or(if is_same_epoch { KEEP_S } else { KEEP_AFTER_RECOVERY_S });
+        let keep_s = volume.spec.keep_s.unwrap_or(KEEP_S);
         let is_due = self.at >= *record.replaced.get_or_insert(self.at) + keep_s * SECOND
             || (is_same_epoch && volume.group.has_removed(node, &|a, b| self.replicates(a, b)));
         self.volume_mut(app).records.insert(node, record);

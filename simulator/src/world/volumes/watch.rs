@@ -106,7 +106,11 @@ impl World {
         if newest.as_ref().is_some_and(|it| it.position() > view.position()) {
             return;
         }
-        let Some(before) = newest.replace(Arc::clone(view)) else { return };
+        let Some(before) = newest.replace(Arc::clone(view)) else {
+            // A founder can be wiped before the first round of descriptions.
+            let found = self.described_to_eviction(view);
+            return self.note(Property::Eviction, None, found);
+        };
         if before.volume_epoch() == view.volume_epoch() {
             let (before, after) = (self.numbered(before.voters()), self.numbered(view.voters()));
             let found = self.volume(app).watch.promises.swapped(self.at, &before, &after);
