@@ -79,7 +79,15 @@ impl Export {
             None => cell,
         };
         let coming = Coming::beside(&file)?;
-        let (capture, state) = coming.state(&control, cell).await?;
+        let (capture, state) = coming.state(&control, cell).await.map_err(|failure| {
+            if failure.exit != Exit::Indefinite {
+                return failure;
+            }
+            let app = &self.app;
+            failure.next(format!(
+                "try again; without a quorum, use `bocage volumes export {app} VOLUME` or `bocage recover {app}`"
+            ))
+        })?;
         if Kind::of(&capture.release.workload, &capture.release.policy) == Kind::Bucket {
             return Err(Failure::new(Exit::Usage, "unsupported", format!("{} is a bucket", self.app))
                 .next("copy its objects with an S3 client, such as rclone"));

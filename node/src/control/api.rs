@@ -536,7 +536,7 @@ impl AppStatus {
             line: description.line,
             rules: description.rules,
             writer: description.writer,
-            grade: grade(description.grade),
+            grade: grade(view.grade()),
             leader: description.leader.map(|leader| leader.to_string()),
             replicas: description
                 .members

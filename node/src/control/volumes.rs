@@ -181,7 +181,8 @@ async fn list_volumes(local: Local, app: App) -> Said<FullVolumes> {
             })
             .collect(),
         snapshots: status.snapshots.into_iter().map(Snapshot::from).collect(),
-        current: status.caught_up || report.as_ref().is_some_and(is_in_step),
+        current: (status.caught_up && report.as_ref().is_none_or(|it| it.has_leader))
+            || report.as_ref().is_some_and(is_in_step),
     };
     let (me, mesh) = (local.host.apps.me, &local.host.mesh);
     let copy = report.map(|report| DataCopy::of(me, &report));
@@ -246,7 +247,7 @@ pub(super) async fn export_retained(
         (&local.containers.runner().map_err(|why| no(Code::NotFound, why))?.volumes, GroupId(cell.0));
     let absent = || no(Code::NotFound, "this node has no copy of the app's volumes: choose another with --node");
     must_be_tenant(known, volumes.tenant_of(cell).await.ok_or_else(absent)?)?;
-    let current_at = volumes.client.condition(group).await?.current_at;
+    let current_at = volumes.complete_until(cell).await?;
     let archive = volumes.client.export_local(group, &which.volume).await?;
     let mut response = Response::new(Body::from_stream(ReaderStream::with_capacity(archive, 64 << 10)));
     if let Some(seconds) = current_at {

@@ -98,6 +98,13 @@ fn each_kind_of_fault_has_its_way_out() {
 }
 
 #[test]
+fn the_only_spare_keeps_its_seat_while_its_disk_is_full() {
+    let mut scenario = scenario("5 disk-full spare 120, 6 disk-failed standby");
+    (scenario.population[0].operators, scenario.duration_s) = (4, 130);
+    assert_eq!(clean(&scenario, 1).counts["replicas_repaired"], 1);
+}
+
+#[test]
 fn a_repair_gets_past_cheap_spares_with_broken_disks() {
     let mut scenario = scenario("5 disk-failed spare, 5 disk-failed spare, 6 disk-failed standby");
     let mut dear = scenario.population[0].clone();

@@ -138,6 +138,8 @@ impl<'a> Replica<'a> {
                 Failure::new(Exit::Indefinite, "lost", format!("the import was interrupted: {error}"))
                     .next("import it again")
             })?;
-        control::read::<Result<_, String>>(line.as_bytes())?.map_err(|why| Failure::new(Exit::Failed, "import", why))
+        control::read::<Result<_, String>>(line.as_bytes())?.map_err(|why| {
+            Failure::new(Exit::Failed, "import", why).next("run the same import again once the cause is fixed")
+        })
     }
 }

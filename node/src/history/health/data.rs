@@ -6,6 +6,7 @@ use bocage_protocol::{
         data::{DataReport, DataState, FULL_PERCENT},
     },
     id::NodeId,
+    placement::Grade,
 };
 
 use super::View;
@@ -24,6 +25,12 @@ impl View<'_> {
 
     pub(super) fn current_copies(&self) -> usize {
         self.reachable_voters() - self.reports().filter(|(by, it)| by.votes && it.state != DataState::Current).count()
+    }
+
+    /// What the placement survives, unless the data has no copy to spare.
+    pub(crate) fn grade(&self) -> Grade {
+        let has_spare = self.data.members.is_empty() || self.current_copies() > self.app.voters().count() / 2 + 1;
+        if has_spare { self.app.grade } else { Grade::Nothing }
     }
 
     /// Why an instance on this node cannot use its volumes.
@@ -137,7 +144,9 @@ mod tests {
                 report.used_percent.extend(used.map(|percent| ("data".into(), percent)));
             }
             data.replacing(&app).apply(&mut app, NodeId::default(), 1);
-            let health = View::of_voter(&app, |_| true).health();
+            let view = View::of_voter(&app, |_| true);
+            assert_eq!(view.grade() == Grade::Nothing, states != [Current; 3], "{states:?}");
+            let health = view.health();
             assert!(health.state == expected.0 && health.summary.contains(expected.1), "{states:?}: {health:?}");
         }
     }

@@ -38,6 +38,9 @@ struct Record {
     /// Who may export the replica after that. Release 0.2.0 leaves it out.
     #[serde(default)]
     tenant: Option<TenantId>,
+    /// The epoch that the volumes had when `left` was set.
+    #[serde(default)]
+    left_in: u64,
 }
 
 pub(crate) struct Volumes {
@@ -67,6 +70,14 @@ impl Volumes {
     /// The tenant of an app that has, or had, a replica here.
     pub(crate) async fn tenant_of(&self, cell: CellId) -> Option<TenantId> {
         self.recorded(cell).await?.tenant
+    }
+
+    /// In Unix seconds. It is unknown for a copy from before a recovery.
+    pub(crate) async fn complete_until(&self, cell: CellId) -> Result<Option<u64>, bocage_volume::Error> {
+        let recorded = self.recorded(cell).await.map(|it| it.line.max(it.left_in));
+        let current = timeout(AGAIN, self.host.apps.current(cell)).await.ok().flatten().map(|app| app.volume_epoch());
+        let condition = self.client.condition(GroupId(cell.0)).await?;
+        Ok(report::in_epoch(condition, recorded.max(current).unwrap_or(0)).current_at)
     }
 
     async fn record(&self, cell: CellId, record: &Record) -> Result<(), BoxError> {
@@ -102,6 +113,7 @@ impl Volumes {
             line: app.volume_epoch(),
             left: None,
             tenant: Some(app.tenant),
+            left_in: 0,
         };
         self.client.configure(GroupId(cell.0), Desired { may_found, ..self.desired(&app, &new) }).await?;
         if record.is_none_or(|old| old.line != new.line || old.left.is_some() || old.tenant.is_none()) {
@@ -147,7 +159,7 @@ impl Volumes {
         }
         let desired = self.desired(&app, &record);
         if record.left.is_none() {
-            self.record(cell, &Record { left: Some(wall()), ..record }).await?;
+            self.record(cell, &Record { left: Some(wall()), left_in: app.volume_epoch(), ..record }).await?;
         }
         if is_same_epoch && let Err(error) = self.client.configure(GroupId(cell.0), desired).await {
             tracing::debug!(%cell, %error, "cannot tell a replica that it has been replaced");

@@ -31,6 +31,7 @@ pub(crate) async fn of(client: Option<&Client>, app: &Description) -> DataReport
         report.state = DataState::Unavailable;
         return report;
     };
+    let it = in_epoch(it, app.volume_epoch());
     report.state = match it.state {
         ReplicaState::Current => DataState::Current,
         ReplicaState::Behind => DataState::Behind,
@@ -52,6 +53,17 @@ pub(crate) async fn of(client: Option<&Client>, app: &Description) -> DataReport
     report
 }
 
+/// Replicas that return after a recovery can form a quorum of the old epoch, and take themselves to be current.
+pub(super) fn in_epoch(mut it: Condition, epoch: u64) -> Condition {
+    if it.position.is_some_and(|position| position.0 < epoch) {
+        (it.votes, it.has_leader, it.writer_leads, it.current_at) = (false, false, false, None);
+        if it.state == ReplicaState::Current {
+            it.state = ReplicaState::Behind;
+        }
+    }
+    it
+}
+
 /// A runner that has not been restarted since release 0.2.0 has only a status, without the position of its log.
 fn of_old_runner(status: Status, app: &Description) -> Condition {
     let mut it = Condition::default();
@@ -64,4 +76,21 @@ fn of_old_runner(status: Status, app: &Description) -> Condition {
     it.votes = status.replicas.iter().any(|replica| replica.voter && !status.peers.contains(&replica.node));
     (it.has_leader, it.volumes) = (status.leader.is_some(), status.volumes);
     it
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_from_before_a_recovery_is_never_current() {
+        let mut copy = Condition::default();
+        (copy.state, copy.position, copy.has_leader, copy.current_at) =
+            (ReplicaState::Current, Some((1, 5, 90)), true, Some(7));
+        for (epoch, expected) in [(1, (ReplicaState::Current, true, Some(7))), (2, (ReplicaState::Behind, false, None))]
+        {
+            let seen = in_epoch(copy.clone(), epoch);
+            assert_eq!((seen.state, seen.has_leader, seen.current_at), expected);
+        }
+    }
 }
