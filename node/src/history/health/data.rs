@@ -127,7 +127,7 @@ mod tests {
     #[test]
     fn health_follows_the_copies_and_not_the_voters() {
         for (states, used, expected) in [
-            ([Current, Current, Current], None, ("healthy", "with 3 copies")),
+            ([Current, Current, Current], None, ("healthy", "with three copies")),
             ([Current, Current, Current], Some(80), ("healthy", "data is nearly full")),
             ([Current, Current, Current], Some(100), ("degraded", "data is full")),
             ([Current, Full, Current], None, ("degraded", "is full; 2 of 3 copies")),

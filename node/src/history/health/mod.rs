@@ -149,6 +149,8 @@ impl<'a> View<'a> {
             ("down", format!("No instance is running: {}.", clause(&error)))
         } else if let Some(lease) = self.leases().next() {
             ("starting", format!("An instance is starting at {}.", place(&lease.into())))
+        } else if let Some(lease) = app.leases.iter().find(|it| it.retired.is_none()) {
+            ("down", format!("The instance at {} is not responding.", place(&lease.into())))
         } else {
             ("down", format!("No instance is running, and no node has taken a new one yet.{}", self.price_hint()))
         })

@@ -35,7 +35,8 @@ impl Group {
     async fn follow_snapshots(self: &Arc<Self>) {
         let (mut changes, mut pause) = (self.control.subscribe(), RETRY_MIN);
         loop {
-            let control = changes.borrow_and_update().clone();
+            let stored = || self.blobs().map_or(0, |blobs| blobs.total_usage());
+            let (control, before) = (changes.borrow_and_update().clone(), stored());
             let round = async {
                 let mut failure = None;
                 for (id, record) in control.snapshots.iter().rev() {
@@ -52,7 +53,8 @@ impl Group {
                 _ = changes.wait_for(|new| !new.snapshots.keys().eq(control.snapshots.keys())) => continue,
             };
             let wait = if failure.is_some() { pause } else { UPKEEP_EVERY };
-            pause = if failure.is_some() { RETRY_MAX.min(2 * pause) } else { RETRY_MIN };
+            // A transfer that gets further with each attempt is only slow.
+            pause = if failure.is_some() && stored() <= before { RETRY_MAX.min(2 * pause) } else { RETRY_MIN };
             let lasting = failure.filter(|error| matches!(error, Error::Invalid(_)) || pause == RETRY_MAX);
             lock(&self.health).holding_problem = lasting.map(|error| problem("copy a snapshot", &error));
             let changed = changes.wait_for(|new| new.snapshots != control.snapshots || new.members != control.members);
