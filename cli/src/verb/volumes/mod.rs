@@ -173,7 +173,7 @@ impl Volumes {
                 replaced(replica.act(&VolumeAction::Restore { snapshot: *snapshot, volume: volume.clone() }).await?);
             }
             Self::Export { volume, file, snapshot, .. } => {
-                download::save(file, async |to| replica.export(volume, *snapshot, to).await).await?
+                download::save(file, async |to| replica.export(volume, *snapshot, to).await).await?;
             }
             Self::Import { of, volume, file } => {
                 if file.is_dir() {

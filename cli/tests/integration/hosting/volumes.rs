@@ -101,7 +101,7 @@ fn a_volume_moves_off_a_draining_node_and_is_recovered_from_one_copy() {
     mesh.await_three_copies("notes");
     let survivor = (0..4).find(|node| ![drained, writer].contains(node)).unwrap();
     (0..4).filter(|node| ![drained, survivor].contains(node)).for_each(|node| mesh.burn(node));
-    let export = format!("bocage --node {} volumes export notes data", mesh.field(drained, "control"));
+    let export = format!("bocage --node {} volumes export notes data", mesh.field(4, "control"));
     mesh.await_output(&format!("{export} | tar -xO note"), "two");
     mesh.sh("bocage recover notes --yes --accept-fork");
     mesh.await_page(survivor, host, "/note", "two");
