@@ -99,8 +99,8 @@ fn each_kind_of_fault_has_its_way_out() {
 
 #[test]
 fn the_only_spare_keeps_its_seat_while_its_disk_is_full() {
-    let mut scenario = scenario("5 disk-full spare 120, 6 disk-failed standby");
-    (scenario.population[0].operators, scenario.duration_s) = (4, 130);
+    let mut scenario = scenario("1 disk-full spare 38, 2 evict standby");
+    scenario.population[0].operators = 4;
     assert_eq!(clean(&scenario, 1).counts["replicas_repaired"], 1);
 }
 

@@ -141,7 +141,7 @@ fn load_spreads_and_a_trusted_proxy_names_the_client() {
 #[test]
 fn batches_larger_than_a_frame_work_on_a_node_without_a_replica() {
     let demo = Demo::bare(5);
-    let probe = Probe::deploy(&demo, "probe", 4, "");
+    let probe = Probe::deploy(&demo, "probe", 4, "http.idle_timeout = '10m'");
     let replicas = probe.status()["cells"][0]["replicas"].to_string();
     let node = probe.hosts().into_iter().find(|node| !replicas.contains(node["node_id"].as_str().unwrap())).unwrap();
     assert_eq!(probe.client(node).get("/batch/16/1048576").body, "16");
