@@ -8,6 +8,7 @@
 //! instances do (`tenant`, `release`, `secrets`, `keys`), exactly once (`sessions`), how a cell mends itself (`members`, `leases`, and
 //! `drain`: what a draining node's word is worth), the copies that stand away (`copies`), how a line ends and the next begins
 //! (`recovery`), and who may be given a vote or lease (`place`).
+mod rules;
 mod found;
 mod tenant;
 mod data;
@@ -82,96 +83,17 @@ pub use leases::{FAILURE_BYTES_MAX, LEASE, SILENCE_MARGIN, VERDICTS_MAX};
 pub use members::{JOIN_MAX, LEFT_MAX};
 pub use release::{COMPONENT_BYTES_MAX, DOMAINS_MAX, ENV_BYTES_MAX, INSTANCES_MAX, RELEASES_MAX, TREE_BYTES_MAX};
 pub use responses::{RESPONSE_AGE_MAX, RESPONSES_BYTES_MAX, RESPONSES_STORE};
+pub use rules::{
+    RULES_MAX, RULES_OF_AUTHORITY, RULES_OF_BUCKETS, RULES_OF_CAPTURES, RULES_OF_CHECKED_ROLLBACKS,
+    RULES_OF_CONVERGING, RULES_OF_CREDENTIALS, RULES_OF_CUT, RULES_OF_DATA, RULES_OF_DATA_KEYS, RULES_OF_DISMISSAL,
+    RULES_OF_DRAIN, RULES_OF_EVENTS, RULES_OF_FRESH_STARTS, RULES_OF_GROUPS, RULES_OF_HOME_FIRST, RULES_OF_HOSTING,
+    RULES_OF_HTTP, RULES_OF_KEYS, RULES_OF_MISSED_COPIES, RULES_OF_MISSES, RULES_OF_MOVES, RULES_OF_PRIVATE_READS,
+    RULES_OF_RECOVERY, RULES_OF_REJOINING_COPIES, RULES_OF_RETIREMENT, RULES_OF_RETIRING_ALL, RULES_OF_ROLLOUTS,
+    RULES_OF_SERVED, RULES_OF_SET_BACK, RULES_OF_SOVEREIGNTY, RULES_OF_USAGE,
+};
 pub use secrets::{SECRETS_BYTES_MAX, SECRETS_WRAPS_MAX};
 pub use sessions::{SESSION_KEPT, SESSION_RESULTS_MAX, SESSIONS_BYTES_MAX, SESSIONS_MAX};
 
-/// The newest rules that this version applies by. 2: tenants' keys succeed each other, and a revocation is evidence. 3: a
-/// draining node's presence is evidence. 4: copies stand away, leases there outlast a cut, and `home_cut` holds the quorum. 5:
-/// voters say whom they miss. 6: a cell that a recovery left with one voter grows again, and stores may converge. 7: who takes part
-/// shows by what its operator is a member. 8: holders of an app's secrets care for their data key, and hosts say which release they
-/// serve. 9: most voters can set cell time back. 10: a failure to start is held against no later release. 11: no vote stands away,
-/// also where home is anywhere, and a release with the bytes of the current one needs no receipts. 12: a rollback hides no keys.
-/// 13: a copy away that has lost its disk rejoins. 14: a copy away that most voters miss may be replaced. 15: an instance elsewhere takes no room
-/// from one at home. 16: instances are retired. 17: also those that are stuck, and the last ones.
-/// 18: reads are authorised, responses are recorded, and a policy has HTTP settings.
-/// 19: sites, containers, volumes and hosts' reports.
-/// 20: tenants' claims, added domains and deploy tokens.
-/// 21: autoscaling, parked leases, scheduled jobs and billing.
-/// 22: required claims, objections, buckets and the timeline.
-/// 23: write groups.
-/// 24: rollouts, observed health, price ceilings and incidents.
-/// 25: data reports, and the recovery of volumes.
-pub const RULES_MAX: u32 = 25;
-/// From these rules on the cell keeps the records of [`super::data`], and `Repair::EndCopy` can redirect a learner.
-pub const RULES_OF_DATA: u32 = 25;
-/// From these rules on the cell keeps the records of [`super::rollout`], and reads a command's intent.
-pub const RULES_OF_ROLLOUTS: u32 = 24;
-/// From these rules on there is `Command::Group`.
-pub const RULES_OF_GROUPS: u32 = 23;
-/// From these rules on there are `HostAction::Object` and [`Policy::requires`].
-pub const RULES_OF_SOVEREIGNTY: u32 = 22;
-/// From these rules on there are `Command::Succeed` and `Evidence::Revoked`: replicas of an earlier version cannot read them.
-pub const RULES_OF_KEYS: u32 = 2;
-/// From these rules on there are `Evidence::Drain` and a relief in `Repair::GrantLease`, and all voters let their leader hand
-/// over: see [`super::RaftMessage`].
-pub const RULES_OF_DRAIN: u32 = 3;
-/// From these rules on there are `Repair::AddCopy` and `Repair::EndCopy`, a lease away ends for silence only after the policy's
-/// `lost_after`, and no swap of votes takes the quorum from where the policy's `home_cut` wants it.
-pub const RULES_OF_CUT: u32 = 4;
-/// From these rules on replicas know [`Query::Capture`].
-pub const RULES_OF_CAPTURES: u32 = 4;
-/// From these rules on there are `Command::Miss` and `Evidence::Missed`.
-pub const RULES_OF_MISSES: u32 = 5;
-/// The rules that a recovered cell is on at least: from them on it grows from one voter by way of two.
-pub const RULES_OF_RECOVERY: u32 = 6;
-/// From these rules on a policy may name stores that converge, and the cell holds nothing of these. Who is on earlier rules cannot
-/// read that part of a policy: so an app with such a store is founded on these.
-pub const RULES_OF_CONVERGING: u32 = 6;
-/// From these rules on a newcomer's [`super::Candidate::credentials`] are judged. A cell whose founders all know them begins on them.
-pub const RULES_OF_CREDENTIALS: u32 = 7;
-/// From these rules on there is `Command::Rewrap`, and of two words of a tenant on its secrets that know nothing of each other the
-/// second is refused.
-pub const RULES_OF_DATA_KEYS: u32 = 8;
-/// From these rules on [`super::Renewal::served`] is kept.
-pub const RULES_OF_SERVED: u32 = 8;
-/// From these rules on `Repair::EndCopy` also sends away who joins to take over a vote.
-pub const RULES_OF_DISMISSAL: u32 = 8;
-/// From these rules on there is `Command::SetBack`.
-pub const RULES_OF_SET_BACK: u32 = 9;
-/// From these rules on what a host has said of a failure goes when another release becomes current: see [`super::Renewal::knows`].
-pub const RULES_OF_FRESH_STARTS: u32 = 10;
-/// From these rules on a policy without a home has no place for a vote where it is away, and a release that changes settings alone is taken
-/// without receipts: an app can leave a law whose hosters do not answer.
-pub const RULES_OF_MOVES: u32 = 11;
-/// From these rules on a rollback is refused, as a release is, by which a store would converge that the cell holds keys of.
-pub const RULES_OF_CHECKED_ROLLBACKS: u32 = 12;
-/// From these rules on `Repair::AddCopy` takes `Evidence::Wiped`.
-pub const RULES_OF_REJOINING_COPIES: u32 = 13;
-/// From these rules on `Repair::AddCopy` takes `Evidence::Missed`.
-pub const RULES_OF_MISSED_COPIES: u32 = 14;
-/// From these rules on a newcomer at home for whom `scale.max` has no room relieves an instance that is not at home.
-pub const RULES_OF_HOME_FIRST: u32 = 15;
-/// From these rules on there is `Repair::RetireLease`: replicas of an earlier version cannot read it.
-pub const RULES_OF_RETIREMENT: u32 = 16;
-/// From these rules on an instance may be retired though too few others serve, if it is stuck on an earlier release or `scale.max` is 0.
-pub const RULES_OF_RETIRING_ALL: u32 = 17;
-/// From these rules on only members and lease holders can read an app's data.
-pub const RULES_OF_PRIVATE_READS: u32 = 18;
-/// From these rules on the state has [`RESPONSES_STORE`] and keeps [`Policy::http`].
-pub const RULES_OF_HTTP: u32 = 18;
-/// From these rules on there are `Command::Report`, [`Policy::needs`] and [`Policy::volumes`], and receipts from a
-/// quorum of voters suffice for a release.
-pub const RULES_OF_HOSTING: u32 = 19;
-
-/// From these rules on there are `TenantAction::Authority` and `HostAction::Vouch`.
-pub const RULES_OF_AUTHORITY: u32 = 20;
-/// From these rules on the cell scales on [`super::Renewal::load`], keeps [`Policy::cron`] and accrues charges.
-pub const RULES_OF_USAGE: u32 = 21;
-/// From these rules on the cell keeps its [history](super::history) and [`Policy::webhook`].
-pub const RULES_OF_EVENTS: u32 = 22;
-
-/// From these rules on a cell can be a bucket, whose objects count in its reservation and on its bill.
-pub const RULES_OF_BUCKETS: u32 = 22;
 /// A follower takes no new entry stamped further ahead of its own wall clock: one fast clock must not move cell time. Where that is
 /// further ahead all the same, voters set it back.
 pub const STAMP_AHEAD_MAX: Duration = Duration::from_secs(30);
