@@ -12,6 +12,7 @@ use super::wording::{ERROR, INFO, WARNING, Worded, clause, place, rfc3339};
 /// `None` for a kind from a later version.
 pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
     let undo = |snapshot| format!("Snapshot {snapshot} has the previous contents.");
+    let which = |volume: &Option<String>| volume.as_ref().map_or("all volumes".into(), |name| format!("volume {name}"));
     let (level, message) = match incident {
         Incident::RolloutFailed { failed, restored, error } => (ERROR, rollout(*failed, *restored, clause(error))),
         Incident::Restarted => (INFO, "A restart was requested.".into()),
@@ -25,9 +26,15 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
             (INFO, format!("Resized volume {volume} from {} to {}.", size(*from_bytes), size(*to_bytes)))
         }
         Incident::Restored { snapshot, volume, previous } => {
-            let what = volume.as_ref().map_or("all volumes".into(), |name| format!("volume {name}"));
-            (WARNING, format!("Restored {what} from snapshot {snapshot}. {}", undo(previous)))
+            (WARNING, format!("Restored {} from snapshot {snapshot}. {}", which(volume), undo(previous)))
         }
+        Incident::RestoredTo { time, volume, previous } => {
+            (WARNING, format!("Restored {} to {}. {}", which(volume), rfc3339(*time), undo(previous)))
+        }
+        Incident::BackupFailed { error } => (ERROR, format!("A backup at {} failed: {}.", place(by), clause(error))),
+        Incident::BackedUp { id } => (INFO, format!("Made backup {id}.")),
+        Incident::BackupsSet { target: Some(target) } => (INFO, format!("Backups go to {target}.")),
+        Incident::BackupsSet { target: None } => (WARNING, "Backups were switched off.".into()),
         Incident::VolumeImported { volume, previous } => {
             (WARNING, format!("Imported an archive into volume {volume}. {}", undo(previous)))
         }
@@ -40,7 +47,7 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
             let which = complete_until.map_or("Recent writes".into(), |it| format!("Writes after {}", rfc3339(it)));
             (WARNING, format!("Recovered the volumes from one copy. {which} may be lost."))
         }
-        Incident::AppImported => (INFO, "Importing the app from an export file.".into()),
+        Incident::AppImported => (INFO, "Importing the app from an export file, a backup or another app.".into()),
         Incident::OutOfMemory { service, limit_bytes } => {
             let what = service.as_ref().map_or("A request".into(), |name| format!("Service {name}"));
             (ERROR, format!("{what} at {} ran out of memory at its limit of {}.", place(by), size(*limit_bytes)))

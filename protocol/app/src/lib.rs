@@ -14,6 +14,7 @@ pub mod data;
 pub mod cron;
 pub mod certificates;
 pub mod webhook;
+pub mod backup;
 
 #[cfg(test)]
 mod testing;

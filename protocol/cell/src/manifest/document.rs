@@ -43,6 +43,7 @@ pub(super) struct Document {
     pub(super) events: Option<super::events::Section>,
     pub(super) checks: Option<Vec<Spanned<container::CheckSection>>>,
     pub(super) volumes: Option<BTreeMap<String, Spanned<container::VolumeSection>>>,
+    pub(super) restore: Option<super::restore::Section>,
 }
 
 #[derive(Debug, Deserialize)]

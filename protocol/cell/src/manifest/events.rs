@@ -29,7 +29,8 @@ pub fn webhook_url(text: &str) -> Result<String, DestinationError> {
     if !path.bytes().all(|it| it.is_ascii_graphic() && !b"\"<>`".contains(&it)) {
         return wrong("has an invalid character", "percent-encode spaces and special characters");
     }
-    let origin: Destination = format!("{scheme}://{authority}").to_ascii_lowercase().parse()?;
+    let origin = format!("{scheme}://{authority}").to_ascii_lowercase();
+    let origin = if is_loopback(&origin) { origin } else { origin.parse::<Destination>()?.to_string() };
     let url = format!("{origin}/{}", path.strip_prefix('/').unwrap_or(path));
     if url.len() > WEBHOOK_BYTES_MAX {
         return wrong(&format!("is longer than {WEBHOOK_BYTES_MAX} bytes"), "use a shorter one");
@@ -37,7 +38,20 @@ pub fn webhook_url(text: &str) -> Result<String, DestinationError> {
     Ok(url)
 }
 
+/// A receiver on the node's own machine, at a port that needs no privileges. The demo allows these.
+fn is_loopback(url: &str) -> bool {
+    let rest = ["http://localhost:", "http://127.0.0.1:", "http://[::1]:"].iter().find_map(|it| url.strip_prefix(it));
+    rest.and_then(|rest| rest.split('/').next()?.parse::<u16>().ok()).is_some_and(|port| port >= 1_024)
+}
+
 impl Check<'_> {
+    pub(super) fn webhook_warning(&self, document: &Document) -> Option<ManifestError> {
+        let url = document.events.as_ref()?.webhook.as_ref()?;
+        let message = "only the demo delivers webhooks to loopback";
+        is_loopback(&webhook_url(url.get_ref()).ok()?)
+            .then(|| self.wrong(url.span(), message, "elsewhere, use a public URL"))
+    }
+
     pub(super) fn webhook(&self, document: &Document) -> Result<Option<String>, ManifestError> {
         let Some(url) = document.events.as_ref().and_then(|it| it.webhook.as_ref()) else { return Ok(None) };
         webhook_url(url.get_ref()).map(Some).map_err(|error| self.wrong(url.span(), error.what, error.help))
@@ -56,7 +70,9 @@ mod tests {
         };
         assert_eq!(parse(" HTTPS://Hooks.Example.org:443/T/a@b#c").unwrap(), "https://hooks.example.org/T/a@b");
         assert_eq!(parse("http://example.org:8080?k=v").unwrap(), "http://example.org:8080/?k=v");
+        assert_eq!(parse("http://LocalHost:9000").unwrap(), "http://localhost:9000/");
         for rest in [
+            "localhost:25",
             "",
             "localhost",
             "127.0.0.1/",

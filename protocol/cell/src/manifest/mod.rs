@@ -19,6 +19,7 @@ mod document;
 mod container;
 mod cron;
 mod events;
+mod restore;
 mod bucket;
 mod regions;
 mod require;
@@ -43,6 +44,7 @@ pub use container::{CommandLine, Container, HealthCheck};
 pub use cron::schedule;
 pub use error::ManifestError;
 pub use events::{WEBHOOK_BYTES_MAX, webhook_url};
+pub use restore::RESTORE_WINDOW_VARIABLE;
 pub use warnings::REQUEST_MEMORY_BYTES_MAX;
 
 /// A manifest is no longer than this, in bytes.
@@ -173,7 +175,8 @@ impl Check<'_> {
         let app = self.app(document)?;
         let source = self.source(document)?;
         let policy = self.policy(document)?;
-        let env = self.env(document)?;
+        let mut env = self.env(document)?;
+        self.restore(document, &mut env)?;
         let domains = self.domains(document)?;
         let stores = document.state.iter().flatten().map(|(name, _)| name);
         let strong = stores.filter(|name| !policy.converges(name)).cloned().collect();

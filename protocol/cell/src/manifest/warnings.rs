@@ -12,6 +12,7 @@ pub const REQUEST_MEMORY_BYTES_MAX: u64 = 1 << 30;
 impl Check<'_> {
     pub(super) fn warnings(&self, document: &Document, policy: &Policy) -> Vec<ManifestError> {
         let mut warnings = self.unused(document, policy);
+        warnings.extend(self.webhook_warning(document));
         if let Some(place) = &document.place {
             for entry in place.home.iter().chain(&place.away).flat_map(Spanned::get_ref) {
                 let unknown = entry.get_ref().0.country().ok().and_then(country_warning);

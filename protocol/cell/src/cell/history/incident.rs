@@ -100,6 +100,32 @@ pub enum Incident {
         #[n(1)]
         previous: u64,
     },
+    #[n(12)]
+    BackupFailed {
+        #[n(0)]
+        error: String,
+    },
+    /// The first backup under a plan, or after a failure.
+    #[n(13)]
+    BackedUp {
+        #[n(0)]
+        id: String,
+    },
+    /// `None` switches them off.
+    #[n(14)]
+    BackupsSet {
+        #[n(0)]
+        target: Option<String>,
+    },
+    #[n(15)]
+    RestoredTo {
+        #[n(0)]
+        time: Timestamp,
+        #[n(1)]
+        volume: Option<String>,
+        #[n(2)]
+        previous: u64,
+    },
 }
 
 impl Incident {
@@ -116,7 +142,10 @@ impl Incident {
             Self::Restarted => "restarted",
             Self::RateRose { .. } => "price_rose",
             Self::Resized { .. } => "resized",
-            Self::Restored { .. } => "restored",
+            Self::BackupFailed { .. } => "backup_failed",
+            Self::BackedUp { .. } => "backed_up",
+            Self::BackupsSet { .. } => "backups_set",
+            Self::Restored { .. } | Self::RestoredTo { .. } => "restored",
             Self::VolumeImported { .. } | Self::AppImported => "imported",
             Self::OutOfMemory { .. } => "out_of_memory",
             Self::Health { .. } => "health",
