@@ -9,11 +9,13 @@ use s3s::{
     dto::ChecksumType,
     s3_error,
 };
+use serde::{Deserialize, Serialize};
 
 use crate::{Result, error::ensure, model::Content};
 
-#[derive(Clone, Debug, Copy, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
 #[cbor(index_only)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum Algorithm {
     #[n(0)]
     Crc32,
@@ -27,7 +29,7 @@ pub(crate) enum Algorithm {
     Sha256,
 }
 
-#[derive(Clone, Debug, Encode, Decode)]
+#[derive(Clone, Debug, Encode, Decode, Serialize, Deserialize)]
 pub(crate) struct Checksum {
     #[n(0)]
     pub(crate) algorithm: Algorithm,

@@ -19,6 +19,7 @@ mod checksum;
 mod lifecycle;
 mod policy;
 mod status;
+pub mod archive;
 pub mod error;
 #[cfg(test)]
 mod tests;

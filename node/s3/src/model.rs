@@ -12,6 +12,7 @@ use s3s::{
     dto::{ETag, Timestamp},
     s3_error,
 };
+use serde::{Deserialize, Serialize};
 
 use crate::{
     Data, Result, Row,
@@ -54,8 +55,9 @@ pub struct Bucket {
     pub(crate) documents: BTreeMap<Document, Data>,
 }
 
-#[derive(Clone, Debug, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[derive(Clone, Debug, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
 #[cbor(index_only)]
+#[serde(rename_all = "lowercase")]
 pub enum Document {
     #[n(0)]
     Cors,
@@ -125,7 +127,8 @@ pub struct Object {
     pub(crate) attributes: Attributes,
 }
 
-#[derive(Clone, Debug, Default, Encode, Decode)]
+#[derive(Clone, Debug, Default, Encode, Decode, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Attributes {
     #[n(0)]
     pub(crate) metadata: BTreeMap<String, String>,
@@ -151,7 +154,7 @@ pub struct Attributes {
     pub(crate) legal_hold: Option<bool>,
 }
 
-#[derive(Clone, Debug, Copy, Encode, Decode)]
+#[derive(Clone, Debug, Copy, Encode, Decode, Serialize, Deserialize)]
 pub struct Retention {
     #[n(0)]
     pub(crate) until_ms: u64,

@@ -1,6 +1,8 @@
 //! How the tasks of every server lock, block and accept connections.
 #![forbid(unsafe_code)]
 
+pub mod bridge;
+
 use std::{
     io,
     sync::{Mutex, MutexGuard, PoisonError},

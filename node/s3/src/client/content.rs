@@ -64,6 +64,11 @@ impl Client {
         Ok(Extent { size, depth, ..self.clone().store(wire::encode(&extents)).await? })
     }
 
+    /// Protects all of the extent from garbage collection while this session lasts.
+    pub(crate) async fn pin(&self, extent: Extent) -> Result {
+        self.call(Call::Pin { session: self.session.id, extent }).await.map(drop)
+    }
+
     pub(crate) async fn children(&self, extent: Extent) -> Result<Vec<Extent>> {
         extent.children(&self.load(extent).await?)
     }
@@ -76,7 +81,7 @@ impl Client {
         if extent.depth == 0 {
             return Ok(stream::iter([Ok(self.clone().slice(extent, range).await?)]).boxed());
         }
-        self.call(Call::Pin { session: self.session.id, extent }).await?;
+        self.pin(extent).await?;
         let loads = stream::try_unfold((self.clone(), vec![(extent, range)]), |(client, mut pending)| async move {
             let next = client.next_chunk(&mut pending).await?;
             Ok(next.map(|(extent, range)| (spawn(client.clone().slice(extent, range)), (client, pending))))

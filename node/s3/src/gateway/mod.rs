@@ -39,8 +39,8 @@ pub use self::transaction::INDEX_BYTES_MAX;
 const QUEUED_MAX: usize = 4_096;
 /// Uploads and large downloads at one gateway. Further ones get `SlowDown`.
 const SESSIONS_MAX: usize = 1_024;
-/// Chunks of one session: above those of the largest PUT.
-const PINS_MAX: usize = 8_192;
+/// Chunks of one session: above those of the largest PUT, and the parts of a restored object.
+const PINS_MAX: usize = 10_240;
 /// A session that moves no chunk for this long is dropped, and its upload fails.
 const SESSION_IDLE_MAX: Duration = Duration::from_hours(1);
 const TICK: Duration = Duration::from_secs(1);
@@ -63,7 +63,7 @@ impl Default for Limits {
 pub struct Gateway {
     cell: Arc<dyn Cell>,
     /// The one bucket of a cell that was made for it. Any other cell takes `CreateBucket`.
-    dedicated: Option<String>,
+    pub(crate) dedicated: Option<String>,
     limits: Mutex<Limits>,
     queue: mpsc::Sender<commit::Job>,
     sessions: Mutex<BTreeMap<u64, Session>>,

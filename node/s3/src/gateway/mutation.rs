@@ -100,6 +100,14 @@ pub enum Mutation {
         #[n(0)]
         upload: u64,
     },
+    /// Adds a version from an archive with its own id and time, unless the key has it or a newer one.
+    #[n(12)]
+    Restore {
+        #[n(0)]
+        key: String,
+        #[n(1)]
+        object: Object,
+    },
 }
 
 #[derive(Clone, Debug, Encode, Decode)]
@@ -154,6 +162,7 @@ impl Mutation {
             | Self::Initiate(Upload { key, .. })
             | Self::PutPart { key, .. }
             | Self::Complete { key, .. }
+            | Self::Restore { key, .. }
             | Self::Abort { key, .. } => Some(key),
             Self::Fence | Self::Create(_) | Self::Configure(_) | Self::Remove | Self::Purge { .. } => None,
         }
@@ -193,6 +202,7 @@ impl Transaction<'_> {
             }
             Mutation::Abort { key, upload } => drop(self.end_upload(name, &key, upload).await?),
             Mutation::Purge { upload } => self.purge(upload).await?,
+            Mutation::Restore { key, object } => self.restore(name, &key, object).await?,
         }
         Ok(None)
     }

@@ -99,6 +99,20 @@ impl Transaction<'_> {
         {
             self.erase(name, bucket, key, head, &null).await?;
         }
+        self.stack(name, key, object).await
+    }
+
+    pub(super) async fn restore(&mut self, name: &str, key: &str, object: Object) -> Result {
+        self.bucket(name).await?;
+        if self.get::<Head>(&Row::head(name, key)).await?.is_none_or(|head| head.object.sequence < object.sequence) {
+            self.root.sequence = self.root.sequence.max(object.sequence);
+            self.stack(name, key, object).await?;
+        }
+        Ok(())
+    }
+
+    /// Puts `object` on top of the key's versions.
+    async fn stack(&mut self, name: &str, key: &str, object: Object) -> Result<Object> {
         let (row, mut null) = (Row::head(name, key), (!object.is_versioned).then_some(object.sequence));
         if let Some(before) = self.get::<Head>(&row).await? {
             null = null.or(before.null);

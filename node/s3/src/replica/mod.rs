@@ -40,6 +40,8 @@ pub struct Replica {
     puts: mpsc::Sender<Put>,
     health: Mutex<Health>,
     due: Notify,
+    /// Each export holds a clone, and no chunk is deleted meanwhile.
+    pub(crate) exports: Arc<()>,
 }
 
 #[derive(Clone, Debug, Copy, Default, Encode, Decode)]
@@ -67,7 +69,7 @@ impl Replica {
         let chunks = on_disk(move || ChunkSet::open(&dir, owner)).await?;
         let (puts, queue) = mpsc::channel(GROUP_MAX);
         let health = Mutex::new(Health { doubts: 1, ..Health::default() });
-        let this = Arc::new(Self { cell, chunks, puts, health, due: Notify::new() });
+        let this = Arc::new(Self { cell, chunks, puts, health, due: Notify::new(), exports: Arc::default() });
         Ok((
             this.clone(),
             Box::pin(async move {
@@ -111,6 +113,14 @@ impl Replica {
 
     async fn get(&self, extent: Extent) -> Result<Option<Bytes>> {
         self.on_disk(move |chunks| chunks.get(&extent.chunk())).await
+    }
+
+    /// This node's copy, or else another's.
+    pub(crate) async fn load(&self, extent: Extent) -> Result<Bytes> {
+        match self.get(extent).await {
+            Ok(Some(data)) => Ok(data),
+            _ => self.cell.load(extent).await,
+        }
     }
 
     /// Schedules a repair if the work comes across corruption.

@@ -2,7 +2,7 @@
 //!
 //! The order of the steps makes collection safe without a clock. `docs/design/buckets.md` has the argument.
 
-use std::collections::HashSet;
+use std::{collections::HashSet, sync::Arc};
 
 use bocage_blob::Collection;
 use bocage_task::lock;
@@ -51,7 +51,9 @@ impl Replica {
         pass.visit_pins().await;
         let Pass { mut collection, lost, unrepaired, unmarked, .. } = pass;
         unmarked.map_or(Ok(()), Err)?;
-        while let (Some(rewritten), rest) = self.on_disk(move |_| Ok((collection.sweep()?, collection))).await? {
+        while Arc::strong_count(&self.exports) == 1
+            && let (Some(rewritten), rest) = self.on_disk(move |_| Ok((collection.sweep()?, collection))).await?
+        {
             collection = rest;
             REPAIR.spend(rewritten).await;
         }

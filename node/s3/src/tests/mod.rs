@@ -1,5 +1,6 @@
 //! Races and faults that a test on real daemons cannot time. Those tests are in `cli/tests`.
 
+mod archive;
 mod world;
 
 use std::{fs, time::Duration};

@@ -1,0 +1,143 @@
+//! Writes an archive from a snapshot of the index and one replica's chunks.
+
+use std::{
+    collections::BTreeMap,
+    io::{self, Read, Write},
+    sync::Arc,
+};
+
+use bocage_task::bridge::{self, Reader};
+use bytes::{Buf as _, Bytes};
+
+use super::{FORMAT, Record, Settings, Version, to_io};
+use crate::{
+    Replica, Row,
+    model::{self, Bucket, Extent, Head, Object, Root},
+    wire::{self, Stored},
+};
+
+type Rows = BTreeMap<Row, Bytes>;
+type Tar<'a> = tar::Builder<&'a mut dyn Write>;
+
+/// Pauses a replica's garbage collection, so begin it before taking the snapshot.
+pub struct Export {
+    replica: Arc<Replica>,
+    _pause: Arc<()>,
+}
+
+impl Export {
+    #[must_use]
+    pub fn begin(replica: Arc<Replica>) -> Self {
+        Self { _pause: replica.exports.clone(), replica }
+    }
+
+    /// Open multipart uploads are left out.
+    #[must_use]
+    pub fn read(self, index: Rows) -> Reader {
+        bridge::produce(move |output| {
+            let mut tar = Tar::new(output);
+            scan::<Root>(&index, Row::root()).try_for_each(|root| root?.1.check().map(drop).map_err(to_io))?;
+            for bucket in scan(&index, Row::bucket("")) {
+                let (name, bucket) = bucket?;
+                self.bucket(&mut tar, &index, name, bucket)?;
+            }
+            record(&mut tar, "_end.json", &Record::End)?;
+            tar.finish()
+        })
+    }
+
+    fn bucket(&self, tar: &mut Tar<'_>, index: &Rows, name: &str, bucket: Bucket) -> io::Result<()> {
+        let Bucket { versioning, is_public, documents, .. } = bucket;
+        let documents = documents.iter().map(|(kind, text)| (*kind, String::from_utf8_lossy(&text.0).into())).collect();
+        let settings = Settings { format: FORMAT, name: name.into(), versioning, is_public, documents };
+        record(tar, &format!("{name}/bucket.json"), &Record::Bucket(settings))?;
+        for head in scan::<Head>(index, Row::head(name, "")) {
+            let (key, Head { object: newest, .. }) = head?;
+            let older: Vec<(_, Object)> = scan(index, Row::versions(name, key)).collect::<Result<_, _>>()?;
+            for (_, object) in older.into_iter().rev().filter(|it| it.1.sequence < newest.sequence) {
+                self.version(tar, name, key, object, false)?;
+            }
+            let is_directory = scan::<Head>(index, Row::head(name, &format!("{key}/"))).next().is_some();
+            self.version(tar, name, key, newest, is_path(key) && !is_directory)?;
+        }
+        Ok(())
+    }
+
+    fn version(&self, tar: &mut Tar<'_>, bucket: &str, key: &str, object: Object, by_key: bool) -> io::Result<()> {
+        let Object { sequence, is_versioned, is_marker, content, attributes } = object;
+        let (id, extent) = (model::id(sequence), content.extent);
+        let path = if by_key { format!("{bucket}/objects/{key}") } else { format!("{bucket}/versions/{id}") };
+        let named = |error| io::Error::other(format!("cannot read {key:?} in {bucket}: {error}"));
+        let parts = content.multipart.map(|_| self.children(extent)).transpose().map_err(named)?;
+        let version = Version {
+            key: key.into(),
+            path: (!is_marker).then(|| path.clone()),
+            sequence,
+            is_versioned,
+            modified_ms: content.modified_ms,
+            etag: content.etag().value().into(),
+            checksum: content.checksum,
+            parts: parts.map(|parts| parts.iter().map(|part| part.size).collect()),
+            attributes,
+        };
+        record(tar, &format!("{bucket}/meta/{id}.json"), &Record::Version(version))?;
+        if is_marker {
+            return Ok(());
+        }
+        let data = Chunks { export: self, pending: vec![extent], chunk: Bytes::new() };
+        tar.append_data(&mut header(extent.size, content.modified_ms), path, data).map_err(named)
+    }
+
+    fn load(&self, extent: Extent) -> io::Result<Bytes> {
+        bridge::wait(async { self.replica.load(extent).await.map_err(to_io) })
+    }
+
+    fn children(&self, extent: Extent) -> io::Result<Vec<Extent>> {
+        extent.children(&self.load(extent)?).map_err(to_io)
+    }
+}
+
+/// An object's content. `pending` is a stack.
+struct Chunks<'a> {
+    export: &'a Export,
+    pending: Vec<Extent>,
+    chunk: Bytes,
+}
+
+impl Read for Chunks<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.chunk.is_empty()
+            && let Some(extent) = self.pending.pop()
+        {
+            if extent.depth > 0 {
+                self.pending.extend(self.export.children(extent)?.into_iter().rev());
+            } else if extent.size > 0 {
+                self.chunk = self.export.load(extent)?;
+            }
+        }
+        (&mut self.chunk).reader().read(buffer)
+    }
+}
+
+fn scan<T: Stored>(index: &Rows, prefix: Row) -> impl Iterator<Item = io::Result<(&str, T)>> {
+    let rows = index.range(prefix.clone()..);
+    let rows = rows.take_while(move |(row, _)| row.table == prefix.table && row.key.starts_with(&prefix.key));
+    rows.map(|(row, value)| Ok((&row.key[..], wire::decode(value).map_err(to_io)?)))
+}
+
+fn is_path(key: &str) -> bool {
+    !key.contains('\0') && key.split('/').all(|name| !matches!(name, "" | "." | "..") && name.len() <= 255)
+}
+
+fn record(tar: &mut Tar<'_>, path: &str, record: &Record) -> io::Result<()> {
+    let json = serde_json::to_vec(record)?;
+    tar.append_data(&mut header(json.len() as u64, 0), path, &json[..])
+}
+
+fn header(size: u64, modified_ms: u64) -> tar::Header {
+    let mut header = tar::Header::new_gnu();
+    header.set_size(size);
+    header.set_mode(0o600);
+    header.set_mtime(modified_ms / 1_000);
+    header
+}

@@ -1,0 +1,57 @@
+//! A cell's buckets as one tar archive, with every version and setting. `docs/reference/exports.md` has the format.
+
+mod export;
+mod import;
+
+use std::{collections::BTreeMap, io};
+
+use serde::{Deserialize, Serialize};
+
+pub use self::{export::Export, import::import};
+use crate::{
+    Error,
+    checksum::Checksum,
+    model::{Attributes, Document},
+};
+
+const FORMAT: u32 = 1;
+
+/// The JSON entries of an archive.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "lowercase")]
+enum Record {
+    /// Followed by the bucket's versions: by key, and then oldest first.
+    Bucket(Settings),
+    /// Followed by its content, unless it is a delete marker.
+    Version(Version),
+    End,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Settings {
+    format: u32,
+    name: String,
+    versioning: Option<bool>,
+    is_public: bool,
+    documents: BTreeMap<Document, String>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Version {
+    key: String,
+    /// Of the content in the archive. A delete marker has none.
+    path: Option<String>,
+    sequence: u64,
+    is_versioned: bool,
+    modified_ms: u64,
+    etag: String,
+    checksum: Option<Checksum>,
+    /// The size of each part, if a multipart upload made it.
+    parts: Option<Vec<u64>>,
+    attributes: Attributes,
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "for map_err")]
+fn to_io(error: Error) -> io::Error {
+    io::Error::other(error.message().unwrap_or(error.code().as_str()))
+}
