@@ -6,8 +6,8 @@ use bocage_protocol::{app::Bug, node::Node};
 
 use crate::{Cores, Options, Report, Scenario, alike, host, spectator::Nobody, world::World};
 
-/// Gives every app of a scenario a release command, a job that is due every 10 s, a certificate that lasts 90 s, and a
-/// webhook. The CA and the webhook fail now and then until the scenario's faults are over.
+/// Gives every app of a scenario a release command, a job that is due every 10 s, a certificate that lasts 90 s, a
+/// webhook and backups. The CA, the webhook and the target fail now and then until the scenario's faults are over.
 ///
 /// Violations are reported as [`Always`](crate::Property::Always) or [`Eventually`](crate::Property::Eventually).
 #[derive(Clone, Debug, Default)]

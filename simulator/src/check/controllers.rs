@@ -6,7 +6,10 @@ use std::{
 };
 
 use bocage_protocol::{
-    app::certificates::Certificates,
+    app::{
+        backup::{Archive, Plan, Progress},
+        certificates::Certificates,
+    },
     cell::{Description, history::Event},
     id::{CellId, InstanceId},
     time::Timestamp,
@@ -16,6 +19,11 @@ use bocage_protocol::{
 pub(crate) const HOSTNAME: &str = "app.test";
 /// In the end, the last tick that ran is no older.
 const TICK_AGE_MAX: Duration = Duration::from_secs(30);
+
+/// In the end, the newest backup is no older. One is due each minute.
+const BACKUP_AGE_MAX: Duration = Duration::from_secs(80);
+/// In the end, the archive lacks no more writes than these.
+const ARCHIVE_LAG_MAX: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct Controlled {
@@ -27,6 +35,8 @@ pub(crate) struct Controlled {
     succeeded: BTreeMap<CellId, u64>,
     /// The webhook has every event that it is owed up to this one.
     received: BTreeMap<CellId, u64>,
+    /// The positions at which a backup or a batch of changes in the target ends.
+    restorable: BTreeSet<(CellId, u64)>,
 }
 
 impl Controlled {
@@ -81,8 +91,22 @@ impl Controlled {
         Ok(())
     }
 
+    pub(crate) fn backed_up(&mut self, cell: CellId, position: u64) {
+        self.restorable.insert((cell, position));
+    }
+
+    pub(crate) fn archived(&mut self, cell: CellId, from: u64, to: u64) -> Result<(), String> {
+        if !self.restorable.contains(&(cell, from)) {
+            return Err(format!("the archive has a gap before position {from}"));
+        }
+        self.backed_up(cell, to);
+        Ok(())
+    }
+
     /// What should have happened by the end of a run, and has not.
     pub(crate) fn overdue(&self, app: &Description, now: Timestamp) -> Vec<String> {
+        let backup = Plan::of(app).and_then(|plan| Progress::of(app, &plan).last);
+        let archive = Plan::of(app).and_then(|plan| Archive::of(app, &plan));
         let last_tick = self.ticks.get(&app.cell).and_then(BTreeSet::last);
         let (runs, newest) = (!app.leases.is_empty(), app.history().map(|head| head.newest));
         [
@@ -90,6 +114,8 @@ impl Controlled {
             (runs && !self.has_succeeded(app, app.current), "its release command has not run"),
             (Certificates::of(app).find(HOSTNAME).is_none_or(|it| it.not_after < now), "it has no valid certificate"),
             (self.received.get(&app.cell).copied() < newest, "its webhook lacks events"),
+            (backup.is_none_or(|(_, made)| now.since(made.time) > BACKUP_AGE_MAX), "its backups have stopped"),
+            (archive.is_none_or(|it| now.since(it.until) > ARCHIVE_LAG_MAX), "its archive has stopped"),
         ]
         .into_iter()
         .filter(|(is_overdue, _)| *is_overdue)

@@ -189,7 +189,7 @@ impl Progress {
 pub fn window(app: &Description) -> Duration {
     let set = app.env.iter().find(|(name, _)| name == RESTORE_WINDOW_VARIABLE).and_then(|it| it.1.parse().ok());
     let window = set.map(Duration::from_secs).or_else(|| Plan::of(app).map(|_| DEFAULT_WINDOW));
-    window.filter(|_| app.policy.has_volumes()).unwrap_or_default().min(PERIOD_MAX)
+    window.unwrap_or_default().min(PERIOD_MAX)
 }
 
 /// The place of voter `me` in the order of turns, which starts at `last`, or after it if that node `has_failed`.

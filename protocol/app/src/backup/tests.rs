@@ -1,7 +1,5 @@
 use std::collections::BTreeMap;
 
-use bocage_scheduling::placement::Volume;
-
 use super::*;
 use crate::{
     Action, Controller,
@@ -14,7 +12,7 @@ const DAY: u64 = 86_400;
 fn world() -> World {
     let (mut world, day) = (World::new(), Duration::from_secs(DAY));
     world.app.leases.remove(0);
-    world.app.policy.set_volume(Volume { name: "data".into(), size_bytes: 1 << 30, snapshots: 0 });
+
     let access = SealedKey::new(Blob::default(), BTreeMap::new());
     world.put(&Some(Plan { set: at(0), ..Plan::new("s3://a".into(), day, day, access, Blob::default()) }));
     world

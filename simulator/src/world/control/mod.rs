@@ -2,6 +2,7 @@
 
 mod tasks;
 mod rollouts;
+mod backups;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

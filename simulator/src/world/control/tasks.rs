@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use bocage_protocol::{
     app::{
         Action, Controller as _, View,
+        backup::{Archiver, Made, Scheduler, Shipped},
         certificates::{self, Certificate, Certificates, Issuer, Outcome, SealedKey, Source, Stage, Task},
         cron::{self, Cron, Tick},
         data::DataReporter,
@@ -38,6 +39,8 @@ pub(super) enum Concern {
     Cron,
     Certificates,
     Webhook,
+    Backup,
+    Archive,
     Rollout,
     Health,
     Data,
@@ -51,6 +54,8 @@ pub(super) enum Machine {
     Rollout(Judge),
     Health(Reporter),
     Data(DataReporter),
+    Backup(Scheduler),
+    Archive(Archiver),
     /// With the delivery whose events are being read.
     Webhook(Webhook, Option<Delivery>),
     /// With its instance and release.
@@ -62,6 +67,8 @@ pub(in crate::world) enum Ended {
     Job(Tick),
     Order(Outcome),
     Delivery(Option<Cursor>),
+    Backup(Result<Made, String>),
+    Shipment(Shipped),
     Command,
 }
 
@@ -76,6 +83,8 @@ impl Machine {
                 (Concern::Cron, Self::Cron(Cron::default())),
                 (Concern::Certificates, Self::Certificates(Issuer::default())),
                 (Concern::Webhook, Self::Webhook(Webhook::default(), None)),
+                (Concern::Backup, Self::Backup(Scheduler::default())),
+                (Concern::Archive, Self::Archive(Archiver::default())),
             ]);
         }
         if let Some(volume) = app.volume() {
@@ -107,12 +116,16 @@ impl World {
         let orderer = Certificates::of(view.app).order.and_then(|order| self.numbers.get(&order.by));
         let reaches_orderer = orderer.is_some_and(|peer| self.hosts[node as usize].peers.contains(peer));
         let seen = self.control().starts.get(&(node, handle.key.1)).map(|it| it.seen.clone());
+        let position = Some(codec::encode(&self.volume_position()));
         let copy = self.data_report(node, handle.key.1);
         let Some(slot) = self.slot(handle) else { return Action::Idle };
         match &mut slot.machine {
             Machine::Rollout(judge) => judge.step(view, &()).map(|task| match task {}),
             Machine::Health(reporter) => reporter.step(view, &seen).map(|task| match task {}),
             Machine::Data(reporter) => reporter.step(view, &copy).map(|task| match task {}),
+            Machine::Backup(_) if let Some(write) = super::backups::set_plan(view) => write,
+            Machine::Backup(scheduler) => scheduler.step(view, &true).map(|_| self.back_up(handle, view)),
+            Machine::Archive(archiver) => archiver.step(view, &position).map(|after| self.ship(handle, view, &after)),
             Machine::Cron(cron) => {
                 let facts = cron::Facts::new(|_, time| Some(Timestamp((time.0 / TICK_MS + 1) * TICK_MS)), Some(0));
                 cron.step(view, &facts).map(|tick| {
@@ -151,6 +164,8 @@ impl World {
             (Machine::Cron(cron), Ended::Job(tick)) => cron.finished((tick, Ok(()))),
             (Machine::Certificates(issuer), Ended::Order(outcome)) => issuer.finished(outcome),
             (Machine::Webhook(webhook, _), Ended::Delivery(cursor)) => webhook.finished(cursor),
+            (Machine::Backup(scheduler), Ended::Backup(result)) => scheduler.finished(result),
+            (Machine::Archive(archiver), Ended::Shipment(shipped)) => archiver.finished(shipped),
             (&mut Machine::Command(ref mut command, instance, release), Ended::Command) => {
                 command.finished(());
                 self.control().check.command_succeeds(handle.key.0, instance, release);
@@ -194,13 +209,13 @@ impl World {
         self.start_task(handle, name, Ended::Order(outcome));
     }
 
-    fn start_task(&mut self, handle: Handle, name: &'static str, ended: Ended) {
+    pub(super) fn start_task(&mut self, handle: Handle, name: &'static str, ended: Ended) {
         self.tally.count(name);
         let takes = Duration::from_millis(self.control().rng.below(TASK_MS_MAX));
         self.control_later(handle.key.0, takes, Step::Ended(handle, ended));
     }
 
-    fn is_unlucky(&mut self) -> bool {
+    pub(super) fn is_unlucky(&mut self) -> bool {
         self.healed.is_none() && self.control().rng.below(4) == 0
     }
 }
