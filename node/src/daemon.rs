@@ -25,6 +25,7 @@ use tokio::{
 
 use crate::{
     apps::{Apps, Host},
+    backups::Backups,
     billing::Billing,
     clock::{self, Clock},
     content::{self, Contents},
@@ -38,9 +39,10 @@ use crate::{
     inbox::{self, Inlet},
     instances::Orders,
     leaving::{self, Leave},
+    outbound::Outbound,
     public::{Public, Setup},
     runtime::{Compiler, Eventually, Logs, Read, State, WasmConfig, WasmRuntime},
-    settings::{Folder, Hosting, RelaySettings, SettingsError, wall},
+    settings::{Accept, Folder, Hosting, RelaySettings, SettingsError, wall},
     sockets::Kept,
     tape::{FileTape, TapeError, TapeSettings},
     transfer::Transfers,
@@ -218,6 +220,8 @@ impl Daemon {
         let hoster =
             Arc::new(Hoster::open(&folder, workloads.clone(), runtime.clone(), leaving.clone(), &mut registry)?);
         let billing = Arc::new(Billing::open(&folder, host.clone()).map_err(io("the billing directory"))?);
+        let outbound = Arc::new(Outbound::new(Accept::read(path)?));
+        let backups = Arc::new(Backups::new(workloads.clone(), contents.clone(), outbound.clone()));
         let transfers = Transfers::start_with(
             mesh.clone(),
             contents.clone(),
@@ -284,6 +288,7 @@ impl Daemon {
             public: public.clone(),
             hoster: hoster.clone(),
             billing: billing.clone(),
+            backups: backups.clone(),
         };
         let https = https.map(|(listener, kept)| {
             let (peers, unnamed) =
@@ -300,7 +305,8 @@ impl Daemon {
             tokio::spawn(public.run()),
             tokio::spawn(hoster.run()),
             tokio::spawn(billing.run()),
-            tokio::spawn(crate::history::run(workloads.clone(), runtime.clone())),
+            tokio::spawn(crate::history::run(workloads.clone(), outbound)),
+            tokio::spawn(backups.run()),
             tokio::spawn(edge::serve(edge_port, edge_kept, entry, leaving)),
             tokio::spawn(porch.serve(mesh.clone())),
             tokio::spawn(control::serve_with(control, Some(services), socket, control_port)),

@@ -35,8 +35,10 @@ mod workloads;
 pub mod hosting;
 
 // Services for tenants and the hoster.
+mod outbound;
 pub mod public;
 pub mod history;
+pub mod backups;
 pub mod billing;
 mod shares;
 pub mod hoster;

@@ -12,6 +12,8 @@ pub mod drain;
 pub mod events;
 mod evidence;
 pub mod export;
+pub mod backups;
+mod parts;
 mod billing;
 mod buckets;
 mod forward;
@@ -155,6 +157,7 @@ pub(crate) struct Services {
     pub(crate) public: Arc<Public>,
     pub(crate) hoster: Arc<Hoster>,
     pub(crate) billing: Arc<crate::billing::Billing>,
+    pub(crate) backups: Arc<crate::backups::Backups>,
 }
 
 type Local = axum::Extension<Arc<Workloads>>;
@@ -167,6 +170,7 @@ impl Services {
             .layer(axum::Extension(self.public.clone()))
             .layer(axum::Extension(self.hoster.clone()))
             .layer(axum::Extension(self.billing.clone()))
+            .layer(axum::Extension(self.backups.clone()))
     }
 }
 

@@ -7,7 +7,7 @@ use axum::{
     routing::get,
 };
 use bocage_protocol::{
-    app::{Kind, failure, rollout::is_unobservable},
+    app::{Kind, backup::Restoring, failure, rollout::is_unobservable},
     cell::{
         Answer, Description, Query,
         rollout::{Deployment, Phase, Revision},
@@ -21,6 +21,7 @@ use utoipa::{OpenApi, ToSchema};
 
 use super::{
     api::AppStatus,
+    backups::BackupStatus,
     copies::DataCopy,
     routes::{Known, No, Said, Shared, describe, no, read, unexpected},
     trees::Hosted,
@@ -48,6 +49,11 @@ pub struct FullStatus {
     /// What the reachable members last reported about the app's volumes, or the bucket's objects.
     #[serde(default)]
     pub copies: Vec<DataCopy>,
+    #[serde(default)]
+    pub backups: Option<BackupStatus>,
+    /// Names the source of a restore or import that has not finished.
+    #[serde(default)]
+    pub restoring: Option<String>,
 }
 
 /// How far the current release and secrets have come.
@@ -152,6 +158,8 @@ impl FullStatus {
             price_ceiling,
             price_ceiling_per_hour_micro,
             copies: DataCopy::reported(view),
+            backups: BackupStatus::of(view.app),
+            restoring: Restoring::source_of(view.app).map(|it| it.to_string()),
         }
     }
 }

@@ -121,6 +121,8 @@ fn openapi() -> utoipa::openapi::OpenApi {
         super::buckets::Api::openapi(),
         super::rollout::Api::openapi(),
         super::traffic::Api::openapi(),
+        super::backups::Api::openapi(),
+        super::parts::Api::openapi(),
     ]
     .into_iter()
     .fold(Api::openapi(), utoipa::openapi::OpenApi::merge_from);
@@ -146,6 +148,7 @@ fn on_one_node(control: &Shared) -> Router<Shared> {
     containers::routes()
         .merge(volumes::routes())
         .merge(super::traffic::routes())
+        .merge(super::parts::routes())
         .route_layer(middleware::from_fn_with_state(Arc::clone(control), tunnel::to_node))
 }
 
@@ -215,6 +218,7 @@ fn private_reads() -> Router<Shared> {
         .route("/v1/cells/{cell}/terms", get(billing::terms))
         .merge(super::buckets::routes())
         .merge(super::rollout::routes())
+        .merge(super::backups::routes())
         .merge(domains::routes())
         .merge(super::sovereignty::app_routes())
 }
@@ -369,7 +373,7 @@ async fn cell_status(State(control): State<Shared>, known: Known, Path(cell): Pa
 /// The body is a CBOR-encoded `Signed<TenantCommand>`.
 #[utoipa::path(post, path = "/v1/cells/{cell}/commands", params(("cell" = String, Path)), request_body = Vec<u8>,
     responses((status = 200, body = api::Applied), (status = 409, body = api::Problem)))]
-async fn submit(
+pub(super) async fn submit(
     host: Option<Hosted>,
     State(control): State<Shared>,
     known: Known,

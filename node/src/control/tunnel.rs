@@ -2,7 +2,7 @@
 //!
 //! The signed path names the node, so a node that relays the request cannot use it elsewhere.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     Router,
@@ -17,13 +17,14 @@ use bocage_protocol::{
     id::{CellId, NodeId},
     refusal::Code,
 };
+use bocage_task::bridge::Reader;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
 };
-use serde::Deserialize;
-use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
+use serde::{Deserialize, Serialize};
+use tokio::io::{self, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader, copy_bidirectional};
 
 use super::{
     HEADER_BYTES_MAX, HEADERS_MAX, Local,
@@ -37,6 +38,8 @@ use crate::{
 
 /// The value of the `Upgrade` header.
 pub const PROTOCOL: &str = "bocage-stream";
+
+const BUFFER_BYTES: usize = 256 << 10;
 
 #[derive(Deserialize)]
 pub(super) struct Destination {
@@ -132,6 +135,38 @@ impl Upgrade {
         });
         (StatusCode::SWITCHING_PROTOCOLS, [(header::CONNECTION, "upgrade"), (header::UPGRADE, PROTOCOL)])
             .into_response()
+    }
+
+    /// The client sends a stream and half-closes, and one line of JSON answers with the result of `work`. That is
+    /// cancelled if the client hangs up.
+    pub(super) fn receive<T: Serialize + Send, F: Future<Output = Result<T, BoxError>> + Send>(
+        self,
+        work: impl FnOnce(Reader) -> F + Send + 'static,
+    ) -> Response {
+        self.accept(|stream| async move {
+            let ((mut input, mut answer), (mut near, far)) = (io::split(stream), io::duplex(BUFFER_BYTES));
+            // Closing with unread input would reset the connection and lose the answer.
+            let read = async move {
+                let _ = io::copy_buf(&mut BufReader::with_capacity(BUFFER_BYTES, &mut input), &mut near).await;
+                drop(near);
+                io::copy(&mut input, &mut io::sink()).await
+            };
+            let respond = async {
+                // After the half-close, only a failing write shows that the client has gone. JSON ignores the spaces.
+                let hang_up = async {
+                    while answer.write_all(b" ").await.is_ok() && answer.flush().await.is_ok() {
+                        tokio::time::sleep(Duration::from_millis(500)).await;
+                    }
+                };
+                let result = tokio::select! {
+                    result = work(Box::pin(far)) => result.map_err(|error| error.to_string()),
+                    () = hang_up => return Err(io::ErrorKind::BrokenPipe.into()),
+                };
+                answer.write_all((serde_json::to_string(&result)? + "\n").as_bytes()).await?;
+                answer.shutdown().await
+            };
+            tokio::try_join!(read, respond)
+        })
     }
 
     pub(super) fn pipe(self, other: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Response {

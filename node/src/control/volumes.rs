@@ -1,7 +1,5 @@
 //! A tenant's operations on volumes, at one of their replicas.
 
-use std::time::Duration;
-
 use axum::{
     Json, Router,
     body::{Body, Bytes},
@@ -17,10 +15,10 @@ use bocage_protocol::{
     },
     id::{CellId, NodeId},
     refusal::{Code, Refusal},
+    time::Timestamp,
 };
 use bocage_volume::{Client, Error, GroupId, Node};
 use serde::{Deserialize, Serialize};
-use tokio::{io::AsyncWriteExt as _, time::sleep};
 use tokio_util::io::ReaderStream;
 use utoipa::{OpenApi, ToSchema};
 
@@ -58,6 +56,16 @@ pub struct FullVolumes {
     /// What the reachable members last reported to the cell.
     #[serde(default)]
     pub copies: Vec<DataCopy>,
+    #[serde(default)]
+    pub history: Option<VolumeHistory>,
+}
+
+/// The times to which the answering replica can restore.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct VolumeHistory {
+    pub from_ms: u64,
+    pub until_ms: u64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -107,7 +115,7 @@ pub enum VolumeAction {
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(list_volumes, change_volumes, export_volume, export_retained, import_volume, empty_volume),
+    paths(list_volumes, change_volumes, export_volume, export_retained, import_volume, empty_volume, rewind_volumes),
     components(schemas(VolumeAction, FullVolumes, FullSurvey))
 )]
 pub(super) struct Api;
@@ -118,6 +126,7 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/v1/cells/{cell}/nodes/{node}/volumes/export", get(export_volume))
         .route("/v1/cells/{cell}/nodes/{node}/volumes/import", post(import_volume))
         .route("/v1/cells/{cell}/nodes/{node}/volumes/empty", post(empty_volume))
+        .route("/v1/cells/{cell}/nodes/{node}/volumes/rewind", post(rewind_volumes))
 }
 
 impl From<Error> for No {
@@ -138,7 +147,7 @@ impl From<bocage_volume::Snapshot> for Snapshot {
     }
 }
 
-fn replica(local: &Local, app: &App) -> Result<(Client, GroupId), No> {
+pub(super) fn replica(local: &Local, app: &App) -> Result<(Client, GroupId), No> {
     Ok((local.containers.runner().map_err(|why| no(Code::NotFound, why))?.volumes.client.clone(), GroupId(app.cell.0)))
 }
 
@@ -187,7 +196,12 @@ async fn list_volumes(local: Local, app: App) -> Said<FullVolumes> {
     let (me, mesh) = (local.host.apps.me, &local.host.mesh);
     let copy = report.map(|report| DataCopy::of(me, &report));
     let copies = DataCopy::reported(&View::of_voter(&app, |node| node == me || mesh.is_up(node)));
-    Ok(Json(FullVolumes { seen, copy, copies }))
+    let history = client
+        .history(group)
+        .await
+        .ok()
+        .and_then(|it| Some(VolumeHistory { from_ms: it.from_ms?, until_ms: it.until_ms? }));
+    Ok(Json(FullVolumes { seen, copy, copies, history }))
 }
 
 /// Apply the `VolumeAction` in the JSON body. Returns the snapshot that it took, if any.
@@ -214,6 +228,7 @@ async fn change_volumes(local: Local, app: App, body: Bytes) -> Said<Option<Snap
 pub(super) struct Which {
     volume: String,
     snapshot: Option<u64>,
+    at_ms: Option<u64>,
     #[serde(default)]
     stale: bool,
 }
@@ -221,11 +236,12 @@ pub(super) struct Which {
 /// Download a volume as a tar archive. With `stale`, it comes from this replica's copy, which needs no quorum.
 #[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/volumes/export",
     params(("cell" = String, Path), ("node" = String, Path), ("volume" = String, Query),
-        ("snapshot" = Option<u64>, Query), ("stale" = Option<bool>, Query)),
+        ("snapshot" = Option<u64>, Query), ("stale" = Option<bool>, Query), ("at_ms" = Option<u64>, Query)),
     responses((status = 200, body = Vec<u8>)))]
 async fn export_volume(local: Local, app: App, Query(which): Query<Which>) -> Result<Body, No> {
     let (client, group) = replica(&local, &app)?;
     let archive = match which.snapshot {
+        None if let Some(at_ms) = which.at_ms => client.export_at(group, &which.volume, at_ms).await?,
         None if which.stale => client.export_local(group, &which.volume).await?,
         snapshot => client.export(group, &which.volume, snapshot).await?,
     };
@@ -274,29 +290,30 @@ async fn empty_volume(local: Local, app: App, Query(Which { volume, .. }): Query
     responses((status = 101)))]
 async fn import_volume(local: Local, app: App, upgrade: Upgrade, Query(which): Query<Which>) -> Result<Response, No> {
     let (client, group) = replica(&local, &app)?;
-    Ok(upgrade.accept(move |mut stream| async move {
-        let (archive, mut answer) = tokio::io::split(&mut stream);
-        // After the half-close, only a failing write shows that the client has gone. JSON ignores the spaces.
-        let hang_up = async {
-            while answer.write_all(b" ").await.is_ok() && answer.flush().await.is_ok() {
-                sleep(Duration::from_millis(500)).await;
-            }
-        };
-        let result = tokio::select! {
-            result = client.import(group, &which.volume, archive) => result,
-            () = hang_up => return Ok(0),
-        };
-        drop(answer);
-        if let Ok(before) = &result {
-            record_incident(&local.host, &app, Incident::VolumeImported { volume: which.volume, previous: before.id })
-                .await;
-        }
-        let line = serde_json::to_string(&result.map(Snapshot::from).map_err(|error| error.to_string()))? + "\n";
-        stream.write_all(line.as_bytes()).await?;
-        stream.shutdown().await?;
-        // Closing with unread input would reset the connection and lose the answer.
-        tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
+    Ok(upgrade.receive(move |archive| async move {
+        let before = client.import(group, &which.volume, archive).await?;
+        record_incident(&local.host, &app, Incident::VolumeImported { volume: which.volume, previous: before.id })
+            .await;
+        Ok(Snapshot::from(before))
     }))
+}
+
+#[derive(Deserialize)]
+struct When {
+    at_ms: u64,
+    volume: Option<String>,
+}
+
+/// Restore the volumes to a time in this replica's history. Returns the snapshot of the old contents.
+#[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/volumes/rewind",
+    params(("cell" = String, Path), ("node" = String, Path), ("at_ms" = u64, Query), ("volume" = Option<String>, Query)),
+    responses((status = 200, body = Snapshot)))]
+async fn rewind_volumes(local: Local, app: App, Query(When { at_ms, volume }): Query<When>) -> Said<Snapshot> {
+    let (client, group) = replica(&local, &app)?;
+    let before = client.restore_at(group, at_ms, volume.as_deref()).await?;
+    record_incident(&local.host, &app, Incident::RestoredTo { time: Timestamp(at_ms), volume, previous: before.id })
+        .await;
+    Ok(Json(before.into()))
 }
 
 /// Rejects oversize volumes before placement does, which would only report a lack of capacity.

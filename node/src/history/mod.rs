@@ -30,7 +30,7 @@ use tokio::time::{sleep, timeout};
 use crate::{
     apps::Host,
     handle::{Ask, NodeHandle},
-    runtime::WasmRuntime,
+    outbound::Outbound,
     workloads::Workloads,
 };
 
@@ -40,13 +40,13 @@ const READ_MAX: Duration = Duration::from_secs(10);
 const RECORD_MAX: Duration = Duration::from_mins(1);
 
 /// The background work, which never ends.
-pub(crate) async fn run(workloads: Arc<Workloads>, runtime: Arc<WasmRuntime>) {
+pub(crate) async fn run(workloads: Arc<Workloads>, outbound: Arc<Outbound>) {
     let host = &workloads.host;
     tokio::join!(
         witness::run(host),
         host.apps.control(Arc::new(health::Recorder)),
         crashes::run(host, &workloads.containers),
-        webhook::run(host, runtime),
+        webhook::run(host, outbound),
         logs::run(host, &host.logs)
     );
 }

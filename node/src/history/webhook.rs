@@ -4,18 +4,17 @@ use std::{sync::Arc, time::Duration};
 
 use bocage_protocol::{
     app::webhook::{self, Cursor, Delivery, Webhook},
-    capacity::Capabilities,
     cell::{Description, history::Event},
 };
 use bytes::Bytes;
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use http::{Request, header};
-use tokio::{sync::Semaphore, time::timeout};
+use http::header;
+use tokio::sync::Semaphore;
 
 use super::wording;
 use crate::{
     apps::{Executor, Host},
-    runtime::WasmRuntime,
+    outbound::Outbound,
     sealing,
 };
 
@@ -28,7 +27,7 @@ const DELIVERY_MAX: Duration = Duration::from_secs(15);
 
 struct Webhooks {
     host: Arc<Host>,
-    runtime: Arc<WasmRuntime>,
+    outbound: Arc<Outbound>,
     room: Semaphore,
 }
 
@@ -37,8 +36,8 @@ pub(crate) fn error(app: &Description) -> Option<String> {
     webhook::error(app).as_deref().map(wording::plain)
 }
 
-pub(super) async fn run(host: &Arc<Host>, runtime: Arc<WasmRuntime>) {
-    host.apps.control(Arc::new(Webhooks { host: host.clone(), runtime, room: Semaphore::new(DELIVERIES_MAX) })).await;
+pub(super) async fn run(host: &Arc<Host>, outbound: Arc<Outbound>) {
+    host.apps.control(Arc::new(Webhooks { host: host.clone(), outbound, room: Semaphore::new(DELIVERIES_MAX) })).await;
 }
 
 impl Executor<Webhook> for Webhooks {
@@ -53,11 +52,10 @@ impl Executor<Webhook> for Webhooks {
 
 impl Webhooks {
     async fn post(&self, app: &Description, url: &str, events: &[Event]) -> Result<(), String> {
-        if !self.host.conditions.borrow().capabilities.contains(Capabilities::OUTBOUND) {
-            return Err("a voter's hoster allows no outbound requests".into());
-        }
-        let body = body(app, events);
-        let mut request = Request::post(url)
+        let _turn = self.room.acquire().await;
+        let (client, body) = (self.outbound.client(url, None).await?, body(app, events));
+        let mut request = client
+            .post(url)
             .header(header::CONTENT_TYPE, "application/json")
             .header(header::CONTENT_LENGTH, body.len())
             .header(header::USER_AGENT, concat!("bocage/", env!("CARGO_PKG_VERSION")));
@@ -69,13 +67,19 @@ impl Webhooks {
             let signature = data_encoding::HEXLOWER.encode(&mac.chain_update(&body).finalize().into_bytes());
             request = request.header("bocage-signature", format!("sha256={signature}"));
         }
-        let request = request.body(body).map_err(|error| format!("invalid URL: {error}"))?;
-        let _turn = self.room.acquire().await;
-        let status = timeout(DELIVERY_MAX, self.runtime.send_outbound(request))
+        let status = request
+            .body(body)
+            .timeout(DELIVERY_MAX)
+            .send()
             .await
-            .map_err(|_| "it did not answer in time")??;
+            .map_err(|error| cause(&error.without_url()))?
+            .status();
         if status.is_success() { Ok(()) } else { Err(format!("it answered {status}")) }
     }
+}
+
+fn cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| format!("the request failed: {error}"), cause)
 }
 
 fn body(app: &Description, events: &[Event]) -> Bytes {

@@ -35,6 +35,12 @@ impl Sealed {
     }
 }
 
+impl From<Sealed> for SealedKey {
+    fn from(sealed: Sealed) -> Self {
+        sealed.0
+    }
+}
+
 pub(crate) fn holders(app: &Description) -> Holders {
     let leases = app.leases.iter().take(KEYED_INSTANCES_MAX).map(|it| (it.node, it.sealing));
     leases.chain(app.members.iter().map(|it| (it.node, it.sealing))).collect()
@@ -54,15 +60,20 @@ pub(crate) fn unseal(sealed: &SealedKey, keys: &Keypair) -> Option<Vec<u8>> {
 /// Follows a change of the app's nodes. A key that none of them can open is dropped, so that it is replaced.
 pub(super) fn share(all: &mut Certificates, keys: &Keypair, holders: &Holders) {
     let share = |sealed: &mut SealedKey| {
-        if sealed.wraps.keys().ne(holders.keys())
-            && let Some(key) = data_key(sealed, keys)
-        {
-            sealed.rewrap(wrap(&key, holders));
-        }
+        reseal(sealed, keys, holders);
         sealed.wraps.keys().any(|node| holders.contains_key(node))
     };
     all.issued.retain_mut(|certificate| share(&mut certificate.pem));
     all.accounts.retain(|_, account| share(&mut account.secret));
+}
+
+/// Wraps the key for exactly these nodes, if this one can open it.
+pub(crate) fn reseal(sealed: &mut SealedKey, keys: &Keypair, holders: &Holders) {
+    if sealed.wraps.keys().ne(holders.keys())
+        && let Some(key) = data_key(sealed, keys)
+    {
+        sealed.rewrap(wrap(&key, holders));
+    }
 }
 
 fn wrap(key: &[u8; 32], holders: &Holders) -> BTreeMap<NodeId, Blob> {

@@ -1,8 +1,9 @@
 //! `[accept]`: the workloads that the hoster is willing to run.
 
-use std::path::Path;
+use std::{net::IpAddr, path::Path};
 
 use bocage_protocol::capacity::Capabilities;
+use ipnet::IpNet;
 use serde::Deserialize;
 
 use super::{Document, SettingsError};
@@ -12,6 +13,20 @@ use super::{Document, SettingsError};
 pub(crate) struct Accept {
     kinds: Vec<Kind>,
     outbound: bool,
+    private_targets: Vec<Network>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "String")]
+struct Network(IpNet);
+
+impl TryFrom<String> for Network {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        let network = text.trim().parse().or_else(|_| text.trim().parse::<IpAddr>().map(IpNet::from));
+        network.map(Self).map_err(|_| format!("{text:?} is not an IP address, or a network such as 10.0.0.0/24"))
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -41,13 +56,18 @@ impl TryFrom<String> for Kind {
 
 impl Default for Accept {
     fn default() -> Self {
-        Self { kinds: kinds().map(|(_, kind)| kind).into(), outbound: true }
+        Self { kinds: kinds().map(|(_, kind)| kind).into(), outbound: true, private_targets: Vec::new() }
     }
 }
 
 impl Accept {
     pub(crate) fn read(path: &Path) -> Result<Self, SettingsError> {
         Document::read(path).map(|document| document.accept)
+    }
+
+    /// Whether backups and webhooks may go to this address although it is not public.
+    pub(crate) fn allows(&self, address: IpAddr) -> bool {
+        self.private_targets.iter().any(|network| network.0.contains(&address))
     }
 
     /// What the node must not offer, even if it could.

@@ -1,11 +1,12 @@
 //! An app's health in one word and one sentence. Status, lists, events and metrics all get it from [`View::health`].
 
+pub(crate) mod backups;
 mod data;
 
 use std::{collections::BTreeSet, convert::Infallible};
 
 use bocage_protocol::{
-    app::{Kind, failure, health::Journal},
+    app::{Kind, backup::Restoring, failure, health::Journal},
     cell::{
         Cause, Description, InstanceState, LeaseInfo, Placement,
         billing::Amount,
@@ -111,7 +112,7 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn health(&self) -> AppHealth {
-        let (state, mut summary) =
+        let (mut state, mut summary) =
             self.not_serving().or_else(|| Some(("degraded", self.problem()?))).unwrap_or_else(|| {
                 let data = copies(self.reachable_voters() as u64);
                 match self.serving().filter(|it| !it.is_parked()).count() {
@@ -120,6 +121,10 @@ impl<'a> View<'a> {
                 }
             });
         summary.extend(self.data_notes());
+        if let Some((_, problem)) = backups::trouble(self.app) {
+            state = if matches!(state, "healthy" | "idle") { "degraded" } else { state };
+            summary = format!("{summary} However, {problem}.");
+        }
         AppHealth { state: state.into(), summary: plain(&summary) }
     }
 
@@ -133,6 +138,11 @@ impl<'a> View<'a> {
             ("down", format!("Only {reachable} of {all} copies can be reached, too few for writes or repairs."))
         } else if let Some(suspension) = suspension {
             ("stopped", format!("Suspended by the billing hoster: {}.", clause(&suspension.reason)))
+        } else if Restoring::source_of(app).is_some() {
+            (
+                "starting",
+                "Its data is incomplete. If its restore or import was interrupted, repeat that command.".into(),
+            )
         } else if app.policy.scale.max == 0 {
             ("stopped", "The maximum is 0 instances. The data is kept.".into())
         } else if let Some(summary) = self.lost_volume_quorum() {

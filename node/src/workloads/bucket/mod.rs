@@ -30,6 +30,7 @@ use bocage_protocol::{
     id::CellId,
     io::Start,
 };
+use bocage_s3::{Gateway, archive::Export};
 use bocage_task::lock;
 
 use self::{instance::Instance, routing::Router};
@@ -78,6 +79,14 @@ impl Buckets {
 
     pub(super) fn for_components(self: &Arc<Self>) -> Box<dyn bocage_wasm::Internal> {
         Box::new(attached::ForComponents(Arc::downgrade(self)))
+    }
+
+    pub(crate) fn export(&self, cell: CellId) -> Option<Export> {
+        self.replica(cell).map(Export::begin)
+    }
+
+    pub(crate) fn gateway(&self, cell: CellId) -> Option<Arc<Gateway>> {
+        Some(self.instance(cell)?.gateway.clone())
     }
 
     fn app(&self, cell: CellId) -> Option<Arc<Description>> {

@@ -1,0 +1,70 @@
+//! What the daemon and the CLI put in a repository, and what opens it.
+
+use std::time::Duration;
+
+use bocage_backup::{Target, WriterKey};
+use bocage_protocol::codec::Blob;
+use bocage_volume::Span;
+use minicbor::{Decode, Encode};
+
+/// An encoded `Capture`, with the CRDT stores and without a bucket's index.
+pub const STATE: &str = "state";
+/// Encoded [`Extras`].
+pub const EXTRAS: &str = "extras";
+/// A component, or a tar archive of the release's files.
+pub const RELEASE: &str = "release";
+/// A base in a backup, and a change stream in a journal entry.
+pub const VOLUMES: &str = "volumes";
+/// A tar archive of buckets.
+pub const OBJECTS: &str = "objects";
+
+/// Describes an entry.
+#[derive(Clone, Debug, Default, Encode, Decode)]
+#[non_exhaustive]
+pub struct Label {
+    #[n(0)]
+    pub app: String,
+    #[n(1)]
+    pub kind: String,
+    #[n(2)]
+    pub release: u64,
+    #[n(3)]
+    pub window: Duration,
+    #[n(4)]
+    pub volumes: Option<Span>,
+}
+
+/// What a capture lacks.
+#[derive(Clone, Default, Encode, Decode)]
+#[non_exhaustive]
+pub struct Extras {
+    /// Decrypted, so that every key of the repository opens them.
+    #[n(0)]
+    pub secrets: Vec<(String, Blob)>,
+    /// Those that were added by command.
+    #[n(1)]
+    pub domains: Vec<String>,
+}
+
+/// Sealed in a plan.
+#[derive(Clone, Encode, Decode)]
+#[non_exhaustive]
+pub struct Access {
+    #[n(0)]
+    pub target: Target,
+    #[n(1)]
+    pub key: WriterKey,
+    /// Further roots to trust for the endpoint, in PEM.
+    #[n(2)]
+    pub roots: Option<Blob>,
+    /// Pruning goes by this copy, which a node cannot change in the tenant's access.
+    #[n(3)]
+    pub keep: Duration,
+}
+
+impl Access {
+    #[must_use]
+    pub const fn new(target: Target, key: WriterKey, roots: Option<Blob>, keep: Duration) -> Self {
+        Self { target, key, roots, keep }
+    }
+}
