@@ -1,5 +1,5 @@
-//! The large parts of an export file: a site's or container app's files, and its volumes. Each is a plain tar archive,
-//! and none is held in memory.
+//! The large parts of an export file: a site's or container app's files, its volumes, and a bucket's objects. Each is
+//! a plain tar archive, and none is held in memory.
 
 use std::{
     fs::{self, File},
@@ -14,16 +14,18 @@ use bocage_protocol::{
     cell::Release,
     id::{CellId, ContentHash},
 };
+use bocage_task::bridge;
 use bytes::Bytes;
 
 use crate::{
     control::Control,
     failure::{Exit, Failure},
-    hosts, say,
+    hosts, restore, say, streams,
     verb::volumes::{Replica, Wanted},
 };
 
 pub(crate) const RELEASE: &str = "release.tar";
+pub(crate) const OBJECTS: &str = "objects.tar";
 pub(crate) const VOLUMES: &str = "volumes/";
 
 pub(crate) fn volume(name: &str) -> String {
@@ -55,20 +57,20 @@ impl Attachment {
         file.seek(SeekFrom::Start(self.offset))?;
         Ok(file.take(self.part.size_bytes))
     }
+}
 
-    /// Makes a tree of [`RELEASE`] for its new owner. The files are unpacked under numbers, never under their names.
-    pub(crate) fn tree(&self, owner: Owner, scratch: &Path) -> io::Result<Local> {
-        let mut tree = Builder::new(owner);
-        for (number, entry) in tar::Archive::new(self.open()?).entries()?.enumerate() {
-            let (mut entry, copy) = (entry?, scratch.join(number.to_string()));
-            if !entry.header().entry_type().is_file() {
-                return Err(io::Error::other("the release holds something other than files"));
-            }
-            io::copy(&mut entry, &mut File::create(&copy)?)?;
-            tree.add_file(&entry.path()?.to_string_lossy(), &copy)?;
+/// Makes a tree of [`RELEASE`] for its new owner. The files are unpacked under numbers, never under their names.
+pub(crate) fn tree(archive: impl Read, owner: Owner, scratch: &Path) -> io::Result<Local> {
+    let mut tree = Builder::new(owner);
+    for (number, entry) in tar::Archive::new(archive).entries()?.enumerate() {
+        let (mut entry, copy) = (entry?, scratch.join(number.to_string()));
+        if !entry.header().entry_type().is_file() {
+            return Err(io::Error::other("the release holds something other than files"));
         }
-        Ok(tree.finish())
+        io::copy(&mut entry, &mut File::create(&copy)?)?;
+        tree.add_file(&entry.path()?.to_string_lossy(), &copy)?;
     }
+    Ok(tree.finish())
 }
 
 /// Downloads a release's files and one snapshot of its volumes into `folder`.
@@ -81,6 +83,14 @@ pub(crate) async fn download(
     let failed = |error| Failure::io(folder.display(), &error);
     let mut names = vec![RELEASE.to_owned()];
     download_tree(control, cell, release, folder).await?;
+    if release.policy.is_bucket() {
+        let objects =
+            control.download(&format!("{}/parts/objects", restore::holder(control, cell, None).await?)).await?;
+        let objects = streams::with_progress(control.say, "exporting the objects".into(), 0, objects);
+        let mut file = File::create(folder.join(OBJECTS)).map_err(failed)?;
+        bridge::consume(objects, move |input| io::copy(input, &mut file)).await.map_err(failed)?;
+        names.push(OBJECTS.into());
+    }
     if !release.policy.volumes.is_empty() {
         fs::create_dir_all(folder.join(VOLUMES)).map_err(failed)?;
         let replica = Replica::find(control, cell, Wanted::Readable).await?;

@@ -13,6 +13,7 @@ use bocage_protocol::{
     id::{ContentHash, TenantId},
     identity::Signed,
 };
+use bocage_task::bridge::Reader;
 use bytes::Bytes;
 
 use crate::{
@@ -56,7 +57,9 @@ impl Bundle {
             let mut entry = entry.map_err(unreadable)?;
             let name = entry.path().map_err(unreadable)?.to_string_lossy().into_owned();
             if entry.header().entry_type().is_file()
-                && (name == attachments::RELEASE || name.starts_with(attachments::VOLUMES))
+                && (name == attachments::RELEASE
+                    || name == attachments::OBJECTS
+                    || name.starts_with(attachments::VOLUMES))
             {
                 attached.insert(name, Attachment::at(path, entry.raw_file_position(), entry).map_err(unreadable)?);
                 continue;
@@ -80,6 +83,16 @@ impl Bundle {
         Self::of(&mut parts, attached).map_err(|why| not_whole(path, &why))
     }
 
+    /// An attachment that [`Self::read`] has checked, or a component in place of the release's files.
+    pub(crate) fn open(&self, name: &str) -> Result<Reader, Failure> {
+        if matches!(self.capture.release.workload, Workload::Component { .. }) {
+            return Ok(Box::pin(io::Cursor::new(self.component.clone())));
+        }
+        let part = self.attachments[name].open().map_err(|error| Failure::io("cannot read the export file", &error))?;
+        let size = part.limit();
+        Ok(Box::pin(tokio::io::AsyncReadExt::take(tokio::fs::File::from(part.into_inner()), size)))
+    }
+
     fn of(parts: &mut BTreeMap<String, Vec<u8>>, attachments: BTreeMap<String, Attachment>) -> Result<Self, String> {
         let head = parts.remove(HEAD).ok_or("the header is missing")?;
         let signed: Signed<BundleHead> = codec::decode("bundle", &head).map_err(|error| error.to_string())?;
@@ -92,7 +105,8 @@ impl Bundle {
         }
         let Workload::Component { hash, .. } = capture.release.workload else {
             let volumes = capture.release.policy.volumes.iter().map(|it| attachments::volume(&it.name));
-            for name in volumes.chain([attachments::RELEASE.to_owned()]) {
+            let objects = capture.release.policy.is_bucket().then(|| attachments::OBJECTS.to_owned());
+            for name in volumes.chain(objects).chain([attachments::RELEASE.to_owned()]) {
                 let found = attachments.get(&name).ok_or_else(|| format!("entry {name} is missing"))?;
                 if !head.attachments.iter().flatten().any(|signed| signed.0 == name && signed.1 == found.part) {
                     return Err(format!("entry {name} does not match the hash that the tenant signed"));

@@ -172,10 +172,19 @@ pub(crate) fn green(text: &str) -> String {
 
 /// A time as people read it, in this machine's zone.
 pub(crate) fn time(ms: u64) -> String {
+    formatted(ms, "%Y-%m-%d %H:%M:%S")
+}
+
+/// For a time that was typed, and may have been meant in another zone.
+pub(crate) fn time_with_zone(ms: u64) -> String {
+    formatted(ms, "%Y-%m-%d %H:%M:%S %Z")
+}
+
+fn formatted(ms: u64, format: &str) -> String {
     let Some(at) = i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok()) else {
         return format!("{ms} ms");
     };
-    at.to_zoned(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S").to_string()
+    at.to_zoned(TimeZone::system()).strftime(format).to_string()
 }
 
 /// `24 hours`, `90 s`.

@@ -138,7 +138,10 @@ pub(crate) enum Verb {
     Budget(verb::billing::budget::Budget),
     /// Delete an app
     Rm(verb::rm::Rm),
-    /// Export an app and its state to a signed file
+    /// Back an app or bucket up to an S3 service, and restore it
+    #[command(subcommand)]
+    Backups(verb::backups::Backups),
+    /// Export an app or bucket to a signed file, or everything that you have
     Export(verb::export::Export),
     /// Restore an app from an export file
     Import(verb::import::Import),

@@ -48,7 +48,7 @@ const SLOW: Duration = Duration::from_secs(2);
 const DEAD_VOTERS_MAX: Duration = Duration::from_secs(8);
 
 /// Without a quorum this fails, after it has shown what one voter knows.
-pub(super) async fn current(control: &Control, cell: CellId, allow_stale: bool) -> Result<FullStatus, Failure> {
+pub(crate) async fn current(control: &Control, cell: CellId, allow_stale: bool) -> Result<FullStatus, Failure> {
     let path = format!("/v1/cells/{cell}/last-status");
     let warn = async {
         let last = loop {
@@ -151,6 +151,9 @@ fn details(Report { full, services, domains }: &Report) -> String {
             [it.role.clone(), it.operator.clone(), say::short(&it.node_id), state]
         });
         let _ = write!(text, "\n{}", say::table(["COPY", "OPERATOR", "NODE", "STATE"], rows));
+    }
+    if let Some(backups) = &full.backups {
+        let _ = writeln!(text, "\nbackups: {}", super::backups::describe(backups));
     }
     if status.kind == "bucket" {
         let _ = writeln!(text, "\nFor its objects and endpoint, see: bocage bucket list");

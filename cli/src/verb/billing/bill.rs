@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use bocage_protocol::id::TenantId;
 use clap::{Args, Subcommand};
 
 use super::{
@@ -10,6 +11,7 @@ use super::{
     view::{self, View},
 };
 use crate::{
+    control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
 };
@@ -60,4 +62,12 @@ impl Bill {
         books.estimates.values().for_each(|it| view::warn(&it.statement.app, &it.into()));
         Ok(code)
     }
+}
+
+/// The file that `bill --period all --export` writes.
+pub(crate) async fn statements(control: Control, tenant: TenantId) -> Result<String, Failure> {
+    let mut books = Books::of_tenant(control, tenant, None).await?;
+    books.sign(|_| true).await?;
+    books.warn();
+    Ok(bocage_billing::file::export(&books.archive.as_ref().expect("a tenant has one").load(None, Some(tenant))?))
 }

@@ -38,16 +38,7 @@ pub(crate) struct Settings {
 impl Settings {
     pub(super) async fn create(self, account: Account<'_>) -> Result<(), Failure> {
         let name = &self.name;
-        if !bocage_s3::is_bucket_name(name) || name.contains('.') {
-            return Err(Failure::new(Exit::Usage, "name", format!("invalid bucket name {name:?}"))
-                .next("use 3 to 63 of a-z, 0-9 and -, with no - at either end"));
-        }
-        let pool = account.storage(POOL).await?;
-        if let Some(pool) = &pool
-            && pool.has(name).await?
-        {
-            return Err(taken(name));
-        }
+        let pool = account.check_name(name).await?;
         let storage = self.found(account).await?;
         let (id, secret) = storage.add_key(name, "default", false).await?;
         keys::show(
@@ -131,6 +122,20 @@ impl Settings {
         }
         release.policy.replica.disk_bytes = INDEX_DISK_BYTES;
         Ok(TenantAction::Release(Box::new(release)))
+    }
+}
+
+impl<'a> Account<'a> {
+    /// Whether a bucket with a cell of its own may have this name. Returns the pool, if there is one.
+    pub(super) async fn check_name(self, name: &str) -> Result<Option<Storage<'a>>, Failure> {
+        if !bocage_s3::is_bucket_name(name) || name.contains('.') {
+            return Err(Failure::new(Exit::Usage, "name", format!("invalid bucket name {name:?}"))
+                .next("use 3 to 63 of a-z, 0-9 and -, with no - at either end"));
+        }
+        match self.storage(POOL).await? {
+            Some(pool) if pool.has(name).await? => Err(taken(name)),
+            pool => Ok(pool),
+        }
     }
 }
 

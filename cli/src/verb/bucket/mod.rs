@@ -3,6 +3,7 @@
 pub(crate) mod attach;
 mod create;
 mod keys;
+mod restore;
 mod status;
 mod storage;
 

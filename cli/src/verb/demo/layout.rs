@@ -55,6 +55,8 @@ pub(super) fn lay_out(dir: &Path, count: usize, mixed_wire: bool) -> Result<Vec<
     for (number, (folder, ..)) in nodes.iter().enumerate() {
         let others = (1..=BOOTSTRAP).map(|step| nodes[(number + step) % count].3.clone());
         edit::enable_wasi_0_3(folder)?;
+        let loopback = [("private_targets", toml_edit::Array::from_iter(["127.0.0.0/8", "::1"]))];
+        edit::change(folder, |settings| settings["accept"] = toml_edit::Item::Table(loopback.into_iter().collect()))?;
         add_billing_details(folder, &plants[number])?;
         edit::enable_runner(folder, super::runners::SOCKET)?;
         edit::bootstrap(folder, &others.collect::<Vec<_>>())?;

@@ -2,6 +2,8 @@
 //!
 //! What has come lies in a folder beside the file until all has, so that an export that was cut off goes on where it stopped,
 //! as far as the app has not changed.
+mod all;
+
 use std::{
     fs::{self, OpenOptions},
     io::Write as _,
@@ -11,7 +13,6 @@ use std::{
 
 use bocage_node::control::{export::Captured, recover::Survey};
 use bocage_protocol::{
-    app::Kind,
     cell::{Capture, Workload},
     id::{CellId, ContentHash},
 };
@@ -19,11 +20,12 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::{
+    authority::Owned,
     bundle::Parts,
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
-    say,
+    restore, say,
 };
 
 /// An app that changes faster than it is read is tried so often.
@@ -36,11 +38,16 @@ const CAPTURE_WITHIN: Duration = Duration::from_mins(2);
   bocage export guestbook
   bocage export guestbook backup/guestbook.tar
   bocage export guestbook --line 1 old.tar      export state retained from recovery epoch 1
+  bocage export --all takeout
 
 App data in the file is not encrypted. Secrets remain encrypted to your key.")]
 pub(crate) struct Export {
-    /// App name
-    app: String,
+    /// App or bucket name
+    #[arg(required_unless_present = "all")]
+    app: Option<String>,
+    /// Export all your apps and buckets with their events, logs and bills into this directory
+    #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "bocage-export", conflicts_with_all = ["app", "line"])]
+    all: Option<PathBuf>,
     /// Output file [default: APP.bundle.tar]
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
@@ -60,71 +67,87 @@ struct Exported {
     time_ms: u64,
     keys: usize,
     size_bytes: u64,
-    /// Converging stores, which are not in it.
+    /// CRDT stores that an older node or an earlier recovery epoch cannot provide.
     left_out: Vec<String>,
 }
 
 impl Export {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let file = self.file.unwrap_or_else(|| PathBuf::from(format!("{}.bundle.tar", self.app)));
+        if let Some(directory) = &self.all {
+            return all::run(at, directory).await;
+        }
+        let app = self.app.expect("an app or --all is required");
+        let file = self.file.unwrap_or_else(|| PathBuf::from(format!("{app}.bundle.tar")));
         if file.exists() {
             return Err(Failure::new(Exit::Conflict, "exists", format!("{} already exists", file.display()))
                 .next("choose another file name, or move the existing file"));
         }
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
-        let cell = control.cell_of(tenant.id(), &self.app).await?;
+        let cell = control.cell_of(tenant.id(), &app).await?;
         let cell = match self.line {
             Some(line) => kept(&control, cell, line).await?,
             None => cell,
         };
-        let coming = Coming::beside(&file)?;
-        let (capture, state) = coming.state(&control, cell).await.map_err(|failure| {
-            if failure.exit != Exit::Indefinite {
-                return failure;
-            }
-            let app = &self.app;
-            failure.next(format!(
-                "try again; without a quorum, use `bocage volumes export {app} VOLUME` or `bocage recover {app}`"
-            ))
-        })?;
-        if Kind::of(&capture.release.workload, &capture.release.policy) == Kind::Bucket {
-            return Err(Failure::new(Exit::Usage, "unsupported", format!("{} is a bucket", self.app))
-                .next("copy its objects with an S3 client, such as rclone"));
-        }
-        let (component, attachments) = match capture.release.workload {
-            Workload::Component { hash, .. } => {
-                (Some((hash, coming.component(&control, cell, hash).await?)), Vec::new())
-            }
-            _ if self.line.is_some() => {
-                return Err(Failure::new(
-                    Exit::Failed,
-                    "unsupported",
-                    "--line exports only a component's key-value stores",
-                )
-                .next("omit it to export the app as it is now"));
-            }
-            _ => (None, crate::attachments::download(&control, cell, &capture.release, &coming.0).await?),
-        };
-        Parts { state: &state, component, attachments }.write(&tenant, &coming.0.join("bundle"), &file)?;
-        coming.done()?;
-        let size_bytes = fs::metadata(&file).map_err(|error| Failure::io(file.display(), &error))?.len();
-        let (index, time_ms, keys) = (capture.index, capture.time.0, capture.keys());
-        let left_out = capture.release.policy.converging.clone();
-        if !left_out.is_empty() {
-            at.say.step(say::red(&format!(
-                "The export omits the CRDT stores of {} ({}). They will be empty after an import.",
-                self.app,
-                left_out.join(", ")
-            )));
-        }
-        let exported = Exported { app: self.app, file, index, time_ms, keys, size_bytes, left_out };
+        let (exported, _) = write(&Owned { tenant, control, cell }, &app, file, self.line.is_some()).await?;
         at.say.result(&exported, |it| {
-            let keys = say::counted(it.keys, "key");
-            format!("{}: {keys}, {}, as of index {}\n", it.file.display(), say::in_bytes(it.size_bytes), it.index)
+            let keys = if it.keys == 0 { String::new() } else { say::counted(it.keys, "key") + ", " };
+            format!("{}: {keys}{}, as of index {}\n", it.file.display(), say::in_bytes(it.size_bytes), it.index)
         });
         Ok(())
     }
+}
+
+async fn write(
+    &Owned { ref tenant, ref control, cell }: &Owned,
+    app: &str,
+    file: PathBuf,
+    is_retained: bool,
+) -> Result<(Exported, Capture), Failure> {
+    let coming = Coming::beside(&file)?;
+    let (mut capture, mut state) = coming.state(control, cell).await.map_err(|failure| {
+        if failure.exit != Exit::Indefinite {
+            return failure;
+        }
+
+        failure.next(format!(
+            "try again; without a quorum, use `bocage volumes export {app} VOLUME` or `bocage recover {app}`"
+        ))
+    })?;
+    let mut left_out = capture.release.policy.converging.clone();
+    if !is_retained && (capture.release.policy.is_bucket() || !left_out.is_empty()) {
+        match restore::state_at(control, &restore::holder(control, cell, None).await?).await {
+            Ok(whole) => (capture, state, left_out) = (crate::control::decode(&whole)?, whole, Vec::new()),
+            Err(failure) if failure.code == "too-old" => {}
+            Err(failure) => return Err(failure),
+        }
+    }
+    let (component, attachments) = match capture.release.workload {
+        Workload::Component { hash, .. } => (Some((hash, coming.component(control, cell, hash).await?)), Vec::new()),
+        _ if is_retained => {
+            return Err(Failure::new(
+                Exit::Failed,
+                "unsupported",
+                "--line exports only a component's key-value stores",
+            )
+            .next("omit it to export the app as it is now"));
+        }
+        _ => (None, crate::attachments::download(control, cell, &capture.release, &coming.0).await?),
+    };
+    Parts { state: &state, component, attachments }.write(tenant, &coming.0.join("bundle"), &file)?;
+    coming.done()?;
+    let size_bytes = fs::metadata(&file).map_err(|error| Failure::io(file.display(), &error))?.len();
+    let (index, time_ms, keys) = (capture.index, capture.time.0, capture.keys());
+
+    if !left_out.is_empty() {
+        control.say.step(say::red(&format!(
+            "The export omits the CRDT stores of {} ({}). They will be empty after an import.",
+            app,
+            left_out.join(", ")
+        )));
+    }
+    let exported = Exported { app: app.into(), file, index, time_ms, keys, size_bytes, left_out };
+    Ok((exported, capture))
 }
 
 /// Where what has come lies until all has.

@@ -65,6 +65,9 @@ impl Rotate {
             "certified": dirs.len(), "told_running": running,
         });
         let nodes = match dirs.len() {
+            0 if old.kind == Kind::Tenant => {
+                "\n  Backups open with the new key once you repeat `bocage backups set` for each app.".into()
+            }
             0 => String::new(),
             count => {
                 format!("\n  Renewed certificates for {} ({running} applied immediately).", say::counted(count, "node"))

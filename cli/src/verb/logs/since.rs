@@ -1,4 +1,4 @@
-//! The value of `--since`.
+//! The value of `--since` and `--at`.
 
 use std::str::FromStr;
 
@@ -24,7 +24,7 @@ fn parse(text: &str, now: &Zoned) -> Option<Timestamp> {
     if let Ok(ago) = quantity::duration(text.trim_end_matches(" ago")) {
         return now.timestamp().saturating_sub(ago).ok();
     }
-    if let Ok(time) = text.parse() {
+    if let Ok(time) = text.replace(" UTC", "Z").replace(" +", "+").replace(" -", "-").parse() {
         return Some(time);
     }
     let local = match text {
@@ -53,6 +53,9 @@ mod tests {
             ("yesterday", "08T23:00"),
             ("2027-03-09", "08T23:00"),
             ("2027-03-10 02:14:00", "10T01:14"),
+            ("2027-03-10 02:14:00.0 UTC", "10T02:14"),
+            ("2027-03-10 02:14 -0100", "10T03:14"),
+            ("2027-03-10 02:14:00+02", "10T00:14"),
             ("2027-03-10T02:14:00.000Z", "10T02:14"),
         ] {
             assert_eq!(parse(text, &now), Some(format!("2027-03-{utc}Z").parse().unwrap()), "{text}");

@@ -135,7 +135,7 @@ pub(crate) fn before(sealed: &Sealed) -> Result<Secrets, Failure> {
 }
 
 /// Nodes with the keys that secrets are sealed to: `node:key`, both in the alphabet of ids.
-fn holders(sealed: &Sealed) -> Vec<(NodeId, PublicKey)> {
+pub(crate) fn holders(sealed: &Sealed) -> Vec<(NodeId, PublicKey)> {
     let holder = |text: &String| {
         let (node, key) = text.split_once(':')?;
         Some((node.parse().ok()?, PublicKey(key.parse::<NodeId>().ok()?.0)))

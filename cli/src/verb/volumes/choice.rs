@@ -26,6 +26,8 @@ pub(crate) enum Wanted<'a> {
     Readable,
     /// The one at this operator, or on this node.
     Named(&'a str),
+    /// A current one whose history has this time.
+    Covering(u64),
 }
 
 /// Returns the node's prefix in the control API, and what it reports.
@@ -36,7 +38,8 @@ pub(crate) async fn choose(
 ) -> Result<(String, FullVolumes), Failure> {
     let began = Instant::now();
     loop {
-        let status = status::current(control, cell, !matches!(wanted, Wanted::Current)).await?.status;
+        let status =
+            status::current(control, cell, matches!(wanted, Wanted::Readable | Wanted::Named(_))).await?.status;
         let ask = async |node: &str| {
             let path = hosts::prefix(cell, node);
             control.probe::<FullVolumes>(&format!("{path}/volumes")).await.map(|state| (path, state))
@@ -47,6 +50,7 @@ pub(crate) async fn choose(
             let Some((path, state)) = answer else { continue };
             if state.seen.current
                 && status.volumes.iter().all(|name| state.seen.volumes.iter().any(|it| it.name == *name))
+                && !matches!(wanted, Wanted::Covering(time) if state.history.is_none_or(|it| it.from_ms > time))
             {
                 return Ok((path, state));
             }
@@ -55,6 +59,13 @@ pub(crate) async fn choose(
         if status.volumes.is_empty() && stale.is_empty() {
             return Err(Failure::new(Exit::NotFound, "no-volumes", format!("{} has no volumes", status.app))
                 .next("add [volumes.NAME] with a path to its manifest, or a named volume to its compose file"));
+        }
+        if matches!(wanted, Wanted::Covering(_)) && stale.iter().any(|(_, state)| state.seen.current) {
+            let current = stale.iter().filter(|(_, state)| state.seen.current);
+            return Err(not_covered(
+                &status.app,
+                current.filter_map(|(_, state)| state.history).map(|it| it.from_ms).min(),
+            ));
         }
         stale.retain(|(_, state)| !state.seen.volumes.is_empty() && state.copy.is_some());
         let newest = stale
@@ -82,6 +93,17 @@ pub(crate) async fn choose(
             _ => tokio::time::sleep(AGAIN).await,
         }
     }
+}
+
+fn not_covered(app: &str, oldest_ms: Option<u64>) -> Failure {
+    let what = match oldest_ms {
+        Some(oldest) => {
+            format!("the history of {app} begins at {}", say::time_with_zone(oldest.next_multiple_of(1_000)))
+        }
+        None => format!("{app} has no history, which takes restore.window in its manifest, or backups"),
+    };
+    Failure::new(Exit::NotFound, "not-covered", what)
+        .next(format!("use a snapshot from `bocage volumes list {app}`, or `bocage backups restore {app}`"))
 }
 
 /// The leader first.

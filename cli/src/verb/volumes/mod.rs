@@ -1,6 +1,7 @@
 //! `bocage volumes`: an app's replicated directories and their snapshots.
 
 mod choice;
+mod restore;
 mod download;
 mod replica;
 
@@ -15,6 +16,7 @@ use bocage_protocol::id::CellId;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
+use super::logs::Since;
 use crate::{
     confirm::{self, Answer},
     control::Control,
@@ -26,6 +28,7 @@ use crate::{
 
 pub(crate) use choice::{Wanted, choose};
 pub(crate) use replica::Replica;
+pub(crate) use restore::{past, replaced};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Volumes {
@@ -42,16 +45,8 @@ pub(crate) enum Volumes {
     },
     /// Take a snapshot of all of an app's volumes
     Snapshot(Whose),
-    /// Replace an app's volumes with a snapshot, and restart it
-    Restore {
-        #[command(flatten)]
-        of: Confirmed,
-        /// Snapshot number
-        snapshot: u64,
-        /// Restore only this volume
-        #[arg(long)]
-        volume: Option<String>,
-    },
+    /// Replace an app's volumes with a snapshot or an earlier moment, and restart it
+    Restore(restore::Restore),
     /// Download a volume as a tar archive
     Export {
         #[command(flatten)]
@@ -64,6 +59,9 @@ pub(crate) enum Volumes {
         /// Export this snapshot and not the current contents
         #[arg(long, value_name = "N")]
         snapshot: Option<u64>,
+        /// Export the contents at this time, within the app's restore.window
+        #[arg(long, value_name = "TIME", conflicts_with_all = ["snapshot", "retained", "replica"])]
+        at: Option<Since>,
         /// Read the copy at this operator or node, even if it is out of date
         #[arg(long, value_name = "OPERATOR")]
         replica: Option<String>,
@@ -110,14 +108,14 @@ pub(crate) struct Whose {
 #[derive(Debug, Args)]
 pub(crate) struct Confirmed {
     /// App name
-    app: String,
+    pub(super) app: String,
     /// Do not ask for confirmation
     #[arg(long, short)]
-    yes: bool,
+    pub(super) yes: bool,
 }
 
 impl Confirmed {
-    fn confirm(&self, effect: &str) -> Result<(), Failure> {
+    pub(super) fn confirm(&self, effect: &str) -> Result<(), Failure> {
         if self.yes
             || matches!(
                 confirm::ask(&format!("This {effect}. Type the app's name to confirm: "), &self.app)?,
@@ -135,9 +133,8 @@ impl Volumes {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let app = match &self {
             Self::List(of) | Self::Snapshot(of) | Self::Extend { of, .. } | Self::Export { of, .. } => &of.app,
-            Self::Restore { of, .. } | Self::Import { of, .. } | Self::Empty { of, .. } | Self::Rm { of, .. } => {
-                &of.app
-            }
+            Self::Restore(restore) => return Box::pin(restore.run(at)).await,
+            Self::Import { of, .. } | Self::Empty { of, .. } | Self::Rm { of, .. } => &of.app,
         };
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
@@ -148,15 +145,13 @@ impl Volumes {
         }
         let wanted = match &self {
             Self::Export { replica: Some(name), .. } => Wanted::Named(name),
+            Self::Export { at: Some(time), .. } => Wanted::Covering(past(*time)?),
             Self::List(_) | Self::Export { .. } => Wanted::Readable,
             _ => Wanted::Current,
         };
         let replica = Replica::find(&control, control.cell_of(tenant.id(), app).await?, wanted).await?;
         let replaced = |before: api::Snapshot| {
-            at.say.done(
-                &json!({ "previous": before }),
-                format!("Done; {app} restarts. Snapshot {} has the previous contents.", before.id),
-            );
+            at.say.done(&json!({ "previous": before }), replaced(app, &before));
         };
         match &self {
             Self::List(_) => at.say.result(&replica.state, shown),
@@ -168,9 +163,9 @@ impl Volumes {
                 );
             }
             Self::Snapshot(_) => at.say.result(&replica.snapshot().await?, |it| format!("snapshot {}\n", it.id)),
-            Self::Restore { of, snapshot, volume } => {
-                of.confirm(&format!("replaces the data of {app} with snapshot {snapshot}"))?;
-                replaced(replica.act(&VolumeAction::Restore { snapshot: *snapshot, volume: volume.clone() }).await?);
+            Self::Restore(_) => unreachable!("it has returned above"),
+            Self::Export { volume, file, at: Some(time), .. } => {
+                download::save(file, async |to| replica.export_at(volume, time.0, to).await).await?;
             }
             Self::Export { volume, file, snapshot, .. } => {
                 download::save(file, async |to| replica.export(volume, *snapshot, to).await).await?;
@@ -220,7 +215,7 @@ impl Volumes {
     }
 }
 
-fn shown(api::FullVolumes { seen: state, copies, .. }: &api::FullVolumes) -> String {
+fn shown(api::FullVolumes { seen: state, copies, history, .. }: &api::FullVolumes) -> String {
     let volumes =
         state.volumes.iter().map(|it| [it.name.clone(), say::in_bytes(it.size_bytes), say::in_bytes(it.used_bytes)]);
     let replicas = state.replicas.iter().map(|it| {
@@ -247,6 +242,13 @@ fn shown(api::FullVolumes { seen: state, copies, .. }: &api::FullVolumes) -> Str
             ]
         });
         let _ = write!(text, "\n{}", say::table(["SNAPSHOT", "TAKEN", "SIZE", "KIND"], rows));
+    }
+    if let Some(history) = history {
+        let _ = writeln!(
+            text,
+            "\nThe volumes can be restored to any second since {}.",
+            say::time(history.from_ms.next_multiple_of(1_000))
+        );
     }
     text
 }

@@ -9,7 +9,7 @@ use bocage_node::control::volumes::{FullVolumes, Snapshot, Volume, VolumeAction,
 use bocage_protocol::{cell::TenantAction, id::CellId, placement};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
-use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWriteExt as _, BufReader};
+use tokio::io::AsyncRead;
 
 use super::{
     choice::{Wanted, choose},
@@ -32,6 +32,8 @@ pub(crate) struct Replica<'a> {
     cell: CellId,
     path: String,
     pub(super) state: FullVolumes,
+    /// Its node's prefix in the control API.
+    pub(crate) node: String,
 }
 
 impl<'a> Replica<'a> {
@@ -41,7 +43,7 @@ impl<'a> Replica<'a> {
             let (node, age) = (say::short(&copy.node_id), copies::age(copy.complete_until_ms));
             say::warning(format!("using the copy on node {node}, which is not in step with a quorum: it is {age}"));
         }
-        Ok(Self { control, cell, path: format!("{node}/volumes"), state })
+        Ok(Self { control, cell, path: format!("{node}/volumes"), state, node })
     }
 
     pub(crate) const fn is_current(&self) -> bool {
@@ -122,24 +124,36 @@ impl<'a> Replica<'a> {
     pub(crate) async fn import(&self, name: &str, archive: impl AsyncRead + Unpin) -> Result<Snapshot, Failure> {
         self.volume(name)?;
         self.control.say.step(format!("importing volume {name}"));
-        let stream =
-            self.control.upgrade(&format!("{}/import?volume={}", self.path, encode(name)), Bytes::new()).await?;
-        let (reader, mut writer) = tokio::io::split(stream);
-        let send = async {
-            tokio::io::copy_buf(&mut BufReader::with_capacity(256 << 10, archive), &mut writer).await?;
-            writer.shutdown().await?;
-            std::future::pending().await
-        };
-        let mut answer = BufReader::new(reader).lines();
-        let line = tokio::select! { line = answer.next_line() => line, failed = send => failed };
-        let line = line
-            .and_then(|line| Ok(line.filter(|it| !it.trim().is_empty()).ok_or(std::io::ErrorKind::ConnectionReset)?))
-            .map_err(|error| {
-                Failure::new(Exit::Indefinite, "lost", format!("the import was interrupted: {error}"))
-                    .next("import it again")
-            })?;
-        control::read::<Result<_, String>>(line.as_bytes())?.map_err(|why| {
-            Failure::new(Exit::Failed, "import", why).next("run the same import again once the cause is fixed")
-        })
+        self.control.send_stream(&format!("{}/import?volume={}", self.path, encode(name)), archive).await
+    }
+
+    /// Like an import, from a replay up to `until_ms`. With `time_ms`, the timeline records a restore to that time.
+    pub(crate) async fn load(
+        &self,
+        replay: impl AsyncRead + Unpin,
+        until_ms: Option<u64>,
+        time_ms: Option<u64>,
+        only: Option<&str>,
+    ) -> Result<Snapshot, Failure> {
+        let query = [
+            until_ms.map(|it| format!("at_ms={it}")),
+            time_ms.map(|it| format!("time_ms={it}")),
+            only.map(|it| format!("only={}", encode(it))),
+        ];
+        let query: Vec<_> = query.into_iter().flatten().collect();
+        self.control.send_stream(format!("{}/load?{}", self.path, query.join("&")).trim_end_matches('?'), replay).await
+    }
+
+    /// Like an import, from the replica's history.
+    pub(super) async fn rewind(&self, at_ms: u64, only: Option<&str>) -> Result<Snapshot, Failure> {
+        let only = only.map(|name| format!("&volume={}", encode(name))).unwrap_or_default();
+        let path = format!("{}/rewind?at_ms={at_ms}{only}", self.path);
+        control::read(&self.control.post(&path, Bytes::new(), Repeat::Never).await?)
+    }
+
+    pub(super) async fn export_at(&self, name: &str, at_ms: u64, to: impl Write) -> Result<(), Failure> {
+        let response =
+            self.control.stream(&format!("{}/export?volume={}&at_ms={at_ms}", self.path, encode(name))).await?;
+        download::receive(self.control, name, 0, response.into_body(), to).await
     }
 }

@@ -1,0 +1,175 @@
+//! Unpacks a source into ordinary files. `docs/reference/exports.md` has the layout.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    io::{self, Write as _},
+    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
+    path::{Component, Path, PathBuf},
+};
+
+use bocage_node::backups::format::{OBJECTS, RELEASE, VOLUMES};
+use bocage_protocol::cell::{Capture, Workload};
+use bocage_task::bridge;
+use bocage_volume::Replay;
+use data_encoding::BASE64;
+use serde_json::{Value, json};
+
+use super::Source;
+use crate::{
+    failure::{Exit, Failure},
+    say::Say,
+    streams,
+};
+
+const BUCKETS: &str = "buckets";
+
+/// The paths to restore, below some directory. The empty path stands for all of it.
+#[derive(Clone)]
+struct Selection(Vec<PathBuf>);
+
+impl Selection {
+    fn of(paths: &[PathBuf]) -> Self {
+        let relative = |path: &PathBuf| {
+            path.components().filter(|it| !matches!(it, Component::RootDir | Component::CurDir)).collect()
+        };
+        Self(if paths.is_empty() { vec![PathBuf::new()] } else { paths.iter().map(relative).collect() })
+    }
+
+    /// `None` if nothing in `name` is wanted.
+    fn within(&self, name: impl AsRef<Path>) -> Option<Self> {
+        if self.covers(name.as_ref()) {
+            return Some(Self::of(&[]));
+        }
+        let below: Vec<_> =
+            self.0.iter().filter_map(|path| path.strip_prefix(&name).ok()).map(Path::to_owned).collect();
+        (!below.is_empty()).then_some(Self(below))
+    }
+
+    fn covers(&self, path: &Path) -> bool {
+        self.0.iter().any(|wanted| path.starts_with(wanted))
+    }
+}
+
+/// The files appear in `directory`, which must be new or empty, only once all of them are whole.
+pub(crate) async fn unpack(source: &Source, paths: &[PathBuf], directory: &Path, say: Say) -> Result<(), Failure> {
+    let (wanted, failed) = (Selection::of(paths), |error| {
+        streams::failure(format!("cannot restore into {}", directory.display()), &error)
+    });
+    let (policy, files) = (&source.capture.release.policy, documents(&source.capture));
+    let mut tops: BTreeSet<_> =
+        files.iter().map(|it| it.0).chain(["secrets.json", RELEASE]).map(String::from).collect();
+    tops.extend(
+        policy
+            .volumes
+            .iter()
+            .map(|it| format!("{VOLUMES}/{}", it.name))
+            .chain(policy.is_bucket().then(|| BUCKETS.into())),
+    );
+    let absent = |path: &PathBuf| {
+        Failure::new(Exit::NotFound, "not-found", format!("the backup has no {}; nothing was restored", path.display()))
+            .next(format!("a path starts with one of: {}", tops.iter().cloned().collect::<Vec<_>>().join(", ")))
+    };
+    if let Some(path) =
+        wanted.0.iter().find(|path| !tops.iter().any(|top| path.starts_with(top) || Path::new(top).starts_with(path)))
+    {
+        return Err(absent(path));
+    }
+    create_empty(directory)?;
+    let scratch = tempfile::Builder::new().prefix("incomplete-").tempdir_in(directory).map_err(failed)?;
+    let root = scratch.path().join("files");
+    fs::create_dir(&root).map_err(failed)?;
+    let secrets: Value = source.secrets.iter().map(|(name, value)| (name, bytes(value))).collect();
+    for (name, value) in files.into_iter().chain([("secrets.json", secrets)]).filter(|it| wanted.covers(it.0.as_ref()))
+    {
+        let file = fs::File::options().write(true).create_new(true).mode(0o600).open(root.join(name));
+        file.and_then(|mut file| file.write_all(format!("{value:#}\n").as_bytes())).map_err(failed)?;
+    }
+    for (name, part, exists) in [
+        (RELEASE, RELEASE, !policy.is_bucket()),
+        (BUCKETS, OBJECTS, policy.is_bucket()),
+        (VOLUMES, VOLUMES, !policy.volumes.is_empty()),
+    ] {
+        let Some(wanted) = wanted.within(name).filter(|_| exists) else { continue };
+        let (into, scratch, until_ms) = (root.join(name), scratch.path().to_owned(), source.until_ms());
+        let is_component = matches!(source.capture.release.workload, Workload::Component { .. });
+        let work = move |input: &mut dyn io::Read| {
+            fs::create_dir(&into)?;
+            match part {
+                VOLUMES => unpack_volumes(&Replay::open(input, until_ms, &scratch)?, &wanted, &into),
+                _ if is_component => io::copy(input, &mut fs::File::create(into.join("component.wasm"))?).map(drop),
+                _ => unpack_tar(input, &wanted, &into),
+            }
+        };
+        bridge::consume(source.open(part, say).await?, work).await.map_err(failed)?;
+    }
+    if let Some(path) = wanted.0.iter().find(|path| root.join(path).symlink_metadata().is_err()) {
+        return Err(absent(path));
+    }
+    let publish = || {
+        rustix::fs::syncfs(fs::File::open(&root)?)?;
+        fs::read_dir(&root)?
+            .try_for_each(|entry| entry.and_then(|it| fs::rename(it.path(), directory.join(it.file_name()))))
+    };
+    publish().map_err(failed)
+}
+
+/// Only its owner may enter a new one, because it will hold secrets.
+fn create_empty(directory: &Path) -> Result<(), Failure> {
+    let entries =
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(directory).and_then(|()| fs::read_dir(directory));
+    if entries
+        .map_err(|error| Failure::io(directory.display(), &error))?
+        .flatten()
+        .any(|it| it.file_name() != "lost+found")
+    {
+        return Err(Failure::new(Exit::Conflict, "exists", format!("{} is not empty", directory.display()))
+            .next("choose a new directory"));
+    }
+    Ok(())
+}
+
+fn unpack_volumes(replay: &Replay, wanted: &Selection, into: &Path) -> io::Result<()> {
+    for name in replay.volumes().into_iter().map(|it| it.name) {
+        if !bocage_protocol::cell::state::is_volume_name(&name) {
+            return Err(io::Error::other(format!("invalid volume name {name:?}")));
+        }
+        if let Some(paths) = wanted.within(&name) {
+            replay.extract(&name, if paths.covers("".as_ref()) { &[] } else { &paths.0 }, &into.join(&name))?;
+        }
+    }
+    Ok(())
+}
+
+fn unpack_tar(input: &mut dyn io::Read, wanted: &Selection, into: &Path) -> io::Result<()> {
+    for entry in tar::Archive::new(input).entries()? {
+        let mut entry = entry?;
+        if wanted.covers(&entry.path()?) && !(entry.header().entry_type().is_file() && entry.unpack_in(into)?) {
+            return Err(io::Error::other("the archive holds something other than plain files"));
+        }
+    }
+    Ok(())
+}
+
+/// An app's settings and keys as JSON files, by name.
+pub(crate) fn documents(capture: &Capture) -> [(&'static str, Value); 2] {
+    let (release, policy) = (&capture.release, &capture.release.policy);
+    let app = json!({
+        "app": release.app,
+        "kind": bocage_protocol::app::Kind::of(&release.workload, policy).name(),
+        "env": release.env.iter().cloned().collect::<BTreeMap<_, _>>(),
+        "domains": release.domains,
+        "home": policy.home.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        "volumes": policy.volumes.iter().map(|it| (&it.name, it.size_bytes)).collect::<Value>(),
+        "crdt_stores": policy.converging,
+    });
+    let stores = capture
+        .stores
+        .iter()
+        .map(|store| (&store.name, store.keys.iter().map(|(key, value)| (key, bytes(value))).collect::<Value>()));
+    [("app.json", app), ("stores.json", stores.collect())]
+}
+
+fn bytes(value: &[u8]) -> Value {
+    str::from_utf8(value).map_or_else(|_| json!({ "base64": BASE64.encode(value) }), Value::from)
+}

@@ -1,0 +1,26 @@
+//! Makes a new app, or a local directory, from an export file, a backup or another app.
+
+mod source;
+mod mesh;
+mod stores;
+pub(crate) mod directory;
+
+use bocage_protocol::id::CellId;
+
+pub(crate) use self::{
+    mesh::into_mesh,
+    source::{Source, holder, state_at},
+};
+use crate::{control::Control, failure::Failure, tenant::Tenant, verb::deploy::Live};
+
+/// Copies a live or deleted app to a new one. `at_ms` chooses the time of its volumes.
+pub(crate) async fn copy(
+    control: &Control,
+    tenant: &Tenant,
+    cell: CellId,
+    name: &str,
+    at_ms: Option<u64>,
+) -> Result<Live, Failure> {
+    let source = Box::pin(Source::of_app(control, tenant, cell, at_ms)).await?;
+    into_mesh(control, tenant, &source, Some(name)).await
+}

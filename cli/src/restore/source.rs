@@ -1,0 +1,144 @@
+//! An app's state, and where its larger parts are read from.
+
+use bocage_node::{
+    backups::format::{STATE, VOLUMES},
+    sealing,
+};
+use bocage_protocol::{
+    cell::Capture,
+    id::{CellId, ContentHash},
+};
+use bocage_task::bridge::Reader;
+use bocage_volume::REPLAY_END;
+use tokio::io::AsyncReadExt as _;
+
+use crate::{
+    authority::Owned,
+    bundle::Bundle,
+    control::{self, Control},
+    failure::{Exit, Failure},
+    hosts,
+    say::{self, Say},
+    streams,
+    tenant::Tenant,
+    vault::Point,
+    verb::{
+        status,
+        volumes::{self, Wanted},
+    },
+};
+
+type Secrets = Vec<(String, Vec<u8>)>;
+
+pub(crate) struct Source {
+    /// The same whenever a command is repeated, so that it can resume.
+    pub(super) id: ContentHash,
+    pub(crate) capture: Capture,
+    pub(super) secrets: Secrets,
+    /// Those that were added by command.
+    pub(super) domains: Vec<String>,
+    /// One of the buckets that share a cell.
+    pub(super) bucket: Option<String>,
+    pub(super) origin: Origin,
+}
+
+pub(super) enum Origin {
+    File(Bundle),
+    Backup(Point),
+    Node { control: Control, node: String, at_ms: Option<u64> },
+}
+
+impl Source {
+    pub(crate) fn of_bundle(bundle: Bundle, tenant: &Tenant) -> Result<Self, Failure> {
+        let secrets = if bundle.tenant == tenant.id() { open_secrets(tenant, &bundle.capture)? } else { Vec::new() };
+        let (id, capture) = (bundle.head.state.content, bundle.capture.clone());
+        Ok(Self { id, capture, secrets, domains: Vec::new(), bucket: None, origin: Origin::File(bundle) })
+    }
+
+    pub(crate) async fn of_backup(point: Point) -> Result<Self, Failure> {
+        let (capture, extras) = point.state().await?;
+        let id = ContentHash::of(format!("{} {:?}", point.backup.id, point.until_ms).as_bytes());
+        let secrets = extras.secrets.into_iter().map(|(name, value)| (name, value.to_vec())).collect();
+        Ok(Self { id, capture, secrets, domains: extras.domains, bucket: None, origin: Origin::Backup(point) })
+    }
+
+    pub(super) async fn of_app(
+        control: &Control,
+        tenant: &Tenant,
+        cell: CellId,
+        at_ms: Option<u64>,
+    ) -> Result<Self, Failure> {
+        let node = holder(control, cell, at_ms).await?;
+        let capture = control::decode(&state_at(control, &node).await?)?;
+        let authority = Owned { tenant: tenant.clone(), control: control.clone(), cell }.authority().await;
+        let authority = authority.inspect_err(|it| say::warning(format!("cannot read its domains: {}", it.what)));
+        Ok(Self {
+            id: ContentHash::of(format!("{cell} {at_ms:?}").as_bytes()),
+            secrets: open_secrets(tenant, &capture)?,
+            capture,
+            domains: authority.into_iter().flatten().flat_map(|it| it.domains.into_keys()).collect(),
+            bucket: None,
+            origin: Origin::Node { control: control.clone(), node, at_ms },
+        })
+    }
+
+    pub(crate) fn only_bucket(self, bucket: Option<String>) -> Result<Self, Failure> {
+        let Some(name) = &bucket else { return Ok(self) };
+        if !self.capture.release.policy.is_bucket() {
+            return Err(Failure::new(Exit::Usage, "bucket", format!("{} holds no buckets", self.capture.release.app))
+                .next("omit --bucket"));
+        }
+        Ok(Self { id: ContentHash::of(format!("{} {name}", self.id).as_bytes()), bucket, ..self })
+    }
+
+    /// Where a replay of the volumes stops, if that is before its end.
+    pub(crate) const fn until_ms(&self) -> Option<u64> {
+        if let Origin::Backup(point) = &self.origin { point.until_ms } else { None }
+    }
+
+    pub(crate) async fn open(&self, part: &'static str, say: Say) -> Result<Reader, Failure> {
+        let (stream, total) = match &self.origin {
+            Origin::File(bundle) => return bundle.open(&format!("{part}.tar")),
+            Origin::Backup(point) => (point.open(part), point.size_bytes()),
+            Origin::Node { control, node, at_ms } => {
+                let (root, _) = self.capture.release.workload.stored().unwrap_or_default();
+                let at = at_ms.map(|at| format!("&at_ms={at}")).unwrap_or_default();
+                (control.download(&format!("{node}/parts/{part}?root={root}{at}")).await?, 0)
+            }
+        };
+        let end = if part == VOLUMES { REPLAY_END } else { &[] };
+        Ok(streams::with_progress(say, format!("reading the {part}"), total, Box::pin(stream.chain(end))))
+    }
+}
+
+/// The prefix of the member that has the best copy of the app's data.
+pub(crate) async fn holder(control: &Control, cell: CellId, at_ms: Option<u64>) -> Result<String, Failure> {
+    let status = status::current(control, cell, true).await?.status;
+    if !status.volumes.is_empty() || at_ms.is_some() {
+        return Ok(volumes::Replica::find(control, cell, at_ms.map_or(Wanted::Readable, Wanted::Covering)).await?.node);
+    }
+    if let Some(leader) = status.cells.iter().find_map(|cell| cell.leader.as_ref()) {
+        return Ok(hosts::prefix(cell, leader));
+    }
+    let mut last = Failure::new(Exit::Failed, "unreachable", format!("no node of {} answers", status.app));
+    for replica in status.cells.iter().flat_map(|cell| &cell.replicas) {
+        let node = hosts::prefix(cell, &replica.node_id);
+        match state_at(control, &node).await {
+            Ok(_) => return Ok(node),
+            Err(failure) => last = failure,
+        }
+    }
+    Err(last)
+}
+
+/// An encoded capture with the CRDT stores.
+pub(crate) async fn state_at(control: &Control, node: &str) -> Result<Vec<u8>, Failure> {
+    streams::read_all(STATE, control.download(&format!("{node}/parts/{STATE}")).await?).await
+}
+
+fn open_secrets(tenant: &Tenant, capture: &Capture) -> Result<Secrets, Failure> {
+    tenant.keypairs().find_map(|keys| sealing::open_all(&capture.secrets, &keys).ok()).ok_or_else(|| {
+        Failure::new(Exit::Unauthorised, "sealed", "none of your keys can decrypt the app's secrets")
+            .next("restore the key that they were encrypted to: bocage keys restore")
+    })
+}

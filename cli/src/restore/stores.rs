@@ -1,0 +1,130 @@
+//! Writes a new app's keys in batches. Each commits with a mark of how far they are, so that they can be resumed.
+
+use bocage_node::control::api::{Keys, Value};
+use bocage_protocol::{
+    cell::{TenantAction, Write, state::BATCH_WRITES_MAX},
+    codec,
+    id::CellId,
+};
+use data_encoding::BASE64;
+
+use super::{holder, mesh::Import};
+use crate::{
+    authority::explain_old_node,
+    control::{Repeat, encode},
+    failure::{Exit, Failure},
+};
+
+/// The mark is `SOURCE BATCHES`.
+const MARK_STORE: &str = "bocage-import";
+const MARK_KEY: &str = "progress";
+/// Bytes of keys and values in a batch: an entry must fit in a frame.
+const BATCH_BYTES_MAX: usize = 1_200 << 10;
+
+impl Import<'_> {
+    pub(super) async fn has_no_keys(&self, cell: CellId) -> Result<bool, Failure> {
+        for store in &self.source.capture.stores {
+            let listed: Keys =
+                self.control.get(&format!("/v1/cells/{cell}/stores/{}/keys?limit=1", encode(&store.name))).await?;
+            if !listed.keys.is_empty() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// How many batches of this source are in the cell. `None`: no import has written any.
+    pub(super) async fn mark(&self, cell: CellId) -> Result<Option<usize>, Failure> {
+        let path = format!("/v1/cells/{cell}/stores/{MARK_STORE}/value?key={MARK_KEY}");
+        let value: Value = match self.control.get(&path).await {
+            Err(failure) if failure.exit == Exit::NotFound => return Ok(None),
+            found => found?,
+        };
+        let text = BASE64.decode(value.value.as_bytes()).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+        let batches = text.and_then(|text| text.strip_prefix(&format!("{} ", self.source.id))?.parse().ok());
+        batches.map(Some).ok_or_else(|| self.other_import())
+    }
+
+    pub(super) async fn write_keys(&self, cell: CellId) -> Result<(), Failure> {
+        let mut batches = self.batches(false);
+        if batches.is_empty() {
+            batches.push(Vec::new());
+        }
+        let done = self.mark(cell).await?.unwrap_or(0);
+        for (number, batch) in (1..).zip(batches).skip(done) {
+            let value = format!("{} {number}", self.source.id).as_str().into();
+            let mark = Write::Set { store: MARK_STORE.into(), key: MARK_KEY.into(), value };
+            self.submit(cell, number, TenantAction::Write(std::iter::once(mark).chain(batch).collect())).await?;
+            self.control.say.detail(format!("batch {number} committed"));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn write_crdt_keys(&self, cell: CellId) -> Result<(), Failure> {
+        let batches = self.batches(true);
+        if batches.is_empty() {
+            return Ok(());
+        }
+        let path = format!("{}/commands", holder(self.control, cell, None).await?);
+        for batch in batches {
+            let command = codec::encode(&self.tenant.command(Some(cell), TenantAction::Write(batch)));
+            self.control.post(&path, command.0, Repeat::Safely).await.map_err(explain_old_node)?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn unmark(&self, cell: CellId) -> Result<(), Failure> {
+        let unmark = Write::Delete { store: MARK_STORE.into(), key: MARK_KEY.into() };
+        self.submit(cell, usize::MAX, TenantAction::Write(vec![unmark])).await
+    }
+
+    fn batches(&self, of_crdts: bool) -> Vec<Vec<Write>> {
+        let stores = self.source.capture.stores.iter().filter(|store| store.name != MARK_STORE);
+        batches(stores.filter(|store| self.release.policy.converges(&store.name) == of_crdts).flat_map(|store| {
+            store.keys.iter().cloned().map(|(key, value)| Write::Set { store: store.name.clone(), key, value })
+        }))
+    }
+}
+
+/// Within what one entry takes, a mark beside them.
+fn batches(writes: impl Iterator<Item = Write>) -> Vec<Vec<Write>> {
+    let mut batches: Vec<Vec<Write>> = Vec::new();
+    let mut bytes = 0;
+    for write in writes {
+        let size = size_of(&write);
+        let full = |batch: &Vec<Write>| batch.len() + 1 >= BATCH_WRITES_MAX || bytes + size > BATCH_BYTES_MAX;
+        if batches.last().is_none_or(full) {
+            batches.push(Vec::new());
+            bytes = 0;
+        }
+        bytes += size;
+        batches.last_mut().expect("one was pushed if there was none").push(write);
+    }
+    batches
+}
+
+fn size_of(write: &Write) -> usize {
+    match write {
+        Write::Set { store, key, value } => store.len() + key.len() + value.len() + 16,
+        Write::Swap { .. } | Write::Delete { .. } | Write::Increment { .. } => 16,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn set(key: String, len: usize) -> Write {
+        Write::Set { store: "s".to_owned(), key, value: vec![0; len].into() }
+    }
+
+    #[test]
+    fn batches_keep_both_bounds_and_leave_room_for_the_mark() {
+        let many = batches((0..200).map(|number| set(number.to_string(), 1)));
+        assert!(many.iter().all(|batch| batch.len() < BATCH_WRITES_MAX));
+        assert_eq!(many.iter().map(Vec::len).sum::<usize>(), 200);
+        let large = batches((0..5).map(|number| set(number.to_string(), 1 << 20)));
+        assert_eq!(large.iter().map(Vec::len).collect::<Vec<_>>(), [1; 5]);
+        assert!(batches(std::iter::empty()).is_empty());
+    }
+}

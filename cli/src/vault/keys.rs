@@ -1,0 +1,107 @@
+//! The keys that open a repository, and the tenant's signature on it.
+
+use std::path::PathBuf;
+
+use bocage_backup::Reader;
+use bocage_node::keyfile::KeyFile;
+use bocage_protocol::{
+    codec::{self, Blob},
+    id::TenantId,
+    identity::{Lineage, Signed, Statement},
+};
+use minicbor::{Decode, Encode};
+
+use super::Location;
+use crate::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    tenant::Tenant,
+};
+
+/// Without it, the storage provider could substitute a repository of its own.
+#[derive(Encode, Decode)]
+struct Ownership(#[n(0)] Blob);
+
+impl Statement for Ownership {
+    const DOMAIN: &'static str = "bocage/v1/backup-repository";
+}
+
+#[derive(Default)]
+pub(crate) struct Keys {
+    pub(super) seeds: Vec<[u8; 32]>,
+    tenants: Vec<TenantId>,
+}
+
+impl Keys {
+    /// With recovery keys, the tenant's own key may be missing.
+    pub(crate) fn load(at: &Invocation, recovery: &[PathBuf]) -> Result<Self, Failure> {
+        let mut keys = match at.tenant() {
+            Ok(tenant) => Self { seeds: tenant.keypairs().map(|it| it.secret()).collect(), tenants: vec![tenant.id()] },
+            Err(_) if !recovery.is_empty() => Self::default(),
+            Err(failure) => return Err(failure.next("pass your tenant key with --key, or use --recovery-key")),
+        };
+        for path in recovery {
+            let file = KeyFile::load_any(path)
+                .map_err(|error| Failure::new(Exit::Unauthorised, "no-key", error.to_string()))?;
+            keys.seeds.push(file.keys.secret());
+            keys.tenants.extend(file.genesis().map(|genesis| genesis.tenant()));
+        }
+        Ok(keys)
+    }
+
+    pub(super) fn trust(&self, message: &[u8], proof: &[u8]) -> bool {
+        codec::decode("proof", proof).is_ok_and(|(lineage, signed): (Lineage, Signed<Ownership>)| {
+            self.tenants.contains(&lineage.genesis.tenant())
+                && lineage.verify().is_ok_and(|descent| descent.key() == signed.key())
+                && signed.verify().is_ok_and(|it| *it.into_inner().0 == *message)
+        })
+    }
+}
+
+/// Creates the repository, or opens it. Either way the tenant's present key then opens it, as does any group of
+/// recovery keys that could replace that key.
+pub(crate) async fn create(location: &Location, tenant: &Tenant, keys: &Keys) -> Result<Reader, Failure> {
+    let recovery: Vec<_> = tenant.genesis.recovery.iter().map(|key| key.0).collect();
+    let mut recipients = vec![vec![tenant.key.keys.public().0]];
+    recipients.extend(groups(&recovery, tenant.genesis.threshold));
+    let sign = |message: &[u8]| {
+        let lineage = tenant.key.lineage().expect("a tenant's key file has a genesis");
+        codec::encode(&(lineage, Signed::seal(&tenant.key.keys, &Ownership(message.into())))).to_vec()
+    };
+    Ok(location.connect()?.init(&keys.seeds, &recipients, sign, |message, proof| keys.trust(message, proof)).await?)
+}
+
+/// Every choice of `size` among at most 16 keys.
+fn groups<T: Copy>(keys: &[T], size: u32) -> impl Iterator<Item = Vec<T>> {
+    let masks = (1..1_u32 << keys.len()).filter(move |mask| mask.count_ones() == size);
+    masks.map(|mask| (0..keys.len()).filter(|bit| mask >> bit & 1 == 1).map(|bit| keys[bit]).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use bocage_node::keyfile::Kind;
+    use bocage_protocol::time::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn recovery_keys_open_backups_only_in_groups_of_the_threshold() {
+        assert_eq!(groups(&[1, 2, 3], 2).collect::<Vec<_>>(), [[1, 2], [1, 3], [2, 3]]);
+        assert_eq!(groups::<u8>(&[], 0).count(), 0);
+    }
+
+    #[test]
+    fn only_the_tenants_signature_on_this_repository_is_trusted() {
+        let [own, other] = ["own", "other"].map(|name| KeyFile::generate(Kind::Tenant, name, Timestamp(0)));
+        let keys = Keys { seeds: Vec::new(), tenants: vec![own.genesis().unwrap().tenant()] };
+        for (named, signer, message, expected) in [
+            (&own, &own, "this", true),
+            (&own, &own, "that", false),
+            (&own, &other, "this", false),
+            (&other, &other, "this", false),
+        ] {
+            let proof = (named.lineage().unwrap(), Signed::seal(&signer.keys, &Ownership(message.into())));
+            assert_eq!(keys.trust(b"this", &codec::encode(&proof)), expected);
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! The tenant's side of a backup repository.
+
+mod keys;
+mod point;
+
+use bocage_backup::{Entry, Error, Reader, Repository, Target};
+use bocage_node::{
+    backups::format::{Access, Label},
+    sealing,
+};
+use bocage_protocol::{
+    app::backup::Plan,
+    codec::{self, Blob},
+};
+
+pub(crate) use self::{
+    keys::{Keys, create},
+    point::{Point, When, gaps},
+};
+use crate::{
+    authority::{Owned, explain_old_node},
+    connection::CONNECT_MAX,
+    control,
+    failure::{Exit, Failure},
+    say,
+};
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let (exit, code) = match error {
+            Error::Target(_) | Error::Invalid(_) | Error::WrongRegion { .. } => (Exit::Usage, "target"),
+            Error::NoBucket { .. } | Error::NoRepository { .. } => (Exit::NotFound, "not-found"),
+            Error::Denied { .. } => (Exit::Unauthorised, "target-denied"),
+            Error::WrongKey { .. } | Error::Untrusted { .. } => (Exit::Unauthorised, "wrong-key"),
+            Error::Damaged { .. } => (Exit::Failed, "damaged"),
+            Error::Unreachable { .. } => (Exit::Failed, "target-unreachable"),
+            Error::Full { .. } => (Exit::Failed, "target-full"),
+            _ => (Exit::Failed, "backup"),
+        };
+        Self::new(exit, code, say::printable(&error.to_string())).next(error.advice())
+    }
+}
+
+/// Where a repository is, and how to reach it.
+pub(crate) struct Location {
+    pub(crate) target: Target,
+    pub(crate) roots: Option<Blob>,
+}
+
+impl Location {
+    pub(crate) fn from_env(url: &str) -> Result<Self, Failure> {
+        let roots = std::env::var_os("AWS_CA_BUNDLE").filter(|path| !path.is_empty()).map(std::fs::read).transpose();
+        let roots = roots.map_err(|error| Failure::io("cannot read AWS_CA_BUNDLE", &error))?.map(Blob::from);
+        Ok(Self { target: Target::from_env(url, |name| std::env::var(name).ok())?, roots })
+    }
+
+    pub(crate) fn connect(&self) -> Result<Repository, Failure> {
+        let invalid =
+            |why: String| Failure::new(Exit::Usage, "target", why).next("check AWS_CA_BUNDLE and the proxy variables");
+        let tls = bocage_tls::webpki_client(self.roots.as_deref()).map_err(|error| invalid(error.to_string()))?;
+        let client = reqwest::Client::builder().tls_backend_preconfigured(tls).connect_timeout(CONNECT_MAX);
+        let client =
+            client.redirect(reqwest::redirect::Policy::none()).build().map_err(|error| invalid(error.to_string()))?;
+        Ok(Repository::new(&self.target, client)?)
+    }
+
+    pub(crate) async fn open(&self, keys: &Keys) -> Result<Reader, Failure> {
+        Ok(self.connect()?.open(&keys.seeds, |message, proof| keys.trust(message, proof)).await?)
+    }
+}
+
+impl From<Access> for Location {
+    fn from(Access { target, roots, .. }: Access) -> Self {
+        Self { target, roots }
+    }
+}
+
+impl Owned {
+    pub(crate) fn backups_path(&self) -> String {
+        format!("/v1/cells/{}/backups", self.cell)
+    }
+
+    pub(crate) async fn backup_plan(&self) -> Result<Option<Plan>, Failure> {
+        control::decode(&self.control.octets(&self.backups_path()).await.map_err(explain_old_node)?)
+    }
+
+    /// With the credentials that `backups set` was run with.
+    pub(crate) async fn backup_access(&self, name: &str) -> Result<Access, Failure> {
+        let plan = self.backup_plan().await?.ok_or_else(|| not_set(name))?;
+        let own = self.tenant.keypairs().find_map(|keys| sealing::open(&sealing::sealing_key(&keys), &plan.own).ok());
+        control::decode(&own.ok_or_else(|| {
+            Failure::new(Exit::Unauthorised, "sealed", format!("the backups of {name} were set with another key"))
+                .next(format!("name their target instead of the app: {}", say::printable(&plan.target)))
+        })?)
+    }
+}
+
+pub(crate) fn not_set(app: &str) -> Failure {
+    Failure::new(Exit::NotFound, "no-backups", format!("{app} has no backups"))
+        .next(format!("switch them on: bocage backups set {app} s3://BUCKET/{app}"))
+}
+
+pub(crate) fn label(entry: &Entry) -> Result<Label, Failure> {
+    codec::decode("backup", &entry.label).map_err(|error| unreadable(&error))
+}
+
+fn unreadable(error: &codec::DecodeError) -> Failure {
+    Failure::new(Exit::Failed, "other-version", format!("cannot read the backup: {error}"))
+        .next("upgrade the bocage CLI")
+}

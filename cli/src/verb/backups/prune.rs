@@ -1,0 +1,68 @@
+//! `bocage backups prune`.
+
+use bocage_backup::{Kind, Pruned, Retention};
+use bocage_node::settings::wall;
+use clap::Args;
+use serde_json::json;
+
+use super::{Opened, Which, list::Backup};
+use crate::{
+    confirm::{self, Answer},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    quantity::Time,
+    say, vault,
+};
+
+#[derive(Debug, Args)]
+#[command(after_help = "The newest backup always stays, as do those that the point-in-time window needs.
+An app's nodes prune by themselves, unless their key may not delete.")]
+pub(crate) struct Prune {
+    #[command(flatten)]
+    which: Which,
+    /// Keep the backups that are younger than this [default: as set for the app]
+    #[arg(long, value_name = "TIME")]
+    keep: Option<Time>,
+    /// Only show what would be deleted
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask before deleting backups under a --keep that is not the app's
+    #[arg(long, short)]
+    yes: bool,
+}
+
+impl Prune {
+    pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let Opened { reader, app, .. } = self.which.open(at).await?;
+        let usual = app.map(|it| it.1);
+        let keep = self.keep.map(|it| it.0).or(usual).ok_or_else(|| {
+            Failure::new(Exit::Usage, "keep", "a target does not say how long to keep backups")
+                .next("add, for example, --keep 30d")
+        })?;
+        let newest = reader.list(Kind::Backup, ..).await?.entries.last().map(vault::label).transpose()?;
+        let (retention, writer, now) =
+            (Retention::new(keep, newest.unwrap_or_default().window), reader.writer(""), wall().0);
+        if !self.yes && !self.dry_run && usual.is_none_or(|usual| keep < usual) {
+            let count = writer.prune(&retention, now, true).await?.backups.len();
+            let effect = format!("permanently deletes {}", say::counted(count, "backup"));
+            if count > 0 && confirm::ask(&format!("This {effect}. Type prune to confirm: "), "prune")? != Answer::Yes {
+                return Err(Failure::new(Exit::Usage, "unconfirmed", format!("this {effect}; nothing was changed"))
+                    .next("list them with --dry-run, and confirm with --yes"));
+            }
+        }
+        let pruned = writer.prune(&retention, now, self.dry_run).await?;
+        let backups = pruned.backups.iter().map(Backup::of).collect::<Result<Vec<_>, _>>()?;
+        let verb = if self.dry_run { "Would delete" } else { "Deleted" };
+        let done =
+            format!("{verb} {}, and {} in all.", say::counted(backups.len(), "backup"), say::in_bytes(pruned.bytes));
+        if let Some(damage) = pruned.damaged.first() {
+            return Err(
+                Failure::new(Exit::Partial, "damaged", format!("{}. {done}", damage.error)).next(Pruned::ADVICE)
+            );
+        }
+        let result =
+            json!({ "backups": backups, "changes": pruned.journals, "bytes": pruned.bytes, "dry_run": self.dry_run });
+        at.say.result(&result, |_| format!("{}{done}\n", Backup::table(&backups)));
+        Ok(())
+    }
+}

@@ -1,0 +1,113 @@
+//! `bocage backups restore`.
+
+use std::path::PathBuf;
+
+use bocage_backup::EntryId;
+use bocage_node::backups::format::VOLUMES;
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::Which;
+use crate::{
+    authority::Owned,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    restore::{self, Source, directory},
+    say,
+    vault::{Point, When},
+    verb::{
+        logs::Since,
+        volumes::{self, Confirmed, Replica, Wanted},
+    },
+};
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  bocage backups restore s3://vault/shop                       the latest state, into this mesh
+  bocage backups restore shop --name shop2 --at '2027-03-10 00:45'
+  bocage backups restore shop --in-place --at '10m ago'
+  bocage backups restore s3://vault/shop --to out --path volumes/data/config.json")]
+pub(crate) struct Restore {
+    #[command(flatten)]
+    which: Which,
+    /// The app to create, or to change with --in-place [default: the name in the backup]
+    #[arg(long, value_name = "APP", conflicts_with = "to")]
+    name: Option<String>,
+    /// Restore this time, which is local unless it has a zone [default: the latest]
+    #[arg(long, value_name = "TIME")]
+    at: Option<Since>,
+    /// Restore exactly this backup, without later changes
+    #[arg(long, value_name = "ID", conflicts_with = "at")]
+    backup: Option<EntryId>,
+    /// Replace the volumes of an existing app, and restart it
+    #[arg(long, conflicts_with = "to")]
+    in_place: bool,
+    /// Replace only this volume
+    #[arg(long, value_name = "NAME", requires = "in_place")]
+    volume: Option<String>,
+    /// From a backup of `s3`: restore only this bucket, into a cell of its own
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["to", "in_place"])]
+    bucket: Option<String>,
+    /// Unpack into this new or empty directory, without a mesh
+    #[arg(long, value_name = "DIR")]
+    to: Option<PathBuf>,
+    /// Unpack only this file or directory, such as volumes/data/uploads (repeatable)
+    #[arg(long, value_name = "PATH", requires = "to")]
+    path: Vec<PathBuf>,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+}
+
+impl Restore {
+    pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let when = self.at.map(volumes::past).transpose()?.map(When::At).or(self.backup.map(When::Backup));
+        let opened = self.which.open(at).await?;
+        let point = Point::find(opened.reader, when.unwrap_or(When::Latest)).await?;
+        let (backup, time_ms) = (point.backup.id.to_string(), point.time_ms);
+        let source = Source::of_backup(point).await?.only_bucket(self.bucket.clone())?;
+        let original = say::printable(&source.capture.release.app);
+        at.say
+            .step(format!("restoring {original} as it was at {}, from backup {backup}", say::time_with_zone(time_ms)));
+        let (mut result, shown) = if let Some(to) = &self.to {
+            directory::unpack(&source, &self.path, to, at.say).await?;
+            (json!({ "directory": to.to_string_lossy() }), to.display().to_string())
+        } else if self.in_place {
+            // A node wrote the name in the backup, so the one that was typed comes first.
+            let app = self.name.clone().or(opened.app.map(|_| self.which.of.clone())).unwrap_or(original);
+            self.replace_volumes(at, &source, app, time_ms).await?
+        } else {
+            let tenant = at.tenant_at_first_use()?;
+            let live = restore::into_mesh(&at.control(&tenant)?, &tenant, &source, self.name.as_deref()).await?;
+            at.say.step(format!("It has no backups yet: bocage backups set {} URL", live.app));
+            (json!(live), live.url)
+        };
+        (result["backup"], result["time_ms"]) = (backup.into(), time_ms.into());
+        at.say.result(&result, |_| format!("{shown}\n"));
+        Ok(())
+    }
+
+    async fn replace_volumes(
+        &self,
+        at: &Invocation,
+        source: &Source,
+        name: String,
+        time_ms: u64,
+    ) -> Result<(Value, String), Failure> {
+        if source.capture.release.policy.volumes.is_empty() {
+            return Err(Failure::new(
+                Exit::Usage,
+                "no-volumes",
+                "only volumes are restored in place, and the backup has none",
+            )
+            .next("restore it as a new app: --name APP"));
+        }
+        let app = Owned::find(at, &name).await?;
+        let replica = Replica::find(&app.control, app.cell, Wanted::Current).await?;
+        let effect = format!("replaces the data of {name} with that of {}", say::time_with_zone(time_ms));
+        Confirmed { app: name.clone(), yes: self.yes }.confirm(&effect)?;
+        let replay = source.open(VOLUMES, at.say).await?;
+        let before = replica.load(replay, source.until_ms(), Some(time_ms), self.volume.as_deref()).await?;
+        Ok((json!({ "previous": before }), volumes::replaced(&name, &before)))
+    }
+}

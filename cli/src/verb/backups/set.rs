@@ -1,0 +1,169 @@
+//! `bocage backups set` and `unset`.
+
+use std::time::Duration;
+
+use bocage_backup::{Kind, Reader, Target};
+use bocage_node::{backups::format::Access, public::Sealed, sealing};
+use bocage_protocol::{
+    app::backup::{EVERY_MIN, PERIOD_MAX, Plan},
+    codec,
+    quantity::{self, QuantityError},
+};
+use clap::Args;
+use http::Method;
+use serde_json::json;
+
+use super::{Recovery, now, period};
+use crate::{
+    authority::Owned,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    quantity::Time,
+    say,
+    vault::{self, Keys, Location},
+    verb::secrets::set as secrets,
+};
+
+const DAY: Duration = Duration::from_hours(24);
+/// An `AWS_CA_BUNDLE` that is passed on to an app's nodes. A larger one is taken for the system's own.
+const ROOTS_BYTES_MAX: usize = 16 << 10;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  bocage backups set shop s3://vault/shop
+  bocage backups set shop s3://vault/shop --every 6h --keep 90d
+
+The service comes from AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. To give the app's
+nodes a key with fewer rights, also set BOCAGE_BACKUP_ACCESS_KEY_ID and BOCAGE_BACKUP_SECRET_ACCESS_KEY.")]
+pub(crate) struct Set {
+    /// App or bucket name
+    app: String,
+    /// An existing bucket and a prefix for this app alone, such as s3://vault/shop
+    url: String,
+    /// Time between backups [default: as before, or 1d]
+    #[arg(long, value_name = "TIME", value_parser = interval)]
+    every: Option<Duration>,
+    /// How long to keep each backup [default: as before, or 30d]
+    #[arg(long, value_name = "TIME")]
+    keep: Option<Time>,
+    /// Do not wait for the first backup
+    #[arg(long)]
+    detach: bool,
+    #[command(flatten)]
+    keys: Recovery,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Unset {
+    /// App or bucket name
+    app: String,
+}
+
+impl Set {
+    pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let (location, limited) = (Location::from_env(&self.url)?, limited_target(&self.url)?);
+        let app = Owned::find(at, &self.app).await?;
+        let before = app.backup_plan().await?;
+        let every = self.every.or(before.as_ref().map(|it| it.every)).unwrap_or(DAY);
+        let keep = self.keep.map(|it| it.0).or(before.map(|it| it.keep)).unwrap_or(DAY * 30);
+        if [every, keep].iter().any(|it| !(EVERY_MIN..=PERIOD_MAX).contains(it)) {
+            return Err(Failure::new(Exit::Usage, "schedule", "--every or --keep is out of range")
+                .next("use a minute to 100 years"));
+        }
+        let reader = vault::create(&location, &app.tenant, &Keys::load(at, &self.keys.files)?).await?;
+        must_be_unshared(&reader, &app, &self.app).await?;
+        let for_nodes =
+            Location { target: limited.unwrap_or_else(|| location.target.clone()), roots: location.roots.clone() };
+        for_nodes.connect()?.writer(reader.writer_key(), "").probe().await?;
+
+        let target = location.target.to_string();
+        let [own, theirs] = [location, for_nodes].map(|it| {
+            codec::encode(&Access::new(
+                it.target,
+                reader.writer_key(),
+                it.roots.filter(|it| it.len() <= ROOTS_BYTES_MAX),
+                keep,
+            ))
+        });
+        let holders = secrets::holders(&secrets::sealed(&app.control, app.cell).await?).into_iter().collect();
+        let own = sealing::seal(sealing::sealing_public(&app.tenant.key.keys), &own);
+        put(&app, Some(Plan::new(target.clone(), every, keep, Sealed::new(&theirs, &holders).into(), own))).await?;
+        at.say.step(format!(
+            "{} is backed up to {target} every {}, and each backup is kept for {}.",
+            self.app,
+            period(every),
+            period(keep)
+        ));
+        let others = match app.tenant.genesis.recovery.len() {
+            0 => String::new(),
+            count => format!(", or {} of your {}", app.tenant.genesis.threshold, say::counted(count, "recovery key")),
+        };
+        at.say.step(say::bold(&format!(
+            "Only your tenant key{others} can decrypt them. Keep a copy away from this machine: bocage keys backup"
+        )));
+        now::wait(&app, &self.app, (!self.detach).then_some(0)).await
+    }
+}
+
+impl Unset {
+    pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let app = Owned::find(at, &self.app).await?;
+        let target = say::printable(&app.backup_plan().await?.ok_or_else(|| vault::not_set(&self.app))?.target);
+        put(&app, None).await?;
+        let done = format!("{} is no longer backed up. Its backups stay at {target}, and no longer expire.", self.app);
+        at.say.done(&json!({ "target": target }), done);
+        Ok(())
+    }
+}
+
+async fn put(app: &Owned, plan: Option<Plan>) -> Result<(), Failure> {
+    app.control.call(Method::PUT, &app.backups_path(), codec::encode(&plan).0).await.map(drop)
+}
+
+/// The target with the nodes' own key, if one is given.
+fn limited_target(url: &str) -> Result<Option<Target>, Failure> {
+    let var = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
+    let (id, secret) = ("BOCAGE_BACKUP_ACCESS_KEY_ID", "BOCAGE_BACKUP_SECRET_ACCESS_KEY");
+    if var(id).is_some() != var(secret).is_some() {
+        return Err(
+            Failure::new(Exit::Usage, "target", format!("only one of {id} and {secret} is set")).next("set both")
+        );
+    }
+    if var(id).is_none() && var("AWS_SESSION_TOKEN").is_some() {
+        say::warning(format!("backups will fail when AWS_SESSION_TOKEN expires: give the nodes a lasting key in {id}"));
+    }
+    let theirs = |name: &str| match name {
+        "AWS_ACCESS_KEY_ID" => var(id),
+        "AWS_SECRET_ACCESS_KEY" => var(secret),
+        "AWS_SESSION_TOKEN" => None,
+        _ => var(name),
+    };
+    Ok(var(id).map(|_| Target::from_env(url, theirs)).transpose()?)
+}
+
+/// Otherwise "the newest backup" would be ambiguous, and each app would expire the other's.
+async fn must_be_unshared(reader: &Reader, app: &Owned, name: &str) -> Result<(), Failure> {
+    let Some(newest) = reader.list(Kind::Backup, ..).await?.entries.pop().filter(|it| it.series != app.cell.0) else {
+        return Ok(());
+    };
+    let owner = say::printable(&vault::label(&newest)?.app);
+    if owner == name {
+        say::warning(format!("the target holds backups of an earlier {name}, which expire like the new ones"));
+        return Ok(());
+    }
+    Err(Failure::new(
+        Exit::Conflict,
+        "exists",
+        format!("that target holds the backups of {owner}; nothing was changed"),
+    )
+    .next(format!("give each app its own prefix, such as s3://BUCKET/{name}")))
+}
+
+fn interval(text: &str) -> Result<Duration, QuantityError> {
+    match &text.trim().to_lowercase()[..] {
+        "hour" | "hourly" => Ok(DAY / 24),
+        "day" | "daily" => Ok(DAY),
+        "week" | "weekly" => Ok(DAY * 7),
+        _ => quantity::duration(text),
+    }
+}

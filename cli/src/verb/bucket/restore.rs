@@ -1,0 +1,60 @@
+//! Fills a new bucket from an archive, and gives it its keys.
+
+use bocage_node::hosting::buckets::{POOL, keys::Keys};
+use bocage_protocol::id::CellId;
+use bocage_task::bridge::Reader;
+
+use super::{Account, keys};
+use crate::{
+    control::encode,
+    failure::{Exit, Failure},
+    hosts,
+    verb::deploy,
+};
+
+impl Account<'_> {
+    pub(crate) async fn check_new_name(self, old: &str, new: &str) -> Result<(), Failure> {
+        match (old, new) {
+            (POOL, POOL) => Ok(()),
+            (POOL, _) => {
+                Err(Failure::new(Exit::Usage, "name", format!("{POOL} holds several buckets, and cannot be renamed"))
+                    .next("omit --name, or choose one of them with --bucket"))
+            }
+            _ => self.check_name(new).await.map(drop),
+        }
+    }
+
+    pub(crate) async fn load_objects(
+        self,
+        cell: CellId,
+        archive: impl Future<Output = Result<Reader, Failure>>,
+        only: Option<&str>,
+    ) -> Result<(), Failure> {
+        let status = deploy::until_running(self.control, cell, 1).await?;
+        let gateway = status.instances.iter().rfind(|it| it.serves()).ok_or_else(|| {
+            Failure::new(Exit::Indefinite, "not-running", "the bucket has no gateway")
+                .next("run the same command again")
+        })?;
+        let only = only.map(|name| format!("?only={}", encode(name))).unwrap_or_default();
+        self.control
+            .send_stream(&format!("{}/objects/load{only}", hosts::prefix(cell, &gateway.node_id)), archive.await?)
+            .await
+    }
+
+    /// Tenant-wide keys come from today's pool and not from `secrets`, because they are sealed to particular nodes.
+    pub(crate) async fn restore_keys(self, name: &str, secrets: &[(String, Vec<u8>)]) -> Result<(), Failure> {
+        let (storage, mut old) =
+            (self.bucket(name).await?, Keys::of(&secrets.iter().cloned().collect()).unwrap_or_default().keys);
+        old.retain(|_, key| key.bucket().is_some());
+        storage.change_keys(|keys| keys.keys.extend(old.clone())).await?;
+        self.control.say.step(match name {
+            POOL => "Tenant-wide keys are not restored. Create one with `bocage bucket keys create`.".into(),
+            _ if old.is_empty() => format!("It needs a new key: bocage bucket keys create {name}"),
+            _ => format!("It has the keys that it had then: bocage bucket keys list {name}"),
+        });
+        match self.storage(POOL).await? {
+            Some(pool) => keys::link(&pool, &[storage]).await,
+            None => Ok(()),
+        }
+    }
+}
