@@ -62,6 +62,7 @@ pub(crate) async fn handle(service: Arc<Shared>, mut stream: UnixStream) -> io::
             let result = import(&service, group, volume, &mut stream).await;
             write_json(&mut stream, &result).await
         }
+        _ => Err(io::ErrorKind::Unsupported.into()),
     }
 }
 

@@ -4,6 +4,7 @@ use std::{
     path::PathBuf,
     pin::Pin,
     task::{Context, Poll},
+    time::Duration,
 };
 
 use futures::TryStreamExt;
@@ -15,7 +16,7 @@ use tokio::{
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 use crate::{
-    Condition, Desired, Error, GroupId, Node, Result, Snapshot, Status,
+    Condition, DeletedVolume, Desired, Error, GroupId, History, Node, Position, Result, Snapshot, Source, Span, Status,
     socket::{self, CHUNK_BYTES, Call},
 };
 
@@ -62,14 +63,81 @@ impl Client {
         self.call(Call::Condition(group)).await
     }
 
-    /// Deletes this node's replica, if it has one, and fences its attachment.
+    /// Stops this node's replica permanently, if it has one, and keeps its data. Idempotent, and durable on return.
+    ///
+    /// Its status and condition, [`Source::Local`] and [`Client::export_local`] keep working. Its history is deleted.
+    pub async fn retire(&self, group: GroupId) -> Result<()> {
+        self.call(Call::Retire(group)).await
+    }
+
+    /// Deletes all that this node holds of the group, and fences its attachment. Durable on return.
     pub async fn destroy(&self, group: GroupId) -> Result<()> {
         self.call(Call::Destroy(group)).await
     }
 
-    /// Deletes a volume that is not listed, and fences a writer that still mounts it. Snapshots keep their copies.
+    /// Moves a volume that is not listed to the trash for seven days, and fences a writer that still mounts it.
+    /// A log before version 3 has no trash, so a safety snapshot keeps the data.
     pub async fn delete_volume(&self, group: GroupId, volume: &str) -> Result<()> {
         self.call(Call::DeleteVolume(group, volume.into())).await
+    }
+
+    /// The trash as this replica knows it, oldest first. A name can occur more than once.
+    pub async fn deleted(&self, group: GroupId) -> Result<Vec<DeletedVolume>> {
+        self.call(Call::Deleted(group)).await
+    }
+
+    /// Moves the last deleted volume of this name in place of the listed volume `into`. Returns the safety snapshot.
+    pub async fn undelete_volume(&self, group: GroupId, name: &str, into: &str) -> Result<Snapshot> {
+        self.call(Call::UndeleteVolume(group, name.into(), into.into())).await
+    }
+
+    /// Erases the deleted and unlisted volumes of this name. Snapshots and history keep their copies until they expire.
+    pub async fn purge_volume(&self, group: GroupId, name: &str) -> Result<()> {
+        self.call(Call::PurgeVolume(group, name.into())).await
+    }
+
+    /// Sets how much history this replica keeps. Idempotent, and durable on return. A shorter window, or zero for
+    /// none, takes effect once the longer one has passed.
+    pub async fn keep_history(&self, group: GroupId, window: Duration) -> Result<()> {
+        self.call(Call::KeepHistory(group, window)).await
+    }
+
+    /// Needs no quorum.
+    pub async fn history(&self, group: GroupId) -> Result<History> {
+        self.call(Call::History(group)).await
+    }
+
+    /// Like [`Client::restore`], to a time in this replica's history. Any other time gives [`Error::NotFound`].
+    pub async fn restore_at(&self, group: GroupId, at_ms: u64, volume: Option<&str>) -> Result<Snapshot> {
+        self.call(Call::RestoreAt(group, at_ms, volume.map(Into::into))).await
+    }
+
+    /// A tar archive of the volume at a time in this replica's history.
+    pub async fn export_at(&self, group: GroupId, volume: &str, at_ms: u64) -> Result<Export> {
+        self.download(Call::ExportAt(group, volume.into(), at_ms)).await
+    }
+
+    /// One crash-consistent, portable stream of all listed volumes.
+    pub async fn base(&self, group: GroupId, source: Source) -> Result<(Span, Export)> {
+        self.stream(Call::Base(group, source)).await
+    }
+
+    /// The changes since a position, up to about 256 MiB. It needs a quorum, and fails with [`Error::NotFound`] if
+    /// the chain ends there or this replica's history lacks the position.
+    pub async fn changes(&self, group: GroupId, after: Position) -> Result<(Span, Export)> {
+        self.stream(Call::Changes(group, after)).await
+    }
+
+    /// Like [`Client::import`], from a base, any change streams and [`REPLAY_END`](crate::REPLAY_END). It replaces one
+    /// volume, or all that both the replay and the group list. The replay must cover `until_ms`, if that is given.
+    pub async fn load(
+        &self,
+        group: GroupId,
+        replay: impl AsyncRead,
+        until_ms: Option<u64>,
+        volume: Option<&str>,
+    ) -> Result<Snapshot> {
+        self.upload(Call::Load(group, until_ms, volume.map(Into::into)), replay).await
     }
 
     /// Returns when a quorum holds the new snapshot. It stays until it is deleted.
@@ -98,8 +166,12 @@ impl Client {
     }
 
     async fn download(&self, call: Call) -> Result<Export> {
+        self.stream(call).await.map(|((), export)| export)
+    }
+
+    async fn stream<T: DeserializeOwned>(&self, call: Call) -> Result<(T, Export)> {
         let mut stream = self.open(call).await?;
-        answer::<()>(&mut stream).await?;
+        let description = answer(&mut stream).await?;
         let chunks = futures::stream::try_unfold(stream, |mut stream| async move {
             let chunk = socket::read_frame(&mut stream).await?;
             if chunk.is_empty() {
@@ -108,12 +180,16 @@ impl Client {
             }
             Ok(Some((chunk, stream)))
         });
-        Ok(Export(Box::pin(Box::pin(chunks).into_async_read().compat())))
+        Ok((description, Export(Box::pin(Box::pin(chunks).into_async_read().compat()))))
     }
 
     /// Replaces the volume with a tar archive, atomically, and stops the writer. Returns the safety snapshot.
     pub async fn import(&self, group: GroupId, volume: &str, archive: impl AsyncRead) -> Result<Snapshot> {
-        let mut stream = self.open(Call::Import(group, volume.into())).await?;
+        self.upload(Call::Import(group, volume.into()), archive).await
+    }
+
+    async fn upload(&self, call: Call, archive: impl AsyncRead) -> Result<Snapshot> {
+        let mut stream = self.open(call).await?;
         let (mut reader, mut writer) = stream.split();
         let upload = async {
             let mut archive = std::pin::pin!(archive);
@@ -189,7 +265,7 @@ impl Dials {
     }
 }
 
-/// A tar archive. If it is cut short, reading fails instead of reaching the end.
+/// A tar archive, a base or a change stream. If it is cut short, reading fails instead of reaching the end.
 pub struct Export(Pin<Box<dyn AsyncRead + Send>>);
 
 impl AsyncRead for Export {

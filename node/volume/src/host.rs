@@ -2,7 +2,7 @@
 use std::{
     fs::{self, File},
     io,
-    path::Path,
+    path::{Path, PathBuf},
     time::{Duration, UNIX_EPOCH},
 };
 
@@ -17,6 +17,11 @@ pub(crate) fn boot_time() -> Duration {
 
 pub(crate) fn unix_seconds() -> u64 {
     UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
+
+pub(crate) fn show_time(unix_ms: u64) -> String {
+    let time = i64::try_from(unix_ms).ok().and_then(|time| jiff::Timestamp::from_millisecond(time).ok());
+    time.map_or_else(|| format!("{unix_ms} ms after 1970"), |time| time.to_string())
 }
 
 /// Never zero, and never one of the small Raft ids of founders.
@@ -57,6 +62,15 @@ pub(crate) fn free_bytes(path: &Path) -> io::Result<u64> {
 
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
+}
+
+/// A directory that is deleted when dropped, unless it has been moved.
+pub(crate) struct Scratch(pub PathBuf);
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = remove_directory(&self.0);
+    }
 }
 
 pub(crate) fn remove_directory(path: &Path) -> io::Result<()> {

@@ -19,6 +19,7 @@ mod store;
 mod overlay;
 mod fs;
 mod fuse;
+mod replay;
 mod archive;
 mod codec;
 mod host;
@@ -26,10 +27,11 @@ mod host;
 pub use attachment::Attachment;
 pub use client::{Client, Dials, Export};
 pub use condition::{Condition, ReplicaState};
+pub use replay::{History, Position, REPLAY_END, Replay, Source, Span};
 #[doc(hidden)]
 pub use replica::memory::{fuzz, fuzz_seeds};
 pub use service::Service;
 pub use types::{
-    Desired, Epoch, Error, GroupId, MEMBERS_MAX, NAME_BYTES_MAX, Node, ReplicaStatus, Result, SNAPSHOTS_MAX, Snapshot,
-    Status, VOLUMES_MAX, VolumeStatus,
+    DeletedVolume, Desired, Epoch, Error, GroupId, MEMBERS_MAX, NAME_BYTES_MAX, Node, ReplicaStatus, Result,
+    SNAPSHOTS_MAX, Snapshot, Status, VOLUMES_MAX, VolumeStatus,
 };

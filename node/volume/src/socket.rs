@@ -3,6 +3,7 @@ use std::{
     io::{self, Cursor, Read},
     os::fd::{AsRawFd, OwnedFd},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use rustix::fs::{Mode, OFlags};
@@ -12,7 +13,7 @@ use tokio::{
     sync::mpsc,
 };
 
-use crate::{Desired, GroupId, Node, codec};
+use crate::{Desired, GroupId, Node, Position, Source, codec};
 
 /// An archive travels in frames of about this size, and an empty frame ends it.
 pub(crate) const CHUNK_BYTES: usize = 256 << 10;
@@ -37,6 +38,19 @@ pub(crate) enum Call {
     /// Answered like `Export`.
     ExportLocal(GroupId, String),
     Empty(GroupId, String),
+    KeepHistory(GroupId, Duration),
+    History(GroupId),
+    RestoreAt(GroupId, u64, Option<String>),
+    /// Answered like `Export`.
+    ExportAt(GroupId, String, u64),
+    /// Answered like `Export`, first with the span. So is `Changes`.
+    Base(GroupId, Source),
+    Changes(GroupId, Position),
+    Load(GroupId, Option<u64>, Option<String>),
+    Deleted(GroupId),
+    UndeleteVolume(GroupId, String, String),
+    PurgeVolume(GroupId, String),
+    Retire(GroupId),
 }
 
 /// A path to the socket that fits the 108 bytes of an address. It is valid while the descriptor is open.

@@ -97,6 +97,18 @@ pub struct VolumeStatus {
     pub listed: bool,
 }
 
+/// A volume in the trash.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct DeletedVolume {
+    pub name: String,
+    pub size: u64,
+    pub used: u64,
+    /// Milliseconds since the Unix epoch.
+    pub deleted_ms: u64,
+}
+
 /// A crash-consistent copy of all volumes of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {

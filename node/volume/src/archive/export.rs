@@ -1,87 +1,49 @@
 //! Writes a tree as a GNU tar archive. Sockets are left out, as tar itself does.
 use std::{
-    collections::{BTreeMap, BTreeSet},
     io::{self, Read, Write},
     ops::Range,
 };
 
 use tar::{EntryType, GnuExtSparseHeader, GnuSparseHeader, Header};
 
-use super::{TAR_BLOCK_BYTES, padding, pax};
+use super::{
+    TAR_BLOCK_BYTES, padding, pax,
+    walk::{Linked, root, walk},
+};
 use crate::{
-    batch::{BLOCK, Entry, Inode, Key, Kind, ROOT, Time, ZEROS, table},
-    codec::{corrupt, decode, small},
-    fs::xattrs::shadow,
+    batch::{BLOCK, Inode, Key, Kind, ROOT, Time, ZEROS, table},
+    codec::small,
+    fs::xattrs::{self, Xattrs, shadow},
     store::{View, extent},
 };
 
 /// Data regions of a sparse file. Beyond that, its smallest holes are written as zeros.
 const REGIONS_MAX: usize = 1 << 19;
-/// Memory for the paths of files with several links. Further ones are written as copies.
-const LINKED_BYTES_MAX: usize = 128 << 20;
-/// Sixteen times the longest path that a system call accepts.
-const NESTED_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) fn export(view: &View, tree: u64, output: impl Write) -> io::Result<()> {
     let mut archive = Archive::new(view, tree, output);
-    let mut path = b"./".to_vec();
-    archive.add(&path, ROOT, &root(view, tree)?)?;
-    // The open directories: the next entry to look at, and the length of the directory's path.
-    let mut stack = vec![(Key::new(tree, ROOT, table::ENTRY), path.len())];
-    let mut directories = BTreeSet::new();
-    while let Some((next, length)) = stack.pop() {
-        let mut page = view.rows.scan(next..next.at(u64::MAX), 1)?;
-        let first = page.rows.pop_first();
-        let rest = first.as_ref().map_or(page.range.end, |(key, _)| key.at(key.index + 1));
-        if rest.index < u64::MAX {
-            stack.push((rest, length));
-        }
-        let Some((_, row)) = first else { continue };
-        let entry = Entry::parse(&row).ok_or_else(malformed)?;
-        let inode = read_inode(view, tree, entry.inode)?.ok_or_else(malformed)?;
-        path.truncate(length);
-        path.extend_from_slice(&entry.name.0);
-        if path.len() > NESTED_BYTES_MAX {
-            return Err(io::Error::other(format!("the volume has a path of more than {NESTED_BYTES_MAX} bytes")));
-        }
-        if inode.kind == Kind::Directory {
-            if !directories.insert(entry.inode) {
-                return Err(malformed());
-            }
-            path.push(b'/');
-            stack.push((Key::new(tree, entry.inode, table::ENTRY), path.len()));
-        }
-        archive.add(&path[2..], entry.inode, &inode)?;
-    }
+    archive.add(b"./", ROOT, &root(view, tree)?)?;
+    walk(view, tree, |path, number, inode| archive.add(path, number, inode).map(|()| true))?;
     archive.output.write_all(&ZEROS[..2 * TAR_BLOCK_BYTES])?;
     archive.output.flush()
 }
 
-/// A volume that has never been mounted has no stored root.
-pub(crate) fn root(view: &View, tree: u64) -> io::Result<Inode> {
-    Ok(read_inode(view, tree, ROOT)?.unwrap_or_else(Inode::directory))
-}
-
-fn read_inode(view: &View, tree: u64, number: u64) -> io::Result<Option<Inode>> {
-    Ok(view.rows.get(Key::new(tree, number, table::INODE))?.as_ref().and_then(Inode::parse))
-}
-
-fn malformed() -> io::Error {
-    corrupt("the volume's directory tree is malformed\nRestore a snapshot.")
+pub(super) fn read_xattrs(view: &View, tree: u64, number: u64, length: u64) -> io::Result<Xattrs> {
+    let mut stored = Archive::new(view, tree, Vec::new());
+    stored.contents(Key::new(tree, shadow(number), table::BLOCK), 0..length)?;
+    xattrs::parse(&stored.output)
 }
 
 struct Archive<'a, W> {
     view: &'a View,
     tree: u64,
     output: W,
-    /// The first path of each inode that has several.
-    linked: BTreeMap<u64, Vec<u8>>,
-    linked_bytes: usize,
+    linked: Linked,
 }
 
 impl<'a, W: Write> Archive<'a, W> {
     fn new(view: &'a View, tree: u64, output: W) -> Self {
-        Self { view, tree, output, linked: BTreeMap::new(), linked_bytes: 0 }
+        Self { view, tree, output, linked: Linked::default() }
     }
 
     fn add(&mut self, path: &[u8], number: u64, inode: &Inode) -> io::Result<()> {
@@ -91,15 +53,8 @@ impl<'a, W: Write> Archive<'a, W> {
         header.set_gid(inode.gid.into());
         header.set_mtime((inode.modified.0 / Time::SECOND).try_into().unwrap_or(0));
         header.set_size(0);
-        if let Some(first) = self.linked.get(&number).cloned() {
+        if let Some(first) = self.linked.first_path(path, number, inode) {
             return self.header(header, EntryType::Link, path, &first);
-        }
-        if inode.links > 1
-            && !matches!(inode.kind, Kind::Directory | Kind::Socket)
-            && self.linked_bytes < LINKED_BYTES_MAX
-        {
-            self.linked_bytes += path.len() + 64;
-            self.linked.insert(number, path.to_vec());
         }
         if let Some(length) = inode.xattr_bytes {
             self.xattrs(number, length)?;
@@ -173,9 +128,8 @@ impl<'a, W: Write> Archive<'a, W> {
 
     /// A pax header for the entry that follows.
     fn xattrs(&mut self, number: u64, length: u64) -> io::Result<()> {
-        let mut stored = Archive::new(self.view, self.tree, Vec::new());
-        stored.contents(Key::new(self.tree, shadow(number), table::BLOCK), 0..length)?;
-        let (records, mut header) = (pax::encode(&decode(&stored.output)?), Header::new_ustar());
+        let (records, mut header) =
+            (pax::encode(&read_xattrs(self.view, self.tree, number, length)?), Header::new_ustar());
         header.set_size(records.len() as u64);
         self.header(header, EntryType::XHeader, b"././@PaxHeader", &[])?;
         self.output.write_all(&records)?;

@@ -1,11 +1,15 @@
-//! Plain tar archives of one volume.
+//! Plain tar archives of one volume, and its files in a directory.
+mod walk;
 mod export;
+mod extract;
 mod import;
 mod reader;
 mod pax;
 
-pub(crate) use export::{export, root};
+pub(crate) use export::export;
+pub(crate) use extract::extract;
 pub(crate) use import::import;
+pub(crate) use walk::root;
 
 const TAR_BLOCK_BYTES: usize = 512;
 

@@ -31,10 +31,17 @@ pub(crate) fn check_name(name: &[u8]) -> Result<ByteVec> {
     }
 }
 
+/// Leaves out the names that no writer could have set, since a loaded backup can hold any bytes.
+pub(crate) fn parse(bytes: &[u8]) -> std::io::Result<Xattrs> {
+    let mut all: Xattrs = decode(bytes)?;
+    all.retain(|name, _| check_name(name).is_ok());
+    Ok(all)
+}
+
 impl Fs {
     pub(crate) fn xattrs(&self, number: u64) -> Result<Xattrs> {
         let Some(length) = self.inode(number)?.xattr_bytes else { return Ok(Xattrs::new()) };
-        decode(&self.contents(shadow(number), 0..length)?).or(Err(Errno::IO))
+        parse(&self.contents(shadow(number), 0..length)?).or(Err(Errno::IO))
     }
 
     pub(crate) fn set_xattr(&mut self, number: u64, name: &[u8], value: &[u8], flags: i32) -> Result<()> {

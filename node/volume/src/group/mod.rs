@@ -34,12 +34,12 @@ use tokio_util::sync::CancellationToken;
 use self::{driver::Driver, health::Health, home::Home, running::Running};
 use crate::{
     Condition, Epoch, Error, GroupId, Node, Result, Status,
-    host::{boot_time, random_id, remove_directory},
+    host::{Scratch, boot_time, random_id, remove_directory},
     links::{Budget, Links},
     overlay::Overlay,
     replica::{
         command::{Action, Plan},
-        control::{Control, Volume},
+        control::{Control, Volumes},
     },
     service::Shared,
     space::{self, Space},
@@ -54,7 +54,6 @@ const STATUS_MAX: Duration = Duration::from_secs(5);
 type Input = Box<dyn FnOnce(&mut Driver) -> io::Result<()> + Send>;
 /// Trees by their roots, with the boot time until which each is kept.
 type Pins = BTreeMap<[u8; 32], (Arc<bocage_blob::Tree>, Duration)>;
-type Volumes = BTreeMap<String, Volume>;
 
 pub(crate) struct Group {
     id: GroupId,
@@ -110,15 +109,6 @@ impl Session {
 impl Drop for Session {
     fn drop(&mut self) {
         self.close();
-    }
-}
-
-/// A directory that is deleted when dropped, unless it has been moved.
-struct Scratch(PathBuf);
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = remove_directory(&self.0);
     }
 }
 

@@ -17,6 +17,8 @@ use crate::{
 /// Requests whose outcome is remembered, to recognise duplicates.
 const OUTCOMES_MAX: usize = 128;
 
+pub(crate) type Volumes = BTreeMap<String, Volume>;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Control {
     /// The index of the last applied entry. Zero on an empty replica.

@@ -36,6 +36,7 @@ impl Store {
             pages: origin.pages.clone(),
             blocks: memfd_create("volume-fork", MemfdFlags::CLOEXEC)?.into(),
             first_slot: slots.end,
+            is_temporary: true,
             repair: Box::new(move |key, sum| (origin.repair)(key, sum)),
             state: Mutex::new(State { rows: base.rows.clone(), slots, unsaved: 0, streams: Vec::new() }),
             base: Some(base),

@@ -9,9 +9,9 @@ use std::{
 
 use bocage_task::lock;
 
-use super::{Store, View, extent};
+use super::{Store, View};
 use crate::{
-    batch::{BLOCK, Batch, Key, table},
+    batch::{BLOCK, Batch},
     codec::{self, corrupt, decode, encode, read_frame, write_frame},
     replica::{control::Control, version},
 };
@@ -24,27 +24,23 @@ pub(crate) fn write(view: &View, output: &mut impl Write) -> io::Result<()> {
     write_frame(output, &encode(&view.control.version()))?;
     write_frame(output, &encode(&view.control))?;
     for tree in view.control.trees().into_keys() {
-        view.rows.each(Key::header(tree)..Key::header(tree + 1), |key, row| {
-            let mut batch = Batch::default();
-            match key.table {
-                table::EXTENT => batch.blocks = view.store.load(extent::pointers(key, &row, extent::ALL).collect())?,
-                ..=table::ORPHAN => batch.rows = [(key, Some(row))].into(),
-                _ => return Ok(()),
-            }
-            write_frame(output, &encode(&batch))
-        })?;
+        view.each_batch(tree, |batch| write_frame(output, &encode(&batch)))?;
     }
     write_frame(output, &[])
 }
 
 /// About the length of the view's image. Blocks of zeros count as used, but take no space.
 pub(crate) fn estimate(view: &View) -> io::Result<u64> {
+    estimate_trees(&view.store, view.control.trees().into_keys())
+}
+
+pub(crate) fn estimate_trees(store: &Store, trees: impl Iterator<Item = u64>) -> io::Result<u64> {
     let (mut blocks, mut rows) = (0, 0);
-    for tree in view.control.trees().into_keys() {
-        let usage = lock(&view.store.state).usage(tree)?;
+    for tree in trees {
+        let usage = lock(&store.state).usage(tree)?;
         (blocks, rows) = (blocks + usage.blocks, rows + usage.rows);
     }
-    Ok(view.store.disk_bytes()?.min(blocks * BLOCK) + blocks * BLOCK_KEY_BYTES + rows * ROW_BYTES)
+    Ok(store.disk_bytes()?.min(blocks * BLOCK) + blocks * BLOCK_KEY_BYTES + rows * ROW_BYTES)
 }
 
 pub(crate) struct Image<R> {

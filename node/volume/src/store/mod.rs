@@ -9,6 +9,7 @@ pub(crate) mod extent;
 mod slots;
 mod blocks;
 mod fork;
+mod copy;
 pub(crate) mod image;
 #[cfg(test)]
 mod tests;
@@ -56,6 +57,7 @@ pub(crate) struct Store {
     /// In a fork: the view that supplies the slots below `first_slot`. `blocks` holds the others.
     base: Option<View>,
     first_slot: u64,
+    is_temporary: bool,
     repair: Repair,
     state: Mutex<State>,
 }
@@ -103,7 +105,10 @@ impl Store {
         codec::check_version("the volume store", decode(&field(0)?.0)?, version::LATEST)?;
         let (slots, control) = (Slots::load(&rows, decode(&field(1)?.0)?)?, decode(&field(2)?.0)?);
         let state = Mutex::new(State { rows, slots, unsaved: 0, streams: Vec::new() });
-        Ok((Arc::new(Self { index, pages, blocks, base: None, first_slot: 0, repair, state }), control))
+        Ok((
+            Arc::new(Self { index, pages, blocks, base: None, first_slot: 0, is_temporary: false, repair, state }),
+            control,
+        ))
     }
 
     /// Cuts off remaining readers, so that the files can be opened again. To the files this is the same as a crash.
@@ -204,7 +209,9 @@ impl Store {
         (state.rows.frozen, state.unsaved) = (Arc::new(changes), 0);
         let (store, changes) = (self.clone(), state.rows.frozen.clone());
         move || {
-            store.blocks.sync_data()?;
+            if !store.is_temporary {
+                store.blocks.sync_data()?;
+            }
             store.index.commit(&changes)?;
             let rows = store.index.rows()?;
             let mut state = lock(&store.state);
