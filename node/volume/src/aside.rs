@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use crate::host::{random_id, remove_directory, sync_directory, unix_seconds};
+use crate::host::{erase_directory, random_id, remove_directory, sync_directory, unix_seconds};
 
 const ASIDE: &str = "aside";
 const KEPT_FOR: Duration = Duration::from_hours(7 * 24);
@@ -36,14 +36,16 @@ pub(crate) fn link_generation(group: &Path, generation: &Path) -> io::Result<()>
     fs::create_dir(&copy)?;
     for file in fs::read_dir(generation)? {
         let file = file?;
-        fs::hard_link(file.path(), copy.join(file.file_name()))?;
+        if file.file_type()?.is_file() {
+            fs::hard_link(file.path(), copy.join(file.file_name()))?;
+        }
     }
     fs::hard_link(group.join("identity"), place.join("identity"))?;
     copy.ancestors().take(5).try_for_each(sync_directory)
 }
 
 pub(crate) fn delete(group: &Path) -> io::Result<()> {
-    remove_directory(&shelf(group))
+    erase_directory(&shelf(group))
 }
 
 /// `now` is in seconds since the Unix epoch.

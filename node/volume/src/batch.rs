@@ -122,6 +122,18 @@ impl Batch {
             && self.blocks.iter().all(|(key, data)| is_block(key) && data.0.len() <= BLOCK_BYTES)
     }
 
+    pub(crate) fn take_tree(&mut self, tree: u64) -> Self {
+        if self.keys().all(|key| key.tree == tree) {
+            return std::mem::take(self);
+        }
+        let keys = Key::header(tree)..Key::header(tree + 1);
+        Self {
+            rows: self.rows.extract_if(keys.clone(), |_, _| true).collect(),
+            holes: self.holes.extract_if(.., |hole| hole.0.tree == tree).collect(),
+            blocks: self.blocks.extract_if(keys, |_, _| true).collect(),
+        }
+    }
+
     pub(crate) fn moved_to(self, tree: u64) -> Self {
         Self {
             rows: self.rows.into_iter().map(|(key, row)| (Key { tree, ..key }, row)).collect(),

@@ -10,8 +10,10 @@ use serde::Serialize;
 use tokio::{io::AsyncReadExt, net::UnixStream, sync::mpsc, time::timeout};
 
 use crate::{
-    Error, GroupId, Node, Result, Snapshot, archive,
+    Error, Node, Result, Snapshot, archive,
+    history::Changes,
     links::{self, Purpose},
+    replay,
     replica::command::{Action, Reason},
     service::Shared,
     socket::{CHUNK_BYTES, Call, Inflow, read_frame, read_json, write_frame, write_json},
@@ -42,7 +44,9 @@ pub(crate) async fn handle(service: Arc<Shared>, mut stream: UnixStream) -> io::
         Call::List => answer(stream, async { Ok(service.list().await) }).await,
         Call::Status(group) => answer(stream, async { service.group(group)?.status().await }).await,
         Call::Destroy(group) => answer(stream, service.destroy(group)).await,
-        Call::DeleteVolume(group, volume) => answer(stream, change(group, Action::DeleteVolume(volume))).await,
+        Call::DeleteVolume(group, volume) => {
+            answer(stream, async { service.group(group)?.delete_volume(volume).await }).await
+        }
         Call::DeleteSnapshot(group, id) => answer(stream, change(group, Action::DeleteSnapshot(id))).await,
         Call::Snapshot(group) => answer(stream, async { service.group(group)?.snapshot(Reason::Manual).await }).await,
         Call::Restore(group, id, volume) => {
@@ -59,10 +63,38 @@ pub(crate) async fn handle(service: Arc<Shared>, mut stream: UnixStream) -> io::
             export(stream, async { service.group(group)?.read_local(&volume).await }).await
         }
         Call::Import(group, volume) => {
-            let result = import(&service, group, volume, &mut stream).await;
-            write_json(&mut stream, &result).await
+            upload(stream, |input| async { service.group(group)?.import(volume, input).await }).await
         }
-        _ => Err(io::ErrorKind::Unsupported.into()),
+        Call::Load(group, until_ms, volume) => {
+            upload(stream, |input| async { service.group(group)?.load(input, until_ms, volume).await }).await
+        }
+        Call::KeepHistory(group, window) => {
+            answer(stream, async { service.group(group)?.keep_history(window).await }).await
+        }
+        Call::History(group) => answer(stream, async { service.group(group)?.history().await }).await,
+        Call::RestoreAt(group, at_ms, volume) => {
+            answer_or_cancel(stream, async { service.group(group)?.restore_at(at_ms, volume).await }).await
+        }
+        Call::ExportAt(group, volume, at_ms) => {
+            export(stream, async { service.group(group)?.read_at(&volume, at_ms).await }).await
+        }
+        Call::Base(group, source) => {
+            let base = async { service.group(group)?.base(source).await };
+            download(stream, base, |base| base.0, |(span, view), output| replay::writer::base(&view, span, output))
+                .await
+        }
+        Call::Changes(group, after) => {
+            let changes = async { service.group(group)?.changes(after).await };
+            download(stream, changes, |changes| changes.span, Changes::write).await
+        }
+        Call::Deleted(group) => answer(stream, async { service.group(group)?.deleted().await }).await,
+        Call::UndeleteVolume(group, name, into) => {
+            answer_or_cancel(stream, async { service.group(group)?.undelete_volume(&name, into).await }).await
+        }
+        Call::PurgeVolume(group, name) => {
+            answer(stream, async { service.group(group)?.purge_volume(name).await }).await
+        }
+        Call::Retire(group) => answer(stream, service.retire(group)).await,
     }
 }
 
@@ -100,14 +132,23 @@ async fn accept(service: &Shared, from: Node, mut stream: UnixStream) -> io::Res
     }
 }
 
-async fn export(mut stream: UnixStream, source: impl Future<Output = Result<(View, u64)>>) -> io::Result<()> {
+async fn export(stream: UnixStream, source: impl Future<Output = Result<(View, u64)>>) -> io::Result<()> {
+    download(stream, source, |_| (), |(view, tree), output| archive::export(&view, tree, output)).await
+}
+
+/// Answers with the source's description, then its bytes, and then whether they are complete.
+async fn download<S: Send + 'static, T: Serialize>(
+    mut stream: UnixStream,
+    source: impl Future<Output = Result<S>>,
+    describe: fn(&S) -> T,
+    write: fn(S, BufWriter<Outflow>) -> io::Result<()>,
+) -> io::Result<()> {
     let source = unless_hung_up(&mut stream, Box::pin(source)).await;
-    write_json(&mut stream, &source.as_ref().map(|_| ())).await?;
-    let (view, tree) = source?;
+    write_json(&mut stream, &source.as_ref().map(describe)).await?;
+    let source = source?;
     let (sender, mut chunks) = mpsc::channel(2);
-    let pack = try_blocking::<_, Error>(move || {
-        Ok(archive::export(&view, tree, BufWriter::with_capacity(CHUNK_BYTES, Outflow(sender)))?)
-    });
+    let pack =
+        try_blocking::<_, Error>(move || Ok(write(source, BufWriter::with_capacity(CHUNK_BYTES, Outflow(sender)))?));
     let send = async {
         while let Some(chunk) = chunks.recv().await {
             timeout(STALL_MAX, write_frame(&mut stream, &chunk)).await??;
@@ -118,8 +159,11 @@ async fn export(mut stream: UnixStream, source: impl Future<Output = Result<(Vie
     write_json(&mut stream, &result).await
 }
 
-async fn import(service: &Shared, group: GroupId, volume: String, stream: &mut UnixStream) -> Result<Snapshot> {
-    let (group, (sender, chunks)) = (service.group(group)?, mpsc::channel(2));
+async fn upload<F: Future<Output = Result<Snapshot>>>(
+    mut connection: UnixStream,
+    work: impl FnOnce(Inflow) -> F,
+) -> io::Result<()> {
+    let (stream, (sender, chunks)) = (&mut connection, mpsc::channel(2));
     let receive = async move {
         while let Ok(Ok(chunk)) = timeout(STALL_MAX, read_frame(stream)).await {
             let is_last = chunk.is_empty();
@@ -133,11 +177,12 @@ async fn import(service: &Shared, group: GroupId, volume: String, stream: &mut U
         }
         Err(Error::Invalid("cannot import the archive: the upload was interrupted".into()))
     };
-    tokio::select! {
+    let result = tokio::select! {
         biased;
         interrupted = receive => interrupted,
-        result = group.import(volume, Inflow::new(chunks)) => result,
-    }
+        result = Box::pin(work(Inflow::new(chunks))) => result,
+    };
+    write_json(&mut connection, &result).await
 }
 
 /// Passes an archive from a blocking thread to its connection.

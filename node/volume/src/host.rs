@@ -19,6 +19,14 @@ pub(crate) fn unix_seconds() -> u64 {
     UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
 }
 
+pub(crate) fn unix_ms() -> u64 {
+    millis(UNIX_EPOCH.elapsed().unwrap_or_default())
+}
+
+pub(crate) fn millis(duration: Duration) -> u64 {
+    duration.as_millis().try_into().unwrap_or(u64::MAX)
+}
+
 pub(crate) fn show_time(unix_ms: u64) -> String {
     let time = i64::try_from(unix_ms).ok().and_then(|time| jiff::Timestamp::from_millisecond(time).ok());
     time.map_or_else(|| format!("{unix_ms} ms after 1970"), |time| time.to_string())
@@ -71,6 +79,15 @@ impl Drop for Scratch {
     fn drop(&mut self) {
         let _ = remove_directory(&self.0);
     }
+}
+
+/// Durable on return.
+pub(crate) fn erase_directory(path: &Path) -> io::Result<()> {
+    if !path.try_exists()? {
+        return Ok(());
+    }
+    remove_directory(path)?;
+    path.parent().map_or(Ok(()), sync_directory)
 }
 
 pub(crate) fn remove_directory(path: &Path) -> io::Result<()> {

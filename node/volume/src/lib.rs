@@ -19,6 +19,7 @@ mod store;
 mod overlay;
 mod fs;
 mod fuse;
+mod history;
 mod replay;
 mod archive;
 mod codec;

@@ -25,7 +25,7 @@ pub(crate) struct Claim {
     pub size: u64,
     /// File data on the disk.
     pub live: u64,
-    /// The log and the blobs.
+    /// The log, the history and the blobs.
     pub other: u64,
 }
 
@@ -104,7 +104,7 @@ pub(crate) fn no_room(what: &str) -> Error {
 pub(crate) fn over_quota(what: &str, quota: u64) -> Error {
     Error::Invalid(format!(
         "{what} would exceed the app's quota of {} MiB for snapshots and data beyond its volumes' sizes\n\
-         Delete snapshots or unused volumes, or deploy with larger volumes.",
+         Delete snapshots, purge unused volumes, or deploy with larger volumes.",
         quota >> 20
     ))
 }

@@ -5,6 +5,7 @@ use raft::eraftpb::{Entry, HardState};
 
 use crate::{
     batch::{Batch, Key},
+    history::{Bounds, Recorder},
     host::boot_time,
     replica::{
         control::Control,
@@ -21,6 +22,7 @@ const SCRUB_SOON: Duration = Duration::from_hours(1);
 pub(super) struct Files {
     pub store: Arc<Store>,
     pub wal: Wal,
+    pub history: Recorder,
     /// The control state has changed in more than a sequence number.
     pub changed: bool,
     sizes: BTreeMap<u64, u64>,
@@ -37,12 +39,13 @@ pub(super) struct Files {
 }
 
 impl Files {
-    pub(super) fn open(directory: &Path, repair: Repair) -> io::Result<(Self, Control)> {
+    pub(super) fn open(directory: &Path, repair: Repair, uptime_ms: u64) -> io::Result<(Self, Control)> {
         let (store, control) = Store::open(directory, repair)?;
         let now = boot_time();
         let files = Self {
             store,
             wal: Wal::open(directory)?,
+            history: Recorder::open(directory, &control, uptime_ms),
             changed: true,
             sizes: control.trees(),
             has_garbage: true,
@@ -78,6 +81,12 @@ impl Files {
             && (backlog > Some(0) || (now >= self.save_at && (backlog.is_some() || applied > self.saved))))
     }
 
+    pub(super) fn tend_history(&mut self, control: &Control, window_ms: u64, bytes: u64) {
+        if self.history.tick(&self.store, control, Bounds { window_ms, bytes, saved: self.saved }) {
+            self.save_at = Duration::ZERO;
+        }
+    }
+
     fn scrub(&mut self, now: Duration) -> io::Result<()> {
         self.scrub_found_damage |= self.store.scrub(&mut self.scrub_cursor)?;
         if self.scrub_cursor == Key::END {
@@ -90,8 +99,12 @@ impl Files {
     /// Starts a checkpoint in the background.
     pub(super) fn save(&mut self, control: &Control) -> io::Result<()> {
         let (checkpoint, index) = (self.store.checkpoint(control), control.applied);
-        self.saving =
-            Some(std::thread::Builder::new().name("volume-save".into()).spawn(move || checkpoint().map(|()| index))?);
+        let sync_history = self.history.sync();
+        let save = move || {
+            sync_history();
+            checkpoint().map(|()| index)
+        };
+        self.saving = Some(std::thread::Builder::new().name("volume-save".into()).spawn(save)?);
         self.save_at = boot_time() + CHECKPOINT_EVERY;
         Ok(())
     }
@@ -135,9 +148,11 @@ impl Disk for Files {
 
 impl Contents for Files {
     fn write(&mut self, batch: Batch, control: &Control) -> io::Result<bool> {
+        let record = self.history.prepare(&batch, control);
         if !self.store.apply(batch, &self.sizes)? {
             return Ok(false);
         }
+        self.history.append(record, control);
         if let Some(backlog @ 1..) = self.store.backlog() {
             self.busy_until = boot_time() + CHECKPOINT_EVERY;
             // A disk that cannot keep up slows the writer down.
@@ -150,6 +165,7 @@ impl Contents for Files {
     }
 
     fn changed(&mut self, control: &Control) {
+        self.history.changed(control);
         self.store.admit(control.streams().map(|stream| stream.id).collect());
         (self.sizes, self.changed, self.has_garbage) = (control.trees(), true, true);
     }

@@ -11,7 +11,8 @@ use raft::eraftpb::HardState;
 use crate::{
     Node,
     codec::{self, corrupt, decode, encode, sum},
-    host::{open_file, random_id, remove_directory, sync_directory},
+    history,
+    host::{erase_directory, open_file, random_id, remove_directory, sync_directory},
     replica::{Identity, command::Plan},
     store::{Store, wal::Wal},
 };
@@ -19,6 +20,7 @@ use crate::{
 const VERSION: u64 = 1;
 const GENERATION: &str = "replica-";
 const CURRENT: &str = "current";
+const RETIRED: &str = "retired";
 const TRASH: &str = "trash";
 
 pub(crate) struct Home {
@@ -82,6 +84,20 @@ impl Home {
         matches!(self.directory.join("identity").try_exists(), Ok(false))
     }
 
+    pub(super) fn is_retired(&self) -> bool {
+        self.directory.join(RETIRED).exists()
+    }
+
+    pub(super) fn retire(&self) -> io::Result<()> {
+        open_file(&self.directory.join(RETIRED), true)?.sync_all()?;
+        sync_directory(&self.directory)
+    }
+
+    /// The replica must be closed.
+    pub(super) fn delete_history(&self) {
+        let _ = remove_directory(&self.path().join(history::DIRECTORY));
+    }
+
     pub(super) fn update(&mut self, me: Identity) -> io::Result<()> {
         self.save(me, self.generation)
     }
@@ -140,6 +156,6 @@ impl Home {
     }
 
     pub(crate) fn empty_trash(groups: &Path) -> io::Result<()> {
-        remove_directory(&groups.join(TRASH))
+        erase_directory(&groups.join(TRASH))
     }
 }

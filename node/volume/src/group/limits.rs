@@ -1,7 +1,8 @@
-//! Keeps a replica's log, stage and blobs within its room on the disk and its quota.
+//! Keeps a replica's log, history, stage and blobs within its room on the disk and its quota.
 use std::{
     io::{self, Read},
     sync::Arc,
+    time::Duration,
 };
 
 use tokio_util::sync::CancellationToken;
@@ -9,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Group, Volumes, running::Running};
 use crate::{
     Error, Result,
+    host::{boot_time, free_bytes},
     replica::command::{Plan, Reason},
     space::{self, Claim},
 };
@@ -22,6 +24,14 @@ const COPYING_SLACK_BYTES: u64 = 1 << 30;
 const LOG_BYTES_MIN: u64 = 16 << 20;
 /// Between two checks of the room. A stage of this size needs none.
 const STEP_BYTES: u64 = 1 << 20;
+/// Without any room, this much history is kept, so that backups can follow the changes.
+const HISTORY_BYTES_MIN: u64 = 16 << 20;
+/// With less free space the history is deleted, well before the ballast is needed.
+const HISTORY_FREE_BYTES_MIN: u64 = 48 << 20;
+/// The history is also deleted if writes outrun its shortening by twice the quota and this much.
+const HISTORY_SLACK_BYTES: u64 = 1 << 30;
+/// After a past state was read, its copy does not push that state out of the history for this long.
+const HISTORY_GRACE: Duration = Duration::from_mins(15);
 
 impl Running {
     pub(super) fn used(&self, volumes: &Volumes) -> io::Result<u64> {
@@ -31,7 +41,8 @@ impl Running {
     /// Reports this replica's use of the disk, and cancels a stage that has no room.
     pub(super) fn claim_space(&mut self, plan: &Plan) -> io::Result<()> {
         let group = &self.group;
-        let other = self.replica.disk().wal.bytes() + group.blobs()?.total_usage();
+        let other =
+            self.replica.disk().wal.bytes() + self.replica.disk().history.bytes() + group.blobs()?.total_usage();
         group.space.claim(group.id, Claim { size: plan.size(), live: self.store().disk_bytes()?, other });
         if let Some(stage) = self.replica.control().stage.as_ref().filter(|_| !self.replica.control().bars_writers())
             && self.used(&stage.volumes)? > STEP_BYTES
@@ -57,6 +68,46 @@ impl Running {
             let trees = self.replica.control().trees().into_keys();
             trees.map(|tree| self.store().used(tree)).sum::<io::Result<u64>>()? + LOG_SLACK_BYTES
         })
+    }
+
+    pub(super) fn tend_history(&mut self) -> io::Result<()> {
+        let window_ms = self.ageing.window_ms();
+        let bytes = if window_ms > Some(0) { self.history_bytes_max()? } else { None };
+        let (files, control) = self.replica.disk_and_control();
+        files.history.uptime_ms = self.ageing.uptime_ms();
+        match (window_ms, bytes) {
+            (Some(window_ms), Some(bytes)) if control.plan.is_some() => files.tend_history(control, window_ms, bytes),
+            (Some(_), None) => files.history.clear(),
+            // A recovery or the daemon is about to supply the bounds.
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// `None` if the history must go at once.
+    fn history_bytes_max(&mut self) -> io::Result<Option<u64>> {
+        let (control, history, now) = (self.replica.control(), &self.replica.disk().history, boot_time());
+        let (used, bytes) = (self.used(&control.volumes)?, history.bytes());
+        // Removing a volume from the plan must not delete its history.
+        let volumes = control.volumes.values().chain(control.trashed().iter().map(|trashed| &trashed.volume));
+        let quota = space::quota(volumes.map(|volume| volume.size).fold(0, u64::saturating_add));
+        if self.is_full
+            || free_bytes(&self.group.directory)? < HISTORY_FREE_BYTES_MIN
+            || bytes > quota.saturating_mul(3).saturating_add(HISTORY_SLACK_BYTES)
+        {
+            return Ok(None);
+        }
+        let room = self.group.space.room(self.group.id)?;
+        if history.is_being_read() {
+            self.history_read = Some(now);
+            return Ok(Some(quota.saturating_mul(2)));
+        }
+        // Normally it leaves room for one more copy of the data: a snapshot, an export or a stage.
+        let (quota, available) = match self.history_read {
+            Some(time) if now < time + HISTORY_GRACE => (quota.saturating_mul(2), bytes + room.urgent),
+            _ => (quota, (bytes + room.spare).saturating_sub(used)),
+        };
+        Ok(Some(available.saturating_sub(HISTORY_BYTES_MIN).clamp(HISTORY_BYTES_MIN, quota)))
     }
 
     fn quota(&self) -> u64 {
@@ -114,8 +165,11 @@ impl Allowance {
 
     /// A safety snapshot is exempt from the quota, so that a restore stays possible.
     pub(super) async fn to_take(group: &Arc<Group>, reason: Reason) -> Result<Self> {
-        let quota = group
-            .with(|running| running.excess(&running.replica.control().volumes).map(|excess| (running.quota(), excess)));
+        let quota = group.with(|running| {
+            let control = running.replica.control();
+            let trashed = control.trashed().iter().map(|trashed| running.store().used(trashed.volume.tree));
+            io::Result::Ok((running.quota(), running.excess(&control.volumes)? + trashed.sum::<io::Result<u64>>()?))
+        });
         Ok(Self { quota: Some(quota.await??).filter(|_| reason != Reason::Safety), ..Self::to_hold(group, reason) })
     }
 
@@ -144,8 +198,8 @@ pub(super) struct Metered<R> {
     unchecked: u64,
 }
 
-impl<R: Read> Read for Metered<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+impl<R> Metered<R> {
+    pub(super) fn charge(&mut self, bytes: usize) -> io::Result<()> {
         if self.cancelled.is_cancelled() {
             return Err(Error::stopped().into());
         }
@@ -153,6 +207,14 @@ impl<R: Read> Read for Metered<R> {
             self.allowance.check(0)?;
             self.unchecked = 0;
         }
-        self.input.read(buffer).inspect(|length| self.unchecked += *length as u64)
+        self.unchecked += bytes as u64;
+        Ok(())
+    }
+}
+
+impl<R: Read> Read for Metered<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.input.read(buffer)?;
+        self.charge(length).map(|()| length)
     }
 }

@@ -11,6 +11,10 @@ mod upkeep;
 mod transfer;
 pub(crate) mod seeding;
 mod replace;
+mod load;
+mod past;
+mod trash;
+mod ageing;
 mod limits;
 mod ballast;
 
@@ -77,6 +81,8 @@ pub(crate) struct Group {
     unlisted: Mutex<Pins>,
     seeds: seeding::Seeds,
     space: Arc<Space>,
+    /// Ends the background work.
+    retired: CancellationToken,
     stop: CancellationToken,
     stopped: CancellationToken,
 }
@@ -131,6 +137,7 @@ impl Group {
             unlisted: Mutex::default(),
             seeds: seeding::Seeds::default(),
             space: service.space.clone(),
+            retired: CancellationToken::new(),
             stop: service.stop.child_token(),
             stopped: CancellationToken::new(),
         });
@@ -139,7 +146,8 @@ impl Group {
             Driver::new(service, driven, home).run(&inputs);
             drop((inputs, stopped));
         })?;
-        group.runtime.spawn(group.stop.clone().run_until_cancelled_owned(group.clone().run_upkeep()));
+        let upkeep = group.retired.clone().run_until_cancelled_owned(group.clone().run_upkeep());
+        group.runtime.spawn(group.stop.clone().run_until_cancelled_owned(upkeep));
         Ok(group)
     }
 
@@ -175,6 +183,10 @@ impl Group {
 
     pub(crate) async fn configure(&self, me: Node, plan: Plan) -> Result<Configured> {
         self.call(move |driver| driver.configure(me, plan)).await
+    }
+
+    pub(crate) async fn retire(&self) -> Result<()> {
+        self.call(Driver::retire).await
     }
 
     pub(crate) async fn status(&self) -> Result<Status> {

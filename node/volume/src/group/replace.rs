@@ -69,7 +69,7 @@ impl Group {
     }
 
     /// Returns the safety snapshot. Dropping the future closes the stage, which lets a writer attach again.
-    async fn replace(
+    pub(super) async fn replace(
         self: &Arc<Self>,
         volumes: BTreeMap<String, u64>,
         fill: impl FnOnce(&Arc<Overlay>, &Volumes) -> Result<()> + Send + 'static,

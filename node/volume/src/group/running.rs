@@ -4,12 +4,12 @@ use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{Group, Session, Volumes, ballast, files::Files, health::Inventory, home::Home};
+use super::{Group, Session, Volumes, ageing::Ageing, ballast, files::Files, health::Inventory, home::Home};
 use crate::{
     Epoch, Error, Node, ReplicaStatus, Result, Status,
     batch::Key,
     codec::{Sum, decode},
-    host::{boot_time, random_id},
+    host::{boot_time, random_id, unix_ms},
     links::Packet,
     overlay::Overlay,
     replica::{
@@ -33,6 +33,9 @@ pub(super) struct Running {
     /// The Raft id.
     pub member: u64,
     pub opened: Duration,
+    pub ageing: Ageing,
+    /// When a past state was last being read.
+    pub history_read: Option<Duration>,
     /// The ballast has been given up.
     pub is_full: bool,
     /// What limits the local streams.
@@ -57,14 +60,18 @@ impl Running {
                 Ok(())
             }));
         };
-        let (files, control) = Files::open(&home.path(), Box::new(repair))?;
-        let replica = Replica::open(home.me.clone(), files, control, boot_time())?;
+        let ageing = Ageing::load(&home.directory, boot_time());
+        let (files, control) = Files::open(&home.path(), Box::new(repair), ageing.uptime_ms())?;
+        let mut replica = Replica::open(home.me.clone(), files, control, boot_time())?;
+        replica.wall_clock = unix_ms;
         Ok(Self {
             group,
             sessions: BTreeMap::new(),
             replica,
             member: home.me.id,
             opened: boot_time(),
+            ageing,
+            history_read: None,
             is_full: false,
             shortage: None,
             writer: None,
@@ -85,6 +92,8 @@ impl Running {
         for (id, _) in self.requests.extract_if(.., |_, reply| reply.is_closed()) {
             self.replica.cancel(id);
         }
+        self.ageing.tick(now, self.replica.control().trashed().iter().map(|trashed| trashed.volume.tree));
+        self.tend_history()?;
         let (applied, floor) = (self.replica.control().applied, self.replica.floor());
         let log_bytes_max = self.log_bytes_max()?;
         if self.replica.disk_mut().tick(now, applied, floor, log_bytes_max)? {

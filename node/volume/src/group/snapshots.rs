@@ -30,7 +30,7 @@ impl Group {
             let mut view = self.current_view().await?;
             // The space of snapshots that have just been deleted counts as free.
             let _ = self.collect().await;
-            view.control.stage = None;
+            (view.control.stage, view.control.trash) = (None, None);
             Ok(view)
         };
         let (content, tree) = self.write_blob(view, reason).await?;

@@ -29,7 +29,13 @@ const RETRY_MAX: Duration = Duration::from_secs(15);
 
 impl Group {
     pub(super) async fn run_upkeep(self: Arc<Self>) {
-        tokio::join!(self.follow_snapshots(), self.collect_garbage(), self.take_dailies(), self.verify_snapshots());
+        tokio::join!(
+            self.follow_snapshots(),
+            self.collect_garbage(),
+            self.take_dailies(),
+            self.verify_snapshots(),
+            self.expire_trash()
+        );
     }
 
     async fn follow_snapshots(self: &Arc<Self>) {

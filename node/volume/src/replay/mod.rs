@@ -5,6 +5,9 @@ mod span;
 pub(crate) mod writer;
 pub(crate) mod reader;
 mod offline;
+pub(crate) mod sample;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 

@@ -5,14 +5,14 @@ use super::{Frame, MAGIC, Span, VERSION};
 use crate::{
     batch::{Batch, ZEROS},
     codec::write_frame,
-    replica::control::Volumes,
     store::View,
 };
 
 /// A block's trailing zeros are left out in steps of this size.
 const TRIM_BYTES: usize = 64;
 
-pub(crate) fn base(view: &View, volumes: &Volumes, span: Span, output: impl Write) -> io::Result<()> {
+pub(crate) fn base(view: &View, span: Span, output: impl Write) -> io::Result<()> {
+    let volumes = &view.control.listed();
     let sizes = volumes.iter().map(|(name, volume)| (name.clone(), view.control.limit(name, *volume)));
     let mut writer = Writer::start(output, &Frame::Base(span, sizes.collect()))?;
     for (name, volume) in volumes {

@@ -1,9 +1,13 @@
 //! The payloads of log entries.
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use minicbor::{Decode, Encode};
 
-use crate::{Desired, Epoch, Error, MEMBERS_MAX, NAME_BYTES_MAX, Node, Result, VOLUMES_MAX, batch::Batch};
+use super::version;
+use crate::{
+    Desired, Epoch, Error, MEMBERS_MAX, NAME_BYTES_MAX, Node, Result, VOLUMES_MAX, batch::Batch, codec::encode,
+};
 
 #[derive(Clone, Debug, Encode, Decode)]
 pub(crate) enum Command {
@@ -54,6 +58,16 @@ pub(crate) enum Command {
     /// Later entries have this version.
     #[n(6)]
     Raise(#[n(0)] u64),
+}
+
+/// Appends the leader's time to an encoded command. Builds before version 3 do not read that far.
+pub(crate) fn stamp(command: &[u8], time_ms: u64) -> Bytes {
+    [command, &encode(&time_ms)].concat().into()
+}
+
+pub(super) fn read_stamped(entry: &[u8]) -> Option<(Command, Option<u64>)> {
+    let mut decoder = minicbor::Decoder::new(entry);
+    Some((decoder.decode().ok()?, decoder.u64().ok()))
 }
 
 #[derive(Clone, Debug, Encode, Decode)]
@@ -112,6 +126,32 @@ pub(crate) enum Action {
         #[n(1)]
         snapshot: u64,
     },
+    /// Moves an unlisted volume to the trash, at this time.
+    #[n(9)]
+    TrashVolume(#[n(0)] String, #[n(1)] u64),
+    /// Erases the unlisted and trashed volumes of this name.
+    #[n(10)]
+    PurgeVolume(#[n(0)] String),
+    /// Erases one volume in the trash.
+    #[n(11)]
+    DiscardTree(#[n(0)] u64),
+}
+
+impl Action {
+    /// An earlier log skips it, as a build that cannot decode it does.
+    pub(super) fn version(&self) -> u64 {
+        match self {
+            Self::Barrier
+            | Self::DeleteVolume(_)
+            | Self::Stage { .. }
+            | Self::Swap { .. }
+            | Self::AddSnapshot { .. }
+            | Self::Hold { .. }
+            | Self::DeleteSnapshot(_) => version::FIRST,
+            Self::StopWriter { .. } | Self::Decline { .. } => version::SECOND,
+            Self::TrashVolume(..) | Self::PurgeVolume(_) | Self::DiscardTree(_) => version::THIRD,
+        }
+    }
 }
 
 /// What a snapshot consists of.

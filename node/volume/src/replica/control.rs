@@ -8,6 +8,8 @@ use minicbor::{Decode, Encode};
 
 use super::{
     command::{Action, Change, Command, Content, Genesis, Plan, Reason, check_volumes},
+    timeline::Timeline,
+    trash::Trashed,
     version,
 };
 use crate::{
@@ -69,6 +71,11 @@ pub(crate) struct Control {
     /// The last stage that asked the writer to stop.
     #[n(18)]
     barring: Option<u64>,
+    /// Since version 3, like `trash`.
+    #[n(19)]
+    pub timeline: Option<Timeline>,
+    #[n(20)]
+    pub trash: Option<Vec<Trashed>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -173,8 +180,7 @@ impl Control {
                 self.raised = Some(version);
                 self.settle();
             }
-            Command::Request { action: Action::StopWriter { .. } | Action::Decline { .. }, .. }
-                if self.version() < version::SECOND => {}
+            Command::Request { action, .. } if self.version() < action.version() => {}
             Command::Raise(_) => {}
             Command::Request { id, after, action } => self.request(id, after, action),
         }
@@ -253,7 +259,10 @@ impl Control {
     fn act(&mut self, action: Action) -> Result<u64> {
         match action {
             Action::Barrier => {}
-            Action::DeleteVolume(name) => self.delete_volume(&name)?,
+            Action::DeleteVolume(name) => drop(self.delete_volume(&name)?),
+            Action::TrashVolume(name, time_ms) => self.trash_volume(name, time_ms)?,
+            Action::PurgeVolume(name) => self.purge_volume(&name)?,
+            Action::DiscardTree(tree) => drop(self.discard(|trashed| trashed.volume.tree == tree)),
             Action::Stage { stream, member, volumes } => self.begin_stage(stream, member, volumes)?,
             Action::StopWriter { stream, fence } => {
                 self.barring = Some(self.stage.as_ref().filter(|stage| stage.id == stream).ok_or(Error::Fenced)?.id);
@@ -287,7 +296,7 @@ impl Control {
         Ok(self.last_snapshot)
     }
 
-    fn delete_volume(&mut self, name: &str) -> Result<()> {
+    pub(super) fn delete_volume(&mut self, name: &str) -> Result<Volume> {
         if self.is_listed(name) {
             return Err(Error::Invalid(format!(
                 "volume {name:?} is in use\nRemove it from the manifest and deploy first."
@@ -297,7 +306,7 @@ impl Control {
         self.stage.take_if(|stream| stream.volumes.contains_key(name));
         // The error becomes part of the state, so its length needs a bound.
         let shown = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
-        self.volumes.remove(name).map(drop).ok_or_else(|| Error::no_volume(shown))
+        self.volumes.remove(name).ok_or_else(|| Error::no_volume(shown))
     }
 
     /// Replaces any earlier stage, so that one whose node has died blocks nothing.
@@ -344,6 +353,7 @@ impl Control {
         (self.recovery, self.lineage, self.recovering) = (genesis.recovery, genesis.lineage, genesis.recovery > 0);
         self.members = genesis.voters.into_iter().map(|(id, node)| (id, Member { node, voter: true })).collect();
         (self.plan, self.writer, self.stage) = (None, None, None);
+        self.begin_chain(0);
         self.settle();
     }
 
@@ -396,7 +406,8 @@ impl Control {
     /// The most that each tree in use can hold. Other trees are garbage.
     pub(crate) fn trees(&self) -> BTreeMap<u64, u64> {
         let staged = self.streams().flat_map(|stream| stream.volumes.values());
-        self.volumes.values().chain(staged).map(|volume| (volume.tree, volume.size)).collect()
+        let trashed = self.trashed().iter().map(|trashed| &trashed.volume);
+        self.volumes.values().chain(staged).chain(trashed).map(|volume| (volume.tree, volume.size)).collect()
     }
 
     pub(crate) fn voters(&self) -> impl Iterator<Item = u64> {

@@ -6,7 +6,11 @@ use raft::{
     eraftpb::{Entry, EntryType, HardState, Snapshot},
 };
 
-use super::{command::Change, control::Control, version};
+use super::{
+    command::{Change, Command, read_stamped},
+    control::Control,
+    version,
+};
 use crate::{
     batch::Batch,
     codec::{check_version, decode},
@@ -32,7 +36,7 @@ pub(crate) trait Disk: Contents {
 pub(crate) trait Contents {
     /// Stores a committed batch. Returns false, on every replica alike, if its writer has ignored a size limit.
     fn write(&mut self, batch: Batch, control: &Control) -> io::Result<bool>;
-    /// Called after each entry other than a stored batch.
+    /// Called after each entry other than a stored batch, and before one that starts a new chain.
     fn changed(&mut self, control: &Control);
 }
 
@@ -53,16 +57,40 @@ pub(crate) fn apply(disk: &mut impl Contents, control: &mut Control, entry: &Ent
             }
         }
         COMMAND => {
-            if let Some((stream, batch)) = decode(&entry.data).ok().and_then(|command| control.apply(command)) {
-                if disk.write(batch, control)? {
-                    return Ok(Applied::Write(stream));
-                }
-                control.fence(stream);
+            if let Some((command, stamp)) = read_stamped(&entry.data)
+                && let Some(stream) = execute(disk, control, command, stamp)?
+            {
+                return Ok(Applied::Write(stream));
             }
         }
     }
     disk.changed(control);
     Ok(applied)
+}
+
+/// Returns the stream, if the command is a write that was stored.
+fn execute(
+    disk: &mut impl Contents,
+    control: &mut Control,
+    command: Command,
+    stamp: Option<u64>,
+) -> io::Result<Option<u64>> {
+    if stamp.is_some_and(|stamp| control.follow_clock(stamp)) {
+        disk.changed(control);
+    }
+    let stamp = stamp.unwrap_or(0);
+    let Some((stream, batch)) = control.apply(command) else {
+        control.mark_command(stamp);
+        return Ok(None);
+    };
+    let before = control.timeline.clone();
+    control.mark_write(&batch, stamp);
+    if disk.write(batch, control)? {
+        return Ok(Some(stream));
+    }
+    control.timeline = before;
+    control.fence(stream);
+    Ok(None)
 }
 
 pub(crate) enum Applied {

@@ -83,9 +83,10 @@ impl Contents for Memory {
     fn changed(&mut self, _: &Control) {}
 }
 
-/// Reads `bytes` as a row, an image, an archive, a log entry and a sequence of messages from a peer. It must never panic.
+/// Reads `bytes` as a row, an image, an archive, a replay, a log entry and messages from a peer. It must never panic.
 pub fn fuzz(bytes: &[u8]) {
     crate::archive::fuzz(bytes);
+    crate::replay::sample::fuzz(bytes);
     let _ = (Inode::parse(&Data::copy(bytes)), batch::Entry::parse(&Data::copy(bytes)), decode::<Packet>(bytes));
     if let Ok(mut image) = Image::open(bytes) {
         while let Ok(Some(_)) = image.next_batch() {}
@@ -106,7 +107,7 @@ pub fn fuzz(bytes: &[u8]) {
     }
 }
 
-/// Valid inputs for [`fuzz`]: a follower's side of an election, an image, a log entry, a row and an archive.
+/// Valid inputs for [`fuzz`]: a follower's side of an election, an image, a log entry, a row, an archive and a replay.
 #[must_use]
 pub fn fuzz_seeds() -> Vec<Vec<u8>> {
     let (mut leader, mut follower, mut answers) = (founder(0), founder(1), Vec::new());
@@ -125,7 +126,15 @@ pub fn fuzz_seeds() -> Vec<Vec<u8>> {
         write_frame(&mut image, &frame).expect("writing to memory cannot fail");
     }
     let archive = crate::archive::fuzz_seed().expect("writing to memory cannot fail");
-    vec![answers, image, encode(&Command::Write { stream: 1, sequence: 1, batch }).into(), row.0.into(), archive]
+    let replay = crate::replay::sample::fuzz_seed().expect("writing to memory cannot fail");
+    vec![
+        answers,
+        image,
+        encode(&Command::Write { stream: 1, sequence: 1, batch }).into(),
+        row.0.into(),
+        archive,
+        replay,
+    ]
 }
 
 const NODES: [Node; 3] = [Node([0; 32]), Node([1; 32]), Node([2; 32])];

@@ -5,6 +5,8 @@
 pub(crate) mod command;
 pub(crate) mod control;
 mod retention;
+pub(crate) mod timeline;
+pub(crate) mod trash;
 pub(crate) mod version;
 pub(crate) mod disk;
 pub(crate) mod message;
@@ -110,6 +112,8 @@ pub(crate) struct Replica<D: Disk> {
     supports: u64,
     /// The driver sets it, and peers learn it from each message.
     pub shortage: Option<Shortage>,
+    /// Unix milliseconds. The driver sets it, and it only stamps entries.
+    pub wall_clock: fn() -> u64,
     control: Control,
     node: RawNode<Log<D>>,
     now: Duration,
@@ -183,6 +187,7 @@ impl<D: Disk> Replica<D> {
             me,
             supports: version::LATEST,
             shortage: None,
+            wall_clock: || 0,
             leading_since: None,
             lagging: BTreeMap::new(),
             sources: Vec::new(),
@@ -441,6 +446,10 @@ impl<D: Disk> Replica<D> {
 
     pub(crate) fn disk(&self) -> &D {
         &self.node.store().disk
+    }
+
+    pub(crate) fn disk_and_control(&mut self) -> (&mut D, &Control) {
+        (&mut self.node.mut_store().disk, &self.control)
     }
 
     pub(crate) fn disk_mut(&mut self) -> &mut D {

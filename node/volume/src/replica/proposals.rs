@@ -6,7 +6,7 @@ use raft::eraftpb::{Entry, EntryType};
 
 use super::{
     Event, Replica,
-    command::{Action, Command},
+    command::{Action, Command, stamp},
     disk::{COMMAND, Disk},
     message::{Body, ENTRY_BYTES_MAX},
 };
@@ -171,6 +171,7 @@ impl<D: Disk> Replica<D> {
 
     /// Returns the new entry's index, if this replica leads and has room.
     pub(super) fn append(&mut self, entry_type: EntryType, data: Bytes) -> Option<u64> {
+        let data = if entry_type == COMMAND { stamp(&data, (self.wall_clock)()) } else { data };
         let may_append = self.is_leader() && self.node.raft.lead_transferee.is_none() && data.len() <= ENTRY_BYTES_MAX;
         let raft = &mut self.node.raft;
         (may_append && raft.append_entry(&mut [Entry { entry_type, data, ..Entry::default() }])).then(|| {

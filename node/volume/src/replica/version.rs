@@ -19,11 +19,14 @@ use crate::{
 pub(crate) const FIRST: u64 = 1;
 /// Adds extended attributes, stopping the writer for a restore, and the expiry of snapshots by age.
 pub(crate) const SECOND: u64 = 2;
-pub(crate) const LATEST: u64 = SECOND;
+/// Adds time marks and the trash.
+pub(crate) const THIRD: u64 = 3;
+pub(crate) const LATEST: u64 = THIRD;
 
 /// A node that is silent for this long no longer holds the version back. It must be upgraded to take part again.
 pub(super) const ABSENCE_MAX: Duration = Duration::from_hours(1);
 const FOUNDING_WAIT: Duration = Duration::from_secs(2);
+/// With its stamp.
 const RAISE_BYTES_MAX: usize = 16;
 
 pub(crate) fn raised_by(entry: &Entry) -> Option<u64> {

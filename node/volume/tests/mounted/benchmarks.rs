@@ -7,11 +7,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bocage_volume::{Replay, Source};
 use tokio::net::{UnixListener, UnixStream};
 
 use crate::{
-    cluster::{Cluster, MIB, noise, pipe, shell, until, write_synced},
+    cluster::{Cluster, GROUP, MIB, noise, pipe, shell, until, write_synced},
     databases::Postgres,
+    history::{HOUR, moment},
 };
 
 #[test]
@@ -33,6 +35,42 @@ fn memory_at_1_and_10_gib() {
     let (_new, data) = cluster.attach(0, 1);
     write_synced(data.join("next"), b"commit").unwrap();
     println!("restart to next commit: {:.1?}", start.elapsed());
+}
+
+#[test]
+#[ignore = "benchmark; needs 7 GiB of disk"]
+fn history_and_streams_of_1_gib() {
+    let cluster = Cluster::new(1, 2 << 30);
+    let (client, (_writer, data), piece) = (cluster.client(0), cluster.attach(0, 1), noise(1, MIB));
+    let measure = |what: &str, work: &dyn Fn()| {
+        let start = Instant::now();
+        work();
+        println!("{what}: {:.1?}, {}", start.elapsed(), shell(Path::new("/"), "grep VmHWM /proc/$PPID/status | xargs"));
+    };
+    let write = || {
+        let mut file = File::create(data.join("file")).unwrap();
+        (0..1024).for_each(|_| file.write_all(&piece).unwrap());
+        file.sync_all().unwrap();
+    };
+    measure("write", &write);
+    write_synced(data.join("file"), b"").unwrap();
+    cluster.keep_history(HOUR);
+    measure("write with history", &write);
+    let (scratch, base) = (cluster.directory.path(), cluster.directory.path().join("base"));
+    measure("base", &|| {
+        let mut stream =
+            tokio::io::BufReader::with_capacity(1 << 20, cluster.run(client.base(GROUP, Source::Now)).unwrap().1);
+        let mut file = tokio::fs::File::from_std(File::create(&base).unwrap());
+        assert!(cluster.run(tokio::io::copy_buf(&mut stream, &mut file)).unwrap() > 1 << 30);
+    });
+    measure("extract", &|| {
+        let replay = Replay::open(File::open(&base).unwrap(), None, scratch).unwrap();
+        replay.extract("data", &[], &scratch.join("files")).unwrap();
+    });
+    shell(scratch, "rm base files/file");
+    measure("restore to a time", &|| {
+        cluster.run(client.restore_at(GROUP, moment(), None)).unwrap();
+    });
 }
 
 #[test]

@@ -4,7 +4,10 @@ use std::{fs, io::ErrorKind, path::PathBuf};
 use bocage_volume::{Desired, Epoch, Error, GroupId, ReplicaState};
 use nix::mount::{MntFlags, umount2};
 
-use crate::cluster::{Cluster, GROUP, MIB, nodes, noise, shell, until, write_synced};
+use crate::{
+    cluster::{Cluster, GROUP, MIB, nodes, noise, shell, until, write_synced},
+    history::{HOUR, step},
+};
 
 /// A file system of its own for one node's groups.
 struct Disk(PathBuf);
@@ -43,7 +46,7 @@ fn a_read_only_replica_describes_and_exports_its_copy() {
     let (snapshot, archive) = (cluster.run(cluster.client(0).snapshot(GROUP)).unwrap(), cluster.export(0, None));
     until(|| cluster.condition(0).newest_snapshot == Some(snapshot.time) && cluster.condition(0).current_at.is_some());
     let before = cluster.condition(0);
-    assert!(before.votes && before.has_leader && before.writer_leads && before.log_version == 2, "{before:?}");
+    assert!(before.votes && before.has_leader && before.writer_leads && before.log_version == 3, "{before:?}");
     drop(writer);
     cluster.kill(0);
     until(|| shell(&disk.0, "mount -o remount,ro $PWD || echo busy").is_empty());
@@ -62,6 +65,26 @@ fn a_read_only_replica_describes_and_exports_its_copy() {
     shell(&disk.0, "mount -o remount,rw $PWD");
     assert!(cluster.export_local(0) == archive);
     cluster.await_state(0, ReplicaState::Current);
+}
+
+#[test]
+fn history_gives_way_on_a_small_disk_and_to_a_full_one() {
+    let mut cluster = Cluster::new(1, 128 * MIB);
+    let disk = Disk::new(&mut cluster, 0, 320);
+    let (_writer, data) = cluster.attach(0, 1);
+    cluster.keep_history(HOUR);
+    let (first, _) = step(&data, 0);
+    (0..40).for_each(|seed| write_synced(data.join("large"), &noise(seed, 8 * MIB)).unwrap());
+    let (last, expected) = step(&data, 1);
+    until(|| cluster.history(0).from_ms > Some(first) && cluster.run(cluster.client(0).snapshot(GROUP)).is_ok());
+    until(|| cluster.run(cluster.client(0).export_at(GROUP, "data", last)).is_ok());
+    assert_eq!(cluster.listing_at(0, last), expected);
+    disk.fill();
+    until(|| cluster.history(0).from_ms.is_none());
+    fs::remove_file(disk.0.join("filler")).unwrap();
+    until(|| cluster.history(0).from_ms.is_some());
+    let (time, expected) = step(&cluster.attach(0, 1).1, 2);
+    assert_eq!(cluster.listing_at(0, time), expected);
 }
 
 #[test]

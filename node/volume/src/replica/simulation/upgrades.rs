@@ -1,4 +1,4 @@
-//! Groups of mixed versions, and what the second version changes.
+//! Groups of mixed versions, and what later versions change.
 use raft::eraftpb::Entry;
 
 use super::*;
@@ -38,6 +38,31 @@ fn the_version_rises_with_the_last_member_and_keeps_outdated_nodes_out() -> Verd
     assert_eq!((world.members(true), world.members(false)), ([0, 1, 2].into(), [].into()));
     world.upgrade(3);
     world.converge()
+}
+
+#[test]
+fn marks_and_trash_wait_for_the_last_member_of_the_second_version() -> Verdict {
+    let mut world = World::new(0, 3);
+    (world.outdated, world.outdated_version) = ([2].into(), version::SECOND);
+    world.heal();
+    world.converge()?;
+    let before = world.replica(0).unwrap().control().clone();
+    assert_eq!((before.version(), &before.timeline), (version::SECOND, &None));
+    for action in [Action::TrashVolume("data".into(), 1), Action::PurgeVolume("data".into()), Action::DiscardTree(1)] {
+        let mut control = before.clone();
+        control.apply(Command::Request { id: 1, after: 0, action });
+        assert_eq!(control, before);
+    }
+    world.upgrade(2);
+    world.converge()?;
+    assert!(world.replica(2).unwrap().control().timeline.is_some());
+    Ok(())
+}
+
+#[test]
+fn a_decoder_that_knows_no_stamps_reads_a_stamped_entry() {
+    let data = crate::replica::command::stamp(&encode(&Command::Raise(version::THIRD)), u64::MAX);
+    assert_eq!(version::raised_by(&Entry { data, ..Entry::default() }), Some(version::THIRD));
 }
 
 #[test]

@@ -68,8 +68,9 @@ pub(super) struct World {
     pub cuts: BTreeSet<(usize, usize)>,
     /// Messages are lost, duplicated and delayed.
     pub lossy: bool,
-    /// These nodes stand for builds of version 1.
+    /// These nodes stand for builds of `outdated_version`.
     pub outdated: BTreeSet<usize>,
+    pub outdated_version: u64,
     network: BTreeMap<(Duration, u64), (usize, Delivery)>,
     last_id: u64,
     /// The longest sequence of applied batches. A key's inode is its stream, and its index its sequence number.
@@ -103,6 +104,7 @@ impl World {
             cuts: BTreeSet::new(),
             lossy: false,
             outdated: BTreeSet::new(),
+            outdated_version: version::FIRST,
             network: BTreeMap::new(),
             last_id: 100,
             history: Vec::new(),
@@ -160,7 +162,7 @@ impl World {
         (host.me.plan, host.paused) = (self.plan.clone(), false);
         let open = || Replica::open(host.me.clone(), host.disk.clone(), host.checkpoint.clone(), self.now).unwrap();
         let replica = host.replica.get_or_insert_with(open);
-        replica.supports = if self.outdated.contains(&index) { version::FIRST } else { version::LATEST };
+        replica.supports = if self.outdated.contains(&index) { self.outdated_version } else { version::LATEST };
         replica.configure(self.plan.clone());
     }
 
@@ -354,7 +356,9 @@ impl World {
             return Err("a voter has deleted its data");
         }
         let Memory { log, written, .. } = self.hosts[&index].replica.as_ref().unwrap().disk();
-        if self.outdated.contains(&index) && log.iter().any(|entry| version::raised_by(entry).is_some()) {
+        if self.outdated.contains(&index)
+            && log.iter().any(|entry| version::raised_by(entry) > Some(self.outdated_version))
+        {
             return Err("an outdated replica holds a raised log");
         }
         let common = written.len().min(self.history.len());
