@@ -2,7 +2,7 @@
 use std::{
     fs::{self, File},
     io,
-    path::Path,
+    path::{Path, PathBuf},
     time::{Duration, UNIX_EPOCH},
 };
 
@@ -17,6 +17,19 @@ pub(crate) fn boot_time() -> Duration {
 
 pub(crate) fn unix_seconds() -> u64 {
     UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
+
+pub(crate) fn unix_ms() -> u64 {
+    millis(UNIX_EPOCH.elapsed().unwrap_or_default())
+}
+
+pub(crate) fn millis(duration: Duration) -> u64 {
+    duration.as_millis().try_into().unwrap_or(u64::MAX)
+}
+
+pub(crate) fn show_time(unix_ms: u64) -> String {
+    let time = i64::try_from(unix_ms).ok().and_then(|time| jiff::Timestamp::from_millisecond(time).ok());
+    time.map_or_else(|| format!("{unix_ms} ms after 1970"), |time| time.to_string())
 }
 
 /// Never zero, and never one of the small Raft ids of founders.
@@ -57,6 +70,24 @@ pub(crate) fn free_bytes(path: &Path) -> io::Result<u64> {
 
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
+}
+
+/// A directory that is deleted when dropped, unless it has been moved.
+pub(crate) struct Scratch(pub PathBuf);
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = remove_directory(&self.0);
+    }
+}
+
+/// Durable on return.
+pub(crate) fn erase_directory(path: &Path) -> io::Result<()> {
+    if !path.try_exists()? {
+        return Ok(());
+    }
+    remove_directory(path)?;
+    path.parent().map_or(Ok(()), sync_directory)
 }
 
 pub(crate) fn remove_directory(path: &Path) -> io::Result<()> {

@@ -11,6 +11,10 @@ mod upkeep;
 mod transfer;
 pub(crate) mod seeding;
 mod replace;
+mod load;
+mod past;
+mod trash;
+mod ageing;
 mod limits;
 mod ballast;
 
@@ -34,12 +38,12 @@ use tokio_util::sync::CancellationToken;
 use self::{driver::Driver, health::Health, home::Home, running::Running};
 use crate::{
     Condition, Epoch, Error, GroupId, Node, Result, Status,
-    host::{boot_time, random_id, remove_directory},
+    host::{Scratch, boot_time, random_id, remove_directory},
     links::{Budget, Links},
     overlay::Overlay,
     replica::{
         command::{Action, Plan},
-        control::{Control, Volume},
+        control::{Control, Volumes},
     },
     service::Shared,
     space::{self, Space},
@@ -54,7 +58,6 @@ const STATUS_MAX: Duration = Duration::from_secs(5);
 type Input = Box<dyn FnOnce(&mut Driver) -> io::Result<()> + Send>;
 /// Trees by their roots, with the boot time until which each is kept.
 type Pins = BTreeMap<[u8; 32], (Arc<bocage_blob::Tree>, Duration)>;
-type Volumes = BTreeMap<String, Volume>;
 
 pub(crate) struct Group {
     id: GroupId,
@@ -78,6 +81,8 @@ pub(crate) struct Group {
     unlisted: Mutex<Pins>,
     seeds: seeding::Seeds,
     space: Arc<Space>,
+    /// Ends the background work.
+    retired: CancellationToken,
     stop: CancellationToken,
     stopped: CancellationToken,
 }
@@ -113,15 +118,6 @@ impl Drop for Session {
     }
 }
 
-/// A directory that is deleted when dropped, unless it has been moved.
-struct Scratch(PathBuf);
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = remove_directory(&self.0);
-    }
-}
-
 impl Group {
     pub(crate) fn start(service: &Arc<Shared>, id: GroupId, home: Home) -> io::Result<Arc<Self>> {
         let (inbox, inputs) = mpsc::channel();
@@ -141,6 +137,7 @@ impl Group {
             unlisted: Mutex::default(),
             seeds: seeding::Seeds::default(),
             space: service.space.clone(),
+            retired: CancellationToken::new(),
             stop: service.stop.child_token(),
             stopped: CancellationToken::new(),
         });
@@ -149,7 +146,8 @@ impl Group {
             Driver::new(service, driven, home).run(&inputs);
             drop((inputs, stopped));
         })?;
-        group.runtime.spawn(group.stop.clone().run_until_cancelled_owned(group.clone().run_upkeep()));
+        let upkeep = group.retired.clone().run_until_cancelled_owned(group.clone().run_upkeep());
+        group.runtime.spawn(group.stop.clone().run_until_cancelled_owned(upkeep));
         Ok(group)
     }
 
@@ -185,6 +183,10 @@ impl Group {
 
     pub(crate) async fn configure(&self, me: Node, plan: Plan) -> Result<Configured> {
         self.call(move |driver| driver.configure(me, plan)).await
+    }
+
+    pub(crate) async fn retire(&self) -> Result<()> {
+        self.call(Driver::retire).await
     }
 
     pub(crate) async fn status(&self) -> Result<Status> {
