@@ -1,0 +1,114 @@
+//! What failed and where, in one line without secrets, and what to do about it.
+use std::io;
+
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+pub(crate) const MISSING: &str = "is missing";
+pub(crate) const ALTERED: &str = "was altered or belongs elsewhere";
+pub(crate) const WRONG_SIZE: &str = "is truncated or has the wrong size";
+
+/// No error leaves a partial entry listed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    #[error("invalid backup target: {0}")]
+    Target(String),
+    #[error("cannot reach {endpoint}: {reason}")]
+    Unreachable { endpoint: String, reason: String },
+    #[error("cannot {action} {target}: access denied ({code})")]
+    Denied { target: String, action: &'static str, code: String },
+    #[error("{target} is not in region {region}{}", expected.as_ref().map_or(String::new(), |r| format!(" but in {r}")))]
+    WrongRegion { target: String, region: String, expected: Option<String> },
+    #[error("bucket {bucket} does not exist at {endpoint}")]
+    NoBucket { bucket: String, endpoint: String },
+    #[error("{target} is full or over its quota")]
+    Full { target: String },
+    #[error("cannot {action} {target}: the service answered {answer}")]
+    Service { target: String, action: &'static str, answer: String },
+    #[error("there is no backup repository at {target}")]
+    NoRepository { target: String },
+    #[error("wrong key: the backups at {target} are encrypted to another key")]
+    WrongKey { target: String },
+    #[error("the backup repository at {target} is not signed by this tenant")]
+    Untrusted { target: String },
+    /// `object` is relative to the target's prefix.
+    #[error("the backup repository is damaged: {object} {problem}")]
+    Damaged { object: String, problem: &'static str },
+    #[error("{object} has backup format {format}, and this version reads format 1")]
+    NewerFormat { object: String, format: u8 },
+    #[error("cannot read {stream} to back it up: {reason}")]
+    Source { stream: String, reason: String },
+    #[error("backup {entry} does not contain {stream}")]
+    NoStream { entry: String, stream: String },
+    #[error("interrupted: {0}")]
+    Interrupted(&'static str),
+    /// The caller passed something that a repository cannot hold.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+impl Error {
+    /// What to do, in full sentences.
+    #[must_use]
+    pub fn advice(&self) -> &'static str {
+        match self {
+            Self::Target(_) => {
+                "Use s3://BUCKET/PREFIX, and set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, \
+                 for a service other than AWS, AWS_ENDPOINT_URL."
+            }
+            Self::Unreachable { .. } => "Check AWS_ENDPOINT_URL, the network, and that the service is running.",
+            Self::Denied { .. } => {
+                "Check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and the key's permissions on the bucket."
+            }
+            Self::WrongRegion { .. } => "Set AWS_REGION to the bucket's region.",
+            Self::NoBucket { .. } => "Create the bucket, or check its name and AWS_ENDPOINT_URL.",
+            Self::Full { .. } => "Raise the bucket's quota, add space, or prune old backups.",
+            Self::Service { .. } => {
+                "Check the service's free space and logs, this machine's clock, and that AWS_ENDPOINT_URL is an S3 API."
+            }
+            Self::NoRepository { .. } => "Check the bucket, the prefix and AWS_ENDPOINT_URL.",
+            Self::WrongKey { .. } => "Use the tenant key that set up these backups, or enough of its recovery keys.",
+            Self::Untrusted { .. } => {
+                "Check the tenant key. If it is right, the repository was replaced: do not use it."
+            }
+            Self::Damaged { object, .. } if object.starts_with("keys") => {
+                "Put keys/ back from a copy or an earlier version, or start new backups under another prefix."
+            }
+            Self::Damaged { .. } => {
+                "Verify the backups and restore an intact one. If the app still runs, make a full backup."
+            }
+            Self::NewerFormat { .. } => "Upgrade Bocage.",
+            Self::Source { .. } | Self::Interrupted(_) => "Try again.",
+            Self::NoStream { .. } => "Check the name, or choose another backup.",
+            Self::Invalid(_) => "Correct the input and try again.",
+        }
+    }
+
+    /// The repository's error inside `error`, however deeply it is wrapped.
+    #[must_use]
+    pub fn find<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a Self> {
+        match error.downcast_ref::<io::Error>() {
+            Some(error) => Self::find(error.get_ref()?),
+            None => error.downcast_ref().or_else(|| Self::find(error.source()?)),
+        }
+    }
+
+    pub(crate) fn damaged(object: impl std::fmt::Display, problem: &'static str) -> Self {
+        Self::Damaged { object: object.to_string(), problem }
+    }
+
+    /// Whether one object is at fault, as opposed to the service.
+    pub(crate) fn is_unreadable(&self) -> bool {
+        matches!(self, Self::Damaged { .. } | Self::NewerFormat { .. })
+    }
+
+    pub(crate) fn is_missing(&self) -> bool {
+        matches!(self, Self::Damaged { problem: MISSING, .. })
+    }
+}
+
+impl From<Error> for io::Error {
+    fn from(error: Error) -> Self {
+        Self::other(error)
+    }
+}

@@ -1,0 +1,162 @@
+//! A bucket on an S3 service, with retries.
+use std::{
+    ops::Range,
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::{Duration, Instant},
+};
+
+use async_trait::async_trait;
+use bocage_task::{blocking, lock};
+use bytes::Bytes;
+use futures::{FutureExt, future::maybe_done};
+use object_store::{
+    GetOptions, ObjectStore, ObjectStoreExt, RetryConfig,
+    aws::{AmazonS3, AmazonS3Builder, Checksum},
+    list::{PaginatedListOptions, PaginatedListStore},
+    path::Path,
+};
+
+use super::{
+    Page, Store,
+    failure::Failure,
+    transport::{ANSWER_TIMEOUT, Transport},
+};
+use crate::{Error, Result, Target};
+
+const RETRIES_MAX: u32 = 8;
+/// Retries end when no request has succeeded for this long.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// A target that never answered is probably mistyped.
+const FIRST_PATIENCE: Duration = Duration::from_secs(1);
+
+pub(crate) struct S3 {
+    target: Target,
+    /// Empty, or ends with a slash.
+    root: String,
+    client: AmazonS3,
+    /// Buckets with Object Lock demand a checksum header, which some other services reject.
+    checksumming: AmazonS3,
+    needs_checksum: AtomicBool,
+    succeeded: Mutex<Option<Instant>>,
+}
+
+impl S3 {
+    pub(crate) fn new(target: &Target, client: reqwest::Client) -> Result<Self> {
+        target.check()?;
+        // With a key and an endpoint, the builder consults neither the environment nor instance metadata.
+        let mut builder = AmazonS3Builder::new()
+            .with_endpoint(target.endpoint())
+            .with_allow_http(true)
+            .with_region(&target.region)
+            .with_bucket_name(&target.bucket)
+            .with_access_key_id(&target.key_id)
+            .with_secret_access_key(&target.secret)
+            .with_disable_bulk_delete(true)
+            .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
+            .with_http_connector(Transport(client));
+        if let Some(token) = &target.token {
+            builder = builder.with_token(token);
+        }
+        let build = |builder: AmazonS3Builder| builder.build().map_err(|error| Error::Target(error.to_string()));
+        Ok(Self {
+            target: target.clone(),
+            root: if target.prefix.is_empty() { String::new() } else { format!("{}/", target.prefix) },
+            client: build(builder.clone())?,
+            checksumming: build(builder.with_checksum_algorithm(Checksum::SHA256))?,
+            needs_checksum: AtomicBool::new(false),
+            succeeded: Mutex::new(None),
+        })
+    }
+
+    fn path(&self, name: &str) -> Path {
+        Path::parse(format!("{}{name}", self.root)).expect("the prefix was checked")
+    }
+
+    /// Every request is idempotent, because a name is only ever written with one content.
+    async fn retry<T, F>(&self, action: &'static str, name: &str, request: impl Fn() -> F) -> Result<T>
+    where
+        F: Future<Output = object_store::Result<T>>,
+    {
+        let (began, mut retries) = (Instant::now(), 0);
+        loop {
+            let attempted = Instant::now();
+            let failure = match request().await {
+                Ok(output) => {
+                    *lock(&self.succeeded) = Some(Instant::now());
+                    return Ok(output);
+                }
+                Err(error) => Failure::of(&error),
+            };
+            let patient = match *lock(&self.succeeded) {
+                Some(succeeded) => succeeded.max(began).elapsed() < PATIENCE,
+                None => began.elapsed() < FIRST_PATIENCE,
+            };
+            let broke_midway = retries < 2 && attempted.elapsed() > ANSWER_TIMEOUT + Duration::from_secs(1);
+            if failure.demands_checksum() && retries == 0 {
+                self.needs_checksum.store(true, Relaxed);
+            } else if !(failure.is_transient() && retries < RETRIES_MAX && (patient || broke_midway)) {
+                return Err(failure.explain(&self.target, action, name));
+            }
+            tokio::time::sleep(Duration::from_millis(100 << retries.min(5))).await;
+            retries += 1;
+        }
+    }
+}
+
+#[async_trait]
+impl Store for S3 {
+    fn target(&self) -> &Target {
+        &self.target
+    }
+
+    async fn put(&self, name: &str, bytes: Bytes) -> Result<()> {
+        self.retry("write to", name, || async {
+            let client = if self.needs_checksum.load(Relaxed) { &self.checksumming } else { &self.client };
+            let (client, path, bytes) = (client.clone(), self.path(name), bytes.clone());
+            let mut put = Box::pin(maybe_done(async move { client.put(&path, bytes.into()).await }));
+            // The first poll hashes the body for the signature.
+            put = blocking(move || {
+                put.as_mut().now_or_never();
+                put
+            })
+            .await;
+            put.as_mut().await;
+            put.as_mut().take_output().expect("it has completed").map(drop)
+        })
+        .await
+    }
+
+    async fn get(&self, name: &str, range: Range<u64>) -> Result<(Bytes, u64)> {
+        self.retry("read", name, || async {
+            let options = GetOptions::new().with_range(Some(range.clone()));
+            let object = self.client.get_opts(&self.path(name), options).await?;
+            let size = object.meta.size;
+            Ok((object.bytes().await?, size))
+        })
+        .await
+    }
+
+    async fn page(&self, directory: &str, after: Option<&str>, token: Option<String>) -> Result<Page> {
+        let prefix = format!("{}{directory}/", self.root);
+        let options = PaginatedListOptions {
+            offset: after.map(|name| format!("{}{name}", self.root)),
+            delimiter: Some("/".into()),
+            page_token: token,
+            ..PaginatedListOptions::default()
+        };
+        let page = self.retry("list", directory, || self.client.list_paginated(Some(&prefix), options.clone())).await?;
+        let objects = (page.result.objects.iter())
+            .filter_map(|object| Some((object.location.as_ref().strip_prefix(&self.root)?.into(), object.size)));
+        Ok(Page { objects: objects.collect(), next: page.page_token.filter(|token| !token.is_empty()) })
+    }
+
+    async fn delete(&self, name: &str) -> Result<()> {
+        match self.retry("delete from", name, || async { self.client.delete(&self.path(name)).await }).await {
+            Err(error) if error.is_missing() => Ok(()),
+            result => result,
+        }
+    }
+}
