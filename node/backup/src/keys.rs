@@ -43,6 +43,10 @@ impl WriterKey {
         derive(&self.shared, purpose)
     }
 
+    pub(crate) fn tag(&self) -> u64 {
+        u64::from_be_bytes(self.derive("repository").hash(b""))
+    }
+
     pub(crate) fn metadata(&self) -> Key {
         self.derive("metadata")
     }

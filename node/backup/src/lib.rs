@@ -25,6 +25,8 @@ mod keys;
 mod store;
 mod task;
 mod error;
+#[cfg(test)]
+mod tests;
 
 pub use entry::{Damage, Entry, EntryId, Kind, Listing, Stream};
 pub use error::{Error, Result};
@@ -51,6 +53,7 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         name::EntryName::parse(&text).is_some(),
         name::PackName::parse(&text).is_some(),
         name::PinName::parse(&text).is_some(),
+        name::KeyName::parse(&text).is_some(),
         store::element(&text, "Code").is_some(),
         repository::KeyFile::parse("", bytes).is_ok(),
         manifest::header_range("", bytes).is_ok(),

@@ -44,7 +44,11 @@ pub(crate) struct PinName {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct KeyName(pub EntryId);
+pub(crate) struct KeyName {
+    /// Lets a writer recognise its own repository.
+    pub repository: u64,
+    pub id: EntryId,
+}
 
 impl Kind {
     pub(crate) fn directory(self) -> &'static str {
@@ -101,12 +105,13 @@ impl Display for PinName {
 
 impl Name for KeyName {
     fn from_parts(parts: &[&str]) -> Option<Self> {
-        parts.get(1)?.parse().ok().map(Self)
+        let [_, repository, id] = parts else { return None };
+        Some(Self { repository: u64::from_str_radix(repository, 16).ok()?, id: id.parse().ok()? })
     }
 }
 
 impl Display for KeyName {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "keys/{}", self.0)
+        write!(f, "keys/{:016x}-{}", self.repository, self.id)
     }
 }

@@ -64,10 +64,13 @@ impl Repository {
         };
         let creating = known.is_empty();
         if creating || recipients.iter().any(|recipient| !known.contains(recipient)) {
+            recipients.extend(known);
+            recipients.sort_unstable();
+            recipients.dedup();
+            let name = KeyName { repository: secret.writer_key().tag(), id: EntryId::random() };
             let (proof, secret) = (sign(&statement(&secret)), secret.clone());
             let file = blocking(move || KeyFile::new(&secret, &recipients, proof.into())).await;
             let file = file.ok_or_else(|| Error::Invalid("a backup recipient has no valid Ed25519 key".into()))?;
-            let name = KeyName(EntryId::random());
             self.store.put(&name.to_string(), [&MAGIC[..], &encode(&file)].concat().into()).await?;
             // Not every service has conditional writes. Of two creators, at least one sees the other.
             if creating && self.store.list::<KeyName>("keys").await?.keys().any(|other| *other != name) {
@@ -156,8 +159,9 @@ impl KeyFile {
     }
 
     pub(crate) fn parse(name: &str, bytes: &[u8]) -> Result<Self> {
-        match minicbor::decode::<(Self, ByteArray<32>)>(strip_magic(name, bytes)?) {
-            Ok((file, checksum)) if file.checksum() == checksum => Ok(file),
+        let body = strip_magic(name, bytes)?;
+        match minicbor::decode::<(Self, ByteArray<32>)>(body) {
+            Ok((file, _)) if encode(&(&file, file.checksum())) == body => Ok(file),
             _ => Err(Error::damaged(name, ALTERED)),
         }
     }

@@ -13,6 +13,8 @@ type Seeds = Vec<(String, Vec<u8>)>;
 
 const OWNER: Owner = Owner([1; 32]);
 
+pub(super) const BACKUP: Target =
+    target("backup", "backup targets, object names, key files and manifests", backup, backup_seeds);
 pub(super) const BLOB: Target = target("blob", "tree manifests and batches of chunks", blob, blob_seeds);
 pub(super) const BUCKET: Target =
     target("bucket", "bucket messages, policies, POST forms and access key ids", bucket, bucket_seeds);
@@ -31,6 +33,23 @@ const fn target(name: &'static str, about: &'static str, run: fn(&[u8]), seeds: 
 
 fn named(seeds: &[(&str, &[u8])]) -> Seeds {
     seeds.iter().map(|(name, bytes)| ((*name).to_owned(), bytes.to_vec())).collect()
+}
+
+fn backup(bytes: &[u8]) {
+    let _ = bocage_backup::fuzz(bytes);
+}
+
+fn backup_seeds() -> Seeds {
+    let seeds = named(&[
+        ("target", b"s3://vault/shop"),
+        ("endpoint", b"http://s3.example:9000"),
+        ("name", b"backups/001800000000000-0123456789ab-01234567"),
+        ("error", b"<Error><Code>NoSuchKey</Code></Error>"),
+        ("keys", b"BOCAGEB\x01\x82\x82\x81AsAtX xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"),
+        ("contents", b"\x82\x81\x84\xf6\x17@\x81\x84\x00\x17\x01Pchunk-identifier\xa1asPchunk-identifier"),
+    ]);
+    assert!(seeds.iter().all(|(_, bytes)| bocage_backup::fuzz(bytes)));
+    seeds
 }
 
 fn blob(bytes: &[u8]) {

@@ -59,7 +59,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 29] = [
+pub const ALL: [Target; 30] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
@@ -80,6 +80,7 @@ pub const ALL: [Target; 29] = [
     claim::TARGET,
     billing::TARGET,
     history::TARGET,
+    hosting::BACKUP,
     hosting::BLOB,
     hosting::BUCKET,
     hosting::COMPOSE,

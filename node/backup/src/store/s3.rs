@@ -92,7 +92,7 @@ impl S3 {
             };
             let patient = match *lock(&self.succeeded) {
                 Some(succeeded) => succeeded.max(began).elapsed() < PATIENCE,
-                None => began.elapsed() < FIRST_PATIENCE,
+                None => began.elapsed() < if retries == 0 { PATIENCE } else { FIRST_PATIENCE },
             };
             let broke_midway = retries < 2 && attempted.elapsed() > ANSWER_TIMEOUT + Duration::from_secs(1);
             if failure.demands_checksum() && retries == 0 {

@@ -59,13 +59,15 @@ impl Writer {
         prune(&self.archive, retention, now_ms, dry_run).await
     }
 
-    /// Fails if the key files are gone, because no one could decrypt a new backup.
+    /// Fails if the key files are gone or replaced, because no one could decrypt a new backup.
     async fn may_read(&self) -> Result<bool> {
         let store = &self.archive.store;
         let attempt = async {
-            match store.list::<KeyName>("keys").await?.pop_first() {
-                Some((name, _)) => store.exists(&name.to_string()).await,
-                None => Err(Error::NoRepository { target: store.target().to_string() }),
+            let (names, target) = (store.list::<KeyName>("keys").await?, store.target().to_string());
+            match names.keys().find(|name| name.repository == self.archive.key.tag()) {
+                Some(name) => store.exists(&name.to_string()).await,
+                None if names.is_empty() => Err(Error::NoRepository { target }),
+                None => Err(Error::WrongKey { target }),
             }
         };
         match attempt.await {
