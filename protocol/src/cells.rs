@@ -390,10 +390,11 @@ impl Cells {
 
     fn drain(&mut self, now: Now, cell: CellId) {
         let Some(replica) = self.open.get_mut(&cell) else { return };
-        let (mut newcomers, mut left) = (BTreeSet::new(), false);
+        let (mut newcomers, mut left, mut is_erased) = (BTreeSet::new(), false, false);
         while let Some(output) = replica.poll_output() {
             if let CellOutput::Described(description) = &output {
                 self.ended.set(cell, ended::forgotten(now, description));
+                is_erased = description.is_erased();
                 let hosts = description.leases.iter().map(|lease| lease.node);
                 for node in description.members.iter().map(|member| member.node).chain(hosts) {
                     let is_new = self.by_node.entry(node).or_default().insert(cell);
@@ -429,6 +430,9 @@ impl Cells {
                 self.expect(now, cell);
             }
             return;
+        }
+        if is_erased {
+            self.drop_earlier_epochs(cell);
         }
         for node in newcomers {
             if self.linked.contains(&node) {

@@ -1,23 +1,43 @@
-//! Apps that their tenants ended. What is left of each stays on disk for [`REMOVAL_GRACE`], by this node's own clock, and is forgotten then.
-//! Who was away all the time does not know of the end: he is told that he has left (`former`).
-use super::Cells;
+//! Drops the replicas of deleted apps, by this node's own clock. A member that was away all the time is told that it
+//! has left (`former`).
+use std::time::Duration;
+
+use super::{Cells, Output};
 use crate::{
-    cell::{Description, REMOVAL_GRACE},
+    cell::{Description, REMOVAL_GRACE, deletion::CONFIRMATIONS_KEPT},
+    id::CellId,
     machine::Deadline,
     time::Now,
 };
 
-/// When what is left of the app is forgotten here; `None`: it has not ended.
+/// The time for an expired cell to erase its state. Without a quorum it cannot, and each member drops its replica.
+const ERASURE_MAX: Duration = Duration::from_hours(1);
+
+/// When the replica is dropped. `None` unless the app is deleted.
 pub(super) fn forgotten(now: Now, description: &Description) -> Option<Deadline> {
+    let removed = description.removed?;
+    let (since, period, margin) = match description.deletion().map(|it| it.erased) {
+        None => (removed, REMOVAL_GRACE, Duration::ZERO),
+        Some(None) => (removed, REMOVAL_GRACE, ERASURE_MAX),
+        Some(Some(erased)) => (erased, CONFIRMATIONS_KEPT, ERASURE_MAX),
+    };
     // A clock that was wrong when the node started must not keep it for longer.
-    let left = (description.removed? + REMOVAL_GRACE).since(now.wall).min(REMOVAL_GRACE);
-    Some(Deadline { at: now.instant + left, reason: "forget an app that has ended" })
+    let left = (since + period).since(now.wall).min(period);
+    Some(Deadline { at: now.instant + left + margin, reason: "forget an app that has ended" })
 }
 
 impl Cells {
+    /// Drops the states that recoveries of the cell have left here.
+    pub(super) fn drop_earlier_epochs(&mut self, cell: CellId) {
+        for (id, _) in self.kept.extract_if(.., |_, kept| kept.of() == cell) {
+            self.outbox.push(Output::Closed(id));
+        }
+    }
+
     /// Forgets what is due. A replica that is on disk only comes back before: it knows whom to tell.
     pub(super) fn forget_ended(&mut self, now: Now) {
         while let Some(cell) = self.ended.pop_due(now) {
+            self.drop_earlier_epochs(cell);
             match self.open.get_mut(&cell) {
                 Some(replica) => {
                     replica.end();

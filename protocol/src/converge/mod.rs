@@ -161,7 +161,7 @@ impl Converge {
             let detail = "a request cannot mix strong and CRDT stores: use separate requests";
             return self.outbox.push(refuse(Code::Invalid, detail));
         }
-        if description.removed.is_some() {
+        if description.is_erased() || (description.removed.is_some() && !matches!(*command, Command::Read { .. })) {
             return self.outbox.push(refuse(Code::Expired, "this app was deleted by its tenant"));
         }
         let op = context.op;
@@ -193,9 +193,12 @@ impl Converge {
     }
 
     fn described(&mut self, now: Now, description: &Description) {
+        if description.is_erased() {
+            return self.over(now, description);
+        }
         let cell = description.cell;
         let belongs = self.belongs(description);
-        let wanted = !description.policy.converging.is_empty() && description.removed.is_none();
+        let wanted = !description.policy.converging.is_empty();
         if !self.shared.contains_key(&cell) {
             if !belongs || !wanted {
                 return;

@@ -263,8 +263,8 @@ struct Seen {
     asleep: Option<NodeId>,
     /// What its replica and instances here use.
     uses: Resources,
-    /// `None` once the app is deleted.
-    tenant: Option<TenantId>,
+    tenant: TenantId,
+    is_deleted: bool,
 }
 
 /// See the module.
@@ -331,7 +331,16 @@ impl Leases {
 
     /// What each of a tenant's apps uses here.
     pub(crate) fn used_by(&self, tenant: TenantId) -> impl Iterator<Item = Resources> {
-        self.cells.values().filter(move |seen| seen.tenant == Some(tenant)).map(|seen| seen.uses)
+        self.cells.values().filter(move |seen| seen.tenant == tenant && !seen.is_deleted).map(|seen| seen.uses)
+    }
+
+    /// The disk space that a tenant's deleted apps reserve until they are erased.
+    pub(crate) fn kept_for(&self, tenant: TenantId) -> Resources {
+        let deleted = self.cells.values().filter(|seen| seen.tenant == tenant && seen.is_deleted);
+        Resources {
+            disk_bytes: deleted.map(|seen| seen.uses.disk_bytes).fold(0, u64::saturating_add),
+            ..Resources::default()
+        }
     }
 
     /// What is known of a cell with a replica or lease here.
@@ -375,7 +384,8 @@ impl Leases {
             }
         }
         let is_member = description.members.iter().any(|member| member.node == me);
-        let content = description.release().and_then(|release| release.workload.stored());
+        let content =
+            description.release().filter(|_| !description.is_erased()).and_then(|release| release.workload.stored());
         self.keep(&description, !mine.is_empty() && !local);
         let concerns = local || !mine.is_empty();
         let uses = if concerns { self.reserved(&description) } else { Resources::default() };
@@ -386,9 +396,11 @@ impl Leases {
         }
         if concerns {
             let asleep = self.cells.get(&cell).and_then(|seen| seen.asleep);
-            let tenant = description.removed.is_none().then_some(description.tenant);
-            self.cells
-                .insert(cell, Seen { told: Told::Whole(description), local, looking: false, asleep, uses, tenant });
+            let (tenant, is_deleted) = (description.tenant, description.removed.is_some());
+            self.cells.insert(
+                cell,
+                Seen { told: Told::Whole(description), local, looking: false, asleep, uses, tenant, is_deleted },
+            );
             // A host that has been given a replica is told by no leader to wake: it sleeps as that does.
             if local && asleep.is_some_and(|on| on != me) {
                 self.local_sleeps(now, cell, false);

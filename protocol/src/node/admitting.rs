@@ -82,6 +82,7 @@ impl Node {
 
     fn usage(&self, now: Now, tenant: TenantId, except: Option<&str>) -> Usage {
         let apps = self.leases.used_by(tenant).chain(self.host.promised(now.instant, tenant, except).into_values());
-        apps.fold(Usage::default(), |sum, uses| Usage { apps: sum.apps + 1, resources: sum.resources.plus(&uses) })
+        let deleted = Usage { apps: 0, resources: self.leases.kept_for(tenant) };
+        apps.fold(deleted, |sum, uses| Usage { apps: sum.apps + 1, resources: sum.resources.plus(&uses) })
     }
 }

@@ -51,7 +51,7 @@ impl Node {
 
     /// Contents that retained releases name, and those of lines that have ended and are kept.
     pub(super) fn tell_needed(&mut self, request: RequestId) {
-        let descriptions = self.leases.descriptions(None);
+        let descriptions = self.leases.descriptions(None).filter(|app| !app.is_erased());
         let releases =
             descriptions.flat_map(|app| app.releases.iter().map(|it| it.workload.stored()).collect::<Vec<_>>());
         let needed = releases.flatten().chain(self.cells.kept_contents()).map(|(content, _)| content).collect();

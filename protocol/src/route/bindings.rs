@@ -9,6 +9,7 @@ use minicbor::{Decode, Decoder, data::Type, decode};
 
 use super::{
     DomainClaim,
+    deleted::Deleted,
     names::Names,
     signed::{self, SignedBinding, SignedBindings, is_signed},
     wire::Binding,
@@ -100,6 +101,7 @@ pub(super) struct Bindings {
     by_cell: InternedMap<(CellId, ContentHash), ()>,
     sought: BTreeMap<CellId, Instant>,
     signed: SignedBindings,
+    pub(super) deleted: Deleted,
     proven: BTreeSet<DomainClaim>,
 }
 
@@ -115,6 +117,9 @@ impl Bindings {
             && (is_own || names.is_outside(&binding.host));
         if !genuine {
             return None;
+        }
+        if is_own {
+            self.deleted.learn(&record, binding);
         }
         if is_signed(&record) {
             self.signed.set(*host, binding, (!binding.has_ended()).then_some(record));
@@ -153,6 +158,11 @@ impl Bindings {
         self.by_host.get(&(claim.host, claim.binding.cell)).filter(|held| held.hash == record.hash)?;
         self.drop_one(claim.host, claim.binding.cell);
         Some(self.news(&claim))
+    }
+
+    /// The same for the binding of a deleted app. Returns its cell.
+    pub(super) fn forget_deleted(&mut self, record: &Shared) -> Option<CellId> {
+        self.deleted.forget(record, &*read(record)?)
     }
 
     fn news(&self, Claim { binding, host, .. }: &Claim) -> News {

@@ -7,6 +7,7 @@
 //!   short names of tenants ───────┘
 //! ```
 mod bindings;
+mod deleted;
 mod claimed;
 mod names;
 mod router;
@@ -14,6 +15,7 @@ mod signed;
 mod table;
 mod wire;
 
+pub use deleted::DELETED_APPS;
 pub use router::{DomainClaim, Ingress, Input, Output, Router};
 pub use signed::SignedBinding;
 pub use table::{AppRoute, Attempt, Decision, HoldReason, RequestFacts, RouteDelta, Table, Target};

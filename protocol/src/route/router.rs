@@ -526,7 +526,7 @@ impl Router {
         if peer == self.me || self.peers.contains_key(&peer) {
             return;
         }
-        let binding = self.bindings.of_cell(cell).next();
+        let binding = self.bindings.of_cell(cell).next().or_else(|| self.bindings.deleted.of_cell(cell));
         let named = binding.iter().flat_map(|binding| &binding.voters).find(|(node, _)| *node == peer);
         if let Some((_, law)) = named {
             self.outbox.push(Output::Stands { peer, law: *law });
@@ -608,6 +608,9 @@ impl Router {
             }
         }
         if binding.has_ended() {
+            if self.bindings.deleted.of_cell(binding.cell).is_some() && self.bindings.found(now.instant, binding.cell) {
+                self.locate(now, binding.cell);
+            }
             return;
         }
         let waited_for = self.waiting.values().any(|waiting| waiting.host == binding.host);
@@ -621,6 +624,9 @@ impl Router {
     }
 
     fn locate(&mut self, now: Now, cell: CellId) {
+        if self.locate_deleted(cell) {
+            return;
+        }
         if self.keep_following(cell) {
             return self.located(cell);
         }
@@ -630,6 +636,19 @@ impl Router {
         }
         self.bindings.seek(now.instant, cell);
         self.outbox.push(Output::Unbound(cell));
+    }
+
+    /// A deleted app has no routes, so it is located without being followed.
+    fn locate_deleted(&mut self, cell: CellId) -> bool {
+        let is_live = self.bindings.of_cell(cell).next().is_some();
+        let is_here = self.apps.get(&cell).is_some_and(|known| !known.is_followed());
+        let Some(binding) = self.bindings.deleted.of_cell(cell).filter(|_| !is_live && !is_here) else { return false };
+        let voters: Vec<_> = binding.voters.iter().map(|(node, _)| *node).collect();
+        for voter in &voters {
+            self.say_where(cell, *voter);
+        }
+        self.outbox.push(Output::Located { cell, voters, leader: None });
+        true
     }
 
     /// Apps of tenants that are called otherwise from now on are served under their new hosts too.

@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct Testimony {
+    /// The app is deleted, and its data is no longer kept.
     #[n(0)]
     pub is_removed: bool,
     #[n(1)]
@@ -27,13 +28,20 @@ pub struct Testimony {
 }
 
 impl Testimony {
+    /// From a node that has erased the app.
+    #[must_use]
+    pub fn erased() -> Self {
+        let (voters, members) = (BTreeSet::new(), BTreeSet::new());
+        Self { is_removed: true, is_bucket: false, epoch: 0, voters, members, report: None }
+    }
+
     #[must_use]
     pub fn new(app: &Description, mut report: Option<DataReport>) -> Self {
         if let Some(report) = &mut report {
             report.used_percent.clear();
         }
         Self {
-            is_removed: app.removed.is_some(),
+            is_removed: app.is_erased(),
             is_bucket: app.policy.is_bucket(),
             epoch: app.volume_epoch(),
             voters: app.voters().collect(),
@@ -54,7 +62,7 @@ pub fn witnesses_needed(app: &Description) -> usize {
 pub enum Departure {
     /// The copy may still be needed.
     Unconfirmed,
-    /// The tenant has deleted the app.
+    /// The app is deleted, and its data is due for erasure.
     Removed,
     /// Every voter has the data, in this recovery epoch.
     Replaced { epoch: u64 },

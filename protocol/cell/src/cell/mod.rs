@@ -18,6 +18,7 @@ pub mod billing;
 pub mod history;
 pub mod rollout;
 pub mod data;
+pub mod deletion;
 mod secrets;
 mod capture;
 mod recovery;

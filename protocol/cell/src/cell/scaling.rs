@@ -161,6 +161,9 @@ impl Description {
     }
 
     fn reserved_by_replica(&self) -> Resources {
+        if self.is_erased() {
+            return Resources::default();
+        }
         let full = self.policy.replica;
         // Volumes and CRDT stores stay in use while the cell is on disk only.
         let unloads = !self.policy.has_volumes() && !self.policy.is_bucket() && self.policy.converging.is_empty();

@@ -57,7 +57,9 @@ impl Admission {
             Some(quota) if !quota.resources.covers(&usage.resources) => quota.resources.to_string(),
             _ => return Ok(()),
         };
-        let detail = format!("your quota on this node is {limit}: delete or shrink an app, or ask its hoster for more");
+        let detail = format!(
+            "your quota on this node is {limit}: delete or shrink an app, purge a deleted one, or ask its hoster for more"
+        );
         Err(Refusal::definite(Code::Full, detail))
     }
 }

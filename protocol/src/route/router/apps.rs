@@ -8,12 +8,16 @@ use crate::{
     command::AppShown,
     id::{CellId, TenantId},
     refusal::{Code, Refusal},
+    route::DELETED_APPS,
 };
 
 impl Router {
     /// A tenant's apps by name, or the one of this name; of one name first the cell that answers for it.
     #[must_use]
     pub fn apps(&self, tenant: TenantId, app: Option<&str>) -> Vec<AppShown> {
+        if app == Some(DELETED_APPS) {
+            return self.deleted_apps(tenant);
+        }
         let wanted = |name: &str| app.is_none_or(|app| app == name);
         let mut found: BTreeMap<CellId, AppShown> = BTreeMap::new();
         for (binding, has) in self.bindings.of_tenant(tenant).iter().filter(|(binding, _)| wanted(&binding.app)) {
@@ -47,6 +51,15 @@ impl Router {
         }
         apps.sort();
         apps
+    }
+
+    fn deleted_apps(&self, tenant: TenantId) -> Vec<AppShown> {
+        let bound = self.bindings.deleted.of_tenant(tenant).map(|binding| (binding.cell, &binding.app));
+        let here = self.apps.iter().filter(|(_, known)| {
+            known.tenant == tenant && known.believed().is_some_and(|told| told.read().removed.is_some())
+        });
+        let all: BTreeMap<_, _> = bound.chain(here.map(|(cell, known)| (*cell, &known.app))).collect();
+        all.into_iter().map(|(cell, app)| AppShown::new(app, cell)).collect()
     }
 
     /// Whether a tenant may have a cell founded for an app of this name.

@@ -14,6 +14,9 @@ use crate::{
     time::{Now, Timestamp},
 };
 
+/// A node that leads more cells than this stops announcing the erased ones, to leave its record quota to the others.
+const ANNOUNCED_WITH_ERASED_MAX: usize = 256;
+
 impl Router {
     /// The hosts that an app claims.
     pub(super) fn hosts(&self, description: &Description) -> Vec<String> {
@@ -67,9 +70,21 @@ impl Router {
             return;
         }
         said.extend(given_up.into_iter().map(|before| binding(before.host.clone(), true)));
+        // Once its hostnames are free, a deleted app needs only the signed binding by which its tenant finds it.
+        let is_reminder = has_ended && again && self.bindings.of_cell(cell).next().is_none();
+        let is_crowded_out = description.is_erased() && self.published.len() > ANNOUNCED_WITH_ERASED_MAX;
+        if is_crowded_out && self.bindings.of_cell(cell).next().is_none() {
+            self.published.remove(&cell);
+            return;
+        }
+        if is_reminder {
+            said.truncate(1);
+        }
         let signed =
             said.iter().filter_map(|it| Some(SignedBinding { proof: proof.clone()?, binding: it.clone() }.record()));
-        for (subject, content) in signed.chain(said.iter().map(|it| (it.subject(), codec::encode(it)))) {
+        for (subject, content) in
+            signed.chain(said.iter().filter(|_| !is_reminder).map(|it| (it.subject(), codec::encode(it))))
+        {
             let draft = Draft {
                 kind: Kind::BINDING,
                 scope: Scope::Mesh,
@@ -82,9 +97,8 @@ impl Router {
             self.outbox.push(Output::Say(draft));
         }
         self.published.insert(cell, claims);
-        // The end is said once. By the time that it is forgotten, so is whatever it ended.
         let renewal = Deadline { at: now.instant + BINDING_LIFETIME / 2, reason: "renew a binding" };
-        self.agenda.set(Due::Publish(cell), (!has_ended).then_some(renewal));
+        self.agenda.set(Due::Publish(cell), (!has_ended || proof.is_some()).then_some(renewal));
     }
 
     /// Whoever leads renews a cell's bindings. This node would say them anew if it led again.
@@ -98,6 +112,9 @@ impl Router {
 
     /// A binding is no more. Where clocks have leapt ahead its time is over long before its renewal is due, which goes by the steady one.
     pub(super) fn on_expired(&mut self, now: Now, record: &Shared) {
+        if let Some(cell) = self.bindings.forget_deleted(record).filter(|_| record.body.expires <= now.wall) {
+            self.publish_anew(now, cell);
+        }
         let Some(news) = self.bindings.forget(record) else { return };
         self.settle(&news);
         self.note_contest(&news);

@@ -20,6 +20,8 @@ use super::{
 /// Compaction under way.
 #[derive(Debug, Default)]
 pub(super) struct Compaction {
+    /// Segments up to this one are moved even if that does not pay.
+    pub(super) scrub_through: Option<SegmentId>,
     /// A read or trim failed: it is tried again when the log has grown by a segment.
     failed: Option<DiskFault>,
     /// No space is freed until the disk is opened anew.
@@ -37,7 +39,8 @@ impl Compaction {
     pub(super) fn next_read(&mut self, usage: &Usage, current: SegmentId, config: &StoreConfig) -> Option<(Spot, u64)> {
         let (written, live) = usage.totals();
         let pays = usage.segments() > config.segments_min && live < written / 2;
-        if !pays || self.is_busy() || self.piece.is_some() {
+        let is_scrubbed = usage.oldest_but(current) <= self.scrub_through;
+        if !(pays || is_scrubbed) || self.is_busy() || self.piece.is_some() {
             return None;
         }
         let mut frames = usage.frames_from(usage.oldest_but(current)?, 0);

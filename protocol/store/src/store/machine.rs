@@ -71,6 +71,8 @@ pub struct Store {
     waiting_loads: VecDeque<(u64, ReadId, StoreKey)>,
     loads: BTreeMap<ReadId, Load>,
     compaction: Compaction,
+    /// A scrub begins once this many batches are durable.
+    scrub_after: Option<u64>,
 }
 
 /// What a verb is for.
@@ -161,6 +163,7 @@ impl Store {
             waiting_loads: VecDeque::new(),
             loads: BTreeMap::new(),
             compaction: Compaction::default(),
+            scrub_after: None,
         };
         match Opening::new(segments) {
             Ok(opening) => {
@@ -185,6 +188,17 @@ impl Store {
             compaction_fault: self.compaction.fault().cloned(),
             rot: rot(&self.index),
         }
+    }
+
+    /// From the next step on, rewrites all that is still needed and removes the present segments, so that nothing that
+    /// has been deleted or replaced so far stays on disk. A restart cancels it.
+    pub fn scrub(&mut self) {
+        self.scrub_after = Some(self.accepted);
+    }
+
+    #[must_use]
+    pub const fn is_scrubbing(&self) -> bool {
+        self.scrub_after.is_some() || self.compaction.scrub_through.is_some()
     }
 
     // Opening.
@@ -246,6 +260,7 @@ impl Store {
         if self.fault.is_some() || self.booting.is_some() {
             return;
         }
+        self.advance_scrub(now);
         self.make_spare();
         self.start_loads();
         self.trim_oldest();
@@ -344,6 +359,28 @@ impl Store {
             }
             Spare::None | Spare::Refused => self.create(bytes_min),
             Spare::Creating(..) | Spare::Heading(..) => {}
+        }
+    }
+
+    /// Leaves the current segment early, so that compaction can take it.
+    fn advance_scrub(&mut self, now: Now) {
+        let Some(End { segment, .. }) = self.head.as_ref().and_then(|head| head.at) else { return };
+        if self.scrub_after.take_if(|after| *after <= self.durable).is_some() {
+            self.compaction.scrub_through = Some(segment);
+        }
+        let oldest = self.index.usage.oldest_but(segment).unwrap_or(segment);
+        self.compaction.scrub_through.take_if(|through| *through < oldest);
+        if self.compaction.scrub_through != Some(segment) {
+            return;
+        }
+        // A store that is never idle fills the segment by itself.
+        let is_idle = self.flush.is_none() && self.queue.is_empty() && !self.compaction.has_piece();
+        if self.spare == Spare::None {
+            self.create(0);
+        } else if is_idle && matches!(self.spare, Spare::Ready(..)) {
+            // The new segment needs a frame before the last old one goes.
+            self.mark_at = Some(now.instant);
+            self.next_segment(now, 0);
         }
     }
 

@@ -17,12 +17,17 @@ impl Replica {
     pub(super) fn apply_committed(&mut self, entries: Vec<Entry>) {
         let Some(last) = entries.last().map(|entry| entry.index) else { return };
         self.stir();
+        let was_erased = self.agreed().is_erased();
         for entry in entries {
             self.apply(&entry);
         }
         self.raw.advance_apply_to(last);
         self.note_applied();
         self.resign_if_removed();
+        if self.agreed().is_erased() && !was_erased {
+            // The last snapshot and the log still hold the data.
+            self.save();
+        }
         self.save_if_due();
         self.end_if_it_left();
     }

@@ -70,7 +70,7 @@ impl Replica {
         }
     }
 
-    fn save(&mut self) {
+    pub(super) fn save(&mut self) {
         let (meta, bytes) = self.snapshot_now();
         assert!(
             bytes.len() as u64 <= SNAPSHOT_BYTES_MAX,

@@ -37,6 +37,9 @@ pub struct Intent {
     /// Of a release: replaces the app's ceiling.
     #[n(6)]
     pub ceiling: Option<Ceiling>,
+    /// Of a removal, from rules 26 on: the data is erased at once, even if the app is already deleted.
+    #[cbor(n(7), default)]
+    pub purges: bool,
 }
 
 /// A `TenantCommand` with its intent.

@@ -7,7 +7,7 @@ use bocage_base::{
 };
 
 use super::{RULES_OF_PRIVATE_READS, State, no};
-use crate::cell::{Answer, Description, Query, Secrets};
+use crate::cell::{Answer, Description, Hosting, Query, Secrets, deletion::Deletion};
 
 impl State {
     pub(in crate::cell) fn is_readable_by(&self, node: NodeId) -> bool {
@@ -40,11 +40,12 @@ impl Description {
         // A job's path or command, or the webhook's URL, may contain a token.
         self.policy.cron.clear();
         self.policy.webhook = None;
+        let deletion = self.annotation(Deletion::KEY).map(|it| (Deletion::KEY.to_owned(), it.clone()));
         // The key generation is reset too, so that an update based on these empty secrets is rejected as outdated.
         Ok(vec![Answer::Description(Box::new(Self {
             env: Vec::new(),
             secrets: Secrets::default(),
-            hosting: None,
+            hosting: deletion.map(|it| Box::new(Hosting { annotations: [it].into(), ..Hosting::default() })),
             proof: None,
             ..self
         }))])

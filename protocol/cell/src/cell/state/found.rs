@@ -107,6 +107,7 @@ impl State {
             history: None,
             rollouts: None,
             data: None,
+            deletion: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
         };

@@ -10,6 +10,7 @@ use bocage_scheduling::placement::Policy;
 use super::{Effects, RULES_OF_AUTHORITY, RULES_OF_HOSTING, Refusal, State, leases, no};
 use crate::cell::{
     Annotation, Eviction, HostAction, HostReport, LeaseInfo, Member, Outcome, Placement, Release, Workload,
+    deletion::Deletion,
 };
 
 /// Annotations of one app.
@@ -91,6 +92,12 @@ impl State {
         self.on_this_line(report.line)?;
         match report.action {
             HostAction::Billing(_) => unreachable!("handled above"),
+            HostAction::Annotate { ref key, .. } if key == Deletion::KEY && self.rules >= super::RULES_OF_DELETION => {
+                self.report_erasure(signed, &report).map(|()| Effects::head(Outcome::Done))
+            }
+            HostAction::Note(_) | HostAction::Annotate { .. } if self.is_erased() => {
+                Err(no(Code::Conflict, "the app was erased"))
+            }
             HostAction::Note(note) => self.note(by, note),
             HostAction::Reachability { node, is_reachable } => self.observe(by, node, is_reachable),
             HostAction::Endorse(voters) => self.endorse(&voters, signed),

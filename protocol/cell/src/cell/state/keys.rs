@@ -55,6 +55,10 @@ impl Keys {
         self.stores.get(store)?.get(key)
     }
 
+    pub(super) fn rows<'a>(&'a self, store: &str) -> impl Iterator<Item = (&'a String, &'a [u8])> + use<'a> {
+        self.stores.get(store).into_iter().flatten().map(|(key, it)| (key, &it.value[..]))
+    }
+
     /// Up to `limit` keys of `store` that start with `prefix` and come after `after`, and whether more follow.
     pub(super) fn list(&self, store: &str, prefix: &str, after: Option<&str>, limit: u32) -> (Vec<String>, bool) {
         use std::ops::Bound::{Excluded, Included, Unbounded};

@@ -22,6 +22,8 @@ mod responses;
 mod access;
 mod hosting;
 mod bucket;
+mod object_lock;
+mod deletion;
 mod volumes;
 mod data_reports;
 mod objections;
@@ -85,11 +87,11 @@ pub use release::{COMPONENT_BYTES_MAX, DOMAINS_MAX, ENV_BYTES_MAX, INSTANCES_MAX
 pub use responses::{RESPONSE_AGE_MAX, RESPONSES_BYTES_MAX, RESPONSES_STORE};
 pub use rules::{
     RULES_MAX, RULES_OF_AUTHORITY, RULES_OF_BUCKETS, RULES_OF_CAPTURES, RULES_OF_CHECKED_ROLLBACKS,
-    RULES_OF_CONVERGING, RULES_OF_CREDENTIALS, RULES_OF_CUT, RULES_OF_DATA, RULES_OF_DATA_KEYS, RULES_OF_DISMISSAL,
-    RULES_OF_DRAIN, RULES_OF_EVENTS, RULES_OF_FRESH_STARTS, RULES_OF_GROUPS, RULES_OF_HOME_FIRST, RULES_OF_HOSTING,
-    RULES_OF_HTTP, RULES_OF_KEYS, RULES_OF_MISSED_COPIES, RULES_OF_MISSES, RULES_OF_MOVES, RULES_OF_PRIVATE_READS,
-    RULES_OF_RECOVERY, RULES_OF_REJOINING_COPIES, RULES_OF_RETIREMENT, RULES_OF_RETIRING_ALL, RULES_OF_ROLLOUTS,
-    RULES_OF_SERVED, RULES_OF_SET_BACK, RULES_OF_SOVEREIGNTY, RULES_OF_USAGE,
+    RULES_OF_CONVERGING, RULES_OF_CREDENTIALS, RULES_OF_CUT, RULES_OF_DATA, RULES_OF_DATA_KEYS, RULES_OF_DELETION,
+    RULES_OF_DISMISSAL, RULES_OF_DRAIN, RULES_OF_EVENTS, RULES_OF_FRESH_STARTS, RULES_OF_GROUPS, RULES_OF_HOME_FIRST,
+    RULES_OF_HOSTING, RULES_OF_HTTP, RULES_OF_KEYS, RULES_OF_MISSED_COPIES, RULES_OF_MISSES, RULES_OF_MOVES,
+    RULES_OF_PRIVATE_READS, RULES_OF_RECOVERY, RULES_OF_REJOINING_COPIES, RULES_OF_RETIREMENT, RULES_OF_RETIRING_ALL,
+    RULES_OF_ROLLOUTS, RULES_OF_SERVED, RULES_OF_SET_BACK, RULES_OF_SOVEREIGNTY, RULES_OF_USAGE,
 };
 pub use secrets::{SECRETS_BYTES_MAX, SECRETS_WRAPS_MAX};
 pub use sessions::{SESSION_KEPT, SESSION_RESULTS_MAX, SESSIONS_BYTES_MAX, SESSIONS_MAX};
@@ -191,6 +193,9 @@ pub struct State {
     /// `None` before rules 25, and without volumes or a bucket.
     #[n(32)]
     data: Option<Box<super::data::Data>>,
+    /// `None` before rules 26, and until the app is deleted.
+    #[n(33)]
+    deletion: Option<Box<super::deletion::Deletion>>,
 }
 
 /// What applying an entry did.
@@ -389,6 +394,10 @@ impl State {
         match query {
             Query::Get { store, key } if store == RESPONSES_STORE && key == super::rollout::Deployment::KEY => {
                 Answer::Value(Some(self.deployments()))
+            }
+            Query::Get { store, key } if store == RESPONSES_STORE && key == super::deletion::ObjectLock::KEY => {
+                let value = self.object_lock().as_ref().map(codec::encode);
+                Answer::Value(value.map(|value| super::Versioned { value, version: self.applied }))
             }
             Query::Get { store, key } if store == RESPONSES_STORE => {
                 Answer::Value(self.responses.as_ref().and_then(|responses| responses.get(key)).cloned())

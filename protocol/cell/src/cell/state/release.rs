@@ -117,6 +117,14 @@ impl Releases {
         }
     }
 
+    /// Drops what may hold the tenant's data or credentials.
+    pub(super) fn erase_settings(&mut self) {
+        for Retained { release, proof, provenance, .. } in &mut self.0 {
+            (release.env, release.policy.cron, release.policy.webhook) = (Vec::new(), Vec::new(), None);
+            (*proof, *provenance) = (None, None);
+        }
+    }
+
     /// Of the current release.
     pub(super) fn set_provenance(&mut self, provenance: Provenance) {
         if let Some(current) = self.0.last_mut() {

@@ -19,7 +19,10 @@ use bocage_scheduling::placement::Policy;
 /// 23: write groups.
 /// 24: rollouts, observed health, price ceilings and incidents.
 /// 25: data reports, and the recovery of volumes.
-pub const RULES_MAX: u32 = 25;
+/// 26: purging, confirmed erasure, and compliance locks that prevent a bucket's deletion.
+pub const RULES_MAX: u32 = 26;
+/// From these rules on every member keeps a deleted app's data, and the cell keeps a [`crate::cell::deletion::Deletion`].
+pub const RULES_OF_DELETION: u32 = 26;
 /// From these rules on the cell keeps the records of [`crate::cell::data`], and `Repair::EndCopy` can redirect a learner.
 pub const RULES_OF_DATA: u32 = 25;
 /// From these rules on the cell keeps the records of [`crate::cell::rollout`], and reads a command's intent.

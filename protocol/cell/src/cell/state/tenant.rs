@@ -47,7 +47,9 @@ impl State {
         action: TenantAction,
         receipts: &[Signed<Receipt>],
     ) -> Result<Effects, Refusal> {
-        self.not_removed()?;
+        if !(matches!(action, TenantAction::Remove) && self.purges(signed)) {
+            self.not_removed()?;
+        }
         self.check_bucket(&action)?;
         self.check_spending(&action)?;
         match action {
@@ -74,11 +76,7 @@ impl State {
                 None => self.write(index, &writes).map(Effects::quiet),
             },
             TenantAction::Secrets(secrets) => self.roll_out_secrets(signed, secrets),
-            TenantAction::Remove => {
-                self.removed = Some(self.time);
-                self.leases.end_all();
-                Ok(Effects::head(Outcome::Done))
-            }
+            TenantAction::Remove => self.remove(signed),
         }
     }
 

@@ -133,3 +133,33 @@ fn a_store_that_waits_for_a_segment_does_not_want_waking() {
     assert_eq!(bench.persisted.last(), Some(&write));
     assert!(bench.store.poll_timeout().is_some());
 }
+
+#[test]
+fn a_scrub_removes_deleted_bytes_and_loses_nothing_in_a_crash() {
+    let has_secret = |bench: &Bench| {
+        let mut segments = bench.blocks.segments().into_iter();
+        segments.any(|(id, _)| bench.blocks.durable(id).windows(6).any(|it| it == b"secret"))
+    };
+    let mut rng = Seed([3; 32]).rng();
+    for (entries, steps) in [0, 3, 200].into_iter().flat_map(|entries| (0..40).map(move |steps| (entries, steps))) {
+        let mut bench = Bench::opened(small());
+        bench.persist(vec![put("gone", "secret")]);
+        for n in 1..=entries {
+            bench.persist(vec![append(1, n..=n), put("gone", "secret")]);
+        }
+        bench.persist(vec![StoreOp::Delete { key: "gone".into() }]);
+        let before = Model::of(bench.reopen_copy().boot());
+        assert!(has_secret(&bench));
+        bench.store.scrub();
+        bench.submit(Vec::new());
+        for _ in 0..steps {
+            bench.perform();
+        }
+        bench = bench.crash(&mut rng);
+        bench.store.scrub();
+        bench.persist(Vec::new());
+        assert!(!bench.store.is_scrubbing() && !has_secret(&bench), "{entries} entries, {steps} steps");
+        let bench = bench.reopen();
+        assert_eq!((Model::of(bench.boot()), bench.boot().boots), (before, 3));
+    }
+}

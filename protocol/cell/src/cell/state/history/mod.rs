@@ -106,6 +106,16 @@ impl State {
         }
     }
 
+    /// Events can quote an app's output.
+    pub(super) fn erase_events(&mut self) {
+        if let Some(mut history) = self.history.take() {
+            // The erasure is not a change of secrets or settings.
+            history.compare(self, None);
+            history.events.retain(|event| matches!(event.change, Change::Deleted));
+            self.store_history(history, true);
+        }
+    }
+
     /// `state_of` is the time of the last entry that survived.
     pub(super) fn record_recovery(&mut self, state_of: Timestamp) {
         let Some(mut history) = self.history.take() else { return };

@@ -10,9 +10,10 @@ use minicbor::Decode;
 use crate::cell::{
     Annotation, Hosting, Outcome, Versioned,
     data::Data,
+    deletion::Deletion,
     history::Incident,
     rollout::{Deployment, Observations, Phase, Rollout, Trouble},
-    state::{Effects, RULES_OF_DATA, RULES_OF_ROLLOUTS, State, leases::cut, no},
+    state::{Effects, RULES_OF_DATA, RULES_OF_DELETION, RULES_OF_ROLLOUTS, State, leases::cut, no},
 };
 
 /// The kind and the encoding of an event that a node reports.
@@ -93,6 +94,12 @@ impl State {
         }
         if let Some(data) = self.published_data() {
             hosting.annotations.insert(Data::KEY.into(), annotation(codec::encode(&data)));
+        }
+        if let Some(deletion) = &self.deletion {
+            hosting.annotations.insert(Deletion::KEY.into(), annotation(codec::encode(deletion)));
+        } else if self.rules >= RULES_OF_DELETION {
+            // Under earlier rules, any member could write this key.
+            hosting.annotations.remove(Deletion::KEY);
         }
         Some(hosting)
     }

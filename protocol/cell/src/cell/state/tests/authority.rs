@@ -24,7 +24,7 @@ impl Story {
         assert_eq!(self.tenant(TenantAction::Authority(Box::new(action))), Outcome::Done);
     }
 
-    fn token(&mut self, secret: u8) -> Keypair {
+    pub(super) fn token(&mut self, secret: u8) -> Keypair {
         let keys = Keypair::from_secret(&[secret; 32]);
         let (cell, expires) = (self.state.cell(), self.state.time() + HOUR);
         let delegation = Delegation { cell, key: keys.public(), name: "ci".into(), expires };

@@ -20,7 +20,7 @@ fn size(mib: u64) -> Vec<Write> {
     vec![Write::Set { store: BUCKET_STORE.into(), key: BUCKET_BYTES_KEY.into(), value }]
 }
 
-fn bucket(rules: u32) -> Story {
+pub(super) fn bucket(rules: u32) -> Story {
     let mut founding = Founding::of(&fixture::hosts(3));
     founding.release.policy.needs = Some(Capabilities::BLOBS | Capabilities::BUCKET);
     let mut story = Story::found(founding);

@@ -17,6 +17,7 @@ mod authority;
 mod billing;
 mod history;
 mod rollouts;
+mod deletion;
 mod encoding;
 mod any_entry;
 

@@ -42,7 +42,7 @@ impl Story {
         self.intends(intent, TenantAction::Release(Box::new(release)))
     }
 
-    fn sealed(&self, value: &str) -> Secrets {
+    pub(super) fn sealed(&self, value: &str) -> Secrets {
         Secrets {
             key_generation: self.state.secrets.key_generation + 1,
             wraps: vec![(self.host(0).node(), value.into())],
