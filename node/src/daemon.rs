@@ -33,6 +33,7 @@ use crate::{
     driver::{Driver, Parts},
     edge,
     effects::{Blocks, Effects},
+    erasure::Eraser,
     handle::{self, Ask, NodeHandle},
     hoster::{Conditions, Hoster},
     inbox::{self, Inlet},
@@ -236,6 +237,8 @@ impl Daemon {
         let tape = tape.map(|settings| FileTape::create(settings, &mut machine, seed)).transpose()?;
         // Not the node's own seed, which is on its tape: the key of a new disk comes from this one, and never leaves it.
         let store = Store::open(StoreConfig::default(), random_seed().split("store"), segments, clock.now());
+        let (store, scrubs) = crate::driver::scrub::ScrubbedStore::new(store);
+        let eraser = Eraser { workloads: workloads.clone(), contents: contents.clone(), wasm: runtime.clone(), scrubs };
         let effects = Effects {
             network: Box::new(mesh.clone()),
             blocks: Box::new(Verbs { disk, inlet: inlet.clone() }),
@@ -308,6 +311,7 @@ impl Daemon {
             tokio::spawn(workloads.instances.clone().run(workloads.drivers.clone())),
             tokio::spawn(renew_certificate(node.clone(), path.to_owned())),
             tokio::spawn(sweeping),
+            tokio::spawn(eraser.run()),
         ];
         tasks.extend(https.into_iter().chain(dns));
         Ok(Self { node, id: me, edge: edge_addr, control: control_addr, driver, mesh, runtime, leave, left, tasks })

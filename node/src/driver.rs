@@ -12,6 +12,7 @@
 //! Each turn asks the *clock* before anything else, so that a busy channel cannot starve deadlines, then takes one input:
 //! the disk's reports first, then by urgency; every eighth turn another lane goes first, so that none starves.
 mod metrics;
+pub(crate) mod scrub;
 
 use std::{collections::VecDeque, thread, time::Duration};
 

@@ -37,6 +37,7 @@ pub mod hosting;
 // Services for tenants and the hoster.
 pub mod public;
 pub mod history;
+mod erasure;
 pub mod billing;
 mod shares;
 pub mod hoster;

@@ -62,6 +62,11 @@ impl Client {
         self.call(Request::RetainLayers { keep }).await
     }
 
+    /// As [`Self::retain_layers`] for one owner, but also deletes the layers that were imported recently.
+    pub async fn erase_layers(&self, owner: &str, keep: Vec<(String, Digest)>) -> Result<()> {
+        self.call(Request::EraseLayers { owner: owner.into(), keep }).await
+    }
+
     /// Resolves when the pod is healthy. An existing pod of that name is adopted. A pod that fails is removed.
     pub async fn start(&self, launch: Launch) -> Result<()> {
         self.call(Request::Start(launch)).await

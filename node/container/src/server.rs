@@ -175,6 +175,9 @@ impl Runner {
             Request::RetainLayers { keep } => {
                 reply(&client, self.on_thread(move |it| it.layers.retain(&keep)).await).await
             }
+            Request::EraseLayers { owner, keep } => {
+                reply(&client, self.on_thread(move |it| it.layers.erase(&owner, &keep)).await).await
+            }
             Request::Start(launch) => reply(&client, self.start(launch, Purpose::Start, &client).await).await,
             Request::Resume(launch) => reply(&client, self.start(launch, Purpose::Resume, &client).await).await,
             Request::Rescue { launch, exec } => self.rescue(launch, exec, &mut client).await,

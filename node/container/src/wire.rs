@@ -38,6 +38,7 @@ pub(crate) enum Request {
     MissingLayers { owner: String, digests: Vec<Digest> },
     ImportLayer { owner: String, layer: Layer },
     RetainLayers { keep: Vec<(String, Digest)> },
+    EraseLayers { owner: String, keep: Vec<(String, Digest)> },
     Start(Launch),
     Resume(Launch),
     Rescue { launch: Launch, exec: Exec },

@@ -13,7 +13,7 @@ use bocage_protocol::{
 };
 use tokio::sync::watch;
 
-use super::{Apps, links::Links};
+use super::{Apps, links::Links, tombstones::Tombstones};
 use crate::{runtime::Logs, transport::Mesh, trees::Trees};
 
 pub(crate) struct Host {
@@ -24,6 +24,7 @@ pub(crate) struct Host {
     pub(crate) logs: Arc<Logs>,
     /// What the hoster allows. The offer lists those of its capabilities that no driver reports as missing.
     pub(crate) conditions: watch::Sender<Admission>,
+    pub(crate) tombstones: Tombstones,
     pub(super) links: Links,
 }
 
@@ -34,6 +35,7 @@ impl Host {
             trees: Arc::new(Trees::open(&folder.join("blobs"), apps.node.clone())?),
             conditions: watch::Sender::new(Admission { capabilities, ..Admission::default() }),
             folder: folder.to_owned(),
+            tombstones: Tombstones::open(folder.join("deleted")),
             links: Links::default(),
             apps,
             mesh,

@@ -7,6 +7,7 @@ pub(crate) mod cron;
 mod host;
 mod links;
 pub(crate) mod testimony;
+pub(crate) mod tombstones;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -37,35 +37,56 @@ impl Host {
 
     /// For a former member. `app` is one node's unverified description, and only says which nodes to ask.
     pub(crate) async fn departure(&self, app: &Description) -> Departure {
-        let ask = |node| async move {
-            let testimony = self.testimony_of(node, app.cell).await?;
-            Some((node, self.mesh.member_operator(node)?, testimony))
-        };
-        let asked: Vec<_> = app.voters().filter(|node| *node != self.apps.me).map(ask).collect();
-        let answers: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
-        // A node that left under an earlier release has recorded nothing.
-        Departure::judge(self.apps.me, self.witnesses(app.cell).await.unwrap_or(2), &answers)
+        self.ask_voters(app.cell, app.voters().collect()).await
     }
 
-    /// For a member: records how many operators will have to confirm its departure.
+    /// For a node that has missed a deletion, after which the cell has gone. It asks the voters that it last knew.
+    pub(crate) async fn is_erased_elsewhere(&self, cell: CellId) -> bool {
+        let voters = tokio::fs::read_to_string(self.voters_path(cell)).await.unwrap_or_default();
+        self.ask_voters(cell, voters.lines().filter_map(|it| it.parse().ok()).collect()).await == Departure::Removed
+    }
+
+    async fn ask_voters(&self, cell: CellId, voters: Vec<NodeId>) -> Departure {
+        let ask = |node| async move {
+            let testimony = self.testimony_of(node, cell).await?;
+            Some((node, self.mesh.member_operator(node)?, testimony))
+        };
+        let asked: Vec<_> = voters.into_iter().filter(|node| *node != self.apps.me).map(ask).collect();
+        let answers: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+        // A node that left under an earlier release has recorded nothing.
+        Departure::judge(self.apps.me, self.witnesses(cell).await.unwrap_or(2), &answers)
+    }
+
+    /// For a member: records the voters, and how many operators will have to confirm its departure.
     pub(crate) async fn record_witnesses(&self, app: &Description) -> io::Result<()> {
-        let (path, needed) = (self.witnesses_path(app.cell), witnesses_needed(app));
-        if self.witnesses(app.cell).await == Some(needed) {
-            return Ok(());
-        }
+        let voters: Vec<_> = app.voters().map(|node| node.to_string()).collect();
+        let files = [
+            (self.witnesses_path(app.cell), witnesses_needed(app).to_string()),
+            (self.voters_path(app.cell), voters.join("\n")),
+        ];
         blocking(move || {
-            path.parent().map_or(Ok(()), fs::create_dir_all)?;
-            durable::write(&path, needed.to_string())
+            for (path, text) in files {
+                if !fs::read_to_string(&path).is_ok_and(|old| old == text) {
+                    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+                    durable::write(&path, text)?;
+                }
+            }
+            Ok(())
         })
         .await
     }
 
     pub(crate) async fn forget_witnesses(&self, cell: CellId) {
         let _ = tokio::fs::remove_file(self.witnesses_path(cell)).await;
+        let _ = tokio::fs::remove_file(self.voters_path(cell)).await;
     }
 
     async fn witnesses(&self, cell: CellId) -> Option<usize> {
         tokio::fs::read_to_string(self.witnesses_path(cell)).await.ok()?.parse().ok()
+    }
+
+    fn voters_path(&self, cell: CellId) -> PathBuf {
+        self.witnesses_path(cell).with_extension("voters")
     }
 
     fn witnesses_path(&self, cell: CellId) -> PathBuf {

@@ -127,7 +127,11 @@ async fn testimony(local: Option<&Workloads>, node: NodeId, cell: CellId) -> Opt
     if node != host.apps.me {
         return host.testimony_of(node, cell).await;
     }
-    let app = host.apps.get(cell).await?;
+    let app = host.apps.get(cell).await;
+    if host.tombstones.is_due(cell, app.as_deref()) {
+        return Some(Testimony::erased());
+    }
+    let app = app?;
     Some(Testimony::new(&app, local?.report(&app).await))
 }
 

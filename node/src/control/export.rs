@@ -36,6 +36,9 @@ pub struct Captured {
     responses((status = 200, body = Captured), (status = 503, body = super::api::Problem)))]
 pub(super) async fn capture(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<Captured> {
     let description = describe(&control, known, cell).await?;
+    if description.is_erased() {
+        return Err(no(Code::NotFound, format!("{} was erased", description.app)));
+    }
     if description.rules < RULES_OF_CAPTURES {
         let detail = format!(
             "export requires state machine version {RULES_OF_CAPTURES}, but the cell is on {}: upgrade its voters",

@@ -19,12 +19,13 @@ use crate::hoster::{Change, Conditions, HostedApp, Hoster, Quota};
 pub(super) type Managed = Extension<Arc<Hoster>>;
 
 #[derive(OpenApi)]
-#[openapi(paths(hosted_apps, conditions, change_conditions))]
+#[openapi(paths(hosted_apps, kept_apps, conditions, change_conditions))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
         .route("/v1/node/apps", get(hosted_apps))
+        .route("/v1/node/deleted", get(kept_apps))
         .route("/v1/node/conditions", get(conditions).post(change_conditions))
 }
 
@@ -39,6 +40,12 @@ fn for_operator(hoster: Option<Managed>, known: Known) -> Result<Arc<Hoster>, No
 #[utoipa::path(get, path = "/v1/node/apps", responses((status = 200, body = Vec<HostedApp>)))]
 async fn hosted_apps(hoster: Option<Managed>, known: Known) -> Said<Vec<HostedApp>> {
     Ok(Json(for_operator(hoster, known)?.hosted().await?))
+}
+
+/// List the deleted apps whose data this node keeps. For its operator.
+#[utoipa::path(get, path = "/v1/node/deleted", responses((status = 200, body = Vec<HostedApp>)))]
+async fn kept_apps(hoster: Option<Managed>, known: Known) -> Said<Vec<HostedApp>> {
+    Ok(Json(for_operator(hoster, known)?.deleted().await?))
 }
 
 /// Get this node's blocks, evictions and quotas. For its operator.

@@ -29,6 +29,8 @@ mod traffic;
 pub mod trees;
 pub mod tunnel;
 pub mod volumes;
+pub mod deleted;
+pub mod deleted_volumes;
 
 use std::{
     fs::File,

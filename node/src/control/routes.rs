@@ -106,7 +106,7 @@ pub(super) type Said<T> = Result<Json<T>, No>;
 struct Api;
 
 fn openapi() -> utoipa::openapi::OpenApi {
-    let mut api = [
+    let mut api = vec![
         trees::Api::openapi(),
         access::Api::openapi(),
         domains::Api::openapi(),
@@ -114,6 +114,8 @@ fn openapi() -> utoipa::openapi::OpenApi {
         events::Api::openapi(),
         changes::Api::openapi(),
         evidence::Api::openapi(),
+        super::deleted::Api::openapi(),
+        super::deleted_volumes::Api::openapi(),
         hoster::Api::openapi(),
         billing::Api::openapi(),
         containers::Api::openapi(),
@@ -144,6 +146,7 @@ fn extend_schema(api: &mut utoipa::openapi::OpenApi, full: &str, released: &str)
 /// The paths that name one of the app's nodes.
 fn on_one_node(control: &Shared) -> Router<Shared> {
     containers::routes()
+        .merge(super::deleted_volumes::routes())
         .merge(volumes::routes())
         .merge(super::traffic::routes())
         .route_layer(middleware::from_fn_with_state(Arc::clone(control), tunnel::to_node))
@@ -177,6 +180,7 @@ pub(super) fn guarded(control: &Shared, via: Via) -> Router<Shared> {
         .route("/v1/recoveries", post(super::recover::recover))
         .merge(trees::routes())
         .merge(access::routes())
+        .merge(super::deleted::routes())
         .merge(hoster::routes())
         .merge(billing::routes())
         .merge(super::sovereignty::routes())

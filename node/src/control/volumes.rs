@@ -138,7 +138,7 @@ impl From<bocage_volume::Snapshot> for Snapshot {
     }
 }
 
-fn replica(local: &Local, app: &App) -> Result<(Client, GroupId), No> {
+pub(super) fn replica(local: &Local, app: &App) -> Result<(Client, GroupId), No> {
     Ok((local.containers.runner().map_err(|why| no(Code::NotFound, why))?.volumes.client.clone(), GroupId(app.cell.0)))
 }
 

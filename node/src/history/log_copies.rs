@@ -87,7 +87,9 @@ pub(crate) async fn receive(host: &Host, from: NodeId, batch: &[u8]) {
         by_app.entry(line.instance.cell).or_default().push(line);
     }
     for (cell, mut lines) in by_app {
-        let Some(app) = host.apps.get(cell).await.filter(|app| app.is_hosted_by(from)) else { continue };
+        let Some(app) = host.apps.get(cell).await.filter(|app| app.is_hosted_by(from) && !app.is_erased()) else {
+            continue;
+        };
         lines.retain(|line| app.leases.iter().all(|lease| lease.instance != line.instance || lease.node == from));
         let folder = host.folder.clone();
         if let Err(error) = blocking(move || logs::store_copies(&folder, cell, &lines)).await {

@@ -60,7 +60,8 @@ pub(super) async fn run(host: &Host, output: &Arc<Logs>) {
     let sweep = async {
         loop {
             sleep(SWEEP).await;
-            let (folder, hosted) = (host.folder.clone(), host.apps.all().await.iter().map(|app| app.cell).collect());
+            let hosted = host.apps.all().await.iter().filter(|app| !app.is_erased()).map(|app| app.cell).collect();
+            let folder = host.folder.clone();
             blocking(move || keep_only(&folder, &hosted)).await;
         }
     };
@@ -80,6 +81,14 @@ pub(crate) fn copied(folder: &Path, cell: CellId) -> Vec<LogLine> {
 pub(super) fn store_copies(folder: &Path, cell: CellId, lines: &[LogLine]) -> io::Result<()> {
     static UNCHECKED_BYTES: Mutex<u64> = Mutex::new(0);
     append(folder, copy_paths(folder, cell), COPY_BYTES_MAX, lines, &mut lock(&UNCHECKED_BYTES))
+}
+
+pub(crate) fn erase(folder: &Path, cell: CellId) -> io::Result<()> {
+    paths(folder, cell)
+        .iter()
+        .chain(&copy_paths(folder, cell))
+        .filter(|path| path.exists())
+        .try_for_each(fs::remove_file)
 }
 
 fn read(paths: [PathBuf; 2]) -> Vec<LogLine> {

@@ -39,6 +39,9 @@ pub struct HostedApp {
     pub eviction: Option<String>,
     /// False while one of the app's nodes runs a version of Bocage that does not support eviction.
     pub evictable: bool,
+    /// For a deleted app: when its data is erased.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_until_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -68,7 +71,18 @@ pub struct Measured {
 impl Hoster {
     /// Sorted by tenant and name.
     pub(crate) async fn hosted(&self) -> Result<Vec<HostedApp>, Refusal> {
-        let (apps, roll) = (self.descriptions().await?, self.roll().await?);
+        self.list(self.descriptions().await?).await
+    }
+
+    /// The deleted apps whose data this node still keeps.
+    pub(crate) async fn deleted(&self) -> Result<Vec<HostedApp>, Refusal> {
+        let mut apps = self.host.apps.all().await;
+        apps.retain(|app| app.removed.is_some() && !app.is_erased());
+        self.list(apps).await
+    }
+
+    async fn list(&self, apps: Vec<Arc<Description>>) -> Result<Vec<HostedApp>, Refusal> {
+        let roll = self.roll().await?;
         let aliases: BTreeMap<_, _> = roll.aliases.iter().map(|(name, alias)| (alias.holder, name)).collect();
         let (pods, volumes) = tokio::join!(self.pods(), self.volumes());
         let describe = |app: &Arc<Description>| {
@@ -96,6 +110,7 @@ impl Hoster {
             used,
             eviction: self.eviction(app),
             evictable: app.rules >= RULES_OF_HOSTING,
+            kept_until_ms: app.kept_until().map(|at| at.0),
         }
     }
 

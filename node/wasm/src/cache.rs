@@ -94,6 +94,13 @@ impl Cache {
         unsafe { Component::deserialize(engine, compiled) }
     }
 
+    pub(super) fn erase(&self, content: ContentHash) -> io::Result<()> {
+        let mut files = self.lock();
+        files.get(&content).filter(|file| file.path.exists()).map_or(Ok(()), |file| fs::remove_file(&file.path))?;
+        files.remove(&content);
+        Ok(())
+    }
+
     fn write(&self, content: ContentHash, compiled: &[u8]) -> io::Result<()> {
         let sum = ContentHash::of(compiled);
         let path = self.dir.join(format!("{content}.{}.{sum}.{SUFFIX}", self.engine));

@@ -64,6 +64,10 @@ impl Code {
         })
     }
 
+    pub(super) fn erase(&self, content: ContentHash) -> std::io::Result<()> {
+        self.shared.cache.erase(content)
+    }
+
     pub(super) fn engine(&self) -> &Engine {
         &self.shared.engine
     }

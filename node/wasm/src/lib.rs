@@ -261,6 +261,11 @@ impl WasmRuntime {
         self.code.compiled()
     }
 
+    /// Deletes a component's compiled code from the disk.
+    pub fn erase_compiled(&self, content: ContentHash) -> std::io::Result<()> {
+        self.code.erase(content)
+    }
+
     /// Changes [`WasmConfig::total_memory_bytes`]. Running requests keep what they hold.
     pub fn set_total_memory(&self, bytes: u64) {
         self.budget.set_capacity(bytes);

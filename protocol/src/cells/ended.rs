@@ -82,6 +82,27 @@ mod tests {
     }
 
     #[test]
+    fn a_cell_outlives_its_data_only_once_it_has_erased_its_state() {
+        let founding = Founding::of(&fixture::hosts(3));
+        for (purges, day, hours_left) in [(false, 0, 169), (false, 9, 1), (true, 9, 21 * 24 + 1), (true, 40, 1)] {
+            let mut state = State::found(&crate::cell::CellGenesis { rules: 26, ..founding.genesis() }).unwrap();
+            let command = founding.tenant.sign(Some(state.cell()), fixture::op("t", 1), FOUNDED, TenantAction::Remove);
+            let mut intent = crate::cell::rollout::Intent::default();
+            intent.purges = purges;
+            let signed = intent.sign(&founding.tenant.keys, command.open().unwrap());
+            state.apply(
+                state.applied() + 1,
+                &fixture::entry(&state, crate::cell::Command::Tenant { signed, receipts: Vec::new() }),
+            );
+            let now = Now { instant: Instant::START, wall: state.time() + Duration::from_hours(day * 24) };
+            assert_eq!(
+                forgotten(now, &state.description()).unwrap().at,
+                now.instant + Duration::from_hours(hours_left)
+            );
+        }
+    }
+
+    #[test]
     fn what_an_ended_app_left_is_forgotten_after_its_grace_though_its_replica_sleeps() {
         let hosts = fixture::hosts(1);
         let (state, boot) = ended(&hosts[0]);

@@ -790,11 +790,13 @@ fn a_deleted_app_is_found_through_its_signed_binding_until_that_expires() {
     }
     let records = |outputs: Vec<Output>| {
         let drafts = outputs.into_iter().filter_map(|it| if let Output::Say(draft) = it { Some(draft) } else { None });
-        Vec::from_iter(drafts.map(|crate::membership::Draft { kind, scope, subject, content, .. }| {
-            let order = Order { line: 1, generation: 1, version: 1 };
-            let body = RecordBody { kind, scope, subject, order, expires: Timestamp(u64::MAX), content };
-            Arc::new(Known::read(Record { signed: Signed::seal(&leader.keys, &body), certificate: None }).unwrap())
-        }))
+        drafts
+            .map(|crate::membership::Draft { kind, scope, subject, content, .. }| {
+                let order = Order { line: 1, generation: 1, version: 1 };
+                let body = RecordBody { kind, scope, subject, order, expires: Timestamp(u64::MAX), content };
+                Arc::new(Known::read(Record { signed: Signed::seal(&leader.keys, &body), certificate: None }).unwrap())
+            })
+            .collect::<Vec<_>>()
     };
     let (mut home, mut other, mut app) = (router_of(leader.node()), router(), state.description());
     app.leader = Some(leader.node());

@@ -77,7 +77,8 @@ impl Store {
             if swept.get(&owner) == Some(&epoch) {
                 continue;
             }
-            let mut sweep = Sweep { store: self, owner, roots: HashSet::new(), marks: Marks::default() };
+            let mut sweep =
+                Sweep { store: self, owner, roots: HashSet::new(), marks: Marks::default(), is_exact: false };
             match sweep.run(&mut freed) {
                 Ok(true) if self.usage(owner) > 0 => _ = swept.insert(owner, epoch),
                 Ok(_) => {}
@@ -85,6 +86,20 @@ impl Store {
             }
         }
         failure.map_or(Ok(freed), Err)
+    }
+
+    /// Deletes these trees at once, and every chunk of the owner that no other tree lists. Returns false if it has to
+    /// be repeated, because one of them is still held or a manifest is corrupt.
+    pub fn erase(&self, owner: Owner, roots: &[Hash]) -> Result<bool> {
+        let _swept = lock(&self.0.collector.swept);
+        let remaining = || self.0.catalog.roots(owner).into_iter().filter(|root| roots.contains(root));
+        let idle = self.0.catalog.idle(&HashSet::new(), Duration::ZERO);
+        for root in remaining().filter(|root| idle.contains(root)) {
+            let _changes = lock(&self.0.changes);
+            self.0.catalog.remove_if_idle(root, Duration::ZERO)?;
+        }
+        let mut sweep = Sweep { store: self, owner, roots: HashSet::new(), marks: Marks::default(), is_exact: true };
+        Ok(sweep.run(&mut 0)? && remaining().next().is_none())
     }
 }
 
@@ -94,6 +109,8 @@ struct Sweep<'a> {
     /// The trees whose chunks are in `marks`.
     roots: HashSet<Hash>,
     marks: Marks,
+    /// A pack is rewritten for any amount of garbage.
+    is_exact: bool,
 }
 
 impl Sweep<'_> {
@@ -105,7 +122,9 @@ impl Sweep<'_> {
         }
         let mut candidates = Vec::new();
         for pack in shared.packs.list(self.owner)? {
-            candidates.extend(self.store.survivors(pack, &self.marks)?.map(|live| (batch::size_bytes(&live), pack)));
+            candidates.extend(
+                self.store.survivors(pack, &self.marks, self.is_exact)?.map(|live| (batch::size_bytes(&live), pack)),
+            );
         }
         // The emptiest packs go first, to make room for rewriting the others.
         candidates.sort_unstable();
@@ -117,7 +136,7 @@ impl Sweep<'_> {
             if !self.mark()? {
                 return Ok(false);
             }
-            if let Some(live) = self.store.survivors(pack, &self.marks)? {
+            if let Some(live) = self.store.survivors(pack, &self.marks, self.is_exact)? {
                 *freed += shared.packs.compact(pack, &live)?;
             }
         }
@@ -138,11 +157,12 @@ impl Sweep<'_> {
 
 impl Store {
     /// The pack's live chunks, if it is worth compacting.
-    pub(super) fn survivors(&self, pack: PackId, marks: &Marks) -> Result<Option<Vec<Chunk>>> {
+    pub(super) fn survivors(&self, pack: PackId, marks: &Marks, is_exact: bool) -> Result<Option<Vec<Chunk>>> {
         let (bytes, mut live) = self.0.packs.contents(pack)?;
         let pins = self.0.collector.active_pins(pack.owner);
         live.retain(|chunk| marks.contains(chunk) || pins.iter().any(|pins| lock(pins).contains(chunk)));
         let garbage = bytes.saturating_sub(batch::size_bytes(&live) as u64);
-        Ok((live.is_empty() || garbage * 100 >= bytes * GARBAGE_PERCENT_MIN).then_some(live))
+        Ok((live.is_empty() || (is_exact && garbage > 0) || garbage * 100 >= bytes * GARBAGE_PERCENT_MIN)
+            .then_some(live))
     }
 }

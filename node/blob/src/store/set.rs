@@ -120,7 +120,7 @@ impl Collection {
     pub fn sweep(&mut self) -> Result<Option<u64>> {
         let (Some(pack), shared) = (self.packs.pop(), &self.set.store.0) else { return Ok(None) };
         let _changes = lock(&shared.changes);
-        let Some(live) = self.set.store.survivors(pack, &Marks::default())? else { return Ok(Some(0)) };
+        let Some(live) = self.set.store.survivors(pack, &Marks::default(), false)? else { return Ok(Some(0)) };
         shared.packs.compact(pack, &live)?;
         Ok(Some(batch::size_bytes(&live) as u64))
     }

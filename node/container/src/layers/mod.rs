@@ -102,11 +102,20 @@ impl Layers {
 
     /// Blocks.
     pub(crate) fn retain(&self, keep: &[(String, Digest)]) -> Result<()> {
+        let age = |path: &Path| path.metadata().and_then(|it| it.modified()).ok().and_then(|it| it.elapsed().ok());
+        self.delete_unused(keep, |path| age(path) >= Some(RECENT))
+    }
+
+    /// Blocks.
+    pub(crate) fn erase(&self, owner: &str, keep: &[(String, Digest)]) -> Result<()> {
+        self.delete_unused(keep, |path| path.starts_with(self.directory_of(owner)))
+    }
+
+    fn delete_unused(&self, keep: &[(String, Digest)], is_due: impl Fn(&Path) -> bool) -> Result<()> {
         let keep: BTreeSet<_> = keep.iter().map(|(owner, digest)| self.path(owner, digest)).collect();
         for path in self.all().into_iter().filter(|path| !keep.contains(path)) {
             let pins = lock(&self.pins);
-            let age = path.metadata().and_then(|it| it.modified()).ok().and_then(|it| it.elapsed().ok());
-            if age < Some(RECENT) || pins.iter().filter_map(Weak::upgrade).any(|pin| pin.contains(&path)) {
+            if !is_due(&path) || pins.iter().filter_map(Weak::upgrade).any(|pin| pin.contains(&path)) {
                 continue;
             }
             let doomed = self.temporary_path();

@@ -104,6 +104,11 @@ impl Logs {
         Self::default()
     }
 
+    /// Drops the lines of an app.
+    pub fn erase(&self, cell: CellId) {
+        bocage_task::lock(&self.apps).by_cell.remove(&cell);
+    }
+
     /// The last lines of an app, oldest first.
     #[must_use]
     pub fn tail(&self, cell: CellId) -> Vec<LogLine> {

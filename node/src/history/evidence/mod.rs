@@ -5,6 +5,7 @@
 
 pub mod fixture;
 mod report;
+mod erasure;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +24,7 @@ use bocage_protocol::{
 };
 use minicbor::{Decode, Encode};
 
+pub use erasure::{Erasure, FullReport};
 pub use report::{EVIDENCE_BYTES_MAX, Holder, Report, Signer, read_file, write_file};
 
 #[derive(Clone, Debug, Encode, Decode)]

@@ -13,10 +13,12 @@ use bocage_protocol::{
 use data_encoding::BASE64;
 use serde::{Deserialize, Serialize};
 
-use super::{Proof, altered};
+use super::{Erasure, FullReport, Proof, altered};
 use crate::history::wording::{plain, rfc3339};
 
 const FORMAT: &str = "bocage-evidence/1";
+/// Adds `erasures` and `confirmations`.
+const FORMAT_OF_DELETED: &str = "bocage-evidence-deleted/1";
 /// An evidence file: several times the largest ledger.
 pub const EVIDENCE_BYTES_MAX: u64 = 16 << 20;
 
@@ -71,6 +73,10 @@ struct File {
     /// For readers without Bocage. Verification derives it again from the proof.
     report: Report,
     proof: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    erasures: Option<Vec<Erasure>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    confirmations: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -130,23 +136,52 @@ fn holder(role: &str, Tenure { holder, from, until, is_merged }: &Tenure) -> Hol
 
 #[must_use]
 pub fn write_file(proof: &Proof, report: &Report) -> String {
-    let file = File { format: FORMAT.into(), report: report.clone(), proof: BASE64.encode(&codec::encode(proof)) };
-    serde_json::to_string_pretty(&file).expect("it is plain JSON") + "\n"
+    FullReport { report: report.clone(), erasures: None, confirmations: None }.to_file(proof)
 }
 
 /// Verifies a file, as [`Proof::verify`] does.
 pub fn read_file(bytes: &[u8]) -> Result<Report, String> {
-    let text = bocage_protocol::text::decode(bytes).map_err(|error| format!("it is not an evidence file: {error}"))?;
-    let Header { format } =
-        serde_json::from_str(&text).map_err(|error| format!("it is not an evidence file: {error}"))?;
-    if format != FORMAT {
-        return Err(format!("it has format {format:?}, but this version reads {FORMAT:?}"));
+    FullReport::from_file(bytes).map(|it| it.report)
+}
+
+impl FullReport {
+    #[must_use]
+    pub fn to_file(&self, proof: &Proof) -> String {
+        let file = File {
+            format: self.format().into(),
+            report: self.report.clone(),
+            proof: BASE64.encode(&codec::encode(proof)),
+            erasures: self.erasures.clone(),
+            confirmations: self.confirmations.as_ref().map(|all| BASE64.encode(&codec::encode(all))),
+        };
+        serde_json::to_string_pretty(&file).expect("it is plain JSON") + "\n"
     }
-    let file: File = serde_json::from_str(&text).map_err(altered)?;
-    let proof: Proof =
-        codec::decode("proof", &BASE64.decode(file.proof.as_bytes()).map_err(altered)?).map_err(altered)?;
-    if proof.verify()? != file.report {
-        return Err(altered("its report differs from what was signed"));
+
+    /// Verifies every signature in a file.
+    pub fn from_file(bytes: &[u8]) -> Result<Self, String> {
+        let text =
+            bocage_protocol::text::decode(bytes).map_err(|error| format!("it is not an evidence file: {error}"))?;
+        let Header { format } =
+            serde_json::from_str(&text).map_err(|error| format!("it is not an evidence file: {error}"))?;
+        if format != FORMAT && format != FORMAT_OF_DELETED {
+            return Err(format!(
+                "it has format {format:?}, but this version reads {FORMAT:?} and {FORMAT_OF_DELETED:?}"
+            ));
+        }
+        let file: File = serde_json::from_str(&text).map_err(altered)?;
+        let signed =
+            Self::new(decode::<Proof>(&file.proof)?.verify()?, file.confirmations.as_deref().map(decode).transpose()?)?;
+        if signed.report != file.report || signed.erasures != file.erasures || signed.format() != format {
+            return Err(altered("its report differs from what was signed"));
+        }
+        Ok(signed)
     }
-    Ok(file.report)
+
+    const fn format(&self) -> &'static str {
+        if self.erasures.is_some() { FORMAT_OF_DELETED } else { FORMAT }
+    }
+}
+
+fn decode<T: for<'b> minicbor::Decode<'b, ()>>(text: &str) -> Result<T, String> {
+    codec::decode("proof", &BASE64.decode(text.as_bytes()).map_err(altered)?).map_err(altered)
 }

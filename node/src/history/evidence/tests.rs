@@ -62,3 +62,31 @@ fn a_history_cannot_be_passed_off_as_another_tenants_or_apps() {
     real.tenant.genesis.name.push('x');
     rejects(&real, "another tenant or app");
 }
+
+#[test]
+fn only_a_members_own_confirmation_for_this_app_counts_as_an_erasure() {
+    use bocage_protocol::cell::{HostReport, deletion::Deletion};
+    let hosts = hosts(4);
+    let proof = proof(&hosts[..3], &[], &hosts[..3]);
+    let (report, erased) = (proof.verify().unwrap(), Deletion::confirmation(Timestamp(5)));
+    let with = |host: usize, cell, action| {
+        FullReport::new(
+            report.clone(),
+            Some(vec![Signed::seal(&hosts[host].keys, &HostReport { cell, line: 1, action })]),
+        )
+    };
+    for (host, cell, action) in [
+        (3, report.cell, erased.clone()),
+        (0, CellId::of(b"other"), erased.clone()),
+        (0, report.cell, Deletion::expiry()),
+    ] {
+        assert!(with(host, cell, action).is_err());
+    }
+    let file = with(1, report.cell, erased).unwrap().to_file(&proof);
+    for erasure in FullReport::from_file(file.as_bytes()).unwrap().erasures.unwrap() {
+        assert_eq!(erasure.erased.is_some(), erasure.node_id == hosts[1].node());
+    }
+    assert!(
+        read_file(file.replace(r#""erased": null"#, r#""erased": "now""#).as_bytes()).unwrap_err().contains("altered")
+    );
+}

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    io,
     path::PathBuf,
     sync::{Arc, Mutex},
     time::Duration,
@@ -80,8 +81,8 @@ impl Buckets {
         if app.as_ref().is_some_and(|app| Kind::of_app(app) != Kind::Bucket) {
             return None;
         }
-        let is_removed = app.as_ref().is_some_and(|app| app.removed.is_some());
-        if let Some(app) = app.filter(|app| !is_removed && app.is_hosted_by(self.host.apps.me)) {
+        let is_due = self.host.tombstones.is_due(cell, app.as_deref());
+        if let Some(app) = app.filter(|app| !is_due && app.is_hosted_by(self.host.apps.me)) {
             lock(&self.apps).insert(cell, app.clone());
             self.instance(cell).inspect(|instance| instance.follow(&app));
             if app.members.iter().any(|member| member.node == self.host.apps.me) {
@@ -97,18 +98,29 @@ impl Buckets {
             lock(&self.gateways).retain(|_, instance| instance.strong_count() > 0);
         }
         lock(&self.replicas).remove(&cell);
-        let path = Some(self.bucket_path(cell)).filter(|path| path.exists())?;
-        if is_removed || self.has_left(cell, departures).await {
+        if !self.bucket_path(cell).exists() {
+            return None;
+        }
+        if is_due || self.has_left(cell, departures).await {
             lock(departures).remove(&cell);
-            let _ = tokio::fs::remove_dir_all(path).await;
-            self.host.forget_witnesses(cell).await;
+            let _ = self.erase(cell).await;
         }
         Some(AGAIN * 10)
     }
 
+    pub(crate) async fn erase(&self, cell: CellId) -> io::Result<()> {
+        lock(&self.replicas).remove(&cell);
+        let path = self.bucket_path(cell);
+        if path.try_exists()? {
+            tokio::fs::remove_dir_all(path).await?;
+            self.host.forget_witnesses(cell).await;
+        }
+        Ok(())
+    }
+
     /// Data is never deleted because its bucket is unreachable.
     async fn has_left(&self, cell: CellId, departures: &Departures) -> bool {
-        let Some(app) = self.host.apps.current(cell).await else { return false };
+        let Some(app) = self.host.apps.current(cell).await else { return self.host.is_erased_elsewhere(cell).await };
         match self.host.departure(&app).await {
             Departure::Removed => true,
             Departure::Replaced { .. } => {
@@ -145,7 +157,7 @@ impl Buckets {
         let mut quota =
             self.host.conditions.borrow().quota_of(bucket.tenant).map_or(u64::MAX, |it| it.resources.disk_bytes);
         for app in self.host.apps.all().await {
-            if app.tenant == bucket.tenant && app.cell != bucket.cell && app.removed.is_none() {
+            if app.tenant == bucket.tenant && app.cell != bucket.cell {
                 quota = quota.saturating_sub(reserved(&app).max(self.health(app.cell).map_or(0, |it| it.stored_bytes)));
             }
         }

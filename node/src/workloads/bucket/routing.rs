@@ -137,7 +137,7 @@ impl Buckets {
         let mut found = if asks_peers { self.locate_at_peers(bucket, false).await } else { BTreeSet::new() };
         let apps: Vec<_> =
             if self.may_locate(bucket) { lock(&self.apps).values().cloned().collect() } else { Vec::new() };
-        for app in apps {
+        for app in apps.into_iter().filter(|app| app.removed.is_none()) {
             let is_here = match dedicated(&app) {
                 Some(name) => name == bucket,
                 None => (bocage_s3::summarise(Cell::new(self, &app, None), bucket).await)

@@ -7,7 +7,7 @@ use bocage_protocol::{
     cell::{Description, Workload},
     resources::Resources,
 };
-use bocage_workload::{APP_BYTES_MAX, APP_FILE, App};
+use bocage_workload::{APP_BYTES_MAX, APP_FILE, App, Digest};
 use tokio::io::AsyncReadExt as _;
 
 use super::{Containers, Runner};
@@ -48,16 +48,20 @@ pub(super) async fn unpack(containers: &Containers, app: &Description, workload:
 pub(super) async fn collect_garbage(host: &Host, runner: &Runner) {
     loop {
         tokio::time::sleep(Duration::from_hours(1)).await;
-        let mut layers = Vec::new();
-        for app in host.apps.all().await {
-            if let Some(release) = app.release().filter(|_| Kind::of_app(&app) == Kind::Container)
-                && let Ok(description) = description(&host.trees, &app, &release.workload).await
-            {
-                layers.extend(description.layers().iter().map(|it| (app.tenant.to_string(), it.digest.clone())));
-            }
-        }
-        if let Err(error) = runner.pods.retain_layers(layers).await {
+        if let Err(error) = runner.pods.retain_layers(layers_in_use(host).await).await {
             tracing::warn!(%error, "cannot delete unused layers");
         }
     }
+}
+
+pub(super) async fn layers_in_use(host: &Host) -> Vec<(String, Digest)> {
+    let mut layers = Vec::new();
+    for app in host.apps.all().await {
+        if let Some(release) = app.release().filter(|_| Kind::of_app(&app) == Kind::Container && app.removed.is_none())
+            && let Ok(description) = description(&host.trees, &app, &release.workload).await
+        {
+            layers.extend(description.layers().iter().map(|it| (app.tenant.to_string(), it.digest.clone())));
+        }
+    }
+    layers
 }

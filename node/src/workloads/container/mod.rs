@@ -18,7 +18,7 @@ use bocage_container::{ErrorKind, has_bucket};
 use bocage_protocol::{
     capacity::Capabilities,
     cell::{Description, InstanceState, data::DataReport},
-    id::InstanceId,
+    id::{CellId, InstanceId, TenantId},
     io::Start,
 };
 use tokio::{
@@ -39,6 +39,7 @@ use crate::{
         Instances,
         driver::{Driver, Failed, Missing, Prepared, Running},
     },
+    runtime::BoxError,
     settings::Hosting,
 };
 
@@ -152,6 +153,24 @@ impl Containers {
 
     pub(crate) fn runner(&self) -> Result<&Runner, &'static str> {
         self.runner.as_ref().ok_or("this node runs no containers")
+    }
+
+    /// Removes an app's pods, volumes and unpacked layers from the runner.
+    pub(crate) async fn erase(&self, cell: CellId, tenant: TenantId) -> Result<(), BoxError> {
+        let has_volumes = volumes::record_path(&self.host, cell).try_exists()?;
+        if self.runner.is_none() && !has_volumes {
+            return Ok(());
+        }
+        let runner = self.runner()?;
+        for pod in runner.pods.list().await? {
+            if Label::of(&pod).is_some_and(|label| label.instance().cell == cell) {
+                runner.pods.kill(&pod.pod).await?;
+            }
+        }
+        if has_volumes {
+            runner.volumes.destroy(cell).await?;
+        }
+        Ok(runner.pods.erase_layers(&tenant.to_string(), images::layers_in_use(&self.host).await).await?)
     }
 
     /// An instance's pods, and whether each is ready.

@@ -59,12 +59,8 @@ impl Volumes {
         tokio::join!(follow, self.dial(), self.accept(), self.keep_links());
     }
 
-    fn record_path(&self, cell: CellId) -> PathBuf {
-        self.host.folder.join("volumes").join(cell.to_string())
-    }
-
     async fn recorded(&self, cell: CellId) -> Option<Record> {
-        serde_json::from_slice(&tokio::fs::read(self.record_path(cell)).await.ok()?).ok()
+        serde_json::from_slice(&tokio::fs::read(record_path(&self.host, cell)).await.ok()?).ok()
     }
 
     /// The tenant of an app that has, or had, a replica here.
@@ -81,7 +77,7 @@ impl Volumes {
     }
 
     async fn record(&self, cell: CellId, record: &Record) -> Result<(), BoxError> {
-        let (path, text) = (self.record_path(cell), serde_json::to_vec(record)?);
+        let (path, text) = (record_path(&self.host, cell), serde_json::to_vec(record)?);
         Ok(blocking(move || {
             path.parent().map_or(Ok(()), fs::create_dir_all)?;
             durable::write(&path, text)
@@ -90,14 +86,19 @@ impl Volumes {
     }
 
     async fn configure(&self, cell: CellId) -> Result<Option<Duration>, BoxError> {
-        let (me, path) = (self.host.apps.me, self.record_path(cell));
+        let (me, path) = (self.host.apps.me, record_path(&self.host, cell));
         let app = self.host.apps.get(cell).await;
         if app.as_ref().is_some_and(|app| !app.policy.has_volumes()) {
             return Ok(None);
         }
         let record = self.recorded(cell).await;
-        if app.as_ref().is_some_and(|app| app.removed.is_some()) {
+        if self.host.tombstones.is_due(cell, app.as_deref()) && (app.is_some() || record.is_some()) {
             return self.destroy(cell).await;
+        }
+        // A deleted app's group keeps running, so that its last writes reach every member. Release 0.2.0 destroys its
+        // replica at once, and that must not come back empty.
+        if record.is_none() && app.as_ref().is_some_and(|app| app.removed.is_some() && app.deletion().is_none()) {
+            return Ok(None);
         }
         let Some(app) = app.filter(|app| app.members.iter().any(|member| member.node == me)) else {
             return match record {
@@ -146,7 +147,13 @@ impl Volumes {
             return Ok(None);
         }
         // Data is never deleted because its app is unreachable.
-        let Some(app) = self.host.apps.current(cell).await else { return Ok(Some(AGAIN * 15)) };
+        let Some(app) = self.host.apps.current(cell).await else {
+            return if self.host.is_erased_elsewhere(cell).await {
+                self.destroy(cell).await
+            } else {
+                Ok(Some(AGAIN * 15))
+            };
+        };
         let is_same_epoch = match self.host.departure(&app).await {
             Departure::Removed => return self.destroy(cell).await,
             Departure::Replaced { epoch } => epoch == record.line,
@@ -167,9 +174,9 @@ impl Volumes {
         Ok(Some(away_for.clamp(AGAIN, Duration::from_hours(1))))
     }
 
-    async fn destroy(&self, cell: CellId) -> Result<Option<Duration>, BoxError> {
+    pub(super) async fn destroy(&self, cell: CellId) -> Result<Option<Duration>, BoxError> {
         self.client.destroy(GroupId(cell.0)).await?;
-        let _ = tokio::fs::remove_file(self.record_path(cell)).await;
+        let _ = tokio::fs::remove_file(record_path(&self.host, cell)).await;
         self.host.forget_witnesses(cell).await;
         Ok(None)
     }
@@ -188,8 +195,10 @@ impl Volumes {
     /// The apps whose volumes still count on this node's vote, or on its snapshots.
     pub(crate) async fn votes(&self) -> Vec<CellId> {
         let groups = self.client.list().await.unwrap_or_default();
+        let deleted = |group: &Status| self.host.tombstones.get(CellId(group.group.0)).is_some();
         let votes = |group: &&Status| {
             group.leader.is_some()
+                && !deleted(group)
                 && group.replicas.iter().any(|it| (it.voter || it.caught_up) && it.node.0 == self.host.apps.me.0)
         };
         groups.iter().filter(votes).map(|status| CellId(status.group.0)).collect()
@@ -229,4 +238,8 @@ impl Volumes {
             .await
             .map_err(|_| "its volumes have no quorum: see `bocage volumes list`")
     }
+}
+
+pub(super) fn record_path(host: &Host, cell: CellId) -> PathBuf {
+    host.folder.join("volumes").join(cell.to_string())
 }

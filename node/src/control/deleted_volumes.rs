@@ -1,0 +1,76 @@
+//! The deleted volumes of a live app.
+
+use axum::{
+    Json, Router,
+    extract::Query,
+    routing::{get, post},
+};
+use bocage_protocol::{cell::REMOVAL_GRACE, time::Timestamp};
+use serde::{Deserialize, Serialize};
+use utoipa::{OpenApi, ToSchema};
+
+use super::{
+    Local,
+    routes::{Said, Shared},
+    tunnel::App,
+    volumes::{Snapshot, replica},
+};
+
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct DeletedVolume {
+    pub name: String,
+    pub size_bytes: u64,
+    pub used_bytes: u64,
+    pub deleted_ms: u64,
+    pub kept_until_ms: u64,
+}
+
+#[derive(OpenApi)]
+#[openapi(paths(deleted_volumes, undelete_volume, purge_volume))]
+pub(super) struct Api;
+
+pub(super) fn routes() -> Router<Shared> {
+    Router::new()
+        .route("/v1/cells/{cell}/nodes/{node}/volumes/deleted", get(deleted_volumes))
+        .route("/v1/cells/{cell}/nodes/{node}/volumes/undelete", post(undelete_volume))
+        .route("/v1/cells/{cell}/nodes/{node}/volumes/purge", post(purge_volume))
+}
+
+#[derive(Deserialize)]
+struct Which {
+    volume: String,
+    into: Option<String>,
+}
+
+/// List the deleted volumes that are still kept.
+#[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/volumes/deleted",
+    params(("cell" = String, Path), ("node" = String, Path)), responses((status = 200, body = Vec<DeletedVolume>)))]
+async fn deleted_volumes(local: Local, app: App) -> Said<Vec<DeletedVolume>> {
+    let (client, group) = replica(&local, &app)?;
+    let all = client.deleted(group).await?.into_iter().map(|it| DeletedVolume {
+        name: it.name,
+        size_bytes: it.size,
+        used_bytes: it.used,
+        deleted_ms: it.deleted_ms,
+        kept_until_ms: (Timestamp(it.deleted_ms) + REMOVAL_GRACE).0,
+    });
+    Ok(Json(all.collect()))
+}
+
+/// Replace the volume `into` with the newest deleted one of this name. Returns the snapshot of the old contents.
+#[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/volumes/undelete",
+    params(("cell" = String, Path), ("node" = String, Path), ("volume" = String, Query), ("into" = Option<String>, Query)),
+    responses((status = 200, body = Snapshot)))]
+async fn undelete_volume(local: Local, app: App, Query(Which { volume, into }): Query<Which>) -> Said<Snapshot> {
+    let (client, group) = replica(&local, &app)?;
+    Ok(Json(client.undelete_volume(group, &volume, into.as_ref().unwrap_or(&volume)).await?.into()))
+}
+
+/// Erase the volumes of this name that are deleted, or that a release has removed.
+#[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/volumes/purge",
+    params(("cell" = String, Path), ("node" = String, Path), ("volume" = String, Query)), responses((status = 200)))]
+async fn purge_volume(local: Local, app: App, Query(which): Query<Which>) -> Said<()> {
+    let (client, group) = replica(&local, &app)?;
+    Ok(Json(client.purge_volume(group, &which.volume).await?))
+}
