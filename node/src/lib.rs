@@ -39,6 +39,7 @@ mod outbound;
 pub mod public;
 pub mod history;
 pub mod backups;
+mod erasure;
 pub mod billing;
 mod shares;
 pub mod hoster;
