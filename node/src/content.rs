@@ -19,8 +19,9 @@ use std::{
 };
 
 use bocage_protocol::{
+    cell::State,
     command::{Command, Reply},
-    id::ContentHash,
+    id::{CellId, ContentHash},
     store::DiskFault,
 };
 
@@ -90,6 +91,23 @@ impl Contents {
             }
         }
         Ok(deleted)
+    }
+
+    /// Deletes the cell's snapshots that were offered to peers, which a crash leaves behind.
+    pub(crate) fn erase_snapshots(&self, cell: CellId) -> io::Result<()> {
+        let directories = fs::read_dir(&self.folder)?.flatten().filter_map(|it| fs::read_dir(it.path()).ok());
+        for path in directories.flatten().flatten().map(|it| it.path()) {
+            // A state starts with its format and its cell.
+            let mut head = [0; 48];
+            let is_read = File::open(&path).and_then(|mut file| file.read_exact(&mut head)).is_ok();
+            if is_read
+                && head.windows(cell.0.len()).any(|it| it == cell.0)
+                && State::decode(&fs::read(&path)?).is_ok_and(|state| !state.description().is_erased())
+            {
+                fs::remove_file(path)?;
+            }
+        }
+        Ok(())
     }
 
     fn keep(&self, content: ContentHash, bytes: &mut dyn Read, new: &Path) -> Result<(), PutError> {
@@ -190,6 +208,21 @@ mod tests {
         let mut text = String::new();
         bytes.read_to_string(&mut text).unwrap();
         Some(text)
+    }
+
+    #[test]
+    fn only_the_snapshots_of_an_erased_cell_are_deleted() {
+        use bocage_protocol::cell::fixture;
+        let directory = tempfile::tempdir().unwrap();
+        let contents = Contents::open(directory.path()).unwrap();
+        let stored = [1, 3].map(|voters| {
+            let state = State::found(&fixture::genesis(&fixture::hosts(voters))).unwrap();
+            let hash = ContentHash::of(&state.encode());
+            contents.put(hash, &mut &state.encode()[..]).unwrap();
+            (state.cell(), contents.path(hash))
+        });
+        contents.erase_snapshots(stored[0].0).unwrap();
+        assert_eq!(stored.map(|(_, path)| path.exists()), [false, true]);
     }
 
     #[test]

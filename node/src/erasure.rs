@@ -125,7 +125,7 @@ impl Eraser {
         Ok(done.await?)
     }
 
-    /// Its logs, and the releases that no other app uses.
+    /// Its logs and snapshots, and the releases that no other app uses.
     async fn erase_files(&self, cell: CellId, tombstone: &Tombstone) -> Result<(), BoxError> {
         let (host, contents, wasm) = (self.workloads.host.clone(), self.contents.clone(), self.wasm.clone());
         let Reply::Needed(needed) = host.apps.ask(Command::Needed).await? else {
@@ -135,6 +135,7 @@ impl Eraser {
         blocking(move || {
             host.logs.erase(cell);
             logs::erase(&host.folder, cell)?;
+            contents.erase_snapshots(cell)?;
             for content in &unused {
                 contents.remove(*content)?;
                 wasm.erase_compiled(*content)?;

@@ -25,7 +25,8 @@ impl Replica {
         self.note_applied();
         self.resign_if_removed();
         if self.agreed().is_erased() && !was_erased {
-            // The last snapshot and the log still hold the data.
+            // The log and earlier snapshots still hold the data.
+            self.withdraw(None);
             self.save();
         }
         self.save_if_due();
