@@ -32,6 +32,7 @@ mod authority;
 mod roll;
 mod recovery;
 mod confirm;
+mod deleted;
 mod startup;
 mod rollout;
 mod existing;

@@ -136,8 +136,10 @@ pub(crate) enum Verb {
     Bill(verb::billing::bill::Bill),
     /// Show or set an app's monthly budget
     Budget(verb::billing::budget::Budget),
-    /// Delete an app
+    /// Delete an app, keeping its data for 7 days
     Rm(verb::rm::Rm),
+    /// Bring back a deleted app, bucket or volume
+    Undelete(verb::undelete::Undelete),
     /// Export an app and its state to a signed file
     Export(verb::export::Export),
     /// Restore an app from an export file

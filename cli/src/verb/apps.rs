@@ -1,15 +1,29 @@
 //! `bocage apps`: the tenant's apps, and their health.
-use bocage_node::control::api::App;
+use bocage_node::control::{api::App, deleted::DeletedApp};
 use clap::Args;
 
-use crate::{failure::Failure, invocation::Invocation, say};
+use crate::{deleted, failure::Failure, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
-pub(crate) struct Apps {}
+pub(crate) struct Apps {
+    /// List your deleted apps and buckets instead
+    #[arg(long)]
+    deleted: bool,
+}
 
 impl Apps {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let tenant = at.tenant()?;
+        if self.deleted {
+            let apps = deleted::list(&at.control(&tenant)?, tenant.id(), None).await?;
+            at.say.result(&apps, |apps| {
+                say::table(["APP", "CELL", "KIND", "DELETED", "DATA"], apps.iter().map(deleted_row))
+            });
+            if apps.iter().any(|app| app.kept_until_ms.is_some()) {
+                at.say.step("To bring one back: bocage undelete APP");
+            }
+            return Ok(());
+        }
         let apps: Vec<App> = at.control(&tenant)?.get(&format!("/v1/apps?tenant={}&health=true", tenant.id())).await?;
         at.say.result(&apps, |apps| {
             say::table(
@@ -41,4 +55,15 @@ impl Apps {
         }
         Ok(())
     }
+}
+
+fn deleted_row(app: &DeletedApp) -> [String; 5] {
+    let confirmed = app.nodes.iter().filter(|it| it.erased_ms.is_some()).count();
+    let data = match (app.kept_until_ms, app.erased_ms) {
+        (Some(until), _) => format!("kept until {}", say::time(until)),
+        (_, Some(_)) => format!("erased, confirmed by {confirmed} of {}", say::counted(app.nodes.len(), "node")),
+        _ => "its nodes do not answer".into(),
+    };
+    let (kind, deleted) = (app.kind.as_deref().unwrap_or("-"), app.deleted_ms.map_or_else(|| "-".into(), say::time));
+    [say::printable(&app.app), app.cell.short(), say::printable(kind), deleted, data]
 }

@@ -4,14 +4,14 @@ use std::{collections::BTreeSet, fs::File, io::Read as _, path::PathBuf};
 
 use bocage_node::{
     durable,
-    history::evidence::{self, EVIDENCE_BYTES_MAX, Proof, Report},
+    history::evidence::{EVIDENCE_BYTES_MAX, FullReport, Proof},
 };
 use bocage_protocol::id::TenantId;
 use clap::{Args, Subcommand};
 
 use crate::{
     authority::{self, Owned},
-    control,
+    control, deleted,
     failure::{Exit, Failure},
     invocation::Invocation,
     say,
@@ -29,7 +29,7 @@ const SINGLE_OPERATOR: &str = "one operator could have produced these signatures
 pub(crate) struct Evidence {
     #[command(subcommand)]
     offline: Option<Offline>,
-    /// App name
+    /// App name or cell ID, also of a deleted app
     #[arg(required = true)]
     app: Option<String>,
     /// The file to create [default: APP-evidence-TIME.json]
@@ -71,25 +71,27 @@ impl Evidence {
             return Err(Failure::new(Exit::Conflict, "exists", format!("{} already exists", path.display()))
                 .next("choose another file with --out"));
         }
-        let app = Owned::find(at, &name).await?;
+        let tenant = at.tenant()?;
+        let control = at.control(&tenant)?;
+        let app = Owned { cell: deleted::cell_of(&control, tenant.id(), &name).await?, tenant, control };
         if self.confirm {
             authority::claim(&app.control, &app.tenant, app.cell, &app.control.app_status(app.cell).await?).await;
         }
         let (proof, report) = fetch(&app, &name).await?;
-        let file = evidence::write_file(&proof, &report);
+        let file = report.to_file(&proof);
         durable::write(&path, &file)
             .map_err(|error| Failure::io(format!("cannot write {}", path.display()), &error))?;
         say::to_stdout(&if at.say.is_json() { file } else { shown(&report) });
         at.say.step(format!(
             "Wrote {}. Anyone can check it with: bocage evidence verify FILE --tenant {}",
             path.display(),
-            report.tenant
+            app.tenant.id()
         ));
         Ok(())
     }
 }
 
-async fn fetch(app: &Owned, name: &str) -> Result<(Proof, Report), Failure> {
+async fn fetch(app: &Owned, name: &str) -> Result<(Proof, FullReport), Failure> {
     let bytes =
         app.control.octets(&format!("/v1/cells/{}/evidence", app.cell)).await.map_err(|failure| {
             match failure.exit {
@@ -106,7 +108,12 @@ async fn fetch(app: &Owned, name: &str) -> Result<(Proof, Report), Failure> {
     if (report.tenant, report.cell) != (app.tenant.id(), app.cell) {
         return Err(wrong("it is for another app".into()));
     }
-    Ok((proof, report))
+    let mut confirmations = None;
+    if app.control.app_status(app.cell).await?.removed_ms.is_some() {
+        let bytes = app.control.octets(&format!("/v1/cells/{}/deletion/confirmations", app.cell)).await;
+        confirmations = Some(control::decode(&bytes.map_err(authority::explain_old_node)?)?);
+    }
+    Ok((proof, FullReport::new(report, confirmations).map_err(wrong)?))
 }
 
 impl Verify {
@@ -118,11 +125,12 @@ impl Verify {
         let report = if bytes.len() as u64 > EVIDENCE_BYTES_MAX {
             Err("it is too large".into())
         } else {
-            evidence::read_file(&bytes)
+            FullReport::from_file(&bytes)
         };
-        let report = report.map_err(|why| {
+        let full = report.map_err(|why| {
             invalid(format!("{name} is not valid: {why}")).next("ask for the file that `bocage evidence APP` wrote")
         })?;
+        let report = &full.report;
         if self.tenant.is_some_and(|tenant| tenant != report.tenant) {
             return Err(invalid(format!("{name} is about an app of another tenant, {}", report.tenant))
                 .next("check the ID, and where the file came from"));
@@ -131,7 +139,7 @@ impl Verify {
             return Err(Failure::new(Exit::Failed, "unconfirmed", format!("{name}: {SINGLE_OPERATOR}"))
                 .next("if the app is known to have had only one, pass --allow-single-operator"));
         }
-        at.say.result(&report, |report| format!("The signatures are valid.\n{}", shown(report)));
+        at.say.result(&full, |report| format!("The signatures are valid.\n{}", shown(report)));
         if self.tenant.is_none() {
             say::warning("anyone can create a tenant, so compare its ID with the one you expect, or pass --tenant ID");
         }
@@ -143,7 +151,7 @@ fn invalid(what: String) -> Failure {
     Failure::new(Exit::Failed, "invalid", what)
 }
 
-fn shown(report: &Report) -> String {
+fn shown(FullReport { report, erasures, .. }: &FullReport) -> String {
     let time = |rfc3339: &str| format!("{rfc3339:.19}").replace('T', " ");
     let origin = match &report.origin[..] {
         "created" => "when the app was created",
@@ -151,6 +159,7 @@ fn shown(report: &Report) -> String {
         "recovered" => "when the app was recovered from one copy",
         _ => "before which entries were dropped",
     };
+    let erased = |node| erasures.iter().flatten().find(|it| it.node_id == node)?.erased.as_deref();
     let rows = report.holders.iter().map(|it| {
         [
             it.role.clone() + if it.intermittent { " (at times)" } else { "" },
@@ -159,7 +168,7 @@ fn shown(report: &Report) -> String {
             it.site.clone(),
             it.node_id.short(),
             time(&it.from),
-            it.until.as_deref().map_or_else(|| "still held".into(), time),
+            it.until.as_deref().or(erased(it.node_id)).map_or_else(|| "still held".into(), time),
         ]
     });
     let jurisdictions: BTreeSet<_> = report.holders.iter().map(|it| &it.jurisdiction[..]).collect();
@@ -171,6 +180,16 @@ fn shown(report: &Report) -> String {
         format!("Signed by {} of {}:", report.signers.len(), say::counted(report.voters, "voter")),
     ];
     lines.extend(report.signers.iter().map(|it| format!("  {} ({})", it.operator_id, it.operator)));
+    if let Some(erasures) = erasures {
+        lines.push("\nThe app is deleted. Of its last members:".into());
+        lines.extend(erasures.iter().map(|it| {
+            let state = match &it.erased {
+                Some(at) => format!("confirmed its erasure at {}", time(at)),
+                None => say::red("has not confirmed an erasure"),
+            };
+            format!("  {} (node {}) {state}", it.operator, it.node_id.short())
+        }));
+    }
     lines.extend(report.single_operator.then(|| say::red(&format!("Note that {SINGLE_OPERATOR}."))));
     say::lines(&lines)
 }

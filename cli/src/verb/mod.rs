@@ -28,6 +28,7 @@ pub(crate) mod domains;
 pub(crate) mod tokens;
 pub(crate) mod billing;
 pub(crate) mod rm;
+pub(crate) mod undelete;
 pub(crate) mod export;
 pub(crate) mod import;
 pub(crate) mod recover;
@@ -111,6 +112,7 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Invoice(invoice) => wait(invoice.run(&at)),
         Verb::Settle(settle) => wait(settle.run(&at)),
         Verb::Rm(rm) => wait(rm.run(&at)),
+        Verb::Undelete(undelete) => wait(undelete.run(&at)),
         Verb::Export(export) => wait(export.run(&at)),
         Verb::Import(import) => wait(import.run(&at)),
         Verb::Recover(recover) => wait(recover.run(&at)),

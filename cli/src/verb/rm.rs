@@ -1,62 +1,235 @@
-//! `bocage rm APP`: end an app for good.
-use bocage_protocol::cell::TenantAction;
+//! `bocage rm APP`: deletes an app or a bucket, or erases it at once.
+
+use std::time::{Duration, Instant};
+
+use bocage_node::{
+    control::{
+        api::{AppStatus, Applied},
+        deleted::{DeletedApp, DeletedCopy},
+    },
+    hosting::buckets::Status,
+    settings::wall,
+};
+use bocage_protocol::{
+    cell::{REMOVAL_GRACE, TenantAction, rollout::Intent, state::RULES_OF_DELETION},
+    id::{CellId, TenantId},
+};
 use clap::Args;
+use serde::Serialize;
 
 use crate::{
+    authority::{self, Owned},
     confirm::{self, Answer},
+    control::Control,
+    deleted,
     failure::{Exit, Failure},
     invocation::Invocation,
+    say,
+    tenant::Tenant,
 };
+
+/// The wait for an app's nodes to confirm a purge.
+const CONFIRMATIONS_MAX: Duration = Duration::from_secs(10);
+const TOO_OLD: &str = "Some of its nodes are too old to keep a deleted app: they erase volumes and objects at once, \
+                       and the rest after 7 days. You may not be able to undelete it.";
 
 #[derive(Debug, Args)]
 pub(crate) struct Rm {
-    /// App name
+    /// App name or cell ID
     pub(super) app: String,
     /// Skip the confirmation prompt
     #[arg(long, short)]
     pub(super) yes: bool,
+    /// Erase its data now instead of in 7 days, even if it is already deleted
+    #[arg(long)]
+    pub(super) purge: bool,
+}
+
+#[derive(Serialize)]
+struct Removed {
+    #[serde(flatten)]
+    applied: Applied,
+    app: String,
+    cell: CellId,
+    buckets: Vec<String>,
+    purged: bool,
+    /// Null after a purge, and if its nodes are too old to keep it.
+    kept_until_ms: Option<u64>,
+    /// Only after a purge.
+    nodes: Vec<DeletedCopy>,
 }
 
 impl Rm {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        self.remove(at, false).await
+    }
+
+    pub(super) async fn remove(self, at: &Invocation, only_bucket: bool) -> Result<(), Failure> {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
-        let cell = control.cell_of(tenant.id(), &self.app).await?;
-        let is_bucket = control.app_status(cell).await.is_ok_and(|status| status.kind == "bucket");
-        if !self.yes {
-            confirm(&self.app, is_bucket)?;
+        let cell = self.find(&control, tenant.id()).await?;
+        let status = control.app_status(cell).await?;
+        let (app, is_bucket, is_live) = (status.app.clone(), status.kind == "bucket", status.removed_ms.is_none());
+        let is_kept = status.cells.iter().all(|cell| cell.rules >= RULES_OF_DELETION);
+        if only_bucket && !is_bucket {
+            return Err(Failure::new(Exit::NotFound, "not-found", format!("you have no bucket {app:?}"))
+                .next("see `bocage bucket list` and `bocage apps --deleted`"));
         }
-        if is_bucket {
-            Box::pin(super::bucket::Account { control: &control, tenant: &tenant }.unlink(&self.app)).await?;
+        if self.purge && !is_kept {
+            return Err(Failure::new(
+                Exit::Conflict,
+                "too-old",
+                format!("some nodes of {app} are too old to purge it"),
+            )
+            .next("ask their operators to upgrade, or delete it without --purge"));
         }
-        let erased = if is_bucket { "its objects" } else { "any volumes" };
-        let applied = control.submit(cell, &tenant.command(Some(cell), TenantAction::Remove)).await?;
-        super::billing::books::keep_final(&control, tenant.id(), &self.app).await;
-        at.say.done(
-            &applied,
-            format!("Deleted {}. Its nodes erase {erased} now, and the remaining data in 7 days.", self.app),
-        );
+        let buckets = if is_bucket { removable_buckets(&control, cell, &app, is_kept).await? } else { Vec::new() };
+        let what = match &buckets[..] {
+            [] => app.clone(),
+            [only] if *only == app => format!("bucket {app}"),
+            all => format!("{app} with {} ({})", say::counted(all.len(), "bucket"), say::printable(&all.join(", "))),
+        };
+        self.confirm(&what, is_kept)?;
+        if is_live {
+            prepare(&Owned { tenant: tenant.clone(), control: control.clone(), cell }, &status).await?;
+        }
+        let kept_until_ms = (is_kept && !self.purge).then(|| (wall() + REMOVAL_GRACE).0);
+        let applied = submit(&control, &tenant, cell, self.purge).await?;
+        if is_live {
+            super::billing::books::keep_final(&control, tenant.id(), &app).await;
+        }
+        let nodes = if self.purge { confirmations(&control, cell).await } else { Vec::new() };
+        let removed = Removed { applied, app, cell, buckets, purged: self.purge, kept_until_ms, nodes };
+        at.say.done(&removed, removed.shown(&what));
         Ok(())
+    }
+
+    /// A purge cannot be undone, so it never chooses between apps that share a name.
+    async fn find(&self, control: &Control, tenant: TenantId) -> Result<CellId, Failure> {
+        let live = control.cell_of(tenant, &self.app).await;
+        if !self.purge || live.as_ref().is_err_and(|failure| failure.exit != Exit::NotFound) {
+            return live;
+        }
+        let deleted = deleted::list(control, tenant, Some(&self.app)).await?;
+        let when = |it: &DeletedApp| format!("deleted {}", it.deleted_ms.map_or_else(|| "earlier".into(), say::time));
+        let kept = deleted.iter().filter(|it| it.erased_ms.is_none()).map(|it| (it.cell, when(it)));
+        let running = live.iter().filter(|cell| deleted.iter().all(|it| it.cell != **cell));
+        match &running.map(|cell| (*cell, "live".to_owned())).chain(kept).collect::<Vec<_>>()[..] {
+            [] => deleted.first().map_or(live, |erased| Ok(erased.cell)),
+            [(cell, _)] => Ok(*cell),
+            all => {
+                let all: Vec<_> = all.iter().map(|(cell, state)| format!("{} ({state})", cell.short())).collect();
+                let what = format!("several apps are named {}: {}; nothing was changed", self.app, all.join(", "));
+                Err(Failure::new(Exit::Usage, "ambiguous", what).next("name one by its cell: bocage rm CELL --purge"))
+            }
+        }
+    }
+
+    fn confirm(&self, what: &str, is_kept: bool) -> Result<(), Failure> {
+        if self.yes {
+            return Ok(());
+        }
+        let (effect, flag) = match (self.purge, is_kept) {
+            (true, _) => ("All its data is erased now, and that cannot be undone.", " --purge"),
+            (false, true) => ("It stops now, and its data is kept for 7 days.", ""),
+            (false, false) => (TOO_OLD, ""),
+        };
+        let app = &self.app;
+        let problem = match confirm::ask(&format!("This deletes {what}. {effect}\nType {app} to confirm: "), app)? {
+            Answer::Yes => return Ok(()),
+            Answer::Other => "the name does not match".into(),
+            Answer::Nobody => format!("deleting {what} needs confirmation, but stdin is not a terminal"),
+        };
+        Err(Failure::new(Exit::Usage, "unconfirmed", format!("{problem}; nothing was changed"))
+            .next(format!("to skip confirmation: bocage rm {app} --yes{flag}")))
     }
 }
 
-/// Asks the person; without one, says which flag answers.
-fn confirm(app: &str, is_bucket: bool) -> Result<(), Failure> {
-    let unsure = |what: &str| {
-        Failure::new(Exit::Usage, "unconfirmed", format!("{what}; nothing was changed"))
-            .next(format!("to skip confirmation: bocage rm {app} --yes"))
+/// Erases an app without any output. Nodes that are too old for that only delete it.
+pub(crate) async fn purge(control: &Control, tenant: &Tenant, cell: CellId) -> Result<(), Failure> {
+    submit(control, tenant, cell, true).await.map(drop)
+}
+
+async fn submit(control: &Control, tenant: &Tenant, cell: CellId, purges: bool) -> Result<Applied, Failure> {
+    let mut intent = Intent::default();
+    intent.purges = purges;
+    control.submit(cell, &tenant.change(Some(cell), TenantAction::Remove, intent)).await
+}
+
+async fn prepare(owned: &Owned, status: &AppStatus) -> Result<(), Failure> {
+    let Owned { control, tenant, cell } = owned;
+    // Other nodes find a deleted app only through its tenant's claim.
+    if matches!(owned.authority().await, Ok(None)) {
+        authority::claim(control, tenant, *cell, status).await;
+    }
+    // The link belongs to the cell that answers for the name.
+    if status.kind == "bucket" && control.cell_of(tenant.id(), &status.app).await? == *cell {
+        Box::pin(super::bucket::Account { control, tenant }.unlink(&status.app)).await?;
+    }
+    Ok(())
+}
+
+/// The cell refuses a locked bucket too, but by then the tenant-wide keys would have lost it.
+async fn removable_buckets(
+    control: &Control,
+    cell: CellId,
+    app: &str,
+    knows_locks: bool,
+) -> Result<Vec<String>, Failure> {
+    let path = format!("/v1/cells/{cell}/buckets");
+    let buckets = match control.get::<Status>(&path).await {
+        Err(erased) if erased.exit == Exit::NotFound => Vec::new(),
+        status => status?.buckets,
     };
-    let question = if is_bucket {
-        format!("This permanently deletes all objects in {app}, even locked ones.\nType its name to confirm: ")
-    } else {
+    if buckets.iter().any(|it| it.object_lock) {
+        if !knows_locks {
+            let what = format!("{app} uses object lock, and some of its nodes are too old to check for locked objects");
+            return Err(Failure::new(Exit::Conflict, "too-old", what).next("ask their operators to upgrade"));
+        }
+        let lock: Option<String> = control.get(&format!("{path}/lock")).await.map_err(authority::explain_old_node)?;
+        if let Some(lock) = lock {
+            return Err(Failure::new(
+                Exit::Conflict,
+                "locked",
+                format!("cannot delete {app}: {}", say::printable(&lock)),
+            )
+            .next("delete it after that time, when its last lock ends"));
+        }
+    }
+    Ok(buckets.into_iter().map(|it| it.bucket).collect())
+}
+
+async fn confirmations(control: &Control, cell: CellId) -> Vec<DeletedCopy> {
+    let (began, mut nodes) = (Instant::now(), Vec::<DeletedCopy>::new());
+    while (nodes.is_empty() || nodes.iter().any(|it| it.erased_ms.is_none())) && began.elapsed() < CONFIRMATIONS_MAX {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        nodes = control.probe(&format!("/v1/cells/{cell}/deletion")).await.map_or(nodes, |it: DeletedApp| it.nodes);
+    }
+    nodes
+}
+
+impl Removed {
+    fn shown(&self, what: &str) -> String {
+        let (app, cell) = (&self.app, self.cell.short());
+        if let Some(until) = self.kept_until_ms.map(say::time) {
+            let data =
+                if self.buckets.is_empty() { "release, secrets, stores and volumes" } else { "objects and keys" };
+            return format!(
+                "Deleted {what}. Its {data} are kept for 7 days, until {until}, and count against your disk quota.\n\
+                 To bring it back: bocage undelete {app}\nTo erase it now: bocage rm {cell} --purge"
+            );
+        }
+        if !self.purged {
+            return format!("Deleted {what}. {TOO_OLD}");
+        }
+        let nodes = self.nodes.iter().map(|it| {
+            let state = it.erased_ms.map_or("has not confirmed yet, and erases it when it can", |_| "has erased it");
+            format!("  {} (node {}) {state}", say::printable(&it.operator), it.node_id.short())
+        });
         format!(
-            "This stops {app} immediately and permanently deletes its state, volumes and snapshots. To back it up \
-         first: bocage export {app}\nType the app name to confirm: "
+            "Purged {what}.\n{}Backups outside the mesh and export files are not touched.\n\
+             For the signed confirmations, within 30 days: bocage evidence {cell}",
+            say::lines(&nodes.collect::<Vec<_>>())
         )
-    };
-    match confirm::ask(&question, app)? {
-        Answer::Yes => Ok(()),
-        Answer::Other => Err(unsure("the name does not match")),
-        Answer::Nobody => Err(unsure("deleting an app needs confirmation, but stdin is not a terminal")),
     }
 }

@@ -31,13 +31,16 @@ pub(crate) enum Bucket {
     /// Create, list and revoke access keys
     #[command(subcommand)]
     Keys(keys::Keys),
-    /// Delete a bucket with all its objects
+    /// Delete a bucket with all its objects, keeping them for 7 days
     Rm {
         /// The bucket's name
         name: String,
         /// Do not ask for confirmation
         #[arg(long, short)]
         yes: bool,
+        /// Erase its objects now, even if it is already deleted
+        #[arg(long)]
+        purge: bool,
     },
 }
 
@@ -52,13 +55,14 @@ impl Bucket {
             Self::List => status::list(account).await,
             Self::Status { name } => status::show(account, &name).await,
             Self::Keys(keys) => Box::pin(keys.run(account)).await,
-            Self::Rm { name, yes } if account.bucket(&name).await?.app == name => {
-                Box::pin(super::rm::Rm { app: name, yes }.run(at)).await
-            }
-            Self::Rm { name, .. } => {
-                Err(Failure::new(Exit::Usage, "bucket", format!("{name} was made with CreateBucket"))
-                    .next(format!("delete it with a tenant-wide key: aws s3 rb --force s3://{name}")))
-            }
+            Self::Rm { name, yes, purge } => match account.bucket(&name).await {
+                Ok(storage) if storage.app != name => {
+                    Err(Failure::new(Exit::Usage, "bucket", format!("{name} was made with CreateBucket"))
+                        .next(format!("delete it with a tenant-wide key: aws s3 rb --force s3://{name}")))
+                }
+                Err(failure) if !purge || failure.exit != Exit::NotFound => Err(failure),
+                _ => Box::pin(super::rm::Rm { app: name, yes, purge }.remove(at, true)).await,
+            },
         }
     }
 }

@@ -13,17 +13,25 @@ use crate::{failure::Failure, invocation::Invocation, say, verb::offer::Whose};
 pub(crate) struct Apps {
     #[command(flatten)]
     whose: Whose,
+    /// List the deleted apps whose data the node still keeps
+    #[arg(long)]
+    deleted: bool,
 }
 
 impl Apps {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let hosted = Hosted::load(&self.whose, at).await?;
+        if self.deleted {
+            let headers = ["APP", "CELL", "TENANT", "DISK", "KEPT UNTIL"];
+            at.say.result(&hosted.deleted, |apps| say::table(headers, apps.iter().map(deleted_row)));
+            return Ok(());
+        }
         at.say.result(&hosted.apps, |_| shown(&hosted));
         Ok(())
     }
 }
 
-fn shown(Hosted { apps, conditions, .. }: &Hosted) -> String {
+fn shown(Hosted { apps, deleted, conditions, .. }: &Hosted) -> String {
     let headers = ["APP", "CELL", "TENANT", "KIND", "REPLICA", "INSTANCES", "CPU", "MEMORY", "DISK"];
     let mut text =
         if apps.is_empty() { "No apps are on this node.\n".into() } else { say::table(headers, apps.iter().map(row)) };
@@ -42,7 +50,16 @@ fn shown(Hosted { apps, conditions, .. }: &Hosted) -> String {
             note(&evicted.app, &cell, "was evicted", &evicted.reason);
         }
     }
+    if !deleted.is_empty() {
+        let bytes = say::in_bytes(deleted.iter().map(|app| app.reserved.disk_bytes).fold(0, u64::saturating_add));
+        let _ = writeln!(text, "Deleted apps reserve {bytes} of disk. List them with --deleted.");
+    }
     text
+}
+
+fn deleted_row(app: &HostedApp) -> [String; 5] {
+    let [name, cell, tenant, .., disk] = row(app);
+    [name, cell, tenant, disk, app.kept_until_ms.map(say::time).unwrap_or_default()]
 }
 
 fn row(app: &HostedApp) -> [String; 9] {

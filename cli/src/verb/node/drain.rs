@@ -80,6 +80,7 @@ impl How {
     pub(crate) async fn run(&self, control: &Control, at: &Invocation) -> Result<Drained, Failure> {
         let within_ms = u64::try_from(self.deadline.0.as_millis()).unwrap_or(u64::MAX);
         control.put_json("/v1/drain", &Some(NewDrain { within_ms, as_crash: self.as_crash })).await?;
+        super::hosted::warn_of_deleted(control).await;
         let (mut cells, mut told, mut changes) = (BTreeSet::new(), None, Changes::of_node());
         loop {
             let now = control.drain().await?;

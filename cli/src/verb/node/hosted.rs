@@ -27,6 +27,7 @@ const CONDITIONS: &str = "/v1/node/conditions";
 pub(super) struct Hosted {
     control: Control,
     pub(super) apps: Vec<HostedApp>,
+    pub(super) deleted: Vec<HostedApp>,
     pub(super) conditions: Conditions,
 }
 
@@ -44,7 +45,8 @@ pub(super) struct Removal {
 impl Hosted {
     pub(super) async fn load(whose: &Whose, at: &Invocation) -> Result<Self, Failure> {
         let control = whose.control(at)?;
-        Ok(Self { apps: control.get(APPS).await?, conditions: control.get(CONDITIONS).await?, control })
+        let (apps, conditions) = (control.get(APPS).await?, control.get(CONDITIONS).await?);
+        Ok(Self { apps, deleted: deleted(&control).await, conditions, control })
     }
 
     pub(super) async fn change(&self, change: &Change) -> Result<(), Failure> {
@@ -55,7 +57,7 @@ impl Hosted {
     /// Tenants with an app, a quota or a block here.
     pub(super) fn tenants(&self) -> BTreeSet<TenantId> {
         let named = self.conditions.quotas.keys().chain(self.conditions.blocked.keys()).copied();
-        self.apps.iter().filter_map(|app| app.tenant_id.parse().ok()).chain(named).collect()
+        self.apps.iter().chain(&self.deleted).filter_map(|app| app.tenant_id.parse().ok()).chain(named).collect()
     }
 
     /// By ID, alias, or the start of an ID that this node knows.
@@ -104,6 +106,20 @@ impl Hosted {
         }
         Err(Failure::explained(Exit::Partial, "not-moved", format!("{count} did not move in time"))
             .next("check with: bocage node apps"))
+    }
+}
+
+/// The deleted apps whose data the node keeps. An older node lists none.
+pub(super) async fn deleted(control: &Control) -> Vec<HostedApp> {
+    control.get("/v1/node/deleted").await.unwrap_or_default()
+}
+
+/// Deleted apps do not move, so after a drain the node may still have the last copy of one.
+pub(super) async fn warn_of_deleted(control: &Control) {
+    let apps = deleted(control).await;
+    if let Some(until) = apps.iter().filter_map(|app| app.kept_until_ms).max().map(say::time) {
+        let count = say::counted(apps.len(), "deleted app");
+        say::warning(format!("this node has a copy of {count}, which does not move: keep its disk until {until}"));
     }
 }
 

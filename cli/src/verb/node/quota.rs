@@ -101,9 +101,10 @@ impl Quotas {
 }
 
 impl Row {
-    fn of(tenant_id: TenantId, Hosted { apps, conditions, .. }: &Hosted) -> Self {
+    fn of(tenant_id: TenantId, Hosted { apps, deleted, conditions, .. }: &Hosted) -> Self {
         let id = tenant_id.to_string();
         let apps: Vec<_> = apps.iter().filter(|app| app.tenant_id == id).map(|app| app.reserved).collect();
+        let kept = deleted.iter().filter(|app| app.tenant_id == id).map(|app| app.reserved.disk_bytes);
         let sum = |part: fn(&Amounts) -> u64| apps.iter().map(part).fold(0, u64::saturating_add);
         Self {
             tenant_id,
@@ -111,7 +112,7 @@ impl Row {
             reserved: Amounts {
                 cpu_millis: sum(|it| it.cpu_millis),
                 memory_bytes: sum(|it| it.memory_bytes),
-                disk_bytes: sum(|it| it.disk_bytes),
+                disk_bytes: kept.fold(sum(|it| it.disk_bytes), u64::saturating_add),
             },
             quota: conditions.quotas.get(&tenant_id).copied(),
             blocked: conditions.blocked.get(&tenant_id).cloned(),

@@ -3,6 +3,7 @@
 mod choice;
 mod download;
 mod replica;
+mod trash;
 
 use std::{
     fmt::Write as _,
@@ -98,6 +99,9 @@ pub(crate) enum Volumes {
         /// Snapshot number
         #[arg(long, value_name = "N", conflicts_with = "volume")]
         snapshot: Option<u64>,
+        /// Erase the volume now instead of in 7 days, even if it is already deleted
+        #[arg(long, conflicts_with = "snapshot")]
+        purge: bool,
     },
 }
 
@@ -159,7 +163,7 @@ impl Volumes {
             );
         };
         match &self {
-            Self::List(_) => at.say.result(&replica.state, shown),
+            Self::List(_) => replica.list().await,
             Self::Extend { volume, size: quantity::Bytes(size), .. } => {
                 replica.extend(&tenant, volume, *size).await?;
                 at.say.done(
@@ -204,11 +208,8 @@ impl Volumes {
                 }
                 replaced(before);
             }
-            Self::Rm { of, volume: Some(volume), .. } => {
-                of.confirm(&format!("deletes volume {volume} of {app}"))?;
-                replica.delete(&tenant, volume).await?;
-                at.say.done(&json!({ "deleted": volume }), format!("Deleted {volume}. Snapshots keep their copies."));
-            }
+            Self::Rm { of, volume: Some(volume), purge: true, .. } => replica.purge(&tenant, of, volume).await?,
+            Self::Rm { of, volume: Some(volume), .. } => replica.delete(&tenant, of, volume).await?,
             Self::Rm { of, snapshot, .. } => {
                 let snapshot = snapshot.expect("a volume or a snapshot is required");
                 of.confirm(&format!("deletes snapshot {snapshot} of {app}"))?;

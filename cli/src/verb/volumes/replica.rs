@@ -28,9 +28,9 @@ use crate::{
 const RESIZE_MAX: Duration = Duration::from_secs(10);
 
 pub(crate) struct Replica<'a> {
-    control: &'a Control,
+    pub(super) control: &'a Control,
     cell: CellId,
-    path: String,
+    pub(super) path: String,
     pub(super) state: FullVolumes,
 }
 
@@ -48,7 +48,7 @@ impl<'a> Replica<'a> {
         self.state.seen.current
     }
 
-    fn volume(&self, name: &str) -> Result<&Volume, Failure> {
+    pub(super) fn volume(&self, name: &str) -> Result<&Volume, Failure> {
         self.state.seen.volumes.iter().find(|it| it.name == name).ok_or_else(|| {
             let names: Vec<_> = self.state.seen.volumes.iter().map(|it| &it.name[..]).collect();
             Failure::new(Exit::NotFound, "not-found", format!("there is no volume {name:?}"))
@@ -82,17 +82,8 @@ impl<'a> Replica<'a> {
         self.resize(tenant, name, size_bytes).await
     }
 
-    pub(super) async fn delete(&self, tenant: &Tenant, name: &str) -> Result<(), Failure> {
-        if self.volume(name)?.mounted {
-            return Err(Failure::new(Exit::Conflict, "mounted", format!("the current release mounts {name}"))
-                .next("remove it from the manifest or compose file, and deploy first"));
-        }
-        self.resize(tenant, name, 0).await?;
-        self.act(&VolumeAction::Delete { volume: name.into() }).await
-    }
-
     /// Commits the size in a release, and waits a while for the replicas to apply it.
-    async fn resize(&self, tenant: &Tenant, name: &str, size_bytes: u64) -> Result<(), Failure> {
+    pub(super) async fn resize(&self, tenant: &Tenant, name: &str, size_bytes: u64) -> Result<(), Failure> {
         let mut release = self.control.current_release(self.cell).await?;
         let snapshots = release.policy.volumes.iter().find(|it| it.name == name).map_or(0, |it| it.snapshots);
         release.policy.set_volume(placement::Volume { name: name.into(), size_bytes, snapshots });

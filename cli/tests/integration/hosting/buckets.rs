@@ -22,7 +22,7 @@ const CLIENTS: &str =
     "export AWS_EC2_METADATA_DISABLED=true AWS_MAX_ATTEMPTS=10 no_proxy='*' PYTHONPATH=$ROOT/cli/tests/buckets";
 
 impl Demo {
-    fn python(&self, arguments: &str) -> String {
+    pub(super) fn python(&self, arguments: &str) -> String {
         self.sh(&format!("{CLIENTS}; /usr/bin/python3 -B {arguments}"))
     }
 
@@ -99,7 +99,7 @@ fn s3_clients_round_trip_and_keys_reach_only_their_buckets() {
 
     let backups = &mesh.json("bucket list")[0];
     assert!(backups["bucket"] == "backups" && backups["bytes"].as_u64() > Some(18_000_000), "{backups}");
-    mesh.sh("bocage bucket rm backups --yes");
+    mesh.sh("bocage bucket rm backups --yes --purge");
     within(PATIENCE, "its chunks are erased", || {
         mesh.indices().all(|node| !mesh.dir(node).join("buckets").join(backups["cell"].as_str().unwrap()).exists())
     });

@@ -2,6 +2,7 @@
 
 mod buckets;
 mod containers;
+mod deleting;
 mod disks;
 mod elastic;
 mod events;

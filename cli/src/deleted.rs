@@ -1,0 +1,26 @@
+//! Finds a tenant's deleted apps.
+
+use bocage_node::control::deleted::DeletedApp;
+use bocage_protocol::id::{CellId, TenantId};
+
+use crate::{
+    authority::explain_old_node,
+    control::{Control, encode},
+    failure::{Exit, Failure},
+};
+
+/// Newest first. `app` is a name or a cell ID.
+pub(crate) async fn list(control: &Control, tenant: TenantId, app: Option<&str>) -> Result<Vec<DeletedApp>, Failure> {
+    let app = app.map(|app| format!("&app={}", encode(app))).unwrap_or_default();
+    control.get(&format!("/v1/deleted?tenant={tenant}{app}")).await.map_err(explain_old_node)
+}
+
+/// The live app of this name or cell ID, or else the newest deleted one.
+pub(crate) async fn cell_of(control: &Control, tenant: TenantId, app: &str) -> Result<CellId, Failure> {
+    match control.cell_of(tenant, app).await {
+        Err(failure) if failure.exit == Exit::NotFound => {
+            list(control, tenant, Some(app)).await.unwrap_or_default().first().map(|it| it.cell).ok_or(failure)
+        }
+        found => found,
+    }
+}

@@ -1,0 +1,81 @@
+//! `bocage undelete APP`: copies a deleted app or bucket into a new one, or brings back a deleted volume.
+
+use bocage_node::control::deleted::DeletedApp;
+use clap::Args;
+use serde_json::json;
+
+use super::volumes::{Replica, Wanted};
+use crate::{
+    deleted,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    restore, say,
+};
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  bocage undelete shop
+  bocage undelete shop --name shop2
+  bocage undelete shop --volume uploads")]
+pub(crate) struct Undelete {
+    /// App or bucket name
+    app: String,
+    /// Bring it back under this name
+    #[arg(long)]
+    name: Option<String>,
+    /// Which one, as listed by `bocage apps --deleted` [default: the newest]
+    #[arg(long, value_name = "ID")]
+    cell: Option<String>,
+    /// Bring back this deleted volume of a live app
+    #[arg(long, value_name = "NAME", conflicts_with = "cell")]
+    volume: Option<String>,
+}
+
+impl Undelete {
+    pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let tenant = at.tenant()?;
+        let control = at.control(&tenant)?;
+        if let Some(volume) = &self.volume {
+            let (cell, name) = (control.cell_of(tenant.id(), &self.app).await?, self.name.as_ref().unwrap_or(volume));
+            Replica::find(&control, cell, Wanted::Current).await?.undelete(&tenant, volume, name).await?;
+            let text =
+                format!("Volume {name} is back. To mount it, add it to the manifest or compose file and deploy.");
+            at.say.done(&json!({ "volume": name }), text);
+            return Ok(());
+        }
+        let DeletedApp { app, cell, deleted_ms, .. } =
+            self.choose(deleted::list(&control, tenant.id(), Some(&self.app)).await?)?;
+        let name = self.name.as_ref().unwrap_or(&app);
+        if control.app(tenant.id(), name).await?.is_some_and(|live| live.cell != cell.to_string()) {
+            return Err(Failure::new(Exit::Conflict, "exists", format!("you already have an app named {name}"))
+                .next("choose another name with --name"));
+        }
+        at.say.step(format!("copying {app} (cell {}), deleted {}", cell.short(), say::time(deleted_ms.unwrap_or(0))));
+        let live = Box::pin(restore::copy(&control, &tenant, cell, name, None)).await?;
+        at.say.result(&live, |live| format!("{}\n", live.url));
+        at.say.step(format!(
+            "The deleted copy stays until it expires. To erase it now: bocage rm {} --purge",
+            cell.short()
+        ));
+        Ok(())
+    }
+
+    fn choose(&self, mut all: Vec<DeletedApp>) -> Result<DeletedApp, Failure> {
+        all.retain(|it| self.cell.as_ref().is_none_or(|id| [it.cell.short(), it.cell.to_string()].contains(id)));
+        let app = &self.app;
+        // It may be the newest.
+        if let Some(silent) = all.iter().find(|it| it.deleted_ms.is_none()) {
+            let what = format!("no node of the deleted {app} (cell {}) answers", silent.cell.short());
+            return Err(
+                Failure::new(Exit::Failed, "unreachable", what).next("try again, or choose another with --cell")
+            );
+        }
+        let erased = all.iter().find_map(|it| it.erased_ms);
+        all.into_iter().find(|it| it.erased_ms.is_none()).ok_or_else(|| match erased {
+            Some(at) => Failure::new(Exit::NotFound, "erased", format!("{app} was erased at {}", say::time(at)))
+                .next("if it has backups, use: bocage backups restore"),
+            None => Failure::new(Exit::NotFound, "not-found", format!("no deleted app matches {app:?}"))
+                .next("list them with: bocage apps --deleted"),
+        })
+    }
+}
