@@ -140,7 +140,10 @@ pub(crate) enum Verb {
     Rm(verb::rm::Rm),
     /// Bring back a deleted app, bucket or volume
     Undelete(verb::undelete::Undelete),
-    /// Export an app and its state to a signed file
+    /// Back an app or bucket up to an S3 service, and restore it
+    #[command(subcommand)]
+    Backups(verb::backups::Backups),
+    /// Export an app or bucket to a signed file, or everything that you have
     Export(verb::export::Export),
     /// Restore an app from an export file
     Import(verb::import::Import),

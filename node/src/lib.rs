@@ -35,9 +35,11 @@ mod workloads;
 pub mod hosting;
 
 // Services for tenants and the hoster.
+mod outbound;
 pub mod public;
 pub mod history;
 mod erasure;
+pub mod backups;
 pub mod billing;
 mod shares;
 pub mod hoster;
