@@ -55,6 +55,12 @@ need_nextest() {
     hash -r
 }
 
+# need_s3 COMMAND PACKAGE: an S3 server that Debian lacks.
+need_s3() {
+    PATH="$PATH:$cache/$2/bin"
+    has "$1" || { has micromamba && micromamba create --quiet --yes --prefix "$cache/$2" -c conda-forge "$2"; }
+}
+
 # Tells CI, which may run in another clone, where this machine has compiled dependencies.
 share_build() {
     if [[ -z "${CI:-}" ]] && mkdir -p "$cache" 2>/dev/null; then

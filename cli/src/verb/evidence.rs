@@ -91,6 +91,11 @@ impl Evidence {
     }
 }
 
+/// The text that `bocage evidence` writes.
+pub(super) async fn file(app: &Owned, name: &str) -> Result<String, Failure> {
+    fetch(app, name).await.map(|(proof, report)| report.to_file(&proof))
+}
+
 async fn fetch(app: &Owned, name: &str) -> Result<(Proof, FullReport), Failure> {
     let bytes =
         app.control.octets(&format!("/v1/cells/{}/evidence", app.cell)).await.map_err(|failure| {

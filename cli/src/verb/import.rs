@@ -10,7 +10,6 @@ use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
     restore::{self, Source},
-    verb::secrets::set as secrets,
 };
 
 #[derive(Debug, Args)]

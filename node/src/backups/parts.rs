@@ -84,6 +84,13 @@ impl Backups {
                     read(Query::Piece { content, offset: bytes.len() as u64 }).await?
                 {
                     if piece.is_empty() {
+                        // An erased cell answers with an empty state.
+                        self.host
+                            .apps
+                            .get(app.cell)
+                            .await
+                            .filter(|app| !app.is_erased())
+                            .ok_or("it has been erased")?;
                         return Ok(blocking(move || Capture::decode(&bytes)).await?);
                     }
                     bytes.extend_from_slice(&piece);

@@ -79,6 +79,9 @@ async fn read_part(
     Path((_, _, part)): Path<(CellId, NodeId, String)>,
     Query(which): Query<Which>,
 ) -> Result<Body, No> {
+    if app.is_erased() {
+        return Err(no(Code::NotFound, format!("{} has been erased", app.app)));
+    }
     let place = admit()?;
     let release = app.releases.iter().find(|it| it.workload.stored().map(|it| it.0) == which.root);
     let stream = match (&part[..], release) {
@@ -118,8 +121,10 @@ async fn load_volumes(local: Local, app: App, upgrade: Upgrade, Query(which): Qu
     params(("cell" = String, Path), ("node" = String, Path), ("only" = Option<String>, Query)),
     responses((status = 101)))]
 async fn load_objects(local: Local, app: App, upgrade: Upgrade, Query(which): Query<Which>) -> Result<Response, No> {
-    let gateway =
-        local.buckets.gateway(app.cell).ok_or_else(|| no(Code::NotFound, "this node has no gateway of the bucket"))?;
+    let gateway = local
+        .buckets
+        .running_gateway(app.cell)
+        .ok_or_else(|| no(Code::NotFound, "this node has no gateway of the bucket"))?;
     let place = admit()?;
     Ok(upgrade.receive(move |archive| async move {
         let _held = place;

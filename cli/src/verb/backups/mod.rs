@@ -42,7 +42,7 @@ pub(crate) enum Backups {
 
 #[derive(Debug, Args)]
 pub(crate) struct Which {
-    /// An app or bucket, or its target: s3://BUCKET/PREFIX, which needs the AWS_* variables and no mesh
+    /// An app or bucket, or its target: `s3://BUCKET/PREFIX`, which needs the AWS_* variables and no mesh
     #[arg(value_name = "APP|URL")]
     of: String,
     #[command(flatten)]

@@ -38,7 +38,7 @@ nodes a key with fewer rights, also set BOCAGE_BACKUP_ACCESS_KEY_ID and BOCAGE_B
 pub(crate) struct Set {
     /// App or bucket name
     app: String,
-    /// An existing bucket and a prefix for this app alone, such as s3://vault/shop
+    /// An existing bucket and a prefix for this app alone, such as `s3://vault/shop`
     url: String,
     /// Time between backups [default: as before, or 1d]
     #[arg(long, value_name = "TIME", value_parser = interval)]

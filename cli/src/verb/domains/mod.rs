@@ -1,7 +1,7 @@
 //! `bocage domains`: an app's custom domains and their certificates.
 
 mod add;
-pub(super) mod report;
+pub(crate) mod report;
 
 use bocage_node::control::domains::Domains as Report;
 use bocage_protocol::cell::{AuthorityAction, TenantAction};

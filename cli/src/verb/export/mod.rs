@@ -42,7 +42,7 @@ const CAPTURE_WITHIN: Duration = Duration::from_mins(2);
 
 App data in the file is not encrypted. Secrets remain encrypted to your key.")]
 pub(crate) struct Export {
-    /// App or bucket name
+    /// App or bucket name, also of a deleted one
     #[arg(required_unless_present = "all")]
     app: Option<String>,
     /// Export all your apps and buckets with their events, logs and bills into this directory
@@ -84,7 +84,7 @@ impl Export {
         }
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
-        let cell = control.cell_of(tenant.id(), &app).await?;
+        let cell = crate::deleted::cell_of(&control, tenant.id(), &app).await?;
         let cell = match self.line {
             Some(line) => kept(&control, cell, line).await?,
             None => cell,

@@ -51,6 +51,13 @@ impl Demo {
         );
     }
 
+    /// Destroys every node, and starts an unrelated mesh. Of the tenant's files, only the key is left.
+    pub(crate) fn replace_mesh(&mut self) {
+        self.indices().for_each(|node| self.burn(node));
+        self.sh("bocage demo stop --dir demo; rm -rf --one-file-system demo data cache");
+        self.said = self.ask(&format!("demo --detach --bare --dir demo --operators {}", self.nodes().len()));
+    }
+
     /// Also records the new processes, so that `demo stop` finds them.
     pub(crate) fn restart(&self, node: usize, processes: &[&str]) {
         let (dir, mut record) = (self.field(node, "dir"), self.record());

@@ -1,5 +1,6 @@
 //! Sites, containers and volumes on a demo with real runners. Each test has a network namespace of its own.
 
+mod backups;
 mod buckets;
 mod containers;
 mod deleting;

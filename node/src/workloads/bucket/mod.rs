@@ -85,7 +85,7 @@ impl Buckets {
         self.replica(cell).map(Export::begin)
     }
 
-    pub(crate) fn gateway(&self, cell: CellId) -> Option<Arc<Gateway>> {
+    pub(crate) fn running_gateway(&self, cell: CellId) -> Option<Arc<Gateway>> {
         Some(self.instance(cell)?.gateway.clone())
     }
 

@@ -1,0 +1,75 @@
+use std::time::Instant;
+
+use crate::{
+    common::{
+        faults::{DAEMON, RUNNER},
+        hedge::Demo,
+    },
+    hosting::image,
+};
+
+impl Demo {
+    fn timed(&self, what: &str, script: &str) -> String {
+        self.sh("sync");
+        let began = Instant::now();
+        let output = self.vault(&format!("export RESTIC_PASSWORD=a RESTIC_REPOSITORY=s3:$AWS_ENDPOINT_URL/vault/restic AWS_DEFAULT_REGION=garage\n{script}; sync"));
+        println!("{what}: {:.1?}", began.elapsed());
+        output
+    }
+}
+
+/// Also prints the times beside restic's, for docs/benchmarks.md.
+#[test]
+#[ignore = "slow: .ci/full hosting"]
+fn a_small_append_to_two_gib_makes_a_small_backup() {
+    let busybox = image("busybox");
+    let mesh = Demo::isolated(3);
+    let _garage = mesh.garage();
+    mesh.deploy_files(&busybox, "3 GiB", "restore.window = '0s'");
+    mesh.add_noise("noise", 2_048);
+    mesh.timed("backup", "bocage backups set files s3://vault/files");
+    mesh.timed("restore", "bocage backups restore files --to out");
+    mesh.timed("restic init", "restic init");
+    mesh.timed("restic backup", "restic backup out");
+    mesh.timed("restic restore", "restic restore latest --target theirs");
+
+    let stored = || {
+        mesh.vault("rclone size --json s3:vault/files").parse::<serde_json::Value>().unwrap()["bytes"].as_u64().unwrap()
+    };
+    let before = stored();
+    mesh.sh("head -c 21M /dev/urandom | tee -a out/volumes/data/noise | bocage exec files -- sh -c 'dd conv=fsync bs=1M >>/www/noise'");
+    mesh.timed("next backup", "bocage backups now files");
+    mesh.timed("restic next backup", "restic backup out");
+    let sent = stored() - before;
+    println!("the next backup sent {sent} bytes");
+    assert!((21 << 20..(2 << 30) / 20).contains(&sent));
+    let sum = mesh.sh("md5sum <out/volumes/data/noise; rm -r out theirs; bocage rm files --purge --yes >&2");
+    mesh.timed("restore into three replicas", "bocage backups restore s3://vault/files");
+    assert_eq!(mesh.sh("bocage exec files -- sh -c 'md5sum </www/noise'"), sum);
+}
+
+/// Prints the peak memory of each process, for docs/benchmarks.md. It needs 32 GiB of free disk.
+#[test]
+#[ignore = "a benchmark"]
+fn benchmark_memory_from_one_to_ten_gib() {
+    let busybox = image("busybox");
+    let mesh = Demo::isolated(3);
+    let _garage = mesh.garage();
+    mesh.deploy_files(&busybox, "11 GiB", "restore.window = '0s'\nplace.voters = 1");
+    let node = mesh.host_of("files");
+    for (gib, added) in [(1, 1), (10, 9)] {
+        mesh.add_noise(&gib.to_string(), added << 10);
+        mesh.sh(&format!("echo 5 | tee /proc/{{{},{}}}/clear_refs", mesh.pid(node, DAEMON), mesh.pid(node, RUNNER)));
+        mesh.timed("backup", "bocage backups set files s3://vault/files");
+        let peaks = [DAEMON, RUNNER].map(|process| mesh.process_status(node, process, "VmHWM:") >> 10);
+        let cli = mesh.timed(
+            "restore",
+            "/usr/bin/time -f %M -o peak bocage backups restore files --to out --path volumes/data/1 >&2; cat peak",
+        );
+        println!("{gib} GiB: daemon and runner {peaks:?} MiB, CLI {} KiB", cli.trim());
+        assert_eq!(
+            mesh.sh("md5sum <out/volumes/data/1; rm -r out"),
+            mesh.sh("bocage exec files -- sh -c 'md5sum </www/1'")
+        );
+    }
+}
