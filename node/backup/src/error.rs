@@ -64,7 +64,7 @@ impl Error {
             Self::NoBucket { .. } => "Create the bucket, or check its name and AWS_ENDPOINT_URL.",
             Self::Full { .. } => "Raise the bucket's quota, add space, or prune old backups.",
             Self::Service { .. } => {
-                "Check the service's free space and logs, this machine's clock, and that AWS_ENDPOINT_URL is an S3 API."
+                "Check the service's free space, quota and logs, AWS_ENDPOINT_URL, and this machine's clock."
             }
             Self::NoRepository { .. } => "Check the bucket, the prefix and AWS_ENDPOINT_URL.",
             Self::WrongKey { .. } => "Use the tenant key that set up these backups, or enough of its recovery keys.",

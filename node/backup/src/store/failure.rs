@@ -83,6 +83,10 @@ impl Failure {
                     Error::Denied { target, action, code }
                 }
                 (404, "NoSuchKey") => Error::damaged(name, MISSING),
+                // This is all that SeaweedFS says about a bucket that is over its quota.
+                (500, _) if action == "write to" => {
+                    Error::Service { target, action, answer: format!("{answer}, and may be full") }
+                }
                 (416, _) => Error::damaged(name, WRONG_SIZE),
                 _ => Error::Service { target, action, answer },
             },

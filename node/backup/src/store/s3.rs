@@ -81,6 +81,7 @@ impl S3 {
         F: Future<Output = object_store::Result<T>>,
     {
         let (began, mut retries) = (Instant::now(), 0);
+        let was_working = lock(&self.succeeded).is_some_and(|succeeded| succeeded.elapsed() < PATIENCE);
         loop {
             let attempted = Instant::now();
             let failure = match request().await {
@@ -94,7 +95,9 @@ impl S3 {
                 Some(succeeded) => succeeded.max(began).elapsed() < PATIENCE,
                 None => began.elapsed() < if retries == 0 { PATIENCE } else { FIRST_PATIENCE },
             };
-            let broke_midway = retries < 2 && attempted.elapsed() > ANSWER_TIMEOUT + Duration::from_secs(1);
+            // One stall of a working service, or one long transfer, uses up all patience and still deserves a retry.
+            let long = if was_working { PATIENCE } else { ANSWER_TIMEOUT + Duration::from_secs(1) };
+            let broke_midway = retries < 2 && attempted.elapsed() > long;
             if failure.demands_checksum() && retries == 0 {
                 self.needs_checksum.store(true, Relaxed);
             } else if !(failure.is_transient() && retries < RETRIES_MAX && (patient || broke_midway)) {

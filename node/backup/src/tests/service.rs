@@ -6,8 +6,15 @@ use tokio::{
 
 use super::*;
 
-/// Writes one object, and returns the heads of the requests. The last answer repeats, and status 0 hangs up.
+const HANG_UP: u16 = 0;
+pub(super) const STALL: u16 = 1;
+
 async fn put(answers: &[(u16, &str)]) -> (Result<()>, Vec<String>) {
+    puts(1, answers).await
+}
+
+/// Writes `count` times, and also returns the heads of the requests. The last answer repeats.
+pub(super) async fn puts(count: usize, answers: &[(u16, &str)]) -> (Result<()>, Vec<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let variables = format!("AWS_ENDPOINT=http://{} AWS_SESSION_TOKEN=the-token", listener.local_addr().unwrap());
     let (repository, mut heads) = (connect("s3://vault/my shop", &variables), Vec::new());
@@ -18,14 +25,22 @@ async fn put(answers: &[(u16, &str)]) -> (Result<()>, Vec<String>) {
             socket.read_u8().await.unwrap();
             let (status, body) = answers[heads.len().min(answers.len() - 1)];
             heads.push(head);
-            if status != 0 {
+            if status == STALL {
+                socket.read_u8().await.unwrap_err();
+            } else if status != HANG_UP {
                 let response = format!("HTTP/1.1 {status} X\r\nconnection: close\r\netag: \"1\"\r\n\r\n{body}");
                 socket.write_all(response.as_bytes()).await.unwrap();
             }
         }
     };
+    let write = async {
+        for _ in 0..count {
+            repository.store.put("object", vec![1].into()).await?;
+        }
+        Ok(())
+    };
     let result = tokio::select! {
-        result = repository.store.put("object", vec![1].into()) => result,
+        result = write => result,
         never = serve => never,
     };
     (result, heads)
@@ -52,12 +67,12 @@ async fn rejections_become_short_errors() {
 
 #[tokio::test]
 async fn transient_failures_are_retried_but_not_for_ever() {
-    for status in [0, 503] {
+    for status in [HANG_UP, 503] {
         let (result, requests) = put(&[(status, ""), (200, "")]).await;
         assert_eq!(result, Ok(()));
         assert!(requests[1].starts_with("PUT /vault/my%20shop/object ") && requests[1].contains("the-token"));
     }
-    assert!(matches!(put(&[(0, "")]).await.0, Err(Error::Unreachable { .. })));
+    assert!(matches!(put(&[(HANG_UP, "")]).await.0, Err(Error::Unreachable { .. })));
 }
 
 #[tokio::test]

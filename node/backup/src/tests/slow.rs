@@ -81,10 +81,10 @@ impl Server {
         reader
     }
 
-    async fn check_full(&self, reader: &Reader) {
+    async fn check_full(&self, reader: &Reader, expected: &str) {
         for kind in [Kind::Backup, Kind::Journal] {
             let result = write(&reader.writer(self.home.path()), kind, SERIES, 1, &noise(9, 7 * MIB)).await;
-            assert!(matches!(result, Err(Error::Full { .. })), "{result:?}");
+            assert!(result.as_ref().is_err_and(|error| error.to_string().contains(expected)), "{result:?}");
             assert_eq!(reader.times(kind).await.unwrap().len(), 1);
         }
     }
@@ -108,7 +108,7 @@ async fn garage() {
         "{result:?}"
     );
     server.administer("garage -c garage.toml bucket set-quotas vault --max-size 4MiB");
-    server.check_full(&reader).await;
+    server.check_full(&reader, "is full").await;
 
     server.administer("garage -c garage.toml bucket deny --read vault --key vault");
     let (writer, data) = (reader.writer(server.home.path()), noise(4, MIB));
@@ -133,7 +133,7 @@ async fn seaweedfs() {
         tokio::time::sleep(Duration::from_secs(1)).await;
         server.administer(&format!("printf '{commands}' | weed shell -master $(cat master)"));
     }
-    server.check_full(&reader).await;
+    server.check_full(&reader, "may be full").await;
 }
 
 #[tokio::test]
@@ -144,6 +144,14 @@ async fn a_silent_service_is_unreachable() {
     assert!(
         matches!(init(&repository).await, Err(Error::Unreachable { reason, .. }) if reason == "no answer for 13 s")
     );
+}
+
+#[tokio::test]
+#[ignore = "waits for a timeout"]
+async fn a_stall_of_a_working_service_is_retried() {
+    let answers = [(200, ""), (service::STALL, ""), (200, "")];
+    let (result, requests) = service::puts(2, &answers).await;
+    assert_eq!((result, requests.len()), (Ok(()), 3));
 }
 
 fn source(mebibytes: u64) -> impl AsyncRead + Send + Unpin {
