@@ -1,7 +1,9 @@
 // The dashboard as its users see it, against a real demo. Containers and volumes need root.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
+  TIME_ZONE,
   act,
   assertServes,
   audit,
@@ -12,6 +14,8 @@ import {
   card,
   cleanUp,
   dialog,
+  eventually,
+  garage,
   json,
   openDashboard,
   page,
@@ -29,9 +33,9 @@ before(async () => (demo = await json('demo', '--detach', '--dir=demo')));
 after(cleanUp);
 
 function scenario(name, steps) {
-  test(name, async () => {
+  test(name, async (context) => {
     await page.goto(demo.dashboard);
-    await steps();
+    await steps(context);
     assert.deepEqual(problems.splice(0), []);
   });
 }
@@ -103,6 +107,79 @@ scenario('logs are live, and a snapshot is restored', async () => {
   await audit('volumes');
   await visit('apps/notes');
   await see('Running', card('Services'));
+});
+
+async function deployWithVolume(app) {
+  const volume = "[volumes.data]\npath = '/www'\nsize = '8 MiB'\n[restore]\nwindow = '1d'";
+  write(`${app}.toml`, `app = '${app}'\n[container]\nimage = '${await busybox()}'\n${volume}`);
+  await bocage('deploy', `${app}.toml`);
+}
+
+/** Changes the app's page. Returns a second at which it had that text, as it is typed and as the CLI gets it. */
+async function edit(app, text) {
+  await bocage('exec', app, '--', 'sh', '-c', `echo ${text} | dd of=/www/index.html conv=fsync`);
+  await sleep(2500);
+  const now = new Date();
+  await sleep(1500);
+  const Time = now.toLocaleString('sv', { timeZone: TIME_ZONE }).replace(' ', 'T').replace(/:00$/, '');
+  return { Time, at: `${now.toISOString().slice(0, 19)}Z` };
+}
+
+scenario('volumes go back in time, and a deleted app comes back', async () => {
+  await deployWithVolume('diary');
+  const { Time, at } = await edit('diary', 'right');
+  await edit('diary', 'wrong');
+  await visit('apps/diary/volumes');
+  await act('Restore a time as a new app', { Time }, `bocage volumes restore diary --at ${at} --name diary-restored`);
+  await assertServes('diary-restored', '', 'right');
+  await assertServes('diary', '', 'wrong');
+  await act('Restore a time in place', { Time }, `bocage volumes restore diary --at ${at} --yes`);
+  await assertServes('diary', '', 'right');
+  await audit('history');
+  await bocage('rm', 'diary-restored', '--yes', '--purge');
+  await bocage('rm', 'diary', '--yes');
+  await visit('apps');
+  await see('Erased', card('Deleted apps').getByRole('row', { name: 'diary-restored' }));
+  assert.equal(await button('Undelete diary-restored').count(), 0);
+  await audit('deleted');
+  await act('Undelete diary', { 'App name': 'memoir' }, /bocage undelete diary --cell \w+ --name memoir/);
+  await assertServes('memoir', '', 'right');
+  await bocage('rm', 'memoir', '--yes', '--purge');
+});
+
+scenario('an app is backed up and restored, and a failed backup shows', async (context) => {
+  const vault = await garage();
+  context.after(vault.stop);
+  await deployWithVolume('shop');
+  await visit('apps/shop/backups');
+  await see('bocage backups set shop');
+  await vault.bocage('backups', 'set', 'shop', 's3://vault/shop');
+  await edit('shop', 'first');
+  const [id] = (await act('Back up now', {}, 'bocage backups now shop')).match(/[\da-f]{12}/);
+  const { Time, at } = await edit('shop', 'second');
+  await edit('shop', 'third');
+  await see(id, card('Stored backups'));
+  await audit('backups');
+  await act('Verify the backups', {}, 'bocage backups verify shop');
+  const archived = async () => (await json('backups', 'list', 'shop')).archived_until_ms;
+  await eventually(async () => assert((await archived()) > Date.parse(at)));
+  await act('Restore a time as a new app', { Time }, `bocage backups restore shop --at ${at} --name shop-restored`);
+  await assertServes('shop-restored', '', 'second');
+  await act(`Restore backup ${id} in place`, {}, `bocage backups restore shop --backup ${id} --in-place --yes`);
+  await assertServes('shop', '', 'first');
+
+  await bocage('bucket', 'create', 'scans');
+  await vault.bocage('backups', 'set', 'scans', 's3://vault/scans');
+  await visit('apps/scans/backups');
+  await see(/[\da-f]{12}/, card('Stored backups'));
+  assert.equal(await page.getByRole('button', { name: 'in place' }).count(), 0);
+  await vault.stop();
+  await submit('Back up now', {}, 'bocage backups now scans');
+  await see(/cannot reach/i, dialog.getByRole('alert'));
+  await page.keyboard.press('Escape');
+  await see('Failed', card('Schedule'));
+  await audit('backup-failed');
+  for (const app of ['shop', 'shop-restored', 'scans']) await bocage('rm', app, '--yes', '--purge');
 });
 
 scenario('an app is scaled with the keyboard alone', async () => {

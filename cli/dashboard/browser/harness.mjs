@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -13,6 +14,8 @@ import AxeBuilder from '@axe-core/playwright';
 import { chromium } from 'playwright-core';
 
 const PATIENCE_MS = 90_000;
+// It differs from the CLI's, so that a time that is passed without its zone is noticed.
+export const TIME_ZONE = 'Asia/Kolkata';
 const VIEWS = { phone: [360, 'light'], dark: [1360, 'dark'], light: [1360, 'light'] };
 
 const inRepository = (path) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
@@ -44,7 +47,25 @@ export async function busybox() {
   return `oci:${home}/images/busybox:latest`;
 }
 
-async function eventually(check) {
+/** Starts Garage, which must be on PATH. Only the returned `bocage` has its credentials. */
+export async function garage() {
+  const script = inRepository('node/backup/tests/garage');
+  const server = spawn(script, ['garage'], { ...asUser, stdio: ['pipe', 'pipe', 'inherit'] });
+  const exited = once(server, 'exit');
+  const env = { ...asUser.env };
+  for await (const line of createInterface(server.stdout)) {
+    if (!line) break;
+    const [name, value] = line.split('=');
+    env[name] = value;
+  }
+  assert(env.AWS_ENDPOINT_URL, 'Garage has started');
+  return {
+    bocage: (...args) => promisify(execFile)(binary, args, { ...asUser, env }),
+    stop: () => server.stdin.end() && exited,
+  };
+}
+
+export async function eventually(check) {
   for (const deadline = Date.now() + PATIENCE_MS; ; await sleep(500)) {
     try {
       return await check();
@@ -71,7 +92,11 @@ const browser = await chromium.launch({
     '--disable-gpu',
   ],
 });
-const context = await browser.newContext({ viewport: { width: 1360, height: 800 }, reducedMotion: 'reduce' });
+const context = await browser.newContext({
+  viewport: { width: 1360, height: 800 },
+  reducedMotion: 'reduce',
+  timezoneId: TIME_ZONE,
+});
 export const page = await context.newPage();
 page.setDefaultTimeout(PATIENCE_MS);
 

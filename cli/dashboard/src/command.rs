@@ -23,7 +23,7 @@ type Rule = (&'static str, Role, usize, &'static [&'static str]);
 
 const READS: &[Rule] = &[
     ("whoami", Role::Tenant, 0, &[]),
-    ("apps", Role::Tenant, 0, &[]),
+    ("apps", Role::Tenant, 0, &["deleted"]),
     ("status", Role::Tenant, 1, &["allow-stale"]),
     ("open --no-browser", Role::Tenant, 1, &[]),
     ("metrics", Role::Tenant, 1, &["since"]),
@@ -31,6 +31,7 @@ const READS: &[Rule] = &[
     ("releases", Role::Tenant, 1, &[]),
     ("logs", Role::Tenant, 1, &["follow"]),
     ("volumes list", Role::Tenant, 1, &[]),
+    ("backups list", Role::Tenant, 1, &[]),
     ("bucket list", Role::Tenant, 0, &[]),
     ("bill", Role::Tenant, 1, &["period", "currency"]),
     ("mesh status", Role::Tenant, 0, &[]),
@@ -50,7 +51,11 @@ const ACTIONS: &[Rule] = &[
     ("rollback", Role::Tenant, 1, &["to", "move"]),
     ("secrets set", Role::Tenant, 2, &[]),
     ("volumes snapshot", Role::Tenant, 1, &[]),
-    ("volumes restore", Role::Tenant, 2, &["yes"]),
+    ("volumes restore", Role::Tenant, 2, &["yes", "at", "name"]),
+    ("backups now", Role::Tenant, 1, &[]),
+    ("backups verify", Role::Tenant, 1, &[]),
+    ("backups restore", Role::Tenant, 1, &["backup", "at", "name", "in-place", "yes"]),
+    ("undelete", Role::Tenant, 1, &["cell", "name", "volume"]),
     ("offer set", Role::Operator, 0, OFFER),
     ("node drain", Role::Operator, 0, &["deadline", "undo"]),
     ("mesh invite", Role::Operator, 0, &["expires", "uses"]),
@@ -92,6 +97,10 @@ impl Call {
             rule.ok_or_else(|| invalid(format!("the dashboard cannot run {:?}", self.command)))?;
         if self.args.len() > args_max || (upload.is_some() && name != "deploy") {
             return Err(invalid(format!("too many arguments for {name}")));
+        }
+        // A URL would be opened with the AWS credentials in the dashboard's environment.
+        if name.starts_with("backups ") && self.args.iter().any(|arg| arg.contains([':', '/'])) {
+            return Err(invalid("name an app: the dashboard cannot open backups by URL"));
         }
         // It would publish the dashboard's working directory.
         if name == "deploy" && upload.is_none() && !matches!(self.options.get("image"), Some(OptionValue::Text(_))) {

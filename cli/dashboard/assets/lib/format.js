@@ -38,6 +38,13 @@ export function duration(ms) {
   return ms < 3_600_000 ? `${number(ms / 60_000)} min` : `${number(ms / 3_600_000, 1)} h`;
 }
 
+/** A configured period, exactly, in the largest unit that divides it. */
+export function period(seconds) {
+  const units = Object.entries({ day: 86_400, hour: 3600, minute: 60, second: 1 });
+  const [unit, size] = units.find(([, size]) => seconds % size === 0);
+  return counted(seconds / size, unit);
+}
+
 /** `micros` are millionths of the main unit. Small amounts keep their digits, so that they do not look free. */
 export function money(micros, currency) {
   const digits = micros > 0 && micros < 10_000 && { minimumFractionDigits: 6 };

@@ -6,6 +6,7 @@ import { ActionButton, Card, Empty, Loaded, Page, Search, Stats } from '../ui/ba
 import { OutageControls } from '../ui/outage.js';
 import { stateBadge } from '../ui/state.js';
 import { Table } from '../ui/table.js';
+import { DeletedApps } from './deleted.js';
 
 const TROUBLE = ['unknown', 'degraded', 'down'];
 const stateOf = (app) => app.summary?.health.state ?? 'unknown';
@@ -60,6 +61,7 @@ export function Apps() {
   return html`
     <${Page} title="Apps" subtitle="Everything that you run in this mesh." actions=${actions}>
       <${Loaded} query=${query}>${(apps) => html`<${AppList} apps=${apps} />`}<//>
+      ${query.data && !query.error && html`<${DeletedApps} />`}
       <${OutageControls} />
     <//>`;
 }

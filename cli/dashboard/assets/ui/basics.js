@@ -128,6 +128,9 @@ export function ActionButton({ action, kind }) {
     </button>`;
 }
 
+export const ActionButtons = ({ actions }) => html`
+  <div class="row">${actions.map((action) => html`<${ActionButton} action=${action} />`)}</div>`;
+
 /** `options` maps values to labels. */
 export const Choice = ({ label, options, value, onChange }) => html`
   <div class="choice" role="group" aria-label=${label}>

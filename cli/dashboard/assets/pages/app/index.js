@@ -7,6 +7,7 @@ import { ActionButton, Icon, Loaded, Page } from '../../ui/basics.js';
 import { OutageControls } from '../../ui/outage.js';
 import { stateBadge } from '../../ui/state.js';
 import { AppCost } from '../billing.js';
+import { Backups } from './backups.js';
 import { Events } from './events.js';
 import { Logs } from './logs.js';
 import { Overview } from './overview.js';
@@ -21,6 +22,7 @@ const TABS = new Map(
     releases: Releases,
     domains: Domains,
     volumes: Volumes,
+    backups: Backups,
     secrets: Secrets,
     cost: AppCost,
   }),
