@@ -46,10 +46,6 @@ impl Undelete {
         let DeletedApp { app, cell, deleted_ms, .. } =
             self.choose(deleted::list(&control, tenant.id(), Some(&self.app)).await?)?;
         let name = self.name.as_ref().unwrap_or(&app);
-        if control.app(tenant.id(), name).await?.is_some_and(|live| live.cell != cell.to_string()) {
-            return Err(Failure::new(Exit::Conflict, "exists", format!("you already have an app named {name}"))
-                .next("choose another name with --name"));
-        }
         at.say.step(format!("copying {app} (cell {}), deleted {}", cell.short(), say::time(deleted_ms.unwrap_or(0))));
         let live = Box::pin(restore::copy(&control, &tenant, cell, name, None)).await?;
         at.say.result(&live, |live| format!("{}\n", live.url));
