@@ -94,7 +94,6 @@ pub(crate) async fn handle(service: Arc<Shared>, mut stream: UnixStream) -> io::
         Call::PurgeVolume(group, name) => {
             answer(stream, async { service.group(group)?.purge_volume(name).await }).await
         }
-        Call::Retire(group) => answer(stream, service.retire(group)).await,
     }
 }
 

@@ -63,13 +63,6 @@ impl Client {
         self.call(Call::Condition(group)).await
     }
 
-    /// Stops this node's replica permanently, if it has one, and keeps its data. Idempotent, and durable on return.
-    ///
-    /// Its status and condition, [`Source::Local`] and [`Client::export_local`] keep working. Its history is deleted.
-    pub async fn retire(&self, group: GroupId) -> Result<()> {
-        self.call(Call::Retire(group)).await
-    }
-
     /// Deletes all that this node holds of the group, and fences its attachment. Durable on return.
     pub async fn destroy(&self, group: GroupId) -> Result<()> {
         self.call(Call::Destroy(group)).await

@@ -225,12 +225,12 @@ impl Shared {
                 return Ok(());
             }
             may_found &= outcome == Configured::Foreign;
-            self.set_aside(id, &group).await?;
+            self.retire(id, &group).await?;
         }
     }
 
     /// Closes a replica that this node cannot use, and sets aside what is left of it.
-    async fn set_aside(&self, id: GroupId, group: &Arc<Group>) -> Result<()> {
+    async fn retire(&self, id: GroupId, group: &Arc<Group>) -> Result<()> {
         group.close().await;
         let _changing = self.changing.lock().await;
         if lock(&self.groups).extract_if(id..=id, |_, current| Arc::ptr_eq(current, group)).count() == 0 {
@@ -238,13 +238,6 @@ impl Shared {
         }
         let path = self.path(id);
         try_blocking(move || if path.exists() { Ok(aside::move_group(&path)?) } else { Ok(()) }).await
-    }
-
-    pub(crate) async fn retire(&self, id: GroupId) -> Result<()> {
-        match self.group(id) {
-            Err(Error::NotFound(_)) => Ok(()),
-            group => group?.retire().await,
-        }
     }
 
     /// Deletes the replica, and the copies of it that were set aside.

@@ -50,7 +50,6 @@ pub(crate) enum Call {
     Deleted(GroupId),
     UndeleteVolume(GroupId, String, String),
     PurgeVolume(GroupId, String),
-    Retire(GroupId),
 }
 
 /// A path to the socket that fits the 108 bytes of an address. It is valid while the descriptor is open.

@@ -66,9 +66,6 @@ impl Driver {
     }
 
     pub(super) fn run(mut self, inputs: &mpsc::Receiver<Input>) {
-        if self.home.is_retired() {
-            self.stand_down();
-        }
         while !self.group.stop.is_cancelled() {
             // A panic, such as Raft's on a message that validation let through, affects this group only.
             let turn = catch_unwind(AssertUnwindSafe(|| self.turn(inputs)));
@@ -81,7 +78,7 @@ impl Driver {
 
     fn turn(&mut self, inputs: &mpsc::Receiver<Input>) -> io::Result<()> {
         if self.running.is_none() && boot_time() >= self.due {
-            if self.salvaged.strong_count() == 0 && !self.is_retired() {
+            if self.salvaged.strong_count() == 0 {
                 self.open()?;
             } else {
                 self.due = boot_time() + REOPEN_AFTER;
@@ -167,7 +164,7 @@ impl Driver {
             self.home.delete_history();
         }
         let mut problem = error.to_string();
-        if error.kind() == io::ErrorKind::InvalidData && !self.home.is_gone() && !self.is_retired() {
+        if error.kind() == io::ErrorKind::InvalidData && !self.home.is_gone() {
             let damaged = self.home.path();
             problem = match self.home.reset() {
                 Ok(()) => {
@@ -209,7 +206,7 @@ impl Driver {
             )));
         }
         self.owned_until = boot_time() + OWNED_FOR;
-        if plan.version() <= me.plan.version() || self.is_retired() {
+        if plan.version() <= me.plan.version() {
             return Ok(Configured::Done);
         }
         let saved = self.home.update(Identity { plan, ..me });
@@ -220,30 +217,6 @@ impl Driver {
         }
         self.publish();
         Ok(saved.map(|()| Configured::Done)?)
-    }
-
-    pub(super) fn retire(&mut self) -> Result<()> {
-        if !self.is_retired() {
-            // The marker needs space too.
-            self.ballast.release(boot_time());
-            self.home.retire()?;
-            self.stand_down();
-        }
-        Ok(())
-    }
-
-    /// Closes the replica permanently. Its files stay readable.
-    fn stand_down(&mut self) {
-        self.group.retired.cancel();
-        self.close();
-        self.group.space.release(self.group.id);
-        self.monitor.retired(&self.home);
-        self.publish();
-        self.home.delete_history();
-    }
-
-    fn is_retired(&self) -> bool {
-        self.group.retired.is_cancelled()
     }
 
     fn fetch(&mut self, leader: Node) {
@@ -281,7 +254,7 @@ impl Driver {
             // The next failure of an open replica would end the export.
             _ => {
                 self.close();
-                if self.salvaged.strong_count() > 0 && !self.is_retired() {
+                if self.salvaged.strong_count() > 0 {
                     return Err(Error::Unavailable(
                         "another export is reading this failed replica\nTry again when it has finished.".into(),
                     ));

@@ -20,7 +20,6 @@ use crate::{
 const VERSION: u64 = 1;
 const GENERATION: &str = "replica-";
 const CURRENT: &str = "current";
-const RETIRED: &str = "retired";
 const TRASH: &str = "trash";
 
 pub(crate) struct Home {
@@ -82,15 +81,6 @@ impl Home {
 
     pub(super) fn is_gone(&self) -> bool {
         matches!(self.directory.join("identity").try_exists(), Ok(false))
-    }
-
-    pub(super) fn is_retired(&self) -> bool {
-        self.directory.join(RETIRED).exists()
-    }
-
-    pub(super) fn retire(&self) -> io::Result<()> {
-        open_file(&self.directory.join(RETIRED), true)?.sync_all()?;
-        sync_directory(&self.directory)
     }
 
     /// The replica must be closed.

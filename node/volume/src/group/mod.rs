@@ -81,8 +81,6 @@ pub(crate) struct Group {
     unlisted: Mutex<Pins>,
     seeds: seeding::Seeds,
     space: Arc<Space>,
-    /// Ends the background work.
-    retired: CancellationToken,
     stop: CancellationToken,
     stopped: CancellationToken,
 }
@@ -137,7 +135,6 @@ impl Group {
             unlisted: Mutex::default(),
             seeds: seeding::Seeds::default(),
             space: service.space.clone(),
-            retired: CancellationToken::new(),
             stop: service.stop.child_token(),
             stopped: CancellationToken::new(),
         });
@@ -146,8 +143,7 @@ impl Group {
             Driver::new(service, driven, home).run(&inputs);
             drop((inputs, stopped));
         })?;
-        let upkeep = group.retired.clone().run_until_cancelled_owned(group.clone().run_upkeep());
-        group.runtime.spawn(group.stop.clone().run_until_cancelled_owned(upkeep));
+        group.runtime.spawn(group.stop.clone().run_until_cancelled_owned(group.clone().run_upkeep()));
         Ok(group)
     }
 
@@ -183,10 +179,6 @@ impl Group {
 
     pub(crate) async fn configure(&self, me: Node, plan: Plan) -> Result<Configured> {
         self.call(move |driver| driver.configure(me, plan)).await
-    }
-
-    pub(crate) async fn retire(&self) -> Result<()> {
-        self.call(Driver::retire).await
     }
 
     pub(crate) async fn status(&self) -> Result<Status> {

@@ -39,18 +39,8 @@ impl Monitor {
         (self.inventory, self.current_at) = (None, None);
     }
 
-    pub(super) fn retired(&mut self, home: &Home) {
-        (self.problem, self.fault, self.inventory) = (Some("the app has been deleted".into()), None, None);
-        self.take_inventory(home);
-    }
-
     pub(super) fn failed(&mut self, fault: Fault, home: &Home) {
         (self.fault, self.probe_at) = (Some(fault), Duration::ZERO);
-        self.take_inventory(home);
-    }
-
-    /// Reads a closed replica's files, unless their contents are known.
-    fn take_inventory(&mut self, home: &Home) {
         self.inventory.get_or_insert_with(|| {
             // Whatever made the replica panic may do so again.
             let read = || salvage::open(&home.path()).map(|view| Inventory::of(&view.store, &view.control, home.me.id));

@@ -69,7 +69,7 @@ fn history_and_streams_of_1_gib() {
     });
     shell(scratch, "rm base files/file");
     measure("restore to a time", &|| {
-        cluster.run(client.restore_at(GROUP, moment(), None)).unwrap();
+        cluster.runtime.block_on(client.restore_at(GROUP, moment(), None)).unwrap();
     });
 }
 

@@ -11,7 +11,8 @@ use crate::{
 
 /// A base after `FILES`, and the changes of `EDITS`. Never write it again: backups must stay readable.
 const GOLDEN: &[u8] = include_bytes!("replay-1.bin");
-const FILES: &str = r#"umask 022; mkdir -p a/b empty; seq 2000 > a/b/text; ln a/b/text hard; ln -s a/b/text soft; mkfifo pipe
+const FILES: &str = r#"umask 022; mkdir -p a/b empty; seq 2000 > a/b/text; ln a/b/text hard; ln -s a/b/text soft
+    mkfifo pipe
     truncate -s 8M sparse; echo end >> sparse; echo x > gone; chown -h 70:71 hard soft a; chmod 4750 hard; chmod 700 .
     python3 -c "import os; os.setxattr('hard', 'user.a', b'b')"; sync ."#;
 const EDITS: &str = "rm gone; truncate -s 3000 hard; mv pipe a; find . -exec touch -hd @1234567.89 {} +; sync .";

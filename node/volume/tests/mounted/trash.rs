@@ -1,5 +1,5 @@
-//! Deleted volumes and retired groups.
-use bocage_volume::{Error, Source};
+//! Deleted volumes and destroyed groups.
+use bocage_volume::Error;
 
 use crate::{
     cluster::{Cluster, GROUP, MIB, listing, nodes, until},
@@ -37,27 +37,13 @@ fn deleted_volumes_follow_the_group_until_they_are_recalled_or_purged() {
 }
 
 #[test]
-fn a_retired_replica_stays_readable_until_it_is_destroyed() {
-    let mut cluster = Cluster::new(2, 16 * MIB);
+fn destroying_a_group_erases_its_history_and_trash() {
+    let mut cluster = Cluster::new(1, 16 * MIB);
     cluster.keep_history(HOUR);
-    let (client, (writer, data)) = (cluster.client(0), cluster.attach(0, 1));
-    let (_, expected) = step(&data, 0);
-    (0..2).for_each(|_| cluster.run(client.retire(GROUP)).unwrap());
-    cluster.run(writer.fenced());
-    let (position, archive) = (cluster.condition(0).position.unwrap(), cluster.export_local(0));
-    cluster.kill(0);
-    cluster.start(0);
+    step(&cluster.attach(0, 1).1, 0);
     cluster.change(|desired| desired.volumes.clear());
-    assert!(matches!(cluster.run(client.snapshot(GROUP)), Err(Error::Unavailable(_))));
-    let (_, base) = cluster.run(client.base(GROUP, Source::Local)).unwrap();
-    assert!(cluster.export_local(0) == archive && cluster.condition(0).position == Some(position));
-    let base = cluster.drain(base);
-    until(|| !cluster.files(1, "*/history/origin/*").is_empty());
-    for index in 0..2 {
-        cluster.run(cluster.client(index).destroy(GROUP)).unwrap();
-        assert!(cluster.files(index, "*").is_empty());
-    }
-    let other = Cluster::new(1, 16 * MIB);
-    other.load(&base, None).unwrap();
-    assert_eq!(listing(&other.attach(0, 1).1), expected);
+    cluster.run(cluster.client(0).delete_volume(GROUP, "data")).unwrap();
+    until(|| !cluster.files(0, "*/history/origin/*").is_empty());
+    cluster.run(cluster.client(0).destroy(GROUP)).unwrap();
+    assert!(cluster.files(0, "*").is_empty());
 }
