@@ -104,6 +104,7 @@ fn pages_run_only_listed_commands_and_write_only_into_their_upload() {
         json!({ "command": "bill", "options": { "export": "file" } }),
         json!({ "command": "demo stop-site", "args": ["paris"] }),
         json!({ "command": "doctor", "node": 7 }),
+        json!({ "command": "backups list", "args": ["s3://"] }),
     ] {
         assert_eq!(dashboard.send("POST", "api/run", &call.to_string()).0, 400, "{call}");
     }
