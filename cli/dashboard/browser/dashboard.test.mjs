@@ -109,10 +109,10 @@ scenario('logs are live, and a snapshot is restored', async () => {
   await see('Running', card('Services'));
 });
 
-async function deployWithVolume(app) {
-  const volume = "[volumes.data]\npath = '/www'\nsize = '8 MiB'\n[restore]\nwindow = '1d'";
+async function deployWithVolume(app, name = 'data') {
+  const volume = `[volumes.${name}]\npath = '/www'\nsize = '8 MiB'\n[restore]\nwindow = '1d'`;
   write(`${app}.toml`, `app = '${app}'\n[container]\nimage = '${await busybox()}'\n${volume}`);
-  await bocage('deploy', `${app}.toml`);
+  await bocage('deploy', `${app}.toml`, '--yes');
 }
 
 /** Changes the app's page. Returns a second at which it had that text, as it is typed and as the CLI gets it. */
@@ -125,7 +125,7 @@ async function edit(app, text) {
   return { Time, at: `${now.toISOString().slice(0, 19)}Z` };
 }
 
-scenario('volumes go back in time, and a deleted app comes back', async () => {
+scenario('volumes go back in time, and a deleted app and volume come back', async () => {
   await deployWithVolume('diary');
   const { Time, at } = await edit('diary', 'right');
   await edit('diary', 'wrong');
@@ -143,6 +143,12 @@ scenario('volumes go back in time, and a deleted app comes back', async () => {
   assert.equal(await button('Undelete diary-restored').count(), 0);
   await audit('deleted');
   await act('Undelete diary', { 'App name': 'memoir' }, /bocage undelete diary --cell \w+ --name memoir/);
+  await assertServes('memoir', '', 'right');
+  await deployWithVolume('memoir', 'other');
+  await bocage('volumes', 'rm', 'memoir', 'data', '--yes');
+  await visit('apps/memoir/volumes');
+  await act('Undelete volume data', {}, /bocage undelete memoir --volume data$/);
+  await deployWithVolume('memoir');
   await assertServes('memoir', '', 'right');
   await bocage('rm', 'memoir', '--yes', '--purge');
 });

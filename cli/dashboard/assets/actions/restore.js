@@ -12,7 +12,8 @@ const nameField = (initial, label = 'App name') => ({
 
 function timeField({ from_ms, until_ms }) {
   const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
-  const hint = `From ${time(from_ms)} to ${time(until_ms)}, in your time zone (${timeZone}).`;
+  const start = from_ms ? time(from_ms) : 'the start of the restore window';
+  const hint = `From ${start} to ${time(until_ms)}, in your time zone (${timeZone}).`;
   return { name: 'at', label: 'Time', type: 'datetime-local', step: 1, max: '9999-01-01T00:00', required: true, hint };
 }
 

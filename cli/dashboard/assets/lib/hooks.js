@@ -39,7 +39,7 @@ export function usePolling(key, load, everyMs) {
       const result = await load(stop.signal).catch((error) => ({ error }));
       if (stop.signal.aborted) return;
       setState((before) => ({ ...(result.error && before.key === key && before), ...result, key }));
-      timer = setTimeout(poll, result.error ? RETRY_MS : everyMs);
+      timer = setTimeout(poll, result.error ? Math.max(RETRY_MS, everyMs / 30) : everyMs);
     };
     poll();
     return () => {

@@ -59,10 +59,10 @@ function Stored({ app, archivedUntil }) {
     ['Action', (it) => html`<${ActionButtons} actions=${restoreBackup(app, it, hasVolumes)} />`, 'end wide'],
   ];
   const list = ({ backups, damaged, archived_until_ms }) => {
-    const range = { from_ms: backups[0]?.time_ms, until_ms: archivedUntil ?? archived_until_ms };
+    const range = { until_ms: archivedUntil ?? archived_until_ms };
     return html`
       ${damaged.length > 0 && html`<${Damaged} problems=${damaged} />`}
-      ${range.from_ms && range.until_ms && html`<${Archive} app=${app} range=${range} />`}
+      ${backups.length > 0 && range.until_ms && html`<${Archive} app=${app} range=${range} />`}
       <${Card} title="Stored backups" actions=${html`<${ActionButton} action=${verifyBackups(app)} />`}>
         <${Table} columns=${columns} rows=${backups.toReversed()}
           empty=${html`<${Empty} icon="clock" title="No backups yet" text="A backup is listed once it is complete." />`} />
