@@ -17,7 +17,10 @@ pub enum Error {
     Unreachable { endpoint: String, reason: String },
     #[error("cannot {action} {target}: access denied ({code})")]
     Denied { target: String, action: &'static str, code: String },
-    #[error("{target} is not in region {region}{}", expected.as_ref().map_or(String::new(), |r| format!(" but in {r}")))]
+    #[error(
+        "{target} is not in region {region}{}",
+        expected.as_ref().map_or(String::new(), |r| format!(" but in {r}"))
+    )]
     WrongRegion { target: String, region: String, expected: Option<String> },
     #[error("bucket {bucket} does not exist at {endpoint}")]
     NoBucket { bucket: String, endpoint: String },

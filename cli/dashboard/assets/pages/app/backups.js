@@ -65,7 +65,7 @@ function Stored({ app, archivedUntil }) {
       ${backups.length > 0 && range.until_ms && html`<${Archive} app=${app} range=${range} />`}
       <${Card} title="Stored backups" actions=${html`<${ActionButton} action=${verifyBackups(app)} />`}>
         <${Table} columns=${columns} rows=${backups.toReversed()}
-          empty=${html`<${Empty} icon="clock" title="No backups yet" text="A backup is listed once it is complete." />`} />
+          empty=${html`<${Empty} icon="clock" title="No backups yet" text="Only complete backups are listed." />`} />
       <//>`;
   };
   return html`<${Loaded} query=${query}>${list}<//>`;
