@@ -43,6 +43,7 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         wire::decode::<Reply>(bytes).is_ok(),
         policy::Policy::parse("bucket", bytes).is_ok(),
         api::form::Form::parse(bytes).key_id.is_some(),
+        archive::is_record(bytes),
     ]
     .contains(&true)
 }

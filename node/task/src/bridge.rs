@@ -37,12 +37,18 @@ pub fn produce(work: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'sta
     Box::pin(StreamReader::new(pieces))
 }
 
-/// Runs `work` on a thread that may block, where it reads `input`.
+/// Runs `work` on a thread that may block, where it reads `input`. If that fails, its error is the result, whatever
+/// `work` makes of it.
 pub async fn consume<T: Send + 'static>(
     input: Reader,
     work: impl FnOnce(&mut dyn Read) -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    tokio::task::spawn_blocking(move || work(&mut io::BufReader::with_capacity(PIECE_BYTES, Input(input)))).await?
+    let run = move || {
+        let mut input = io::BufReader::with_capacity(PIECE_BYTES, Input { reader: input, error: None });
+        let result = work(&mut input);
+        input.into_inner().error.map_or(result, Err)
+    };
+    tokio::task::spawn_blocking(run).await?
 }
 
 /// Waits for a future from within [`produce`] or [`consume`].
@@ -50,11 +56,14 @@ pub fn wait<T>(future: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     Handle::current().block_on(timeout(STALL_MAX, future))?
 }
 
-struct Input(Reader);
+struct Input {
+    reader: Reader,
+    error: Option<io::Error>,
+}
 
 impl Read for Input {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        wait(self.0.read(buffer))
+        wait(self.reader.read(buffer)).map_err(|error| io::Error::other(self.error.get_or_insert(error).to_string()))
     }
 }
 
@@ -74,6 +83,13 @@ impl Write for Output {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_consumer_cannot_hide_a_failure() {
+        let stream = produce(|_| Err(io::ErrorKind::StorageFull.into()));
+        let result = consume(stream, |input| Ok(io::read_to_string(input).ok())).await;
+        assert_eq!(result.unwrap_err().kind(), io::ErrorKind::StorageFull);
+    }
 
     #[tokio::test]
     async fn a_stream_ends_only_if_its_producer_succeeds() {

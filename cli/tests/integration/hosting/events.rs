@@ -62,6 +62,17 @@ fn received(mesh: &Demo, file: &str) -> Vec<Value> {
 }
 
 #[test]
+fn the_demo_delivers_webhooks_to_loopback() {
+    let mesh = Demo::isolated(3);
+    mesh.has("hook.py", RECEIVER);
+    let _receiver = Process(mesh.shell("exec python3 hook.py >hook.out 2>hook.err").spawn().unwrap());
+    mesh.has("bocage.toml", "app = 'shop'\nsite.path = 'www'\nevents.webhook = 'http://localhost:8000/in?token=1'");
+    mesh.sh("mkdir www; echo one >www/index.html; bocage deploy");
+    mesh.sh("printf sesame | bocage secrets set shop BOCAGE_WEBHOOK_SECRET; echo two >www/index.html; bocage deploy");
+    mesh.await_output("cat hook.out", "release 2");
+}
+
+#[test]
 fn a_lost_site_shows_in_the_timeline_the_webhook_and_the_evidence() {
     let mesh = Demo::isolated(4);
     // This namespace has no way out. The address belongs to the receiver, and at first to the nodes' own machine.

@@ -51,6 +51,10 @@ struct Version {
     attributes: Attributes,
 }
 
+pub(crate) fn is_record(bytes: &[u8]) -> bool {
+    serde_json::from_slice::<Record>(bytes).is_ok()
+}
+
 #[expect(clippy::needless_pass_by_value, reason = "for map_err")]
 fn to_io(error: Error) -> io::Error {
     io::Error::other(error.message().unwrap_or(error.code().as_str()))

@@ -36,9 +36,10 @@ fn a_busy_database_outlives_its_mesh_and_returns_to_the_second_before_a_mistake(
         "bocage.toml",
         format!("app = 'shop'\n{container}\nvolumes.data.path = '/data'\nresources.memory = '512 MiB'"),
     );
-    mesh.sh("bocage deploy; printf sesame | bocage secrets set shop TOKEN");
+    mesh.sh("bocage deploy");
     mesh.sql("shop", "create table orders as select 1 as id");
-    mesh.sh("bocage exec shop -- pgbench -iq");
+    mesh.sh("bocage exec shop -- pgbench -iq; printf sesame | bocage secrets set shop TOKEN");
+    mesh.await_output("bocage exec shop -- sh -c 'pg_isready && echo $TOKEN'", "sesame");
     mesh.tries("bocage volumes restore shop --at 1s --yes").failed(3, &["has no history", "restore.window"]);
 
     let load = Process(mesh.shell("exec bocage exec shop -- pgbench -n -c2 -R30 -T3600").spawn().unwrap());

@@ -33,6 +33,9 @@ fn damage_and_a_bad_target_are_reported_and_nothing_partial_is_restored() {
     mesh.vault("bocage backups set files s3://vault/files");
     let [one, _] = ["one", "two"].map(|text| mesh.archive_note(text));
 
+    mesh.sh(&format!("bocage volumes export files data one.tar --at {one}"));
+    assert_eq!(mesh.sh("tar -xOf one.tar --wildcards '*note'"), "one\n");
+
     mesh.vault("rclone copy s3:vault/files good");
     let (pack, alter) = ("$(ls -S packs/* | head -1)", "printf damage | dd bs=1 seek=100 conv=notrunc of=");
     for (damage, words) in [

@@ -65,3 +65,26 @@ fn enough_recovery_keys_decrypt_without_the_tenants_key_or_a_mesh() {
     mesh.vault(&format!("{restore} --recovery-key=own.key.recovery-{{1,3}}"));
     assert_eq!(mesh.sh("cat out/release/index.html"), "first\n");
 }
+
+#[test]
+fn nodes_that_may_only_write_back_up_shared_buckets_and_one_returns_alone() {
+    let mesh = Demo::isolated(3);
+    let _garage = mesh.garage();
+    let key = mesh.ask("bucket keys create --tenant");
+    let [endpoint, id, secret] = ["endpoint", "access_key_id", "secret_access_key"].map(|name| &key[name]);
+    let tenant = format!(
+        "export RCLONE_CONFIG_OWN_{{TYPE=s3,PROVIDER=Other,ENDPOINT={endpoint},ACCESS_KEY_ID={id},SECRET_ACCESS_KEY={secret}}}"
+    );
+    mesh.vault(&format!("{tenant}; for it in one two; do echo $it | rclone rcat own:$it/note; done"));
+    mesh.vault(
+        "export GARAGE_CONFIG_FILE=garage/garage.toml
+        export BOCAGE_BACKUP_ACCESS_KEY_ID=GK$(printf %024d 1) BOCAGE_BACKUP_SECRET_ACCESS_KEY=$(printf %064d 1)
+        garage key import --yes -n nodes $BOCAGE_BACKUP_ACCESS_KEY_ID $BOCAGE_BACKUP_SECRET_ACCESS_KEY
+        garage bucket allow --write vault --key nodes
+        bocage backups set s3 s3://vault/shared",
+    );
+    mesh.sh("bocage backups now s3; bocage backups restore s3 --bucket two --name copy");
+    assert_eq!(mesh.vault(&format!("{tenant}; rclone cat own:copy")), "two\n");
+    mesh.sh("garage -c garage/garage.toml bucket deny --write vault --key nodes");
+    mesh.tries("bocage backups now s3").failed(1, &["access denied"]);
+}

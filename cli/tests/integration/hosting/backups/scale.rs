@@ -4,6 +4,7 @@ use crate::{
     common::{
         faults::{DAEMON, RUNNER},
         hedge::Demo,
+        nodes::Process,
     },
     hosting::image,
 };
@@ -72,4 +73,31 @@ fn benchmark_memory_from_one_to_ten_gib() {
             mesh.sh("bocage exec files -- sh -c 'md5sum </www/1'")
         );
     }
+}
+
+/// Prints how many seconds of writes the archive lacked at worst, for docs/benchmarks.md.
+#[test]
+#[ignore = "a benchmark"]
+fn benchmark_the_lag_of_the_archive() {
+    let busybox = image("busybox");
+    let mesh = Demo::isolated(3);
+    let _garage = mesh.garage();
+    mesh.deploy_files(&busybox, "1 GiB", "");
+    mesh.vault("bocage backups set files s3://vault/files");
+    let write = "bocage exec files -- dd if=/dev/urandom of=/www/noise bs=1M count=2 conv=fsync";
+    let _load = Process(mesh.shell(&format!("while sleep 1; do {write} 2>/dev/null || :; done")).spawn().unwrap());
+
+    let worst = || {
+        let lags = (0..90).map(|_| {
+            mesh.sh("sleep 1");
+            let archived_ms = mesh.json("status files")["backups"]["archived_until_ms"].as_u64().unwrap();
+            bocage_node::settings::wall().0 - archived_ms
+        });
+        lags.max().unwrap() / 1_000
+    };
+    println!("steady: {} s", worst());
+
+    mesh.burn(mesh.indices().find(|node| mesh.dir(*node).join("backups").exists()).unwrap());
+    println!("after losing the node that uploads: {} s", worst());
+    mesh.sh("bocage backups verify files");
 }
