@@ -117,7 +117,7 @@ impl Control {
         }
         let found = found.ok_or_else(|| {
             Failure::new(Exit::NotFound, "not-found", format!("app {app:?} was not found for your tenant on this node"))
-                .next("list your apps with `bocage apps`, or check your identity with `bocage whoami`")
+                .next("list your apps with `bocage apps` or `bocage apps --deleted`, or check `bocage whoami`")
         })?;
         found.cell.parse().map_err(|error| nonsense(&format!("{error}")))
     }

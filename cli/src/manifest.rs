@@ -9,6 +9,7 @@ use bocage_node::runtime::{swaps, wasm};
 use bocage_protocol::{
     capacity::Capabilities,
     manifest::{Container, Manifest, ManifestError, Parsed},
+    resources::Jurisdiction,
     text,
 };
 
@@ -104,6 +105,13 @@ pub(crate) fn parse_in_full(name: &str, text: &str) -> Result<Parsed, Failure> {
         say::warning(format!("{name}: {warning}"));
     }
     Ok(parsed)
+}
+
+/// Reads the codes of `--home` as a manifest would.
+pub(crate) fn home_flag(codes: &[String]) -> Result<Vec<Jurisdiction>, Failure> {
+    let home = toml::Value::from(codes.iter().map(|code| code.trim()).collect::<Vec<_>>());
+    let parsed = parse("--home", &format!("place.home = {home}\napp = 'a'\nsite.path = '.'"));
+    Ok(parsed.map_err(|failure| Failure { drawn: None, ..failure })?.policy.home)
 }
 
 fn in_folder(folder: &Path) -> Result<PathBuf, Failure> {

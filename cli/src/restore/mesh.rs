@@ -6,7 +6,10 @@
 use bocage_blob::Owner;
 use bocage_node::{
     backups::format::{OBJECTS, RELEASE, VOLUMES},
-    control::api::AppStatus,
+    control::{
+        api::AppStatus,
+        volumes::{Snapshot, VolumeAction},
+    },
 };
 use bocage_protocol::{
     app::backup::Restoring,
@@ -18,7 +21,10 @@ use bocage_protocol::{
 use bocage_task::bridge;
 use http::Method;
 
-use super::source::{Origin, Source};
+use super::{
+    placement::{self, Placement},
+    source::{Origin, Source},
+};
 use crate::{
     attachments,
     authority::Owned,
@@ -50,9 +56,11 @@ pub(crate) async fn into_mesh(
     tenant: &Tenant,
     source: &Source,
     name: Option<&str>,
+    placement: &Placement,
 ) -> Result<Live, Failure> {
     let (mut release, mut domains) = (source.capture.release.clone(), &source.domains[..]);
     let original = release.app.clone();
+    placement.apply(&mut release.policy)?;
     release.app = name.or(source.bucket.as_deref()).unwrap_or(&original).into();
     let is_file = matches!(source.origin, Origin::File(_));
     if release.policy.is_bucket() {
@@ -63,7 +71,9 @@ pub(crate) async fn into_mesh(
         (release.domains, domains) = (Vec::new(), &[]);
     }
     let import = Import { control, tenant, source, release };
-    let cell = Box::pin(import.begin()).await?;
+    let cell = Box::pin(import.begin())
+        .await
+        .map_err(|failure| if failure.code == "unplaceable" { failure.next(placement::ADVICE) } else { failure })?;
     // An app that an interrupted command has already started may have newer data.
     if import.release.policy.is_bucket() || is_untouched(&control.app_status(cell).await?) {
         match Box::pin(import.fill(cell)).await {
@@ -176,12 +186,16 @@ impl Import<'_> {
             return Ok(());
         }
         let replica = Replica::find(self.control, cell, Wanted::Current).await?;
+        // The snapshot of the empty volumes would look like one of the restored data.
+        let discard =
+            async |before: Snapshot| _ = replica.act::<()>(&VolumeAction::DeleteSnapshot { snapshot: before.id }).await;
         let Origin::File(bundle) = &self.source.origin else {
             let replay = self.source.open(VOLUMES, self.control.say).await?;
-            return replica.load(replay, self.source.until_ms(), None, None).await.map(drop);
+            discard(replica.load(replay, self.source.until_ms(), None, None).await?).await;
+            return Ok(());
         };
         for volume in &self.release.policy.volumes {
-            replica.import(&volume.name, bundle.open(&attachments::volume(&volume.name))?).await?;
+            discard(replica.import(&volume.name, bundle.open(&attachments::volume(&volume.name))?).await?).await;
         }
         Ok(())
     }

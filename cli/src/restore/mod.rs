@@ -2,6 +2,7 @@
 
 mod source;
 mod mesh;
+mod placement;
 mod stores;
 pub(crate) mod directory;
 
@@ -9,6 +10,7 @@ use bocage_protocol::id::CellId;
 
 pub(crate) use self::{
     mesh::into_mesh,
+    placement::Placement,
     source::{Source, holder, state_at},
 };
 use crate::{control::Control, failure::Failure, tenant::Tenant, verb::deploy::Live};
@@ -20,7 +22,8 @@ pub(crate) async fn copy(
     cell: CellId,
     name: &str,
     at_ms: Option<u64>,
+    placement: &Placement,
 ) -> Result<Live, Failure> {
     let source = Box::pin(Source::of_app(control, tenant, cell, at_ms)).await?;
-    into_mesh(control, tenant, &source, Some(name)).await
+    into_mesh(control, tenant, &source, Some(name), placement).await
 }

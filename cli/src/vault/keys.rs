@@ -49,6 +49,11 @@ impl Keys {
         Ok(keys)
     }
 
+    /// Without retired and recovery keys, if there are any.
+    pub(crate) fn present_only(&self, tenant: &Tenant) -> Option<Self> {
+        (self.seeds.len() > 1).then(|| Self { seeds: vec![tenant.key.keys.secret()], tenants: vec![tenant.id()] })
+    }
+
     pub(super) fn trust(&self, message: &[u8], proof: &[u8]) -> bool {
         codec::decode("proof", proof).is_ok_and(|(lineage, signed): (Lineage, Signed<Ownership>)| {
             self.tenants.contains(&lineage.genesis.tenant())

@@ -37,7 +37,8 @@ pub(crate) enum When {
 pub(crate) struct Point {
     reader: Reader,
     pub(crate) backup: Entry,
-    changes: Vec<Entry>,
+    /// The base of the volumes, and then their changes.
+    volumes: Vec<Entry>,
     /// Where the replay stops, if that is before its end.
     pub(crate) until_ms: Option<u64>,
     pub(crate) time_ms: u64,
@@ -47,7 +48,11 @@ impl Point {
     pub(crate) async fn find(reader: Reader, when: When) -> Result<Self, Failure> {
         let backups = reader.list(Kind::Backup, ..).await?;
         let backup = choose(&backups, when)?.clone();
-        let mut point = Self { reader, changes: Vec::new(), until_ms: None, time_ms: backup.time_ms, backup };
+        if let (When::Latest, Some(other)) = (when, backups.entries.iter().rfind(|it| it.series != backup.series)) {
+            let (time, id) = (say::time(other.time_ms), other.id);
+            say::warning(format!("the app was created anew after {time}. For the one before it, add --backup {id}"));
+        }
+        let mut point = Self { reader, volumes: vec![backup.clone()], until_ms: None, time_ms: backup.time_ms, backup };
         let (base, at) = match (label(&point.backup)?.volumes, when) {
             (Some(base), When::At(at)) => (base, Some(at)),
             (Some(base), When::Latest) => (base, None),
@@ -56,8 +61,8 @@ impl Point {
         let journal = point.reader.list(Kind::Journal, base.until_ms..=point.horizon(at).await?).await?;
         let batches = batches(&journal, &point.backup)?;
         let (used, reached) = follow(base, &batches, at);
-        (point.changes, point.until_ms, point.time_ms) =
-            (used.into_iter().cloned().collect(), at, at.unwrap_or(reached));
+        point.volumes.extend(used.into_iter().cloned());
+        (point.until_ms, point.time_ms) = (at, at.unwrap_or(reached));
         let damage = journal.damaged.iter().find(|it| it.time_ms > reached);
         let has_gap = batches.iter().any(|(span, _)| span.until_ms > reached);
         if at.map_or(damage.is_none() && !has_gap, |at| at <= reached) {
@@ -67,17 +72,17 @@ impl Point {
         if let Some(next) = next
             && label(next)?.volumes.is_some_and(|it| it.from_ms <= point.time_ms)
         {
-            // Nothing was written between the wanted time and that backup.
-            return Ok(Self { backup: next.clone(), changes: Vec::new(), until_ms: None, ..point });
+            // Nothing was written between the wanted time and that backup. Its release and secrets may be newer.
+            return Ok(Self { volumes: vec![next.clone()], until_ms: None, ..point });
         }
         let (code, why) = match damage {
             Some(damage) => ("damaged", damage.error.to_string()),
             None if has_gap || next.is_some() => {
                 ("not-covered", "the changes after that are missing or have expired".into())
             }
-            None => ("not-covered", "no later write has been archived".into()),
+            None => ("not-covered", "the app wrote nothing after that, or that is not archived yet".into()),
         };
-        let before = if point.changes.is_empty() {
+        let before = if point.volumes.len() == 1 {
             format!("--backup {}", point.backup.id)
         } else {
             format!("--at {}", exact(reached))
@@ -98,7 +103,7 @@ impl Point {
     }
 
     pub(crate) fn size_bytes(&self) -> u64 {
-        self.changes.iter().chain([&self.backup]).map(|it| it.size_bytes).fold(0, u64::saturating_add)
+        self.volumes.iter().map(|it| it.size_bytes).fold(0, u64::saturating_add)
     }
 
     pub(crate) async fn state(&self) -> Result<(Capture, Extras), Failure> {
@@ -109,9 +114,8 @@ impl Point {
 
     /// The volumes are followed by their changes.
     pub(crate) fn open(&self, part: &'static str) -> bridge::Reader {
-        let changes = self.changes.iter().filter(|_| part == VOLUMES);
-        let (entries, reader): (Vec<_>, _) =
-            ([&self.backup].into_iter().chain(changes).cloned().collect(), self.reader.clone());
+        let entries = if part == VOLUMES { self.volumes.clone() } else { vec![self.backup.clone()] };
+        let reader = self.reader.clone();
         let opened = stream::iter(entries).map(move |entry| {
             let reader = reader.clone();
             AbortOnDropHandle::new(tokio::spawn(async move {
@@ -138,8 +142,10 @@ fn choose(backups: &Listing, when: When) -> Result<&Entry, Failure> {
     found.ok_or_else(|| {
         let what = match (when, backups.entries.first()) {
             (When::Backup(id), _) => format!("there is no backup {id}"),
-            (_, Some(oldest)) => format!("the oldest backup is from {}", say::time(oldest.time_ms)),
-            (_, None) => "the repository has no finished backup".into(),
+            (When::At(at), Some(oldest)) => {
+                format!("the oldest backup is from {}, after {}", say::time(oldest.time_ms), say::time_with_zone(at))
+            }
+            _ => "the repository has no finished backup".into(),
         };
         Failure::new(Exit::NotFound, "not-found", what).next("see what there is with `bocage backups list`")
     })

@@ -31,6 +31,8 @@ pub(crate) struct Import {
     /// From an export of `s3`: import only this bucket, into a cell of its own
     #[arg(long, value_name = "NAME")]
     bucket: Option<String>,
+    #[command(flatten)]
+    placement: restore::Placement,
 }
 
 impl Import {
@@ -52,6 +54,7 @@ impl Import {
             &tenant,
             &Source::of_bundle(bundle, &tenant)?.only_bucket(self.bucket)?,
             self.name.as_deref(),
+            &self.placement,
         )
         .await?;
         at.say.result(&live, |live| format!("{}\n", live.url));

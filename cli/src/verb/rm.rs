@@ -212,8 +212,11 @@ impl Removed {
     fn shown(&self, what: &str) -> String {
         let (app, cell) = (&self.app, self.cell.short());
         if let Some(until) = self.kept_until_ms.map(say::time) {
-            let data =
-                if self.buckets.is_empty() { "release, secrets, stores and volumes" } else { "objects and keys" };
+            let data = match &self.buckets[..] {
+                [] => "release, secrets, stores and volumes",
+                [only] if only == app => "objects and keys",
+                _ => "tenant-wide keys are revoked. Its objects",
+            };
             return format!(
                 "Deleted {what}. Its {data} are kept for 7 days, until {until}, and count against your disk quota.\n\
                  To bring it back: bocage undelete {app}\nTo erase it now: bocage rm {cell} --purge"

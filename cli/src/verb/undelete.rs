@@ -4,8 +4,12 @@ use bocage_node::control::deleted::DeletedApp;
 use clap::Args;
 use serde_json::json;
 
-use super::volumes::{Replica, Wanted};
+use super::{
+    backups,
+    volumes::{Replica, Wanted},
+};
 use crate::{
+    authority::Owned,
     deleted,
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -27,8 +31,10 @@ pub(crate) struct Undelete {
     #[arg(long, value_name = "ID")]
     cell: Option<String>,
     /// Bring back this deleted volume of a live app
-    #[arg(long, value_name = "NAME", conflicts_with = "cell")]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["cell", "Placement"])]
     volume: Option<String>,
+    #[command(flatten)]
+    placement: restore::Placement,
 }
 
 impl Undelete {
@@ -47,7 +53,8 @@ impl Undelete {
             self.choose(deleted::list(&control, tenant.id(), Some(&self.app)).await?)?;
         let name = self.name.as_ref().unwrap_or(&app);
         at.say.step(format!("copying {app} (cell {}), deleted {}", cell.short(), say::time(deleted_ms.unwrap_or(0))));
-        let live = Box::pin(restore::copy(&control, &tenant, cell, name, None)).await?;
+        let live = Box::pin(restore::copy(&control, &tenant, cell, name, None, &self.placement)).await?;
+        backups::resume(at, &Owned { tenant, control, cell }, &app, name).await;
         at.say.result(&live, |live| format!("{}\n", live.url));
         at.say.step(format!(
             "The deleted copy stays until it expires. To erase it now: bocage rm {} --purge",

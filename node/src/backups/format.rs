@@ -60,11 +60,14 @@ pub struct Access {
     /// Pruning goes by this copy, which a node cannot change in the tenant's access.
     #[n(3)]
     pub keep: Duration,
+    /// In the tenant's access: the nodes' credentials, if those differ.
+    #[n(4)]
+    pub limited: Option<Target>,
 }
 
 impl Access {
     #[must_use]
     pub const fn new(target: Target, key: WriterKey, roots: Option<Blob>, keep: Duration) -> Self {
-        Self { target, key, roots, keep }
+        Self { target, key, roots, keep, limited: None }
     }
 }

@@ -6,7 +6,7 @@ use bocage_backup::{Error, Kind, Repository, Retention, Writer};
 use bocage_protocol::{
     app::{
         self,
-        backup::{Archiver, Attempt, Made, Plan, Progress, Scheduler, Shipped, window},
+        backup::{Archive, Archiver, Attempt, Made, Plan, Progress, Scheduler, Shipped, window},
     },
     cell::{Description, data::DataState, history::Incident},
     codec::{self, Blob},
@@ -38,7 +38,7 @@ impl Executor<Scheduler> for Backups {
         let before = Plan::of(app).map(|plan| Progress::of(app, &plan)).unwrap_or_default();
         let news = match (result.clone(), before.failure) {
             (Ok(made), failure) if failure.is_some() || before.last.is_none() => Incident::BackedUp { id: made.id },
-            (Err(error), None) => Incident::BackupFailed { error: error.chars().take(400).collect() },
+            (Err(error), None) => failed(&error),
             _ => return result,
         };
         record_incident(&self.host, app, news).await;
@@ -54,7 +54,14 @@ impl Executor<Archiver> for Backups {
     }
 
     async fn execute(&self, app: &Description, after: Blob) -> Shipped {
-        Box::pin(self.ship(app, &after)).await.unwrap_or_else(|error| Shipped::Failed(explain(&error)))
+        let error = match Box::pin(self.ship(app, &after)).await {
+            Ok(shipped) => return shipped,
+            Err(error) => explain(&error),
+        };
+        if Plan::of(app).and_then(|plan| Archive::of(app, &plan)).is_some_and(|it| it.error.is_none()) {
+            record_incident(&self.host, app, failed(&error)).await;
+        }
+        Shipped::Failed(error)
     }
 }
 
@@ -149,6 +156,10 @@ impl Backups {
 fn label(app: &Description, volumes: Option<Span>) -> Vec<u8> {
     let kind = app::Kind::of_app(app).name().into();
     codec::encode(&Label { app: app.app.clone(), kind, release: app.current, window: window(app), volumes }).to_vec()
+}
+
+fn failed(error: &str) -> Incident {
+    Incident::BackupFailed { error: error.chars().take(400).collect() }
 }
 
 fn explain(error: &BoxError) -> String {

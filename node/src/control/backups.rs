@@ -101,10 +101,11 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/v1/cells/{cell}/restoring", put(mark_restoring))
 }
 
-/// Get the app's backup `Plan` or null, in CBOR.
+/// Get the app's backup `Plan` or null, in CBOR. For a deleted app, it is the last one.
 #[utoipa::path(get, path = "/v1/cells/{cell}/backups", params(("cell" = String, Path)), responses((status = 200, body = Vec<u8>)))]
 async fn backup_plan(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Result<Bytes, No> {
-    Ok(codec::encode(&Plan::of(&describe(&control, known, cell).await?)).0)
+    let plan = Option::<Plan>::read(&describe(&control, known, cell).await?).flatten();
+    Ok(codec::encode(&plan.filter(Plan::is_valid)).0)
 }
 
 /// Replace the app's backup plan with the `Plan` or null in the CBOR body.

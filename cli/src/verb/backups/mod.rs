@@ -13,6 +13,7 @@ use bocage_backup::Reader;
 use bocage_node::control::backups::BackupStatus;
 use clap::{Args, Subcommand};
 
+pub(super) use self::set::resume;
 use crate::{
     authority::Owned,
     failure::{Exit, Failure},
@@ -90,7 +91,9 @@ impl Which {
             };
             let (access, app) = Box::pin(found).await.map_err(|failure: Failure| match failure.exit {
                 Exit::Unauthorised => failure,
-                _ if failure.code == "no-backups" => failure,
+                _ if failure.code == "no-backups" => {
+                    failure.next("switch them on with `bocage backups set`, or name the URL of earlier ones")
+                }
                 _ => {
                     failure.next("name the target instead, which needs neither the app nor a mesh: s3://BUCKET/PREFIX")
                 }
@@ -98,7 +101,15 @@ impl Which {
             let keep = access.keep;
             (access.into(), Some((app, keep)))
         };
-        Ok(Opened { reader: location.open(&keys).await?, target: location.target.to_string(), app })
+        let (reader, target) = (location.open(&keys).await?, location.target.to_string());
+        if let Some(present) = at.tenant().ok().and_then(|tenant| keys.present_only(&tenant))
+            && location.open(&present).await.is_err_and(|failure| failure.code == "wrong-key")
+        {
+            say::warning(format!(
+                "your present key does not open these backups. To add it: bocage backups set APP {target}"
+            ));
+        }
+        Ok(Opened { reader, target, app })
     }
 }
 

@@ -1,11 +1,13 @@
 //! `bocage backups prune`.
 
+use std::time::Duration;
+
 use bocage_backup::{Kind, Pruned, Retention};
 use bocage_node::settings::wall;
 use clap::Args;
 use serde_json::json;
 
-use super::{Opened, Which, list::Backup};
+use super::{Opened, Which, list::Backup, period};
 use crate::{
     confirm::{self, Answer},
     failure::{Exit, Failure},
@@ -40,15 +42,10 @@ impl Prune {
                 .next("add, for example, --keep 30d")
         })?;
         let newest = reader.list(Kind::Backup, ..).await?.entries.last().map(vault::label).transpose()?;
-        let (retention, writer, now) =
-            (Retention::new(keep, newest.unwrap_or_default().window), reader.writer(""), wall().0);
+        let window = newest.unwrap_or_default().window;
+        let (retention, writer, now) = (Retention::new(keep, window), reader.writer(""), wall().0);
         if !self.yes && !self.dry_run && usual.is_none_or(|usual| keep < usual) {
-            let count = writer.prune(&retention, now, true).await?.backups.len();
-            let effect = format!("permanently deletes {}", say::counted(count, "backup"));
-            if count > 0 && confirm::ask(&format!("This {effect}. Type prune to confirm: "), "prune")? != Answer::Yes {
-                return Err(Failure::new(Exit::Usage, "unconfirmed", format!("this {effect}; nothing was changed"))
-                    .next("list them with --dry-run, and confirm with --yes"));
-            }
+            confirm_loss(writer.prune(&retention, now, true).await?.backups.len(), keep)?;
         }
         let pruned = writer.prune(&retention, now, self.dry_run).await?;
         let backups = pruned.backups.iter().map(Backup::of).collect::<Result<Vec<_>, _>>()?;
@@ -63,6 +60,18 @@ impl Prune {
         let result =
             json!({ "backups": backups, "changes": pruned.journals, "bytes": pruned.bytes, "dry_run": self.dry_run });
         at.say.result(&result, |_| format!("{}{done}\n", Backup::table(&backups)));
+        if !window.is_zero() {
+            at.say.step(format!("All that the restore window of {} needs stays.", period(window)));
+        }
         Ok(())
     }
+}
+
+pub(super) fn confirm_loss(count: usize, keep: Duration) -> Result<(), Failure> {
+    let effect = format!("permanently deletes {} older than {}", say::counted(count, "backup"), period(keep));
+    if count == 0 || confirm::ask(&format!("This {effect}. Type prune to confirm: "), "prune")? == Answer::Yes {
+        return Ok(());
+    }
+    Err(Failure::new(Exit::Usage, "unconfirmed", format!("this {effect}; nothing was changed"))
+        .next("choose a longer --keep, or confirm with --yes"))
 }

@@ -40,19 +40,21 @@ pub(crate) struct Restore {
     #[arg(long, value_name = "ID", conflicts_with = "at")]
     backup: Option<EntryId>,
     /// Replace the volumes of an existing app, and restart it
-    #[arg(long, conflicts_with = "to")]
+    #[arg(long, conflicts_with_all = ["to", "Placement"])]
     in_place: bool,
     /// Replace only this volume
-    #[arg(long, value_name = "NAME", requires = "in_place")]
+    #[arg(long, value_name = "NAME", requires = "in_place", conflicts_with_all = ["to", "bucket"])]
     volume: Option<String>,
     /// From a backup of `s3`: restore only this bucket, into a cell of its own
     #[arg(long, value_name = "NAME", conflicts_with_all = ["to", "in_place"])]
     bucket: Option<String>,
+    #[command(flatten)]
+    placement: restore::Placement,
     /// Unpack into this new or empty directory, without a mesh
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", conflicts_with = "Placement")]
     to: Option<PathBuf>,
     /// Unpack only this file or directory, such as volumes/data/uploads (repeatable)
-    #[arg(long, value_name = "PATH", requires = "to")]
+    #[arg(long, value_name = "PATH", requires = "to", conflicts_with_all = ["name", "in_place", "bucket"])]
     path: Vec<PathBuf>,
     /// Do not ask for confirmation
     #[arg(long, short)]
@@ -78,7 +80,9 @@ impl Restore {
             self.replace_volumes(at, &source, app, time_ms).await?
         } else {
             let tenant = at.tenant_at_first_use()?;
-            let live = restore::into_mesh(&at.control(&tenant)?, &tenant, &source, self.name.as_deref()).await?;
+            let live =
+                restore::into_mesh(&at.control(&tenant)?, &tenant, &source, self.name.as_deref(), &self.placement)
+                    .await?;
             at.say.step(format!("It has no backups yet: bocage backups set {} URL", live.app));
             (json!(live), live.url)
         };

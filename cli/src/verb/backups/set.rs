@@ -3,17 +3,18 @@
 use std::time::Duration;
 
 use bocage_backup::{Kind, Reader, Target};
-use bocage_node::{backups::format::Access, public::Sealed, sealing};
+use bocage_node::{backups::format::Access, public::Sealed, sealing, settings::wall};
 use bocage_protocol::{
     app::backup::{EVERY_MIN, PERIOD_MAX, Plan},
     codec,
     quantity::{self, QuantityError},
+    time::Timestamp,
 };
 use clap::Args;
 use http::Method;
 use serde_json::json;
 
-use super::{Recovery, now, period};
+use super::{Recovery, now, period, prune::confirm_loss};
 use crate::{
     authority::Owned,
     failure::{Exit, Failure},
@@ -49,6 +50,9 @@ pub(crate) struct Set {
     /// Do not wait for the first backup
     #[arg(long)]
     detach: bool,
+    /// Do not ask before a shorter --keep expires existing backups
+    #[arg(long, short)]
+    yes: bool,
     #[command(flatten)]
     keys: Recovery,
 }
@@ -65,35 +69,23 @@ impl Set {
         let app = Owned::find(at, &self.app).await?;
         let before = app.backup_plan().await?;
         let every = self.every.or(before.as_ref().map(|it| it.every)).unwrap_or(DAY);
-        let keep = self.keep.map(|it| it.0).or(before.map(|it| it.keep)).unwrap_or(DAY * 30);
+        let keep = self.keep.map(|it| it.0).or(before.as_ref().map(|it| it.keep)).unwrap_or(DAY * 30);
         if [every, keep].iter().any(|it| !(EVERY_MIN..=PERIOD_MAX).contains(it)) {
             return Err(Failure::new(Exit::Usage, "schedule", "--every or --keep is out of range")
                 .next("use a minute to 100 years"));
         }
         let reader = vault::create(&location, &app.tenant, &Keys::load(at, &self.keys.files)?).await?;
         must_be_unshared(&reader, &app, &self.app).await?;
-        let for_nodes =
-            Location { target: limited.unwrap_or_else(|| location.target.clone()), roots: location.roots.clone() };
-        for_nodes.connect()?.writer(reader.writer_key(), "").probe().await?;
-
-        let target = location.target.to_string();
-        let [own, theirs] = [location, for_nodes].map(|it| {
-            codec::encode(&Access::new(
-                it.target,
-                reader.writer_key(),
-                it.roots.filter(|it| it.len() <= ROOTS_BYTES_MAX),
-                keep,
-            ))
-        });
-        let holders = secrets::holders(&secrets::sealed(&app.control, app.cell).await?).into_iter().collect();
-        let own = sealing::seal(sealing::sealing_public(&app.tenant.key.keys), &own);
-        put(&app, Some(Plan::new(target.clone(), every, keep, Sealed::new(&theirs, &holders).into(), own))).await?;
-        at.say.step(format!(
-            "{} is backed up to {target} every {}, and each backup is kept for {}.",
-            self.app,
-            period(every),
-            period(keep)
-        ));
+        if !self.yes && before.is_none_or(|it| keep < it.keep || it.target != location.target.to_string()) {
+            let backups = reader.list(Kind::Backup, ..).await?.entries;
+            confirm_loss(backups.iter().filter(|it| wall().since(Timestamp(it.time_ms)) > keep).count(), keep)?;
+        }
+        if keep < every {
+            say::warning(format!("{} is less than the time between backups, so few will be kept", period(keep)));
+        }
+        let mut access = Access::new(location.target, reader.writer_key(), location.roots, keep);
+        access.limited = limited;
+        install(&app, &self.app, access, every).await?;
         let others = match app.tenant.genesis.recovery.len() {
             0 => String::new(),
             count => format!(", or {} of your {}", app.tenant.genesis.threshold, say::counted(count, "recovery key")),
@@ -114,6 +106,41 @@ impl Unset {
         at.say.done(&json!({ "target": target }), done);
         Ok(())
     }
+}
+
+/// Gives an undeleted app the backups that it had. Under another name it needs a prefix of its own.
+pub(crate) async fn resume(at: &Invocation, deleted: &Owned, old_name: &str, name: &str) {
+    let resumed = async {
+        let Some(plan) = deleted.backup_plan().await? else { return Ok(()) };
+        if name != old_name {
+            let target = say::printable(&plan.target);
+            return Err(Failure::new(Exit::Conflict, "exists", format!("{target} is for {old_name}")));
+        }
+        let (app, mut access) = (Owned::find(at, name).await?, deleted.backup_access(name).await?);
+        // This also checks that the repository is still the tenant's.
+        let reader = Location::from(access.clone()).open(&Keys::load(at, &[])?).await?;
+        access.key = reader.writer_key();
+        install(&app, name, access, plan.every).await
+    };
+    if let Err(Failure { what, .. }) = Box::pin(resumed).await {
+        say::warning(format!("{name} is not backed up ({what}). To start: bocage backups set {name} URL"));
+    }
+}
+
+async fn install(app: &Owned, name: &str, own: Access, every: Duration) -> Result<(), Failure> {
+    let (target, keep, mut theirs) = (own.target.to_string(), own.keep, own.clone());
+    theirs.target = theirs.limited.take().unwrap_or(theirs.target);
+    Location::from(theirs.clone()).connect()?.writer(own.key.clone(), "").probe().await?;
+    let [own, theirs] = [own, theirs].map(|mut access| {
+        access.roots.take_if(|roots| roots.len() > ROOTS_BYTES_MAX);
+        codec::encode(&access)
+    });
+    let holders = secrets::holders(&secrets::sealed(&app.control, app.cell).await?).into_iter().collect();
+    let own = sealing::seal(sealing::sealing_public(&app.tenant.key.keys), &own);
+    put(app, Some(Plan::new(target.clone(), every, keep, Sealed::new(&theirs, &holders).into(), own))).await?;
+    let [every, keep] = [every, keep].map(period);
+    app.control.say.step(format!("{name} is backed up to {target} every {every}, and each backup is kept for {keep}."));
+    Ok(())
 }
 
 async fn put(app: &Owned, plan: Option<Plan>) -> Result<(), Failure> {
@@ -148,7 +175,11 @@ async fn must_be_unshared(reader: &Reader, app: &Owned, name: &str) -> Result<()
     };
     let owner = say::printable(&vault::label(&newest)?.app);
     if owner == name {
-        say::warning(format!("the target holds backups of an earlier {name}, which expire like the new ones"));
+        say::warning(format!(
+            "the target holds backups of an earlier {name}, which expire like the new ones. To restore the last of \
+             them, you will need --backup {}",
+            newest.id
+        ));
         return Ok(());
     }
     Err(Failure::new(

@@ -51,11 +51,16 @@ pub(super) async fn run(at: &Invocation, Opened { reader, target, app }: Opened)
         at.say.result(&result, |_| format!("{counts} at {target} are intact.\n"));
         return Ok(());
     }
+    let advice = if intact.is_some_and(|it| backups.entries.last().is_some_and(|last| it.id == last.id)) {
+        "older backups expire as usual. If recent changes are affected: bocage backups now APP --full"
+    } else {
+        "if the app still runs: bocage backups now APP --full"
+    };
     let count = say::counted(problems.len(), "problem");
     problems.truncate(SHOWN_MAX);
     let intact = intact.map_or("no backup is intact".into(), |it| {
         format!("the newest intact backup is {} from {}", it.id, say::time(it.time_ms))
     });
     Err(Failure::new(Exit::Failed, "damaged", format!("{target} has {count}, and {intact}:\n{}", problems.join("\n")))
-        .next("if the newest one is affected and the app still runs: bocage backups now APP --full"))
+        .next(advice))
 }

@@ -113,9 +113,7 @@ impl Settings {
 
     fn applied_to(&self, mut release: Release) -> Result<TenantAction, Failure> {
         if !self.home.is_empty() {
-            let home = toml::Value::from(self.home.iter().map(|code| code.trim()).collect::<Vec<_>>());
-            let parsed = manifest::parse("--home", &format!("place.home = {home}\napp = 'a'\nsite.path = '.'"));
-            release.policy.home = parsed.map_err(|failure| Failure { drawn: None, ..failure })?.policy.home;
+            release.policy.home = manifest::home_flag(&self.home)?;
         }
         if let Some(Bytes(size)) = self.size {
             release.env = Vec::from_iter((size > 0).then(|| (SIZE_VARIABLE.into(), size.to_string())));

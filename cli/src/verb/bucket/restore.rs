@@ -48,7 +48,7 @@ impl Account<'_> {
         old.retain(|_, key| key.bucket().is_some());
         storage.change_keys(|keys| keys.keys.extend(old.clone())).await?;
         self.control.say.step(match name {
-            POOL => "Tenant-wide keys are not restored. Create one with `bocage bucket keys create`.".into(),
+            POOL => "Tenant-wide keys are not restored. Create one: bocage bucket keys create --tenant".into(),
             _ if old.is_empty() => format!("It needs a new key: bocage bucket keys create {name}"),
             _ => format!("It has the keys that it had then: bocage bucket keys list {name}"),
         });

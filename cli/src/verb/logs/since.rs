@@ -27,11 +27,16 @@ fn parse(text: &str, now: &Zoned) -> Option<Timestamp> {
     if let Ok(time) = text.replace(" UTC", "Z").replace(" +", "+").replace(" -", "-").parse() {
         return Some(time);
     }
-    let local = match text {
-        "today" => now.date().into(),
-        "yesterday" => now.date().yesterday().ok()?.into(),
+    if let Some(seconds) = text.strip_prefix('@') {
+        return Timestamp::from_second(seconds.parse().ok()?).ok();
+    }
+    let clock = |text| ["%H:%M", "%H:%M:%S"].into_iter().find_map(|format| civil::Time::strptime(format, text).ok());
+    let local = match text.split_once(' ').unwrap_or((text, "0:00")) {
+        _ if text == "now" => return Some(now.timestamp()),
+        ("today", time) => now.date().to_datetime(clock(time)?),
+        ("yesterday", time) => now.date().yesterday().ok()?.to_datetime(clock(time)?),
         _ => text.parse::<civil::DateTime>().ok().or_else(|| {
-            let time = ["%H:%M", "%H:%M:%S"].into_iter().find_map(|format| civil::Time::strptime(format, text).ok())?;
+            let time = clock(text)?;
             now.date().to_datetime(time).checked_sub(i64::from(time > now.time()).days()).ok()
         })?,
     };
@@ -51,6 +56,9 @@ mod tests {
             ("2:14", "10T01:14"),
             ("23:00", "09T22:00"),
             ("yesterday", "08T23:00"),
+            ("yesterday 9:20", "09T08:20"),
+            ("now", "10T11:00"),
+            ("@1804636800", "10T00:00"),
             ("2027-03-09", "08T23:00"),
             ("2027-03-10 02:14:00", "10T01:14"),
             ("2027-03-10 02:14:00.0 UTC", "10T02:14"),

@@ -17,6 +17,7 @@ use crate::{
 };
 
 #[derive(Debug, Args)]
+#[command(mut_group("Placement", |group| group.requires("name")))]
 #[command(after_help = "Examples:
   bocage volumes restore shop 3
   bocage volumes restore shop --at '2027-03-10 00:45:12'
@@ -36,6 +37,8 @@ pub(crate) struct Restore {
     /// With --at: leave the app as it is, and create this one from its current release
     #[arg(long, value_name = "APP", conflicts_with_all = ["snapshot", "volume"])]
     name: Option<String>,
+    #[command(flatten)]
+    placement: restore::Placement,
 }
 
 impl Restore {
@@ -44,13 +47,15 @@ impl Restore {
         let Owned { tenant, control, cell } = Owned::find(at, app).await?;
         if let Some((name, time)) = self.name.as_ref().zip(time) {
             at.say.step(format!("copying {app} with its data of {}", say::time_with_zone(time)));
-            let live = restore::copy(&control, &tenant, cell, name, Some(time)).await?;
+            let live = restore::copy(&control, &tenant, cell, name, Some(time), &self.placement).await?;
+            at.say.step(format!("It has no backups yet: bocage backups set {name} URL"));
             at.say.result(&live, |live| format!("{}\n", live.url));
             return Ok(());
         }
         let replica = Replica::find(&control, cell, time.map_or(Wanted::Current, Wanted::Covering)).await?;
         let before = if let Some(time) = time {
             self.of.confirm(&format!("replaces the data of {app} with that of {}", say::time_with_zone(time)))?;
+            at.say.step(format!("restoring {app} as it was at {}", say::time_with_zone(time)));
             replica.rewind(time, self.volume.as_deref()).await?
         } else {
             let snapshot = self.snapshot.expect("a snapshot or a time is required");

@@ -52,9 +52,8 @@ fn find(view: &View, tree: u64, path: &Path) -> Result<PathBuf> {
     let mut number = ROOT;
     for name in found.iter().map(OsStr::as_bytes) {
         let entry = view.rows.get(Key::entry(tree, number, name))?.as_ref().and_then(Entry::parse);
-        let missing = || {
-            Error::NotFound(format!("the volume has no file {}\nGive a path from the volume's root.", path.display()))
-        };
+        let missing =
+            || Error::NotFound(format!("the volume has no file {}\nCheck the path and the time.", path.display()));
         number = entry.filter(|entry| entry.name.0 == name).ok_or_else(missing)?.inode;
     }
     Ok(found)

@@ -27,8 +27,9 @@ impl Group {
             }
         }
         if sizes.is_empty() {
+            let lead = only.map(|name| format!("cannot restore {name:?}: ")).unwrap_or_default();
             return Err(Error::NotFound(format!(
-                "the backup has the volumes {:?}, and the app has {:?}\nChoose or deploy a volume that is in both.",
+                "{lead}the backup has the volumes {:?}, and the app has {:?}\nChoose or deploy one that is in both.",
                 reader.volumes.keys(),
                 listed.keys()
             )));

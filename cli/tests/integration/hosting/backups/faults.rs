@@ -59,6 +59,8 @@ fn damage_and_a_bad_target_are_reported_and_nothing_partial_is_restored() {
     mesh.await_output("bocage events files", "full or over its quota");
     mesh.sh("garage -c garage/garage.toml bucket set-quotas vault --max-size none");
     drop(garage);
+    mesh.add_noise("more", 1);
+    mesh.await_output("bocage events files", "failed: cannot reach");
     for command in ["now", "list"] {
         mesh.tries(&format!("bocage backups {command} files")).failed(1, &["cannot reach"]);
     }
@@ -70,6 +72,9 @@ fn damage_and_a_bad_target_are_reported_and_nothing_partial_is_restored() {
     mesh.await_output("bocage exec files -- cat /www/note", "one");
     // The restore has broken the chain, so this needs a backup that nobody asked for.
     mesh.archive_note("three");
+    let first_ms = mesh.json("backups list files")["backups"][0]["time_ms"].as_u64().unwrap();
+    within(PATIENCE, "a backup is a minute old", || bocage_node::settings::wall().0 > first_ms + 60_000);
+    mesh.try_vault("bocage backups set files s3://vault/files --keep 1m").failed(2, &["permanently deletes"]);
 }
 
 #[test]

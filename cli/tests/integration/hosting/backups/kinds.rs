@@ -1,4 +1,7 @@
-use crate::{common::hedge::Demo, hosting::buckets::CREATE};
+use crate::{
+    common::hedge::Demo,
+    hosting::{buckets::CREATE, image},
+};
 
 #[test]
 fn buckets_sites_and_stores_return_from_backups_and_from_an_export_of_everything() {
@@ -56,6 +59,7 @@ fn enough_recovery_keys_decrypt_without_the_tenants_key_or_a_mesh() {
     mesh.vault(
         "bocage login; export BOCAGE_KEY=own.key; bocage login --recovery 3 --threshold 2
         mkdir pages; echo first >pages/index.html; bocage deploy pages; bocage backups set pages s3://vault/pages
+        bocage keys rotate; bocage backups verify pages 2>warning; grep 'your present key does not open' warning
         bocage demo stop --dir demo; rm own.key",
     );
     let restore = "bocage backups restore s3://vault/pages --to out";
@@ -85,6 +89,29 @@ fn nodes_that_may_only_write_back_up_shared_buckets_and_one_returns_alone() {
     );
     mesh.sh("bocage backups now s3; bocage backups restore s3 --bucket two --name copy");
     assert_eq!(mesh.vault(&format!("{tenant}; rclone cat own:copy")), "two\n");
+
+    // An undeleted app is backed up as before, and still with the nodes' own key.
+    mesh.sh("bocage rm s3 --yes; bocage undelete s3; bocage backups now s3");
     mesh.sh("garage -c garage/garage.toml bucket deny --write vault --key nodes");
     mesh.tries("bocage backups now s3").failed(1, &["access denied"]);
+}
+
+#[test]
+fn an_idle_app_returns_with_the_secrets_of_the_time_into_what_is_left_of_the_mesh() {
+    let busybox = image("busybox");
+    let mesh = Demo::isolated(3);
+    let _garage = mesh.garage();
+    mesh.deploy_files(&busybox, "16 MiB", "");
+    mesh.sh("echo kept | bocage exec files -- dd of=/www/note conv=fsync");
+    mesh.vault("printf good | bocage secrets set files TOKEN; bocage backups set files s3://vault/files; sleep 1");
+    let time = jiff::Timestamp::now();
+    mesh.sh("printf bad | bocage secrets set files TOKEN; bocage backups now files");
+
+    mesh.burn(2);
+    let restore = format!("bocage backups restore files --name copy --at {time}");
+    mesh.await_output(&format!("{restore} 2>&1 || true"), "--allow-degraded");
+    assert!(mesh.tries(&format!("{restore} --allow-degraded --home NZ")).err.contains("unplaceable"));
+    mesh.sh(&format!("{restore} --allow-degraded"));
+    assert_eq!(mesh.sh("bocage exec copy -- sh -c 'echo $TOKEN; cat /www/note'"), "good\nkept\n");
+    assert_eq!(mesh.json("volumes list copy")["snapshots"], serde_json::json!([]));
 }
