@@ -60,6 +60,7 @@ impl Apps {
 fn deleted_row(app: &DeletedApp) -> [String; 5] {
     let confirmed = app.nodes.iter().filter(|it| it.erased_ms.is_some()).count();
     let data = match (app.kept_until_ms, app.erased_ms) {
+        (Some(until), _) if app.may_be_incomplete => format!("perhaps incomplete, kept until {}", say::time(until)),
         (Some(until), _) => format!("kept until {}", say::time(until)),
         (_, Some(_)) => format!("erased, confirmed by {confirmed} of {}", say::counted(app.nodes.len(), "node")),
         _ => "its nodes do not answer".into(),

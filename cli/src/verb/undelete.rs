@@ -43,10 +43,15 @@ impl Undelete {
             at.say.done(&json!({ "volume": name }), text);
             return Ok(());
         }
-        let DeletedApp { app, cell, deleted_ms, .. } =
+        let DeletedApp { app, cell, deleted_ms, may_be_incomplete, .. } =
             self.choose(deleted::list(&control, tenant.id(), Some(&self.app)).await?)?;
         let name = self.name.as_ref().unwrap_or(&app);
         at.say.step(format!("copying {app} (cell {}), deleted {}", cell.short(), say::time(deleted_ms.unwrap_or(0))));
+        if may_be_incomplete {
+            say::warning(
+                "some of its nodes were too old to keep volumes and objects, so this fails if no copy is left",
+            );
+        }
         let live = Box::pin(restore::copy(&control, &tenant, cell, name, None)).await?;
         at.say.result(&live, |live| format!("{}\n", live.url));
         at.say.step(format!(

@@ -44,6 +44,8 @@ pub struct DeletedApp {
     pub deleted_ms: Option<u64>,
     /// While it is kept.
     pub kept_until_ms: Option<u64>,
+    /// It was deleted while some of its nodes were too old to keep volumes and objects.
+    pub may_be_incomplete: bool,
     /// When it was purged, or expired.
     pub erased_ms: Option<u64>,
     pub nodes: Vec<DeletedCopy>,
@@ -87,6 +89,7 @@ impl DeletedApp {
             kind: app.map(|app| Kind::of_app(app).name().into()),
             deleted_ms: app.and_then(|app| app.removed).map(|at| at.0),
             kept_until_ms: until.filter(|_| erased.is_none()).map(|at| at.0),
+            may_be_incomplete: app.is_some_and(|app| app.has_bulk_data() && app.deletion().is_none()),
             erased_ms: erased.map(|at| at.0),
             nodes: app.iter().flat_map(|app| &app.members).map(copy).collect(),
         }
