@@ -24,7 +24,7 @@ impl Control {
     /// If the node fails midway, reading fails instead of reaching the end.
     pub(crate) async fn download(&self, path: &str) -> Result<Reader, Failure> {
         let body = self.stream(path).await.map_err(explain_old_node)?.into_body().into_data_stream();
-        let cut = |_| io::Error::other("the node stopped sending: see `bocage status`");
+        let cut = |_| io::Error::other("the node stopped sending: it is down, or cannot read its copy of the data");
         Ok(Box::pin(StreamReader::new(body.map_err(cut))))
     }
 
