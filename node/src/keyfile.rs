@@ -298,10 +298,7 @@ impl KeyFile {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(io(error)),
             Ok(()) | Err(_) => {}
         }
-        fs::rename(next, path).map_err(io)?;
-        if let Some(folder) = path.parent() {
-            fs::File::open(folder).and_then(|folder| folder.sync_all()).map_err(io)?;
-        }
+        crate::durable::rename(next, path).map_err(io)?;
         Ok(retired)
     }
 }

@@ -88,7 +88,7 @@ impl Set {
         install(&app, &self.app, access, every).await?;
         let others = match app.tenant.genesis.recovery.len() {
             0 => String::new(),
-            count => format!(", or {} of your {}", app.tenant.genesis.threshold, say::counted(count, "recovery key")),
+            count => format!(" or {} of your {}", app.tenant.genesis.threshold, say::counted(count, "recovery key")),
         };
         at.say.step(say::bold(&format!(
             "Only your tenant key{others} can decrypt them. Keep a copy away from this machine: bocage keys backup"
