@@ -83,7 +83,10 @@ fn benchmark_the_lag_of_the_archive() {
     let mesh = Demo::isolated(3);
     let _garage = mesh.garage();
     mesh.deploy_files(&busybox, "1 GiB", "");
-    mesh.vault("bocage backups set files s3://vault/files");
+    mesh.add_noise("base", 100);
+    // The node that makes the first backup goes on to archive.
+    let said = mesh.vault("bocage backups set files s3://vault/files 2>&1");
+    let uploader = mesh.indices().find(|node| said.contains(&mesh.field(*node, "node_id")[..8])).unwrap();
     let write = "bocage exec files -- dd if=/dev/urandom of=/www/noise bs=1M count=2 conv=fsync";
     let _load = Process(mesh.shell(&format!("while sleep 1; do {write} 2>/dev/null || :; done")).spawn().unwrap());
 
@@ -97,7 +100,7 @@ fn benchmark_the_lag_of_the_archive() {
     };
     println!("steady: {} s", worst());
 
-    mesh.burn(mesh.indices().find(|node| mesh.dir(*node).join("backups").exists()).unwrap());
+    mesh.burn(uploader);
     println!("after losing the node that uploads: {} s", worst());
     mesh.sh("bocage backups verify files");
 }
