@@ -62,11 +62,13 @@ step_prepare() {
     enter_checkout
 }
 
-# reuse_dependencies TARGET_DIR: copies the compiled dependencies that CI lacks. Our own crates are always built here.
+# reuse_dependencies TARGET_DIR: copies compiled dependencies if CI has none. Our own crates are always built here.
+# Two builds must never mix: a crate with generated code differs between target directories under the same file name,
+# and rustc then rejects its dependents.
 reuse_dependencies() {
     local profile
     for profile in debug release; do
-        [[ -d "$1/$profile/.fingerprint" && ! "$1" -ef "$CARGO_TARGET_DIR" ]] || continue
+        [[ -d "$1/$profile/.fingerprint" && ! -d "$CARGO_TARGET_DIR/$profile/.fingerprint" ]] || continue
         echo "Reusing the dependencies in $1/$profile"
         mkdir -p "$CARGO_TARGET_DIR/$profile"
         (
