@@ -102,6 +102,10 @@ pub struct Contents {
     /// Its services, if it runs containers.
     #[schema(value_type = Option<Object>)]
     pub containers: Option<bocage_workload::App>,
+    /// Their further settings, if the release has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    pub options: Option<bocage_workload::Options>,
 }
 
 #[derive(OpenApi)]

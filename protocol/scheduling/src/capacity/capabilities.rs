@@ -27,8 +27,10 @@ impl Capabilities {
     pub const BUCKET: Self = Self(1 << 9);
     /// Connects an instance to its attached bucket.
     pub const BUCKET_ACCESS: Self = Self(1 << 10);
+    /// Applies a container release's options, such as seeded volumes and generated secrets.
+    pub const CONTAINER_OPTIONS: Self = Self(1 << 11);
 
-    const NAMES: [(Self, &str); 11] = [
+    const NAMES: [(Self, &str); 12] = [
         (Self::COMPONENT, "components"),
         (Self::OUTBOUND, "outbound access"),
         (Self::BLOBS, "blob storage"),
@@ -40,6 +42,7 @@ impl Capabilities {
         (Self::PUBLIC_EDGE, "a public edge"),
         (Self::BUCKET, "buckets"),
         (Self::BUCKET_ACCESS, "attached buckets"),
+        (Self::CONTAINER_OPTIONS, "compose features newer than 0.2.0"),
     ];
 
     /// Containers of an architecture, as OCI names it.

@@ -1,0 +1,135 @@
+//! Settings of a container app that [`App`](crate::App) has no fields for.
+//!
+//! They are a second file in the release's tree, which 0.2.0 nodes ignore. A release that would misbehave without them
+//! therefore requires a capability: see [`Options::are_required`].
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{APP_BYTES_MAX, App, Invalid, Layer};
+
+/// The options' path in a release's tree. Without the file, the defaults apply.
+pub const OPTIONS_FILE: &str = "options.json";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Options {
+    pub services: BTreeMap<String, ServiceOptions>,
+    /// The public service gets no `PORT` variable.
+    pub omit_port: bool,
+    /// By volume: an archive whose directory `data` fills it when it is new.
+    pub seeds: BTreeMap<String, Layer>,
+    /// Volumes that never get the image's files, as a bind mount does not.
+    pub no_copy: BTreeSet<String>,
+    /// The values that the node puts in place of their [placeholders](crate::Value).
+    pub values: BTreeSet<crate::Value>,
+    /// Texts with placeholders, which services mount like secrets of these names.
+    pub templates: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ServiceOptions {
+    /// PID 1 is an init process that forwards signals and reaps orphans.
+    pub init: bool,
+    pub extra_hosts: Vec<(String, IpAddr)>,
+    /// Soft and hard limits by name, such as `nofile`. `u64::MAX` is unlimited. The runner caps them.
+    pub ulimits: BTreeMap<String, (u64, u64)>,
+    pub sysctls: BTreeMap<String, String>,
+    /// The TCP ports that it is declared to listen on, besides its image's.
+    pub ports: BTreeSet<u16>,
+    /// Such services pool their memory limits, and each may use the whole pool.
+    pub pools_memory: bool,
+    /// The service whose network namespace it joins.
+    pub network_of: Option<String>,
+    /// By target.
+    pub mounts: BTreeMap<String, MountOptions>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MountOptions {
+    /// Of a secret or a shipped file, like `uid` and `gid`.
+    pub mode: Option<u32>,
+    pub uid: Option<u32>,
+    pub gid: Option<u32>,
+    /// Mounts this relative path of a volume or shipped directory. It is created as a directory if it is missing.
+    pub subpath: Option<String>,
+    /// Mounts of shipped files with the same key have the same archive, and see each other's writes.
+    pub share: Option<String>,
+}
+
+impl Options {
+    /// Parses [`OPTIONS_FILE`], and checks it against its app.
+    pub fn decode(bytes: &[u8], app: &App) -> Result<Self, Invalid> {
+        if bytes.len() > APP_BYTES_MAX {
+            return Err(Invalid(format!("the app's options exceed {APP_BYTES_MAX} bytes")));
+        }
+        let options: Self = serde_json::from_slice(bytes)
+            .map_err(|error| Invalid(format!("cannot read the app's options, which may need a newer node: {error}")))?;
+        options.check(app)?;
+        Ok(options)
+    }
+
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("all keys are strings")
+    }
+
+    pub fn check(&self, app: &App) -> Result<(), Invalid> {
+        let unknown = self.services.keys().find(|name| app.service(name).is_none());
+        unknown.map_or(Ok(()), |name| Err(Invalid(format!("there is no service {name:?}"))))
+    }
+
+    /// Whether a node that ignores these options must not run the release. The others were ignored in 0.2.0 too.
+    #[must_use]
+    pub fn are_required(&self) -> bool {
+        let is_required = |it: &ServiceOptions| {
+            !it.extra_hosts.is_empty() || it.network_of.is_some() || it.mounts.values().any(|it| it.subpath.is_some())
+        };
+        !(self.seeds.is_empty() && self.values.is_empty()) || self.services.values().any(is_required)
+    }
+
+    /// The unpacked seeds, which [`App::disk_bytes`] does not count.
+    #[must_use]
+    pub fn disk_bytes(&self) -> u64 {
+        self.seeds.values().fold(0, |sum, layer| sum.saturating_add(layer.unpacked_bytes))
+    }
+}
+
+/// Whether a kernel parameter affects only a container's own network or IPC namespace. The list is Docker's.
+#[must_use]
+pub fn is_namespaced_sysctl(name: &str) -> bool {
+    const IPC: [&str; 8] = ["msgmax", "msgmnb", "msgmni", "sem", "shmall", "shmmax", "shmmni", "shm_rmid_forced"];
+    let is_known = name.starts_with("net.")
+        || name.starts_with("fs.mqueue.")
+        || name.strip_prefix("kernel.").is_some_and(|it| IPC.contains(&it));
+    is_known && name.split('.').all(crate::is_name)
+}
+
+/// The names of resource limits.
+pub const ULIMITS: [&str; 16] = [
+    "as",
+    "core",
+    "cpu",
+    "data",
+    "fsize",
+    "locks",
+    "memlock",
+    "msgqueue",
+    "nice",
+    "nofile",
+    "nproc",
+    "rss",
+    "rtprio",
+    "rttime",
+    "sigpending",
+    "stack",
+];
