@@ -41,6 +41,7 @@ mod rollout;
 mod existing;
 mod difference;
 mod review;
+mod catalog;
 mod ceiling;
 mod copies;
 mod dotenv;

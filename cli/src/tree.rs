@@ -12,6 +12,7 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   bocage demo                              run five nodes and a sample app locally
+  bocage catalog                           list ready-made apps
   bocage init shop                         create a project from a template
   bocage deploy examples/guestbook         deploy an app from its manifest
   bocage status guestbook                  show where it runs
@@ -78,7 +79,10 @@ pub(crate) enum Verb {
     Login(verb::login::Login),
     /// Show your tenant identity and the node in use
     Whoami(verb::whoami::Whoami),
-    /// Create a Rust, JavaScript or Python project
+    /// List ready-made apps, such as blogs, forges and databases
+    #[command(alias = "catalogue", after_help = verb::catalog::EXAMPLES)]
+    Catalog,
+    /// Create a project from a template or the catalogue, or a Dockerfile for existing code
     Init(verb::init::Init),
     /// Deploy an app, or a new release of it
     Deploy(verb::deploy::Deploy),

@@ -12,6 +12,7 @@ mod credentials;
 mod local;
 mod archive;
 mod tool;
+mod source;
 mod cache;
 mod layer;
 mod scan;
@@ -30,6 +31,7 @@ pub use error::Error;
 pub use pack::{pack_bytes, pack_files};
 pub use reference::{Reference, Selector, architecture};
 pub use scan::scan_layer;
+pub use source::source_builder;
 
 /// Where an image comes from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,7 +48,7 @@ pub enum Source {
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Build {
     pub context: PathBuf,
-    /// Absolute, or relative to `context`. `None`: `Dockerfile` or `Containerfile`.
+    /// Absolute, or relative to `context`. `None`: `Dockerfile`, `Containerfile`, or else [`source_builder`].
     pub dockerfile: Option<PathBuf>,
     /// The stage to build. `None`: the last.
     pub target: Option<String>,

@@ -12,7 +12,7 @@ use std::{
 
 use tokio::process::Command;
 
-use crate::{Build, Error, Event, Job, Selector, local::Local};
+use crate::{Build, Error, Event, Job, Selector, local::Local, source};
 
 /// A client can wait for an unreachable engine indefinitely.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -24,12 +24,23 @@ pub(crate) struct Tool<'a> {
 
 pub(crate) async fn build(build: &Build, job: &Job<'_>) -> Result<Local, Error> {
     let context = build.context.canonicalize().map_err(Error::io(&build.context))?;
-    let dockerfile = dockerfile(&context, build.dockerfile.as_deref())?;
+    // One tag per build keeps its cache from being pruned, and tags from piling up.
+    let tag = |recipe: &Path| {
+        let identity = format!("{:?}", (&context, recipe, &build.target, &build.args, job.architecture));
+        format!("localhost/bocage-build:{}", &blake3::hash(identity.as_bytes()).to_hex()[..16])
+    };
+    let dockerfile = dockerfile(&context, build.dockerfile.as_deref());
+    if dockerfile.is_err()
+        && build.dockerfile.is_none()
+        && build.target.is_none()
+        && let Some(program) = source::source_builder(job.environment)
+    {
+        return source::build(program, build, &tag(program.as_ref()), job).await;
+    }
+    let dockerfile = dockerfile?;
     let programs = job.variable("BOCAGE_BUILDER").map_or_else(|| vec!["docker", "podman", "buildah"], |it| vec![it]);
     let tool = Tool::find(&programs, job).await?;
-    // One tag per build keeps its cache from being pruned, and tags from piling up.
-    let identity = format!("{:?}", (&context, &dockerfile, &build.target, &build.args, job.architecture));
-    let tag = format!("localhost/bocage-build:{}", &blake3::hash(identity.as_bytes()).to_hex()[..16]);
+    let tag = tag(&dockerfile);
 
     let mut command = tool.command(&["build", "--tag", &tag, "--platform", &format!("linux/{}", job.architecture)]);
     // Variables instead of flags also reach a podman that is installed as `docker`.
@@ -57,7 +68,8 @@ fn dockerfile(context: &Path, named: Option<&Path>) -> Result<PathBuf, Error> {
         named.map_or_else(|| ["Dockerfile", "Containerfile", "dockerfile"].map(Path::new).to_vec(), |it| vec![it]);
     names.iter().map(|name| context.join(name)).find(|path| path.is_file()).ok_or_else(|| {
         let message = format!("{} does not exist", context.join(names[0]).display());
-        Error::new("build-failed", message, "Correct the build directory, or set `dockerfile` relative to it.")
+        let help = "Correct the build directory, set `dockerfile` relative to it, or write one with `bocage init`.";
+        Error::new("build-failed", message, help)
     })
 }
 

@@ -6,6 +6,7 @@ mod inherit;
 mod jobs;
 mod naming;
 mod single;
+pub(crate) mod source;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,6 +29,7 @@ use clap::Args;
 
 use self::containers::Draft;
 use crate::{
+    catalog,
     existing::Existing,
     failure::{Exit, Failure},
     manifest::{self, Found},
@@ -39,7 +41,7 @@ const DOCKERFILES: [&str; 2] = ["Dockerfile", "Containerfile"];
 
 #[derive(Debug, Args)]
 pub(crate) struct What {
-    /// A manifest, compose file, Dockerfile or .wasm component, a directory with one, or a static site's directory
+    /// A manifest, compose file, Dockerfile, .wasm component, project or site directory, or `catalog:NAME`
     #[arg(default_value = ".")]
     path: PathBuf,
     /// A container image to run without a manifest, such as nginx
@@ -147,6 +149,10 @@ impl What {
         })
     }
 
+    pub(crate) fn catalog_entry(&self) -> Result<Option<catalog::Entry>, Failure> {
+        self.path.to_str().and_then(|it| it.strip_prefix("catalog:")).map(catalog::find).transpose()
+    }
+
     fn find(&self) -> Result<(Found, Option<Draft>), Failure> {
         let path = &self.path;
         if let Some(image) = &self.image {
@@ -160,15 +166,24 @@ impl What {
                 &[("image", image)],
             );
         }
+        if let Some(entry) = self.catalog_entry()? {
+            return compose::read(&entry.cached()?);
+        }
         if path.is_dir() && !has_any(path, is_manifest) {
             if let Some(file) = bocage_compose::find(path) {
                 return compose::read(&file);
             }
-            if DOCKERFILES.iter().any(|name| path.join(name).is_file()) {
+            let code = source::Code(path);
+            if code.has_dockerfile() {
                 return implied(path, &directory_name(path), "container", &[("build", ".")]);
             }
+            code.reject_front_end()?;
             if has_any(path, |file| has_extension(file, &["html", "htm"])) {
                 return implied(path, &naming::site_name(path), "site", &[("path", ".")]);
+            }
+            if let Some(stack) = code.stack() {
+                code.require_builder(stack)?;
+                return implied(path, &directory_name(path), "container", &[("build", ".")]);
             }
         }
         let file = path.file_name().unwrap_or_default().to_string_lossy();
@@ -219,8 +234,10 @@ impl Project {
         let exposure = bocage_site::exposure(folder, &bocage_site::Options { spa: false, exclude: Vec::new() })
             .map_err(|it| invalid_site(&it))?;
         let Some(risk) = exposure.as_deref().or(is_source) else { return Ok(()) };
-        Err(Failure::new(Exit::Usage, "site", format!("not publishing {}: {risk}", folder.display()))
-            .next("deploy the build's output directory, or confirm this one with [site] path in a bocage.toml"))
+        Err(Failure::new(Exit::Usage, "site", format!("not publishing {}: {risk}", folder.display())).next(
+            "deploy the build's output directory, run server code with `bocage init`, or confirm this directory \
+             with [site] path in a bocage.toml",
+        ))
     }
 
     pub(crate) fn has_manifest(&self) -> bool {

@@ -9,7 +9,10 @@ use bocage_protocol::{
 };
 use bocage_workload::{App, Healthcheck, Ingress, Limits, Mount, MountSource, Probe, ReleaseCommand, Service};
 
-use super::containers::{Draft, Origin};
+use super::{
+    containers::{Draft, Origin},
+    source::{self, Code},
+};
 use crate::{
     failure::{Exit, Failure},
     manifest::Found,
@@ -24,7 +27,12 @@ fn invalid(what: String, next: &str) -> Failure {
     Failure::new(Exit::Usage, "container", what).next(next)
 }
 
-pub(super) fn draft(found: &Found, container: Container) -> Result<Draft, Failure> {
+pub(super) fn draft(found: &Found, mut container: Container) -> Result<Draft, Failure> {
+    if let (Some(context), None) = (&container.build, &container.dockerfile)
+        && !Code(&found.folder.join(context)).has_dockerfile()
+    {
+        container.port.get_or_insert(source::PORT);
+    }
     let source = match (&container.build, &found.manifest.source) {
         (None, manifest::Source::Container { image }) => {
             Source::Reference { text: image.clone(), base: found.folder.clone() }

@@ -2,6 +2,7 @@
 pub(crate) mod demo;
 pub(crate) mod login;
 pub(crate) mod whoami;
+pub(crate) mod catalog;
 pub(crate) mod init;
 pub(crate) mod deploy;
 pub(crate) mod plan;
@@ -82,6 +83,7 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Whoami(whoami::Whoami {}) => whoami::Whoami::run(&at),
         Verb::Login(login) => wait(login.run(&at)),
         Verb::Demo(demo) => wait(demo.run(&at)),
+        Verb::Catalog => Ok(catalog::run(&at)),
         Verb::Init(init) => init.run(&at),
         Verb::Deploy(deploy) => wait(deploy.run(&at)),
         Verb::Plan(plan) => wait(plan.run(&at)),

@@ -38,3 +38,81 @@ fn a_failure_leaves_no_files() {
     person.types(&["init"]).failed(1, &["cannot create", "wit"]);
     person.types(&["deploy"]).failed(3, &["no manifest", "bocage init"]);
 }
+
+#[test]
+fn every_catalogue_app_is_written_under_the_chosen_name() {
+    let person = Person::new();
+    let listing = person.asks(&["catalog"]);
+    let apps = listing["apps"].as_array().unwrap();
+    assert!(apps.len() >= 12);
+    for app in apps {
+        let name = app["name"].as_str().unwrap();
+        let out = person.types(&["init", name, "--from", name, "--name", "mine"]).out;
+        assert!(out.ends_with("bocage deploy\nbocage secrets get mine ADMIN_PASSWORD\n"), "{out}");
+        let project = bocage_compose::load(&person.path(name).join("compose.yaml"), &[].into()).unwrap();
+        assert_eq!((&project.name[..], &project.warnings[..]), ("mine", &[][..]), "{name}");
+    }
+    person.has("old/docker-compose.yml", "");
+    person.types(&["init", "old", "--from", "PostgreSQL"]).failed(4, &["docker-compose.yml", "nothing was written"]);
+    person.types(&["deploy", "catalog:wordpres"]).failed(3, &["no app \"wordpres\"", "wordpress"]);
+}
+
+fn with_code(files: &[(&str, &str)]) -> Person {
+    // Without a `PATH`, the machine's own railpack or pack is not found.
+    let person = Person::who_says("PATH", "");
+    for (path, text) in files {
+        person.has(&format!("shop/{path}"), text);
+    }
+    person
+}
+
+#[test]
+fn existing_code_gets_a_dockerfile_for_its_framework_and_lock_file() {
+    let check = |files: &[(&str, &str)], expected: &[&str]| {
+        let person = with_code(files);
+        person.types(&["deploy", "shop"]).failed(3, &["no manifest or Dockerfile", "bocage init"]);
+        person.asks(&["init", "shop"]);
+        let read = |file| fs::read_to_string(person.path("shop").join(file)).unwrap();
+        bocage_protocol::manifest::Manifest::parse_in_full(&read("bocage.toml")).unwrap();
+        let text = ["Dockerfile", ".dockerignore", "bocage.toml"].map(read).concat();
+        assert!(expected.iter().chain(&["**/.env\n"]).all(|it| text.contains(it)) && !text.contains("{{"), "{text}");
+        person.types(&["init", "shop"]).failed(4, &["already contains a Dockerfile"]);
+    };
+    let node = ("package.json", r#"{"scripts": {"start": "node a", "build": "vite"}, "dependencies": {"vite": "7"}}"#);
+    check(&[node, ("package-lock.json", ""), (".nvmrc", "v22.1.0\r\n")], &["node:22-slim", "npm ci", "npm run build"]);
+    check(&[node, ("pnpm-lock.yaml", "lockfileVersion: '9.0'")], &["pnpm@10", "pnpm install --frozen-lockfile"]);
+    check(&[node, ("yarn.lock", "__metadata:"), ("fly.toml", "")], &["cli-dist@4", "--immutable"]);
+    check(&[("package.json", "\u{feff}{\"dependencies\": {\"nuxt\": \"4\"}}")], &["node .output/server/index.mjs"]);
+    check(&[("requirements.txt", ""), ("app.py", "site = Flask(__name__)"), node], &["'app:site'", "install gunicorn"]);
+    check(&[("pyproject.toml", ""), ("uv.lock", ""), ("app/main.py", "api = FastAPI()")], &["uv sync", "app.main:api"]);
+    check(&[("manage.py", ""), ("shop/wsgi.py", ""), ("poetry.lock", "")], &["poetry install", "shop.wsgi"]);
+    check(&[("Pipfile", ""), ("Procfile", "release: ./up\r\nweb: run \"it\"\r\n")], &[r#""run \"it\""]"#, "\"./up\"]"]);
+    check(&[("index.php", "")], &["'DocumentRoot /var/www/html'"]);
+    check(&[("composer.json", "{}"), ("artisan", ""), ("public/index.php", ""), node], &["html/public'", "\n[volumes"]);
+    check(&[("go.mod", ""), ("cmd/web/main.go", "package main\nfunc main() {}")], &["/server ./cmd/web"]);
+    check(&[("Gemfile", "ruby '3.3.6'"), ("config.ru", "")], &["ruby:3.3.6-slim", "bundle add puma"]);
+    check(&[("Gemfile", "gem 'propshaft'"), ("bin/rails", "")], &["assets:precompile", "/app/storage"]);
+}
+
+#[test]
+fn a_front_end_project_is_pointed_to_its_built_site() {
+    let person = with_code(&[("package.json", r#"{"devDependencies": {"vite": "7"}}"#), ("index.html", "")]);
+    person.types(&["deploy", "shop"]).failed(2, &["npm run build", "bocage deploy shop/dist"]);
+    assert_eq!(person.asks(&["init", "shop"])["files"], serde_json::json!(["bocage.toml"]));
+    assert!(fs::read_to_string(person.path("shop/bocage.toml")).unwrap().ends_with("path = \"dist\"\nspa = true\n"));
+}
+
+#[test]
+fn code_that_would_not_start_or_would_leak_gets_no_dockerfile() {
+    for (files, code, cause) in [
+        (&[("package.json", "{}")][..], 2, "Procfile"),
+        (&[("package.json", "{,}")], 2, "line 1 column 2"),
+        (&[("go.mod", "")], 2, "no main package"),
+        (&[("index.php", ""), (".dockerignore", ".env.local")], 4, "would let .env into the image"),
+    ] {
+        let person = with_code(files);
+        person.types(&["init", "shop"]).failed(code, &[cause]);
+        person.asks(&["init", "shop", "--template", "rust"]);
+        assert!(person.path("shop/Cargo.toml").exists() && !person.path("shop/Dockerfile").exists());
+    }
+}

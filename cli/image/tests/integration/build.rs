@@ -49,3 +49,32 @@ fn a_rebuild_changes_only_the_changed_layer() {
     fails(home.resolve(source()), "no-builder", "docker: ");
     fails(home.pull("docker-daemon:shop"), "no-builder", "Install or start docker");
 }
+
+/// The builders and the engine are mocks, because the real ones need a registry.
+#[test]
+fn a_directory_without_a_dockerfile_goes_to_railpack_or_pack_without_its_secrets() {
+    let mut home = Home::with_image();
+    let builder = "#!/bin/sh\necho ${0##*/} $* >~/call; shift $(($# - 1)); cd $1; find . -type f >~/files; exit $FAIL";
+    home.write("bin/pack", builder);
+    home.write("bin/railpack", builder);
+    home.write("bin/docker", "#!/bin/sh\n[ $1 = version ] || { grep -qF $2 ~/call && cat ~/image.tar; }");
+    home.sh("chmod +x bin/*; skopeo copy -q oci:shop:v1 docker-archive:image.tar");
+    for file in ["src/app.js", ".env", "src/.env.local", ".git/config", "config/master.key"] {
+        home.write(&format!("app/{file}"), "");
+    }
+    home.set("PATH", &format!("{}:/usr/bin:/bin", home.path("bin").display()));
+    let build = Build { context: home.path("app"), args: vec![("A".into(), "b".into())], ..Build::default() };
+    for (buildkit, call) in [
+        ("", "pack build --platform linux/amd64 --env=A=b localhost/bocage-build:"),
+        ("mock", "railpack build --platform linux/amd64 --env=A=b --name localhost/bocage-build:"),
+    ] {
+        home.set("BUILDKIT_HOST", buildkit);
+        assert_eq!(home.resolve(Source::Build(build.clone())).unwrap().image.layers.len(), 2);
+        assert!(home.sh("cat call").starts_with(call));
+        assert_eq!(home.sh("cat files").trim(), "./src/app.js");
+    }
+    let named = Build { dockerfile: Some("Dockerfile".into()), ..build.clone() };
+    fails(home.resolve(Source::Build(named)), "build-failed", "Dockerfile does not exist");
+    home.set("FAIL", "1");
+    fails(home.resolve(Source::Build(build)), "build-failed", "bocage init");
+}

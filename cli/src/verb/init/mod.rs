@@ -1,4 +1,12 @@
-//! `bocage init`: creates a project from a template in `cli/templates`. It needs no node or key.
+//! `bocage init`: writes the files that `bocage deploy` needs. It needs no node or key.
+mod component;
+mod existing;
+mod node;
+mod python;
+mod php;
+mod ruby;
+mod go;
+
 use std::{
     fs::{self, File},
     io::{self, Write as _},
@@ -6,90 +14,54 @@ use std::{
     process::ExitCode,
 };
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 use serde::Serialize;
 
+use self::component::Language;
 use crate::{
+    catalog::{self, Entry},
     failure::{Exit, Failure},
     invocation::Invocation,
+    project::source::Code,
     say,
 };
-
-/// Pairs each path in the project with the contents of that file in a template directory.
-macro_rules! embed {
-    ($directory:literal: $($path:literal),+) => {
-        &[$(($path, include_str!(concat!("../../templates/", $directory, "/", $path)))),+]
-    };
-}
-
-type Files = &'static [(&'static str, &'static str)];
-
-const MANIFEST: &str = include_str!("../../templates/bocage.toml");
-const WIT: Files = embed!(".": "wit/world.wit", "wit/deps/clocks.wit", "wit/deps/config.wit", "wit/deps/http.wit",
-    "wit/deps/io.wit", "wit/deps/keyvalue.wit");
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   bocage init shop
   bocage init shop --template python
+  bocage init blog --from wordpress
 
+In an existing Node, Python, PHP, Go or Ruby project, it writes a Dockerfile and a manifest.
 Existing files are never overwritten.")]
 pub(crate) struct Init {
     /// Project directory, created if it does not exist
     #[arg(default_value = ".")]
     directory: PathBuf,
-    /// Language of the project
-    #[arg(long, short, alias = "lang", value_enum, ignore_case = true, default_value = "rust")]
-    template: Language,
+    /// Language of a new WebAssembly project [default: rust]
+    #[arg(long, short, alias = "lang", value_enum, ignore_case = true)]
+    template: Option<Language>,
+    /// Write the compose file of an app that `bocage catalog` lists
+    #[arg(long, value_name = "NAME", conflicts_with = "template")]
+    from: Option<String>,
     /// App name [default: derived from the directory's name]
     #[arg(long, value_name = "APP")]
     name: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum Language {
-    Rust,
-    #[value(alias = "js")]
-    Javascript,
-    #[value(alias = "py")]
-    Python,
-}
-
-struct Template {
-    files: Files,
-    build: &'static [&'static str],
-    /// The file that `build` produces.
-    component: &'static str,
-    ignored: &'static str,
-}
-
-impl Language {
-    fn template(self) -> Template {
-        match self {
-            Self::Rust => Template {
-                files: embed!("rust": "Cargo.toml", "src/lib.rs"),
-                build: &["rustup target add wasm32-wasip2", "cargo build --release --target wasm32-wasip2"],
-                component: "target/wasm32-wasip2/release/app.wasm",
-                ignored: "/target/\n",
-            },
-            Self::Javascript => Template {
-                files: embed!("javascript": "package.json", "src/app.js"),
-                build: &["npm install", "npm run build"],
-                component: "app.wasm",
-                ignored: "/app.wasm\n/dist/\n/node_modules/\n",
-            },
-            Self::Python => Template {
-                files: embed!("python": "requirements.txt", "app.py"),
-                build: &[
-                    "python3 -m venv .venv",
-                    ".venv/bin/pip install -r requirements.txt",
-                    ".venv/bin/componentize-py --wit-path wit --world app componentize app --output app.wasm",
-                ],
-                component: "app.wasm",
-                ignored: "/app.wasm\n/.venv/\n__pycache__/\n",
-            },
-        }
-    }
+/// What to write, and what the user does next.
+#[derive(Default)]
+struct Scaffold {
+    files: Vec<(&'static str, String)>,
+    /// Skipped if they exist.
+    optional: Vec<(&'static str, String)>,
+    /// Files that `deploy` would use instead of ours, or that ours would hide.
+    rivals: &'static [&'static str],
+    /// Commands to run before `bocage deploy`.
+    build: Vec<String>,
+    /// Commands to run after it.
+    afterwards: Vec<String>,
+    notes: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -98,30 +70,32 @@ struct Created {
     directory: String,
     files: Vec<&'static str>,
     /// Shell commands to run in `directory`.
-    build: &'static [&'static str],
+    build: Vec<String>,
 }
 
 impl Init {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
         let app = self.app()?;
-        let template = self.template.template();
-        let manifest = MANIFEST.replace("{{app}}", &app).replace("{{component}}", template.component);
-        let commands = format!("{}\nbocage deploy\n", template.build.join("\n"));
-        let readme = format!("# {app}\n\nBuild and deploy:\n\n```sh\n{commands}```\n");
-        let ignored = format!(".env\n{}", template.ignored);
+        let code = Code(&self.directory);
+        let Scaffold { mut files, optional, rivals, build, afterwards, notes } =
+            match (&self.from, self.template, code.stack()) {
+                (Some(name), ..) => from_catalog(&catalog::find(name)?, &app),
+                (None, None, Some(stack)) => existing::scaffold(code, stack, &app)?,
+                (None, language, _) => language.unwrap_or(Language::Rust).scaffold(&app),
+            };
+        let commands = [&build[..], &["bocage deploy".into()], &afterwards].concat().join("\n") + "\n";
         let directory = self.directory.display().to_string();
 
         let exists = |path: &str| self.directory.join(path).symlink_metadata().is_ok();
-        let mut files = [&[("bocage.toml", manifest.as_str())], template.files, WIT].concat();
-        let conflicts: Vec<_> = files.iter().map(|(path, _)| *path).filter(|path| exists(path)).collect();
+        let conflicts: Vec<_> =
+            files.iter().map(|(path, _)| *path).chain(rivals.iter().copied()).filter(|path| exists(path)).collect();
         if !conflicts.is_empty() {
             let what = format!("{directory} already contains {}; nothing was written", conflicts.join(", "));
             return Err(
                 Failure::new(Exit::Conflict, "exists", what).next("choose a new directory: bocage init DIRECTORY")
             );
         }
-        // A new repository often has these two, and the build does not need them.
-        for (path, text) in [("README.md", &readme), (".gitignore", &ignored)] {
+        for (path, text) in optional {
             if exists(path) {
                 at.say.step(format!("Kept the existing {path}."));
             } else {
@@ -130,10 +104,14 @@ impl Init {
         }
         self.write(&files)?;
 
-        at.say.step(format!("Created {} in {directory}. Build and deploy it:", say::bold(&app)));
+        let next = if build.is_empty() { "Deploy" } else { "Build and deploy" };
+        at.say.step(format!("Created {} in {directory}. {next} it:", say::bold(&app)));
         let enter = if directory == "." { String::new() } else { format!("cd {}\n", shell_word(&directory)) };
         let files = files.into_iter().map(|(path, _)| path).collect();
-        at.say.result(&Created { app, directory, files, build: template.build }, |_| enter + &commands);
+        at.say.result(&Created { app, directory, files, build }, |_| enter + &commands);
+        for note in notes {
+            at.say.step(note);
+        }
         Ok(ExitCode::SUCCESS)
     }
 
@@ -150,7 +128,7 @@ impl Init {
     }
 
     /// Removes its own files after a failure, so that they do not block the next attempt.
-    fn write(&self, files: &[(&str, &str)]) -> Result<(), Failure> {
+    fn write(&self, files: &[(&str, String)]) -> Result<(), Failure> {
         let mut created = Vec::new();
         for (path, text) in files {
             let path = self.directory.join(path);
@@ -167,6 +145,16 @@ impl Init {
             }
         }
         Ok(())
+    }
+}
+
+fn from_catalog(entry: &Entry, app: &str) -> Scaffold {
+    Scaffold {
+        files: vec![("compose.yaml", entry.compose_file(app))],
+        rivals: &["bocage.toml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"],
+        afterwards: vec![format!("bocage secrets get {app} {}", catalog::PASSWORD)],
+        notes: vec![entry.login(app)],
+        ..Scaffold::default()
     }
 }
 

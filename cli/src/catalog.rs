@@ -1,0 +1,123 @@
+//! The ready-made apps in `cli/catalog`, which are embedded in the binary.
+use std::{collections::BTreeMap, fs, io, path::PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    failure::{Exit, Failure},
+    folders,
+};
+
+macro_rules! embed {
+    ($($name:literal),+) => {
+        &[$(($name, include_str!(concat!("../catalog/", $name, ".yaml")))),+]
+    };
+}
+
+const INDEX: &str = include_str!("../catalog/index.toml");
+const FILES: &[(&str, &str)] = embed! {
+    "forgejo", "ghost", "linkding", "mariadb", "mattermost", "miniflux", "nextcloud", "node-red", "postgres",
+    "uptime-kuma", "valkey", "vaultwarden", "wordpress"
+};
+/// Every app has this secret, so that signing in works the same way for all.
+pub(crate) const PASSWORD: &str = "ADMIN_PASSWORD";
+
+#[derive(Serialize)]
+pub(crate) struct Entry {
+    pub(crate) name: &'static str,
+    pub(crate) version: &'static str,
+    #[serde(flatten)]
+    pub(crate) about: About,
+    /// Those that the user needs to sign in.
+    secrets: [&'static str; 1],
+    #[serde(skip)]
+    compose: &'static str,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct About {
+    pub(crate) title: String,
+    pub(crate) description: String,
+    login: String,
+    #[serde(default)]
+    ran: bool,
+    pub(crate) tested: Option<String>,
+}
+
+pub(crate) fn entries() -> Vec<Entry> {
+    let mut index: BTreeMap<String, About> = toml::from_str(INDEX).expect("the index is valid");
+    let entry = |&(name, compose): &(&'static str, &'static str)| Entry {
+        name,
+        version: version(compose).expect("the first image has a tag"),
+        about: index.remove(name).expect("the index has every app"),
+        secrets: [PASSWORD],
+        compose,
+    };
+    FILES.iter().map(entry).collect()
+}
+
+/// By name or title.
+pub(crate) fn find(name: &str) -> Result<Entry, Failure> {
+    let is_named = |it: &Entry| [it.name, &it.about.title].iter().any(|own| own.eq_ignore_ascii_case(name));
+    entries().into_iter().find(is_named).ok_or_else(|| {
+        let names: Vec<_> = FILES.iter().map(|(name, _)| *name).collect();
+        Failure::new(Exit::NotFound, "catalog", format!("the catalogue has no app {name:?}"))
+            .next(format!("choose one of {}", names.join(", ")))
+    })
+}
+
+/// The first image's tag, without its variant.
+fn version(compose: &str) -> Option<&str> {
+    compose.lines().find(|line| line.trim_start().starts_with("image:"))?.rsplit(':').next()?.split(['-', '}']).next()
+}
+
+impl Entry {
+    pub(crate) fn compose_file(&self, app: &str) -> String {
+        let (_name, rest) = self.compose.split_once('\n').expect("the first line is the name");
+        format!("# {}. {}\nname: \"{app}\"\n{rest}", self.about.title, self.login(app))
+    }
+
+    pub(crate) fn login(&self, app: &str) -> String {
+        self.about.login.replace("APP", app)
+    }
+
+    /// Writes the compose file to the cache, where no `.env` or override file applies.
+    pub(crate) fn cached(&self) -> Result<PathBuf, Failure> {
+        let directory = folders::images()?.with_file_name("catalog");
+        let path = directory.join(self.name).with_extension("yaml");
+        let write = || -> io::Result<()> {
+            fs::create_dir_all(&directory)?;
+            // Another deploy may be reading it.
+            let file = tempfile::NamedTempFile::new_in(&directory)?;
+            fs::write(&file, self.compose)?;
+            Ok(file.into_temp_path().persist(&path)?)
+        };
+        write().map_err(|error| Failure::io(format!("cannot write {}", path.display()), &error))?;
+        Ok(path)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_app_translates_without_warnings_and_is_pinned_stateful_and_protected() {
+        let files = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/catalog")).unwrap();
+        assert_eq!(files.count(), FILES.len() + 1);
+        let empty = tempfile::tempdir().unwrap();
+        for entry in entries() {
+            let name = entry.name;
+            let parsed = bocage_compose::parse(entry.compose.as_bytes(), &empty.path().join(name), &[].into());
+            let mut project = parsed.unwrap_or_else(|error| panic!("{error}"));
+            assert_eq!((&project.name[..], &project.warnings[..]), (name, &[][..]));
+            assert!(project.secrets.is_empty() && !project.volumes.is_empty(), "{name}");
+            assert!(project.app.texts_mut().any(|it| it == "{{bocage.secret.ADMIN_PASSWORD}}"), "{name}");
+            assert_eq!(project.app.ingress.is_none(), entry.about.description.ends_with("private"), "{name}");
+            for image in entry.compose.lines().filter(|line| !line.ends_with("*image")).filter_map(version) {
+                assert!(image.contains('.') && image.split('.').all(|it| it.parse::<u16>().is_ok()), "{name}: {image}");
+            }
+        }
+    }
+}
