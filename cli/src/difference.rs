@@ -7,7 +7,7 @@ use std::{
 
 use bocage_node::control::rollout::Contents;
 use bocage_protocol::{cell::Release, placement::Policy};
-use bocage_workload::Service;
+use bocage_workload::{MountSource, Service};
 use serde::Serialize;
 
 use crate::say;
@@ -55,6 +55,23 @@ pub(crate) fn widenings(old: &Policy, new: &Policy) -> Vec<String> {
     ];
     found.extend(relaxed.iter().filter(|it| it.1).map(|(key, _)| format!("relaxes require.{key}")));
     found
+}
+
+/// The paths at which a service will no longer find its data. Each completes "this deploy".
+pub(crate) fn remounts(old: &Contents, new: &Contents) -> Vec<String> {
+    let [old, new] = [old, new].map(|contents| {
+        let mut volumes = BTreeMap::new();
+        for service in contents.containers.iter().flat_map(|it| &it.services) {
+            for mount in &service.mounts {
+                if let MountSource::Volume(name) = &mount.source {
+                    volumes.insert(format!("{}:{}", service.name, mount.target), name);
+                }
+            }
+        }
+        volumes
+    });
+    let changed = old.iter().filter_map(|(path, old)| Some((path, old, new.get(path).filter(|new| *new != old)?)));
+    changed.map(|(path, old, new)| format!("mounts the volume {new} at {path}, without the data of {old}")).collect()
 }
 
 fn has_more<T: PartialEq>(this: &[T], other: &[T]) -> bool {
@@ -117,17 +134,27 @@ impl Settings {
         app.outbound.iter().for_each(|it| all.hide("outbound access", it));
         app.release_command.iter().for_each(|it| all.hide("release_command", it));
         app.services.iter().for_each(|it| all.add_service(it));
+        for (name, service) in contents.options.iter().flat_map(|it| &it.services) {
+            all.add_fields(name, "options.", service);
+        }
+        for (name, text) in contents.options.iter().flat_map(|it| &it.templates) {
+            all.hide(name, text);
+        }
         all
+    }
+
+    fn add_fields<T: Default + Serialize>(&mut self, service: &str, prefix: &str, settings: &T) {
+        let [fields, defaults] = [settings, &T::default()].map(|it| serde_json::json!(it));
+        for (field, value) in fields.as_object().into_iter().flatten() {
+            if *value != defaults[field] && !["name", "env", "image"].contains(&&field[..]) {
+                self.hide(&format!("services.{service}.{prefix}{field}"), value);
+            }
+        }
     }
 
     fn add_service(&mut self, service: &Service) {
         let key = |part: &str| format!("services.{}.{part}", service.name);
-        let [fields, defaults] = [service, &Service::default()].map(|it| serde_json::json!(it));
-        for (field, value) in fields.as_object().into_iter().flatten() {
-            if *value != defaults[field] && !["name", "env", "image"].contains(&&field[..]) {
-                self.hide(&key(field), value);
-            }
-        }
+        self.add_fields(&service.name, "", service);
         self.show(&key("image"), format!("{} ({:.19})", service.image.reference, service.image.digest));
         for (name, value) in &service.env {
             self.hide(&key(&format!("env.{name}")), value);

@@ -24,8 +24,12 @@ impl Existing {
         let cell: CellId = app.cell.parse().expect("a node names cells by their ids");
         let (full, path) = (control.full_status(cell).await?, format!("/v1/cells/{cell}/contents"));
         // A manifest replaces the contents, so it can be deployed even if those are lost.
-        let contents =
-            if project.has_manifest() { control.probe(&path).await } else { unless_too_old(control.get(&path).await)? };
+        let contents = match control.probe(&path).await {
+            None if !project.has_manifest() => unless_too_old(control.get(&path).await)?,
+            // A compose file's defaults depend on them, so one lost answer is not enough.
+            None if project.images().next().is_some() => control.get(&path).await.ok(),
+            found => found,
+        };
         Ok(Some(Self { cell, full, release: unless_too_old(control.current_release(cell).await)?, contents }))
     }
 }

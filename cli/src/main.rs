@@ -54,6 +54,7 @@ mod hosts;
 mod mistake;
 mod quantity;
 mod folders;
+mod generated;
 mod say;
 mod failure;
 #[cfg(test)]

@@ -52,9 +52,11 @@ impl Review {
                 "this deploys the app {app}. To update your app {former} instead, add --name {former}"
             ));
         }
+        project.relate(existing.as_ref())?;
         warn_of_secrets(tenant, project, existing.as_ref());
         let Some(old) = &existing else { return Ok(Self { existing, losses: Vec::new(), is_from_elsewhere: false }) };
         let mut losses = project.inherit(old, control.say)?;
+        losses.extend(old.contents.iter().flat_map(|it| difference::remounts(it, &project.preview().1)));
         let new = project.manifest();
         if let Some(old) = &old.release {
             losses.extend(difference::widenings(&old.policy, &new.policy));
@@ -68,8 +70,10 @@ impl Review {
         for loss in &losses {
             say::warning(format!("this deploy {loss}"));
         }
-        for name in old.full.status.volumes.iter().filter(|name| new.policy.volumes.iter().all(|it| it.name != **name))
-        {
+        let is_unused = |name: &&String| {
+            new.policy.volumes.iter().all(|it| it.name != **name) && !bocage_compose::Project::is_anonymous(name)
+        };
+        for name in old.full.status.volumes.iter().filter(is_unused) {
             say::warning(format!(
                 "volume {name} is no longer mounted. Its data is kept until: bocage volumes rm {app} {name}"
             ));
@@ -104,12 +108,15 @@ impl Review {
 
 fn warn_of_secrets(tenant: &Tenant, project: &Project, existing: Option<&Existing>) {
     let (app, (_, contents)) = (&project.manifest().app, project.preview());
-    let (given, mounted) = (project.secrets(), crate::project::mounted_secrets(&contents));
+    let (given, mounted) = (project.secrets(), crate::project::used_secrets(&contents));
     let present = existing.map_or(&[][..], |it| &it.full.status.secrets);
     if tenant.delegation.is_some() && !given.is_empty() {
         say::warning("a deploy token cannot set secrets, so the app keeps its current ones");
     }
-    for name in mounted.iter().filter(|name| !given.contains_key(*name) && !present.contains(name)) {
+    let generated = project.to_generate(existing);
+    let will_set =
+        |name: &String| tenant.delegation.is_none() && (given.contains_key(name) || generated.contains_key(name));
+    for name in mounted.iter().filter(|name| !will_set(name) && !present.contains(name)) {
         say::warning(format!(
             "the secret {name} is not set, so this release cannot start: bocage secrets set {app} {name}"
         ));

@@ -1,4 +1,4 @@
-//! From files to one tree: `.env`, interpolation, `extends` and the override file, in Compose's order.
+//! From files to one tree: `.env`, interpolation, `include`, `extends` and overrides, in Compose's order.
 
 use std::{
     collections::BTreeMap,
@@ -6,23 +6,25 @@ use std::{
     rc::Rc,
 };
 
+use bocage_workload::Value as Late;
+
 use crate::{
-    FILE_NAMES, Location, dotenv,
+    FILE_NAMES, Input, Location,
     error::Result,
-    interpolate::{Environment, Variables},
+    interpolate::{Environment, Scope, Variables},
     merge,
     node::{Node, Tag, Value},
-    text, yaml,
+    text, values, yaml,
 };
 
 pub(crate) struct Document {
     pub(crate) root: Node,
     pub(crate) variables: Variables,
-    pub(crate) override_file: Option<PathBuf>,
+    pub(crate) warnings: Vec<String>,
 }
 
-struct Loader {
-    variables: Variables,
+pub(crate) struct Loader {
+    pub(crate) variables: Variables,
     /// The files that `extends` names.
     extended: BTreeMap<PathBuf, Rc<Node>>,
 }
@@ -30,40 +32,71 @@ struct Loader {
 pub(crate) const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
 
 impl Document {
-    pub(crate) fn read(bytes: &[u8], path: &Path, environment: &Environment) -> Result<Self> {
-        let mut variables = Variables { values: environment.clone(), ..Variables::default() };
-        let (env_file, mut values) = (path.with_file_name(".env"), Environment::new());
-        if env_file.is_file() {
-            dotenv::read(
-                &text::read(&env_file, &Location::start(&env_file))?,
-                &env_file,
-                false,
-                &mut variables,
-                &mut values,
-            )?;
+    /// `bytes` stands for the content of the first file.
+    pub(crate) fn read(input: &Input, bytes: Option<&[u8]>) -> Result<Self> {
+        let mut loader = Loader { variables: Variables::default(), extended: BTreeMap::new() };
+        read_variables(input, &mut loader.variables)?;
+        let (paths, warnings) = choose_files(&input.path, &loader.variables.values)?;
+        let scope = Scope { directory: Some(Location::start(&paths[0]).directory()), ..Scope::default() };
+        let mut files = Vec::from_iter(bytes.map(|it| loader.parse(it, &paths[0])).transpose()?);
+        for path in &paths[files.len()..] {
+            files.push(loader.open(path, &Location::start(path))?);
+            loader.variables.scopes.insert(path.clone(), scope.clone());
         }
-        values.append(&mut variables.values);
-        variables.values = values;
-
-        let mut loader = Loader { variables, extended: BTreeMap::new() };
-        let mut files = vec![loader.parse(bytes, path)?];
-        let override_file = override_file(path);
-        if let Some(path) = &override_file {
-            files.push(loader.parse(&text::read(path, &Location::start(path))?, path)?);
-        }
+        // `.env` may use the secrets in other values, so it is read again once they are known.
+        loader.variables.secrets = values::declared(&files)?.into_iter().map(|name| (name, None)).collect();
+        read_variables(input, &mut loader.variables)?;
         loader.name_project(&files)?;
-        let mut root = files[0].with(Value::Map(BTreeMap::new()));
-        for file in files {
-            let file = loader.prepare(file)?;
-            let mut extended = file.clone();
-            for service in merge::services(&mut extended) {
-                *service = loader.extend(service, &file, 0)?;
-            }
-            merge::merge(&mut root, extended, false);
-        }
-        merge::remove_resets(&mut root);
-        Ok(Self { root, variables: loader.variables, override_file })
+        Ok(Self { root: loader.combine(files, 0)?, variables: loader.variables, warnings })
     }
+
+    pub(crate) fn is_named_by_variable(input: &Input) -> bool {
+        let mut variables = Variables::default();
+        read_variables(input, &mut variables).is_ok() && !list(&variables.values, "COMPOSE_FILE", ",").is_empty()
+    }
+}
+
+fn list<'a>(values: &'a Environment, name: &str, separator: &str) -> Vec<&'a str> {
+    values.get(name).into_iter().flat_map(|it| it.split(separator)).map(str::trim).filter(|it| !it.is_empty()).collect()
+}
+
+/// The shell's variables over those of `.env`, or of the files that `COMPOSE_ENV_FILES` lists.
+fn read_variables(Input { path, environment, .. }: &Input, variables: &mut Variables) -> Result {
+    let (directory, at) = (if path.is_dir() { path.clone() } else { path.with_file_name("") }, Location::start(path));
+    let mut files: Vec<_> = list(environment, "COMPOSE_ENV_FILES", ",").iter().map(|it| directory.join(it)).collect();
+    if files.is_empty() {
+        files.extend(Some(directory.join(".env")).filter(|it| it.is_file()));
+    }
+    let secrets: Environment =
+        variables.secrets.keys().map(|it| (it.clone(), Late::Secret(it.clone()).placeholder())).collect();
+    let addresses = Environment::from(values::ADDRESSES.map(|(name, it)| (name.into(), it.placeholder())));
+    variables.unset.clear();
+    variables.values = [&addresses, environment, &secrets].into_iter().flat_map(Clone::clone).collect();
+    let mut values = variables.read_files(&files, &at)?;
+    values.extend(environment.clone());
+    variables.conceal(&mut values, &at)?;
+    variables.values = addresses.into_iter().chain(values).chain(secrets).collect();
+    Ok(())
+}
+
+/// The files to merge, and a warning about the choice. A file that is named, as with Docker's `-f`, wins.
+fn choose_files(path: &Path, values: &Environment) -> Result<(Vec<PathBuf>, Vec<String>)> {
+    let separator = values.get("COMPOSE_PATH_SEPARATOR").filter(|it| !it.is_empty()).map_or(":", String::as_str);
+    let (listed, mut warnings) = (list(values, "COMPOSE_FILE", separator), Vec::new());
+    if path.is_dir() && !listed.is_empty() {
+        // Windows separates them with semicolons.
+        return Ok((listed.iter().flat_map(|it| it.split(';')).map(|it| path.join(it.trim())).collect(), warnings));
+    }
+    if !listed.is_empty() {
+        warnings.push("COMPOSE_FILE is ignored, because a file was named. To apply it, give the directory.".into());
+    }
+    let first = if path.is_dir() { crate::find(path) } else { Some(path.into()) };
+    let first = first.ok_or_else(|| Location::start(path).error("there is no compose file", "Create compose.yaml."))?;
+    let over = override_file(&first);
+    warnings.extend(
+        over.iter().map(|it| format!("{} is applied too. Rename it if it is only for development.", it.display())),
+    );
+    Ok(([first].into_iter().chain(over).collect(), warnings))
 }
 
 fn override_file(path: &Path) -> Option<PathBuf> {
@@ -72,6 +105,28 @@ fn override_file(path: &Path) -> Option<PathBuf> {
 }
 
 impl Loader {
+    pub(crate) fn open(&mut self, path: &Path, named_at: &Location) -> Result<Node> {
+        self.parse(&text::read(path, named_at)?, path)
+    }
+
+    /// Merges the files of one project, each over what it includes.
+    pub(crate) fn combine(&mut self, files: Vec<Node>, depth: usize) -> Result<Node> {
+        let mut root = files[0].with(Value::Map(BTreeMap::new()));
+        for file in files {
+            let own = self.prepare(file)?;
+            let mut file = self.included(&own, depth)?;
+            merge::merge(&mut file, own, false);
+            let mut extended = file.clone();
+            for service in merge::services(&mut extended) {
+                *service = self.extend(service, &file, 0)?;
+                service.map_mut().map(|it| it.remove("extends"));
+            }
+            merge::merge(&mut root, extended, false);
+        }
+        merge::remove_resets(&mut root);
+        Ok(root)
+    }
+
     /// A list of the file's documents.
     fn parse(&mut self, bytes: &[u8], path: &Path) -> Result<Node> {
         let at = Location::start(path);
@@ -132,7 +187,8 @@ impl Loader {
     fn extended_file(&mut self, file: &Node) -> Result<Rc<Node>> {
         let path = self.variables.path(file)?;
         if !self.extended.contains_key(&path) {
-            let documents = self.parse(&text::read(&path, &file.at)?, &path)?;
+            self.variables.extend_scope(&path, &file.at);
+            let documents = self.open(&path, &file.at)?;
             let root = self.prepare(documents)?;
             self.extended.insert(path.clone(), root.into());
         }

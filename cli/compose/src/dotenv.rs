@@ -1,6 +1,9 @@
 //! Compose's dialect of `.env` files. Errors never quote a line, which may hold a secret.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use crate::{
     Error, Location,
@@ -17,6 +20,17 @@ pub fn parse_env(
     let mut values = Environment::new();
     read(bytes, path, false, &mut Variables { values: environment.clone(), ..Variables::default() }, &mut values)?;
     Ok(values)
+}
+
+impl Variables {
+    /// Later files override earlier ones.
+    pub(crate) fn read_files(&mut self, paths: &[PathBuf], named_at: &Location) -> Result<Environment, Error> {
+        let mut values = Environment::new();
+        for path in paths {
+            read(&text::read(path, named_at)?, path, false, self, &mut values)?;
+        }
+        Ok(values)
+    }
 }
 
 /// Adds to `values`. With `raw`, quotes, comments and `$` in values are literal.
@@ -54,9 +68,9 @@ pub(crate) fn read(
                 .ok_or_else(|| at.error(format!("the value of {name} has no closing quote"), "Close the quote."))?;
             let value = variables.expand(&value, values, &at, 0)?;
             values.insert(name.into(), value);
-        } else if let Some(inherited) = variables.values.get(name) {
+        } else if let Some(inherited) = variables.get(name, &at).cloned() {
             variables.budget.spend(inherited.len(), &at)?;
-            values.insert(name.into(), inherited.clone());
+            values.insert(name.into(), inherited);
         }
         rest = rest.trim_start();
     }

@@ -18,6 +18,8 @@ const LISTS: [&str; 4] = ["place.home", "place.away", "domains.names", "recovery
 impl Translator<'_> {
     pub(crate) fn extension(&mut self) {
         self.project.name = app_name(&self.variables.values[PROJECT_NAME]);
+        self.project.options.follows_docker = !self.project.previous.is_legacy;
+        self.project.options.omit_port = !self.project.previous.is_legacy;
         self.attempt(|this| {
             for (key, node) in this.root.optional("x-bocage", Node::map)?.into_iter().flatten() {
                 this.project.setting_locations.insert(key.clone(), node.at.clone());
@@ -38,6 +40,9 @@ impl Translator<'_> {
             "app" if app_name(node.text()?) == node.text()? => self.project.name = node.string()?,
             "app" => return Err(node.expected("an app name", "up to 63 of a-z, 0-9 and interior -")),
             "public" => self.project.pending.public = self.public(node)?,
+            "port_variable" => self.project.options.omit_port = !node.boolean()?,
+            // These have their own steps.
+            "keep" | "ship" | "memory" | "secrets" => {}
             "http2" => self.project.pending.http2 = node.boolean()?,
             "release_command" => self.release_command(node)?,
             "allowed_outbound_hosts" => {

@@ -7,7 +7,7 @@ use std::{
 
 use bocage_workload::{App, Condition, Healthcheck, Mount, MountSource, Probe, Service};
 
-use crate::{Error, Location, Project, ingress::Public, ports::Port, service::inherit};
+use crate::{Error, Location, Project, ingress::Public, ports::Port, service::inherit, storage::Choice};
 
 /// More than a valid project's mounts can cause.
 const WARNINGS_MAX: usize = 20_000;
@@ -29,10 +29,13 @@ pub(crate) struct Pending {
     pub(crate) release_command: Option<(Vec<String>, Location)>,
     /// Replaced when the public port is chosen again.
     pub(crate) port_warnings: Vec<String>,
+    pub(crate) choices: Vec<Choice>,
+    /// The services and targets of bind mounts that are neither kept nor shipped.
+    pub(crate) discarded: BTreeSet<(String, String)>,
 }
 
 impl Project {
-    /// Call this after filling in the images. It may change the public port, health checks and warnings.
+    /// Call this after filling in the images. It may change the public port, health checks, volumes and warnings.
     pub fn finish(&mut self) -> Result<(), Error> {
         self.choose_ingress()?;
         if let (Public::Service { name, at, .. }, None) = (&self.pending.public, &self.app.ingress) {
@@ -49,10 +52,10 @@ impl Project {
             }
         }
         self.app.services.iter().try_for_each(|service| self.check_conditions(service))?;
-        let warnings: Vec<_> = self.app.services.iter().flat_map(|service| self.volume_warnings(service)).collect();
-        for warning in warnings {
-            self.warn(warning);
-        }
+        self.settle_anonymous();
+        self.check_choices(true)?;
+        self.warn_of_unmounted();
+        self.warn_of_heaps();
         self.check(&self.app)
     }
 
@@ -74,25 +77,6 @@ impl Project {
             }
         }
         Ok(())
-    }
-
-    fn volume_warnings(&self, service: &Service) -> Vec<String> {
-        let shipped = self.files.iter().filter(|it| it.service == service.name).map(|it| &it.target);
-        let targets: Vec<_> = service.mounts.iter().map(|it| &it.target).chain(shipped).collect();
-        let bare = service
-            .image
-            .config
-            .volumes
-            .iter()
-            .filter(|path| !targets.iter().any(|it| Path::new(path).starts_with(it)));
-        let name = &service.name;
-        bare.map(|path| {
-            format!(
-                "Service {name}: writes to its image's VOLUME {path} are not kept. \
-             To keep them, mount a named volume there."
-            )
-        })
-        .collect()
     }
 
     /// Finds cycles, bad targets and the like before anything is pulled, with placeholders for what is still unknown.

@@ -2,7 +2,7 @@
 
 use bocage_image::{Build, Source};
 
-use crate::{error::Result, interpolate::Environment, keys, node::Node, translate::Translator};
+use crate::{error::Result, interpolate::Environment, keys, node::Node, translate::Translator, values};
 
 impl Translator<'_> {
     pub(crate) fn image(&mut self, name: &str, node: &Node) -> Result {
@@ -14,7 +14,7 @@ impl Translator<'_> {
             (None, Some(image)) if image.text()?.is_empty() || image.text()?.ends_with(':') => {
                 return Err(image.expected("an image", "a name such as nginx:1.27, and set any variable in it"));
             }
-            (None, Some(image)) => Source::Reference { text: image.string()?, base: image.at.directory() },
+            (None, Some(image)) => Source::Reference { text: image.string()?, base: self.variables.directory(image) },
             (None, None) => return Err(node.error(format!("service `{name}` has no image"), "Add `image` or `build`.")),
         };
         self.project.images.insert(name.into(), source);
@@ -28,14 +28,18 @@ impl Translator<'_> {
                 node.error("a remote build context is unsupported", "Clone the repository, and give its directory.")
             );
         }
+        let args = self.assign(Environment::new(), node.get("args"))?;
+        args.iter().try_for_each(|(_, value)| values::check_early(value, "build.args", node))?;
         Ok(Build {
-            context: node.optional("context", |it| self.variables.path(it))?.unwrap_or_else(|| node.at.directory()),
+            context: node
+                .optional("context", |it| self.variables.path(it))?
+                .unwrap_or_else(|| self.variables.directory(node)),
             dockerfile: node
                 .optional("dockerfile", Node::text)?
                 .filter(|it| !it.is_empty())
                 .map(|it| it.replace('\\', "/").into()),
             target: node.optional("target", Node::string)?.filter(|it| !it.is_empty()),
-            args: self.assign(Environment::new(), node.get("args"))?,
+            args,
         })
     }
 

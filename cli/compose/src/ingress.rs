@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bocage_workload::{Condition, Ingress, ReleaseCommand, Restart};
 
 use crate::{
-    Location, Project,
+    Doubt, Location, Project,
     error::Result,
     known::{self, Role},
     ports::Port,
@@ -56,35 +56,10 @@ impl Project {
         Ok(())
     }
 
-    fn role(&self, service: &str) -> Role {
-        self.app.service(service).map_or(Role::Backend, |it| known::role(it, self.images.get(service)))
-    }
-
     fn best_port(&self, service: Option<&str>) -> Option<&Port> {
-        let qualifies = |port: &&Port| {
-            service.is_none_or(|it| it == port.service)
-                && port.tcp
-                && !port.restricted
-                && port.http != Some(false)
-                && !known::is_private(port.target, self.images.get(&port.service))
-                && port.published.is_none_or(|it| !known::DATABASE_PORTS.contains(&it))
-                && self.role(&port.service) != Role::Backend
-        };
-        self.pending.ports.iter().filter(qualifies).min_by_key(|port| {
-            let class = match (port.published.unwrap_or(0), port.target) {
-                (80, _) => 0,
-                (_, 80) => 1,
-                (outer, inner)
-                    if port.http.is_some() || known::WEB_PORTS.iter().any(|it| [outer, inner].contains(it)) =>
-                {
-                    2
-                }
-                _ => 3,
-            };
-            let is_dependency =
-                self.app.services.iter().flat_map(|it| &it.depends_on).any(|it| it.service == port.service);
-            (self.role(&port.service), class, is_dependency, self.pending.locations[&port.service].line)
-        })
+        self.ranked(&self.pending.ports)
+            .into_iter()
+            .find(|it| service.map_or(!it.restricted, |name| name == it.service))
     }
 
     /// `None` if only the image can tell.
@@ -114,20 +89,33 @@ impl Project {
 
     fn port_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
+        if let Some(Doubt { reason, candidates }) = self.doubt() {
+            let (best, ingress) = (format!("{}:{}", candidates[0].0, candidates[0].1), &self.app.ingress);
+            let line = format!("`x-bocage: {{public: \"{best}\"}}`");
+            warnings.push(if ingress.is_some() {
+                format!("{best} is public, but {reason}. To confirm or change that, set {line}.")
+            } else {
+                format!("Nothing is public, because {reason}. To publish it, set {line}.")
+            });
+        }
         if matches!(self.pending.public, Public::Automatic) {
             let choose = "To choose, set x-bocage.public to \"SERVICE:PORT\" or false.";
             let is_app = |port: &&Port| self.role(&port.service) == Role::App;
             match &self.app.ingress {
-                None => warnings.push(format!("Nothing is public, because `ports` lists no web port. {choose}")),
+                None if warnings.is_empty() => {
+                    warnings.push(format!("Nothing is public, because `ports` lists no web port. {choose}"));
+                }
                 Some(Ingress { service, .. }) if self.role(service) == Role::AdminUi => {
                     warnings.push(format!(
                         "The admin UI {service} is public, so make sure that it requires a login. {choose}"
                     ));
                 }
-                Some(Ingress { service, port, .. }) if self.pending.ports.iter().filter(is_app).count() > 1 => {
+                Some(Ingress { service, port, .. })
+                    if warnings.is_empty() && self.pending.ports.iter().filter(is_app).count() > 1 =>
+                {
                     warnings.push(format!("Only {service}:{port} is public. {choose}"));
                 }
-                Some(_) => {}
+                _ => {}
             }
         }
         for Port { service, target, last, published, tcp, .. } in &self.pending.ports {

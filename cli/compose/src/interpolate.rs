@@ -2,7 +2,9 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
+    path::{Path, PathBuf},
+    rc::Rc,
+    sync::Arc,
 };
 
 use crate::{
@@ -21,6 +23,21 @@ pub(crate) struct Variables {
     /// Those that were used without a value or default.
     pub(crate) unset: BTreeSet<String>,
     pub(crate) budget: Budget,
+    /// The names under `x-bocage.secrets`, with the values that were given.
+    pub(crate) secrets: BTreeMap<String, Option<String>>,
+    /// By file.
+    pub(crate) scopes: BTreeMap<PathBuf, Scope>,
+    /// Where `$HOME` or `$PWD` was expanded.
+    pub(crate) path_uses: BTreeMap<(Arc<Path>, usize, usize), String>,
+}
+
+/// What a file takes from the project that it is part of.
+#[derive(Clone, Default)]
+pub(crate) struct Scope {
+    /// Where its relative paths start, if not beside it.
+    pub(crate) directory: Option<PathBuf>,
+    /// From the `.env` of an included project.
+    pub(crate) values: Rc<Environment>,
 }
 
 impl Variables {
@@ -34,11 +51,30 @@ impl Variables {
         }
     }
 
-    /// A local path, which may start with `~/`.
+    pub(crate) fn get(&self, name: &str, at: &Location) -> Option<&String> {
+        self.values.get(name).or_else(|| self.scopes.get(&*at.file)?.values.get(name))
+    }
+
+    /// Gives `path` the variables of the file that names it.
+    pub(crate) fn extend_scope(&mut self, path: &Path, named_at: &Location) {
+        if let Some(values) = self.scopes.get(&*named_at.file).map(|it| it.values.clone()) {
+            self.scopes.entry(path.into()).or_insert(Scope { directory: None, values });
+        }
+    }
+
+    pub(crate) fn directory(&self, node: &Node) -> PathBuf {
+        self.scopes.get(&*node.at.file).and_then(|it| it.directory.clone()).unwrap_or_else(|| node.at.directory())
+    }
+
+    pub(crate) fn path_variable(&self, Node { at, .. }: &Node) -> Option<&str> {
+        self.path_uses.get(&(at.file.clone(), at.line, at.column)).map(String::as_str)
+    }
+
+    /// A local path, which may start with `~/`. Backslashes are separators, as on Windows.
     pub(crate) fn path(&self, node: &Node) -> Result<PathBuf> {
         Ok(match (node.text()?.strip_prefix("~/"), self.values.get("HOME")) {
             (Some(rest), Some(home)) => PathBuf::from(home).join(rest),
-            _ => node.resolve(node.text()?),
+            _ => self.directory(node).join(node.text()?.replace('\\', "/")).components().collect(),
         })
     }
 
@@ -73,8 +109,11 @@ impl Variables {
 
     fn evaluate(&mut self, expression: &str, earlier: &Environment, at: &Location, depth: usize) -> Result<String> {
         let (name, rest) = split_name(expression);
+        if matches!(name, "HOME" | "PWD") {
+            self.path_uses.insert((at.file.clone(), at.line, at.column), name.into());
+        }
         let value =
-            self.values.get(name).or_else(|| earlier.get(name)).filter(|it| !(it.is_empty() && rest.starts_with(':')));
+            self.get(name, at).or_else(|| earlier.get(name)).filter(|it| !(it.is_empty() && rest.starts_with(':')));
         let mut argument = rest.strip_prefix(':').unwrap_or(rest).chars();
         match (argument.next(), value) {
             _ if name.is_empty() || rest == ":" => Err(malformed(at)),

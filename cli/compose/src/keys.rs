@@ -18,15 +18,15 @@ const fn keys(prefix: &'static str, translated: &'static str, harmless: &'static
     Keys { prefix, translated, harmless }
 }
 
-pub(crate) const TOP: Keys = keys("", "version name services networks volumes secrets configs x-bocage", "");
+pub(crate) const TOP: Keys = keys("", "version name include services networks volumes secrets configs x-bocage", "");
 pub(crate) const SERVICE: Keys = keys(
     "",
     "image build platform command entrypoint environment env_file ports expose depends_on links healthcheck secrets \
      configs volumes tmpfs restart user working_dir hostname container_name networks network_mode stop_signal \
      stop_grace_period read_only stdin_open cap_add cap_drop deploy scale mem_limit mem_reservation cpus cpu_quota \
-     cpu_period pids_limit shm_size profiles extends",
-    "labels label_file annotations logging init tty ulimits attach develop pull_policy pull_refresh_after dns dns_opt \
-     dns_search domainname mac_address sysctls security_opt group_add cpu_shares cpuset cpu_count cpu_percent \
+     cpu_period pids_limit shm_size profiles extends init ulimits sysctls extra_hosts",
+    "labels label_file annotations logging tty attach develop pull_policy pull_refresh_after dns dns_opt \
+     dns_search domainname mac_address security_opt group_add cpu_shares cpuset cpu_count cpu_percent \
      memswap_limit mem_swappiness oom_kill_disable oom_score_adj blkio_config storage_opt isolation",
 );
 pub(crate) const BUILD: Keys = keys(
@@ -48,18 +48,23 @@ pub(crate) const LIMITS: Keys = keys("deploy.resources.limits.", "cpus memory pi
 pub(crate) const RESERVATIONS: Keys = keys("deploy.resources.reservations.", "cpus memory", "");
 pub(crate) const RESTART: Keys = keys("deploy.restart_policy.", "condition max_attempts", "delay window");
 pub(crate) const PORT: Keys = keys("ports.", "target published host_ip protocol app_protocol name mode", "");
-pub(crate) const ATTACHMENT: Keys =
-    keys("networks.", "aliases", "priority gw_priority mac_address interface_name driver_opts");
+pub(crate) const ATTACHMENT: Keys = keys(
+    "networks.",
+    "aliases ipv4_address ipv6_address",
+    "priority gw_priority mac_address interface_name driver_opts",
+);
 pub(crate) const NETWORK: Keys =
     keys("networks.", "internal external name driver", "driver_opts ipam attachable enable_ipv4 enable_ipv6 labels");
-pub(crate) const MOUNT: Keys = keys("volumes.", "type source target read_only volume", "bind tmpfs consistency");
-pub(crate) const MOUNT_VOLUME: Keys = keys("volumes.volume.", "", "nocopy labels");
-pub(crate) const VOLUME: Keys = keys("volumes.", "external driver x-bocage", "name labels");
+pub(crate) const MOUNT: Keys = keys("volumes.", "type source target read_only volume bind", "tmpfs consistency");
+pub(crate) const MOUNT_VOLUME: Keys = keys("volumes.volume.", "subpath", "nocopy labels");
+pub(crate) const VOLUME: Keys = keys("volumes.", "name external driver x-bocage", "labels");
 pub(crate) const VOLUME_EXTENSION: Keys = keys("volumes.x-bocage.", "size", "");
-pub(crate) const SECRET_USE: Keys = keys("secrets.", "source target", "uid gid mode");
-pub(crate) const CONFIG_USE: Keys = keys("configs.", "source target", "uid gid mode");
+pub(crate) const SECRET_USE: Keys = keys("secrets.", "source target uid gid mode", "");
+pub(crate) const CONFIG_USE: Keys = keys("configs.", "source target uid gid mode", "");
 pub(crate) const SECRET: Keys = keys("secrets.", "file environment external name", "labels");
 pub(crate) const CONFIG: Keys = keys("configs.", "file environment content name", "labels");
+pub(crate) const ULIMIT: Keys = keys("ulimits.", "soft hard", "");
+pub(crate) const GENERATOR: Keys = keys("x-bocage.secrets.", "generate length", "");
 pub(crate) const RELEASE: Keys = keys("x-bocage.release_command.", "service command", "");
 
 impl Translator<'_> {
@@ -103,19 +108,15 @@ fn unsupported(key: &str, node: &Node, keys: &Keys) -> Error {
             return host_access(&path, node);
         }
         "runtime" => "Remove it and use a Linux image. Deploy WebAssembly as a component instead.",
-        "include" => "Use `extends`, or deploy the output of `docker compose config`.",
         "volumes_from" => "Mount the same named volume in both services.",
-        "extra_hosts" | "external_links" | "ipv4_address" | "ipv6_address" => {
-            "Remove it, and connect to a service name, network alias or public hostname."
-        }
+        "external_links" => "Remove it, and connect to a service name, network alias or public hostname.",
         "post_start" | "pre_stop" => "Move the command to the entrypoint or to x-bocage.release_command.",
         "dockerfile_inline" => "Save the text in a file, and set `dockerfile`.",
         "ssh" | "secrets" | "additional_contexts" if keys.prefix == BUILD.prefix => {
             "Build the image yourself, and set `image: docker-daemon:NAME`."
         }
-        "subpath" => "Use a separate named volume for each directory.",
         "driver_opts" => {
-            "Remove it. Bocage stores the volume itself, so copy existing data in with `bocage volumes restore`."
+            "Remove it. Bocage stores the volume itself, so copy existing data in with `bocage volumes import`."
         }
         "x-bocage" => "Move it to the top level of the file.",
         _ => &suggest(key, keys.translated.split(' ').chain(keys.harmless.split(' ')))

@@ -1,6 +1,4 @@
-//! Well-known ports, images and data paths. A wrong match keeps a port private, which is the safe mistake.
-
-use std::path::Path;
+//! Well-known ports, images and service names. A wrong match keeps a port private, which is the safe mistake.
 
 use bocage_image::Source;
 use bocage_workload::Service;
@@ -23,6 +21,11 @@ const PRIVATE_PORTS: &[&[u16]] = &[
     &[21, 22, 23, 53, 389, 443, 445, 636, 2222, 3389, 5044, 5900, 8443, 9443, 25565],
 ];
 pub(crate) const WEB_PORTS: &[u16] = &[8080, 8000, 3000, 5000, 4000, 4200, 5173, 8888, 2368, 8501, 7860];
+/// The HTTP ports of popular apps.
+pub(crate) const APP_PORTS: &[u16] = &[
+    1880, 2283, 2342, 3001, 4533, 5006, 5230, 5601, 5678, 8001, 8008, 8065, 8069, 8081, 8083, 8090, 8096, 8123, 8384,
+    9000,
+];
 
 const BACKENDS: &str = "postgres postgresql postgis pgvector pgvecto timescaledb pgbouncer mysql mysqld mariadb \
     mariadbd percona mssql sqlservr mongo mongod mongodb redis redismod valkey keydb dragonfly memcached \
@@ -38,11 +41,28 @@ const BACKEND_SERVICES: &str = "db database cache queue broker";
 const DATABASE_VARIABLES: [&str; 6] =
     ["PG_MAJOR", "MYSQL_MAJOR", "MARIADB_VERSION", "MONGO_MAJOR", "REDIS_DOWNLOAD_URL", "MEMCACHED_URL"];
 
-const DATA_TARGETS: &str = "/var/lib/postgresql /var/lib/pgsql /var/lib/mysql /var/lib/mongodb /data/db /data/configdb \
-    /var/lib/redis /var/opt/mssql /usr/share/elasticsearch/data /usr/share/opensearch/data /var/lib/rabbitmq \
-    /var/lib/cassandra /var/lib/clickhouse /var/lib/influxdb /var/lib/influxdb2 /var/lib/kafka /opt/couchdb/data \
-    /cockroach/cockroach-data /meili_data /qdrant/storage /prometheus /bitnami";
-const DATA_FILES: [&str; 6] = ["PG_VERSION", "ibdata1", "WiredTiger", "dump.rdb", "appendonlydir", ".minio.sys"];
+const PROXIES: &str = "proxy nginx caddy traefik haproxy envoy gateway ingress";
+const FRONTS: &str = "frontend front web webserver www ui client site";
+const BACKS: &str = "api backend";
+const WORKERS: &str = "worker workers cron scheduler sidekiq celery beat consumer jobs streaming exporter metrics";
+
+/// How near to the visitor a service's name puts it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Tier {
+    Proxy,
+    Front,
+    Unknown,
+    Back,
+    Worker,
+}
+
+pub(crate) fn tier(service: &str) -> Tier {
+    let name = service.to_lowercase();
+    let is =
+        |list: &str| name.split(|it: char| !it.is_ascii_alphabetic()).any(|word| list.split(' ').any(|it| it == word));
+    let lists = [(WORKERS, Tier::Worker), (PROXIES, Tier::Proxy), (BACKS, Tier::Back), (FRONTS, Tier::Front)];
+    lists.into_iter().find(|it| is(it.0)).map_or(Tier::Unknown, |it| it.1)
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Role {
@@ -91,18 +111,4 @@ fn image_name(source: Option<&Source>) -> String {
     };
     let words: Vec<_> = name.rsplit('/').take(segments).filter_map(|it| it.split([':', '@']).next()).collect();
     format!("-{}-", words.join("-").to_lowercase().replace(['_', '.'], "-"))
-}
-
-/// Whether a bind mount is plainly a database's storage.
-pub(crate) fn is_data(source: &Path, target: &str) -> bool {
-    let is_sqlite = |path: &Path| path.extension().is_some_and(|it| it == "db" || it == "sqlite" || it == "sqlite3");
-    let Ok(entries) = source.read_dir() else {
-        // A directory that the user cannot read was written by a container.
-        return source.is_dir() || is_sqlite(source);
-    };
-    // A source tree may hold a development database, so SQLite counts only at a target named for data.
-    let named_for_data = ["data", "db"].iter().any(|it| Path::new(target).ends_with(it));
-    DATA_TARGETS.split(' ').any(|it| Path::new(target).starts_with(it))
-        || DATA_FILES.iter().any(|it| source.join(it).exists())
-        || (named_for_data && entries.flatten().any(|entry| is_sqlite(&entry.path())))
 }

@@ -1,8 +1,9 @@
 //! Translates a compose file into one container app.
 //!
-//! Call [`load`], fill in each service's image from [`Project::images`], add a mount for each of [`Project::files`],
-//! call [`Project::finish`], and then show [`Project::warnings`].
+//! Call [`Input::load`], fill in each service's image from [`Project::images`], add a mount for each of
+//! [`Project::files`], pack [`Project::seeds`], call [`Project::finish`], and then show [`Project::warnings`].
 
+mod input;
 mod error;
 mod text;
 mod yaml;
@@ -10,6 +11,7 @@ mod node;
 mod interpolate;
 mod dotenv;
 mod document;
+mod include;
 mod merge;
 mod translate;
 mod keys;
@@ -17,10 +19,14 @@ mod service;
 mod command;
 mod image;
 mod resources;
+mod memory;
+mod kernel;
 mod network;
-mod mounts;
+mod storage;
 mod secrets;
+mod values;
 mod ports;
+mod ranking;
 mod ingress;
 mod known;
 mod extension;
@@ -32,10 +38,13 @@ use std::{
 };
 
 use bocage_image::Source;
-use bocage_workload::App;
+use bocage_workload::{App, Options, ServiceOptions};
 
 pub use dotenv::parse_env;
 pub use error::{Error, Location};
+pub use input::{Input, Previous};
+pub use ranking::Doubt;
+pub use values::Generator;
 
 /// In order of preference.
 const FILE_NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
@@ -51,16 +60,27 @@ pub struct Project {
     /// From `platform`, as OCI spells it.
     pub architecture: Option<String>,
     pub files: Vec<Shipped>,
-    /// The values of mounted secrets, from `file` or `environment`.
+    /// The values of the secrets in use, from a file or a variable.
     pub secrets: BTreeMap<String, Vec<u8>>,
     /// Mounted secrets that the tenant sets separately.
     pub external_secrets: Vec<String>,
-    /// Named volumes in use, with `x-bocage.size` as typed.
+    /// The volumes in use, with their sizes as typed. [`Project::finish`] adds those of the images.
     pub volumes: BTreeMap<String, Option<String>>,
     /// Manifest sections from `x-bocage`, unchecked and without `app`.
     pub settings: toml::Table,
     /// Complete after [`Project::finish`], which also warns of each image `VOLUME` without a mount.
     pub warnings: Vec<String>,
+    /// Decisions to tell the user, which need no action.
+    pub notes: Vec<String>,
+    /// Without seeds.
+    pub options: Options,
+    /// By volume: the file or directory to fill it from, for [`bocage_image::pack_seed`].
+    pub seeds: BTreeMap<String, PathBuf>,
+    /// The local paths that volumes stand for. What they hold does not ship with a directory above them.
+    pub kept: Vec<PathBuf>,
+    /// The secrets to generate unless the app has them.
+    pub generated: BTreeMap<String, Generator>,
+    previous: Previous,
     declared_secrets: Vec<String>,
     setting_locations: BTreeMap<String, Location>,
     pending: finish::Pending,
@@ -96,6 +116,10 @@ impl Project {
         std::iter::successors(Some(key), |key| Some(key.rsplit_once('.')?.0))
             .find_map(|key| self.setting_locations.get(key))
     }
+
+    fn options_of(&mut self, service: &str) -> &mut ServiceOptions {
+        self.options.services.entry(service.into()).or_default()
+    }
 }
 
 /// The directory's compose file.
@@ -105,11 +129,19 @@ pub fn find(directory: &Path) -> Option<PathBuf> {
 }
 
 /// Reads a compose file with its `.env` and, if it has a standard name, its override file. Pulls and builds nothing.
+///
+/// This keeps the defaults of 0.2.0, and rejects a file that needs [`Project::options`]. Prefer [`Input`].
 pub fn load(path: &Path, environment: &BTreeMap<String, String>) -> Result<Project, Error> {
     parse(&text::read(path, &Location::start(path))?, path, environment)
 }
 
 /// As [`load`], given the content of `path`. Files that it refers to are still read.
 pub fn parse(bytes: &[u8], path: &Path, environment: &BTreeMap<String, String>) -> Result<Project, Error> {
-    translate::project(document::Document::read(bytes, path, environment)?)
+    let previous = Some(Previous { is_legacy: true, is_plain: true, ..Previous::default() });
+    let project = Input { previous, ..Input::new(path, environment.clone()) }.parse(bytes)?;
+    if project.options.are_required() || !project.seeds.is_empty() {
+        let message = "this program cannot seed volumes or apply the file's other options";
+        return Err(Location::start(path).error(message, "Use a named volume for data, or a newer program."));
+    }
+    Ok(project)
 }

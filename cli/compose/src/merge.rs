@@ -13,8 +13,15 @@ pub(crate) fn services(root: &mut Node) -> impl Iterator<Item = &mut Node> {
 pub(crate) fn normalize(service: &mut Node) -> Result {
     for (key, node) in service.map_mut().into_iter().flatten() {
         match (key.as_str(), &node.value) {
-            ("environment" | "args" | "depends_on" | "networks", Value::List(items)) => {
+            ("environment" | "args" | "depends_on" | "networks" | "sysctls", Value::List(items)) => {
                 node.value = Value::Map(items.iter().map(pair).collect::<Result<_>>()?);
+            }
+            ("extra_hosts", Value::Map(hosts)) => {
+                let all = hosts.iter().flat_map(|(name, it)| it.items().iter().map(move |it| (name, it)));
+                node.value = Value::List(
+                    all.map(|(name, it)| Ok(it.with(Value::Text(format!("{name}={}", it.text()?)))))
+                        .collect::<Result<_>>()?,
+                );
             }
             ("build", Value::Text(_)) => {
                 node.value = Value::Map([("context".into(), node.with(node.value.clone()))].into());

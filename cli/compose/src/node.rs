@@ -1,6 +1,6 @@
 //! A YAML value with its position. Scalars stay text until a key asks for a type, so `010` and `NO` survive.
 
-use std::{collections::BTreeMap, path::PathBuf, str::FromStr};
+use std::{collections::BTreeMap, str::FromStr};
 
 use crate::{Error, Location, error::Result};
 
@@ -129,11 +129,6 @@ impl Node {
         self.items().iter().map(Self::string).collect()
     }
 
-    /// Resolves a path against the file that holds this value. Backslashes are separators, as on Windows.
-    pub(crate) fn resolve(&self, path: &str) -> PathBuf {
-        self.at.directory().join(path.replace('\\', "/")).components().collect()
-    }
-
     pub(crate) fn boolean(&self) -> Result<bool> {
         match self.as_text().map(str::to_lowercase).as_deref() {
             Some("true" | "yes" | "y" | "on") => Ok(true),
@@ -154,20 +149,22 @@ impl Node {
             .ok_or_else(|| self.expected("a duration of up to 49 days", "a number and unit, such as 30s or 1m30s"))
     }
 
-    /// All units are binary, as in Docker.
     pub(crate) fn bytes(&self) -> Result<u64> {
-        let text = self.text()?.trim().to_lowercase();
-        let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-        let power =
-            ["", "k", "m", "g", "t"].iter().position(|it| *it == unit.trim_end_matches('b').trim_end_matches('i'));
-        power
-            .and_then(|power| scaled(number, 1 << (10 * power)))
-            .ok_or_else(|| self.expected("a size", "a number and unit, such as 512m or 1.5g"))
+        size(self.text()?).ok_or_else(|| self.expected("a size", "a number and unit, such as 512m or 1.5g"))
     }
 
     pub(crate) fn cpu_millis(&self) -> Result<u64> {
         scaled(self.text()?, 1_000).ok_or_else(|| self.expected("a number of cores", "a number such as 0.5"))
     }
+}
+
+/// All units are binary, as in Docker.
+pub(crate) fn size(text: &str) -> Option<u64> {
+    let text = text.trim().to_lowercase();
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let power =
+        ["", "k", "m", "g", "t"].iter().position(|it| *it == unit.trim_end_matches('b').trim_end_matches('i'))?;
+    scaled(number, 1 << (10 * power))
 }
 
 /// A decimal number times `unit`, rounded up.

@@ -6,6 +6,8 @@ use crate::{error::Result, keys, node::Node, translate::Translator};
 
 /// Entries under `ports` in one project. A range is one entry.
 const PORTS_MAX: usize = 1_024;
+/// The ports of one service that the runner is told of.
+const DECLARED_MAX: usize = 128;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Port {
@@ -35,6 +37,7 @@ impl Translator<'_> {
         port.http = node
             .optional("app_protocol", Node::text)?
             .map(|it| matches!(&*it.to_lowercase(), "http" | "http2" | "h2c" | "grpc" | "ws"));
+        self.declare_port(&port);
         let ports = &mut self.project.pending.ports;
         if ports.len() == PORTS_MAX {
             return Err(self
@@ -50,9 +53,17 @@ impl Translator<'_> {
         for node in node.list("expose") {
             let port = parse(service, split(node.text()?))
                 .ok_or_else(|| node.expected("a port", "a number from 1 to 65535"))?;
+            self.declare_port(&port);
             self.project.pending.exposed.push(port);
         }
         Ok(())
+    }
+
+    /// Tells the runner that finding this port open is no sign of a mistake.
+    fn declare_port(&mut self, port: &Port) {
+        let known = &mut self.project.options_of(&port.service).ports;
+        let room = if port.tcp { DECLARED_MAX - known.len() } else { 0 };
+        known.extend((port.target..=port.last).take(room));
     }
 }
 

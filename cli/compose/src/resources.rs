@@ -31,6 +31,7 @@ impl Translator<'_> {
         let reserved = amount(least, "memory", Node::bytes)?.or(amount(own, "mem_reservation", Node::bytes)?);
         let memory = amount(most, "memory", Node::bytes)?.or(amount(own, "mem_limit", Node::bytes)?);
         limits.memory_bytes = memory.unwrap_or(limits.memory_bytes.max(reserved.unwrap_or(0)));
+        self.project.options_of(&service.name).pools_memory = memory.is_none();
         limits.shm_bytes = amount(own, "shm_size", Node::bytes)?.unwrap_or(limits.shm_bytes);
         limits.pids =
             amount(most, "pids", Node::number)?.or(amount(own, "pids_limit", Node::number)?).unwrap_or(limits.pids);

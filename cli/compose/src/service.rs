@@ -31,6 +31,8 @@ impl Translator<'_> {
             Self::limits,
             Self::restart,
             Self::capabilities,
+            Self::kernel,
+            Self::extra_hosts,
             Self::names,
             Self::networks,
             Self::mounts,
@@ -68,6 +70,7 @@ impl Translator<'_> {
                 return Err(format.expected("a format", "`format: raw`, or no format"));
             }
             if path.exists() || file.optional("required", Node::boolean)? != Some(false) {
+                self.variables.extend_scope(&path, &file.at);
                 dotenv::read(
                     &text::read(&path, &file.at)?,
                     &path,
@@ -77,6 +80,7 @@ impl Translator<'_> {
                 )?;
             }
         }
+        self.variables.conceal(&mut values, &node.at)?;
         service.env = self.assign(values, node.get("environment"))?;
         Ok(())
     }
@@ -84,7 +88,7 @@ impl Translator<'_> {
     /// A name without a value takes the shell's, or is unset.
     pub(crate) fn assign(&mut self, mut values: Environment, node: Option<&Node>) -> Result<Vec<(String, String)>> {
         for (name, node) in node.map(Node::map).transpose()?.into_iter().flatten() {
-            let value = if node.is_null() { self.variables.values.get(name).cloned() } else { Some(node.string()?) };
+            let value = if node.is_null() { self.variables.get(name, &node.at).cloned() } else { Some(node.string()?) };
             if name.trim() != name {
                 return Err(node.error(
                     format!("the variable name {name:?} has a space"),

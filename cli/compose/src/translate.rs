@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_workload::{SERVICES_MAX, is_name};
 
-use crate::{Error, Project, document::Document, error::Result, interpolate::Variables, keys, node::Node};
+use crate::{
+    Error, Input, Project, document::Document, error::Result, interpolate::Variables, keys, node::Node, storage::Bind,
+};
 
 /// Problems reported at once.
 const ERRORS_MAX: usize = 200;
@@ -17,22 +19,30 @@ pub(crate) struct Translator<'a> {
     pub(crate) project: Project,
     /// Keys that have no effect, for a single warning.
     pub(crate) ignored: BTreeSet<String>,
+    pub(crate) binds: Vec<Bind>,
     errors: BTreeSet<Error>,
 }
 
-pub(crate) fn project(Document { root, variables, override_file }: Document) -> Result<Project> {
-    let (project, active, ignored, errors) = Default::default();
-    let mut translator = Translator { root: &root, active, variables, project, ignored, errors };
-    if let Some(path) = override_file {
-        translator.warn(format!("{} is applied too. Rename it if it is only for development.", path.display()));
-    }
+pub(crate) fn project(Document { root, variables, warnings }: Document, input: &Input) -> Result<Project> {
+    let (active, ignored, binds, errors) = Default::default();
+    let project = Project { warnings, previous: input.previous.clone().unwrap_or_default(), ..Project::default() };
+    let mut translator = Translator { root: &root, active, variables, project, ignored, binds, errors };
     translator.attempt(|it| it.check_keys(&root, &keys::TOP));
     translator.attempt(Translator::select);
+    translator.attempt(Translator::choices);
     for (name, node) in translator.active.clone() {
         translator.attempt(|it| it.service(name, node));
     }
     translator.declare_secrets();
     translator.extension();
+    if let Some(name) = &input.name {
+        translator.project.name.clone_from(name);
+    }
+    translator.late_values();
+    if input.previous.is_some() {
+        translator.settle_binds();
+    }
+    translator.project.settle_anonymous();
     translator.conclude()
 }
 
@@ -92,6 +102,12 @@ impl<'a> Translator<'a> {
 
     fn conclude(mut self) -> Result<Project> {
         if self.errors.is_empty() {
+            self.share_networks();
+            self.attempt(Self::check_addresses);
+            self.attempt(Self::pool_memory);
+            self.attempt(|it| it.project.check_choices(false));
+            self.project.warn_of_heaps();
+            self.project.recall_answer();
             self.attempt(|it| it.project.choose_ingress());
             self.attempt(|it| it.project.check_without_images());
         }

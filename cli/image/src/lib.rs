@@ -27,7 +27,7 @@ use crate::{cache::Cache, local::Local, manifest::Store, registry::Registry, too
 
 pub use config::parse_config;
 pub use error::Error;
-pub use pack::{pack_bytes, pack_files};
+pub use pack::{SEED_FILE, pack_bytes, pack_except, pack_files, pack_seed};
 pub use reference::{Reference, Selector, architecture};
 pub use scan::scan_layer;
 

@@ -1,4 +1,5 @@
 //! Archives for [`bocage_workload::MountSource::Files`]. Owners and most mode bits do not affect their digests.
+//! The seed of a volume keeps them.
 
 use std::{
     fs::{self, File},
@@ -19,6 +20,8 @@ use crate::{
 
 /// The files of one mount.
 const FILES_BYTES_MAX: u64 = 8 << 30;
+/// The name of a single file within its seed.
+pub const SEED_FILE: &str = "file";
 const TOP: &str = "data";
 /// 2000-01-01. Some programs take zero for a missing file, and zip rejects times before 1980.
 const MODIFIED: u64 = 946_684_800;
@@ -28,23 +31,51 @@ type Builder<'a> = tar::Builder<BufWriter<&'a File>>;
 /// Packs a file or directory, without `.git`, sockets, pipes and devices. Only `path` itself is followed if it is a
 /// link. This blocks.
 pub fn pack_files(path: &Path, cache: &Path) -> Result<(Layer, PathBuf), Error> {
+    pack_except(path, &[], cache)
+}
+
+/// As [`pack_files`], but these directories below `path` stay empty.
+pub fn pack_except(path: &Path, emptied: &[PathBuf], cache: &Path) -> Result<(Layer, PathBuf), Error> {
+    pack_tree(path, emptied, cache, false)
+}
+
+/// Packs the first contents of a volume, with `.git`, modes and owners. This blocks.
+pub fn pack_seed(path: &Path, cache: &Path) -> Result<(Layer, PathBuf), Error> {
+    pack_tree(path, &[], cache, true).map_err(|error| {
+        let help = "Move it aside and deploy. Then archive it, as root if need be, for `bocage volumes import`.";
+        Error::new(error.code, error.message, help)
+    })
+}
+
+fn pack_tree(path: &Path, emptied: &[PathBuf], cache: &Path, is_seed: bool) -> Result<(Layer, PathBuf), Error> {
     let (root, cache) = (path.canonicalize().map_err(Error::io(path))?, Cache::open(cache)?);
     if !root.is_dir() && !root.is_file() {
         return Err(Error::io(path)(io::Error::other("not a regular file or directory")));
     }
-    let is_shipped = |it: &DirEntry| (it.depth() == 0 || it.file_name() != ".git") && it.path() != cache.directory;
+    let is_shipped =
+        |it: &DirEntry| (is_seed || it.depth() == 0 || it.file_name() != ".git") && it.path() != cache.directory;
     pack(&cache, |builder| {
-        let mut total = 0;
-        for entry in WalkDir::new(&root).sort_by_file_name().into_iter().filter_entry(is_shipped) {
+        let (mut total, mut top) = (0, PathBuf::from(TOP));
+        if is_seed && root.is_file() {
+            builder
+                .append_data(&mut header(EntryType::Directory, 0o755, 0), TOP, io::empty())
+                .map_err(Error::io(path))?;
+            top.push(SEED_FILE);
+        }
+        let mut entries = WalkDir::new(&root).sort_by_file_name().into_iter().filter_entry(is_shipped);
+        while let Some(entry) = entries.next() {
             let entry = entry.map_err(|error| Error::io(path)(error.into()))?;
             let metadata = fs::symlink_metadata(entry.path()).map_err(Error::io(entry.path()))?;
+            if entry.depth() > 0 && metadata.is_dir() && emptied.iter().any(|it| it == entry.path()) {
+                entries.skip_current_dir();
+            }
             total += metadata.len();
             if total > FILES_BYTES_MAX {
                 return Err(Error::too_large(format!("{} holds over {} GiB", path.display(), FILES_BYTES_MAX >> 30)));
             }
-            let mut name = PathBuf::from(TOP);
+            let mut name = top.clone();
             name.extend(entry.path().strip_prefix(&root).expect("the walk stays below its root"));
-            append(builder, &name, entry.path(), &metadata)?;
+            append(builder, &name, entry.path(), &metadata, is_seed)?;
         }
         Ok(())
     })
@@ -66,7 +97,22 @@ fn pack(cache: &Cache, fill: impl FnOnce(&mut Builder<'_>) -> Result<(), Error>)
     Ok((layer, path))
 }
 
-fn append(builder: &mut Builder<'_>, name: &Path, path: &Path, metadata: &fs::Metadata) -> Result<(), Error> {
+fn append(
+    builder: &mut Builder<'_>,
+    name: &Path,
+    path: &Path,
+    metadata: &fs::Metadata,
+    is_seed: bool,
+) -> Result<(), Error> {
+    let header = |kind, mode, size| {
+        let mut header = header(kind, mode, size);
+        if is_seed {
+            header.set_mode(metadata.mode() & 0o7777);
+            header.set_uid(metadata.uid().into());
+            header.set_gid(metadata.gid().into());
+        }
+        header
+    };
     let result = if metadata.is_dir() {
         builder.append_data(&mut header(EntryType::Directory, 0o755, 0), name, io::empty())
     } else if metadata.is_symlink() {

@@ -1,21 +1,42 @@
 //! A compose file as a manifest and a draft. The manifest's parser checks `x-bocage` and the volumes.
 
-use std::{fmt::Write as _, path::Path};
+use std::{
+    collections::BTreeMap,
+    fmt::Write as _,
+    path::{Path, PathBuf},
+};
 
-use bocage_protocol::manifest::{Manifest, ManifestError};
+use bocage_compose::{Content, Generator, Input, Previous, Shipped};
+use bocage_protocol::{
+    manifest::{Manifest, ManifestError, Parsed},
+    placement::Policy,
+};
+use bocage_workload::{App, Layer, Mount, MountSource};
 use toml::{Table, Value};
 
-use super::containers::{Draft, Origin};
+use super::{
+    Parts, Project,
+    containers::{Draft, Origin},
+};
 use crate::{
+    confirm,
+    existing::Existing,
     failure::{Exit, Failure},
+    folders,
     manifest::Found,
-    say,
+    say::{self, Say},
 };
 
 /// Manifest sections that compose has its own keys for.
 const NATIVE: [&str; 6] = ["container", "site", "component", "resources", "checks", "volumes"];
 
-pub(super) fn failure(error: &bocage_compose::Error) -> Failure {
+pub(super) struct Compose {
+    input: Input,
+    pub(super) project: bocage_compose::Project,
+    may_ask: bool,
+}
+
+fn failure(error: &bocage_compose::Error) -> Failure {
     let bocage_compose::Error { file, line, column, message, help, others } = error;
     if others.is_empty() {
         return Failure::new(Exit::Usage, "compose", format!("{}:{line}:{column}: {message}", file.display()))
@@ -25,13 +46,130 @@ pub(super) fn failure(error: &bocage_compose::Error) -> Failure {
     Failure::new(Exit::Usage, "compose", error.to_string()).next("correct each of these problems")
 }
 
-pub(super) fn read(file: &Path) -> Result<(Found, Option<Draft>), Failure> {
+fn input(path: &Path) -> Input {
     let variables =
         std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-    let project = bocage_compose::load(file, &variables.collect()).map_err(|error| failure(&error))?;
+    Input::new(path, variables.collect())
+}
+
+/// The shell's `COMPOSE_FILE` makes only the current directory a project.
+pub(super) fn is_project(directory: &Path) -> bool {
+    let mut input = input(directory);
+    input.environment.retain(|name, _| name != "COMPOSE_FILE" || directory == Path::new("."));
+    input.has_project()
+}
+
+/// Checks a compose file or its directory. [`Project::relate`] completes the result.
+pub(super) fn read(path: &Path) -> Result<(Found, Option<Draft>), Failure> {
+    translate(input(path)).map(|(found, draft)| (found, Some(draft)))
+}
+
+fn translate(input: Input) -> Result<(Found, Draft), Failure> {
+    let (project, path) = (input.load().map_err(|error| failure(&error))?, &input.path);
+    let folder = if path.is_dir() { path.join(".") } else { path.with_file_name(".") };
+    let found = Found::of(manifest(&project, path, input.previous.is_none())?, folder);
+    let (app, images, platform) = (project.app.clone(), project.images.clone(), project.architecture.clone());
+    let options = project.options.clone();
+    Ok((
+        found,
+        Draft {
+            app,
+            options,
+            images,
+            platform,
+            origin: Origin::Compose(Box::new(Compose { input, project, may_ask: false })),
+        },
+    ))
+}
+
+impl Project {
+    /// Translates a compose file again, now that the app it replaces is known.
+    pub(crate) fn relate(&mut self, existing: Option<&Existing>) -> Result<(), Failure> {
+        let Parts::Containers(manifest, draft) = &mut self.parts else { return Ok(()) };
+        let Origin::Compose(compose) = &draft.origin else { return Ok(()) };
+        let mut input = compose.input.clone();
+        (input.previous, input.name) = (Some(existing.map(previous).unwrap_or_default()), Some(manifest.app.clone()));
+        let (found, new) = translate(input)?;
+        (*manifest, *draft) = (found.manifest, new);
+        draft.reserve(&mut manifest.policy)
+    }
+
+    /// Lets packaging ask about a doubtful public port, if there is a terminal.
+    pub(crate) fn allow_questions(&mut self) {
+        if let Parts::Containers(_, Draft { origin: Origin::Compose(compose), .. }) = &mut self.parts {
+            compose.may_ask = true;
+        }
+    }
+
+    /// The secrets that the compose file generates and the app lacks.
+    pub(crate) fn to_generate(&self, existing: Option<&Existing>) -> BTreeMap<String, Generator> {
+        let all = self.compose().into_iter().flat_map(|it| it.generated.clone());
+        all.filter(|(name, _)| existing.is_none_or(|it| !it.full.status.secrets.contains(name))).collect()
+    }
+}
+
+fn previous(Existing { full, contents, .. }: &Existing) -> Previous {
+    let (mut previous, contents) = (Previous::default(), contents.clone().unwrap_or_default());
+    previous.volumes = full.status.volumes.iter().cloned().collect();
+    (previous.app, previous.options) = (contents.containers.unwrap_or_default(), contents.options.unwrap_or_default());
+    previous.has_started =
+        full.rollout.as_ref().is_some_and(|it| it.phase == "healthy") && !full.status.instances.is_empty();
+    previous.is_legacy = !previous.options.follows_docker && full.rollout.as_ref().is_none_or(|it| !it.is_first);
+    previous
+}
+
+impl Compose {
+    /// Packs the project's files, and makes the decisions that need the images. Returns the archives.
+    pub(super) fn finish(
+        &mut self,
+        app: App,
+        policy: &mut Policy,
+        say: Say,
+    ) -> Result<Vec<(String, PathBuf)>, Failure> {
+        let (project, cache) = (&mut self.project, folders::images()?);
+        let mut packed = Vec::<(Content, (Layer, PathBuf))>::new();
+        project.app = app;
+        for Shipped { service, target, read_only, source } in project.files.clone() {
+            let archive = match (packed.iter().find(|it| it.0 == source), &source) {
+                (Some((_, archive)), _) => archive.clone(),
+                (None, Content::Path(path)) => bocage_image::pack_except(path, &project.kept, &cache)?,
+                (None, Content::Bytes(bytes)) => bocage_image::pack_bytes(bytes, &cache)?,
+            };
+            let service =
+                project.app.services.iter_mut().find(|it| it.name == service).expect("files belong to a service");
+            service.mounts.push(Mount { source: MountSource::Files(archive.0.clone()), target, read_only });
+            packed.push((source, archive));
+        }
+        let mut files: Vec<_> = packed.into_iter().map(|(_, (layer, path))| (layer.path(), path)).collect();
+        if let Some(doubt) = project.doubt().filter(|_| self.may_ask) {
+            let ports: Vec<_> = doubt
+                .candidates
+                .iter()
+                .map(|(service, port)| format!("{service}:{port}"))
+                .chain(["none".into()])
+                .collect();
+            if let Some(index) = confirm::choose(&format!("Which port should be public? {}.", doubt.reason), &ports)? {
+                project.answer(doubt.candidates.get(index).cloned());
+            }
+        }
+        project.finish().map_err(|error| failure(&error))?;
+        project.warnings.iter().for_each(say::warning);
+        project.notes.iter().for_each(|note| say.step(note));
+        for (volume, path) in &project.seeds {
+            let (layer, path) = bocage_image::pack_seed(path, &cache)?;
+            files.push((layer.path(), path));
+            project.options.seeds.insert(volume.clone(), layer);
+        }
+        *policy = manifest(project, &self.input.path, false)?.manifest.policy;
+        Ok(files)
+    }
+}
+
+fn manifest(project: &bocage_compose::Project, file: &Path, warns: bool) -> Result<Parsed, Failure> {
     let place = |key: &str| match project.locate(key) {
         Some(at) if !key.starts_with("volumes.") => format!("{}:{}: x-bocage.{key}", at.file.display(), at.line),
-        _ => format!("{}: {key}", file.display()),
+        Some(at) => format!("{}:{}: {key}", at.file.display(), at.line),
+        None => format!("{}: {key}", file.display()),
     };
     if let Some(key) = NATIVE.iter().find(|key| project.settings.contains_key(**key)) {
         return Err(Failure::new(Exit::Usage, "compose", format!("{} is not supported", place(key)))
@@ -57,12 +195,8 @@ pub(super) fn read(file: &Path) -> Result<(Found, Option<Draft>), Failure> {
         next: error.help.clone(),
         ..Failure::new(Exit::Usage, "compose", describe(&error))
     })?;
-    parsed.warnings.iter().map(describe).for_each(say::warning);
-    let (app, images, platform) = (project.app.clone(), project.images.clone(), project.architecture.clone());
-    Ok((
-        Found::of(parsed, file.with_file_name(".")),
-        Some(Draft { app, images, platform, origin: Origin::Compose(project) }),
-    ))
+    parsed.warnings.iter().filter(|_| warns).map(describe).for_each(say::warning);
+    Ok(parsed)
 }
 
 /// The settings as TOML, and the offset at which each dotted key starts.

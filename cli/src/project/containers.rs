@@ -6,27 +6,28 @@ use std::{
 };
 
 use bocage_blob::{Builder, Owner};
-use bocage_image::{Event, Options, Resolved, Source};
+use bocage_image::{Event, Resolved, Source};
 use bocage_protocol::{
     capacity::Capabilities,
     manifest::{Container, Manifest},
     placement::Policy,
     resources::Resources,
 };
-use bocage_workload::{APP_FILE, App, Mount, MountSource};
+use bocage_workload::{APP_FILE, App, OPTIONS_FILE, Options};
 
 use super::{Package, compose, single};
 use crate::{
     failure::{Exit, Failure},
     folders,
     progress::Progress,
-    say::{self, Say},
+    say::Say,
     upload::Content,
 };
 
 /// An app whose services have no images yet.
 pub(crate) struct Draft {
     pub(super) app: App,
+    pub(super) options: Options,
     pub(super) images: BTreeMap<String, Source>,
     pub(super) platform: Option<String>,
     pub(super) origin: Origin,
@@ -34,7 +35,7 @@ pub(crate) struct Draft {
 
 pub(super) enum Origin {
     Manifest(Container),
-    Compose(bocage_compose::Project),
+    Compose(Box<compose::Compose>),
     /// The running release, with `--port` and the ports that its image exposes.
     Kept {
         port: Option<u16>,
@@ -62,9 +63,13 @@ impl Draft {
     pub(super) fn reserve(&self, policy: &mut Policy) -> Result<(), Failure> {
         let app = &self.app;
         let outbound = Capabilities::OUTBOUND.when(app.outbound.as_ref().is_none_or(|hosts| !hosts.is_empty()));
-        policy.needs = Some(policy.needs.unwrap_or(Capabilities::BLOBS) | self.architecture()?.1 | outbound);
-        policy.instance =
-            Resources { cpu_millis: app.cpu_millis(), memory_bytes: app.memory_bytes(), disk_bytes: app.disk_bytes() };
+        let options = Capabilities::CONTAINER_OPTIONS.when(self.options.are_required());
+        policy.needs = Some(policy.needs.unwrap_or(Capabilities::BLOBS) | self.architecture()?.1 | outbound | options);
+        policy.instance = Resources {
+            cpu_millis: app.cpu_millis(),
+            memory_bytes: app.memory_bytes(),
+            disk_bytes: app.disk_bytes() + self.options.disk_bytes(),
+        };
         Ok(())
     }
 
@@ -85,40 +90,27 @@ impl Draft {
         match &mut self.origin {
             Origin::Manifest(container) => single::finish(&mut self.app, container)?,
             Origin::Kept { port, exposed } => single::finish_kept(&mut self.app, *port, exposed),
-            Origin::Compose(project) => {
-                for shipped in &project.files {
-                    let (layer, path) = match &shipped.source {
-                        bocage_compose::Content::Path(path) => bocage_image::pack_files(path, &folders::images()?)?,
-                        bocage_compose::Content::Bytes(bytes) => bocage_image::pack_bytes(bytes, &folders::images()?)?,
-                    };
-                    files.insert(layer.path(), path);
-                    let service = self
-                        .app
-                        .services
-                        .iter_mut()
-                        .find(|it| it.name == shipped.service)
-                        .expect("files belong to a service");
-                    service.mounts.push(Mount {
-                        source: MountSource::Files(layer),
-                        target: shipped.target.clone(),
-                        read_only: shipped.read_only,
-                    });
-                }
-                project.app = self.app;
-                project.finish().map_err(|error| compose::failure(&error))?;
-                project.warnings.iter().for_each(say::warning);
-                (self.app, secrets) = (project.app.clone(), project.secrets.clone());
+            Origin::Compose(compose) => {
+                files.extend(compose.finish(self.app, &mut manifest.policy, say)?);
+                let project = &compose.project;
+                (self.app, self.options, secrets) =
+                    (project.app.clone(), project.options.clone(), project.secrets.clone());
             }
         }
-        self.app.check().map_err(|error| Failure::new(Exit::Usage, "container", error.0))?;
+        self.app
+            .check()
+            .and_then(|()| self.options.check(&self.app))
+            .map_err(|error| Failure::new(Exit::Usage, "container", error.0))?;
         manifest.policy.cron.iter().try_for_each(|job| super::jobs::check_target(job, &self.app))?;
         self.reserve(&mut manifest.policy)?;
         let mut tree = Builder::new(owner);
         tree.add_bytes(APP_FILE, self.app.encode().into())?;
+        let options = Some(self.options).filter(|it| *it != Options::default());
+        options.iter().try_for_each(|it| tree.add_bytes(OPTIONS_FILE, it.encode().into()))?;
         files.iter().try_for_each(|(name, path)| tree.add_file(name, path))?;
         let mut package = Package::of(manifest, Content::Containers(tree.finish()));
         (package.secrets, package.is_public) = (secrets, self.app.ingress.is_some());
-        package.contents.containers = Some(self.app);
+        (package.contents.containers, package.contents.options) = (Some(self.app), options);
         Ok(package)
     }
 
@@ -149,7 +141,7 @@ async fn resolve(source: &Source, architecture: &str, say: Say) -> Result<Resolv
     });
     let resolved = bocage_image::resolve(
         source,
-        &Options { cache: folders::images()?, architecture: architecture.into(), progress },
+        &bocage_image::Options { cache: folders::images()?, architecture: architecture.into(), progress },
     )
     .await?;
     say.step(format!("pinned {} at {}", resolved.image.reference, resolved.image.digest));

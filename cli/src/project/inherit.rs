@@ -1,7 +1,7 @@
 //! A deploy without a manifest replaces an app's content, and keeps its settings.
 
 use bocage_protocol::{app::Kind, capacity::Capabilities, cell::Release, manifest::Manifest, placement::Policy};
-use bocage_workload::{App, MountSource};
+use bocage_workload::{App, MountSource, Options};
 
 use super::{
     Parts, Project,
@@ -51,9 +51,10 @@ impl Project {
                 found.spa = contents.spa;
                 None
             }
-            (Parts::Containers(_, draft), Some(contents)) => {
-                contents.containers.as_ref().and_then(|it| draft.keep(it).err())
-            }
+            (Parts::Containers(_, draft), Some(contents)) => contents
+                .containers
+                .as_ref()
+                .and_then(|it| draft.keep(it, contents.options.clone().unwrap_or_default()).err()),
         };
         if let Parts::Containers(manifest, draft) = &mut self.parts {
             let derived = Capabilities::AMD64 | Capabilities::ARM64 | Capabilities::OUTBOUND;
@@ -82,7 +83,7 @@ fn keep_settings(manifest: &mut Manifest, old: &Release, is_same_kind: bool) {
 
 impl Draft {
     /// Puts the new image into the app's only service.
-    fn keep(&mut self, old: &App) -> Result<(), String> {
+    fn keep(&mut self, old: &App, options: Options) -> Result<(), String> {
         let ([service], Origin::Manifest(container)) = (&old.services[..], &self.origin) else {
             let names: Vec<_> = old.services.iter().map(|it| &it.name[..]).collect();
             return Err(format!(
@@ -93,10 +94,14 @@ impl Draft {
         self.origin = Origin::Kept { port: container.port, exposed: service.image.config.exposed_ports.clone() };
         self.images = std::mem::take(&mut self.images).into_values().map(|it| (service.name.clone(), it)).collect();
         self.platform = Some(service.image.architecture.clone()).filter(|it| !it.is_empty());
-        self.app = old.clone();
+        (self.app, self.options) = (old.clone(), options);
         // These are part of the previous release's content.
+        self.options.seeds.clear();
         let shipped = self.app.services[0].mounts.extract_if(.., |it| matches!(it.source, MountSource::Files(_)));
         let targets: Vec<_> = shipped.map(|mount| mount.target).collect();
+        for service in self.options.services.values_mut() {
+            service.mounts.retain(|target, _| !targets.contains(target));
+        }
         if targets.is_empty() { Ok(()) } else { Err(format!("drops the files mounted at {}", targets.join(", "))) }
     }
 }

@@ -22,7 +22,7 @@ use bocage_protocol::{
     manifest::{Attachment, Manifest, Source},
     text,
 };
-use bocage_workload::{MountSource, app_name};
+use bocage_workload::{MountSource, Value, app_name};
 use bytes::Bytes;
 use clap::Args;
 
@@ -83,6 +83,8 @@ pub(crate) struct Package {
     pub(crate) content: Content,
     /// From a compose file.
     pub(crate) secrets: BTreeMap<String, Vec<u8>>,
+    /// Set only if the app lacks them.
+    pub(crate) generated: BTreeMap<String, Vec<u8>>,
     pub(crate) is_public: bool,
     pub(crate) contents: Contents,
 }
@@ -97,7 +99,23 @@ impl Package {
             let replica = &mut manifest.policy.replica;
             replica.disk_bytes = replica.disk_bytes.saturating_add(room_for(local.tree().size_bytes()));
         }
-        Self { manifest, content, secrets: BTreeMap::new(), is_public: true, contents: Contents::default() }
+        Self {
+            manifest,
+            content,
+            secrets: BTreeMap::new(),
+            generated: BTreeMap::new(),
+            is_public: true,
+            contents: Contents::default(),
+        }
+    }
+
+    pub(crate) fn has_secrets(&self) -> bool {
+        !(self.secrets.is_empty() && self.generated.is_empty())
+    }
+
+    /// The app's secrets after this deploy. A generated value never replaces one, even in a race with another deploy.
+    pub(crate) fn secrets_over(&self, current: BTreeMap<String, Vec<u8>>) -> BTreeMap<String, Vec<u8>> {
+        self.generated.clone().into_iter().chain(current).chain(self.secrets.clone()).collect()
     }
 
     /// What the tenant signs.
@@ -161,8 +179,8 @@ impl What {
             );
         }
         if path.is_dir() && !has_any(path, is_manifest) {
-            if let Some(file) = bocage_compose::find(path) {
-                return compose::read(&file);
+            if compose::is_project(path) {
+                return compose::read(path);
             }
             if DOCKERFILES.iter().any(|name| path.join(name).is_file()) {
                 return implied(path, &directory_name(path), "container", &[("build", ".")]);
@@ -235,7 +253,12 @@ impl Project {
     pub(crate) fn preview(&self) -> (Vec<String>, Contents) {
         let mut contents = Contents::default();
         contents.containers = self.draft().map(Draft::preview);
+        contents.options = self.draft().map(|it| it.options.clone());
         (self.compose().map(|it| it.warnings.clone()).unwrap_or_default(), contents)
+    }
+
+    pub(crate) fn notes(&self) -> Vec<String> {
+        self.compose().map(|it| it.notes.clone()).unwrap_or_default()
     }
 
     pub(crate) fn secrets(&self) -> BTreeMap<String, Vec<u8>> {
@@ -249,7 +272,7 @@ impl Project {
         let before =
             existing.and_then(|it| it.contents.as_ref()).filter(|it| self.compose().is_some() || was_compose(it));
         let declared = self.compose().into_iter().flat_map(|it| it.declared_secrets().to_vec());
-        Vec::from_iter(declared.chain(before.into_iter().flat_map(mounted_secrets)).collect::<BTreeSet<_>>())
+        Vec::from_iter(declared.chain(before.into_iter().flat_map(used_secrets)).collect::<BTreeSet<_>>())
     }
 
     pub(crate) async fn package(self, tenant: TenantId, say: Say) -> Result<Package, Failure> {
@@ -270,15 +293,19 @@ impl Project {
     }
 
     fn compose(&self) -> Option<&bocage_compose::Project> {
-        if let containers::Origin::Compose(project) = &self.draft()?.origin { Some(project) } else { None }
+        if let containers::Origin::Compose(it) = &self.draft()?.origin { Some(&it.project) } else { None }
     }
 }
 
-pub(crate) fn mounted_secrets(contents: &Contents) -> Vec<String> {
+/// The secrets that a release mounts, or uses within other values.
+pub(crate) fn used_secrets(contents: &Contents) -> Vec<String> {
     let mounts = contents.containers.iter().flat_map(|app| &app.services).flat_map(|service| &service.mounts);
     let names =
         mounts.filter_map(|it| if let MountSource::Secret(name) = &it.source { Some(name.clone()) } else { None });
-    Vec::from_iter(names.collect::<BTreeSet<_>>())
+    let options = contents.options.clone().unwrap_or_default();
+    let values =
+        options.values.into_iter().filter_map(|it| if let Value::Secret(name) = it { Some(name) } else { None });
+    Vec::from_iter(names.filter(|it| !options.templates.contains_key(it)).chain(values).collect::<BTreeSet<_>>())
 }
 
 /// What each replica reserves for a release's files. It is rounded, so that small changes need no more room.

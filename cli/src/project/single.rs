@@ -65,6 +65,7 @@ pub(super) fn draft(found: &Found, container: Container) -> Result<Draft, Failur
         start_timeout_ms: container.start_timeout.map_or(App::default().start_timeout_ms, millis),
     };
     Ok(Draft {
+        options: bocage_workload::Options::default(),
         app,
         images: [(SERVICE.into(), source)].into(),
         platform: container.platform.clone(),

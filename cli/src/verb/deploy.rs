@@ -4,7 +4,10 @@
 //!   read → upload bytes → plan ─ found the cell → wait until an instance runs → the edge answers
 //!                       └ there is one already: sign a new release to it ┘
 //! ```
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 use bocage_node::control::{
     api::{App, AppStatus, Deployed, Problem},
@@ -23,6 +26,7 @@ use crate::{
     connection::{self, Asked},
     control::Control,
     failure::{Exit, Failure},
+    generated,
     invocation::Invocation,
     logins,
     project::{Package, What},
@@ -93,11 +97,18 @@ impl Deploy {
         let review = Review::of(&control, &tenant, &mut project).await?;
         if !self.yes {
             review.confirm(&project, self.strict)?;
+            project.allow_questions();
         }
         let (existing, bucket, folder) = (review.existing.as_ref(), project.bucket.take(), project.folder.take());
         let (account, mut intent) = (Account { control: &control, tenant: &tenant }, Intent::default());
         intent.file_secrets = project.file_secrets(existing);
+        let generated =
+            if tenant.delegation.is_none() { generated::values(&project, existing)? } else { BTreeMap::new() };
         let mut package = project.package(tenant.id(), at.say).await?;
+        package.generated = generated;
+        if let Some(ingress) = package.contents.containers.as_ref().and_then(|it| it.ingress.as_ref()) {
+            at.say.step(format!("the public port is {}:{}", ingress.service, ingress.port));
+        }
         if let Some(bucket) = &bucket {
             Box::pin(attach::attach(account, bucket, &mut package)).await?;
         }
@@ -124,6 +135,12 @@ impl Deploy {
         }
         if let Err(failure) = started {
             return Err(rollback::undo(&control, &tenant, cell, deployed.release, previous, failure).await);
+        }
+        if !self.no_wait {
+            generated::forget(cell);
+        }
+        for name in package.generated.keys() {
+            at.say.step(format!("generated {name}. To read it: bocage secrets get {} {name}", deployed.app));
         }
         let edge = edge_of(&control).await?;
         let mut live = live(&deployed, &edge);
@@ -199,12 +216,12 @@ pub(crate) async fn release(
         return release_to(control, tenant, package, there, intent).await;
     }
     let mut first = intent.clone();
-    first.awaits_secrets = !package.secrets.is_empty();
+    first.awaits_secrets = package.has_secrets();
     match found(control, tenant, app, &package.content, TenantAction::Release(Box::new(package.release())), first).await
     {
         Ok(deployed) => {
             let cell = deployed.cell.parse().expect("a node names cells by their ids");
-            secrets::merge(control, tenant, cell, app, &package.secrets).await?;
+            secrets::merge(control, tenant, cell, app, package).await?;
             tell_voters(control, &deployed).await;
             say.step(format!("created cell {}", say::short(&deployed.cell)));
             Ok(Released { deployed, previous: None })
@@ -232,8 +249,7 @@ async fn release_to(
     let FullStatus { status, rollout, .. } = control.full_status(cell).await?;
     authority::claim(control, tenant, cell, &status).await;
     if let Some(rollout) = &rollout {
-        intent.secrets =
-            secrets::stage(control, tenant, cell, &there.app, &package.secrets, !rollout.can_revert).await?;
+        intent.secrets = secrets::stage(control, tenant, cell, &there.app, package, !rollout.can_revert).await?;
     }
     let (previous, (was_min, was_max)) = (rollback::newest_served(&status), (status.scale_min, status.scale_max));
     let action = TenantAction::Release(Box::new(package.release()));
@@ -243,7 +259,7 @@ async fn release_to(
     let applied = package.content.while_copying(control, async || control.submit(cell, &command).await).await?;
     say.step(format!("release {} is committed", applied.number));
     if rollout.is_none() {
-        secrets::merge(control, tenant, cell, &there.app, &package.secrets).await?;
+        secrets::merge(control, tenant, cell, &there.app, package).await?;
     }
     let (min, max) = (package.manifest.policy.scale.min, package.manifest.policy.scale.max);
     if (was_min, was_max) != (min, max) {

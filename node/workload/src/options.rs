@@ -30,6 +30,10 @@ pub struct Options {
     pub values: BTreeSet<crate::Value>,
     /// Texts with placeholders, which services mount like secrets of these names.
     pub templates: BTreeMap<String, String>,
+    /// The ports among which the tenant chose the public one at a prompt. Only the CLI reads it, so as not to ask again.
+    pub port_question: Option<String>,
+    /// The app began with Docker Compose's defaults, and not those of 0.2.0. Only the CLI reads it.
+    pub follows_docker: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

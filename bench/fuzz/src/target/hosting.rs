@@ -75,7 +75,9 @@ fn compose(bytes: &[u8]) {
     let path = Path::new("/nonexistent/compose.yaml");
     for bytes in [bytes, String::from_utf8_lossy(bytes).replace('\0', "").as_bytes()] {
         let _ = bocage_compose::parse_env(bytes, path, &BTreeMap::new());
-        match bocage_compose::parse(bytes, path, &BTreeMap::new()) {
+        let mut input = bocage_compose::Input::new(path, BTreeMap::new());
+        input.previous = Some(bocage_compose::Previous::default());
+        match input.parse(bytes) {
             Ok(project) => assert!(project.app.services.iter().all(|it| project.images.contains_key(&it.name))),
             Err(error) => assert!(error.line > 0 && !error.help.is_empty(), "{error}"),
         }

@@ -1,6 +1,6 @@
 use bocage_compose::Project;
 
-use crate::{fails, load, warns, web};
+use crate::{deployed, fails, legacy, load, load_over, warns, web};
 
 fn public(project: &Project) -> String {
     project.app.ingress.as_ref().map(|it| format!("{}:{}", it.service, it.port)).unwrap_or_default()
@@ -54,4 +54,47 @@ fn the_image_can_change_the_choice() {
     project.app.services[0].image.config.exposed_ports = vec![4321];
     project.finish().unwrap();
     assert_eq!(public(&project), "web:4321");
+}
+
+#[test]
+fn names_decide_between_web_ports_and_doubts_are_stated() {
+    for (services, expected, in_old_app, doubt) in [
+        (
+            "web: {image: x, ports: [8000]}, worker: {image: x, ports: [8000], depends_on: [web]}",
+            "web:8000",
+            "worker:8000",
+            "",
+        ),
+        (
+            "frontend: {image: x, ports: [3000], depends_on: [api]}, api: {image: x, ports: [80]}",
+            "frontend:3000",
+            "api:80",
+            "",
+        ),
+        ("frontend: {image: x, ports: [3000]}, api: {image: x, ports: [80]}", "frontend:3000", "api:80", "both"),
+        ("a: {image: x, ports: [3000, 8080]}", "a:3000", "a:3000", "both a:3000 and a:8080"),
+        ("a: {image: x, ports: [22000]}", "a:22000", "a:22000", "not a usual web port"),
+        ("a: {image: x, ports: ['127.0.0.1:81:80']}", "", "", "`x-bocage: {public: \"a:80\"}`"),
+    ] {
+        let yaml = format!("services: {{{services}}}");
+        let project = load(&yaml, &[]).unwrap();
+        assert_eq!([public(&project), public(&load_over(legacy(&[]), &yaml, &[]).unwrap())], [expected, in_old_app]);
+        assert_eq!(project.doubt().is_none(), doubt.is_empty(), "{services}");
+        assert!(project.warnings.concat().contains(doubt), "{services}");
+    }
+}
+
+#[test]
+fn an_answer_holds_until_the_ports_change() {
+    let yaml = web("command: a\nports: [3000, 8080]");
+    let mut project = load(&yaml, &[]).unwrap();
+    project.answer(project.doubt().unwrap().candidates.pop());
+    project.finish().unwrap();
+    let again = load_over(deployed(&project), &yaml, &[]).unwrap();
+    assert_eq!((&*public(&again), again.doubt()), ("web:8080", None));
+    assert_eq!(public(&load_over(deployed(&again), &yaml, &[]).unwrap()), "web:8080");
+    assert_eq!(
+        public(&load_over(deployed(&again), yaml.replace("8080", "'127.0.0.1::8080'"), &[]).unwrap()),
+        "web:3000"
+    );
 }

@@ -2,7 +2,7 @@ use bocage_compose::Content;
 use bocage_image::Source;
 use bocage_workload::{Condition, Dependency, Healthcheck, Limits, MountSource, Probe, Restart};
 
-use crate::{SHOP, env, fails, load, warns, web};
+use crate::{SHOP, env, fails, legacy, load, load_over, warns, web};
 
 #[test]
 fn services_translate() {
@@ -39,7 +39,7 @@ fn services_translate() {
     assert_eq!(project.volumes, [("data".into(), Some("5 GiB".into()))].into());
     assert_eq!(project.external_secrets, ["DB_PASSWORD"]);
     assert_eq!(project.files[0].source, Content::Bytes("hello you".into()));
-    assert_eq!(project.warnings, ["These keys have no effect on Bocage: init, logging."]);
+    assert_eq!(project.warnings, ["These keys have no effect on Bocage: logging."]);
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn finishing_uses_the_images_health_check_and_volumes() {
     project.app.services[0].image.config.command = vec!["run".into()];
     project.finish().unwrap();
     assert_eq!(project.app.services[0].healthcheck, Some(Healthcheck { retries: 9, ..check }));
-    warns(&project, "VOLUME /data");
+    assert!(project.volumes.contains_key("anon.db.data"));
 }
 
 #[test]
@@ -118,4 +118,45 @@ fn requirements_are_lists_of_text() {
     let project = load(format!("{SHOP}  require: {{certifications: [HDS, 27001], owner_jurisdictions: NO}}"), &[]);
     let expected: toml::Table = "certifications = ['HDS', '27001']\nowner_jurisdictions = ['NO']".parse().unwrap();
     assert_eq!(project.unwrap().settings["require"].as_table(), Some(&expected));
+}
+
+#[test]
+fn kernel_and_host_settings_become_options() {
+    let yaml = web("init: true\nulimits: {nproc: 9, memlock: {soft: 1, hard: -1}}\nexpose: [22]\n\
+         sysctls: [net.core.somaxconn=99, vm.max_map_count=1]\n\
+         extra_hosts: ['a.test:192.0.2.1', 'b=[::1]', 'c:::2', 'host.docker.internal:host-gateway']\n\
+         configs: [{source: c, mode: 0440, uid: '7'}, {source: c, target: /d, mode: 420}]")
+        + "  side: {image: x, network_mode: 'service:web', extra_hosts: {d: 192.0.2.2}}\nconfigs: {c: {content: x}}";
+    let project = load(&yaml, &[]).unwrap();
+    let [own, side] = ["web", "side"].map(|it| &project.options.services[it]);
+    assert!(own.init && !side.init && own.ports.contains(&22));
+    assert_eq!(own.ulimits, [("nproc".into(), (9, 9)), ("memlock".into(), (1, u64::MAX))].into());
+    assert_eq!(own.sysctls, [("net.core.somaxconn".into(), "99".into())].into());
+    assert_eq!(format!("{:?}", own.extra_hosts), r#"[("a.test", 192.0.2.1), ("b", ::1), ("c", ::2)]"#);
+    assert_eq!([own.mounts["/c"].mode, own.mounts["/c"].uid, own.mounts["/d"].mode], [0o440, 7, 0o644].map(Some));
+    assert_eq!((side.network_of.as_deref(), side.extra_hosts.len()), (Some("web"), 1));
+    warns(&project, "vm.max_map_count");
+    warns(&project, "host.docker.internal is ignored");
+    for (good, bad, error) in [
+        ("nproc", "procs", "unknown limit"),
+        ("-1", "0", "exceeds the hard"),
+        (".2.1", "", "its address"),
+        ("0440", "rw", "octal"),
+    ] {
+        fails(load(yaml.replace(good, bad), &[]), error);
+    }
+}
+
+#[test]
+fn a_fixed_address_is_an_error_only_if_it_is_used() {
+    let yaml = |url| web(&format!("networks: {{default: {{ipv4_address: 10.0.0.2}}}}\ncommand: get {url}"));
+    warns(&load(yaml("http://10.0.0.22/"), &[]).unwrap(), "not its fixed one");
+    fails(load(yaml("http://10.0.0.2:80/"), &[]), "the name web");
+}
+
+#[test]
+fn only_an_older_app_gets_the_port_variable() {
+    assert!(load(web(""), &[]).unwrap().options.omit_port);
+    assert!(!load_over(legacy(&[]), web(""), &[]).unwrap().options.omit_port);
+    assert!(load_over(legacy(&[]), web("") + "x-bocage: {port_variable: false}", &[]).unwrap().options.omit_port);
 }

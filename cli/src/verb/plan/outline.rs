@@ -38,6 +38,8 @@ struct Limit {
     service: Option<String>,
     memory_bytes: u64,
     cpu_millis: u64,
+    /// `memory_bytes` is its part of a pool, all of which it may use.
+    shares_memory: bool,
 }
 
 #[derive(Serialize)]
@@ -60,6 +62,7 @@ impl Plan {
     ) -> Result<(Manifest, Outline), Failure> {
         let (mut manifest, (warnings, mut contents)) = (project.manifest().clone(), project.preview());
         let (bucket, given, mut workload) = (project.bucket.take(), project.secrets(), None);
+        let (notes, generated) = (project.notes(), project.to_generate(existing));
         if self.no_pull && project.images().next().is_some() {
             say::warning("the images were not pulled, so a deploy may give further warnings");
         } else if !self.build && project.images().any(|it| matches!(it, bocage_image::Source::Build(_))) {
@@ -76,6 +79,9 @@ impl Plan {
         }
         if workload.is_none() {
             warnings.iter().for_each(say::warning);
+            for note in notes {
+                control.say.step(note);
+            }
         }
         bucket.iter().try_for_each(|bucket| attach::add_variables(bucket, &mut manifest))?;
         let mut outline = Outline::of(&manifest.policy, &contents, workload.is_some());
@@ -88,6 +94,7 @@ impl Plan {
                 changes.extend(difference::of_contents(old, &contents));
             }
             changes.extend(of_secrets(control, tenant, existing, &given).await?);
+            changes.extend(generated.keys().map(|name| Difference::hidden(format!("secrets.{name}"), true)));
             outline.changes = Some(changes);
         }
         Ok((manifest, outline))
@@ -112,11 +119,17 @@ impl Outline {
     fn of(policy: &Policy, contents: &Contents, is_complete: bool) -> Self {
         let (app, instance) = (contents.containers.as_ref(), policy.instance);
         let services = || app.into_iter().flat_map(|app| &app.services);
-        let whole = Limit { service: None, memory_bytes: instance.memory_bytes, cpu_millis: instance.cpu_millis };
+        let whole = Limit {
+            service: None,
+            memory_bytes: instance.memory_bytes,
+            cpu_millis: instance.cpu_millis,
+            shares_memory: false,
+        };
         let limit = |Service { name, limits, .. }: &Service| Limit {
             service: Some(name.clone()),
             memory_bytes: limits.memory_bytes,
             cpu_millis: limits.cpu_millis,
+            shares_memory: contents.options.iter().filter_map(|it| it.services.get(name)).any(|it| it.pools_memory),
         };
         Self {
             is_complete,
@@ -130,9 +143,18 @@ impl Outline {
 
     pub(super) fn text(&self) -> String {
         let mut text = "\n".to_owned();
-        for Limit { service, memory_bytes, cpu_millis } in &self.limits {
-            let (of, memory) = (service.as_deref().unwrap_or("an instance"), say::in_bytes(*memory_bytes));
-            let _ = writeln!(text, "limits of {of}: {memory} of memory, {cpu_millis}m of CPU reserved");
+        let pool: Vec<_> = self.limits.iter().filter(|it| it.shares_memory).map(|it| it.memory_bytes).collect();
+        for Limit { service, memory_bytes, cpu_millis, shares_memory } in &self.limits {
+            let memory = if *shares_memory && pool.len() > 1 {
+                format!("{} of memory, shared by {} services", say::in_bytes(pool.iter().sum()), pool.len())
+            } else {
+                format!("{} of memory", say::in_bytes(*memory_bytes))
+            };
+            let _ = writeln!(
+                text,
+                "limits of {}: {memory}, {cpu_millis}m of CPU reserved",
+                service.as_deref().unwrap_or("an instance")
+            );
         }
         if let Some(scratch) = self.scratch_bytes.map(say::in_bytes) {
             let none = if self.is_complete { "none" } else { "none, unless an image exposes one" };

@@ -4,6 +4,7 @@ pub(crate) mod set;
 mod import;
 mod unset;
 mod list;
+mod get;
 
 use std::collections::BTreeMap;
 
@@ -19,6 +20,7 @@ use crate::{
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
+    project::Package,
     tenant::Tenant,
 };
 
@@ -37,6 +39,8 @@ pub(crate) enum Secrets {
     Unset(unset::Unset),
     /// List the names of an app's secrets
     List(list::List),
+    /// Print the value of a secret
+    Get(get::Get),
 }
 
 impl Secrets {
@@ -46,6 +50,7 @@ impl Secrets {
             Self::Import(import) => import.run(at).await,
             Self::Unset(unset) => unset.run(at).await,
             Self::List(list) => list.run(at).await,
+            Self::Get(get) => get.run(at).await,
         }
     }
 }
@@ -86,23 +91,21 @@ pub(super) fn decrypt(tenant: &Tenant, app: &str, secrets: &Encrypted) -> Result
     })
 }
 
-/// Sets these secrets, unless they already have these values.
+/// Sets the package's secrets, unless they already have these values.
 pub(super) async fn merge(
     control: &Control,
     tenant: &Tenant,
     cell: CellId,
     app: &str,
-    new: &Values,
+    new: &Package,
 ) -> Result<(), Failure> {
-    if new.is_empty() {
+    if !new.has_secrets() {
         return Ok(());
     }
     let current = current(control, tenant, cell, app).await?;
-    if new.iter().any(|(name, value)| current.get(name) != Some(value)) {
-        update(control, tenant, cell, Intent::default(), |before| {
-            Ok(decrypt(tenant, app, before)?.into_iter().chain(new.clone()).collect())
-        })
-        .await?;
+    if new.secrets_over(current.clone()) != current {
+        update(control, tenant, cell, Intent::default(), |before| Ok(new.secrets_over(decrypt(tenant, app, before)?)))
+            .await?;
     }
     Ok(())
 }
@@ -113,19 +116,20 @@ pub(super) async fn stage(
     tenant: &Tenant,
     cell: CellId,
     app: &str,
-    new: &Values,
+    new: &Package,
     is_settled: bool,
 ) -> Result<Option<ContentHash>, Failure> {
-    if new.is_empty() {
+    if !new.has_secrets() {
         return Ok(None);
     }
     let sealed = set::sealed(control, cell).await?;
-    let mut values = decrypt(tenant, app, &set::before(&sealed)?)?;
+    let current = decrypt(tenant, app, &set::before(&sealed)?)?;
+    let values = new.secrets_over(current.clone());
     // During a rollout, equal values could be reverted before the release arrives.
-    if is_settled && new.iter().all(|(name, value)| values.get(name) == Some(value)) {
+    if is_settled && values == current {
         return Ok(None);
     }
-    values.extend(new.clone());
+
     let (secrets, mut intent) = (set::encrypt(tenant, &sealed, &Vec::from_iter(values))?, Intent::default());
     let hash = ContentHash::of(&codec::encode(&secrets));
     intent.stages = true;

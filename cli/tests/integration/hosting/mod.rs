@@ -2,6 +2,7 @@
 
 mod backups;
 mod buckets;
+mod compose;
 mod containers;
 mod deleting;
 mod disks;
