@@ -112,7 +112,7 @@ mod tests {
             let parsed = bocage_compose::parse(entry.compose.as_bytes(), &empty.path().join(name), &[].into());
             let mut project = parsed.unwrap_or_else(|error| panic!("{error}"));
             assert_eq!((&project.name[..], &project.warnings[..]), (name, &[][..]));
-            assert!(project.secrets.is_empty() && !project.volumes.is_empty(), "{name}");
+            assert!(project.generated.contains_key(PASSWORD) && !project.volumes.is_empty(), "{name}");
             assert!(project.app.texts_mut().any(|it| it == "{{bocage.secret.ADMIN_PASSWORD}}"), "{name}");
             assert_eq!(project.app.ingress.is_none(), entry.about.description.ends_with("private"), "{name}");
             for image in entry.compose.lines().filter(|line| !line.ends_with("*image")).filter_map(version) {

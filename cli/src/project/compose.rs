@@ -64,6 +64,13 @@ pub(super) fn read(path: &Path) -> Result<(Found, Option<Draft>), Failure> {
     translate(input(path)).map(|(found, draft)| (found, Some(draft)))
 }
 
+/// Drops most variables, because a `DB_PASSWORD` that is meant for another project would replace the app's own.
+pub(super) fn read_catalog(entry: &crate::catalog::Entry) -> Result<(Found, Option<Draft>), Failure> {
+    let mut input = input(&entry.cached()?);
+    input.environment.retain(|name, _| name == "ADMIN_EMAIL" || name.ends_with("_IMAGE"));
+    translate(input).map(|(found, draft)| (found, Some(draft)))
+}
+
 fn translate(input: Input) -> Result<(Found, Draft), Failure> {
     let (project, path) = (input.load().map_err(|error| failure(&error))?, &input.path);
     let folder = if path.is_dir() { path.join(".") } else { path.with_file_name(".") };

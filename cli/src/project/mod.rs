@@ -185,7 +185,7 @@ impl What {
             );
         }
         if let Some(entry) = self.catalog_entry()? {
-            return compose::read(&entry.cached()?);
+            return compose::read_catalog(&entry);
         }
         if path.is_dir() && !has_any(path, is_manifest) {
             if compose::is_project(path) {

@@ -155,6 +155,6 @@ pub(crate) fn depends_on(package: &Value, name: &str) -> bool {
     ["dependencies", "devDependencies"].iter().any(|kind| package[kind].get(name).is_some())
 }
 
-pub(super) fn variables() -> BTreeMap<String, String> {
+fn variables() -> BTreeMap<String, String> {
     std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok())).collect()
 }

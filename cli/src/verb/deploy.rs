@@ -155,7 +155,10 @@ impl Deploy {
         }
         let wait = if self.no_wait || !package.is_public { Duration::ZERO } else { report::FIRST_CERTIFICATE_MAX };
         live.url = report::https_url(&control, cell, wait).await.unwrap_or(live.url);
-        if !package.is_public {
+        if let Some(entry) = self.what.catalog_entry()? {
+            at.say.step(entry.login(&live.app));
+            at.say.step(format!("To see it: bocage secrets get {} {}", live.app, crate::catalog::PASSWORD));
+        } else if !package.is_public {
             at.say.step(format!("It has no public port. To reach it: bocage proxy {} LOCAL:REMOTE", live.app));
         }
         at.say.result(&live, |live| format!("{}\n", live.url));
