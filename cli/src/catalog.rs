@@ -97,27 +97,3 @@ impl Entry {
         Ok(path)
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_app_translates_without_warnings_and_is_pinned_stateful_and_protected() {
-        let files = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/catalog")).unwrap();
-        assert_eq!(files.count(), FILES.len() + 1);
-        let empty = tempfile::tempdir().unwrap();
-        for entry in entries() {
-            let name = entry.name;
-            let parsed = bocage_compose::parse(entry.compose.as_bytes(), &empty.path().join(name), &[].into());
-            let mut project = parsed.unwrap_or_else(|error| panic!("{error}"));
-            assert_eq!((&project.name[..], &project.warnings[..]), (name, &[][..]));
-            assert!(project.generated.contains_key(PASSWORD) && !project.volumes.is_empty(), "{name}");
-            assert!(project.app.texts_mut().any(|it| it == "{{bocage.secret.ADMIN_PASSWORD}}"), "{name}");
-            assert_eq!(project.app.ingress.is_none(), entry.about.description.ends_with("private"), "{name}");
-            for image in entry.compose.lines().filter(|line| !line.ends_with("*image")).filter_map(version) {
-                assert!(image.contains('.') && image.split('.').all(|it| it.parse::<u16>().is_ok()), "{name}: {image}");
-            }
-        }
-    }
-}

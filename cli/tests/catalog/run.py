@@ -18,7 +18,7 @@ from mesh import Mesh, eventually, running
 # The older version, then the newer.
 VERSIONS = {
     "forgejo": ("1.25.4", "1.25.5"),
-    "ghost": ("6.57.1", "6.59.0"),
+    "ghost": ("6.57.1", "6.60.0"),
     "mysql": ("8.4.2", "8.4.2"),
     "node-red": ("4.1.13", "5.0.4"),
     "postgres": ("18.4", "18.6"),

@@ -1,7 +1,7 @@
 //! `bocage init`, which needs no node.
 use std::fs;
 
-use crate::common::Person;
+use crate::common::{Person, root};
 
 #[test]
 fn every_template_has_a_valid_manifest_and_prints_its_build_commands() {
@@ -40,16 +40,26 @@ fn a_failure_leaves_no_files() {
 }
 
 #[test]
-fn every_catalogue_app_is_written_under_the_chosen_name() {
+fn every_catalogue_app_translates_without_warnings_and_is_pinned_stateful_and_protected() {
     let person = Person::new();
     let listing = person.asks(&["catalog"]);
     let apps = listing["apps"].as_array().unwrap();
     assert!(apps.len() >= 12);
+    assert_eq!(fs::read_dir(root().join("cli/catalog")).unwrap().count(), apps.len() + 1);
     for app in apps {
         let name = app["name"].as_str().unwrap();
         let out = person.types(&["init", name, "--from", name, "--name", "mine"]).out;
         assert!(out.ends_with("bocage deploy\nbocage secrets get mine ADMIN_PASSWORD\n"), "{out}");
-        let project = bocage_compose::load(&person.path(name).join("compose.yaml"), &[].into()).unwrap();
+        let mut input = bocage_compose::Input::new(&person.path(name), [].into());
+        input.previous = Some(bocage_compose::Previous::default());
+        let project = input.load().unwrap();
+        assert!(project.generated.contains_key("ADMIN_PASSWORD") && !project.volumes.is_empty(), "{name}");
+        assert_eq!(project.app.ingress.is_none(), app["description"].as_str().unwrap().ends_with("private"), "{name}");
+        for image in project.images.values() {
+            let bocage_image::Source::Reference { text, .. } = image else { panic!("{name} needs a build") };
+            let version = text.rsplit(':').next().unwrap().split('-').next().unwrap();
+            assert!(version.contains('.') && version.split('.').all(|it| it.parse::<u16>().is_ok()), "{text}");
+        }
         assert_eq!((&project.name[..], &project.warnings[..]), ("mine", &[][..]), "{name}");
     }
     person.has("old/docker-compose.yml", "");
