@@ -7,6 +7,7 @@ services:
     environment:
       BASE_URL: ${BOCAGE_URL}
       DATABASE_URL: postgres://miniflux:${DB_PASSWORD}@db/miniflux?sslmode=disable
+      TRUSTED_REVERSE_PROXY_NETWORKS: 10.0.0.0/8
       RUN_MIGRATIONS: "1"
       CREATE_ADMIN: "1"
       ADMIN_USERNAME: admin

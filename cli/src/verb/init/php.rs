@@ -9,7 +9,7 @@ use crate::{
 };
 
 const TEMPLATE: &str = include_str!("../../../templates/docker/php");
-const COMPOSER: &str = "COPY --from=docker.io/library/composer:2 /usr/bin/composer /usr/local/bin/
+const COMPOSER: &str = "COPY --from=docker.io/library/composer:2 /usr/bin/composer /usr/bin/
 RUN COMPOSER_ALLOW_SUPERUSER=1 composer install --no-dev --no-interaction --optimize-autoloader \\
     && find . ! -user www-data -exec chown -h www-data:www-data {} +";
 const LARAVEL: &str = r#"ENV APP_ENV=production LOG_CHANNEL=stderr DB_DATABASE=/var/www/html/storage/database.sqlite
