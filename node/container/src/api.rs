@@ -2,7 +2,7 @@
 
 use std::{fmt, io};
 
-use bocage_workload::App;
+use bocage_workload::{App, Options};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,6 +12,40 @@ pub struct Info {
     pub rootless: bool,
     pub volumes: bool,
     pub warnings: Vec<String>,
+}
+
+/// An [`Info`] with what only newer runners report.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Features {
+    #[serde(flatten)]
+    pub info: Info,
+    /// It applies all of a [`PodSpec`].
+    #[serde(default)]
+    pub options: bool,
+}
+
+/// A [`Launch`] with what only newer runners apply.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct PodSpec {
+    pub launch: Launch,
+    pub options: Options,
+    /// See [`Client::resume`](crate::Client::resume).
+    pub has_served: bool,
+    /// The secrets within its commands and variables, which errors must not quote.
+    pub redacted: Vec<String>,
+    /// The app's hostnames, its own first. See [`Client::accept_hairpin`](crate::Client::accept_hairpin).
+    pub hostnames: Vec<String>,
+    /// The ports in its URLs.
+    pub edge_ports: std::collections::BTreeSet<u16>,
+}
+
+impl From<Launch> for PodSpec {
+    fn from(launch: Launch) -> Self {
+        Self { launch, ..Self::default() }
+    }
 }
 
 /// A pod to start. It holds secrets, so it is not `Debug`.
@@ -56,6 +90,30 @@ pub struct PodReport {
     /// Its services get unlimited time to become healthy, because they may be recovering its volumes.
     #[serde(default)]
     pub may_recover: bool,
+    /// The services that keep running although their health checks fail, each with the cause.
+    #[serde(default)]
+    pub unhealthy: std::collections::BTreeMap<String, String>,
+}
+
+/// A [`ServiceStatus`] with what only newer runners report.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ServiceReport {
+    #[serde(flatten)]
+    pub status: ServiceStatus,
+    /// Why its health check fails, if it keeps running nonetheless.
+    pub unhealthy: Option<String>,
+    /// Present if it has written much there.
+    pub outside_volumes: Option<ScratchUse>,
+}
+
+/// What a service has written outside volumes, without temporary files, caches and logs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ScratchUse {
+    pub bytes: u64,
+    /// The deepest directory that holds most of it, unless that is the root.
+    pub directory: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,5 +1,6 @@
 //! The daemon's side. Each call is one connection, so a restarted runner needs no reconnection.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -14,7 +15,13 @@ use tokio::net::{TcpStream, UnixStream};
 
 use crate::api::Context;
 use crate::wire::{self, Request, ShortPath};
-use crate::{Error, ErrorKind, Exec, Info, Launch, Line, PodStatus, Result};
+use crate::{
+    Error, ErrorKind, Exec, Features, Info, Launch, Line, PodSpec, PodStatus, Result, ScratchUse, ServiceReport,
+    ServiceStatus,
+};
+
+/// A list of services does without their use of scratch space if measuring it takes longer.
+const MEASURE_MAX: Duration = Duration::from_secs(1);
 
 /// Dropping a client or one of its futures stops no pod.
 #[derive(Clone, Debug)]
@@ -28,6 +35,11 @@ impl Client {
     }
 
     pub async fn info(&self) -> Result<Info> {
+        self.call(Request::Info).await
+    }
+
+    /// As [`Self::info`], in more detail.
+    pub async fn features(&self) -> Result<Features> {
         self.call(Request::Info).await
     }
 
@@ -89,6 +101,25 @@ impl Client {
         Ok(stream)
     }
 
+    /// As [`Self::start`] or [`Self::resume`]. An older runner ignores the options, unless they are required.
+    pub async fn launch(&self, spec: PodSpec) -> Result<()> {
+        match self.call(Request::Launch(spec.clone())).await {
+            Err(error) if !may_fall_back(&spec, &error) => Err(error),
+            Err(_) if spec.has_served => self.resume(spec.launch).await,
+            Err(_) => self.start(spec.launch).await,
+            Ok(()) => Ok(()),
+        }
+    }
+
+    /// The same for [`Self::rescue`].
+    pub async fn launch_rescue(&self, spec: PodSpec, exec: Exec) -> Result<UnixStream> {
+        let stream = self.open(Request::LaunchRescue { spec: spec.clone(), exec: exec.clone() }).await?;
+        match self.reply::<()>(&stream).await {
+            Err(error) if may_fall_back(&spec, &error) => self.rescue(spec.launch, exec).await,
+            result => result.map(|_| stream),
+        }
+    }
+
     /// Stops the services gracefully, dependents first. Resolves when the pod is gone, at once if there is none.
     pub async fn stop(&self, pod: &str) -> Result<()> {
         self.call(Request::Stop { pod: pod.into() }).await
@@ -108,6 +139,21 @@ impl Client {
         self.call(Request::List).await
     }
 
+    /// One pod's services, or none if it is gone.
+    pub async fn services(&self, pod: &str) -> Result<Vec<ServiceReport>> {
+        let Some(mut report) = self.report().await?.into_iter().find(|it| it.status.pod == pod) else {
+            return Ok(Vec::new());
+        };
+        let measured = tokio::time::timeout(MEASURE_MAX, self.call(Request::ScratchUse { pod: pod.into() })).await;
+        let mut written: BTreeMap<String, ScratchUse> = measured.ok().and_then(Result::ok).unwrap_or_default();
+        let service = |status: ServiceStatus| ServiceReport {
+            unhealthy: report.unhealthy.remove(&status.name),
+            outside_volumes: written.remove(&status.name),
+            status,
+        };
+        Ok(report.status.services.into_iter().map(service).collect())
+    }
+
     /// Connects to a service, or with `None` to the first that listens on the port.
     pub async fn connect(&self, pod: &str, service: Option<&str>, port: u16) -> Result<TcpStream> {
         self.socket(Request::Connect { pod: pod.into(), service: service.map(Into::into), port }).await
@@ -116,6 +162,19 @@ impl Client {
     /// Waits for the pod's next connection to [`crate::BUCKET_HOST`].
     pub async fn accept(&self, pod: &str) -> Result<TcpStream> {
         self.socket(Request::Accept { pod: pod.into() }).await
+    }
+
+    /// Waits for the pod's next connection to one of its app's hostnames. `None`: the runner is too old.
+    pub async fn accept_hairpin(&self, pod: &str) -> Result<Option<TcpStream>> {
+        match self.socket(Request::AcceptHairpin { pod: pod.into() }).await {
+            Err(error) if error.message.starts_with(wire::UNKNOWN_REQUEST) => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// Replaces [`PodSpec::hostnames`].
+    pub async fn set_hostnames(&self, pod: &str, hostnames: Vec<String>) -> Result<()> {
+        self.call(Request::SetHostnames { pod: pod.into(), hostnames }).await
     }
 
     async fn socket(&self, request: Request) -> Result<TcpStream> {
@@ -178,4 +237,8 @@ impl Client {
         );
         Error::new(ErrorKind::Unreachable, message)
     }
+}
+
+fn may_fall_back(spec: &PodSpec, error: &Error) -> bool {
+    error.message.starts_with(wire::UNKNOWN_REQUEST) && !spec.options.are_required()
 }

@@ -7,6 +7,7 @@ mod api;
 mod client;
 mod config;
 pub mod exec;
+mod redact;
 mod volumes;
 mod wire;
 
@@ -18,7 +19,8 @@ mod holder;
 mod host;
 
 pub use api::{
-    Error, ErrorKind, Exec, Info, Launch, Line, OutOfMemory, PodReport, PodStatus, Result, ServiceState, ServiceStatus,
+    Error, ErrorKind, Exec, Features, Info, Launch, Line, OutOfMemory, PodReport, PodSpec, PodStatus, Result,
+    ScratchUse, ServiceReport, ServiceState, ServiceStatus,
 };
 pub use client::Client;
 pub use config::{Config, Outbound};

@@ -24,10 +24,11 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Config, Error, ErrorKind, Exec, Info, Launch, Result, Volumes,
+    Config, Error, ErrorKind, Exec, Features, Info, PodSpec, Result, Volumes,
     api::Context,
     host::{cgroup::Cgroups, directory::Directory, privilege::Mode, probe},
     layers::Layers,
+    net::buckets::Backlog,
     pod::{
         Pod, Purpose, admission, lifecycle,
         session::{self, Session},
@@ -164,7 +165,7 @@ impl Runner {
             }
         };
         match request {
-            Request::Info => reply(&client, Ok(self.info().await)).await,
+            Request::Info => reply(&client, Ok(Features { info: self.info().await, options: true })).await,
             Request::MissingLayers { owner, digests } => {
                 reply(&client, self.on_thread(move |it| Ok(it.layers.missing(&owner, digests))).await).await
             }
@@ -178,19 +179,28 @@ impl Runner {
             Request::EraseLayers { owner, keep } => {
                 reply(&client, self.on_thread(move |it| it.layers.erase(&owner, &keep)).await).await
             }
-            Request::Start(launch) => reply(&client, self.start(launch, Purpose::Start, &client).await).await,
-            Request::Resume(launch) => reply(&client, self.start(launch, Purpose::Resume, &client).await).await,
-            Request::Rescue { launch, exec } => self.rescue(launch, exec, &mut client).await,
+            Request::Start(launch) => self.start(launch.into(), &client).await,
+            Request::Resume(launch) => self.start(PodSpec { has_served: true, ..launch.into() }, &client).await,
+            Request::Rescue { launch, exec } => self.rescue(launch.into(), exec, &mut client).await,
+            Request::Launch(spec) => self.start(spec, &client).await,
+            Request::LaunchRescue { spec, exec } => self.rescue(spec, exec, &mut client).await,
             Request::Stop { pod } => self.remove(&pod, |pod| pod.stop.cancel(), &client).await,
             Request::Kill { pod } => self.remove(&pod, |pod| pod.kill.cancel(), &client).await,
             Request::List => {
-                let list = |it: &Self| Ok(it.all().iter().map(|pod| pod.report(&it.cgroups)).collect::<Vec<_>>());
+                let list = |it: &Self| Ok(it.all().iter().map(|pod| pod.report()).collect::<Vec<_>>());
                 reply(&client, self.on_thread(list).await).await
             }
             Request::Connect { pod, service, port } => {
                 pass_socket(&client, self.connect(&pod, service.as_deref(), port)).await
             }
-            Request::Accept { pod } => pass_socket(&client, self.accept(&pod)).await,
+            Request::Accept { pod } => pass_socket(&client, self.accept(&pod, |it| &it.buckets)).await,
+            Request::AcceptHairpin { pod } => pass_socket(&client, self.accept(&pod, |it| &it.hairpin.backlog)).await,
+            Request::SetHostnames { pod, hostnames } => {
+                reply(&client, self.find(&pod).map(|pod| pod.hairpin.set_hostnames(hostnames))).await
+            }
+            Request::ScratchUse { pod } => {
+                reply(&client, async { self.find(&pod)?.sandbox()?.holder.scratch_use().await }.await).await
+            }
             Request::Logs { pod } => while_connected(&client, self.logs(&pod, &client)).await?,
             Request::Exec { pod, exec } => self.exec(&pod, exec, &mut client).await,
         }
@@ -225,33 +235,36 @@ impl Runner {
         }
     }
 
-    async fn start(self: &Arc<Self>, launch: Launch, purpose: Purpose, client: &UnixStream) -> Result<()> {
-        let pod = self.find_or_create(launch, purpose, client).await?;
-        self.started(&pod, client).await
+    async fn start(self: &Arc<Self>, spec: PodSpec, client: &UnixStream) -> io::Result<()> {
+        let purpose = if spec.has_served { Purpose::Resume } else { Purpose::Start };
+        match self.find_or_create(spec, purpose, client).await {
+            Ok(pod) => reply(client, self.started(&pod, client).await).await,
+            Err(error) => refuse(client, error).await,
+        }
     }
 
     async fn find_or_create(
         self: &Arc<Self>,
-        launch: Launch,
+        spec: PodSpec,
         purpose: Purpose,
         client: &UnixStream,
     ) -> Result<Arc<Pod>> {
-        if let Ok(old) = self.find(&launch.pod)
+        if let Ok(old) = self.find(&spec.launch.pod)
             && old.stop.is_cancelled()
         {
             while_connected(client, old.gone.cancelled()).await.or_cannot("reach the client")?;
         }
         let mut pod = Err(closing());
         // Under the table's lock, so that a shutdown sees every pod.
-        self.pods.send_modify(|pods| match pods.get(&launch.pod) {
+        self.pods.send_modify(|pods| match pods.get(&spec.launch.pod) {
             _ if self.closing.is_cancelled() => {}
             Some(_) if purpose == Purpose::Rescue => {
                 pod = Err(Error::app("the app already has a rescue session\nClose it first."));
             }
-            Some(existing) if existing.owner == launch.owner => pod = Ok(existing.clone()),
+            Some(existing) if existing.owner == spec.launch.owner => pod = Ok(existing.clone()),
             Some(existing) => pod = Err(Error::app(format!("pod {} belongs to another owner", existing.name))),
             None => {
-                pod = admission::admit(launch).map(|launch| self.create(launch, purpose));
+                pod = admission::admit(spec).map(|spec| self.create(spec, purpose));
                 pods.extend(pod.iter().map(|pod| (pod.name.clone(), pod.clone())));
             }
         });
@@ -263,12 +276,12 @@ impl Runner {
         started.map_err(|error| if self.closing.is_cancelled() { closing() } else { error })
     }
 
-    fn create(self: &Arc<Self>, launch: Launch, purpose: Purpose) -> Arc<Pod> {
+    fn create(self: &Arc<Self>, spec: PodSpec, purpose: Purpose) -> Arc<Pod> {
         let prefix = format!("{}{}-", self.cgroups.prefix(), self.pods_created.fetch_add(1, Ordering::Relaxed));
-        let created = Arc::new(Pod::new(&launch, purpose, prefix));
+        let created = Arc::new(Pod::new(&spec, purpose, prefix));
         let (runner, pod) = (self.clone(), created.clone());
         tokio::spawn(async move {
-            lifecycle::run(&runner, &pod, launch).await;
+            lifecycle::run(&runner, &pod, spec).await;
             runner.pods.send_modify(|pods| _ = pods.remove(&pod.name));
             pod.log.close();
             pod.gone.cancel();
@@ -284,9 +297,9 @@ impl Runner {
         reply(client, Ok(())).await
     }
 
-    async fn accept(&self, name: &str) -> Result<std::os::fd::OwnedFd> {
+    async fn accept(&self, name: &str, backlog: fn(&Pod) -> &Backlog) -> Result<std::os::fd::OwnedFd> {
         let pod = self.find(name)?;
-        pod.disconnect.run_until_cancelled(pod.buckets.accept()).await.ok_or_else(|| pod.stopped())?
+        pod.disconnect.run_until_cancelled(backlog(&pod).accept()).await.ok_or_else(|| pod.stopped())?
     }
 
     async fn connect(&self, name: &str, service: Option<&str>, port: u16) -> Result<std::os::fd::OwnedFd> {
@@ -306,8 +319,8 @@ impl Runner {
         end_session(client, outcome).await
     }
 
-    async fn rescue(self: &Arc<Self>, launch: Launch, exec: Exec, client: &mut UnixStream) -> io::Result<()> {
-        let pod = match self.find_or_create(launch, Purpose::Rescue, client).await {
+    async fn rescue(self: &Arc<Self>, spec: PodSpec, exec: Exec, client: &mut UnixStream) -> io::Result<()> {
+        let pod = match self.find_or_create(spec, Purpose::Rescue, client).await {
             Ok(pod) => pod,
             Err(error) => return refuse(client, error).await,
         };

@@ -18,7 +18,7 @@ use tokio::io::Interest;
 use tokio::net::UnixStream;
 
 use crate::host::sys;
-use crate::{Exec, Launch};
+use crate::{Exec, Launch, PodSpec};
 
 /// Raise it for a change that an older peer would misread. A new request needs none: an older runner rejects it.
 const VERSION: u8 = 1;
@@ -42,11 +42,16 @@ pub(crate) enum Request {
     Start(Launch),
     Resume(Launch),
     Rescue { launch: Launch, exec: Exec },
+    Launch(PodSpec),
+    LaunchRescue { spec: PodSpec, exec: Exec },
     Stop { pod: String },
     Kill { pod: String },
     List,
     Connect { pod: String, service: Option<String>, port: u16 },
     Accept { pod: String },
+    AcceptHairpin { pod: String },
+    SetHostnames { pod: String, hostnames: Vec<String> },
+    ScratchUse { pod: String },
     Logs { pod: String },
     Exec { pod: String, exec: Exec },
 }

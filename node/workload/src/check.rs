@@ -11,7 +11,7 @@ pub const SERVICES_MAX: usize = 64;
 /// Layers in one image, as in Docker.
 pub const LAYERS_MAX: usize = 127;
 /// Mounts, aliases and networks of one service, and outbound hosts of one app.
-const ITEMS_MAX: usize = 128;
+pub(crate) const ITEMS_MAX: usize = 128;
 /// The OCI runtime itself needs about this much memory to start a container.
 const MEMORY_BYTES_MIN: u64 = 8 << 20;
 
@@ -28,7 +28,7 @@ pub fn is_name(text: &str) -> bool {
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte))
 }
 
-fn ensure(holds: bool, message: impl FnOnce() -> String) -> Result<(), Invalid> {
+pub(crate) fn ensure(holds: bool, message: impl FnOnce() -> String) -> Result<(), Invalid> {
     if holds { Ok(()) } else { Err(Invalid(message())) }
 }
 

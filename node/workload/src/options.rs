@@ -3,9 +3,12 @@
 //! They are a second file in the release's tree, which 0.2.0 nodes ignore. A release that would misbehave without them
 //! therefore requires a capability: see [`Options::are_required`].
 
+mod check;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
+    sync::LazyLock,
 };
 
 use serde::{Deserialize, Serialize};
@@ -30,6 +33,19 @@ pub struct Options {
     pub values: BTreeSet<crate::Value>,
     /// Texts with placeholders, which services mount like secrets of these names.
     pub templates: BTreeMap<String, String>,
+    /// Gives the app's URL the same port on every node. Without it, each node uses its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub edge: Option<Edge>,
+}
+
+/// The public ports of the node that a release was deployed through.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Edge {
+    /// The mesh's id. The ports do not apply after a restore in another mesh.
+    pub mesh: String,
+    pub http_port: u16,
+    pub https_port: Option<u16>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,9 +99,25 @@ impl Options {
         serde_json::to_vec(self).expect("all keys are strings")
     }
 
-    pub fn check(&self, app: &App) -> Result<(), Invalid> {
-        let unknown = self.services.keys().find(|name| app.service(name).is_none());
-        unknown.map_or(Ok(()), |name| Err(Invalid(format!("there is no service {name:?}"))))
+    /// A service's options, which may be the defaults.
+    #[must_use]
+    pub fn service(&self, name: &str) -> &ServiceOptions {
+        static DEFAULT: LazyLock<ServiceOptions> = LazyLock::new(ServiceOptions::default);
+        self.services.get(name).unwrap_or(&DEFAULT)
+    }
+
+    /// The service whose network namespace this one uses, usually itself. `None` if they form a cycle.
+    #[must_use]
+    pub fn network_owner<'a>(&'a self, name: &'a str) -> Option<&'a str> {
+        let next = |name: &&str| self.service(name).network_of.as_deref();
+        std::iter::successors(Some(name), next).take(crate::SERVICES_MAX).find(|name| next(name).is_none())
+    }
+
+    /// The app's layers and the seeds, once each.
+    #[must_use]
+    pub fn layers<'a>(&'a self, app: &'a App) -> Vec<&'a Layer> {
+        let all = self.seeds.values().chain(app.layers()).map(|layer| (&layer.digest, layer));
+        all.collect::<BTreeMap<_, _>>().into_values().collect()
     }
 
     /// Whether a node that ignores these options must not run the release. The others were ignored in 0.2.0 too.

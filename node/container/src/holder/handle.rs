@@ -1,5 +1,6 @@
 //! The runner's side of a holder.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, OwnedFd};
@@ -11,10 +12,10 @@ use tokio::net::UnixStream;
 use tokio::net::unix::pipe;
 use tokio::process::Child;
 
-use super::{Call, Plan};
+use super::{Call, Notes, Plan};
 use crate::api::Context;
 use crate::host::child;
-use crate::{Error, Exec, Result, wire};
+use crate::{Error, Exec, Result, ScratchUse, wire};
 
 pub(crate) const SIGKILL: u8 = 9;
 
@@ -40,9 +41,9 @@ impl Holder {
         Ok((Self { control }, child::spawn_as_init(command).await?))
     }
 
-    pub(crate) async fn prepare(&self, plan: &Plan) -> Result<()> {
+    pub(crate) async fn prepare(&self, plan: &Plan) -> Result<Notes> {
         wire::send(&self.control, plan, &[]).await.or_cannot("prepare the pod")?;
-        wire::receive::<Result<()>>(&self.control).await.or_cannot("prepare the pod")?.0
+        wire::receive::<Result<Notes>>(&self.control).await.or_cannot("prepare the pod")?.0
     }
 
     /// Starts a container, or a command without a terminal in it.
@@ -75,6 +76,15 @@ impl Holder {
 
     pub(crate) async fn listening(&self, service: usize) -> Result<Vec<SocketAddr>> {
         Ok(self.call(Call::Listening { service }).await?.1)
+    }
+
+    pub(crate) async fn listen_on_loopback(&self, service: usize, port: u16) -> Result<[OwnedFd; 1]> {
+        exactly(self.call::<()>(Call::ListenOnLoopback { service, port }).await?.2)
+    }
+
+    /// Of the services that have written much.
+    pub(crate) async fn scratch_use(&self) -> Result<BTreeMap<String, ScratchUse>> {
+        Ok(self.call(Call::ScratchUse).await?.1)
     }
 
     async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<(UnixStream, T, Vec<OwnedFd>)> {

@@ -6,16 +6,23 @@
 //! The runner sends a [`Plan`], and then a new socket for each [`Call`]. [`handle`] is the runner's side.
 
 pub(crate) mod handle;
+mod plan;
 mod network;
+mod sysctls;
+mod ulimits;
+pub(crate) mod inotify;
 mod scratch;
 mod filesystem;
+mod mounts;
+mod volumes;
 pub(crate) mod seed;
 mod process;
+mod reap;
+mod written;
 mod spec;
 mod seccomp;
 pub(crate) mod user;
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
@@ -23,64 +30,24 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{io, thread};
 
-use bocage_workload::Service;
 use nix::mount::MsFlags;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use rustix::event::{PollFd, PollFlags, poll};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::plan::{Container, Plan, Volume};
 use crate::api::Context;
-use crate::host::cgroup::Cgroups;
 use crate::host::privilege::Mode;
 use crate::host::{probe, sys};
-use crate::{Exec, Launch, Result, wire};
+use crate::{Exec, Result, wire};
 
 /// The holder covers this directory with a private tmpfs and assembles the pod there. The runtime must reach it as the
 /// pod's root user, which cannot enter the runner's directory, and 127 layer paths must fit in one page.
 pub(crate) const STAGE: &str = "/dev/shm";
 
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Plan {
-    pub(crate) launch: Launch,
-    /// One per service, in their order, then the release command's.
-    pub(crate) containers: Vec<Container>,
-    pub(crate) mode: Mode,
-    pub(crate) id_base: u32,
-    pub(crate) runtime: PathBuf,
-    pub(crate) cgroups: Cgroups,
-    /// The owner's cache.
-    pub(crate) layers: PathBuf,
-    /// An unused path on the runner's disk.
-    pub(crate) scratch: PathBuf,
-    pub(crate) volumes: BTreeMap<String, Volume>,
-    /// No service runs, so a command is the first process of its container.
-    pub(crate) is_rescue: bool,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Container {
-    /// Also names its cgroup.
-    pub(crate) id: String,
-    pub(crate) service: usize,
-    pub(crate) arguments: Vec<String>,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Volume {
-    pub(crate) path: PathBuf,
-    pub(crate) is_new: bool,
-}
-
-impl Plan {
-    pub(crate) fn services(&self) -> &[Service] {
-        &self.launch.app.services
-    }
-
-    fn service_of(&self, container: usize) -> &Service {
-        &self.services()[self.containers[container].service]
-    }
-}
+/// Lines for the log, by service, about settings that do not apply in full.
+type Notes = Vec<(usize, String)>;
 
 #[derive(Serialize, Deserialize)]
 enum Call {
@@ -94,6 +61,11 @@ enum Call {
         service: usize,
     },
     Sockets,
+    ScratchUse,
+    ListenOnLoopback {
+        service: usize,
+        port: u16,
+    },
     Listening {
         service: usize,
     },
@@ -114,7 +86,7 @@ pub(crate) fn main() -> Result<()> {
     Ok(())
 }
 
-fn prepare(plan: &Plan) -> Result<()> {
+fn prepare(plan: &Plan) -> Result<Notes> {
     enter(plan.mode).or_cannot("create the pod's namespaces")?;
     create_service_namespaces(plan).or_cannot("create the services' namespaces")?;
     // Seeding a volume can take long, and must not outlive the runner.
@@ -123,10 +95,21 @@ fn prepare(plan: &Plan) -> Result<()> {
         std::process::exit(0);
     });
     thread::scope(|scope| {
-        let others = [scope.spawn(|| network::link(plan)), scope.spawn(|| network::filter(plan))];
+        let others = [
+            scope.spawn(|| network::link(plan)),
+            scope.spawn(|| network::filter(plan)),
+            scope.spawn(|| inotify::limit(plan)),
+        ];
         filesystem::assemble(plan)?;
-        others.into_iter().try_for_each(|it| it.join().expect("network setup does not panic"))
-    })
+        others.into_iter().try_for_each(|it| it.join().expect("setup does not panic"))
+    })?;
+    spec::create_pool(plan).or_cannot("create the services' memory pool")?;
+    let mut notes = process::stage_init(plan).or_cannot("copy the init program")?;
+    for (index, service) in plan.services().iter().enumerate() {
+        let skipped = sysctls::apply(plan, index).map_err(|error| error.in_service(&service.name))?;
+        notes.extend(skipped.into_iter().chain(ulimits::notes(plan.options_of(index))).map(|note| (index, note)));
+    }
+    Ok(notes)
 }
 
 /// The new network namespace is the pod's gateway.
@@ -141,7 +124,7 @@ fn enter(mode: Mode) -> io::Result<()> {
 
 /// The pod's user namespace must own the services' network namespaces, or they could not mount `/sys`.
 fn create_service_namespaces(plan: &Plan) -> io::Result<()> {
-    let child = sys::fork_namespaces()?;
+    let child = sys::fork_namespaces(inotify::owner(plan))?;
     let keep = |kind: &str, path: PathBuf| {
         File::create(&path)?;
         sys::bind(format!("/proc/{child}/ns/{kind}").as_ref(), &path)
@@ -168,9 +151,13 @@ fn answer(plan: &Plan, caller: &UnixStream) -> io::Result<()> {
     match wire::receive_blocking(caller)? {
         Call::Run { container, exec } => process::run(plan, container, exec.as_ref(), caller),
         Call::Listeners { service } => reply(caller, network::listeners(service).or_cannot("listen in the pod")),
+        Call::ScratchUse => wire::send_blocking(caller, &Result::<_>::Ok(written::measure(plan)), &[]),
+        Call::ListenOnLoopback { service, port } => {
+            reply(caller, network::listen_on_loopback(service, port).or_cannot("listen in the pod"))
+        }
         Call::Sockets => reply(caller, network::sockets().or_cannot("create sockets in the pod")),
         Call::Listening { service } => {
-            wire::send_blocking(caller, &network::listening(service).or_cannot("list open ports"), &[])
+            wire::send_blocking(caller, &network::listening(plan.network_of(service)).or_cannot("list open ports"), &[])
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub(super) fn namespace(service: usize) -> PathBuf {
     staged(format!("net{service}"))
 }
 
-fn enter(service: usize) -> io::Result<()> {
+pub(super) fn enter(service: usize) -> io::Result<()> {
     Ok(setns(File::open(namespace(service))?, CloneFlags::CLONE_NEWNET)?)
 }
 
@@ -102,6 +102,13 @@ pub(super) fn listeners(service: usize) -> io::Result<Vec<OwnedFd>> {
         vec![outbound.into(), dns.into(), TcpListener::bind(RESOLVER)?.into(), UdpSocket::bind(RESOLVER)?.into()];
     fds.iter().try_for_each(|fd| SockRef::from(fd).set_nonblocking(true))?;
     Ok(fds)
+}
+
+pub(super) fn listen_on_loopback(service: usize, port: u16) -> io::Result<Vec<OwnedFd>> {
+    enter(service)?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+    listener.set_nonblocking(true)?;
+    Ok(vec![listener.into()])
 }
 
 pub(super) fn sockets() -> io::Result<Vec<OwnedFd>> {

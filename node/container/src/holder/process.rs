@@ -12,10 +12,10 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Pid, PidfdFlags, WaitOptions, pidfd_open, waitpid};
 use serde_json::Value;
 
-use super::{Plan, created, filesystem, reply, spec, staged};
+use super::{Notes, Plan, created, filesystem, reap, reply, spec, staged};
 use crate::api::Context;
 use crate::host::privilege::Mode;
-use crate::host::{self, child, sys};
+use crate::host::{self, child, probe, sys};
 use crate::{Error, Exec, Result, wire};
 
 pub(super) fn run(plan: &Plan, container: usize, exec: Option<&Exec>, mut caller: &UnixStream) -> io::Result<()> {
@@ -25,9 +25,12 @@ pub(super) fn run(plan: &Plan, container: usize, exec: Option<&Exec>, mut caller
     let _ = fs::remove_dir_all(work);
     let (pid, fds) = match started {
         Ok(started) => started,
-        Err(error) => return reply(caller, Err(error)),
+        Err(error) => return reply(caller, Err(Error::new(error.kind, plan.redactor.apply(&error.message)))),
     };
     if reply(caller, Ok(fds)).and_then(|()| forward_signals(pid, caller)).is_err() {
+        if exec.is_some() && !plan.is_rescue {
+            reap::kill_children_first(pid.as_raw_pid());
+        }
         sys::kill(-pid.as_raw_pid(), libc::SIGKILL);
         sys::kill(pid.as_raw_pid(), libc::SIGKILL);
     }
@@ -49,6 +52,17 @@ fn forward_signals(pid: Pid, mut caller: &UnixStream) -> io::Result<()> {
         caller.read_exact(&mut signal)?;
         sys::kill(pid.as_raw_pid(), signal[0].into());
     }
+}
+
+/// Containers get a copy, so that none holds a file of the host.
+pub(super) fn stage_init(plan: &Plan) -> io::Result<Notes> {
+    let users = (0..plan.services().len()).filter(|it| plan.options_of(*it).init);
+    if let Some(program) = users.clone().next().and_then(|_| probe::init()) {
+        return fs::copy(program, staged("init")).map(|_| Notes::new());
+    }
+    Ok(users
+        .map(|it| (it, "`init` has no effect, because this node's operator has not installed tini".into()))
+        .collect())
 }
 
 fn runtime(plan: &Plan) -> Command {
@@ -86,7 +100,7 @@ fn start(plan: &Plan, container: usize, exec: Option<&Exec>, work: &Path) -> Res
     }
     let status = command.arg(id).status().or_cannot(format_args!("run {}", plan.runtime.display()))?;
     let pid = host::read(work.join("pid")).parse().ok().and_then(Pid::from_raw).filter(|_| status.success());
-    let pid = pid.ok_or_else(|| explain(&host::read(work.join("log")), &process))?;
+    let pid = pid.ok_or_else(|| explain(&host::read(work.join("log")), &process, plan.memory_advice(container)))?;
     if let Some(console) = console {
         // The runner notices a missing terminal and hangs up, which kills and reaps the process.
         let _ = console.accept().and_then(|(stream, _)| wire::receive_some(stream.as_fd(), &mut [0; 64], &mut fds));
@@ -107,7 +121,7 @@ fn connect_pipes(command: &mut Command, owner: u32) -> io::Result<Vec<OwnedFd>> 
     Ok(vec![stdin.1.into(), stdout.0.into(), stderr.0.into()])
 }
 
-fn explain(log: &str, process: &Value) -> Error {
+fn explain(log: &str, process: &Value, memory_advice: &str) -> Error {
     let last = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()).next_back().unwrap_or_default();
     let (message, program) = (last["msg"].as_str().unwrap_or("no reason given"), &process["args"][0]);
     let has = |text| message.contains(text);
@@ -121,7 +135,9 @@ fn explain(log: &str, process: &Value) -> Error {
     } else if has("chdir to cwd") {
         format!("cannot enter {}: {message}\nCorrect `working_dir` or its permissions.", process["cwd"])
     } else if has("OOM-killed") || has("unable to set memory limit") {
-        "it ran out of memory while starting\nRaise its memory limit.".into()
+        format!("it ran out of memory while starting\n{memory_advice}")
+    } else if has("/proc/sys/") && has("invalid argument") {
+        format!("{message}\nCorrect the value in `sysctls`.")
     } else {
         return Error::host(format!("the container runtime failed: {message}"));
     })

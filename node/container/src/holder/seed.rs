@@ -1,27 +1,42 @@
-//! A child role: copies an image's files into a new volume, as the pod's root and confined to those two directories.
+//! A child role: copies the first files into a new volume, as the pod's root and confined to those two directories.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::ffi::OsStr;
+use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::{MetadataExt, lchown, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::unistd::{setgid, setgroups, setuid};
+use serde::{Deserialize, Serialize};
 
+use super::mounts::Owner;
 use super::{created, staged, user_namespace};
 use crate::api::Context;
 use crate::host::{child, sys};
 use crate::{Error, Result};
 
-pub(crate) fn main(from: &Path, to: &Path) -> Result<()> {
-    confine(from, to).or_cannot("confine the copying process")?;
+#[derive(Serialize, Deserialize)]
+pub(super) struct Job {
+    pub(super) from: PathBuf,
+    pub(super) to: PathBuf,
+    /// Replaces the owner of every file.
+    pub(super) owner: Option<Owner>,
+    /// Every user may write to the top directory.
+    pub(super) is_open: bool,
+}
+
+pub(crate) fn main(job: &OsStr) -> Result<()> {
+    let job: Job = serde_json::from_slice(job.as_encoded_bytes()).or_cannot("decode the job")?;
+    confine(&job.from, &job.to).or_cannot("confine the copying process")?;
     let (from, to) = (Path::new("/from"), Path::new("/to"));
-    match empty(to).and_then(|()| copy(from, to, &mut BTreeMap::new())) {
+    match empty(to).and_then(|()| copy(from, to, job.owner, &mut BTreeMap::new())) {
         Err(error) if error.kind() == io::ErrorKind::StorageFull => {
-            Err(Error::app("the image's files at its path do not fit\nRaise the volume's size."))
+            Err(Error::app("its initial files do not fit\nRaise the volume's size."))
         }
-        result => result.or_cannot("copy the image's files into it"),
+        Ok(()) if job.is_open => fs::set_permissions(to, Permissions::from_mode(0o777)).or_cannot("set its mode"),
+        result => result.or_cannot("copy its initial files into it"),
     }
 }
 
@@ -46,7 +61,7 @@ fn empty(directory: &Path) -> io::Result<()> {
 }
 
 /// `linked` maps files with several names to their copies. The kernel's path limit bounds the recursion.
-fn copy(from: &Path, to: &Path, linked: &mut BTreeMap<(u64, u64), PathBuf>) -> io::Result<()> {
+fn copy(from: &Path, to: &Path, owner: Option<Owner>, linked: &mut BTreeMap<(u64, u64), PathBuf>) -> io::Result<()> {
     let metadata = match from.symlink_metadata() {
         // Overlayfs lists a whiteout that has no lower directory to apply to.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -56,7 +71,7 @@ fn copy(from: &Path, to: &Path, linked: &mut BTreeMap<(u64, u64), PathBuf>) -> i
         fs::create_dir_all(to)?;
         for entry in fs::read_dir(from)? {
             let name = entry?.file_name();
-            copy(&from.join(&name), &to.join(&name), linked)?;
+            copy(&from.join(&name), &to.join(&name), owner, linked)?;
         }
     } else if metadata.is_symlink() {
         symlink(from.read_link()?, to)?;
@@ -69,7 +84,8 @@ fn copy(from: &Path, to: &Path, linked: &mut BTreeMap<(u64, u64), PathBuf>) -> i
     } else {
         io::copy(&mut File::open(from)?, &mut File::create_new(to)?)?;
     }
-    lchown(to, Some(metadata.uid()), Some(metadata.gid()))?;
+    let (uid, gid) = owner.unwrap_or((metadata.uid(), metadata.gid()));
+    lchown(to, Some(uid), Some(gid))?;
     if !metadata.is_symlink() {
         fs::set_permissions(to, metadata.permissions())?;
     }

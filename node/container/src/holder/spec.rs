@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use bocage_workload::{Limits, MountSource, Service};
-use rustix::process::{Resource, getrlimit};
+use bocage_workload::{MountSource, Service};
 use serde_json::{Value, json};
 
-use super::{Plan, filesystem, network, seccomp, user, user_namespace};
+use super::{Plan, filesystem, network, seccomp, staged, sysctls, ulimits, user, user_namespace};
 use crate::host::privilege::Mode;
 use crate::net::topology::hostname;
 use crate::{Error, Exec, Result};
@@ -20,8 +19,8 @@ const MASKED: &str = "/proc/acpi /proc/asound /proc/interrupts /proc/kcore /proc
     /sys/devices/virtual/powercap /sys/firmware";
 const READ_ONLY: [&str; 5] = ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"];
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// Per process. Some programs allocate or loop in proportion to this limit.
-const OPEN_FILES_MAX: u64 = 1 << 17;
+/// `/dev` is writable for the runtime even where the image is not.
+const INIT: &str = "/dev/init";
 /// The runtime's own threads count while it starts a container.
 const PIDS_MIN: u32 = 16;
 /// Process ids are shared by the whole machine, and placement does not reserve them.
@@ -29,31 +28,32 @@ const PIDS_MAX: u32 = 16_384;
 const CPU_PERIOD_MICROS: u64 = 100_000;
 
 pub(super) fn container(plan: &Plan, container: usize, process: &Value) -> Value {
-    let (service, own) = (plan.service_of(container), &plan.containers[container]);
+    let service = plan.service_of(container);
     let line = |[inside, outside, size]: [u32; 3]| json!({ "containerID": inside, "hostID": outside, "size": size });
     let ids: Value = plan.mode.id_map(plan.id_base).into_iter().map(line).collect();
     let mut linux = json!({
         "namespaces": [
             { "type": "user", "path": user_namespace() },
-            { "type": "network", "path": network::namespace(own.service) },
+            { "type": "network", "path": network::namespace(plan.network_of(container)) },
             { "type": "pid" }, { "type": "mount" }, { "type": "ipc" }, { "type": "uts" }, { "type": "cgroup" },
         ],
         "uidMappings": ids,
         "gidMappings": ids,
         "maskedPaths": MASKED.split(' ').collect::<Value>(),
         "readonlyPaths": READ_ONLY,
+        "sysctl": sysctls::for_runtime(plan, container),
         "seccomp": seccomp::profile(plan.mode),
     });
     if plan.mode == Mode::Root {
-        linux["cgroupsPath"] = json!(plan.cgroups.path(&own.id));
-        linux["resources"] = resources(plan, &service.limits);
+        linux["cgroupsPath"] = json!(plan.cgroups.path(&plan.cgroup(container)));
+        linux["resources"] = resources(plan, container);
     }
     json!({
         "ociVersion": "1.0.2",
         "hostname": hostname(service),
         "root": { "path": filesystem::root(container), "readonly": service.read_only },
         "process": process,
-        "mounts": system_mounts(plan, service).into_iter().chain(app_mounts(service, container)).collect::<Value>(),
+        "mounts": system_mounts(plan, service).into_iter().chain(app_mounts(plan, container)).collect::<Value>(),
         "linux": linux,
     })
 }
@@ -69,7 +69,8 @@ pub(super) fn process(plan: &Plan, container: usize, exec: Option<&Exec>) -> Res
     let directory = service.working_dir.as_deref().or(service.image.config.working_dir.as_deref());
     let bounding = capabilities(service);
     let held = if user.uid == 0 { &bounding[..] } else { &[] };
-    let files = getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX).min(OPEN_FILES_MAX);
+    let init = if exec.is_none() && has_init(plan, container) { &[INIT, "--"][..] } else { &[] };
+    let arguments: Vec<_> = init.iter().copied().chain(arguments.iter().map(String::as_str)).collect();
     let tty = exec.and_then(|exec| exec.tty);
     let mut process = json!({
         "args": arguments,
@@ -78,11 +79,7 @@ pub(super) fn process(plan: &Plan, container: usize, exec: Option<&Exec>) -> Res
         "user": { "uid": user.uid, "gid": user.gid },
         "capabilities": { "bounding": bounding, "effective": held, "permitted": held },
         "noNewPrivileges": true,
-        // A core dump would write secrets to the host's disk.
-        "rlimits": [
-            { "type": "RLIMIT_NOFILE", "soft": files, "hard": files },
-            { "type": "RLIMIT_CORE", "soft": 0, "hard": 0 },
-        ],
+        "rlimits": ulimits::of(plan.options_of(container)),
         // If the machine runs out of memory, containers go before the node.
         "oomScoreAdj": 500,
         "terminal": tty.is_some(),
@@ -96,12 +93,16 @@ pub(super) fn process(plan: &Plan, container: usize, exec: Option<&Exec>) -> Res
     Ok(process)
 }
 
+fn has_init(plan: &Plan, container: usize) -> bool {
+    plan.options_of(container).init && staged("init").exists()
+}
+
 /// The runtime adds `HOME`.
 fn environment(plan: &Plan, service: &Service, terminal: bool) -> Vec<String> {
     let launch = &plan.launch;
     let port = launch.app.ingress.as_ref().filter(|it| it.service == service.name).map(|it| it.port.to_string());
     let mut variables = BTreeMap::from([("PATH", DEFAULT_PATH), ("HOSTNAME", hostname(service))]);
-    variables.extend(port.as_deref().map(|port| ("PORT", port)));
+    variables.extend(port.as_deref().filter(|_| !plan.options.omit_port).map(|port| ("PORT", port)));
     variables.extend(terminal.then_some(("TERM", "xterm")));
     let defined = service.image.config.env.iter().chain(&service.env).chain(&launch.env);
     variables.extend(defined.map(|(name, value)| (name.as_str(), value.as_str())));
@@ -117,13 +118,23 @@ fn capabilities(service: &Service) -> Vec<String> {
     kept.map(|name| format!("CAP_{name}")).collect()
 }
 
-fn resources(plan: &Plan, limits: &Limits) -> Value {
-    let memory = limits.memory_bytes.min(1 << 62);
+pub(super) fn create_pool(plan: &Plan) -> std::io::Result<()> {
+    let member = (0..plan.containers.len()).find(|it| plan.mode == Mode::Root && plan.shares_memory(*it));
+    let millis = plan.pooled().map(|it| it.limits.cpu_millis).fold(0, u64::saturating_add);
+    member.map_or(Ok(()), |it| plan.cgroups.create_pool(&plan.pool, plan.memory_bytes(it), cpu_shares(millis)))
+}
+
+/// The default reservation of 100 weighs about as much as an ordinary process.
+fn cpu_shares(millis: u64) -> u64 {
+    millis.saturating_mul(10).clamp(2, 262_144)
+}
+
+fn resources(plan: &Plan, container: usize) -> Value {
+    let (limits, memory) = (&plan.service_of(container).limits, plan.memory_bytes(container));
     let mut resources = json!({
         "devices": [{ "allow": false, "access": "rwm" }],
         "memory": { "limit": memory },
-        // The default reservation of 100 weighs about as much as an ordinary process.
-        "cpu": { "shares": limits.cpu_millis.saturating_mul(10).clamp(2, 262_144) },
+        "cpu": { "shares": cpu_shares(limits.cpu_millis) },
         "pids": { "limit": limits.pids.clamp(PIDS_MIN, PIDS_MAX) },
     });
     if plan.cgroups.can_limit_swap() {
@@ -162,14 +173,18 @@ fn system_mounts(plan: &Plan, service: &Service) -> Vec<Value> {
 }
 
 /// Outer targets come first, so that no mount hides another.
-fn app_mounts(service: &Service, container: usize) -> Vec<Value> {
+fn app_mounts(plan: &Plan, container: usize) -> Vec<Value> {
+    let service = plan.service_of(container);
     let access = |read_only| if read_only { "nodev,ro" } else { "nodev,rw" };
     let bind = |source, target: &str, read_only| mount("bind", source, target, &format!("bind,{}", access(read_only)));
     let generated = |name| bind(filesystem::writable(container).join(name), &format!("/etc/{name}"), service.read_only);
     let mut mounts = filesystem::ETC_FILES.map(generated).to_vec();
+    mounts.extend(has_init(plan, container).then(|| bind(staged("init"), INIT, true)));
     mounts.extend(service.mounts.iter().enumerate().map(|(index, it)| match it.source {
         MountSource::Tmpfs => {
-            let options = format!("{},mode=1777,size={}", access(it.read_only), service.limits.memory_bytes);
+            let owner = filesystem::owner_of_run(plan, container).filter(|_| Path::new(&it.target) == "/run");
+            let mode = owner.map_or("mode=1777".into(), |it| format!("mode=755,uid={},gid={}", it.uid, it.gid));
+            let options = format!("{},{mode},size={}", access(it.read_only), plan.memory_bytes(container));
             mount("tmpfs", "tmpfs", &it.target, &options)
         }
         MountSource::Secret(_) => bind(filesystem::source(container, index), &it.target, true),

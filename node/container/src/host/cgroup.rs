@@ -67,6 +67,31 @@ impl Cgroups {
         !self.is_v1() || self.parents.iter().any(|parent| parent.join("memory.memsw.limit_in_bytes").exists())
     }
 
+    /// Creates a parent for containers that share a memory limit.
+    pub(crate) fn create_pool(&self, name: &str, memory_bytes: u64, cpu_shares: u64) -> io::Result<()> {
+        let settings = [
+            ("memory.limit_in_bytes", memory_bytes),
+            ("memory.memsw.limit_in_bytes", memory_bytes),
+            ("memory.swappiness", 0),
+            ("cpu.shares", cpu_shares),
+            ("memory.max", memory_bytes),
+            ("memory.swap.max", 0),
+            ("cpu.weight", (cpu_shares * 100 / 1_024).clamp(1, 10_000)),
+        ];
+        for parent in self.parents.iter().filter(|it| it.exists()) {
+            if !self.is_v1() {
+                // The runtime enables them only when it starts a container.
+                fs::write(parent.join("cgroup.subtree_control"), "+memory +cpu")?;
+            }
+            let pool = parent.join(name);
+            fs::create_dir_all(&pool)?;
+            for (file, value) in settings.iter().filter(|it| pool.join(it.0).exists()) {
+                fs::write(pool.join(file), value.to_string())?;
+            }
+        }
+        Ok(())
+    }
+
     pub(crate) fn usage(&self, name: &str) -> Usage {
         let value = |file, key| self.value(name, file, key);
         let (memory, cpu_micros) = if self.is_v1() {
@@ -90,7 +115,9 @@ impl Cgroups {
     pub(crate) fn remove(&self, prefix: &str) {
         let started = Instant::now();
         let entries = self.parents.iter().flat_map(fs::read_dir).flatten().flatten();
-        for entry in entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix)) {
+        let own = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix));
+        let children = |path| fs::read_dir(path).into_iter().flatten().flatten().filter(|it| it.path().is_dir());
+        for entry in own.flat_map(|entry| children(entry.path()).chain([entry])) {
             while fs::remove_dir(entry.path()).is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy) {
                 if started.elapsed() > REMOVAL_TIMEOUT {
                     tracing::warn!(cgroup = %entry.path().display(), "cannot remove a cgroup that still has processes");

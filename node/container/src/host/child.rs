@@ -29,7 +29,8 @@ pub fn dispatch() {
     let result = match (role.as_str(), &arguments.collect::<Vec<_>>()[..]) {
         ("pod", _) => holder::main(),
         ("unpack", [dir, job]) => layers::unpack::main(dir.as_ref(), job),
-        ("seed", [from, to]) => holder::seed::main(from.as_ref(), to.as_ref()),
+        ("seed", [job]) => holder::seed::main(job),
+        ("inotify", _) => holder::inotify::main(),
         ("map-ids", _) => privilege::map_parent(),
         ("clean", [dir]) => directory::clean_rootless(dir.as_ref()),
         _ => Err(Error::host(format!("unknown child role {role:?}"))),

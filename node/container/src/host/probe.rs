@@ -65,6 +65,7 @@ pub(crate) fn warnings(config: &Config) -> Vec<String> {
             "without subordinate ids containers cannot switch users, which PostgreSQL and others need: \
              install uidmap and add your user to /etc/subuid and /etc/subgid",
         ),
+        (init().is_none(), "tini is not installed, so `init: true` has no effect: sudo apt install tini"),
         (
             version.is_ok_and(|it| is_vulnerable(&String::from_utf8_lossy(&it.stdout))),
             "this runc predates the fixes for CVE-2025-31133, unless your distribution backported them: \
@@ -72,6 +73,11 @@ pub(crate) fn warnings(config: &Config) -> Vec<String> {
         ),
     ];
     problems.into_iter().filter(|it| it.0).map(|it| it.1.into()).collect()
+}
+
+/// A statically linked init program, which runs in any image.
+pub(crate) fn init() -> Option<std::path::PathBuf> {
+    ["tini-static", "docker-init", "catatonit"].iter().find_map(|name| child::find(name.as_ref()))
 }
 
 /// As OCI spells it.

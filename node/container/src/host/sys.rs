@@ -117,13 +117,20 @@ pub(crate) fn attach_loop(backing: &File) -> io::Result<(String, File)> {
 
 /// Forks a process that creates a user namespace, then creates a network namespace and stops each time it is continued.
 /// On failure it exits with the error number.
-pub(crate) fn fork_namespaces() -> io::Result<Pid> {
+///
+/// The user namespace belongs to `owner`, by default to this user.
+pub(crate) fn fork_namespaces(owner: Option<u32>) -> io::Result<Pid> {
     // SAFETY: The child makes plain system calls only, and never returns.
     unsafe {
         if let ForkResult::Parent { child } = nix::unistd::fork()? {
             return Ok(child);
         }
-        if libc::unshare(libc::CLONE_NEWUSER) == 0 {
+        // It keeps its capabilities, because a system may forbid unprivileged user namespaces.
+        let is_owner = owner.is_none_or(|owner| {
+            libc::prctl(libc::PR_SET_SECUREBITS, libc::c_long::from(libc::SECBIT_NO_SETUID_FIXUP)) == 0
+                && libc::syscall(libc::SYS_setresuid, 0, owner, 0) == 0
+        });
+        if is_owner && libc::unshare(libc::CLONE_NEWUSER) == 0 {
             while libc::unshare(libc::CLONE_NEWNET) == 0 {
                 libc::kill(libc::getpid(), libc::SIGSTOP);
             }
@@ -136,4 +143,16 @@ pub(crate) fn fork_namespaces() -> io::Result<Pid> {
 pub(crate) fn kill(pid: i32, signal: i32) {
     // SAFETY: The call takes no pointer.
     unsafe { libc::kill(pid, signal) };
+}
+
+/// Makes the calling thread a process's tracer, if the system allows that.
+pub(crate) fn trace(pid: i32) -> bool {
+    // SAFETY: This request takes no pointer.
+    unsafe { libc::ptrace(libc::PTRACE_SEIZE, pid, 0_usize, 0_usize) == 0 }
+}
+
+/// Continues a stopped tracee with a signal, or 0, until it next enters or leaves a system call.
+pub(crate) fn step(pid: i32, signal: i32) {
+    // SAFETY: This request takes no pointer.
+    unsafe { libc::ptrace(libc::PTRACE_SYSCALL, pid, 0_usize, libc::c_long::from(signal)) };
 }

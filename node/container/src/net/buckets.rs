@@ -50,9 +50,9 @@ impl Sandbox {
     }
 
     /// Relayed, so that it stops with the pod and pauses with its lease.
-    pub(super) async fn relay_to_bucket(&self, inside: TcpStream) {
+    pub(super) async fn relay_to_daemon(&self, backlog: &Backlog, inside: TcpStream) {
         if let Ok((outer, inner)) = self.pair().await
-            && self.pod.buckets.sender.send_timeout(outer, HAND_OVER_MAX).await.is_ok()
+            && backlog.sender.send_timeout(outer, HAND_OVER_MAX).await.is_ok()
         {
             self.lease.relay(inside, inner).await;
         }

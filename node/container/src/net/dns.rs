@@ -1,7 +1,7 @@
 //! A pod's resolver. It answers service names itself, and forwards public names to the host's resolvers.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
 use std::time::Duration;
 
 use bocage_base::outbound::forbidden;
@@ -13,12 +13,14 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::{sleep, timeout};
 
 use super::outbound::Gateway;
-use super::topology::{address, hostname, names, peers};
+use super::topology::{hostname, names, neighbours};
+use super::{hairpin, policy};
 
 /// Per resolver, so that a second one is tried within the 5 s that clients wait.
 const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(3);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 const TTL_SECONDS: u32 = 600;
+const OWN_TTL_SECONDS: u32 = 30;
 /// Names that only the operator's own network could answer.
 const PRIVATE_SUFFIXES: [&str; 6] = [".local", ".localhost", ".localdomain", ".lan", ".internal", ".home.arpa"];
 
@@ -62,7 +64,14 @@ impl Gateway {
 
     async fn resolve(&self, service: usize, query: &Query) -> Answer {
         let name = query.name.to_ascii().trim_end_matches('.').to_ascii_lowercase();
-        if let Some(answer) = self.resolve_locally(service, query, &name) {
+        let local = self.resolve_locally(service, query, &name);
+        if let Some(rank) = self.sandbox.hairpin_rank(service, &name)
+            && matches!(query.query_type, RecordType::A | RecordType::AAAA)
+            && !matches!(local, Some(Ok(_)))
+        {
+            return Ok(self.resolve_own(service, query, &name, rank > 0 && local.is_none()).await);
+        }
+        if let Some(answer) = local {
             return answer;
         }
         if let Err(reason) = self.policy.check_name(&self.sandbox.plan.services()[service], &name) {
@@ -89,16 +98,36 @@ impl Gateway {
         Ok(records)
     }
 
+    /// A custom domain may lead to a CDN or a mail server, so it keeps its addresses if the pod can reach them all.
+    async fn resolve_own(&self, service: usize, query: &Query, name: &str, is_custom: bool) -> Vec<Record> {
+        if query.query_type == RecordType::AAAA {
+            return Vec::new();
+        }
+        if is_custom
+            && self.policy.check_name(&self.sandbox.plan.services()[service], name).is_ok()
+            && let Ok(Ok(records)) = timeout(UPSTREAM_TIMEOUT, self.forward(query)).await
+        {
+            let ips = records.iter().filter_map(|it| if let RData::A(A(ip)) = it.data { Some(ip) } else { None });
+            let is_remote = |ip: Ipv4Addr| {
+                forbidden(ip.into()).is_none() && policy::is_local(SocketAddrV4::new(ip, 443)).is_ok_and(|it| !it)
+            };
+            if ips.clone().next().is_some() && ips.clone().all(is_remote) {
+                ips.for_each(|ip| self.policy.learn(name, ip));
+                return records;
+            }
+        }
+        vec![Record::from_rdata(query.name.clone(), OWN_TTL_SECONDS, RData::A(A(hairpin::ADDRESS)))]
+    }
+
     fn resolve_locally(&self, service: usize, query: &Query, name: &str) -> Option<Answer> {
-        let peers = peers(self.sandbox.plan.services(), service);
+        let peers = neighbours(&self.sandbox.plan, service);
         let (found, is_private): (Vec<_>, _) = if let Ok(network) = query.name.parse_arpa_name() {
-            let owners = peers.filter(|(index, _)| network.addr() == address(*index));
+            let owners = peers.filter(|(ip, _)| network.addr() == *ip);
             let names = owners.filter_map(|(_, peer)| Name::from_ascii(format!("{}.", hostname(peer))).ok());
             (names.map(|name| RData::PTR(PTR(name))).collect(), forbidden(network.addr()).is_some())
         } else {
             let named = peers.filter(|(_, peer)| names(peer).any(|it| it.eq_ignore_ascii_case(name)));
-            let ips =
-                named.map(|(index, _)| address(index)).chain((name == "localhost").then_some(Ipv4Addr::LOCALHOST));
+            let ips = named.map(|(ip, _)| ip).chain((name == "localhost").then_some(Ipv4Addr::LOCALHOST));
             let is_private = !name.contains('.') || PRIVATE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
             (ips.chain(self.sandbox.resolve_bucket(name)).map(|ip| RData::A(A(ip))).collect(), is_private)
         };

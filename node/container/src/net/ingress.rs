@@ -44,7 +44,7 @@ impl Sandbox {
 
     /// Connects directly, whatever the lease.
     pub(crate) async fn dial(&self, service: usize, port: u16) -> Result<TcpStream> {
-        let connecting = self.socket().await?.connect((address(service), port).into());
+        let connecting = self.socket().await?.connect((address(self.plan.network_of(service)), port).into());
         let connected = timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
         connected.map_err(|error| Error::new(ErrorKind::Refused, format!("cannot connect to port {port}: {error}")))
     }

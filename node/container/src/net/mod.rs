@@ -5,5 +5,6 @@ pub(crate) mod ingress;
 pub(crate) mod outbound;
 mod policy;
 pub(crate) mod buckets;
+pub(crate) mod hairpin;
 mod dns;
 pub(crate) mod lease;

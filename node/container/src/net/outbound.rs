@@ -51,6 +51,10 @@ pub(crate) async fn start(sandbox: &Arc<Sandbox>, config: &Config) -> Result<()>
             sandbox.pod.spawn(gateway.clone().accept(service, tcp(listener)?));
             sandbox.pod.spawn(gateway.clone().receive(service, udp(socket)?));
         }
+        for port in sandbox.hairpin_ports(service) {
+            let [listener] = sandbox.holder.listen_on_loopback(service, port).await?;
+            sandbox.pod.spawn(gateway.clone().accept(service, tcp(listener)?));
+        }
     }
     Ok(())
 }
@@ -105,7 +109,10 @@ impl Gateway {
         }
         reset_on_close(&inside, true);
         if target == buckets::ADDRESS && buckets::has_bucket(&self.sandbox.plan.launch.env) {
-            return self.sandbox.relay_to_bucket(inside).await;
+            return self.sandbox.relay_to_daemon(&self.sandbox.pod.buckets, inside).await;
+        }
+        if self.sandbox.is_hairpin(service, target) {
+            return self.sandbox.relay_to_daemon(&self.sandbox.pod.hairpin.backlog, inside).await;
         }
         if let Err(reason) = self.policy.check(&self.sandbox.plan.services()[service], target) {
             return self.report(service, &format!("outbound connection to {target} refused: {reason}"));

@@ -97,7 +97,7 @@ fn deny_if(denied: bool, reason: &'static str) -> Result<(), &'static str> {
 }
 
 /// Read for each connection, since addresses and routes change.
-fn is_local(target: SocketAddrV4) -> io::Result<bool> {
+pub(super) fn is_local(target: SocketAddrV4) -> io::Result<bool> {
     // Connecting a UDP socket sends nothing, and shows the source address that the kernel would use.
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
     socket.connect(target)?;

@@ -6,22 +6,23 @@ use bocage_workload::{MountSource, Service};
 use nix::sys::signal::Signal;
 
 use crate::host::probe::architecture;
-use crate::{Error, Launch, Result};
+use crate::{Error, Launch, PodSpec, Result};
 
 const NAME_BYTES_MAX: usize = 100;
 /// The kernel's limit on one `NAME=value`.
 const VARIABLE_BYTES_MAX: usize = (128 << 10) - 1;
 
 /// Checks a launch, and appends to its variables the secrets that no service mounts.
-pub(crate) fn admit(mut launch: Launch) -> Result<Launch> {
+pub(crate) fn admit(mut spec: PodSpec) -> Result<PodSpec> {
+    let launch = &mut spec.launch;
     let (name, allowed) = (&launch.pod, |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
     if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(allowed) {
         return Err(Error::app(format!("invalid pod name {name:?}: use 1 to {NAME_BYTES_MAX} of a-z, 0-9 and -")));
     }
-    launch.app.check().map_err(|invalid| Error::app(invalid.0))?;
+    launch.app.check().and_then(|()| spec.options.check(&launch.app)).map_err(|invalid| Error::app(invalid.0))?;
     let mut mounted = BTreeSet::new();
     for service in &launch.app.services {
-        check_service(&launch, service, &mut mounted).map_err(|error| error.in_service(&service.name))?;
+        check_service(launch, service, &mut mounted).map_err(|error| error.in_service(&service.name))?;
     }
     if let Some((name, _)) = launch.env.iter().find(|(name, value)| !is_variable(name, value)) {
         return Err(Error::app(format!("invalid variable {name:?}\nUse no = in names, no NUL, and under 128 KiB.")));
@@ -32,7 +33,7 @@ pub(crate) fn admit(mut launch: Launch) -> Result<Launch> {
         })?;
         launch.env.push((name.clone(), text.into()));
     }
-    Ok(launch)
+    Ok(spec)
 }
 
 fn is_variable(name: &str, value: &str) -> bool {

@@ -2,11 +2,12 @@
 //!
 //! A problem's first line is its cause and may be shown to anyone. The app's output and the advice follow.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bocage_workload::{App, Healthcheck, Probe, Service};
+use bocage_workload::{App, Condition, Healthcheck, Probe, Service};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::time::{Instant, sleep};
@@ -38,10 +39,34 @@ pub(super) fn check_of(service: &Service) -> Option<Healthcheck> {
     matches!(check.probe, Probe::Command(_) | Probe::Http { .. }).then_some(check)
 }
 
+/// The time after which Docker calls a service unhealthy if its check has never passed.
+fn allowance_ms(service: &Service) -> u64 {
+    check_of(service)
+        .map_or(0, |it| it.interval_ms.saturating_mul(it.retries.into()).saturating_add(it.start_period_ms))
+}
+
+/// Each service gets the app's timeout or its own allowance, after the allowances of those that it waits for.
 pub(super) fn start_timeout(app: &App) -> Duration {
-    let allowance =
-        |it: Healthcheck| it.interval_ms.saturating_mul(it.retries.into()).saturating_add(it.start_period_ms);
-    Duration::from_millis(app.services.iter().filter_map(check_of).map(allowance).fold(app.start_timeout_ms, u64::max))
+    let (mut times, mut limit) = (BTreeMap::<&str, (u64, u64)>::new(), 0);
+    for service in app.start_order().unwrap_or_default() {
+        let waits = service.depends_on.iter().map(|it| {
+            let (started, healthy) = times[&it.service[..]];
+            if it.condition == Condition::Started { started } else { healthy }
+        });
+        let (started, allowance) = (waits.max().unwrap_or(0), allowance_ms(service));
+        times.insert(&service.name, (started, started.saturating_add(allowance)));
+        limit = started.saturating_add(allowance.max(app.start_timeout_ms)).max(limit);
+    }
+    Duration::from_millis(limit)
+}
+
+/// Whether a service has a health check that neither visitors nor other services wait for.
+pub(super) fn is_sidecar(app: &App, service: &Service) -> bool {
+    let mut dependencies = app.services.iter().flat_map(|it| &it.depends_on);
+    app.services.len() > 1
+        && check_of(service).is_some()
+        && app.ingress.as_ref().is_none_or(|it| it.service != service.name)
+        && dependencies.all(|it| it.service != service.name || it.condition == Condition::Started)
 }
 
 /// Polls so that the delay stays a small part of the time that the service has already taken.
@@ -57,14 +82,10 @@ impl Supervisor<'_> {
             return pending().await;
         }
         let (check, lease) = (check_of(self.service), &self.sandbox.lease);
-        // While the pod starts, its own timeout applies.
-        let is_timed = self.pod.is_ready() && !self.pod.may_recover();
-        let limit = if is_timed { start_timeout(&self.sandbox.plan.launch.app) } else { Duration::MAX };
-        match lease.timeout(limit, self.become_healthy(check.as_ref())).await {
-            Some(Ok(())) => self.update(|it| it.state = ServiceState::Running),
-            Some(Err(problem)) => return problem,
-            None => return self.pod.progress(self.index).obstacle.unwrap_or_default(),
+        if let Err(problem) = self.come_up(check.as_ref()).await {
+            return problem;
         }
+        self.mark_healthy();
         let Some(check) = check else { return pending().await };
         let mut failures = 0;
         loop {
@@ -75,14 +96,59 @@ impl Supervisor<'_> {
                     failures += 1;
                     if failures >= check.retries {
                         if self.is_at_fault(&check).await {
-                            return problem;
+                            if self.restarts_after(false) {
+                                return problem;
+                            }
+                            self.mark_unhealthy(&problem);
                         }
                         failures = 0;
                     }
                 }
-                _ => failures = 0,
+                Err(_) => failures = 0,
+                Ok(()) => {
+                    failures = 0;
+                    self.mark_healthy();
+                }
             }
         }
+    }
+
+    /// Waits until it is healthy, or returns the problem that should end this run.
+    async fn come_up(&self, check: Option<&Healthcheck>) -> Result<(), String> {
+        let app = &self.sandbox.plan.launch.app;
+        // A check that has never passed may be wrong, which no restart would cure.
+        let (limit, is_fatal) = if is_sidecar(app, self.service) && !self.pod.progress(self.index).was_healthy {
+            (Duration::from_millis(allowance_ms(self.service)).max(SETTLE), false)
+        } else if self.pod.is_ready() && !self.pod.may_recover() {
+            (start_timeout(app), self.restarts_after(false))
+        } else {
+            // While the pod starts, its own timeout applies.
+            (Duration::MAX, false)
+        };
+        let mut healthy = std::pin::pin!(self.become_healthy(check));
+        if let Some(result) = self.sandbox.lease.timeout(limit, &mut healthy).await {
+            return result;
+        }
+        let problem = self.pod.progress(self.index).obstacle.unwrap_or_default();
+        if is_fatal {
+            return Err(problem);
+        }
+        self.mark_unhealthy(&problem);
+        healthy.await
+    }
+
+    fn mark_healthy(&self) {
+        if self.pod.progress(self.index).unhealthy.is_some() {
+            self.pod.log.note(self.index, "its health check passes now");
+        }
+        self.update(|it| (it.state, it.unhealthy, it.was_healthy) = (ServiceState::Running, None, true));
+    }
+
+    fn mark_unhealthy(&self, problem: &str) {
+        if self.pod.progress(self.index).unhealthy.is_none() {
+            self.pod.log.note(self.index, &format!("unhealthy, but left running: {problem}"));
+        }
+        self.update(|it| it.unhealthy = problem.lines().next().map(Into::into));
     }
 
     /// Volumes stall as soon as their quorum is silent, but their lease lapses only seconds later. Failures therefore
@@ -97,6 +163,9 @@ impl Supervisor<'_> {
     }
 
     fn blocked_by(&self, problem: String) {
+        if self.pod.progress(self.index).unhealthy.is_some() {
+            self.mark_unhealthy(&problem);
+        }
         self.update(|it| it.obstacle = Some(problem));
     }
 
@@ -129,16 +198,22 @@ impl Supervisor<'_> {
 
     async fn until_wrong_port(&self, port: u16, patience: Duration) -> String {
         let mut elsewhere = Duration::ZERO;
+        let own = self.sandbox.hairpin_ports(self.index);
+        let declared = self.sandbox.plan.declared_ports(self.index);
         loop {
             self.sandbox.lease.sleep(LISTENING_INTERVAL).await;
-            let listening = self.sandbox.holder.listening(self.index).await.unwrap_or_default();
+            let mut listening = self.sandbox.holder.listening(self.index).await.unwrap_or_default();
+            listening.retain(|it| !own.contains(&it.port()));
             // Other ports on loopback are typical of an embedded database or debugger, not of a mistake.
-            let suspect = listening.iter().any(|it| it.port() == port || !it.ip().is_loopback());
+            let suspect = listening
+                .iter()
+                .any(|it| it.port() == port || !(it.ip().is_loopback() || declared.contains(&it.port())));
             elsewhere = if suspect { elsewhere + LISTENING_INTERVAL } else { Duration::ZERO };
-            if elsewhere >= patience && !self.pod.may_recover() {
-                return port_problem(port, &listening);
+            let may_end = !self.pod.is_ready() || self.restarts_after(false);
+            if elsewhere >= patience && may_end && !self.pod.may_recover() {
+                return port_problem(port, &listening, &declared);
             }
-            self.blocked_by(port_problem(port, &listening));
+            self.blocked_by(port_problem(port, &listening, &declared));
         }
     }
 
@@ -180,7 +255,10 @@ impl Supervisor<'_> {
         }
         let _ = tokio::time::timeout(SETTLE, &mut output).await;
         let (stdout, stderr) = output.take_output().unwrap_or_default();
-        Some(Err(format!("exit status {status}\nThe check printed {:?}.", (stdout + &stderr).trim())))
+        Some(Err(format!(
+            "exit status {status}\nThe check printed {:?}.",
+            self.pod.redactor.apply((stdout + &stderr).trim())
+        )))
     }
 
     async fn probe_http(&self, port: u16, target: &str) -> Result<(), String> {
@@ -213,12 +291,16 @@ async fn excerpt(mut pipe: pipe::Receiver) -> String {
     String::from_utf8_lossy(&start).into_owned()
 }
 
-fn port_problem(port: u16, listening: &[SocketAddr]) -> String {
+fn port_problem(port: u16, listening: &[SocketAddr], declared: &BTreeSet<u16>) -> String {
     if let Some(address) = listening.iter().find(|address| address.port() == port) {
         return format!("it listens on {address} only\nMake it listen on 0.0.0.0:{port}.");
     }
     let all = listening.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    match listening.iter().find(|address| !address.ip().is_loopback()) {
+    match listening.iter().filter(|it| !it.ip().is_loopback()).min_by_key(|it| declared.contains(&it.port())) {
+        Some(other) if declared.contains(&other.port()) => format!(
+            "it does not listen on port {port}, but on {all}\nSet the app's port to {}, or raise the start timeout.",
+            other.port()
+        ),
         Some(other) => format!(
             "it does not listen on port {port}, but on {all}\nSet the app's port to {}, or make it listen on {port}.",
             other.port()
@@ -227,5 +309,27 @@ fn port_problem(port: u16, listening: &[SocketAddr]) -> String {
             format!("it does not listen on any port\nMake it listen on 0.0.0.0:{port}, or raise the start timeout.")
         }
         None => format!("it does not listen on port {port}, but on {all}\nMake it listen on 0.0.0.0:{port}."),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bocage_workload::Dependency;
+
+    use super::*;
+
+    #[test]
+    fn allowances_add_up_along_the_dependencies_that_wait() {
+        let healthcheck = Some(Healthcheck { probe: Probe::Command(Vec::new()), ..Healthcheck::default() });
+        let first = Service { name: "a".into(), healthcheck, ..Service::default() };
+        for (condition, seconds) in [(Condition::Healthy, 90 + 90 + 120), (Condition::Started, 120)] {
+            let after = |name: &str, other: &str| Service {
+                name: name.into(),
+                depends_on: vec![Dependency { service: other.into(), condition }],
+                ..first.clone()
+            };
+            let app = App { services: vec![after("c", "b"), after("b", "a"), first.clone()], ..App::default() };
+            assert_eq!(start_timeout(&app).as_secs(), seconds);
+        }
     }
 }

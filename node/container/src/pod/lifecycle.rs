@@ -23,7 +23,7 @@ use crate::net::ingress::Ingress;
 use crate::net::lease::Lease;
 use crate::net::outbound;
 use crate::server::Runner;
-use crate::{Attached, Error, ErrorKind, Launch, Result, layers};
+use crate::{Attached, Error, ErrorKind, Launch, PodSpec, Result, layers};
 
 /// For volumes to flush. Without a quorum they never would.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(20);
@@ -38,9 +38,9 @@ struct Resources {
 }
 
 /// Returns when nothing of the pod is left.
-pub(crate) async fn run(runner: &Runner, pod: &Arc<Pod>, launch: Launch) {
+pub(crate) async fn run(runner: &Runner, pod: &Arc<Pod>, spec: PodSpec) {
     let mut resources = Resources::default();
-    let life = AssertUnwindSafe(Box::pin(live(runner, pod, launch, &mut resources))).catch_unwind();
+    let life = AssertUnwindSafe(Box::pin(live(runner, pod, spec, &mut resources))).catch_unwind();
     match pod.kill.run_until_cancelled(life).await {
         None | Some(Ok(Ok(()))) => {}
         Some(Ok(Err(error))) => pod.fail(error),
@@ -61,8 +61,8 @@ pub(crate) async fn run(runner: &Runner, pod: &Arc<Pod>, launch: Launch) {
     tracing::info!(pod = pod.name, failure, "pod removed");
 }
 
-async fn live(runner: &Runner, pod: &Arc<Pod>, launch: Launch, resources: &mut Resources) -> Result<()> {
-    let Some(sandbox) = pod.stop.run_until_cancelled(build(runner, pod, launch, resources)).await else {
+async fn live(runner: &Runner, pod: &Arc<Pod>, spec: PodSpec, resources: &mut Resources) -> Result<()> {
+    let Some(sandbox) = pod.stop.run_until_cancelled(build(runner, pod, spec, resources)).await else {
         return Ok(());
     };
     let sandbox = &*sandbox?;
@@ -85,8 +85,9 @@ async fn supervise(sandbox: &Sandbox) {
     futures::future::join(services, pod.stop.run_until_cancelled(readiness::decide(sandbox))).await;
 }
 
-async fn build(runner: &Runner, pod: &Arc<Pod>, launch: Launch, resources: &mut Resources) -> Result<Arc<Sandbox>> {
-    resources.layers = Some(runner.layers.pin(&launch.owner, &launch.app.layers())?);
+async fn build(runner: &Runner, pod: &Arc<Pod>, spec: PodSpec, resources: &mut Resources) -> Result<Arc<Sandbox>> {
+    let PodSpec { launch, options, .. } = spec;
+    resources.layers = Some(runner.layers.pin(&launch.owner, &options.layers(&launch.app))?);
     let id_base = resources.ids.insert(IdRange::claim(runner.mode)?).base;
     if let Some(key) = &launch.volumes {
         resources.volumes = Some(attach(runner, pod, key, id_base).await?);
@@ -104,10 +105,15 @@ async fn build(runner: &Runner, pod: &Arc<Pod>, launch: Launch, resources: &mut 
         volumes: resources.volumes.as_deref().map(|it| volumes(&launch.app, it)).transpose()?.unwrap_or_default(),
         is_rescue: pod.purpose == Purpose::Rescue,
         launch,
+        options,
+        pool: format!("{}pool", pod.prefix),
+        redactor: pod.redactor.clone(),
     };
     let (holder, child) = Holder::spawn(&pod.name).await.or_cannot("start the pod")?;
     resources.holder = Some(child);
-    holder.prepare(&plan).await?;
+    for (service, note) in holder.prepare(&plan).await? {
+        pod.log.note(service, &note);
+    }
     for (name, volume) in &plan.volumes {
         if let (Some(attached), true) = (&resources.volumes, volume.is_new) {
             attached.mark_seeded(name).await.map_err(|error| Error::host(format!("volume {name:?}: {error}")))?;

@@ -17,11 +17,11 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Error, ErrorKind, Launch, PodStatus, Result, ServiceState, ServiceStatus,
+    Error, ErrorKind, PodSpec, PodStatus, Result, ServiceState, ServiceStatus,
     api::{OutOfMemory, PodReport},
     holder::{Plan, handle::Holder},
-    host::cgroup::Cgroups,
-    net::{buckets::Backlog, ingress::Ingress, lease::Lease},
+    net::{buckets::Backlog, hairpin::Hairpin, ingress::Ingress, lease::Lease},
+    redact::Redactor,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -45,6 +45,8 @@ pub(crate) struct Pod {
     prefix: String,
     pub(crate) log: log::Log,
     pub(crate) buckets: Backlog,
+    pub(crate) hairpin: Hairpin,
+    redactor: Redactor,
     state: watch::Sender<State>,
     sandbox: OnceLock<Weak<Sandbox>>,
     pub(crate) stop: CancellationToken,
@@ -75,6 +77,9 @@ struct Progress {
     obstacle: Option<String>,
     /// The failure after which a resumed pod stopped waiting for it.
     skipped: Option<Error>,
+    /// Why its health check fails, while it is left running.
+    unhealthy: Option<String>,
+    was_healthy: bool,
 }
 
 /// A pod whose namespaces and mounts exist.
@@ -88,7 +93,8 @@ pub(crate) struct Sandbox {
 }
 
 impl Pod {
-    pub(crate) fn new(launch: &Launch, purpose: Purpose, prefix: String) -> Self {
+    pub(crate) fn new(spec: &PodSpec, purpose: Purpose, prefix: String) -> Self {
+        let launch = &spec.launch;
         let names = launch.app.services.iter().map(|service| service.name.clone());
         let services = names.clone().map(|name| Progress { name, ..Progress::default() }).collect();
         let kill = CancellationToken::new();
@@ -104,6 +110,8 @@ impl Pod {
             state: watch::Sender::new(State { services, ..State::default() }),
             sandbox: OnceLock::new(),
             buckets: Backlog::default(),
+            hairpin: Hairpin::new(spec),
+            redactor: Redactor::new(&spec.redacted),
             stop: kill.child_token(),
             disconnect: kill.child_token(),
             kill,
@@ -128,10 +136,11 @@ impl Pod {
         self.sandbox.get().ok_or_else(starting)?.upgrade().ok_or_else(|| self.stopped())
     }
 
-    pub(crate) fn report(&self, cgroups: &Cgroups) -> PodReport {
+    pub(crate) fn report(&self) -> PodReport {
+        let sandbox = self.sandbox().ok();
         let service = |(index, it): (usize, Progress)| {
             let runs = matches!(it.state, ServiceState::Starting | ServiceState::Running);
-            let usage = runs.then(|| cgroups.usage(&self.container_id(index)));
+            let usage = sandbox.as_ref().filter(|_| runs).map(|it| it.plan.cgroups.usage(&it.plan.cgroup(index)));
             ServiceStatus {
                 name: it.name,
                 state: it.state,
@@ -144,10 +153,12 @@ impl Pod {
         let ready = self.is_ready() && !self.stop.is_cancelled();
         let services = self.state.borrow().services.clone();
         let out_of_memory = services.iter().filter_map(|it| Some((it.name.clone(), it.out_of_memory?))).collect();
+        let unhealthy = services.iter().filter_map(|it| Some((it.name.clone(), it.unhealthy.clone()?))).collect();
         let services = services.into_iter().enumerate().map(service).collect();
         PodReport {
             status: PodStatus { pod: self.name.clone(), label: self.label.clone(), ready, services },
             out_of_memory,
+            unhealthy,
             is_stopping: self.stop.is_cancelled(),
             may_recover: self.may_recover(),
         }
@@ -189,7 +200,10 @@ impl Pod {
         let error = error.in_service(&self.progress(service).name);
         match &self.log.tail(service)[..] {
             [] => error,
-            lines => Error::new(error.kind, format!("{error}\nIts last log lines:\n  {}", lines.join("\n  "))),
+            lines => Error::new(
+                error.kind,
+                format!("{error}\nIts last log lines:\n  {}", self.redactor.apply(&lines.join("\n  "))),
+            ),
         }
     }
 }

@@ -1,11 +1,14 @@
 //! Decides whether a pod's start has succeeded.
 //!
-//! A new release must bring up every service in time, because the previous one can still take its place. A resumed one
-//! has no such substitute, so it serves with what comes up, and is not interrupted while it recovers its volumes.
+//! A new release must bring up every service in time, because the previous one can still take its place. Only a
+//! sidecar may stay unhealthy.
+//!
+//! A resumed one has no such substitute, so it serves with what comes up, and is not interrupted while it recovers its
+//! volumes.
 
 use std::time::Duration;
 
-use bocage_workload::{Condition, Restart};
+use bocage_workload::{App, Condition, Restart};
 
 use super::service::{Exit, Supervisor};
 use super::{Progress, Purpose, Sandbox, State, health};
@@ -22,7 +25,9 @@ const UNCHECKED_RECOVERY_MAX: Duration = Duration::from_mins(30);
 /// Marks the pod as ready, or fails it.
 pub(super) async fn decide(sandbox: &Sandbox) {
     let (pod, app) = (&sandbox.pod, &sandbox.plan.launch.app);
-    let is_settled = |state: &State| state.services.iter().all(|it| is_up(it) || it.skipped.is_some());
+    let is_settled = |state: &State| {
+        state.services.iter().all(|it| is_up(it) || it.skipped.is_some() || (it.unhealthy.is_some() && any_runs(state)))
+    };
     let serves = |state: &State| {
         let is_public = |name: &str| app.ingress.as_ref().is_none_or(|it| it.service == name);
         pod.purpose == Purpose::Resume && state.services.iter().any(|it| it.state == Running && is_public(&it.name))
@@ -31,11 +36,11 @@ pub(super) async fn decide(sandbox: &Sandbox) {
     sandbox.lease.timeout(limit, pod.until(is_settled)).await;
     let is_decided = |state: &State| is_settled(state) || serves(state);
     if pod.may_recover() && !is_decided(&pod.state.borrow()) {
-        let index = late(&pod.state.borrow()).map_or(0, |it| it.0);
+        let index = late(app, &pod.state.borrow()).map_or(0, |it| it.0);
         pod.log.note(index, "not ready within the start timeout; waiting, because it may be recovering its data");
         pod.until(is_decided).await;
     }
-    let late = Some(pod.state.borrow()).filter(|state| !serves(state)).and_then(|state| late(&state));
+    let late = Some(pod.state.borrow()).filter(|state| !serves(state)).and_then(|state| late(app, &state));
     if let Some((index, late)) = late {
         let obstacle = late.obstacle.as_deref().unwrap_or("it is still starting\nRaise the start timeout.");
         let timed_out = || Error::app(format!("not ready after {} s: {obstacle}", limit.as_secs_f32()));
@@ -50,9 +55,18 @@ fn is_up(service: &Progress) -> bool {
     matches!(service.state, Running | Completed)
 }
 
+fn any_runs(state: &State) -> bool {
+    state.services.iter().any(|it| it.state == Running)
+}
+
 /// The service that holds the pod up. One that only waits for another has no obstacle of its own.
-fn late(state: &State) -> Option<(usize, Progress)> {
-    state.services.iter().cloned().enumerate().filter(|it| !is_up(&it.1)).min_by_key(|it| it.1.obstacle.is_none())
+fn late(app: &App, state: &State) -> Option<(usize, Progress)> {
+    let is_excused = |(index, it): &(usize, Progress)| {
+        let is_stable = it.unhealthy.is_some() || (it.state == Starting && it.restarts == 0);
+        is_stable && any_runs(state) && health::is_sidecar(app, &app.services[*index])
+    };
+    let late = state.services.iter().cloned().enumerate().filter(|it| !is_up(&it.1) && !is_excused(it));
+    late.min_by_key(|(_, it)| (it.obstacle.is_none(), it.unhealthy.is_some()))
 }
 
 impl Supervisor<'_> {

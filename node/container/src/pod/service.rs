@@ -124,18 +124,21 @@ impl<'a> Supervisor<'a> {
 
     /// Returns whether the restart policy asks for another run.
     fn record(&self, exit: &Exit) -> bool {
-        let usage = self.sandbox.plan.cgroups.usage(&self.pod.container_id(self.index));
+        let usage = self.sandbox.plan.cgroups.usage(&self.sandbox.plan.cgroup(self.index));
         self.update(|it| {
             it.state = Restarting;
+            it.unhealthy = None;
             it.earlier_cpu_micros += usage.cpu_micros;
             it.last_exit = Some(exit.cause.clone());
             it.obstacle = Some(format!("it {}\n{}", exit.cause, exit.advice()));
         });
+        self.restarts_after(exit.success)
+    }
+
+    pub(super) fn restarts_after(&self, success: bool) -> bool {
         match self.service.restart {
-            Restart::Always => !(exit.success && self.is_job()),
-            Restart::OnFailure(most) => {
-                !exit.success && most.is_none_or(|it| self.pod.progress(self.index).restarts < it)
-            }
+            Restart::Always => !(success && self.is_job()),
+            Restart::OnFailure(most) => !success && most.is_none_or(|it| self.pod.progress(self.index).restarts < it),
             Restart::Never => false,
         }
     }
@@ -200,12 +203,14 @@ impl<'a> Supervisor<'a> {
 
     /// The kernel may kill only a worker process, which would otherwise vanish without explanation.
     async fn report_oom_kills(&self) -> Infallible {
-        let (mut reported, limit) = (0, self.service.limits.memory_bytes >> 20);
+        let (mut reported, limit) = (0, self.sandbox.plan.memory_bytes(self.index) >> 20);
         loop {
             sleep(OOM_INTERVAL).await;
-            let kills = self.sandbox.plan.cgroups.oom_kills(&self.pod.container_id(self.index));
+            let kills = self.sandbox.plan.cgroups.oom_kills(&self.sandbox.plan.cgroup(self.index));
             if kills > std::mem::replace(&mut reported, kills) {
-                let text = format!("bocage: a process ran out of memory at the limit of {limit} MiB and was killed");
+                let fix = self.sandbox.plan.memory_advice(self.index);
+                let text =
+                    format!("bocage: a process ran out of memory at the limit of {limit} MiB and was killed. {fix}");
                 self.pod.log.output(self.index, true, text);
                 self.count_oom_kill();
             }
@@ -215,7 +220,8 @@ impl<'a> Supervisor<'a> {
     fn count_oom_kill(&self) {
         self.update(|it| {
             let kills = it.out_of_memory.get_or_insert_default();
-            (kills.count, kills.limit_bytes) = (kills.count.saturating_add(1), self.service.limits.memory_bytes);
+            (kills.count, kills.limit_bytes) =
+                (kills.count.saturating_add(1), self.sandbox.plan.memory_bytes(self.index));
         });
     }
 
@@ -257,10 +263,13 @@ impl<'a> Supervisor<'a> {
         let last = self.pod.log.tail(self.index).pop().filter(|line| line.starts_with("exec ")).unwrap_or_default();
         let (cause, fix) = if status == 0 {
             (cause, None)
-        } else if self.sandbox.plan.cgroups.oom_kills(&self.pod.container_id(run.container)) > 0 {
+        } else if self.sandbox.plan.cgroups.oom_kills(&self.sandbox.plan.cgroup(run.container)) > 0 {
             self.count_oom_kill();
-            let limit = self.service.limits.memory_bytes >> 20;
-            (format!("ran out of memory at its limit of {limit} MiB"), Some("Raise its memory limit.".into()))
+            let limit = self.sandbox.plan.memory_bytes(self.index) >> 20;
+            (
+                format!("ran out of memory at its limit of {limit} MiB"),
+                Some(self.sandbox.plan.memory_advice(self.index).into()),
+            )
         } else if last.ends_with("exec format error") {
             let fix = format!("Build it for linux/{}, or start the script with #!/bin/sh.", architecture());
             ("has a program of the wrong architecture or format".into(), Some(fix))

@@ -6,13 +6,14 @@ use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 pub(crate) use bocage_container::exec::Frame;
-pub(crate) use bocage_container::{Client, ErrorKind, Exec, Launch, ServiceState};
+pub(crate) use bocage_container::{Client, ErrorKind, Exec, Launch, PodSpec, ServiceState};
 pub(crate) use bocage_workload::{
     App, Compression, Condition, Dependency, Healthcheck, Ingress, Layer, Mount, MountSource, Probe, Restart, Service,
 };
 use futures::StreamExt;
 use nix::sched::{CloneFlags, unshare};
 pub(crate) use nix::sys::signal::Signal;
+pub(crate) use serde_json::json;
 use sha2::{Digest, Sha256};
 pub(crate) use tar::EntryType;
 pub(crate) use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -140,6 +141,10 @@ impl Runner {
         self.client.start(launch).await.unwrap();
     }
 
+    pub(crate) async fn start_with(&self, launch: Launch, options: serde_json::Value) {
+        self.client.launch(spec(launch, options)).await.unwrap();
+    }
+
     pub(crate) async fn get(&self, pod: &str) -> String {
         let (mut stream, mut response) = (self.client.connect(pod, None, 80).await.unwrap(), String::new());
         stream.write_all(b"GET / HTTP/1.0\r\n\r\n").await.unwrap();
@@ -258,4 +263,10 @@ pub(crate) fn launch(pod: &str, services: impl Into<Vec<Service>>) -> Launch {
 
 pub(crate) fn web(pod: &str, script: &str) -> Launch {
     launch(pod, [service("web", script)])
+}
+
+pub(crate) fn spec(launch: Launch, options: serde_json::Value) -> PodSpec {
+    let mut spec = PodSpec::from(launch);
+    spec.options = serde_json::from_value(options).unwrap();
+    spec
 }
