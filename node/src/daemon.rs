@@ -48,7 +48,10 @@ use crate::{
     tape::{FileTape, TapeError, TapeSettings},
     transfer::Transfers,
     transport::{self, Mesh, Metrics, TransportError, node_of_address},
-    workloads::{Workloads, container::needing_runner},
+    workloads::{
+        Workloads,
+        container::{needing_runner, origin::Origins},
+    },
 };
 
 /// A guest's read or write is answered within this.
@@ -215,9 +218,14 @@ impl Daemon {
         let runtime = Arc::new(WasmRuntime::new(bounds, guest_state, logs.clone())?);
         let apps = Apps::new(me, node.clone(), folder.node_key.keys.clone());
         let host = Arc::new(Host::open(path, apps, mesh.clone(), logs.clone()).map_err(io("the blob store"))?);
-        let workloads =
-            Arc::new(Workloads::new(host.clone(), &hosting, runtime.clone(), contents.clone(), inlet.clone()));
         let (leave, leaving) = leaving::begin();
+        let origins = Origins {
+            zone: setup.zone.name.clone(),
+            edge: setup.edge(folder.mesh, edge_addr.port()),
+            has_acme: hosting.acme.is_some(),
+        };
+        let workloads =
+            Arc::new(Workloads::new(host.clone(), &hosting, origins, runtime.clone(), contents.clone(), inlet.clone()));
         let hoster =
             Arc::new(Hoster::open(&folder, workloads.clone(), runtime.clone(), leaving.clone(), &mut registry)?);
         let billing = Arc::new(Billing::open(&folder, host.clone()).map_err(io("the billing directory"))?);
@@ -265,6 +273,7 @@ impl Daemon {
         let _ = node.ask(Ask::within(Duration::from_secs(5)), Command::Admit(Box::new(conditions))).await;
         let entry = entry.trusting(hosting.edge.trusted_proxies).with_frontend(public.clone());
         let entry = workloads.buckets.serve_at(entry.with_metrics(&mut registry), &settings.mesh.zone);
+        workloads.containers.serve_hairpins_at(&entry, leaving.clone());
         let porch =
             Arc::new(edge::Porch::new(me, workloads.instances.clone(), leaving.clone()).with_entry(entry.clone()));
         let (leaves, left) = watch::channel(false);

@@ -1,4 +1,6 @@
 //! `bocage status APP`: each replica and instance with operator, jurisdiction and site, and why it was placed there.
+pub(super) mod services;
+
 use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 
 use bocage_node::control::{
@@ -10,7 +12,7 @@ use bocage_protocol::id::CellId;
 use clap::Args;
 
 use super::domains::report;
-use crate::{control::Control, copies, failure::Failure, hosts, invocation::Invocation, say};
+use crate::{control::Control, copies, failure::Failure, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct Status {
@@ -29,15 +31,12 @@ impl Status {
         let full = current(&control, cell, self.allow_stale).await?;
         let status = &full.status;
         super::billing::view::warn(&status.app, &status.billing);
-        let running = status.instances.iter().filter(|it| status.kind == "container" && it.state == "running");
-        let asked = running.take(SHOWN_INSTANCES_MAX).map(async |it| {
-            let services: Option<Vec<_>> =
-                control.probe(&format!("{}/services", hosts::prefix(cell, &it.node_id))).await;
-            services.into_iter().flatten().map(|status| Service { instance: it.number, status }).collect::<Vec<_>>()
-        });
-        let services = futures::future::join_all(asked).await.into_iter().flatten().collect();
+        let services = services::list(&control, cell, status).await;
+        let warnings = services::warnings(&services);
         let Domains { domains, .. } = control.probe(&report::path(cell)).await.unwrap_or_default();
-        at.say.result(&Report { full, services, domains }, |report| shown(&report.full.status) + &details(report));
+        at.say.result(&Report { full, services, domains, warnings }, |report| {
+            shown(&report.full.status) + &details(report)
+        });
         Ok(())
     }
 }
@@ -105,39 +104,22 @@ fn moves(status: &AppStatus) -> Option<String> {
     (!status.moves.is_empty()).then(|| format!("\n{table}{hint}\n"))
 }
 
-/// Instances whose services `status` lists.
-const SHOWN_INSTANCES_MAX: usize = 16;
-
 #[derive(serde::Serialize)]
 struct Report {
     #[serde(flatten)]
     full: FullStatus,
-    services: Vec<Service>,
+    services: Vec<services::Service>,
     domains: Vec<Domain>,
+    warnings: Vec<String>,
 }
 
-#[derive(serde::Serialize)]
-struct Service {
-    instance: u64,
-    #[serde(flatten)]
-    status: bocage_container::ServiceStatus,
-}
-
-fn details(Report { full, services, domains }: &Report) -> String {
+fn details(Report { full, services, domains, warnings }: &Report) -> String {
     let (status, mut text) = (&full.status, String::new());
     if !services.is_empty() {
-        let rows = services.iter().map(|Service { instance, status: it }| {
-            [
-                it.name.clone(),
-                instance.to_string(),
-                it.state.to_string(),
-                say::in_bytes(it.memory_bytes),
-                it.restarts.to_string(),
-                it.last_exit.clone().unwrap_or_default(),
-            ]
-        });
-        let _ =
-            write!(text, "\n{}", say::table(["SERVICE", "INSTANCE", "STATE", "MEMORY", "RESTARTS", "LAST EXIT"], rows));
+        let _ = write!(text, "\n{}", services::table(services));
+    }
+    for warning in warnings {
+        let _ = writeln!(text, "\n{}: {warning}", say::bold("warning"));
     }
     if domains.iter().any(|it| it.custom || it.automatic || it.certificate.is_some()) {
         let _ = write!(text, "\n{}", report::table(domains));

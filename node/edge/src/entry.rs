@@ -134,6 +134,11 @@ impl Entry {
             Ok(host) => host,
             Err(rejected) => return rejected.response(),
         };
+        if let Some(hairpin) = parts.extensions.get::<crate::Hairpin>()
+            && let Some(refusal) = Box::pin(hairpin.refuse(self, &host, is_s3)).await
+        {
+            return refusal;
+        }
         let request = Request::from_parts(parts, body);
         let directed = match self.storage.as_deref().filter(|_| is_s3 || self.node.table().route(&host).is_none()) {
             Some(storage) => storage.direct(&host, request).await,

@@ -8,6 +8,7 @@
 //!
 //! The edge executes what `bocage_protocol::route` decides; a retry, a wait, a refusal is never its own idea.
 mod tls;
+mod hairpin;
 mod entry;
 mod frontend;
 mod storage;
@@ -44,6 +45,7 @@ use tokio::net::{TcpListener, TcpStream};
 pub use body::{Body, full, keeping};
 pub use entry::Entry;
 pub use frontend::{Frontend, PeerClient};
+pub use hairpin::Hairpin;
 pub use idempotency::Idempotent;
 pub use peers::{PeerStream, Peers};
 pub use porch::Porch;

@@ -54,11 +54,21 @@ impl TlsEdge {
         let Ok(Ok((name, stream))) = timeout(HEADERS_MAX, bocage_tls::read_hello(socket)).await else { return };
         let Some(host) = name else { return drop(tokio::spawn((self.unnamed)(Box::new(stream), client))) };
         let Some(route) = self.entry.find(&host).await else { return bocage_tls::refuse(stream).await };
-        match self.entry.frontend.as_ref().and_then(|frontend| frontend.identity(route.cell, &host)) {
+        self.serve_route(stream, &route, &host, client).await;
+    }
+
+    pub(super) async fn serve_route(
+        &self,
+        stream: impl PeerStream + 'static,
+        route: &AppRoute,
+        host: &str,
+        client: IpAddr,
+    ) {
+        match self.entry.frontend.as_ref().and_then(|frontend| frontend.identity(route.cell, host)) {
             Some(identity) => {
                 terminate(stream, identity, route.cell, client, self.entry.clone(), self.leaving.clone()).await;
             }
-            None => self.forward(stream, &route, &host, client).await,
+            None => self.forward(stream, route, host, client).await,
         }
     }
 

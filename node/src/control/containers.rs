@@ -9,7 +9,7 @@ use axum::{
     response::Response,
     routing::{get, post},
 };
-use bocage_container::{Client, Error, ErrorKind, ServiceStatus};
+use bocage_container::{Client, Error, ErrorKind, ServiceReport};
 use bocage_protocol::{id::ContentHash, refusal::Code};
 use serde::Deserialize;
 use utoipa::OpenApi;
@@ -71,9 +71,9 @@ async fn wake(local: &Local, app: &App) -> Option<InUse> {
 #[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/services",
     params(("cell" = String, Path), ("node" = String, Path)),
     responses((status = 200, body = Vec<Object>)))]
-async fn services(local: Local, app: App) -> Said<Vec<ServiceStatus>> {
+async fn services(local: Local, app: App) -> Said<Vec<ServiceReport>> {
     let (client, pod) = running(&local, &app).await?;
-    Ok(Json(client.list().await?.into_iter().filter(|it| it.pod == pod.name).flat_map(|it| it.services).collect()))
+    Ok(Json(client.services(&pod.name).await?))
 }
 
 /// Whether the app's containers on a node have restarted with the current secrets.
@@ -105,8 +105,8 @@ async fn exec(local: Local, app: App, upgrade: Upgrade, body: Bytes) -> Result<R
 async fn rescue(local: Local, app: App, upgrade: Upgrade, body: Bytes) -> Result<Response, No> {
     let exec = serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))?;
     let runner = local.containers.runner().map_err(|why| no(Code::Unsupported, why))?;
-    let Rescue { launch, exec, app } = Box::pin(Rescue::prepare(&local.containers, app.cell, exec)).await?;
-    let mut session = runner.pods.rescue(launch, exec).await?;
+    let Rescue { spec, exec, app } = Box::pin(Rescue::prepare(&local.containers, app.cell, exec)).await?;
+    let mut session = runner.pods.launch_rescue(spec, exec).await?;
     let over = until_over(local.host.clone(), app);
     Ok(upgrade.accept(|mut client| async move {
         tokio::select! {

@@ -145,7 +145,9 @@ async fn contents(
             contents.spa = tree.file(bocage_site::SPA_MARKER).is_some();
         }
         Kind::Container => {
-            contents.containers = Some(images::description(&host.trees, &app, workload).await.map_err(|_| absent())?);
+            let services = images::description(&host.trees, &app, workload).await.map_err(|_| absent())?;
+            contents.options = images::options(&host.trees, &app, workload, &services).await.map_err(|_| absent())?;
+            contents.containers = Some(services);
         }
         _ => {}
     }

@@ -94,6 +94,11 @@ pub(crate) trait Running: Any + Send + Sync {
         false
     }
 
+    /// Whether it was started with values from the app's state that have changed since. `None`: it uses none.
+    fn is_outdated(&self, _app: &Description) -> Option<bool> {
+        None
+    }
+
     /// What keeps it from serving properly. It is called every second, and must not block.
     fn trouble(&self) -> Option<Trouble> {
         None

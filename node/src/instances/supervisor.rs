@@ -29,6 +29,7 @@ const WRITER_DRAIN_MAX: Duration = Duration::from_secs(3);
 
 /// After a failed start, requests wait this long for the cell to order the previous release.
 const REVERT_MAX: Duration = Duration::from_secs(15);
+const OUTDATED_POLL: Duration = Duration::from_secs(3);
 
 pub(super) struct Supervisor {
     host: Arc<Host>,
@@ -103,9 +104,15 @@ impl Supervisor {
 
     /// The steps are boxed, because every instance spends its life in this future.
     async fn follow(&mut self, start: &Start) {
-        Box::pin(self.roll_and_report(start)).await;
+        let mut has_started = Box::pin(self.roll_and_report(start)).await;
         while let Some(running) = self.running() {
-            running.ended().await;
+            tokio::select! {
+                () = running.ended() => {}
+                () = Box::pin(self.until_outdated(&*running, start)), if has_started => {
+                    has_started = Box::pin(self.roll_and_report(start)).await;
+                    continue;
+                }
+            }
             self.serving.send_replace(Serving::Held);
             // Time for a runner to restart, or for the order that follows a fencing.
             sleep(Duration::from_secs(1)).await;
@@ -115,16 +122,33 @@ impl Supervisor {
         }
     }
 
-    async fn roll_and_report(&mut self, start: &Start) {
+    /// A change that comes with a new release is left to that release's order.
+    async fn until_outdated(&self, running: &dyn Running, start: &Start) {
+        while let Some(app) = self.host.apps.get(self.instance.cell).await
+            && let Some(is_outdated) = running.is_outdated(&app)
+        {
+            if is_outdated && app.current == start.release {
+                return;
+            }
+            drop(app);
+            sleep(OUTDATED_POLL).await;
+        }
+        std::future::pending::<()>().await;
+    }
+
+    /// Returns whether the release has started.
+    async fn roll_and_report(&mut self, start: &Start) -> bool {
         let (was_parked, release) = (self.activator.is_parked(), start.release);
         // If this node has filled up meanwhile, the cell places the app elsewhere.
         if was_parked && let Err(why) = self.allowance.check_wake(&self.host, start).await {
             self.switch(Serving::Nothing);
-            return self.report(start, InstanceChange::Lost(why)).await;
+            self.report(start, InstanceChange::Lost(why)).await;
+            return false;
         }
         lock(&self.activator.vitals).begin_start(Revision::new(release, start.secrets.key_generation));
         let result = self.roll(start).await;
-        self.end_start(result.is_ok());
+        let has_started = result.is_ok();
+        self.end_start(has_started);
         match result {
             Ok(prepared) => {
                 self.last_started = Some(prepared);
@@ -136,6 +160,7 @@ impl Supervisor {
             }
             Err(failed) => self.fail(start, failed, was_parked).await,
         }
+        has_started
     }
 
     async fn fail(&mut self, start: &Start, Failed { summary: why, details }: Failed, was_parked: bool) {
@@ -173,7 +198,7 @@ impl Supervisor {
         self.allowance.check_update(&self.host, &app, start).await.map_err(Failed::host)?;
         self.stop_strays(Some(start)).await;
 
-        let is_running = self.running().is_some_and(|running| running.satisfies(start));
+        let is_running = self.running().is_some_and(|it| it.satisfies(start) && it.is_outdated(&app) != Some(true));
         let mut prepared = driver.prepare(&app, start, is_running).await?;
         if !is_running {
             if self.has_volumes {

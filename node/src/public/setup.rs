@@ -3,7 +3,9 @@
 use std::{net::IpAddr, path::Path};
 
 use bocage_dns::{Prover, Zone};
+use bocage_protocol::id::MeshId;
 use bocage_tls::{Acme, LocalCa};
+use bocage_workload::Edge;
 
 use crate::settings::{AcmeSettings, Hosting, PublicSettings};
 
@@ -52,6 +54,12 @@ impl Setup {
     /// The port that visitors use for HTTPS.
     pub(crate) fn https_port(&self) -> Option<u16> {
         self.public.https.map(|address| self.public.https_port.unwrap_or(address.port()))
+    }
+
+    pub(crate) fn edge(&self, mesh: MeshId, http_port: u16) -> Edge {
+        let mut edge = Edge::default();
+        (edge.mesh, edge.http_port, edge.https_port) = (mesh.to_string(), http_port, self.https_port());
+        edge
     }
 
     pub(crate) fn is_in_zone(&self, host: &str) -> bool {

@@ -13,7 +13,12 @@ use bocage_protocol::{
     cell::{Description, data::DataReport},
 };
 
-use self::{bucket::Buckets, component::Components, container::Containers, site::Sites};
+use self::{
+    bucket::Buckets,
+    component::Components,
+    container::{Containers, origin::Origins},
+    site::Sites,
+};
 use crate::{
     apps::Host,
     content::Contents,
@@ -39,6 +44,7 @@ impl Workloads {
     pub(crate) fn new(
         host: Arc<Host>,
         settings: &Hosting,
+        origins: Origins,
         wasm: Arc<WasmRuntime>,
         contents: Arc<Contents>,
         inlet: Inlet,
@@ -46,7 +52,7 @@ impl Workloads {
         host.provide(Capabilities::WASI_0_3.when(settings.wasm.wasi_0_3));
         let instances = Arc::new(Instances::new(host.clone()));
         let buckets = Arc::new(Buckets::new(host.clone(), instances.clone()));
-        let containers = Arc::new(Containers::new(host.clone(), instances.clone(), buckets.clone(), settings));
+        let containers = Arc::new(Containers::new(host.clone(), instances.clone(), buckets.clone(), settings, origins));
         wasm.set_internal(buckets.for_components());
         let drivers: [(Kind, Arc<dyn Driver>); _] = [
             (Kind::Component, Arc::new(Components::new(host.clone(), wasm, contents, inlet))),

@@ -74,7 +74,14 @@ impl Census {
                 Some(Trouble::new(Severity::Starting, "an instance is restarting"))
             }
             Some(Some(report)) => {
-                of_services(&report.status.services, public, report.may_recover && self.crash_loop(pod).is_none())
+                let may_recover = report.may_recover && self.crash_loop(pod).is_none();
+                let of_states = of_services(&report.status.services, public, may_recover);
+                let unhealthy =
+                    report.unhealthy.keys().next().map(|name| format!("service {name} fails its health check"));
+                unhealthy
+                    .filter(|_| of_states.as_ref().is_none_or(|it| it.severity == Severity::Degraded))
+                    .map(|detail| Trouble::new(Severity::Degraded, &detail))
+                    .or(of_states)
                     .or_else(|| self.crash_loop(pod))
                     .filter(|_| report.status.ready)
             }
@@ -143,6 +150,18 @@ mod tests {
             census.update(created + POLL, Some([("a".into(), serde_json::from_value(pod).unwrap())].into()));
             assert_eq!(census.trouble("a", created, None).unwrap().severity, expected, "{state}");
         }
+    }
+
+    #[test]
+    fn a_failing_check_degrades_a_running_service() {
+        let (mut census, created) = (Census::new(), Instant::now());
+        let pods = serde_json::json!({ "a": {
+            "pod": "a", "label": "", "ready": true, "unhealthy": { "web": "exit status 1" },
+            "services": [{ "name": "web", "state": "running", "restarts": 0, "memory_bytes": 0, "cpu_micros": 0 }],
+        } });
+        census.update(created + POLL, serde_json::from_value(pods).unwrap());
+        let expected = Trouble::new(Severity::Degraded, "service web fails its health check");
+        assert_eq!(census.trouble("a", created, Some("web")), Some(expected));
     }
 
     #[test]

@@ -3,10 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use bocage_container::{Client, Launch, has_bucket};
+use bocage_container::{Client, Launch, PodSpec, has_bucket};
 use bocage_protocol::{
     app::{Controller as _, failure, release_command::ReleaseCommand},
-    capacity::Capabilities,
     cell::{
         Description,
         rollout::{Phase, Revision},
@@ -15,7 +14,7 @@ use bocage_protocol::{
     id::{CellId, ContentHash, TenantId},
     io::Start,
 };
-use bocage_workload::{App, Mount, MountSource, Restart, Service};
+use bocage_workload::{Mount, Restart, Service};
 use tokio::time::sleep;
 
 use super::{
@@ -23,6 +22,7 @@ use super::{
     pod::{Label, Pod},
     rescue,
     runner::VolumeKey,
+    values::{self, lacks_secret, restrict},
 };
 use crate::{
     instances::driver::{Failed, Prepared, Running, open_secrets},
@@ -33,14 +33,15 @@ use crate::{
 pub(super) struct Release {
     containers: Arc<Containers>,
     tenant: TenantId,
-    launch: Launch,
+    spec: PodSpec,
     label: Label,
     /// The lock on the release command. An adopted pod may have taken it under an earlier daemon.
     may_hold_lock: bool,
-    has_served: bool,
 }
 
 /// Releases that differ only in policy or domains share a pod, so they cause no restart.
+///
+/// A pod that uses its URL appends a hash of that.
 pub(super) fn pod_name(start: &Start) -> String {
     let given = ContentHash::of(&codec::encode(&(&start.workload, &start.env, start.secrets.word()))).to_string();
     format!("{}-{}-{}", start.instance.cell, start.instance.number, &given[..16])
@@ -54,15 +55,17 @@ pub(super) fn contents(start: &Start) -> ContentHash {
 impl Release {
     pub(super) async fn new(containers: Arc<Containers>, app: &Description, start: &Start) -> Result<Self, Failed> {
         let mut secrets = open_secrets(start, &containers.host.apps.keys)?;
-        let mut description = images::unpack(&containers, app, &start.workload).await?;
-        let lacks = |mount: &Mount| lacks_secret(mount, &secrets);
+        let (mut description, options) = images::unpack(&containers, app, &start.workload).await?;
+        let lacks = |mount: &Mount| lacks_secret(mount, &options, &secrets);
         let rollout = app.rollout();
         let may_follow = rollout.as_ref().is_none_or(|it| it.has_old_client || it.is_first);
-        if may_follow && description.services.iter().flat_map(|service| &service.mounts).any(lacks) {
-            // An older CLI sets its compose file's secrets right after the release, and that cancels this start.
+        let is_incomplete = description.services.iter().flat_map(|service| &service.mounts).any(lacks)
+            || !values::unset(&options, &secrets).is_empty();
+        if may_follow && is_incomplete {
+            // The secrets of a first release, or from an older CLI, follow the release, and that cancels this start.
             sleep(Duration::from_secs(10)).await;
         }
-        for name in restrict(app, &mut description, &mut secrets) {
+        for name in restrict(app, &mut description, &options, &mut secrets) {
             let text = format!("the secret {name:?} is binary, so it is not set as a variable: mount it as a file");
             let (instance, release) = (start.instance, start.release);
             containers.host.logs.line(LogLine {
@@ -81,6 +84,7 @@ impl Release {
                 .iter()
                 .any(|(_, label, is_ready)| *is_ready && label.inputs == inputs);
         let (cell, number) = (start.instance.cell, start.instance.number);
+        let (origins, edge) = (&containers.origins, options.edge.as_ref());
         let label = Label {
             cell,
             number,
@@ -89,9 +93,11 @@ impl Release {
             services: description.services.len(),
             contents: Some(contents(start)),
             inputs,
+            url: options.needs_url().then(|| origins.stamp(app, edge)),
         };
+        let suffix = label.url.as_ref().map(|it| format!("-{}", &it.hash.to_string()[..8])).unwrap_or_default();
         let launch = Launch {
-            pod: pod_name(start),
+            pod: pod_name(start) + &suffix,
             label: serde_json::to_string(&label).map_err(Failed::host)?,
             owner: app.tenant.to_string(),
             app: description,
@@ -100,12 +106,19 @@ impl Release {
             run_release_command: false,
             volumes: app.policy.has_volumes().then(|| VolumeKey::of_lease(app, number).encode()),
         };
+        let url = origins.url(app, edge);
+        let mut spec = values::resolve(launch, options, &url).map_err(|invalid| Failed::app(invalid.0))?;
+        spec.has_served = has_served;
+        if label.ingress.is_some() {
+            let edges = spec.options.edge.iter().chain([&origins.edge]);
+            spec.edge_ports = edges.flat_map(|it| it.https_port.into_iter().chain([it.http_port])).collect();
+            spec.hostnames = containers.hostnames(app);
+        }
         Ok(Self {
-            may_hold_lock: launch.app.release_command.is_some(),
-            has_served,
+            may_hold_lock: spec.launch.app.release_command.is_some(),
             tenant: app.tenant,
             containers,
-            launch,
+            spec,
             label,
         })
     }
@@ -116,12 +129,12 @@ impl Release {
             return std::future::pending().await;
         }
         sleep(failure::back_off(app)).await;
-        if self.launch.app.release_command.is_some() {
+        if self.spec.launch.app.release_command.is_some() {
             let apps = &self.containers.host.apps;
             // A database without a volume starts empty in each pod.
-            let is_per_pod = self.launch.app.services.len() > 1 && !app.policy.has_volumes();
+            let is_per_pod = self.spec.launch.app.services.len() > 1 && !app.policy.has_volumes();
             self.may_hold_lock = !is_per_pod && apps.next_task(app.cell, self.command()).await.is_some();
-            self.launch.run_release_command = is_per_pod || self.may_hold_lock;
+            self.spec.launch.run_release_command = is_per_pod || self.may_hold_lock;
         }
         if app.policy.has_volumes() {
             self.containers.runner()?.volumes.await_usable(app).await?;
@@ -133,10 +146,10 @@ impl Release {
     /// from the tenant, or from a revert.
     fn would_repeat_a_job(&self, app: &Description) -> bool {
         let is_limited = |it: &Service| matches!(it.restart, Restart::Never | Restart::OnFailure(Some(_)));
-        !self.has_served
+        !self.spec.has_served
             && failure::message(app).is_some()
             && app.rollout().is_some_and(|it| it.phase != Phase::Healthy)
-            && self.launch.app.services.iter().any(is_limited)
+            && self.spec.launch.app.services.iter().any(is_limited)
     }
 
     const fn command(&self) -> ReleaseCommand {
@@ -147,19 +160,20 @@ impl Release {
 #[async_trait]
 impl Prepared for Release {
     async fn start(&mut self) -> Result<Arc<dyn Running>, Failed> {
-        let (runner, launch) = (self.containers.runner()?, self.launch.clone());
-        self.launch.run_release_command = false;
+        let (runner, spec) = (self.containers.runner()?, self.spec.clone());
+        let launch = &spec.launch;
+        self.spec.launch.run_release_command = false;
         runner.retiring.wait(self.label.instance(), |name| launch.volumes.is_some() || name == launch.pod).await;
         if launch.volumes.is_some() {
             stop_predecessors(&runner.pods, self.label.cell, self.label.number).await?;
             runner.pods.stop(&rescue::pod_name(self.label.cell)).await?;
         }
-        let pod = Pod::follow(runner, &self.containers.host.logs, launch.pod.clone(), self.label.clone());
+        let pod = Pod::follow(&self.containers, runner, launch.pod.clone(), self.label.clone());
         if has_bucket(&launch.env) {
             pod.attach(self.containers.buckets.clone(), self.tenant);
         }
-        if self.has_served { runner.pods.resume(launch).await } else { runner.pods.start(launch).await }?;
-        self.has_served = true;
+        runner.pods.launch(spec).await?;
+        self.spec.has_served = true;
         Ok(pod)
     }
 
@@ -188,26 +202,6 @@ fn has_served(app: &Description, start: &Start) -> bool {
     rollout.phase == Phase::Healthy || rollout.cause().is_some() || repeats_workload
 }
 
-/// Takes away the outbound access and the secrets that a pod must not get.
-///
-/// Returns the binary secrets that no service mounts. The runner would reject them, which would stop a failover, or a
-/// rollback to a release from before the mount.
-pub(super) fn restrict(app: &Description, description: &mut App, secrets: &mut Vec<(String, Vec<u8>)>) -> Vec<String> {
-    if !app.policy.instance_needs().contains(Capabilities::OUTBOUND) {
-        description.outbound = Some(Vec::new());
-    }
-    let only_files = app.rollout().map(|it| it.file_secrets).unwrap_or_default();
-    secrets.retain(|(name, _)| !only_files.contains(name) || is_mounted(description, name));
-    let is_unusable = |(name, value): &mut (String, Vec<u8>)| {
-        (value.contains(&0) || str::from_utf8(value).is_err()) && !is_mounted(description, name)
-    };
-    secrets.extract_if(.., is_unusable).map(|(name, _)| name).collect()
-}
-
-pub(super) fn lacks_secret(mount: &Mount, secrets: &[(String, Vec<u8>)]) -> bool {
-    matches!(&mount.source, MountSource::Secret(name) if secrets.iter().all(|it| it.0 != *name))
-}
-
 /// Lets the pods of an app's leases before `number` stop in order. The next attachment would fence them.
 pub(super) async fn stop_predecessors(pods: &Client, cell: CellId, number: u64) -> bocage_container::Result<()> {
     for pod in pods.list().await? {
@@ -216,9 +210,4 @@ pub(super) async fn stop_predecessors(pods: &Client, cell: CellId, number: u64) 
         }
     }
     Ok(())
-}
-
-fn is_mounted(app: &App, secret: &str) -> bool {
-    let mut mounts = app.services.iter().flat_map(|service| &service.mounts);
-    mounts.any(|mount| matches!(&mount.source, MountSource::Secret(name) if name == secret))
 }

@@ -1,17 +1,26 @@
 //! Containers, which run in the privileged [`runner`] process.
 //!
 //! `launch` turns a release into a `pod`, from the layers that `images` has the runner unpack. `volumes` connects the
-//! runner's volume service to each app's cell. `census` watches the pods' services.
+//! runner's volume service to each app's cell. `census` watches the pods' services. `values` fills in secrets and
+//! the app's `origin`, and `hairpin` serves a pod's calls to that.
 
 mod launch;
 pub(crate) mod images;
+mod values;
+pub(crate) mod origin;
+mod hairpin;
 mod census;
 pub(crate) mod rescue;
 pub(crate) mod pod;
 mod volumes;
 pub mod runner;
 
-use std::{any::Any, collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    any::Any,
+    collections::BTreeSet,
+    sync::{Arc, OnceLock, Weak},
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use bocage_container::{ErrorKind, has_bucket};
@@ -29,6 +38,7 @@ use tokio::{
 use self::{
     census::Census,
     launch::{Release, pod_name},
+    origin::Origins,
     pod::{Label, Pod, Retiring},
     volumes::Volumes,
 };
@@ -39,6 +49,7 @@ use crate::{
         Instances,
         driver::{Driver, Failed, Missing, Prepared, Running},
     },
+    leaving::Leaving,
     runtime::BoxError,
     settings::Hosting,
 };
@@ -52,6 +63,8 @@ pub(crate) struct Containers {
     instances: Arc<Instances>,
     buckets: Arc<Buckets>,
     runner: Option<Runner>,
+    origins: Origins,
+    edge: OnceLock<(Weak<bocage_edge::Entry>, Leaving)>,
 }
 
 /// Clients of the runner's two sockets.
@@ -63,7 +76,7 @@ pub(crate) struct Runner {
 }
 
 pub(crate) fn needing_runner() -> Capabilities {
-    Capabilities::AMD64 | Capabilities::ARM64 | Capabilities::VOLUME
+    Capabilities::AMD64 | Capabilities::ARM64 | Capabilities::VOLUME | Capabilities::CONTAINER_OPTIONS
 }
 
 #[async_trait]
@@ -83,9 +96,10 @@ impl Driver for Containers {
 
     async fn adopt(self: Arc<Self>, start: &Start) -> Option<(Arc<dyn Running>, u64)> {
         let ready = self.pods(start.instance).await.into_iter().filter(|(_, _, is_ready)| *is_ready);
-        let (name, label, _) = ready.max_by_key(|(name, label, _)| (*name == pod_name(start), label.release))?;
+        let (name, label, _) =
+            ready.max_by_key(|(name, label, _)| (name.starts_with(&pod_name(start)), label.release))?;
         let release = label.release;
-        let pod = Pod::follow(self.runner.as_ref()?, &self.host.logs, name, label);
+        let pod = Pod::follow(&self, self.runner.as_ref()?, name, label);
         if has_bucket(&start.env) {
             pod.attach(self.buckets.clone(), start.tenant);
         }
@@ -95,9 +109,11 @@ impl Driver for Containers {
     async fn stop_strays(&self, instance: InstanceId, serving: Option<&dyn Running>, wanted: Option<&Start>) {
         let Some(runner) = &self.runner else { return };
         let serving = serving.and_then(|it| (it as &dyn Any).downcast_ref::<Pod>()).map(|pod| pod.name.clone());
-        let kept = [serving, wanted.map(pod_name)];
-        for (name, ..) in self.pods(instance).await {
-            if kept.iter().flatten().all(|it| *it != name) {
+        let app = self.host.apps.get(instance.cell).await;
+        for (name, label, _) in self.pods(instance).await {
+            let is_wanted = wanted.is_some_and(|start| name.starts_with(&pod_name(start)))
+                && app.as_ref().and_then(|app| label.is_outdated(&self.origins, app)) != Some(true);
+            if !is_wanted && serving.as_ref() != Some(&name) {
                 let client = runner.pods.clone();
                 runner.retiring.add(instance, name.clone(), async move { drop(client.stop(&name).await) });
             }
@@ -120,9 +136,12 @@ impl Driver for Containers {
     }
 
     async fn missing(&self) -> Option<Missing> {
-        let info = timeout(INFO_MAX, self.runner.as_ref()?.pods.info()).await.ok().and_then(Result::ok);
-        let provided = info
-            .and_then(|it| Some(Capabilities::containers(&it.architecture)? | Capabilities::VOLUME.when(it.volumes)));
+        let info = timeout(INFO_MAX, self.runner.as_ref()?.pods.features()).await.ok().and_then(Result::ok);
+        let provided = info.and_then(|it| {
+            let optional =
+                Capabilities::VOLUME.when(it.info.volumes) | Capabilities::CONTAINER_OPTIONS.when(it.options);
+            Some(Capabilities::containers(&it.info.architecture)? | optional)
+        });
         let capabilities = needing_runner().without(provided.unwrap_or(Capabilities::NONE));
         Some(Missing { capabilities, is_down: provided.is_none() })
     }
@@ -140,7 +159,13 @@ impl Driver for Containers {
 }
 
 impl Containers {
-    pub(super) fn new(host: Arc<Host>, instances: Arc<Instances>, buckets: Arc<Buckets>, settings: &Hosting) -> Self {
+    pub(super) fn new(
+        host: Arc<Host>,
+        instances: Arc<Instances>,
+        buckets: Arc<Buckets>,
+        settings: &Hosting,
+        origins: Origins,
+    ) -> Self {
         let runner = settings.runner.as_ref().map(|runner| host.folder.join(&runner.socket)).map(|socket| Runner {
             volumes: Volumes { host: host.clone(), client: bocage_volume::Client::new(runner::volume_socket(&socket)) },
             pods: bocage_container::Client::new(socket),
@@ -148,7 +173,7 @@ impl Containers {
             census: watch::Sender::new(Census::new()),
         });
         host.provide(needing_runner().when(runner.is_some()));
-        Self { host, instances, buckets, runner }
+        Self { host, instances, buckets, runner, origins, edge: OnceLock::new() }
     }
 
     pub(crate) fn runner(&self) -> Result<&Runner, &'static str> {

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use bocage_container::{Client, Exec, PodStatus, exec::Frame};
 use bocage_edge::{Upstream, problem};
 use bocage_protocol::{
-    cell::rollout::Trouble,
+    cell::{Description, rollout::Trouble},
     id::{CellId, ContentHash, InstanceId, TenantId},
     io::Start,
     placement::Job,
@@ -25,9 +25,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use super::{
-    Runner,
+    Containers, Runner,
     census::Census,
     launch::{contents, pod_name},
+    origin::{Origins, Stamp},
 };
 use crate::{
     instances::driver::{Output, Running, Served},
@@ -50,11 +51,18 @@ pub(crate) struct Label {
     /// The same with the decrypted secrets, so that it survives `bocage restart`. It never leaves the node.
     #[serde(default)]
     pub(super) inputs: Option<ContentHash>,
+    /// Present if its settings have the app's URL.
+    #[serde(default)]
+    pub(super) url: Option<Stamp>,
 }
 
 impl Label {
     pub(crate) fn of(status: &PodStatus) -> Option<Self> {
         serde_json::from_str(&status.label).ok()
+    }
+
+    pub(super) fn is_outdated(&self, origins: &Origins, app: &Description) -> Option<bool> {
+        self.url.as_ref().map(|it| origins.stamp(app, it.edge.as_ref()).hash != it.hash)
     }
 
     pub(super) fn instance(&self) -> InstanceId {
@@ -66,6 +74,7 @@ pub(crate) struct Pod {
     pub(crate) name: String,
     pub(crate) created: Instant,
     label: Label,
+    origins: Origins,
     upstream: Option<Upstream>,
     client: Client,
     retiring: Retiring,
@@ -74,7 +83,7 @@ pub(crate) struct Pod {
 
 impl Pod {
     /// Also copies the pod's output to the app's log until the pod is gone.
-    pub(super) fn follow(runner: &Runner, logs: &Arc<Logs>, name: String, label: Label) -> Arc<Self> {
+    pub(super) fn follow(containers: &Arc<Containers>, runner: &Runner, name: String, label: Label) -> Arc<Self> {
         let (client, retiring) = (runner.pods.clone(), runner.retiring.clone());
         let upstream = label.ingress.clone().map(|Ingress { service, port, http2 }| {
             let target = Arc::new((client.clone(), name.clone(), service));
@@ -89,12 +98,17 @@ impl Pod {
             name,
             created: Instant::now(),
             label,
+            origins: containers.origins.clone(),
             upstream,
             client,
             retiring,
             census: runner.census.subscribe(),
         });
-        tokio::spawn(pod.clone().copy_logs(logs.clone()));
+        tokio::spawn(pod.clone().copy_logs(containers.host.logs.clone()));
+        if pod.upstream.is_some() {
+            let (client, name) = (pod.client.clone(), pod.name.clone());
+            tokio::spawn(containers.clone().serve_hairpins(client, pod.label.cell, name, Arc::downgrade(&pod)));
+        }
         pod
     }
 
@@ -137,6 +151,10 @@ impl Running for Pod {
 
     fn satisfies(&self, start: &Start) -> bool {
         self.name == pod_name(start) || self.label.contents == Some(contents(start))
+    }
+
+    fn is_outdated(&self, app: &Description) -> Option<bool> {
+        self.label.is_outdated(&self.origins, app)
     }
 
     fn trouble(&self) -> Option<Trouble> {

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use bocage_container::{Exec, Launch};
+use bocage_container::{Exec, Launch, PodSpec};
 use bocage_protocol::{
     app::failure,
     cell::{Description, HostAction},
@@ -13,7 +13,7 @@ use bocage_protocol::{
 use bocage_workload::App;
 use tokio::time::{sleep, timeout};
 
-use super::{Containers, images, launch, runner::VolumeKey};
+use super::{Containers, images, launch, runner::VolumeKey, values};
 use crate::{apps::Host, instances::driver::Failed, sealing};
 
 /// A rescue session, which holds no lease and so is neither reserved nor billed.
@@ -25,7 +25,7 @@ const POLL: Duration = Duration::from_millis(250);
 const KEY: &str = "rescue/1";
 
 pub(crate) struct Rescue {
-    pub(crate) launch: Launch,
+    pub(crate) spec: PodSpec,
     pub(crate) exec: Exec,
     /// As it was when the session got its epoch.
     pub(crate) app: Description,
@@ -44,7 +44,7 @@ impl Rescue {
         let workload = &app.release().ok_or_else(|| unavailable("the app has no release"))?.workload;
         host.trees.bring(&app, workload).await;
         let unpacked = images::unpack(containers, &app, workload).await;
-        let mut description = unpacked.map_err(|Failed { summary, .. }| unavailable(&summary))?;
+        let (mut description, options) = unpacked.map_err(|Failed { summary, .. }| unavailable(&summary))?;
         exec.service = Some(choose_service(&description, exec.service.as_deref())?);
 
         let ended = timeout(LEASE_END_MAX, until_stopped(host, cell)).await;
@@ -55,9 +55,11 @@ impl Rescue {
 
         // Missing secrets may be the reason why the app does not start.
         let mut secrets = sealing::open_all(&app.secrets, &host.apps.keys).unwrap_or_default();
-        launch::restrict(&app, &mut description, &mut secrets);
+        values::restrict(&app, &mut description, &options, &mut secrets);
+        secrets.retain(|(name, value)| !(values::has_placeholder(&options, name) && values::is_binary(value)));
+        secrets.extend(values::unset(&options, &secrets).into_iter().map(|name| (name, Vec::new())));
         for service in &mut description.services {
-            service.mounts.retain(|mount| !launch::lacks_secret(mount, &secrets));
+            service.mounts.retain(|mount| !values::lacks_secret(mount, &options, &secrets));
         }
         let launch = Launch {
             pod: pod_name(cell),
@@ -68,7 +70,9 @@ impl Rescue {
             volumes: VolumeKey::of_rescue(&app).map(|key| key.encode()),
             ..Launch::default()
         };
-        Ok(Self { launch, exec, app })
+        let url = containers.origins.url(&app, options.edge.as_ref());
+        let spec = values::resolve(launch, options, &url).map_err(|invalid| unavailable(&invalid.0))?;
+        Ok(Self { spec, exec, app })
     }
 }
 
