@@ -40,7 +40,7 @@ need_compilers() {
 }
 
 need_runner() {
-    need runc:runc ip:iproute2 nft:nftables mkfs.ext4:e2fsprogs newuidmap:uidmap fusermount3:fuse3
+    need runc:runc ip:iproute2 nft:nftables mkfs.ext4:e2fsprogs newuidmap:uidmap fusermount3:fuse3 tini-static:tini
 }
 
 # need_nextest: unless the installed one is new enough. Compiling it takes minutes, so a conda-forge build is preferred.

@@ -242,3 +242,34 @@ impl Client {
 fn may_fall_back(spec: &PodSpec, error: &Error) -> bool {
     error.message.starts_with(wire::UNKNOWN_REQUEST) && !spec.options.are_required()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_older_runner_gets_the_launch_unless_its_options_are_required() {
+        let directory = tempfile::tempdir().unwrap();
+        let client = Client::new(directory.path().join("socket"));
+        let listener = tokio::net::UnixListener::bind(&client.socket).unwrap();
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let answer = match wire::receive(&stream).await.unwrap().0 {
+                    Request::Start(_) => "start",
+                    Request::Resume(_) => "resume",
+                    Request::Rescue { .. } => "rescue",
+                    _ => wire::UNKNOWN_REQUEST,
+                };
+                wire::send(&stream, &Result::<()>::Err(Error::host(answer)), &[]).await.unwrap();
+            }
+        });
+        let mut spec = PodSpec::default();
+        assert_eq!(client.launch(spec.clone()).await.unwrap_err().message, "start");
+        spec.has_served = true;
+        assert_eq!(client.launch(spec.clone()).await.unwrap_err().message, "resume");
+        assert_eq!(client.launch_rescue(spec.clone(), Exec::default()).await.unwrap_err().message, "rescue");
+        spec.options.values.insert(bocage_workload::Value::Url);
+        assert_eq!(client.launch(spec).await.unwrap_err().message, wire::UNKNOWN_REQUEST);
+        assert!(client.accept_hairpin("p").await.unwrap().is_none());
+    }
+}

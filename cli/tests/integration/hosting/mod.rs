@@ -11,6 +11,7 @@ mod events;
 mod fire;
 mod health;
 mod heavy;
+mod own_url;
 mod rescue;
 mod rollouts;
 mod settings;
