@@ -36,12 +36,20 @@ pub enum Error {
          Publish only the build's output directory."
     )]
     TooLarge(PathBuf),
-    #[error("cannot read {path}: {cause}\nMake it readable, or move it out of the site.")]
+    /// With [`io::ErrorKind::InvalidData`], the file has a rule that cannot be honoured.
+    #[error("{}", unusable(.path, .cause))]
     Io { path: PathBuf, cause: io::Error },
     #[error("tree {0} is not a site in a format that this node knows\nUpgrade the node, or deploy the site again.")]
     Format(Hash),
     #[error(transparent)]
     Blob(#[from] bocage_blob::Error),
+}
+
+fn unusable(path: &Path, cause: &io::Error) -> String {
+    match cause.kind() {
+        io::ErrorKind::InvalidData => format!("{}: {cause}", path.display()),
+        _ => format!("cannot read {}: {cause}\nMake it readable, or move it out of the site.", path.display()),
+    }
 }
 
 impl Error {

@@ -8,6 +8,9 @@ pub const SPA_MARKER: &str = ".bocage/spa";
 pub(crate) const INDEX: &str = "index.html";
 pub(crate) const NOT_FOUND: &str = "404.html";
 pub(crate) const WELL_KNOWN: &str = ".well-known";
+pub(crate) const REDIRECTS: &str = "_redirects";
+pub(crate) const HEADERS: &str = "_headers";
+pub(crate) const RULE_FILES: [&str; 2] = [REDIRECTS, HEADERS];
 
 /// A content coding that files are precompressed with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +33,17 @@ impl Encoding {
     pub(crate) fn path_of(self, path: &str) -> String {
         format!(".bocage/{}/{path}", self.token())
     }
+}
+
+/// Hidden, so that a node that knows no rules does not serve the file. An older CLI leaves it under its own name.
+pub(crate) fn rule_path(name: &str) -> String {
+    format!(".bocage/{name}")
+}
+
+/// The request paths that lead to a file, without a final slash.
+pub(crate) fn aliases(file: &str) -> impl Iterator<Item = &str> {
+    let directory = file.strip_suffix(INDEX).and_then(|it| if it.is_empty() { Some(it) } else { it.strip_suffix('/') });
+    [Some(file), file.strip_suffix(".html"), directory].into_iter().flatten()
 }
 
 /// Hidden paths are neither packed nor served.

@@ -1,12 +1,15 @@
 //! What a file's name tells: its media type, whether it compresses, and how long it may be cached.
 
+use bocage_blob::Tree;
 use http::HeaderValue;
+
+use crate::fingerprint::is_fingerprinted;
 
 /// Every use revalidates, so a release or a rollback takes effect at once.
 pub(crate) const REVALIDATE: HeaderValue = HeaderValue::from_static("no-cache");
 const IMMUTABLE: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
-/// Build tools put only files with versioned names here.
-const FINGERPRINTED_DIRECTORIES: [&str; 3] = ["_app/immutable/", "_astro/", "_next/static/"];
+/// Files of a directory that are examined to tell whether a bundler wrote it.
+const NEIGHBOURS_MAX: usize = 64;
 
 pub(crate) fn file_name(path: &str) -> &str {
     path.rsplit_once('/').map_or(path, |(_, name)| name)
@@ -61,18 +64,9 @@ pub(crate) fn compresses(path: &str) -> bool {
     })
 }
 
-/// Cautious, because a file that is wrongly marked immutable cannot be updated for a year.
-pub(crate) fn cache_control(path: &str) -> HeaderValue {
-    let is_hash = |part: &str| {
-        part.len() >= 8
-            && part.bytes().all(|byte| byte.is_ascii_hexdigit())
-            // Neither a word, nor a date with a letter after it.
-            && part.as_bytes().windows(2).any(|pair| pair[0].is_ascii_lowercase() && pair[1].is_ascii_digit())
-    };
-    let fingerprinted = match extension(path).as_deref() {
-        Some("html") => false,
-        Some("css" | "js" | "mjs" | "wasm" | "woff2") if file_name(path).split(['.', '-']).skip(1).any(is_hash) => true,
-        _ => FINGERPRINTED_DIRECTORIES.iter().any(|directory| path.starts_with(directory)),
-    };
-    if fingerprinted { IMMUTABLE } else { REVALIDATE }
+pub(crate) fn cache_control(tree: &Tree, path: &str) -> HeaderValue {
+    let directory = &path[..path.len() - file_name(path).len()];
+    let files = &tree.files()[tree.files().partition_point(|file| *file.path < *directory)..];
+    let neighbours = files.iter().map(|file| &*file.path).take_while(|it| it.starts_with(directory));
+    if is_fingerprinted(path, neighbours.take(NEIGHBOURS_MAX)) { IMMUTABLE } else { REVALIDATE }
 }

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use flate2::write::GzEncoder;
 use rayon::prelude::*;
 
-use crate::layout::{Encoding, INDEX, SPA_MARKER, VERSION_MARKER};
-use crate::walk::{Found, Listing, walk};
-use crate::{Error, Result, media};
+use crate::layout::{Encoding, INDEX, RULE_FILES, SPA_MARKER, VERSION_MARKER, rule_path};
+use crate::walk::{Found, Listing, list, walk};
+use crate::{Error, Result, exposure, media, rules};
 
 /// Smaller files fit in one packet anyway.
 const COMPRESS_BYTES_MIN: u64 = 256;
@@ -22,7 +22,6 @@ const COMPRESS_BYTES_MAX: u64 = 64 << 20;
 const BROTLI_QUALITY: i32 = 5;
 /// More than the manifest entry of any compressed copy.
 const ENTRY_BYTES_MAX: usize = 64 << 10;
-const NAMES_SHOWN_MAX: usize = 5;
 
 #[derive(Clone, Debug, Default)]
 pub struct Options {
@@ -49,7 +48,7 @@ pub fn pack(dir: impl AsRef<Path>, owner: Owner, options: &Options) -> Result<Pa
     if listing.files.is_empty() {
         return Err(Error::Empty(dir.to_owned()));
     }
-    let mut warnings = warnings(&listing);
+    let mut warnings = [warnings(&listing), exposure::risks(&listing)?, rules::check(dir, &listing)?].concat();
     if !listing.files.iter().any(|file| file.path == INDEX) {
         if options.spa {
             return Err(Error::NoIndex(dir.to_owned()));
@@ -64,18 +63,15 @@ pub fn pack(dir: impl AsRef<Path>, owner: Owner, options: &Options) -> Result<Pa
     for file in &listing.files {
         builder.add_file(&file.path, &file.source)?;
     }
+    for file in &listing.rules {
+        builder.add_file(&rule_path(&file.path), &file.source)?;
+    }
     if !add_compressed(&mut builder, &listing.files)? {
         warnings.push("the site has so many files that some will be served uncompressed".into());
     }
     // Otherwise a file and its compressed copies could differ.
-    listing.files.iter().try_for_each(check_unchanged)?;
+    listing.files.iter().chain(&listing.rules).try_for_each(check_unchanged)?;
     Ok(Packed { local: builder.finish(), files: listing.files.len(), warnings })
-}
-
-/// Describes files that [`pack`] would publish although they do not look meant for the public. Blocks.
-pub fn exposure(dir: impl AsRef<Path>, options: &Options) -> Result<Option<String>> {
-    let listing = walk(dir.as_ref(), &options.exclude)?;
-    Ok(private_files(&listing).or_else(|| dependencies(&listing)))
 }
 
 /// Returns whether the manifest had room for all copies.
@@ -132,33 +128,16 @@ fn warnings(listing: &Listing) -> Vec<String> {
     let paths = || listing.files.iter().map(|file| file.path.as_str());
     let is_clutter =
         |path: &&str| matches!(media::file_name(path), ".DS_Store" | ".gitignore" | ".gitkeep" | ".nojekyll");
+    let is_misplaced = |path: &&str| {
+        let name = media::file_name(path).to_ascii_lowercase();
+        name == "netlify.toml" || RULE_FILES.contains(&name.trim_end_matches(".txt"))
+    };
     let warnings = [
         list("dotfiles are not published", listing.hidden.iter().map(String::as_str).filter(|path| !is_clutter(path))),
-        private_files(listing),
-        list("these files are not interpreted", paths().filter(|path| matches!(*path, "_headers" | "_redirects"))),
-        dependencies(listing),
+        list(
+            "only /_redirects and /_headers hold rules, so these are ordinary public files",
+            paths().filter(is_misplaced),
+        ),
     ];
     warnings.into_iter().flatten().collect()
-}
-
-fn private_files(listing: &Listing) -> Option<String> {
-    let looks_private = |path: &&str| {
-        matches!(media::file_name(path), "id_rsa" | "id_ecdsa" | "id_ed25519")
-            || matches!(media::extension(path).as_deref(), Some("env" | "key" | "pem" | "p12" | "pfx"))
-    };
-    let paths = listing.files.iter().map(|file| file.path.as_str());
-    list("these files look private, but will be public", paths.filter(looks_private))
-}
-
-fn dependencies(listing: &Listing) -> Option<String> {
-    let has_any = listing.files.iter().any(|file| file.path.starts_with("node_modules/"));
-    has_any.then(|| "node_modules will be public; check that this is the build's output directory".into())
-}
-
-fn list<'a>(what: &str, mut paths: impl Iterator<Item = &'a str>) -> Option<String> {
-    let shown = paths.by_ref().take(NAMES_SHOWN_MAX).collect::<Vec<_>>().join(", ");
-    match paths.count() {
-        0 => (!shown.is_empty()).then(|| format!("{what}: {shown}")),
-        more => Some(format!("{what}: {shown} and {more} more")),
-    }
 }

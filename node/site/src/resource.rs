@@ -32,7 +32,7 @@ impl Resource {
         let variant = |coding: Encoding| Some(Variant::new(tree, tree.position(&coding.path_of(path))?, Some(coding)));
         Self {
             content_type: media::content_type(path),
-            cache_control: media::cache_control(path),
+            cache_control: media::cache_control(tree, path),
             identity: Variant::new(tree, file, None),
             compressed: Encoding::ALL.into_iter().filter_map(variant).collect(),
         }

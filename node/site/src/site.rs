@@ -12,11 +12,14 @@ use bytes::Bytes;
 use futures::FutureExt;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
+use http_body_util::BodyExt;
+use tokio::sync::OnceCell;
 
 use crate::content::{BoxError, Content, Part, full};
-use crate::layout::{NOT_FOUND, SPA_MARKER, VERSION_MARKER};
+use crate::layout::{HEADERS, NOT_FOUND, REDIRECTS, SPA_MARKER, VERSION_MARKER, rule_path};
 use crate::resource::{Resource, Variant};
 use crate::route::{Route, route};
+use crate::rules::{RULE_BYTES_MAX, Rules};
 use crate::{Body, Cache, Error, Result, decode_path, media, parse_ranges};
 
 /// One release of a site. Cheap to clone. Its tree is not collected while it or a response body exists.
@@ -24,6 +27,8 @@ use crate::{Body, Cache, Error, Result, decode_path, media, parse_ranges};
 pub struct Site {
     content: Content,
     spa: bool,
+    /// Read on the first request, when a damaged chunk can be repaired.
+    rules: Arc<OnceCell<Rules>>,
     /// By position in the tree, prepared on a file's first request.
     resources: Arc<[OnceLock<Box<Resource>>]>,
 }
@@ -34,7 +39,8 @@ impl Site {
         let tree = store.tree(root)?.ok_or(bocage_blob::Error::UnknownTree(root))?;
         tree.file(VERSION_MARKER).ok_or(Error::Format(root))?;
         let resources = tree.files().iter().map(|_| OnceLock::new()).collect();
-        Ok(Self { spa: tree.file(SPA_MARKER).is_some(), resources, content: Content::new(store, tree, cache) })
+        let spa = tree.file(SPA_MARKER).is_some();
+        Ok(Self { spa, rules: Arc::default(), resources, content: Content::new(store, tree, cache) })
     }
 
     /// Sets the hook that fetches the tree again when a chunk is damaged. The read is then retried once, whatever the
@@ -47,20 +53,51 @@ impl Site {
 
     /// Unreadable content yields 503, or a body error if streaming has begun.
     pub async fn serve(&self, request: &Parts) -> Response<Body> {
-        if !matches!(request.method, Method::GET | Method::HEAD) {
-            let allow = HeaderValue::from_static("GET, HEAD");
-            return plain(request, StatusCode::METHOD_NOT_ALLOWED, Some((header::ALLOW, allow)));
-        }
         let Some(path) = decode_path(request.uri.path()) else { return plain(request, StatusCode::BAD_REQUEST, None) };
-        let result = match route(&self.content.tree, self.spa, &path, request) {
-            Route::File(file) => self.file(request, self.resource(file)).await,
-            Route::Redirect(to) => Ok(plain(request, StatusCode::MOVED_PERMANENTLY, Some((header::LOCATION, to)))),
-            Route::NotFound => self.not_found(request).await,
-        };
-        result.unwrap_or_else(|error| {
+        self.respond(&path, request).await.unwrap_or_else(|error| {
             tracing::warn!(root = %self.content.tree.root(), ?path, %error, "cannot read a site's file");
             plain(request, StatusCode::SERVICE_UNAVAILABLE, Some((header::RETRY_AFTER, HeaderValue::from_static("5"))))
         })
+    }
+
+    async fn respond(&self, path: &str, request: &Parts) -> Result<Response<Body>, BoxError> {
+        let rules = self.rules.get_or_try_init(|| self.read_rules().boxed()).await?;
+        if !rules.can_examine(path) {
+            return Ok(plain(request, StatusCode::URI_TOO_LONG, None));
+        }
+        let is_read = matches!(request.method, Method::GET | Method::HEAD);
+        let mut response = match route(&self.content.tree, self.spa, rules, path, request) {
+            Route::Redirect(status, to) if is_read || matches!(status.as_u16(), 303 | 307 | 308) => {
+                plain(request, status, Some((header::LOCATION, to)))
+            }
+            _ if !is_read => {
+                let allow = HeaderValue::from_static("GET, HEAD");
+                plain(request, StatusCode::METHOD_NOT_ALLOWED, Some((header::ALLOW, allow)))
+            }
+            Route::File(file) => self.file(request, self.resource(file)).await?,
+            Route::Rewrite(StatusCode::OK, file) => revalidated(self.file(request, self.resource(file)).await?),
+            Route::Rewrite(status, file) => revalidated(self.error_page(request, status, Some(file)).await?),
+            Route::Redirect(status, _) | Route::Status(status) => plain(request, status, None),
+            Route::NotFound => {
+                self.error_page(request, StatusCode::NOT_FOUND, self.content.tree.position(NOT_FOUND)).await?
+            }
+        };
+        let fits = rules.set_headers(path, request, &mut response).is_some();
+        Ok(if fits { response } else { plain(request, StatusCode::URI_TOO_LONG, None) })
+    }
+
+    async fn read_rules(&self) -> Result<Rules, BoxError> {
+        let (redirects, headers) = (self.rule_file(REDIRECTS).await?, self.rule_file(HEADERS).await?);
+        Ok(tokio::task::spawn_blocking(move || Rules::parse([&redirects, &headers]).0).await?)
+    }
+
+    async fn rule_file(&self, name: &str) -> Result<Bytes, BoxError> {
+        let tree = &self.content.tree;
+        let Some(file) = tree.position(&rule_path(name)).or_else(|| tree.position(name)) else {
+            return Ok(Bytes::new());
+        };
+        let body = self.content.stream(file, vec![Part::File(0..tree.files()[file].size.min(RULE_BYTES_MAX))]).await?;
+        Ok(body.collect().await?.to_bytes())
     }
 
     async fn file(&self, request: &Parts, resource: &Resource) -> Result<Response<Body>, BoxError> {
@@ -94,13 +131,16 @@ impl Site {
         Ok(response(StatusCode::PARTIAL_CONTENT, headers, self.content.stream(variant.file, parts).await?))
     }
 
-    async fn not_found(&self, request: &Parts) -> Result<Response<Body>, BoxError> {
-        let Some(page) = self.content.tree.position(NOT_FOUND).map(|file| self.resource(file)) else {
-            return Ok(plain(request, StatusCode::NOT_FOUND, None));
-        };
+    async fn error_page(
+        &self,
+        request: &Parts,
+        status: StatusCode,
+        file: Option<usize>,
+    ) -> Result<Response<Body>, BoxError> {
+        let Some(page) = file.map(|file| self.resource(file)) else { return Ok(plain(request, status, None)) };
         let (variant, mut headers) = (page.select(&request.headers, false), page.cache_headers());
         page.describe(variant, &mut headers);
-        Ok(response(StatusCode::NOT_FOUND, headers, self.body(request, variant).await?))
+        Ok(response(status, headers, self.body(request, variant).await?))
     }
 
     async fn body(&self, request: &Parts, variant: &Variant) -> Result<Body, BoxError> {
@@ -130,6 +170,12 @@ fn multipart(resource: &Resource, ranges: &[Range<u64>], headers: &mut HeaderMap
     }
     parts.push(Part::Text(format!("\r\n--{boundary}--\r\n")));
     Ok(parts)
+}
+
+/// A rule can lead elsewhere in the next release, even if its file is immutable.
+fn revalidated(mut response: Response<Body>) -> Response<Body> {
+    response.headers_mut().insert(header::CACHE_CONTROL, media::REVALIDATE);
+    response
 }
 
 /// A response that only states its status. Not even a redirect may be cached: the next release might reverse it.

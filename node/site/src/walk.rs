@@ -4,12 +4,13 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{fs, io};
 
-use crate::layout::is_hidden;
+use crate::layout::{RULE_FILES, is_hidden};
 use crate::{Error, Result};
 
 /// Links to directories can multiply a small site without forming a loop.
 pub(crate) const ENTRIES_MAX: usize = bocage_blob::FILES_MAX;
 pub(crate) const DEPTH_MAX: usize = 128;
+const NAMES_SHOWN_MAX: usize = 5;
 
 pub(crate) struct Found {
     /// The path in the site.
@@ -24,6 +25,8 @@ pub(crate) struct Found {
 #[derive(Default)]
 pub(crate) struct Listing {
     pub(crate) files: Vec<Found>,
+    /// Those of [`RULE_FILES`] that exist. They are not among `files`.
+    pub(crate) rules: Vec<Found>,
     pub(crate) hidden: Vec<String>,
 }
 
@@ -92,7 +95,8 @@ impl Walk<'_> {
         } else if metadata.is_dir() {
             self.directory(&source, &format!("{path}/"))
         } else if metadata.is_file() {
-            self.listing.files.push(Found { path, source, size: metadata.len(), modified: metadata.modified().ok() });
+            let kind = if RULE_FILES.contains(&&*path) { &mut self.listing.rules } else { &mut self.listing.files };
+            kind.push(Found { path, source, size: metadata.len(), modified: metadata.modified().ok() });
             Ok(())
         } else {
             Err(Error::Special(shown))
@@ -112,5 +116,14 @@ impl Walk<'_> {
 
     fn is_excluded(&self, source: &Path) -> bool {
         self.exclude.iter().any(|excluded| source.starts_with(excluded))
+    }
+}
+
+/// A warning that names the first few `paths`, if there are any.
+pub(crate) fn list<'a>(what: &str, mut paths: impl Iterator<Item = &'a str>) -> Option<String> {
+    let shown = paths.by_ref().take(NAMES_SHOWN_MAX).collect::<Vec<_>>().join(", ");
+    match paths.count() {
+        0 => (!shown.is_empty()).then(|| format!("{what}: {shown}")),
+        more => Some(format!("{what}: {shown} and {more} more")),
     }
 }

@@ -20,6 +20,8 @@ pub(super) const BUCKET: Target =
     target("bucket", "bucket messages, policies, POST forms and access key ids", bucket, bucket_seeds);
 pub(super) const COMPOSE: Target = target("compose", "compose files and their .env", compose, compose_seeds);
 pub(super) const IMAGE: Target = target("image", "image references, configurations and layers", image, image_seeds);
+pub(super) const RULES: Target =
+    target("rules", "a site's _redirects and _headers", bocage_site::fuzz_rules, rules_seeds);
 pub(super) const RUNNER: Target =
     target("runner", "app descriptions, user files and exec frames", runner, runner_seeds);
 pub(super) const VOLUME: Target =
@@ -126,6 +128,15 @@ fn runner_seeds() -> Seeds {
         ("app", &app),
         ("users", b"app\napp:x:1:2::/home:/bin/sh\nstaff:x:3:app"),
         ("frame", &[2, 0, 0, 0, 4, 0, 80, 0, 24]),
+    ])
+}
+
+fn rules_seeds() -> Seeds {
+    named(&[
+        ("splat", b"/old/%5Ca.test/?x=1\n/old* /:splat#top 302!\n/* /index.html 200"),
+        ("query", b"/a/b?id=%2F%2Fc\r\n/:x/* id=:id https://b.test/:id/:x/:splat\r\n/a/* 200! Role=admin"),
+        ("headers", b"https://a.test/b/c.js\nhttps://:host.test/*/*.js\n Link: </:splat>\n ! Vary\n Basic-Auth: a:b"),
+        ("utf16", b"\xff\xfe/\0a\0\n\0/\0*\0 \0/\0b\0"),
     ])
 }
 

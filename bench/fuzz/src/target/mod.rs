@@ -59,7 +59,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 30] = [
+pub const ALL: [Target; 31] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
@@ -85,6 +85,7 @@ pub const ALL: [Target; 30] = [
     hosting::BUCKET,
     hosting::COMPOSE,
     hosting::IMAGE,
+    hosting::RULES,
     hosting::RUNNER,
     hosting::VOLUME,
     hosting::WEB,

@@ -65,8 +65,12 @@ impl Hosted {
     }
 
     pub(crate) fn with(dir: impl AsRef<std::path::Path>, options: &Options) -> Self {
+        Self::of(pack(&dir, OWNER, options).unwrap().local)
+    }
+
+    pub(crate) fn of(local: Local) -> Self {
         let (data, cache) = (TempDir::new().unwrap(), Cache::new(CACHE_BYTES));
-        let (store, local) = (Store::open(data.path()).unwrap(), pack(&dir, OWNER, options).unwrap().local);
+        let store = Store::open(data.path()).unwrap();
         let site = Site::open(store.clone(), store.import(&local).unwrap().root(), cache.clone()).unwrap();
         Self { site, store, local, cache, data }
     }

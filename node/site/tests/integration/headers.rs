@@ -20,6 +20,8 @@ async fn names_decide_type_and_lifetime() {
         ("app.3f9a12bc.js", "text/javascript; charset=utf-8", true),
         ("theme-20240101a.css", "text/css; charset=utf-8", false),
         ("_astro/logo.Xy.svg", "image/svg+xml", true),
+        ("assets/a-BKIjvk7_.js", "text/javascript; charset=utf-8", true),
+        ("assets/b-xLORlu3H.css", "text/css; charset=utf-8", true),
         ("app.wasm", "application/wasm", false),
         (".well-known/matrix/server", "application/json", false),
         ("v1.html/binary", "application/octet-stream", false),

@@ -2,6 +2,8 @@
 
 mod common;
 mod pack;
+mod exposure;
 mod routes;
+mod rules;
 mod headers;
 mod storage;
