@@ -22,6 +22,7 @@ mod peers;
 mod porch;
 mod local;
 mod upstream;
+mod compress;
 mod websocket;
 mod idempotency;
 mod headers;

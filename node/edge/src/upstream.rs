@@ -26,6 +26,7 @@ use tokio::{net::TcpStream, sync::Semaphore};
 use crate::{
     PARSED_FIELDS_MAX,
     body::{self, Body, Keeping},
+    compress::{Accepted, Compressor},
     problem, websocket,
 };
 
@@ -38,6 +39,7 @@ pub struct Upstream {
     http1: Client<Connector, Body>,
     http2: Client<Connector, Body>,
     always_http2: bool,
+    compressor: Compressor,
     room: Arc<Semaphore>,
     is_draining: AtomicBool,
 }
@@ -75,6 +77,7 @@ impl Upstream {
             http1,
             http2,
             always_http2,
+            compressor: Compressor::new(),
             room: Arc::new(Semaphore::new(REQUESTS_MAX as usize)),
             is_draining: false.into(),
         }
@@ -104,6 +107,7 @@ impl Upstream {
         } else {
             &self.http1
         };
+        let accepted = Accepted::of(&request);
         let mut uri = request.uri().clone().into_parts();
         uri.scheme = Some(Scheme::HTTP);
         *request.uri_mut() = Uri::from_parts(uri).map_err(|error| RunError::Malformed(error.to_string()))?;
@@ -119,6 +123,8 @@ impl Upstream {
         *response.version_mut() = Version::default();
         if let Some(from_client) = offer.filter(|_| response.status() == StatusCode::SWITCHING_PROTOCOLS) {
             response = websocket::accept(response, from_client, activity.clone());
+        } else if !is_grpc {
+            response = self.compressor.apply(&accepted, response);
         }
         Ok(response.map(|body| body::relay(Body::new(Keeping::new(body, in_flight)), activity)))
     }
