@@ -114,6 +114,8 @@ pub(crate) enum Verb {
     Bucket(verb::bucket::Bucket),
     /// Change an app's instance count
     Scale(verb::scale::Scale),
+    /// Show or change an app's countries, price limit and variables
+    Configure(verb::configure::Configure),
     /// Restart an app's instances
     Restart(verb::restart::Restart),
     /// List an app's retained releases

@@ -19,6 +19,7 @@ pub(crate) mod volumes;
 pub(crate) mod bucket;
 pub(crate) mod runner;
 pub(crate) mod scale;
+pub(crate) mod configure;
 pub(crate) mod restart;
 pub(crate) mod releases;
 pub(crate) mod rollback;
@@ -99,6 +100,7 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Bucket(bucket) => wait(bucket.run(&at)),
         Verb::Runner(runner) => runner.run(&at),
         Verb::Scale(scale) => wait(scale.run(&at)),
+        Verb::Configure(configure) => wait(configure.run(&at)),
         Verb::Restart(restart) => wait(restart.run(&at)),
         Verb::Releases(releases) => wait(releases.run(&at)),
         Verb::Rollback(rollback) => wait(rollback.run(&at)),

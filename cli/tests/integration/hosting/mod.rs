@@ -13,6 +13,7 @@ mod heavy;
 mod rescue;
 mod rollouts;
 mod settings;
+mod configure;
 mod secret_files;
 mod sites;
 mod soak;
