@@ -6,6 +6,7 @@ import { App } from './pages/app/index.js';
 import { Apps } from './pages/apps.js';
 import { Bill, Earnings } from './pages/billing.js';
 import { Buckets } from './pages/buckets.js';
+import { Catalog } from './pages/catalog.js';
 import { Mesh } from './pages/mesh.js';
 import { Capacity } from './pages/node/capacity.js';
 import { Diagnostics } from './pages/node/diagnostics.js';
@@ -16,6 +17,7 @@ import { Sidebar } from './ui/sidebar.js';
 
 const PAGES = [
   { group: 'Tenant', path: 'apps', name: 'Apps', icon: 'boxes', view: Apps, detail: App },
+  { group: 'Tenant', path: 'catalog', name: 'Catalogue', icon: 'plus', view: Catalog },
   { group: 'Tenant', path: 'buckets', name: 'Buckets', icon: 'archive', view: Buckets },
   { group: 'Tenant', path: 'bill', name: 'Bill', icon: 'receipt', view: Bill },
   { group: 'Hoster', path: 'node', name: 'Node', icon: 'server', view: Capacity },

@@ -20,9 +20,11 @@ import {
   openDashboard,
   page,
   problems,
+  replaceImage,
   see,
   submit,
   visit,
+  withToken,
   write,
 } from './harness.mjs';
 
@@ -87,6 +89,67 @@ scenario('an image is deployed after a mistake, and gets a secret', async () => 
   await button('Continue in background').click();
   await see('Restart web: done');
   await page.unrouteAll({ behavior: 'ignoreErrors' });
+});
+
+scenario('a catalogue app is deployed, and its password is shown', async () => {
+  const script = 'mkdir -p /www/auth; echo $ADMIN_PASSWORD >/www/auth/login; exec httpd -f -p 1880 -h /www';
+  await replaceImage('NODE_RED_IMAGE', script);
+  await openDashboard();
+  await visit('catalog');
+  await see('WordPress');
+  await audit('catalog');
+  await submit('Deploy Node-RED', {}, 'bocage deploy catalog:node-red --name node-red');
+  assert.match(await dialog.locator('.notice').innerText(), /^Done/);
+  await audit('catalog-deployed');
+  await dialog.getByRole('link', { name: 'Show ADMIN_PASSWORD' }).click();
+  const shown = await act('Show ADMIN_PASSWORD', {}, 'bocage secrets get node-red ADMIN_PASSWORD');
+  await assertServes('node-red', 'auth/login', shown.match(/\w{32}/)[0]);
+  await visit('catalog');
+  await button('Deploy Node-RED').click();
+  await see('--name node-red-2', dialog);
+  await bocage('rm', 'node-red', '--yes', '--purge');
+});
+
+scenario('an app is configured without its source', async () => {
+  await bocage('deploy', '--image', await busybox(), '--name=api');
+  await visit('apps/api/settings');
+  await act('Set a variable', { Name: 'MOTD', Value: MARKUP }, `bocage configure api --env 'MOTD=${MARKUP}'`);
+  assert.equal(await bocage('exec', 'api', '--', 'sh', '-c', 'printf %s "$MOTD"'), MARKUP);
+  await assertMarkupIsText();
+  const move = { 'Allow the app and its data to move': true };
+  await submit('Change the countries', { Countries: 'JP', ...move }, '--home JP --move');
+  await see('Nothing was changed', dialog.getByRole('alert'));
+  await audit('countries');
+  await page.keyboard.press('Escape');
+  await act('Change the countries', { Countries: 'fr, de', ...move }, "--home 'fr, de' --move");
+  await act('Change the price ceiling', { 'Price per month': '9000 EUR' }, "--max-price '9000 EUR'");
+  await act('Change the budget', { 'Budget per month': '20.50 EUR' }, "bocage budget api '20.50 EUR'");
+  for (const text of ['France, Germany', '9000.00 EUR a month', '€20.50 a month']) await see(text);
+  await audit('settings');
+  await act('Remove MOTD', {}, '--unset MOTD');
+  await act('Change the price ceiling', { 'Price per month': '' }, '--max-price none');
+  await act('Change the budget', { 'Budget per month': '' }, 'bocage budget api none');
+  for (const text of ['No variables', 'For each instance', 'No budget']) await see(text);
+
+  await visit('apps/api/domains');
+  await act('Add a domain', { Domain: 'www.shop.test' }, 'bocage domains add api www.shop.test');
+  await see(`${(await json('status', 'api')).domains[0].name}.`, card('DNS records'));
+  await audit('records');
+  await act('Remove www.shop.test', {}, 'bocage domains rm api www.shop.test');
+  await card('DNS records').waitFor({ state: 'detached' });
+
+  await visit('apps/api/secrets');
+  await act('Set a secret', { Name: 'KEY', Value: 'a' }, 'bocage secrets set api KEY');
+  await act('Delete KEY', {}, 'bocage secrets unset api KEY');
+  await see('No secrets');
+
+  await visit('apps/api/tokens');
+  const [token] = (await act('Create a token', {}, 'bocage tokens create api --name ci')).match(/bocage-\S+/);
+  await withToken(token, 'status', 'api');
+  await audit('tokens');
+  await act('Revoke ci', {}, 'bocage tokens revoke api');
+  await assert.rejects(withToken(token, 'configure', 'api', '--env=A=b'), { code: 5 });
+  await bocage('rm', 'api', '--yes', '--purge');
 });
 
 scenario('logs are live, and a snapshot is restored', async () => {

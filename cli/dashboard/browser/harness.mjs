@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { execFile, execSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -46,6 +47,20 @@ export async function busybox() {
   await execute(inRepository('cli/tests/images/build'), ['images', 'busybox']);
   return `oci:${home}/images/busybox:latest`;
 }
+
+/** Makes later commands use BusyBox with this script as a catalogue app's image, and an empty registry for others. */
+export async function replaceImage(variable, script) {
+  const image = (await busybox()).slice('oci:'.length);
+  const entrypoint = ['sh', '-c', script, 'sh'].map((word) => `--config.entrypoint=${word}`);
+  await execute('umoci', ['config', `--image=${image}`, '--tag=catalog', ...entrypoint]);
+  const registry = createServer((_, response) => response.writeHead(404).end());
+  await once(registry.listen(0, '127.0.0.1').unref(), 'listening');
+  asUser.env.BOCAGE_REGISTRY_MIRROR = `127.0.0.1:${registry.address().port}`;
+  asUser.env[variable] = `oci:${image.replace(/latest$/, 'catalog')}`;
+}
+
+export const withToken = (BOCAGE_TOKEN, ...args) =>
+  promisify(execFile)(binary, args, { ...asUser, env: { ...asUser.env, BOCAGE_TOKEN } });
 
 /** Starts Garage, which must be on PATH. Only the returned `bocage` has its credentials. */
 export async function garage() {
@@ -130,7 +145,8 @@ export async function submit(name, fields, command) {
   await button(name).click();
   for (const [label, value] of Object.entries(fields)) {
     const field = dialog.getByLabel(label, { exact: true });
-    await (label === 'Directory' ? field.setInputFiles(value) : field.fill(value));
+    if (value === true) await field.check();
+    else await (label === 'Directory' ? field.setInputFiles(value) : field.fill(value));
   }
   await see(command, dialog);
   await dialog.locator('[type=submit]').click();

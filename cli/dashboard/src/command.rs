@@ -30,6 +30,10 @@ const READS: &[Rule] = &[
     ("events", Role::Tenant, 1, &[]),
     ("releases", Role::Tenant, 1, &[]),
     ("logs", Role::Tenant, 1, &["follow"]),
+    ("catalog", Role::Tenant, 0, &[]),
+    ("domains check", Role::Tenant, 1, &[]),
+    ("secrets get", Role::Tenant, 2, &[]),
+    ("tokens list", Role::Tenant, 1, &[]),
     ("volumes list", Role::Tenant, 1, &[]),
     ("backups list", Role::Tenant, 1, &[]),
     ("bucket list", Role::Tenant, 0, &[]),
@@ -45,11 +49,18 @@ const READS: &[Rule] = &[
 const OFFER: &[&str] = &["cpu", "memory", "disk", "cpu-price", "memory-price", "disk-price", "overcommit"];
 
 const ACTIONS: &[Rule] = &[
-    ("deploy", Role::Tenant, 0, &["image", "port", "name", "yes"]),
+    ("deploy", Role::Tenant, 1, &["image", "port", "name", "yes"]),
     ("scale", Role::Tenant, 1, &["min", "max"]),
     ("restart", Role::Tenant, 1, &[]),
     ("rollback", Role::Tenant, 1, &["to", "move"]),
     ("secrets set", Role::Tenant, 2, &[]),
+    ("secrets unset", Role::Tenant, 2, &[]),
+    ("configure", Role::Tenant, 1, &["home", "away", "max-price", "env", "unset", "move", "force"]),
+    ("domains add", Role::Tenant, 2, &[]),
+    ("domains rm", Role::Tenant, 2, &[]),
+    ("tokens create", Role::Tenant, 1, &["name", "expires"]),
+    ("tokens revoke", Role::Tenant, 2, &[]),
+    ("budget", Role::Tenant, 2, &[]),
     ("volumes snapshot", Role::Tenant, 1, &[]),
     ("volumes restore", Role::Tenant, 2, &["yes", "at", "name"]),
     ("backups now", Role::Tenant, 1, &[]),
@@ -88,7 +99,7 @@ enum OptionValue {
 
 impl Call {
     pub(crate) fn is_read(&self) -> bool {
-        READS.iter().any(|rule| rule.0 == self.command)
+        READS.iter().any(|rule| rule.0 == self.command) || (self.command == "configure" && self.options.is_empty())
     }
 
     pub(crate) fn command_line(&self, session: &Session, upload: Option<&Path>) -> Result<Vec<OsString>, Rejection> {
@@ -102,9 +113,8 @@ impl Call {
         if name.starts_with("backups ") && self.args.iter().any(|arg| arg.contains([':', '/'])) {
             return Err(invalid("name an app: the dashboard cannot open backups by URL"));
         }
-        // It would publish the dashboard's working directory.
-        if name == "deploy" && upload.is_none() && !matches!(self.options.get("image"), Some(OptionValue::Text(_))) {
-            return Err(invalid("name an image or upload a directory"));
+        if name == "deploy" && !self.has_source(upload.is_some()) {
+            return Err(invalid("name an image or a catalogue app, or upload a directory"));
         }
         let mut line: Vec<_> = name.split(' ').chain(["--output=json", "--color=never"]).map(OsString::from).collect();
         line.extend(self.target(role, session)?.into_iter().flatten());
@@ -122,6 +132,13 @@ impl Call {
         line.push("--".into());
         line.extend(self.args.iter().map(OsString::from).chain(upload.map(OsString::from)));
         Ok(line)
+    }
+
+    /// Any other deploy would publish a directory of this machine.
+    fn has_source(&self, has_upload: bool) -> bool {
+        let has_content = has_upload || matches!(self.options.get("image"), Some(OptionValue::Text(_)));
+        let is_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+        self.args.first().map_or(has_content, |arg| !has_content && arg.strip_prefix("catalog:").is_some_and(is_name))
     }
 
     fn target(&self, role: Role, session: &Session) -> Result<[Option<OsString>; 2], Rejection> {

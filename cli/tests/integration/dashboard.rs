@@ -101,6 +101,8 @@ fn pages_run_only_listed_commands_and_write_only_into_their_upload() {
         json!({ "command": "keys show" }),
         json!({ "command": "deploy" }),
         json!({ "command": "deploy", "args": ["."] }),
+        json!({ "command": "deploy", "args": ["catalog:a/../.."] }),
+        json!({ "command": "domains add", "args": ["a", "a.test"], "options": { "cert": "file" } }),
         json!({ "command": "bill", "options": { "export": "file" } }),
         json!({ "command": "demo stop-site", "args": ["paris"] }),
         json!({ "command": "doctor", "node": 7 }),

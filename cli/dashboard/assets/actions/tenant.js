@@ -1,6 +1,7 @@
 // What a tenant can change. ui/dialog.js describes the format.
 import { html } from '../vendor/libraries.min.js';
 import { appLink, time } from '../lib/format.js';
+import { prose } from '../ui/basics.js';
 
 const nameField = (initial) => ({
   name: 'name',
@@ -54,6 +55,24 @@ export const uploadSite = (app) => ({
   done: deployed,
 });
 
+/** Suggests a name that is not `taken`, because deploying under one replaces that app. */
+export function deployFromCatalog({ name, title, version, login, secrets }, taken) {
+  let free = name;
+  for (let count = 2; taken.includes(free); count++) free = `${name}-${count}`;
+  const hint = 'An existing app’s name replaces its code and settings, and keeps its data and secrets.';
+  return {
+    title: `Deploy ${title}`,
+    label: 'Deploy',
+    text: `This machine pulls the images of version ${version}, generates the passwords and uploads both to the mesh.`,
+    fields: [{ ...nameField(free), hint }, allowLoss],
+    call: (options) => ({ command: 'deploy', args: [`catalog:${name}`], options }),
+    done: (live) => html`
+      ${deployed(live)}
+      <p>${prose(login.replaceAll(/\bAPP\b/g, live.app))}</p>
+      ${secrets.length > 0 && html`<p><a href=${appLink(live.app, 'secrets')}>Show ${secrets.join(', ')}</a></p>`}`,
+  };
+}
+
 const count = { type: 'number', min: 0, required: true, half: true };
 
 export const scale = ({ app, scale_min, scale_max }) => ({
@@ -87,17 +106,6 @@ export const rollBack = (app, release) => ({
   fields: release.elsewhere ? [{ ...allowMove, required: true }] : [],
   call: ({ move }) => ({ command: 'rollback', args: [app], options: { to: String(release.number), move } }),
   done: () => `The app runs the code of release ${release.number} again.`,
-});
-
-export const setSecret = (app, existing) => ({
-  ...(existing ? { title: `Replace ${existing}`, label: 'Replace' } : { title: 'Set a secret', icon: 'plus' }),
-  text: 'The value is encrypted on this machine for the app’s nodes. The app restarts with it.',
-  fields: [
-    { name: 'name', label: 'Name', initial: existing, placeholder: 'API_TOKEN', required: true },
-    { name: 'value', label: 'Value', tag: 'textarea', required: true, hint: 'The CLI reads it from standard input.' },
-  ],
-  call: ({ name = '', value }) => ({ command: 'secrets set', args: [app, name], stdin: value }),
-  done: () => 'The secret is set.',
 });
 
 export const takeSnapshot = (app) => ({

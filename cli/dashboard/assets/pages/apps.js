@@ -35,7 +35,7 @@ function AppList({ apps }) {
     return html`
       <div class="card">
         <${Empty} icon="boxes" title="No apps yet" command="bocage deploy"
-          text="Deploy an image or upload a site with the buttons above, or run this in your project." />
+          text="Choose one from the catalogue, deploy an image, upload a site, or run this in your project." />
       </div>`;
   }
   const matches = (it) => `${it.app} ${stateOf(it)} ${it.summary?.kind}`.includes(filter.trim().toLowerCase());

@@ -7,11 +7,14 @@ import { ActionButton, Icon, Loaded, Page } from '../../ui/basics.js';
 import { OutageControls } from '../../ui/outage.js';
 import { stateBadge } from '../../ui/state.js';
 import { AppCost } from '../billing.js';
+import { Secrets, Tokens } from './access.js';
 import { Backups } from './backups.js';
+import { Domains } from './domains.js';
 import { Events } from './events.js';
 import { Logs } from './logs.js';
 import { Overview } from './overview.js';
-import { Domains, Releases, Secrets } from './settings.js';
+import { Releases } from './releases.js';
+import { Settings } from './settings.js';
 import { Volumes } from './volumes.js';
 
 const TABS = new Map(
@@ -24,7 +27,9 @@ const TABS = new Map(
     volumes: Volumes,
     backups: Backups,
     secrets: Secrets,
+    tokens: Tokens,
     cost: AppCost,
+    settings: Settings,
   }),
 );
 

@@ -1,67 +1,65 @@
-// The tabs that list a part of an app's status: releases, domains and secrets.
+// Where an app may run, what it may cost, and its variables.
 import { html } from '../../vendor/libraries.min.js';
-import { deployImage, rollBack, setSecret, uploadSite } from '../../actions/tenant.js';
-import { date, short, time } from '../../lib/format.js';
+import { changeBudget, changeCountries, changePrice, removeVariable, setVariable } from '../../actions/configure.js';
+import { country, money } from '../../lib/format.js';
 import { useQuery } from '../../lib/hooks.js';
-import { ActionButton, Card, Command, Empty, badge, mono, muted, titled } from '../../ui/basics.js';
+import { ActionButton, ActionButtons, Card, Empty, Loaded, mono, titled } from '../../ui/basics.js';
 import { Table } from '../../ui/table.js';
 
-export function Releases({ status: { app, kind, releases } }) {
-  const details = useQuery({ command: 'releases', args: [app] }, 5000).data ?? [];
-  const rows = releases.map((it) => ({ ...details.find(({ number }) => number === it.number), ...it }));
-  const note = (it) => (it.reverted ? 'Did not start' : it.rolled_back_to && `Rollback to ${it.rolled_back_to}`);
-  const deploy = { site: uploadSite, container: deployImage }[kind];
-  const action = (it) =>
-    it.current ? badge('good', 'current') : html`<${ActionButton} action=${rollBack(app, it)} />`;
-  const columns = [
-    ['Release', (it) => titled(`Release ${it.number}`, note(it))],
-    ['Deployed', (it) => time(it.deployed_ms)],
-    ['By', (it) => it.by],
-    ['Changed', (it) => it.changes?.map(({ setting }) => setting).join(', ')],
-    ['Content', (it) => mono(short(it.content.match(/[a-z\d]{52}/)?.[0] ?? it.content))],
-    ['Status', action, 'end'],
-  ];
-  return html`
-    <${Card} title="Releases" actions=${deploy && html`<${ActionButton} action=${deploy(app)} />`}>
-      <${Table} columns=${columns} rows=${rows.toSorted((a, b) => b.number - a.number)} />
-    <//>`;
-}
+const countries = (codes) => codes.map(country).join(', ');
 
-function ownership({ taken, custom, proven }) {
-  if (taken) return badge('bad', 'used by another app');
-  if (!custom) return badge('good', 'built in');
-  return proven ? badge('good', 'verified') : badge('warn', 'not verified');
-}
-
-function certificate({ certificate: it, automatic }) {
-  if (!it) return muted(automatic ? 'Pending' : 'None');
-  return it.expires_ms < Date.now() ? badge('bad', 'expired') : titled(`Valid until ${date(it.expires_ms)}`, it.issuer);
-}
-
-const DOMAINS = [
-  ['Hostname', (it) => html`${mono(it.name)}<small>${it.problem}</small>`],
-  ['DNS', ownership],
-  ['Certificate', certificate],
+const LIMITS = [
+  ['Setting', (it) => titled(it.name), 'narrow'],
+  ['Value', (it) => html`${it.value}<small>${it.detail}</small>`],
+  ['Action', (it) => html`<${ActionButton} action=${it.action} />`, 'end'],
 ];
 
-export const Domains = ({ status }) => html`
-  <${Card} title="Domains">
-    <${Table} columns=${DOMAINS} rows=${status.domains} />
-    <footer>
-      To use your own domain, add it. The command prints the DNS records to create.
-      <${Command} text="bocage domains add ${status.app} www.example.org" />
-    </footer>
-  <//>`;
-
-export function Secrets({ status: { app, secrets } }) {
-  const columns = [
-    ['Name', mono],
-    ['Value', (name) => html`<${ActionButton} action=${setSecret(app, name)} />`, 'end'],
+function Limits({ status: { app, price_ceiling, billing }, settings }) {
+  const { home, away, max_price } = settings;
+  const { budget } = billing;
+  const price = max_price ?? price_ceiling;
+  const rows = [
+    {
+      name: 'Countries',
+      value: countries(home) || 'Any country',
+      detail: away.length > 0 && `Read replicas in ${countries(away)}`,
+      action: changeCountries(app, settings),
+    },
+    {
+      name: 'Price ceiling',
+      value: price ? `${price} a month` : 'None',
+      detail: price && (max_price ? 'For the whole app' : 'For each instance, by default'),
+      action: changePrice(app, max_price),
+    },
+    {
+      name: 'Budget',
+      value: budget ? `${money(budget.limit_micros, budget.currency)} a month` : 'No budget',
+      detail: budget && `${money(budget.spent_micros, budget.currency)} spent`,
+      action: changeBudget(app, budget),
+    },
   ];
-  const empty = html`<${Empty} icon="key-round" title="No secrets" text="Set one to give the app a password." />`;
+  return html`<${Card} title="Placement and cost"><${Table} columns=${LIMITS} rows=${rows} /><//>`;
+}
+
+function Variables({ status: { app, kind }, settings }) {
+  const actions = ([name, value]) => [setVariable(app, name, value), removeVariable(app, name)];
+  const columns = [
+    ['Name', ([name]) => mono(name), 'narrow'],
+    ['Value', ([, value]) => mono(value)],
+    ['Actions', (it) => html`<${ActionButtons} actions=${actions(it)} />`, 'end'],
+  ];
+  const hint = kind === 'container' && 'They override those of the image and the compose file, in every service.';
+  const empty = html`<${Empty} icon="terminal" title="No variables" text="Set one to configure the app." />`;
   return html`
-    <${Card} title="Secrets" hint="The app receives them as environment variables. Values are never shown."
-      actions=${html`<${ActionButton} action=${setSecret(app)} />`}>
-      <${Table} columns=${columns} rows=${secrets} empty=${empty} />
+    <${Card} title="Variables" hint=${hint} actions=${html`<${ActionButton} action=${setVariable(app)} />`}>
+      <${Table} columns=${columns} rows=${Object.entries(settings.env)} empty=${empty} />
     <//>`;
+}
+
+export function Settings({ status }) {
+  const query = useQuery({ command: 'configure', args: [status.app] }, 10_000);
+  const cards = (settings) => html`
+    <${Limits} status=${status} settings=${settings} />
+    ${['component', 'container'].includes(status.kind) && html`<${Variables} status=${status} settings=${settings} />`}`;
+  return html`<${Loaded} query=${query}>${cards}<//>`;
 }
