@@ -2,6 +2,7 @@
 
 mod demo;
 mod endpoint;
+mod workflows;
 mod guide;
 
 use serde_json::Value;
