@@ -57,7 +57,8 @@ fn hashed(path: &str) -> Hashed {
         b'B'..=b'D' => readable + separators < 4 && separators < 2,
         _ => readable + separators == 0 && parts().count() >= 4,
     };
-    if !is_mixed || is_version || readable + separators >= 6 {
+    let has_word = parts().any(|part| part.len() >= 5 && is_readable(part));
+    if !is_mixed || is_version || has_word || readable + separators >= 6 {
         Hashed::No
     } else if is_unreadable {
         Hashed::Clearly

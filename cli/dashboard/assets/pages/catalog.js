@@ -14,7 +14,7 @@ export function Catalog() {
   const columns = [
     ['App', (it) => titled(it.title, it.description), 'wide'],
     ['Version', (it) => it.version],
-    ['Tested', (it) => (it.ran ? badge('good', 'run') : badge('idle', 'not run'))],
+    ['Tested', (it) => html`${it.ran ? badge('good', 'run') : badge('idle', 'not run')}<small>${it.tested}</small>`],
     ['Action', (it) => taken && html`<${ActionButton} action=${deployFromCatalog(it, taken)} />`, 'end'],
   ];
   const empty = html`<${Empty} icon="boxes" title="No app matches" text="Any other app deploys from its image." />`;
