@@ -41,6 +41,7 @@ mod rollout;
 mod existing;
 mod difference;
 mod review;
+mod catalog;
 mod ceiling;
 mod copies;
 mod dotenv;
@@ -54,6 +55,7 @@ mod hosts;
 mod mistake;
 mod quantity;
 mod folders;
+mod generated;
 mod say;
 mod failure;
 #[cfg(test)]

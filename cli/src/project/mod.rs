@@ -6,6 +6,7 @@ mod inherit;
 mod jobs;
 mod naming;
 mod single;
+pub(crate) mod source;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,12 +23,13 @@ use bocage_protocol::{
     manifest::{Attachment, Manifest, Source},
     text,
 };
-use bocage_workload::{MountSource, app_name};
+use bocage_workload::{MountSource, Value, app_name};
 use bytes::Bytes;
 use clap::Args;
 
 use self::containers::Draft;
 use crate::{
+    catalog,
     existing::Existing,
     failure::{Exit, Failure},
     manifest::{self, Found},
@@ -39,7 +41,7 @@ const DOCKERFILES: [&str; 2] = ["Dockerfile", "Containerfile"];
 
 #[derive(Debug, Args)]
 pub(crate) struct What {
-    /// A manifest, compose file, Dockerfile or .wasm component, a directory with one, or a static site's directory
+    /// A manifest, compose file, Dockerfile, .wasm component, project or site directory, or `catalog:NAME`
     #[arg(default_value = ".")]
     path: PathBuf,
     /// A container image to run without a manifest, such as nginx
@@ -83,6 +85,8 @@ pub(crate) struct Package {
     pub(crate) content: Content,
     /// From a compose file.
     pub(crate) secrets: BTreeMap<String, Vec<u8>>,
+    /// Set only if the app lacks them.
+    pub(crate) generated: BTreeMap<String, Vec<u8>>,
     pub(crate) is_public: bool,
     pub(crate) contents: Contents,
 }
@@ -97,7 +101,23 @@ impl Package {
             let replica = &mut manifest.policy.replica;
             replica.disk_bytes = replica.disk_bytes.saturating_add(room_for(local.tree().size_bytes()));
         }
-        Self { manifest, content, secrets: BTreeMap::new(), is_public: true, contents: Contents::default() }
+        Self {
+            manifest,
+            content,
+            secrets: BTreeMap::new(),
+            generated: BTreeMap::new(),
+            is_public: true,
+            contents: Contents::default(),
+        }
+    }
+
+    pub(crate) fn has_secrets(&self) -> bool {
+        !(self.secrets.is_empty() && self.generated.is_empty())
+    }
+
+    /// The app's secrets after this deploy. A generated value never replaces one, even in a race with another deploy.
+    pub(crate) fn secrets_over(&self, current: BTreeMap<String, Vec<u8>>) -> BTreeMap<String, Vec<u8>> {
+        self.generated.clone().into_iter().chain(current).chain(self.secrets.clone()).collect()
     }
 
     /// What the tenant signs.
@@ -147,6 +167,10 @@ impl What {
         })
     }
 
+    pub(crate) fn catalog_entry(&self) -> Result<Option<catalog::Entry>, Failure> {
+        self.path.to_str().and_then(|it| it.strip_prefix("catalog:")).map(catalog::find).transpose()
+    }
+
     fn find(&self) -> Result<(Found, Option<Draft>), Failure> {
         let path = &self.path;
         if let Some(image) = &self.image {
@@ -160,15 +184,24 @@ impl What {
                 &[("image", image)],
             );
         }
+        if let Some(entry) = self.catalog_entry()? {
+            return compose::read_catalog(&entry);
+        }
         if path.is_dir() && !has_any(path, is_manifest) {
-            if let Some(file) = bocage_compose::find(path) {
-                return compose::read(&file);
+            if compose::is_project(path) {
+                return compose::read(path);
             }
-            if DOCKERFILES.iter().any(|name| path.join(name).is_file()) {
+            let code = source::Code(path);
+            if code.has_dockerfile() {
                 return implied(path, &directory_name(path), "container", &[("build", ".")]);
             }
+            code.reject_front_end()?;
             if has_any(path, |file| has_extension(file, &["html", "htm"])) {
                 return implied(path, &naming::site_name(path), "site", &[("path", ".")]);
+            }
+            if let Some(stack) = code.stack() {
+                code.require_builder(stack)?;
+                return implied(path, &directory_name(path), "container", &[("build", ".")]);
             }
         }
         let file = path.file_name().unwrap_or_default().to_string_lossy();
@@ -219,8 +252,10 @@ impl Project {
         let exposure = bocage_site::exposure(folder, &bocage_site::Options { spa: false, exclude: Vec::new() })
             .map_err(|it| invalid_site(&it))?;
         let Some(risk) = exposure.as_deref().or(is_source) else { return Ok(()) };
-        Err(Failure::new(Exit::Usage, "site", format!("not publishing {}: {risk}", folder.display()))
-            .next("deploy the build's output directory, or confirm this one with [site] path in a bocage.toml"))
+        Err(Failure::new(Exit::Usage, "site", format!("not publishing {}: {risk}", folder.display())).next(
+            "deploy the build's output directory, run server code with `bocage init`, or confirm this directory \
+             with [site] path in a bocage.toml",
+        ))
     }
 
     pub(crate) fn has_manifest(&self) -> bool {
@@ -235,7 +270,12 @@ impl Project {
     pub(crate) fn preview(&self) -> (Vec<String>, Contents) {
         let mut contents = Contents::default();
         contents.containers = self.draft().map(Draft::preview);
+        contents.options = self.draft().map(|it| it.options.clone());
         (self.compose().map(|it| it.warnings.clone()).unwrap_or_default(), contents)
+    }
+
+    pub(crate) fn notes(&self) -> Vec<String> {
+        self.compose().map(|it| it.notes.clone()).unwrap_or_default()
     }
 
     pub(crate) fn secrets(&self) -> BTreeMap<String, Vec<u8>> {
@@ -249,7 +289,7 @@ impl Project {
         let before =
             existing.and_then(|it| it.contents.as_ref()).filter(|it| self.compose().is_some() || was_compose(it));
         let declared = self.compose().into_iter().flat_map(|it| it.declared_secrets().to_vec());
-        Vec::from_iter(declared.chain(before.into_iter().flat_map(mounted_secrets)).collect::<BTreeSet<_>>())
+        Vec::from_iter(declared.chain(before.into_iter().flat_map(used_secrets)).collect::<BTreeSet<_>>())
     }
 
     pub(crate) async fn package(self, tenant: TenantId, say: Say) -> Result<Package, Failure> {
@@ -270,15 +310,19 @@ impl Project {
     }
 
     fn compose(&self) -> Option<&bocage_compose::Project> {
-        if let containers::Origin::Compose(project) = &self.draft()?.origin { Some(project) } else { None }
+        if let containers::Origin::Compose(it) = &self.draft()?.origin { Some(&it.project) } else { None }
     }
 }
 
-pub(crate) fn mounted_secrets(contents: &Contents) -> Vec<String> {
+/// The secrets that a release mounts, or uses within other values.
+pub(crate) fn used_secrets(contents: &Contents) -> Vec<String> {
     let mounts = contents.containers.iter().flat_map(|app| &app.services).flat_map(|service| &service.mounts);
     let names =
         mounts.filter_map(|it| if let MountSource::Secret(name) = &it.source { Some(name.clone()) } else { None });
-    Vec::from_iter(names.collect::<BTreeSet<_>>())
+    let options = contents.options.clone().unwrap_or_default();
+    let values =
+        options.values.into_iter().filter_map(|it| if let Value::Secret(name) = it { Some(name) } else { None });
+    Vec::from_iter(names.filter(|it| !options.templates.contains_key(it)).chain(values).collect::<BTreeSet<_>>())
 }
 
 /// What each replica reserves for a release's files. It is rounded, so that small changes need no more room.
