@@ -2,6 +2,7 @@
 pub(crate) mod demo;
 pub(crate) mod login;
 pub(crate) mod whoami;
+pub(crate) mod catalog;
 pub(crate) mod init;
 pub(crate) mod deploy;
 pub(crate) mod plan;
@@ -19,6 +20,7 @@ pub(crate) mod volumes;
 pub(crate) mod bucket;
 pub(crate) mod runner;
 pub(crate) mod scale;
+pub(crate) mod configure;
 pub(crate) mod restart;
 pub(crate) mod releases;
 pub(crate) mod rollback;
@@ -82,6 +84,7 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Whoami(whoami::Whoami {}) => whoami::Whoami::run(&at),
         Verb::Login(login) => wait(login.run(&at)),
         Verb::Demo(demo) => wait(demo.run(&at)),
+        Verb::Catalog => Ok(catalog::run(&at)),
         Verb::Init(init) => init.run(&at),
         Verb::Deploy(deploy) => wait(deploy.run(&at)),
         Verb::Plan(plan) => wait(plan.run(&at)),
@@ -99,6 +102,7 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Bucket(bucket) => wait(bucket.run(&at)),
         Verb::Runner(runner) => runner.run(&at),
         Verb::Scale(scale) => wait(scale.run(&at)),
+        Verb::Configure(configure) => wait(configure.run(&at)),
         Verb::Restart(restart) => wait(restart.run(&at)),
         Verb::Releases(releases) => wait(releases.run(&at)),
         Verb::Rollback(rollback) => wait(rollback.run(&at)),

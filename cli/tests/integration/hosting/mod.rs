@@ -15,6 +15,7 @@ mod own_url;
 mod rescue;
 mod rollouts;
 mod settings;
+mod configure;
 mod secret_files;
 mod sites;
 mod soak;
