@@ -53,6 +53,7 @@ impl Review {
             ));
         }
         project.relate(existing.as_ref())?;
+        project.pin_edge(control).await?;
         warn_of_secrets(tenant, project, existing.as_ref());
         let Some(old) = &existing else { return Ok(Self { existing, losses: Vec::new(), is_from_elsewhere: false }) };
         let mut losses = project.inherit(old, control.say)?;

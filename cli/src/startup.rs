@@ -20,6 +20,8 @@ use crate::{
 
 /// Nodes allow a compilation 15 minutes. The rest covers downloading and queueing.
 const START_MAX: Duration = Duration::from_mins(20);
+/// A container app's own start timeout, which grows along its dependencies, usually ends the wait before this.
+const CONTAINER_START_MAX: Duration = Duration::from_hours(2);
 /// Time for the cell to place an instance when none is starting. It searches every ten seconds.
 pub(crate) const PLACE_MAX: Duration = Duration::from_secs(15);
 /// A node that is busy compiling may fail status requests for this long.
@@ -175,7 +177,7 @@ impl Watch {
             let unplaced = "each needs a separate node with free capacity, within max_price or the price ceiling";
             return Some(Err(self.last_failure.take().unwrap_or_else(|| unplaced.to_owned())));
         }
-        if now > self.last_ready + START_MAX {
+        if now > self.last_ready + if status.kind == "container" { CONTAINER_START_MAX } else { START_MAX } {
             let late = format!("still starting after {} minutes", now.as_secs() / 60);
             return Some(Err(self.last_failure.take().unwrap_or(late)));
         }

@@ -11,7 +11,7 @@ use bocage_protocol::{
     manifest::{Manifest, ManifestError, Parsed},
     placement::Policy,
 };
-use bocage_workload::{App, Layer, Mount, MountSource};
+use bocage_workload::{App, Edge, Layer, Mount, MountSource};
 use toml::{Table, Value};
 
 use super::{
@@ -20,6 +20,7 @@ use super::{
 };
 use crate::{
     confirm,
+    control::Control,
     existing::Existing,
     failure::{Exit, Failure},
     folders,
@@ -34,6 +35,8 @@ pub(super) struct Compose {
     input: Input,
     pub(super) project: bocage_compose::Project,
     may_ask: bool,
+    /// It is from the catalogue, so the user cannot put settings in it.
+    is_fixed: bool,
 }
 
 fn failure(error: &bocage_compose::Error) -> Failure {
@@ -61,17 +64,17 @@ pub(super) fn is_project(directory: &Path) -> bool {
 
 /// Checks a compose file or its directory. [`Project::relate`] completes the result.
 pub(super) fn read(path: &Path) -> Result<(Found, Option<Draft>), Failure> {
-    translate(input(path)).map(|(found, draft)| (found, Some(draft)))
+    translate(input(path), false).map(|(found, draft)| (found, Some(draft)))
 }
 
 /// Drops most variables, because a `DB_PASSWORD` that is meant for another project would replace the app's own.
 pub(super) fn read_catalog(entry: &crate::catalog::Entry) -> Result<(Found, Option<Draft>), Failure> {
     let mut input = input(&entry.cached()?);
     input.environment.retain(|name, _| name == "ADMIN_EMAIL" || name.ends_with("_IMAGE"));
-    translate(input).map(|(found, draft)| (found, Some(draft)))
+    translate(input, true).map(|(found, draft)| (found, Some(draft)))
 }
 
-fn translate(input: Input) -> Result<(Found, Draft), Failure> {
+fn translate(input: Input, is_fixed: bool) -> Result<(Found, Draft), Failure> {
     let (project, path) = (input.load().map_err(|error| failure(&error))?, &input.path);
     let folder = if path.is_dir() { path.join(".") } else { path.with_file_name(".") };
     let found = Found::of(manifest(&project, path, input.previous.is_none())?, folder);
@@ -84,7 +87,7 @@ fn translate(input: Input) -> Result<(Found, Draft), Failure> {
             options,
             images,
             platform,
-            origin: Origin::Compose(Box::new(Compose { input, project, may_ask: false })),
+            origin: Origin::Compose(Box::new(Compose { input, project, may_ask: false, is_fixed })),
         },
     ))
 }
@@ -96,9 +99,30 @@ impl Project {
         let Origin::Compose(compose) = &draft.origin else { return Ok(()) };
         let mut input = compose.input.clone();
         (input.previous, input.name) = (Some(existing.map(previous).unwrap_or_default()), Some(manifest.app.clone()));
-        let (found, new) = translate(input)?;
+        let (mut found, new) = translate(input, compose.is_fixed)?;
+        if let Some(old) = existing.and_then(|it| it.release.clone()).filter(|_| compose.is_fixed) {
+            let Manifest { policy, env, domains, .. } = &mut found.manifest;
+            (policy.home, policy.requires, policy.max_price) =
+                (old.policy.home, old.policy.requires, old.policy.max_price);
+            (policy.voters, policy.allow_degraded, *env, *domains) =
+                (old.policy.voters, old.policy.allow_degraded, old.env, old.domains);
+        }
         (*manifest, *draft) = (found.manifest, new);
         draft.reserve(&mut manifest.policy)
+    }
+
+    /// Gives `${BOCAGE_URL}` the ports of the node that this deploy goes through.
+    pub(crate) async fn pin_edge(&mut self, control: &Control) -> Result<(), Failure> {
+        let Parts::Containers(_, Draft { origin: Origin::Compose(compose), .. }) = &mut self.parts else {
+            return Ok(());
+        };
+        if compose.project.options.needs_url() {
+            let (status, mut edge) = (control.status().await?, Edge::default());
+            edge.http_port = status.edge.and_then(|it| it.rsplit(':').next()?.parse().ok()).unwrap_or(80);
+            (edge.mesh, edge.https_port) = (status.mesh, status.https_port);
+            compose.project.options.edge = Some(edge);
+        }
+        Ok(())
     }
 
     /// Lets packaging ask about a doubtful public port, if there is a terminal.
@@ -167,7 +191,9 @@ impl Compose {
             files.push((layer.path(), path));
             project.options.seeds.insert(volume.clone(), layer);
         }
-        *policy = manifest(project, &self.input.path, false)?.manifest.policy;
+        for volume in manifest(project, &self.input.path, false)?.manifest.policy.volumes {
+            policy.set_volume(volume);
+        }
         Ok(files)
     }
 }

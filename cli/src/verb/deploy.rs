@@ -40,6 +40,7 @@ use crate::{
         bucket::{Account, attach},
         domains::report,
         rollback, secrets,
+        status::services,
     },
 };
 
@@ -127,20 +128,25 @@ impl Deploy {
         }
         check_old_nodes(&control, cell, &package.manifest.policy).await?;
         let started =
-            if self.no_wait { Ok(()) } else { until_running(&control, cell, deployed.release).await.map(drop) };
+            if self.no_wait { Ok(None) } else { until_running(&control, cell, deployed.release).await.map(Some) };
         if let Some(bucket) = bucket.filter(|_| tenant.delegation.is_none())
             && let Err(failure) = Box::pin(attach::revoke_unused(account, &bucket.name, &deployed.app, cell)).await
         {
             say::warning(format!("cannot revoke unused keys of bucket {}: {}", bucket.name, failure.what));
         }
-        if let Err(failure) = started {
-            return Err(rollback::undo(&control, &tenant, cell, deployed.release, previous, failure).await);
+        match started {
+            Err(failure) => {
+                return Err(rollback::undo(&control, &tenant, cell, deployed.release, previous, failure).await);
+            }
+            Ok(Some(status)) => {
+                generated::forget(cell);
+                services::warnings(&services::list(&control, cell, &status).await).iter().for_each(say::warning);
+            }
+            Ok(None) => {}
         }
-        if !self.no_wait {
-            generated::forget(cell);
-        }
-        for name in package.generated.keys() {
-            at.say.step(format!("generated {name}. To read it: bocage secrets get {} {name}", deployed.app));
+        if !package.generated.is_empty() {
+            let names = package.generated.keys().cloned().collect::<Vec<_>>().join(", ");
+            at.say.step(format!("generated {names}. To read one: bocage secrets get {} NAME", deployed.app));
         }
         let edge = edge_of(&control).await?;
         let mut live = live(&deployed, &edge);

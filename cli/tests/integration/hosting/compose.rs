@@ -42,7 +42,7 @@ fn a_generated_password_is_made_once_and_resolved_on_the_node() {
 services:
   web:
     image: {image}
-    command: sh -c 'echo \"<$$B>\"; {command}'
+    command: sh -c 'printf \"<%.9s>\" $$B; echo; {command}'
     ports: [80]
     environment: ['DB=pg://u:${{A}}@db', HOST=$BOCAGE_HOST, {variables}]
 x-bocage:
@@ -66,5 +66,5 @@ x-bocage:
     tenant.has("compose.yaml", compose("B", "exec httpd -f"));
     tenant.asks(&["deploy"]);
     assert_eq!((get("A"), get("B").len()), (password, 32));
-    assert!(failed.err.contains(&format!("<{}>", get("B"))), "{}", failed.err);
+    assert!(failed.err.contains(&format!("<{:.9}>", get("B"))), "{}", failed.err);
 }
