@@ -118,6 +118,14 @@ impl Project {
                 _ => {}
             }
         }
+        if let Some(Ingress { service, port, .. }) = &self.app.ingress
+            && self.pending.ports.iter().any(|it| it.service == *service && it.target == 443)
+        {
+            warnings.push(format!(
+                "Bocage handles HTTPS, so {service} must serve plain HTTP on port {port}, and not redirect it or order \
+                 certificates."
+            ));
+        }
         for Port { service, target, last, published, tcp, .. } in &self.pending.ports {
             let is_public =
                 *tcp && self.app.ingress.as_ref().is_some_and(|it| it.service == *service && it.port == *target);

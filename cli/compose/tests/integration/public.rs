@@ -98,3 +98,8 @@ fn an_answer_holds_until_the_ports_change() {
         "web:3000"
     );
 }
+
+#[test]
+fn a_service_with_its_own_tls_gets_advice() {
+    warns(&load(web("ports: [80:80, 443:443]"), &[]).unwrap(), "must serve plain HTTP on port 80");
+}
