@@ -19,6 +19,11 @@ const HEAPS: [(&str, u64); 7] = [
     ("gomemlimit", 1),
 ];
 
+/// What this many services get together, if one alone gets `each`.
+pub(crate) fn default_for(count: u64, each: u64) -> u64 {
+    count.min(FULL_SHARES) * each + count.saturating_sub(FULL_SHARES) * each / 4
+}
+
 impl Translator<'_> {
     pub(crate) fn pool_memory(&mut self) -> Result {
         let Project { app, options, previous, .. } = &mut self.project;
@@ -35,7 +40,7 @@ impl Translator<'_> {
             }
             Some(node) => node.bytes()?,
             None if previous.is_legacy || count <= FULL_SHARES => return Ok(()),
-            None => FULL_SHARES * default + (count - FULL_SHARES) * default / 4,
+            None => default_for(count, default),
         };
         for (service, index) in pooled.into_iter().zip(0..) {
             let limit = &mut service.limits.memory_bytes;

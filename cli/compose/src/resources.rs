@@ -5,6 +5,7 @@ use bocage_workload::{Restart, Service};
 use crate::{
     error::Result,
     keys::{self, Keys},
+    memory::default_for,
     node::Node,
     translate::Translator,
 };
@@ -40,7 +41,9 @@ impl Translator<'_> {
         let quota = amount(own, "cpu_quota", Node::number::<u64>)?.map(|it| it.saturating_mul(1_000).div_ceil(period));
         limits.cpu_millis_max =
             amount(most, "cpus", Node::cpu_millis)?.or(amount(own, "cpus", Node::cpu_millis)?).or(quota);
-        let reserved = amount(least, "cpus", Node::cpu_millis)?.unwrap_or(limits.cpu_millis);
+        let count = if self.project.previous.is_legacy { 1 } else { self.active.len() as u64 };
+        let reserved =
+            amount(least, "cpus", Node::cpu_millis)?.unwrap_or(default_for(count, limits.cpu_millis) / count);
         limits.cpu_millis = reserved.min(limits.cpu_millis_max.unwrap_or(reserved));
         Ok(())
     }

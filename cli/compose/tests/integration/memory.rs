@@ -11,6 +11,7 @@ fn services_without_a_limit_share_the_apps_memory() {
         assert!(project.options.services["s0"].pools_memory && !project.options.services["web"].pools_memory);
     }
     assert_eq!(load_over(legacy(&[]), yaml(12), &[]).unwrap().app.memory_bytes(), 6_244 << 20);
+    assert_eq!([7, 11].map(|it| load(yaml(it), &[]).unwrap().app.cpu_millis()), [800, 900]);
     fails(load(yaml(2) + "\nx-bocage: {memory: 2}", &[]), "with a unit");
 }
 
