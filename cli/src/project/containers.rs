@@ -104,7 +104,7 @@ impl Draft {
         manifest.policy.cron.iter().try_for_each(|job| super::jobs::check_target(job, &self.app))?;
         self.reserve(&mut manifest.policy)?;
         let mut tree = Builder::new(owner);
-        tree.add_bytes(APP_FILE, self.app.encode().into())?;
+        tree.add_bytes(APP_FILE, self.options.encode_app(&self.app).into())?;
         let options = Some(self.options).filter(|it| *it != Options::default());
         options.iter().try_for_each(|it| tree.add_bytes(OPTIONS_FILE, it.encode().into()))?;
         files.iter().try_for_each(|(name, path)| tree.add_file(name, path))?;

@@ -2,7 +2,7 @@
 
 use bocage_protocol::{
     app::Kind,
-    capacity::Usage,
+    capacity::{Capabilities, Usage},
     cell::{Description, PARKED},
     io::Start,
     resources::Resources,
@@ -16,8 +16,9 @@ pub(super) struct Allowance(pub(super) Resources);
 impl Allowance {
     /// Only growth is checked against quota and offer: a hoster who lowers them does not stop what already runs.
     pub(super) async fn check_update(&mut self, host: &Host, app: &Description, start: &Start) -> Result<(), String> {
-        let missing = app.policy.instance_needs().without(host.conditions.borrow().capabilities).to_string();
-        if start.release > 1 && !missing.is_empty() {
+        let missing = app.policy.instance_needs().without(host.conditions.borrow().capabilities);
+        if start.release > 1 && missing != Capabilities::NONE {
+            let missing = Some(missing.to_string()).filter(|it| !it.is_empty()).unwrap_or("newer features".into());
             return Err(format!("this node does not offer {missing}"));
         }
         let wanted = start.resources;

@@ -24,6 +24,10 @@ pub use values::Value;
 /// The description's path in a release's tree.
 pub const APP_FILE: &str = "app.json";
 
+/// Starts [`APP_FILE`] if the release requires its options. A 0.2.0 node that already runs the app overlooks a
+/// capability that it does not know, but rejects this field, and quotes it.
+const GUARD: &[u8] = br#"{"needs a node newer than 0.2.0":true,"#;
+
 /// Services that run together on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -80,7 +84,8 @@ impl App {
         if bytes.len() > APP_BYTES_MAX {
             return Err(Invalid(format!("the app's description exceeds {APP_BYTES_MAX} bytes")));
         }
-        let app: Self = serde_json::from_slice(bytes).map_err(|error| {
+        let unguarded = bytes.strip_prefix(GUARD).map(|rest| [b"{", rest].concat());
+        let app: Self = serde_json::from_slice(unguarded.as_deref().unwrap_or(bytes)).map_err(|error| {
             Invalid(format!("cannot read the app's description, which may need a newer node: {error}"))
         })?;
         app.check()?;

@@ -103,6 +103,12 @@ impl Options {
         serde_json::to_vec(self).expect("all keys are strings")
     }
 
+    /// The [`APP_FILE`](crate::APP_FILE) of a release with these options. If they are required, 0.2.0 cannot read it.
+    #[must_use]
+    pub fn encode_app(&self, app: &App) -> Vec<u8> {
+        if self.are_required() { [crate::GUARD, &app.encode()[1..]].concat() } else { app.encode() }
+    }
+
     /// A service's options, which may be the defaults.
     #[must_use]
     pub fn service(&self, name: &str) -> &ServiceOptions {
@@ -169,3 +175,19 @@ pub const ULIMITS: [&str; 16] = [
     "sigpending",
     "stack",
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Service, Value};
+
+    #[test]
+    fn an_older_node_cannot_read_an_app_whose_options_are_required() {
+        let service = Service { name: "a".into(), command: Some(vec!["run".into()]), ..Service::default() };
+        let app = App { services: vec![service], ..App::default() };
+        assert_eq!(Options::default().encode_app(&app), app.encode());
+        let bytes = Options { values: [Value::Url].into(), ..Options::default() }.encode_app(&app);
+        assert!(serde_json::from_slice::<App>(&bytes).unwrap_err().to_string().contains("newer than 0.2.0"));
+        assert_eq!(App::decode(&bytes), Ok(app));
+    }
+}

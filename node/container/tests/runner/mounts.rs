@@ -33,6 +33,18 @@ async fn a_seed_fills_a_volume_once_and_keeps_its_owners_only_for_root() {
 }
 
 #[tokio::test]
+async fn a_rootless_runner_seeds_volumes() {
+    for subids in ["nobody:200000:65536\n", ""] {
+        let runner = Runner::with("", Some(subids)).await;
+        let seed = runner.import(Tar::new().entry(EntryType::Regular, "data/a/row", 0o600, 999, b"seed")).await;
+        let own = json!({ "init": true, "mounts": { "/data": { "subpath": "a" }, "/new": { "subpath": "b" } } });
+        let options = json!({ "seeds": { "data": seed }, "services": { "app": own } });
+        runner.start_with(stateful(as_app("app", [volume("/new")])), options).await;
+        assert_eq!(runner.sh("p", "mv /data/row /new; cat /new/row").await, "seed");
+    }
+}
+
+#[tokio::test]
 async fn a_volume_without_the_images_files_is_writable_after_root_drops_privileges() {
     let (runner, mut app) = (Runner::new().await, service("web", SERVE));
     app.image.layers.push(runner.import(Tar::new().file("data/image", "")).await);

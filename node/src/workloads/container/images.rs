@@ -58,6 +58,9 @@ pub(super) async fn unpack(
     }
     let (pods, owner, tree) =
         (&containers.runner()?.pods, app.tenant.to_string(), trees.tree(app.tenant, workload).await?);
+    if options.are_required() && !pods.features().await?.options {
+        return Err("this node's runner is too old for the release: its operator must restart it".into());
+    }
     let missing = pods.missing_layers(&owner, &layers).await?;
     for layer in &layers {
         if missing.contains(&layer.digest) {
