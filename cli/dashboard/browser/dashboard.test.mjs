@@ -121,6 +121,11 @@ scenario('an app is configured without its source', async () => {
   await see('Nothing was changed', dialog.getByRole('alert'));
   await audit('countries');
   await page.keyboard.press('Escape');
+  await act('Change the countries', { Countries: 'EU', ...move }, '--home EU --move');
+  await see('Austria');
+  await button('Change the countries').click();
+  assert.doesNotMatch(await dialog.getByLabel('Countries', { exact: true }).inputValue(), /EU/);
+  await page.keyboard.press('Escape');
   await act('Change the countries', { Countries: 'fr, de', ...move }, "--home 'fr, de' --move");
   await act('Change the price ceiling', { 'Price per month': '9000 EUR' }, "--max-price '9000 EUR'");
   await act('Change the budget', { 'Budget per month': '20.50 EUR' }, "bocage budget api '20.50 EUR'");

@@ -5,6 +5,12 @@ const force = { name: 'force', type: 'checkbox', label: 'Apply it even if today�
 const configure = (app, options) => ({ command: 'configure', args: [app], options });
 const amount = (label, initial, hint) => ({ name: 'amount', label, initial, placeholder: '20 EUR', hint });
 
+/** A region is stored beside its countries. Left in the field, it would bring back those that the user deletes. */
+function editable(codes) {
+  const countries = codes.filter((code) => !['EU', 'EEA', 'UK'].includes(code));
+  return (countries.length ? countries : codes).join(', ');
+}
+
 export const changeCountries = (app, { home, away }) => ({
   title: 'Change the countries',
   label: 'Change',
@@ -13,14 +19,14 @@ export const changeCountries = (app, { home, away }) => ({
     {
       name: 'home',
       label: 'Countries',
-      initial: home.join(', ') || 'any',
+      initial: editable(home) || 'any',
       required: true,
       hint: 'Codes such as “FR, DE”, the regions EU and EEA, or “any”.',
     },
     {
       name: 'away',
       label: 'Read replicas',
-      initial: away.join(', ') || undefined,
+      initial: editable(away) || undefined,
       hint: 'Optional: further countries that get a copy. Not for apps with volumes.',
     },
     { name: 'move', type: 'checkbox', label: 'Allow the app and its data to move', required: true },

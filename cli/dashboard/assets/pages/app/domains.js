@@ -1,7 +1,7 @@
 // An app's hostnames, and the DNS records that they still need.
 import { html } from '../../vendor/libraries.min.js';
 import { addDomain, removeDomain } from '../../actions/configure.js';
-import { date } from '../../lib/format.js';
+import { date, distinct } from '../../lib/format.js';
 import { refreshAll, useQuery } from '../../lib/hooks.js';
 import { ActionButton, Card, Command, Empty, Loaded, badge, mono, muted, titled } from '../../ui/basics.js';
 import { Table } from '../../ui/table.js';
@@ -26,7 +26,7 @@ const RECORDS = [
 function records({ records, edges }) {
   if (!records.length) return html`<${Empty} icon="check" title="All records exist" text="Keep them in place." />`;
   const note = `A CNAME record is enough by itself. An apex domain cannot have one: it needs the TXT record, and an
-    ALIAS record or address records for ${edges.join(', ') || 'the mesh’s public edges'}.`;
+    ALIAS record or address records for ${distinct(edges).join(', ') || 'the mesh’s public edges'}.`;
   return html`<${Table} columns=${RECORDS} rows=${records} /><footer>${note}</footer>`;
 }
 
