@@ -28,7 +28,7 @@ use crate::{
   bocage configure shop --home FR,DE --move
   bocage configure shop --max-price '20 EUR' --env LOG=debug
 
-The next deploy of a manifest, compose file or catalogue app replaces these settings.")]
+The next deploy of a manifest or compose file replaces these settings.")]
 pub(crate) struct Configure {
     /// App name
     app: String,
@@ -82,8 +82,7 @@ impl Configure {
                 at.say.step(change);
             }
             at.say.step(format!(
-                "This is release {number}. The next deploy of a manifest, compose file or catalogue app replaces these \
-                 settings."
+                "This is release {number}. The next deploy of a manifest or compose file replaces these settings."
             ));
         }
         at.say.result(&settings, Settings::text);

@@ -27,8 +27,8 @@ const DUMP_LINES: [&str; 7] = [
 const EXAMPLE_DIRECTORIES: &str = "_downloads _sources download downloads example examples sample samples snippets";
 const PROJECT_FILES: &str = "Gemfile Pipfile Procfile composer.json config.ru go.mod pyproject.toml";
 const ENTRY_POINTS: &str = "app application asgi main manage server settings wsgi";
-const FRAMEWORKS: &str = "aiohttp bottle django falcon fastapi flask http.server net/http pyramid quart rack rails roda \
-    sanic sinatra starlette streamlit tornado webrick";
+const FRAMEWORKS: &str = "aiohttp bottle django falcon fastapi flask http.server net/http pyramid quart rack rails \
+    roda sanic sinatra starlette streamlit tornado webrick";
 const NODE_PACKAGES: &str = "@hapi/hapi @nestjs/core better-sqlite3 express fastify hono koa mongodb mongoose mysql \
     mysql2 nodemailer pg";
 
@@ -112,7 +112,7 @@ fn statements<'a>(text: &'a str, starts: &'a [&str]) -> impl Iterator<Item = &'a
     text.lines().map(str::trim).filter(|line| line.len() < 200 && starts.iter().any(|it| line.starts_with(it)))
 }
 
-/// A file that a page links to is meant to be fetched. A link to a PHP page expects it to run, unless it says otherwise.
+/// A file that a page links to is meant to be fetched. A plain link to a PHP page expects it to run.
 fn drop_downloads(code: &mut Vec<&str>, listing: &Listing) -> Result<()> {
     for page in listing.files.iter().filter(|file| has_extension(&file.path, "html htm")) {
         if code.is_empty() {

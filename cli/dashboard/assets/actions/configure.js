@@ -1,6 +1,6 @@
 // Changes to an app's settings and domains. ui/dialog.js describes the format.
 
-const REPLACED = 'The next deploy of a manifest, compose file or catalogue app replaces this setting.';
+const REPLACED = 'The next deploy of a manifest or compose file replaces this setting.';
 const force = { name: 'force', type: 'checkbox', label: 'Apply it even if today’s offers do not fit' };
 const configure = (app, options) => ({ command: 'configure', args: [app], options });
 const amount = (label, initial, hint) => ({ name: 'amount', label, initial, placeholder: '20 EUR', hint });

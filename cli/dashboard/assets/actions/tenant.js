@@ -59,7 +59,7 @@ export const uploadSite = (app) => ({
 export function deployFromCatalog({ name, title, version, login, secrets }, taken) {
   let free = name;
   for (let count = 2; taken.includes(free); count++) free = `${name}-${count}`;
-  const hint = 'An existing app’s name replaces its code and settings, and keeps its data and secrets.';
+  const hint = 'An existing app gets a new release, and keeps its data and settings.';
   return {
     title: `Deploy ${title}`,
     label: 'Deploy',

@@ -58,8 +58,9 @@ function Variables({ status: { app, kind }, settings }) {
 
 export function Settings({ status }) {
   const query = useQuery({ command: 'configure', args: [status.app] }, 10_000);
+  const runsCode = ['component', 'container'].includes(status.kind);
   const cards = (settings) => html`
     <${Limits} status=${status} settings=${settings} />
-    ${['component', 'container'].includes(status.kind) && html`<${Variables} status=${status} settings=${settings} />`}`;
+    ${runsCode && html`<${Variables} status=${status} settings=${settings} />`}`;
   return html`<${Loaded} query=${query}>${cards}<//>`;
 }
