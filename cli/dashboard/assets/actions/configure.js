@@ -1,9 +1,15 @@
 // Changes to an app's settings and domains. ui/dialog.js describes the format.
 
-const REPLACED = 'The next deploy of a manifest, compose file or catalogue app replaces this setting.';
+const REPLACED = 'The next deploy of a manifest or compose file replaces this setting.';
 const force = { name: 'force', type: 'checkbox', label: 'Apply it even if today’s offers do not fit' };
 const configure = (app, options) => ({ command: 'configure', args: [app], options });
 const amount = (label, initial, hint) => ({ name: 'amount', label, initial, placeholder: '20 EUR', hint });
+
+/** A region is stored beside its countries. Left in the field, it would bring back those that the user deletes. */
+function editable(codes) {
+  const countries = codes.filter((code) => !['EU', 'EEA', 'UK'].includes(code));
+  return (countries.length ? countries : codes).join(', ');
+}
 
 export const changeCountries = (app, { home, away }) => ({
   title: 'Change the countries',
@@ -13,14 +19,14 @@ export const changeCountries = (app, { home, away }) => ({
     {
       name: 'home',
       label: 'Countries',
-      initial: home.join(', ') || 'any',
+      initial: editable(home) || 'any',
       required: true,
       hint: 'Codes such as “FR, DE”, the regions EU and EEA, or “any”.',
     },
     {
       name: 'away',
       label: 'Read replicas',
-      initial: away.join(', ') || undefined,
+      initial: editable(away) || undefined,
       hint: 'Optional: further countries that get a copy. Not for apps with volumes.',
     },
     { name: 'move', type: 'checkbox', label: 'Allow the app and its data to move', required: true },
