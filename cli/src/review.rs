@@ -23,6 +23,7 @@ use crate::{
     project::{Given, Project},
     say,
     tenant::Tenant,
+    verb::secrets,
 };
 
 /// A project beside the app that it would replace.
@@ -56,6 +57,9 @@ impl Review {
         project.pin_edge(control).await?;
         warn_of_secrets(tenant, project, existing.as_ref());
         let Some(old) = &existing else { return Ok(Self { existing, losses: Vec::new(), is_from_elsewhere: false }) };
+        if tenant.delegation.is_none() && !project.secrets().is_empty() {
+            project.compare_secrets(&secrets::current(control, tenant, old.cell, &app).await?);
+        }
         let mut losses = project.inherit(old, control.say)?;
         losses.extend(old.contents.iter().flat_map(|it| difference::remounts(it, &project.preview().1)));
         let new = project.manifest();

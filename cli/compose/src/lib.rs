@@ -76,9 +76,9 @@ pub struct Project {
     pub options: Options,
     /// By volume: the file or directory to fill it from, for [`bocage_image::pack_seed`].
     pub seeds: BTreeMap<String, PathBuf>,
-    /// The local paths that volumes stand for. What they hold does not ship with a directory above them.
-    pub kept: Vec<PathBuf>,
-    /// The secrets to generate unless the app has them.
+    /// Paths whose contents must not ship with a directory above them, for [`bocage_image::pack_except`].
+    pub withheld: Vec<PathBuf>,
+    /// The secrets to generate unless the app has them. A value in `secrets` is only their first one.
     pub generated: BTreeMap<String, Generator>,
     previous: Previous,
     declared_secrets: Vec<String>,

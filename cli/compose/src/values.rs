@@ -109,10 +109,16 @@ impl Translator<'_> {
         if !self.project.options.values.contains(&Late::Secret(name.clone()))
             && !self.project.external_secrets.contains(&name)
         {
+            let was_used = self.project.previous.options.values.contains(&Late::Secret(name.clone()));
+            if was_used && self.active.values().any(|it| it.get("env_file").is_some()) {
+                let help = format!("Add the line {name}= to the `env_file`, or remove {name} from x-bocage.secrets.");
+                return Err(node
+                    .unwrap_or(self.root)
+                    .error(format!("the app would no longer get the secret {name}"), help));
+            }
             self.warn(format!("No service uses the secret {name}. Refer to it as ${{{name}}}."));
-        } else if let Some(value) = given {
-            self.project.secrets.insert(name, value.into());
         } else {
+            self.project.secrets.extend(given.map(|it| (name.clone(), it.into())));
             self.project.generated.extend(generator.map(|it| (name, it)));
         }
         Ok(())

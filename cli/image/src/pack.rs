@@ -34,7 +34,7 @@ pub fn pack_files(path: &Path, cache: &Path) -> Result<(Layer, PathBuf), Error> 
     pack_except(path, &[], cache)
 }
 
-/// As [`pack_files`], but these directories below `path` stay empty.
+/// As [`pack_files`], but these paths below `path` are empty. A missing one becomes a directory.
 pub fn pack_except(path: &Path, emptied: &[PathBuf], cache: &Path) -> Result<(Layer, PathBuf), Error> {
     pack_tree(path, emptied, cache, false)
 }
@@ -66,16 +66,30 @@ fn pack_tree(path: &Path, emptied: &[PathBuf], cache: &Path, is_seed: bool) -> R
         while let Some(entry) = entries.next() {
             let entry = entry.map_err(|error| Error::io(path)(error.into()))?;
             let metadata = fs::symlink_metadata(entry.path()).map_err(Error::io(entry.path()))?;
-            if entry.depth() > 0 && metadata.is_dir() && emptied.iter().any(|it| it == entry.path()) {
-                entries.skip_current_dir();
+            let mut name = top.clone();
+            name.extend(entry.path().strip_prefix(&root).expect("the walk stays below its root"));
+            if entry.depth() > 0 && emptied.iter().any(|it| it == entry.path()) {
+                if metadata.is_file() {
+                    builder
+                        .append_data(&mut header(EntryType::Regular, 0o644, 0), name, io::empty())
+                        .map_err(Error::io(path))?;
+                    continue;
+                }
+                if metadata.is_dir() {
+                    entries.skip_current_dir();
+                }
             }
             total += metadata.len();
             if total > FILES_BYTES_MAX {
                 return Err(Error::too_large(format!("{} holds over {} GiB", path.display(), FILES_BYTES_MAX >> 30)));
             }
-            let mut name = top.clone();
-            name.extend(entry.path().strip_prefix(&root).expect("the walk stays below its root"));
             append(builder, &name, entry.path(), &metadata, is_seed)?;
+        }
+        for missing in emptied.iter().filter(|it| it.symlink_metadata().is_err()).flat_map(|it| it.strip_prefix(&root))
+        {
+            builder
+                .append_data(&mut header(EntryType::Directory, 0o755, 0), top.join(missing), io::empty())
+                .map_err(Error::io(path))?;
         }
         Ok(())
     })

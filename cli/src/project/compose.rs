@@ -132,9 +132,26 @@ impl Project {
         }
     }
 
+    /// Reports the values that differ from the app's. A generated secret stays, because a database may have stored it.
+    pub(crate) fn compare_secrets(&mut self, current: &BTreeMap<String, Vec<u8>>) {
+        let Parts::Containers(manifest, Draft { origin: Origin::Compose(compose), .. }) = &mut self.parts else {
+            return;
+        };
+        let (app, bocage_compose::Project { secrets, generated, .. }) = (&manifest.app, &mut compose.project);
+        secrets.retain(|name, value| {
+let is_changed = current.get(name).is_some_and(|it| it != value);
+if is_changed && generated.contains_key(name) {
+say::warning(format!("{name} has another value here, but the app keeps its own. To change it: bocage secrets set {app} {name}"));
+return false; }
+if is_changed { say::warning(format!("this deploy replaces the secret {name} with the value on this machine")); }
+true });
+    }
+
     /// The secrets that the compose file generates and the app lacks.
     pub(crate) fn to_generate(&self, existing: Option<&Existing>) -> BTreeMap<String, Generator> {
-        let all = self.compose().into_iter().flat_map(|it| it.generated.clone());
+        let given = self.secrets();
+        let all =
+            self.compose().into_iter().flat_map(|it| it.generated.clone()).filter(|it| !given.contains_key(&it.0));
         all.filter(|(name, _)| existing.is_none_or(|it| !it.full.status.secrets.contains(name))).collect()
     }
 }
@@ -163,7 +180,7 @@ impl Compose {
         for Shipped { service, target, read_only, source } in project.files.clone() {
             let archive = match (packed.iter().find(|it| it.0 == source), &source) {
                 (Some((_, archive)), _) => archive.clone(),
-                (None, Content::Path(path)) => bocage_image::pack_except(path, &project.kept, &cache)?,
+                (None, Content::Path(path)) => bocage_image::pack_except(path, &project.withheld, &cache)?,
                 (None, Content::Bytes(bytes)) => bocage_image::pack_bytes(bytes, &cache)?,
             };
             let service =

@@ -34,7 +34,7 @@ impl Project {
         }
     }
 
-    fn shipped_to<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a String> {
+    pub(super) fn shipped_to<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a String> {
         self.files.iter().filter(move |it| it.service == service).map(|it| &it.target)
     }
 

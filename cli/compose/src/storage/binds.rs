@@ -1,6 +1,6 @@
 //! Bind mounts. One with data becomes a volume that is seeded once, and any other ships with each release.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bocage_image::SEED_FILE;
 use bocage_workload::{Mount, MountSource};
@@ -8,6 +8,7 @@ use bocage_workload::{Mount, MountSource};
 use super::{
     Choice,
     contents::{self, Contents},
+    nested::Root,
     source::Source,
     syntax::Spec,
 };
@@ -17,14 +18,14 @@ use crate::{Content, Shipped, error::Result, keys, node::Node, translate::Transl
 const PATH_BYTES_MAX: usize = 4_096;
 
 pub(crate) struct Bind {
-    service: String,
+    pub(super) service: String,
     /// The source as written.
     text: String,
-    source: Source,
-    target: String,
-    read_only: bool,
+    pub(super) source: Source,
+    pub(super) target: String,
+    pub(super) read_only: bool,
     choice: Option<Choice>,
-    node: Node,
+    pub(super) node: Node,
 }
 
 impl Bind {
@@ -66,16 +67,31 @@ impl Translator<'_> {
         // Parents come first.
         binds.sort_by(|a, b| a.source.path.cmp(&b.source.path));
         let kept: Vec<_> = binds.iter().filter(|it| self.holds_data(it, &binds)).collect();
+        let volumes: Vec<_> = binds.iter().map(|it| (it, self.volume_of(it, &kept))).collect();
+        let others: Vec<_> = volumes.iter().filter(|it| it.1.is_none()).map(|it| it.0).collect();
+        let roots: Vec<_> = volumes
+            .into_iter()
+            .filter_map(|(bind, root)| root.map(|(source, is_file)| (bind, Root { source, is_file })))
+            .collect();
+        for (bind, root) in &roots {
+            self.attempt(|it| it.keep(bind, &root.source, root.is_file));
+        }
         let mut shipped = Vec::new();
-        for bind in &binds {
-            self.attempt(|it| match it.volume_of(bind, &kept) {
-                Some((root, is_file)) => it.keep(bind, &root, is_file),
-                None if bind.source.path.exists() => it.check_upload(bind).map(|()| shipped.push(bind)),
-                None => it.mount_nothing(bind),
-            });
+        for &bind in &others {
+            if bind.source.path.exists() {
+                self.attempt(|it| it.check_upload(bind).map(|()| shipped.push(bind)));
+            } else if roots.iter().any(|it| it.0.is_within(bind)) {
+                // The runtime must be able to create its children's mount points.
+                self.project.add_mount(&bind.service, Mount { read_only: false, ..bind.mount(MountSource::Tmpfs) });
+            } else {
+                self.attempt(|it| it.mount_nothing(bind));
+            }
         }
         for bind in &shipped {
             self.ship(bind, &shipped);
+        }
+        for (bind, is_kept) in others.iter().map(|it| (*it, false)).chain(roots.iter().map(|it| (it.0, true))) {
+            self.mount_children(bind, is_kept, &roots);
         }
     }
 
@@ -90,7 +106,7 @@ impl Translator<'_> {
         }
         let is_separate = |below: &Path| below != path && all.iter().any(|it| !it.read_only && it.source.path == below);
         let was_shipped = self.project.previous.may_ship(&bind.service, &bind.target);
-        match contents::of(path, bind.target.as_ref(), is_separate) {
+        match contents::of(path, bind.text.as_ref(), bind.target.as_ref(), is_separate) {
             _ if is_outside && !path.is_file() => true,
             Contents::Nothing => true,
             Contents::Data => !(was_shipped && self.project.is_scaled()),
@@ -130,7 +146,10 @@ impl Translator<'_> {
 
         let mut size = bind.choice.as_ref().and_then(|it| it.size.clone());
         if self.project.options.no_copy.insert(name.clone()) {
-            self.project.kept.extend(root.path.canonicalize());
+            let real = |it: &Path| {
+                Some(it.canonicalize().ok()?.join(root.path.strip_prefix(it).ok()?).components().collect::<PathBuf>())
+            };
+            self.project.withheld.extend(root.path.ancestors().find_map(real));
             size = size.or(self.seed(bind, &root.path, &name, is_new)?);
         }
         if is_file && contents::is_database(&root.path) && !root.path.ends_with("acme.json") {
@@ -149,14 +168,29 @@ impl Translator<'_> {
     /// Returns a size that leaves the data room to double.
     fn seed(&mut self, bind: &Bind, path: &Path, name: &str, is_new: bool) -> Result<Option<String>> {
         let (text, previous) = (&bind.text, &self.project.previous);
+        let (app, or_ship) = (
+            &self.project.name,
+            if bind.choice.is_none() { " If each deploy should replace it, list it in x-bocage.ship." } else { "" },
+        );
         let note = match (contents::is_empty(path), previous.is_seeded(name)) {
             (true, _) if is_new => format!("{text} is kept in the new, empty volume {name}."),
             (true, _) => return Ok(None),
             (false, true) => {
-                format!("{text} is not uploaded, because it is kept in the volume {name}. See x-bocage.ship.")
+                format!(
+                    "{text} is not uploaded, because the app keeps its own copy. To replace that once, run \
+                 `bocage volumes import {app} {name}`.{or_ship}"
+                )
             }
             (false, false) => {
                 self.check_upload(bind)?;
+                let note = if is_new {
+                    format!("is copied once into the volume {name}.{or_ship}")
+                } else {
+                    format!(
+                        "fills the volume {name} only if no earlier deploy did. To replace its contents with this copy, \
+                         run `bocage volumes empty {app} {name}` next."
+                    )
+                };
                 if path.join("postmaster.pid").exists() {
                     self.warn(format!(
                         "PostgreSQL may be running in {text}. Stop it first, or its copy may be corrupt."
@@ -164,10 +198,7 @@ impl Translator<'_> {
                 }
                 let mib = contents::size_bytes(path).div_ceil(1 << 20);
                 self.project.seeds.insert(name.into(), path.into());
-                self.project.notes.push(format!(
-                    "{text} ({mib} MiB) is copied once into the volume {name}. \
-                     If each deploy should replace it instead, list it in x-bocage.ship."
-                ));
+                self.project.notes.push(format!("{text} ({mib} MiB) {note}"));
                 return Ok(Some(format!("{} GiB", mib.div_ceil(512).max(1))));
             }
         };
@@ -213,7 +244,15 @@ impl Translator<'_> {
 
     fn ship(&mut self, bind: &Bind, shipped: &[&Bind]) {
         let Bind { service, text, target, read_only, source, .. } = bind;
-        if !read_only && !bind.is_chosen(false) {
+        let is_lossy = !read_only && !bind.is_chosen(false);
+        let is_separate = |path: &Path| self.project.withheld.iter().any(|it| it == path);
+        if let Some(found) = is_lossy.then(|| contents::find_database(&source.path, is_separate)).flatten() {
+            self.warn(format!(
+                "{} looks like a database, but it ships with {text}, so writes to it are not kept. \
+                 Give its directory a mount of its own.",
+                found.display()
+            ));
+        } else if is_lossy {
             self.warn(format!(
                 "{text} ships with the release, and writes to {target} are not kept. \
                  Add `:ro`, or list {text} in x-bocage.keep."
@@ -221,8 +260,20 @@ impl Translator<'_> {
         } else if self.is_outside(source) && bind.choice.is_none() {
             self.warn(format!("{text} is outside the project, and ships with the release."));
         }
-        if source.path.join(".env").is_file() {
-            self.warn(format!("{text} contains .env, which ships with the release unencrypted."));
+        if let Ok(file) = source.path.join(".env").canonicalize()
+            && file.is_file()
+        {
+            let content = crate::text::read(&file, &bind.node.at)
+                .and_then(|it| crate::text::decode(&it, &file))
+                .unwrap_or_default();
+            if let Some((name, _)) = self.variables.secrets.iter().find(|it| it.1.is_some() && content.contains(it.0)) {
+                self.warn(format!(
+                    "The .env in {text} ships empty, because it has the secret {name}. Use `env_file` for it."
+                ));
+                self.project.withheld.push(file);
+            } else {
+                self.warn(format!("{text} contains .env, which ships with the release unencrypted."));
+            }
         }
         // Nested mounts need a newer node, which an older app may not have.
         let real = |it: &Bind| it.source.path.canonicalize().unwrap_or_else(|_| it.source.path.clone());

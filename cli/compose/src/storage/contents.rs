@@ -3,7 +3,7 @@
 use std::{
     fs::File,
     io::{ErrorKind, Read as _},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use walkdir::WalkDir;
@@ -43,7 +43,7 @@ fn is_in(list: &str, name: Option<&std::ffi::OsStr>) -> bool {
 }
 
 /// `is_separate` holds for the paths below `source` that have their own writable mount.
-pub(super) fn of(source: &Path, target: &Path, is_separate: impl Fn(&Path) -> bool) -> Contents {
+pub(super) fn of(source: &Path, written: &Path, target: &Path, is_separate: impl Fn(&Path) -> bool) -> Contents {
     if source.is_file() {
         return match source.metadata() {
             _ if is_database(source) => Contents::Data,
@@ -54,7 +54,7 @@ pub(super) fn of(source: &Path, target: &Path, is_separate: impl Fn(&Path) -> bo
     if is_empty(source) {
         return Contents::Nothing;
     }
-    if DATA_TARGETS.split(' ').any(|it| target.starts_with(it)) {
+    if is_database_target(target) {
         return Contents::Data;
     }
 
@@ -64,16 +64,28 @@ pub(super) fn of(source: &Path, target: &Path, is_separate: impl Fn(&Path) -> bo
     {
         return Contents::Other;
     }
-    let entries = WalkDir::new(source).max_depth(4).sort_by_file_name().into_iter();
-    let mut entries = entries.filter_entry(|it| !is_separate(it.path())).take(ENTRIES_MAX);
-    // A directory that the user cannot read was written by a container.
-    if entries.any(|entry| entry.map_or(true, |it| is_database(it.path()))) {
+    if find_database(source, &is_separate).is_some() {
         return Contents::Data;
     }
     let is_setting = target.starts_with("/etc") || target.iter().any(|it| it.to_string_lossy().ends_with(".d"));
     let has_uploads = DATA_DIRECTORIES.split(' ').map(|it| source.join(it)).any(|it| it.exists() && !is_separate(&it));
-    let is_named = is_named_for_data(source) || target.starts_with("/var/lib") || has_uploads;
+    let is_named =
+        is_named_for_data(source) || written.starts_with("./data") || target.starts_with("/var/lib") || has_uploads;
     if is_named_for_data(target) || (is_named && !is_setting) { Contents::ProbablyData } else { Contents::Other }
+}
+
+pub(super) fn is_database_target(target: &Path) -> bool {
+    DATA_TARGETS.split(' ').any(|it| target.starts_with(it))
+}
+
+pub(super) fn find_database(source: &Path, is_separate: impl Fn(&Path) -> bool) -> Option<PathBuf> {
+    let entries = WalkDir::new(source).max_depth(4).sort_by_file_name().into_iter();
+    let is_searched = |path: &Path| !is_separate(path) && !is_in(".git .venv node_modules", path.file_name());
+    entries.filter_entry(|it| is_searched(it.path())).take(ENTRIES_MAX).find_map(|entry| match entry {
+        Ok(entry) => Some(entry.into_path()).filter(|it| is_database(it)),
+        // A directory that the user cannot read was written by a container.
+        Err(error) => error.path().map(Into::into),
+    })
 }
 
 pub(super) fn is_empty(path: &Path) -> bool {

@@ -6,6 +6,7 @@
 mod syntax;
 mod named;
 mod binds;
+mod nested;
 mod source;
 mod contents;
 mod anonymous;

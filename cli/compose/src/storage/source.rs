@@ -81,6 +81,14 @@ impl Source {
         })
     }
 
+    /// The directory below this one that a volume is named after, if its name has no hash.
+    pub(super) fn child_named(&self, volume: &str) -> Option<Self> {
+        let below = volume.strip_prefix(&self.volume(false))?.strip_prefix('.')?.replace('.', "/");
+        let has_hash =
+            below.rsplit_once('-').is_some_and(|(_, it)| it.len() == 8 && u32::from_str_radix(it, 16).is_ok());
+        (!has_hash).then(|| Self { path: self.path.join(&below), base: self.base, relative: self.relative.join(below) })
+    }
+
     pub(super) fn is_system(&self) -> bool {
         let is_listed = SYSTEM_TREES.split(' ').any(|it| self.relative.starts_with(it))
             || SYSTEM_DIRECTORIES.split(' ').any(|it| self.relative == Path::new(it));

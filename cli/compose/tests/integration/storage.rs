@@ -59,7 +59,10 @@ fn data_becomes_a_volume_and_the_rest_ships() {
         ("./conf:/d", "ships"),
         ("./pg:/d:ro", "ships"),
         ("./missing:/d:ro", "Tmpfs"),
-        (".:/app, ./pg:/d", "dir.pg+ ships"),
+        (".:/app, ./pg:/var/lib/postgresql", "dir.pg+ ships"),
+        (".:/app, ./pg:/app/pg", "dir.pg+ ships"),
+        (".:/app:ro, ./pg:/d", "dir.pg+ dir.pg+ ships"),
+        ("./a:/backup:ro, ./a/b:/d", "dir.a.b Tmpfs dir.a.b"),
         ("./missing:/a, ./missing:/b:ro", "dir.missing dir.missing"),
         ("./forge:/a, ./forge/app:/b:ro, ./forge/app.ini:/c:ro", "dir.forge+ dir.forge+/app ships"),
     ] {
@@ -100,7 +103,9 @@ fn a_later_deploy_finds_the_data_whatever_the_directory_holds() {
         ("./new:/d", "./new:/d", &[("new/README", "")], "dir.new"),
         ("./app.db:/app.db", "./app.db:/app.db", &[], "file.app_db-edfc795f/file"),
         ("./a:/a, ./a/b:/b", "./a/b:/b", &[], "dir.a/b"),
-        ("./a/b:/b", "./a:/a, ./a/b:/b", &[], "dir.a dir.a.b"),
+        ("./a/b:/b", "./a:/a, ./a/b:/b", &[], "dir.a dir.a.b dir.a.b"),
+        ("./a/b:/d/b", "./a:/d", &[], "dir.a dir.a.b"),
+        ("/tmp", "./data/a:/d", &[("data/a/b", "")], "dir.data.a+"),
     ] {
         let previous = deployed(&load(mounts(first), &FILES).unwrap());
         assert_eq!(outcome(&load_over(previous, mounts(second), files).unwrap()), expected, "{first} to {second}");
@@ -151,6 +156,7 @@ fn no_data_is_dropped_silently() {
     for (text, warning) in [
         ("./conf:/c", "not kept"),
         ("/cache", "anonymous"),
+        ("./code:/c", "dev.sqlite3 looks like a database"),
         ("/etc/localtime:/etc/localtime:ro", "TZ"),
         (".:/c", "unencrypted"),
     ] {

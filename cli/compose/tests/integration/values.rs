@@ -1,6 +1,6 @@
 use bocage_workload::Value;
 
-use crate::{env, fails, load, warns, web};
+use crate::{deployed, env, fails, load, load_over, warns, web};
 
 const SECRETS: &str = "x-bocage:\n  secrets: {P: generate, K: required}\n";
 
@@ -56,4 +56,13 @@ fn mistakes_are_named_without_the_password() {
             .contains("hunter")
     );
     warns(&load(web("environment: {DB_PASSWORD: x, EMPTY_PASSWORD: yes}"), &[]).unwrap(), "plain text: DB_PASSWORD.");
+}
+
+#[test]
+fn a_secret_in_an_environment_file_neither_ships_nor_goes_missing() {
+    let yaml = web("env_file: .env\nvolumes: ['.:/app:ro']") + SECRETS;
+    let project = load(&yaml, &[(".env", "K=hunter2")]).unwrap();
+    assert!(project.withheld[0].ends_with(".env"));
+    fails(load_over(deployed(&project), &yaml, &[(".env", "")]), "Add the line K=");
+    assert_eq!(load_over(deployed(&project), &yaml, &[(".env", "K=")]).unwrap().app, project.app);
 }

@@ -138,6 +138,6 @@ pub(super) async fn stage(
     Ok(Some(hash))
 }
 
-pub(super) async fn current(control: &Control, tenant: &Tenant, cell: CellId, app: &str) -> Result<Values, Failure> {
+pub(crate) async fn current(control: &Control, tenant: &Tenant, cell: CellId, app: &str) -> Result<Values, Failure> {
     decrypt(tenant, app, &set::before(&set::sealed(control, cell).await?)?)
 }

@@ -80,7 +80,7 @@ pub(crate) enum Volumes {
         #[arg(default_value = "-")]
         file: PathBuf,
     },
-    /// Reset a volume to the image's files, keeping its contents in a snapshot
+    /// Reset a volume to the release's initial files, keeping its contents in a snapshot
     Empty {
         #[command(flatten)]
         of: Confirmed,
@@ -261,7 +261,7 @@ pub(super) async fn warn_of_unmounted(control: &Control, cell: CellId, app: &str
     {
         for volume in replica.state.seen.volumes.iter().filter(|volume| !volume.mounted) {
             say::warning(format!(
-                "this release of {app} does not mount volume {}, so what it writes is not kept",
+                "this release of {app} does not mount volume {}, so it neither sees nor updates that data",
                 volume.name
             ));
         }

@@ -14,7 +14,7 @@ services:
     image: {}
     user: app
     command: sleep 1000
-    volumes: ['./app:/app', './app/forge:/data', './new:/new', './one.db:/one.db', /anonymous]",
+    volumes: ['./app:/app', './app/forge:/data', './app/a/new:/new', './app:/all/app:ro', './one.db:/one.db', /anonymous]",
         image("busybox")
     );
     let demo = Demo::isolated(3);
@@ -26,8 +26,9 @@ services:
     fs::set_permissions(&write("1\n")[2], fs::Permissions::from_mode(0o600)).unwrap();
 
     tenant.asks(&["deploy"]);
-    assert_eq!(run("ls -A /app/forge; stat -c '%a %U' /data/a.db; cat /data/.git/HEAD"), "600 app\n1\n");
+    assert_eq!(run(" stat -c '%a %U' /data/a.db; cat /data/.git/HEAD"), "600 app\n1\n");
     assert_eq!(run("echo w | tee -a /app/code /data/a.db /new/a /one.db /anonymous/a && echo done"), "w\ndone\n");
+    assert_eq!(run("cat /all/app/a/new/a /app/forge/a.db | xargs"), "w 1 w\n");
     write("2\n");
     tenant.asks(&["deploy"]);
     assert_eq!(run("cat /app/code /data/a.db /new/a /one.db /anonymous/a | xargs"), "2 1 w w 1 w w\n");
@@ -64,6 +65,7 @@ x-bocage:
     let failed = tenant.types(&["deploy"]);
     assert_eq!(failed.code, 7, "{}", failed.err);
     tenant.has("compose.yaml", compose("B", "exec httpd -f"));
+    tenant.has(".env", "A=stray");
     tenant.asks(&["deploy"]);
     assert_eq!((get("A"), get("B").len()), (password, 32));
     assert!(failed.err.contains(&format!("<{:.9}>", get("B"))), "{}", failed.err);
