@@ -31,7 +31,7 @@ fn an_app_reaches_only_itself_and_restarts_when_its_url_changes() {
         mesh.has(
             "compose.yaml",
             format!(
-                "name: shop\nx-bocage: {{outbound: [other.test], domains: [{domains}]}}\nservices:
+                "name: shop\nx-bocage: {{allowed_outbound_hosts: [other.test], domains: [{domains}]}}\nservices:
   web: {{image: '{python}', command: python3 -m http.server 80, ports: [80], environment: ['URL=${{BOCAGE_URL}}'],
     volumes: ['./get.py:/get.py:ro', './roots.pem:/roots.pem:ro']}}"
             ),
