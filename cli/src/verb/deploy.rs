@@ -14,6 +14,7 @@ use bocage_node::control::{
     rollout::FullStatus,
 };
 use bocage_protocol::{
+    capacity::Capabilities,
     cell::{TenantAction, rollout::Intent},
     id::CellId,
     placement::Policy,
@@ -118,7 +119,9 @@ impl Deploy {
         } else {
             package.secrets.clear();
         }
-        let Released { deployed, previous } = release(&control, &tenant, &package, intent).await?;
+        let Released { deployed, previous } = release(&control, &tenant, &package, intent)
+            .await
+            .map_err(|it| mention_old_nodes(it, &package.manifest.policy))?;
         let cell = deployed.cell.parse().expect("release gave a cell's id");
         if let Some(folder) = folder {
             review::remember_folder(cell, &folder);
@@ -173,6 +176,17 @@ impl Deploy {
         }
         has_its_domains(&control, &tenant, &live.app).await
     }
+}
+
+/// A 0.2.0 node cannot name the capability that it lacks.
+pub(super) fn mention_old_nodes(mut failure: Failure, policy: &Policy) -> Failure {
+    if failure.code == "unplaceable" && policy.instance_needs().contains(Capabilities::CONTAINER_OPTIONS) {
+        failure
+            .next
+            .get_or_insert_default()
+            .push_str(". This compose file also needs nodes and runners newer than 0.2.0");
+    }
+    failure
 }
 
 /// Reports the settings that the app's cell is too old for.

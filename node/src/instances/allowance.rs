@@ -18,7 +18,6 @@ impl Allowance {
     pub(super) async fn check_update(&mut self, host: &Host, app: &Description, start: &Start) -> Result<(), String> {
         let missing = app.policy.instance_needs().without(host.conditions.borrow().capabilities);
         if start.release > 1 && missing != Capabilities::NONE {
-            let missing = Some(missing.to_string()).filter(|it| !it.is_empty()).unwrap_or("newer features".into());
             return Err(format!("this node does not offer {missing}"));
         }
         let wanted = start.resources;

@@ -47,7 +47,7 @@ impl Plan {
         check_requirements(&control, &project.manifest().policy).await?;
         let (manifest, outline) = self.outline(&control, &tenant, project, existing.as_ref()).await?;
         let (app, policy) = (&manifest.app, &manifest.policy);
-        let plan = control.plan(policy).await?;
+        let plan = control.plan(policy).await.map_err(|it| super::deploy::mention_old_nodes(it, policy))?;
         let ceiling = ceiling::for_deploy(&control, policy, existing.as_ref()).await?;
         let ceiling = ceiling.map(|it| it.per_hour).or_else(|| ceiling::kept(existing.as_ref()?, policy, &plan));
         let price_ceiling =

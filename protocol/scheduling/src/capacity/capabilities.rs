@@ -89,7 +89,9 @@ impl BitOr for Capabilities {
 
 impl fmt::Display for Capabilities {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<_> = Self::NAMES.iter().filter(|(bit, _)| self.contains(*bit)).map(|(_, name)| *name).collect();
+        let mut names: Vec<_> =
+            Self::NAMES.iter().filter(|(bit, _)| self.contains(*bit)).map(|(_, name)| *name).collect();
+        names.extend((self.0 >> Self::NAMES.len() != 0).then_some("newer features"));
         f.pad(&names.join(", "))
     }
 }
