@@ -26,7 +26,7 @@ pub(crate) fn values(project: &Project, existing: Option<&Existing>) -> Result<B
             new.write_all(&serde_json::to_vec(&values)?)?;
             Ok(new.into_temp_path().persist(file)?)
         };
-        save().map_err(|error| Failure::io(&format!("cannot write {}", file.display()), &error))?;
+        save().map_err(|error| Failure::io(format!("cannot write {}", file.display()), &error))?;
     }
     Ok(values.into_iter().filter(|it| wanted.contains_key(&it.0)).map(|(name, value)| (name, value.into())).collect())
 }

@@ -34,7 +34,7 @@ fn an_included_project_has_its_own_directory_and_variables() {
     ] {
         let project = include(list).unwrap();
         assert_eq!(project.app.services.iter().flat_map(env).collect::<Vec<_>>(), ["A=main", expected]);
-        assert_eq!(Vec::from_iter(project.volumes.keys()), [volume]);
+        assert_eq!(project.volumes.keys().collect::<Vec<_>>(), [volume]);
     }
     for (list, error) in
         [("[db/c.yaml, x.yaml]", "also defined"), ("[compose.yaml]", "cycle"), ("[no.yaml]", "cannot read")]

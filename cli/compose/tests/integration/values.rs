@@ -12,7 +12,7 @@ fn secrets_and_the_url_reach_the_service_but_not_the_release() {
         + SECRETS;
     let mut project = load(yaml, &[(".env", "K=hunter 2\nP=\nDB=pg://$K@db")]).unwrap();
     assert!(!format!("{:?}", (&project.app, &project.options, &project.files, &project.warnings)).contains("hunter"));
-    assert_eq!(Vec::from_iter(project.generated.keys()), ["P"]);
+    assert_eq!(project.generated.keys().collect::<Vec<_>>(), ["P"]);
     let mut secrets = Vec::from_iter(project.secrets.clone());
     secrets.push(("P".into(), "made".into()));
     project.options.resolve(&mut project.app, &mut secrets, "https://a.test").unwrap();
