@@ -96,7 +96,7 @@ impl Group {
         };
         steps.await.map_err(|error| match error {
             Error::Fenced => Error::Unavailable(
-                "a replica has no room for the new contents or has failed, or another restore or import began\n\
+                "a replica has no room for the new contents or has stalled, or another restore or import began\n\
                  Nothing changed. Delete snapshots if space is short, and try again."
                     .into(),
             ),

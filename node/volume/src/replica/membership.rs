@@ -16,8 +16,8 @@ use crate::{MEMBERS_MAX, codec::encode};
 
 /// A member that has been out of step for this long counts as dead or failed.
 const LAG_MAX: Duration = Duration::from_secs(10);
-/// The same for the member that runs a restore or import, which loses its work.
-const STAGE_LAG_MAX: Duration = Duration::from_secs(30);
+/// A restore or import is cancelled if its member makes no progress for this long. Its own writes can make it lag.
+const STAGE_STALL_MAX: Duration = Duration::from_secs(30);
 
 impl<D: Disk> Replica<D> {
     pub(super) fn review_members(&mut self) {
@@ -38,7 +38,7 @@ impl<D: Disk> Replica<D> {
             self.node.ping();
         }
         self.report = Some((report, self.now));
-        if self.control.stage.as_ref().is_some_and(|stage| self.lag(stage.member) > STAGE_LAG_MAX) {
+        if self.control.stage.as_ref().is_some_and(|stage| self.stall(stage.member) > STAGE_STALL_MAX) {
             self.cancel_stage();
         }
         let Some(plan) = self.control.plan.as_ref().filter(|_| !self.node.raft.has_pending_conf()) else { return };

@@ -126,8 +126,8 @@ pub(crate) struct Replica<D: Disk> {
     /// The commit index at the last two heartbeats. A member that has the older one is keeping up.
     marks: [u64; 2],
     leading_since: Option<Duration>,
-    /// On the leader: the members that are not in step, and since when.
-    lagging: BTreeMap<u64, Duration>,
+    /// On the leader: the members that are not in step.
+    lagging: BTreeMap<u64, progress::Lag>,
     /// The followers that the leader last named as able to seed this replica.
     sources: Vec<Node>,
     /// The end of the log when the replica was opened.

@@ -12,16 +12,35 @@ use crate::Node;
 /// A lagging member that is silent for longer is no longer taken to be catching up.
 const COPYING_SILENCE_MAX: Duration = Duration::from_secs(30);
 
+/// A member that is out of step.
+#[derive(Clone, Copy)]
+pub(super) struct Lag {
+    since: Duration,
+    matched: u64,
+    /// When its log reached `matched`.
+    advanced: Duration,
+}
+
 impl<D: Disk> Replica<D> {
     pub(super) fn track_members(&mut self) {
         self.leading_since = self.is_leader().then(|| self.leading_since.unwrap_or(self.now));
         let lagging = self.control.members.keys().filter(|id| self.is_leader() && !self.keeps_up(**id));
-        self.lagging = lagging.map(|id| (*id, self.lagging.get(id).copied().unwrap_or(self.now))).collect();
+        let update = |id: &u64| {
+            let new = Lag { since: self.now, matched: self.matched(*id), advanced: self.now };
+            let old = self.lagging.get(id).copied().unwrap_or(new);
+            (*id, if new.matched > old.matched { Lag { since: old.since, ..new } } else { old })
+        };
+        self.lagging = lagging.map(update).collect();
     }
 
     /// On the leader: for how long the member has been out of step.
     pub(super) fn lag(&self, id: u64) -> Duration {
-        self.lagging.get(&id).map_or(Duration::ZERO, |since| self.now.saturating_sub(*since))
+        self.lagging.get(&id).map_or(Duration::ZERO, |lag| self.now.saturating_sub(lag.since))
+    }
+
+    /// On the leader: for how long the member has been out of step without gaining an entry.
+    pub(super) fn stall(&self, id: u64) -> Duration {
+        self.lagging.get(&id).map_or(Duration::ZERO, |lag| self.now.saturating_sub(lag.advanced))
     }
 
     fn was_heard(&self, id: u64, within: Duration) -> bool {

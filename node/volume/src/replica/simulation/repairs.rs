@@ -98,6 +98,21 @@ fn a_dead_restorer_bars_writers_only_for_a_while() -> Verdict {
 }
 
 #[test]
+fn a_lagging_restorer_keeps_its_stage_while_it_advances() -> Verdict {
+    let mut world = World::writing(0, 3, 0);
+    world.act(1, |member| Action::Stage { stream: 9, member, volumes: [("data".into(), 0)].into() })?;
+    world.slow = Some(1);
+    world.run(60 * SECOND)?;
+    let leader = world.replica(0).unwrap();
+    let stage = leader.control.stage.as_ref().expect("the stage is open");
+    assert!(leader.lag(stage.member) > 50 * SECOND);
+    world.isolate(1);
+    world.run(40 * SECOND)?;
+    assert!(world.replica(0).unwrap().control.stage.is_none());
+    Ok(())
+}
+
+#[test]
 fn recovery_continues_from_the_chosen_survivor_even_if_another_is_ahead() -> Verdict {
     for (survivor, loses_writes) in [(3, false), (4, true)] {
         let mut world = World::writing(0, 5, 0);

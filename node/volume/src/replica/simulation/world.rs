@@ -68,6 +68,8 @@ pub(super) struct World {
     pub cuts: BTreeSet<(usize, usize)>,
     /// Messages are lost, duplicated and delayed.
     pub lossy: bool,
+    /// Messages to this node take three seconds.
+    pub slow: Option<usize>,
     /// These nodes stand for builds of `outdated_version`.
     pub outdated: BTreeSet<usize>,
     pub outdated_version: u64,
@@ -103,6 +105,7 @@ impl World {
             hosts: BTreeMap::new(),
             cuts: BTreeSet::new(),
             lossy: false,
+            slow: None,
             outdated: BTreeSet::new(),
             outdated_version: version::FIRST,
             network: BTreeMap::new(),
@@ -289,7 +292,11 @@ impl World {
             self.schedule(delay, to, Delivery::Message(from, envelope.clone()));
         }
         if !(1..3).contains(&fate) {
-            self.schedule(STEP, to, Delivery::Message(from, envelope));
+            self.schedule(
+                if self.slow == Some(to) { Duration::from_secs(3) } else { STEP },
+                to,
+                Delivery::Message(from, envelope),
+            );
         }
     }
 
