@@ -7,10 +7,12 @@
 mod money;
 mod month;
 mod terms;
+mod clauses;
 mod statement;
 mod account;
 
 pub use account::{Account, Action, Meter, Reading, Suspension, Vote};
+pub use clauses::{Clauses, Trial};
 pub use money::{Amount, charge};
 pub use month::Month;
 pub use statement::{Approval, Attestation, Attested, Item, Line, Series, Statement, StatementId, Tariff, Voter};

@@ -1,0 +1,1 @@
+//! A hoster's customers: their register, the sign-up page, the provisioning API and mail.
