@@ -9,15 +9,17 @@ mod archive;
 mod report;
 mod settlement;
 mod parties;
+mod business;
 mod invoice;
 pub mod text;
 #[doc(hidden)]
 pub mod fixture;
 
 pub use archive::{Archive, Known};
+pub use business::Business;
 pub use invoice::{Invoice, InvoiceOrder};
 pub use ledger::{Entry, Ledger};
-pub use parties::{Buyer, Seller, VatRate, country, vat_id};
+pub use parties::{Buyer, Seller, VatRate, country, peppol_id, vat_id};
 pub use report::{Report, Row, Selection};
 pub use settlement::{Settlement, Transfer};
 

@@ -8,7 +8,7 @@ use bocage_protocol::{
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::text::plain;
+use crate::text::{percent, plain};
 
 const TWO_WEEKS: Duration = Duration::from_hours(14 * 24);
 
@@ -111,10 +111,7 @@ impl FromStr for VatRate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let number = text.trim().trim_end_matches('%').trim_end();
-        let (whole, fraction) = number.split_once(['.', ',']).unwrap_or((number, ""));
-        match format!("{whole}{fraction:0<2}").parse::<u16>().ok().filter(|_| !whole.is_empty() && fraction.len() <= 2)
-        {
+        match basis_points(text) {
             Some(1..100) if !text.contains('%') => {
                 Err(format!("the VAT rate {text} is ambiguous: write a percentage, such as \"20%\""))
             }
@@ -126,7 +123,7 @@ impl FromStr for VatRate {
 
 impl fmt::Display for VatRate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(format!("{}.{:02}", self.0 / 100, self.0 % 100).trim_end_matches('0').trim_end_matches('.'))
+        f.write_str(&percent(self.0.into()))
     }
 }
 
@@ -159,15 +156,41 @@ pub fn vat_id(text: &str) -> Result<String, String> {
     Err(format!("invalid VAT ID {text:?}: expected a country code and a number, such as DE123456789"))
 }
 
+/// Parses a percentage into hundredths of a percent.
+pub(crate) fn basis_points<T: FromStr>(text: &str) -> Option<T> {
+    let number = text.trim().trim_end_matches('%').trim_end();
+    let (whole, fraction) = number.split_once(['.', ',']).unwrap_or((number, ""));
+    format!("{whole}{fraction:0<2}").parse().ok().filter(|_| !whole.is_empty() && fraction.len() <= 2)
+}
+
+/// Parses a Peppol participant ID into `SCHEME:VALUE`.
+pub fn peppol_id(text: &str) -> Result<String, String> {
+    let id = text.replace(char::is_whitespace, "").to_ascii_uppercase();
+    let id = id.trim_start_matches("ISO6523-ACTORID-UPIS::");
+    let is_valid = id.split_once(':').is_some_and(|(scheme, value)| {
+        matches!(
+            scheme.as_bytes(),
+            [b'0', b'0'..=b'9', b'0'..=b'9', b'0'..=b'9'] | [b'9', b'9', b'0'..=b'9', b'0'..=b'9']
+        ) && (1..=130).contains(&value.len())
+            && value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~:".contains(&byte))
+    });
+    is_valid.then(|| id.to_owned()).ok_or_else(|| {
+        format!("invalid Peppol ID {text:?}: expected a four-digit scheme and a number, such as 9930:DE123456789")
+    })
+}
+
 fn is_country(code: Jurisdiction) -> bool {
     quantity::country_warning(code).is_none()
 }
 
-fn compact(text: &str) -> String {
+pub(crate) fn compact(text: &str) -> String {
     text.replace(|c: char| c.is_whitespace() || ".-".contains(c), "").to_ascii_uppercase()
 }
 
-fn optional<'de, D: Deserializer<'de>>(d: D, parse: fn(&str) -> Result<String, String>) -> Result<String, D::Error> {
+pub(crate) fn optional<'de, D: Deserializer<'de>>(
+    d: D,
+    parse: fn(&str) -> Result<String, String>,
+) -> Result<String, D::Error> {
     quantity::deserialize(d, |text| if text.trim().is_empty() { Ok(String::new()) } else { parse(text) })
 }
 

@@ -18,6 +18,12 @@ pub fn date(time: Timestamp) -> String {
     time.unwrap_or(jiff::Timestamp::MAX).strftime("%F").to_string()
 }
 
+/// Hundredths of a percent as a number of percent, such as `8.1`.
+#[must_use]
+pub fn percent(basis_points: u32) -> String {
+    format!("{}.{:02}", basis_points / 100, basis_points % 100).trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
 /// RFC 4180, with an apostrophe before anything that a spreadsheet would run as a formula.
 pub(crate) fn csv<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     let inert = |text: &str| {

@@ -22,6 +22,10 @@ pub struct Hosting {
     pub dns: DnsSettings,
     pub control: ControlSettings,
     pub billing: bocage_billing::Seller,
+    /// `margin` and `hold` under `[billing]`, for new invites.
+    pub clauses: bocage_protocol::cell::billing::Clauses,
+    /// All of `[billing]`.
+    pub(crate) business: bocage_billing::Business,
 }
 
 /// `[runner]`. The section's presence opts in to containers and volumes.
@@ -151,7 +155,8 @@ fn resolvers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<SocketAdd
 impl Hosting {
     /// Reads the settings file in a node's directory.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
-        let Document { edge, wasm, runner, public, acme, dns, control, billing, .. } = Document::read(path)?;
-        Ok(Self { edge, wasm, runner, public, acme, dns, control, billing })
+        let Document { edge, wasm, runner, public, acme, dns, control, billing: business, .. } = Document::read(path)?;
+        let (billing, clauses) = (business.seller.clone(), business.clauses);
+        Ok(Self { edge, wasm, runner, public, acme, dns, control, billing, clauses, business })
     }
 }

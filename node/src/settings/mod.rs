@@ -99,7 +99,7 @@ struct Document {
     #[serde(default)]
     control: ControlSettings,
     #[serde(default)]
-    billing: bocage_billing::Seller,
+    billing: bocage_billing::Business,
 }
 
 impl From<Document> for Settings {
