@@ -15,6 +15,7 @@ pub mod cron;
 pub mod certificates;
 pub mod webhook;
 pub mod backup;
+pub mod contract;
 
 #[cfg(test)]
 mod testing;

@@ -238,13 +238,14 @@ impl Sponsor {
             Goal::Deploy { .. } | Goal::Plan { .. } | Goal::Release { .. } => context.deadline,
         };
         let context = Context { deadline, ..context };
-        let mut project = match Project::new(context, goal, self.mesh, self.keyring.clone(), self.admitted.clone()) {
-            Ok(project) => project,
-            Err(refused) => {
-                let (goal, refusal) = *refused;
-                return self.answer(&context, &goal, Err(refusal));
-            }
-        };
+        let mut project =
+            match Project::new(now.wall, context, goal, self.mesh, self.keyring.clone(), self.admitted.clone()) {
+                Ok(project) => project,
+                Err(refused) => {
+                    let (goal, refusal) = *refused;
+                    return self.answer(&context, &goal, Err(refusal));
+                }
+            };
         if let Goal::Release { cell, .. } = project.goal {
             project.stage = Stage::Describing;
             let what = What::Read { barrier: Barrier::AtLeast(0), queries: vec![Query::Describe] };

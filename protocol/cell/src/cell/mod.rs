@@ -15,6 +15,7 @@ mod objection;
 mod scaling;
 mod authority;
 pub mod billing;
+pub mod contract;
 pub mod history;
 pub mod rollout;
 pub mod data;

@@ -159,6 +159,7 @@ impl Stage {
 impl Project {
     /// Reads what is wanted. Nodes of other operators than the `admitted` ones are not asked.
     pub(super) fn new(
+        now: crate::time::Timestamp,
         context: Context,
         goal: Goal,
         mesh: MeshId,
@@ -191,7 +192,7 @@ impl Project {
             }
             Goal::Seek { description, .. } => {
                 let purpose = ContentHash(description.cell.0);
-                (description.tenant, description.app.clone(), description.policy.clone(), purpose, None)
+                (description.tenant, description.app.clone(), description.search_policy(now), purpose, None)
             }
         };
         Ok(Self {

@@ -2,8 +2,13 @@
 
 use std::time::Duration;
 
-use bocage_base::{codec, time::Timestamp};
+use bocage_base::{
+    codec,
+    refusal::{Code, Refusal},
+    time::Timestamp,
+};
 use bocage_membership::identity::{self, Keypair, PublicKey, Signed};
+use bocage_scheduling::placement::Policy;
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +27,9 @@ pub struct Clauses {
     /// It applies until the billing hoster lifts it.
     #[n(2)]
     pub trial: Option<Trial>,
+    /// The least time from the announcement of a new operator until it may hold the tenant's data.
+    #[n(3)]
+    pub operator_notice_ms: u64,
 }
 
 /// What a tenant on trial may use, across the mesh.
@@ -31,7 +39,7 @@ pub struct Trial {
     /// Apps and buckets.
     #[n(0)]
     pub apps: u32,
-    /// For one app: all the instances that it may scale to.
+    /// For one app: all its instances together.
     #[n(1)]
     pub memory_bytes: u64,
     /// For one app: one replica with its volumes or objects.
@@ -42,6 +50,30 @@ pub struct Trial {
 impl Default for Trial {
     fn default() -> Self {
         Self { apps: 3, memory_bytes: 2 << 30, disk_bytes: 16 << 30 }
+    }
+}
+
+impl Trial {
+    /// Checks an app at its smallest scale. The autoscaler keeps to the quota by itself.
+    pub fn check(&self, policy: &Policy) -> Result<(), Refusal> {
+        let instances = u64::from(policy.scale.min.max(1)) + policy.away.len() as u64;
+        let needs = [
+            ("memory", policy.instance.memory_bytes.saturating_mul(instances), self.memory_bytes),
+            ("disk", policy.replica.disk_bytes, self.disk_bytes),
+        ];
+        let Some((what, needed, most)) = needs.into_iter().find(|(_, needed, most)| needed > most) else {
+            return Ok(());
+        };
+        let (needed, most) = (needed.div_ceil(1 << 20), most >> 20);
+        let detail = format!(
+            "the app needs {needed} MiB of {what}, and your trial allows {most} MiB: use less, or ask your billing \
+             hoster to end the trial"
+        );
+        Err(Refusal::definite(Code::Conflict, detail))
+    }
+
+    pub(in crate::cell) fn instances(&self, policy: &Policy) -> u32 {
+        u32::try_from(self.memory_bytes / policy.instance.memory_bytes.max(1)).unwrap_or(u32::MAX)
     }
 }
 
@@ -90,6 +122,10 @@ impl Sponsorship {
 }
 
 impl Mandate {
+    pub(in crate::cell) fn clauses(&self) -> Clauses {
+        self.sponsorship().map(|it| it.clauses()).unwrap_or_default()
+    }
+
     /// `None` without a billing hoster. It does not check the signatures.
     #[must_use]
     pub fn sponsorship(&self) -> Option<Sponsorship> {
@@ -101,6 +137,6 @@ impl Statement {
     /// Those that the tenant had accepted for this period.
     #[must_use]
     pub fn clauses(&self) -> Clauses {
-        self.mandate.as_ref().and_then(Mandate::sponsorship).map(|it| it.clauses()).unwrap_or_default()
+        self.mandate.as_ref().map(Mandate::clauses).unwrap_or_default()
     }
 }

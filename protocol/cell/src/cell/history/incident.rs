@@ -3,12 +3,18 @@
 //! An incident is stored as a crash note by the zero node, which no key can sign for. Apply does not decode one that a
 //! node reports, so a new kind needs no new rules.
 
-use bocage_base::{codec, id::NodeId, resources::Currency, time::Timestamp};
+use bocage_base::{
+    codec,
+    id::{NodeId, OperatorId},
+    resources::Currency,
+    time::Timestamp,
+};
+use bocage_membership::identity::Signed;
 use data_encoding::BASE64;
 use minicbor::{Decode, Encode};
 
 use super::{Change, Location, Note};
-use crate::cell::{HostAction, rollout::Revision};
+use crate::cell::{HostAction, contract::Takedown, rollout::Revision};
 
 const MARKER: NodeId = NodeId([0; 32]);
 
@@ -126,6 +132,49 @@ pub enum Incident {
         #[n(2)]
         previous: u64,
     },
+    #[n(16)]
+    Held {
+        #[n(0)]
+        operator: String,
+        #[n(1)]
+        statement: Signed<Takedown>,
+    },
+    #[n(17)]
+    HoldLifted,
+    #[n(18)]
+    Refused {
+        #[n(0)]
+        operator: String,
+        #[n(1)]
+        statement: Signed<Takedown>,
+    },
+    #[n(19)]
+    RefusalLifted {
+        #[n(0)]
+        operator: String,
+    },
+    #[n(20)]
+    TerminationScheduled {
+        #[n(0)]
+        at: Timestamp,
+    },
+    #[n(21)]
+    Terminated,
+    /// To this billing hoster.
+    #[n(22)]
+    Transferred {
+        #[n(0)]
+        operator: String,
+    },
+    #[n(23)]
+    OperatorAnnounced {
+        #[n(0)]
+        operator: OperatorId,
+        #[n(1)]
+        name: String,
+        #[n(2)]
+        from: Timestamp,
+    },
 }
 
 impl Incident {
@@ -152,6 +201,14 @@ impl Incident {
             Self::VolumeFilling { .. } => "volume_filling",
             Self::VolumesRecovered { .. } => "volumes_recovered",
             Self::VolumeEmptied { .. } => "emptied",
+            Self::Held { .. } => "held",
+            Self::HoldLifted => "hold_lifted",
+            Self::Refused { .. } => "refused",
+            Self::RefusalLifted { .. } => "refusal_lifted",
+            Self::TerminationScheduled { .. } => "termination_scheduled",
+            Self::Terminated => "terminated",
+            Self::Transferred { .. } => "transferred",
+            Self::OperatorAnnounced { .. } => "operator_announced",
         }
     }
 

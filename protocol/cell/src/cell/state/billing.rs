@@ -43,6 +43,7 @@ impl State {
         }
         let seat = account.seat(by).ok_or_else(|| no(Code::Unauthorised, "the report is not from a voter of this app"));
         let seat = self.on_this_line(report.line).and(seat);
+        let scale = self.own_scale();
         match action {
             Action::Agree(mandate) => self.agree(&mut account, mandate)?,
             Action::Suspend { serial, reason } => self.give_notice(&mut account, by, *serial, reason.clone())?,
@@ -60,6 +61,9 @@ impl State {
                 self.suspend_if_due(&mut account);
             }
         }
+        self.restrict(&mut account, scale);
+        self.terminate_if_due(&account);
+        self.finish_transfer(&mut account);
         if *action == Action::Draft || account.votes().count() == account.voters.len() {
             self.draft_if_due(&mut account);
         }
@@ -96,21 +100,28 @@ impl State {
         account.is_requested = false;
     }
 
-    fn agree(&self, account: &mut Account, mandate: &Mandate) -> Result<(), Refusal> {
+    fn agree(&mut self, account: &mut Account, mandate: &Mandate) -> Result<(), Refusal> {
         if mandate.terms.key() != self.tenant_key {
             return Err(no(Code::Unauthorised, "the billing terms are not signed by this app's tenant"));
         }
         let (terms, hoster) =
             mandate.verify(self.mesh, self.tenant, self.cell).map_err(|why| no(Code::Unauthorised, why))?;
         let before = account.mandate.as_ref().and_then(|it| it.terms.open().ok());
-        if before.is_some_and(|before| before.serial >= terms.serial && before != terms) {
+        if before.as_ref().is_some_and(|before| before.serial >= terms.serial && *before != terms) {
             return Err(no(Code::Conflict, "the app has newer billing terms: try again"));
         }
-        if account.hoster.is_some() && account.hoster != hoster {
-            return Err(no(
-                Code::Conflict,
-                "an app's billing hoster cannot change: export the app and import it again",
-            ));
+        let is_transfer =
+            self.contract.is_some() && hoster.is_some() && before.is_some_and(|it| it.sponsorship != terms.sponsorship);
+        if account.hoster.is_some() && account.hoster != hoster && !is_transfer {
+            let detail = match hoster {
+                Some(_) => {
+                    "some of the app's voters are too old to change its billing hoster: ask their operators to upgrade"
+                }
+                None => {
+                    "an app cannot drop its billing hoster: log in with another invite, and run bocage contract transfer"
+                }
+            };
+            return Err(no(Code::Conflict, detail));
         }
         if let Some(budget) = terms.budget.filter(|budget| Some(*budget) != account.budget)
             && let Some(other) = self.costs_without([None, None]).find(|cost| cost.currency != budget.currency)
@@ -121,11 +132,14 @@ impl State {
             );
             return Err(no(Code::Invalid, detail));
         }
-        (account.mandate, account.budget, account.hoster) = (Some(mandate.clone()), terms.budget, hoster);
+        if is_transfer {
+            return self.begin_transfer(account, mandate);
+        }
+        self.adopt_terms(account, mandate.clone(), &terms, hoster);
         Ok(())
     }
 
-    fn give_notice(
+    pub(super) fn give_notice(
         &mut self,
         account: &mut Account,
         by: NodeId,
@@ -163,9 +177,7 @@ impl State {
     /// The policy as the tenant set it.
     pub(super) fn unsuspended_policy(&self) -> Policy {
         let mut policy = self.policy.clone();
-        if let Some(scale) = self.account().and_then(|it| it.suspension.as_ref()?.scale) {
-            (policy.scale.min, policy.scale.max) = scale;
-        }
+        (policy.scale.min, policy.scale.max) = self.own_scale();
         policy
     }
 
@@ -188,6 +200,7 @@ impl State {
             || new.scale.min > old.scale.min.max(1)
             || new.voters > old.voters
             || new.away.len() > old.away.len();
+        self.check_contract(&new, grows)?;
         if grows && account.is_over_budget() {
             let detail = format!(
                 "{app} has used its monthly budget, so it cannot grow: raise it with bocage budget {app} AMOUNT"
@@ -216,7 +229,7 @@ impl State {
     }
 }
 
-fn request(account: &mut Account) -> Result<(), Refusal> {
+pub(super) fn request(account: &mut Account) -> Result<(), Refusal> {
     if account.requests >= REQUESTS_MAX {
         return Err(no(Code::Conflict, format!("an app signs at most {REQUESTS_MAX} requested statements a day")));
     }

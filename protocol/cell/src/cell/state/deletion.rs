@@ -11,6 +11,14 @@ const CONFIRMATION_BYTES_MAX: usize = 128;
 
 impl State {
     pub(super) fn remove(&mut self, signed: &Signed<TenantCommand>) -> Result<Effects, Refusal> {
+        self.delete()?;
+        if self.purges(signed) {
+            self.erase();
+        }
+        Ok(Effects::head(Outcome::Done))
+    }
+
+    pub(super) fn delete(&mut self) -> Result<(), Refusal> {
         if self.rules >= RULES_OF_DELETION {
             if let Some(lock) = self.object_lock().filter(|lock| lock.until > self.time) {
                 return Err(no(Code::Conflict, format!("cannot delete {}: {lock}", self.app())));
@@ -19,10 +27,7 @@ impl State {
         }
         self.removed.get_or_insert(self.time);
         self.leases.end_all();
-        if self.purges(signed) {
-            self.erase();
-        }
-        Ok(Effects::head(Outcome::Done))
+        Ok(())
     }
 
     pub(super) fn purges(&self, signed: &Signed<TenantCommand>) -> bool {

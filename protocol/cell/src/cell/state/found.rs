@@ -108,12 +108,14 @@ impl State {
             rollouts: None,
             data: None,
             deletion: None,
+            contract: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
         };
         state.check_volume_size(&state.policy, None)?;
         state.begin_volumes();
         state.record_creation();
+        state.follow_contract();
         state.begin_first_rollout(&genesis.release)?;
         Ok(state)
     }

@@ -29,6 +29,7 @@ mod data_reports;
 mod objections;
 mod authority;
 mod billing;
+mod contract;
 mod tariffs;
 mod history;
 mod members;
@@ -86,7 +87,7 @@ pub use members::{JOIN_MAX, LEFT_MAX};
 pub use release::{COMPONENT_BYTES_MAX, DOMAINS_MAX, ENV_BYTES_MAX, INSTANCES_MAX, RELEASES_MAX, TREE_BYTES_MAX};
 pub use responses::{RESPONSE_AGE_MAX, RESPONSES_BYTES_MAX, RESPONSES_STORE};
 pub use rules::{
-    RULES_MAX, RULES_OF_AUTHORITY, RULES_OF_BUCKETS, RULES_OF_CAPTURES, RULES_OF_CHECKED_ROLLBACKS,
+    RULES_MAX, RULES_OF_AUTHORITY, RULES_OF_BUCKETS, RULES_OF_CAPTURES, RULES_OF_CHECKED_ROLLBACKS, RULES_OF_CONTRACTS,
     RULES_OF_CONVERGING, RULES_OF_CREDENTIALS, RULES_OF_CUT, RULES_OF_DATA, RULES_OF_DATA_KEYS, RULES_OF_DELETION,
     RULES_OF_DISMISSAL, RULES_OF_DRAIN, RULES_OF_EVENTS, RULES_OF_FRESH_STARTS, RULES_OF_GROUPS, RULES_OF_HOME_FIRST,
     RULES_OF_HOSTING, RULES_OF_HTTP, RULES_OF_KEYS, RULES_OF_MISSED_COPIES, RULES_OF_MISSES, RULES_OF_MOVES,
@@ -196,6 +197,9 @@ pub struct State {
     /// `None` before rules 26, and until the app is deleted.
     #[n(33)]
     deletion: Option<Box<super::deletion::Deletion>>,
+    /// `None` before rules 27.
+    #[n(34)]
+    contract: Option<Box<super::contract::Contract>>,
 }
 
 /// What applying an entry did.
@@ -237,6 +241,7 @@ impl State {
             self.record_entry(&entry.command);
             self.follow_rollout();
             self.follow_data();
+            self.follow_contract();
         }
         self.chain(index, &codec::encode(entry), &mark(&effects.outcome));
         effects
@@ -263,21 +268,23 @@ impl State {
             Command::Rewrap(signed) => self.rewrap(signed),
             Command::SetBack(signed) => self.set_back(signed),
             Command::Report(signed) => self.report(index, signed),
-            Command::Repair(repair) => match &**repair {
-                Repair::AddLearner { replaces, evidence, candidate, grant } => {
-                    self.add_learner(*replaces, evidence, candidate, grant)
-                }
-                Repair::Promote { learner, leaves } => self.promote(*learner, *leaves),
-                Repair::GrantLease { candidate, grant, relieves } => {
-                    self.grant_lease(candidate, grant, relieves.as_ref())
-                }
-                Repair::EndLease { instance, generation, evidence } => self.end_lease(*instance, *generation, evidence),
-                Repair::RetireLease { instance, generation } => self.retire_lease(*instance, *generation),
-                Repair::AddCopy { replaces, evidence, candidate, grant } => {
-                    self.add_copy(*replaces, evidence, candidate, grant)
-                }
-                Repair::EndCopy { replica, evidence } => self.end_copy(*replica, evidence),
-            },
+            Command::Repair(repair) => self.repair_with_notice(repair),
+        }
+    }
+
+    fn repair(&mut self, repair: &Repair) -> Result<Effects, Refusal> {
+        match repair {
+            Repair::AddLearner { replaces, evidence, candidate, grant } => {
+                self.add_learner(*replaces, evidence, candidate, grant)
+            }
+            Repair::Promote { learner, leaves } => self.promote(*learner, *leaves),
+            Repair::GrantLease { candidate, grant, relieves } => self.grant_lease(candidate, grant, relieves.as_ref()),
+            Repair::EndLease { instance, generation, evidence } => self.end_lease(*instance, *generation, evidence),
+            Repair::RetireLease { instance, generation } => self.retire_lease(*instance, *generation),
+            Repair::AddCopy { replaces, evidence, candidate, grant } => {
+                self.add_copy(*replaces, evidence, candidate, grant)
+            }
+            Repair::EndCopy { replica, evidence } => self.end_copy(*replica, evidence),
         }
     }
 

@@ -20,7 +20,10 @@ use bocage_scheduling::placement::Policy;
 /// 24: rollouts, observed health, price ceilings and incidents.
 /// 25: data reports, and the recovery of volumes.
 /// 26: purging, confirmed erasure, and compliance locks that prevent a bucket's deletion.
-pub const RULES_MAX: u32 = 26;
+/// 27: holds, refusals, termination, trial quotas, a change of billing hoster and notice of new operators.
+pub const RULES_MAX: u32 = 27;
+/// From these rules on the cell keeps a [`crate::cell::contract::Contract`].
+pub const RULES_OF_CONTRACTS: u32 = 27;
 /// From these rules on every member keeps a deleted app's data, and the cell keeps a [`crate::cell::deletion::Deletion`].
 pub const RULES_OF_DELETION: u32 = 26;
 /// From these rules on the cell keeps the records of [`crate::cell::data`], and `Repair::EndCopy` can redirect a learner.

@@ -32,6 +32,7 @@ impl State {
         // Load never takes the place of a remote instance.
         let away = count(staying().filter(|lease| self.policy.is_away(lease.jurisdiction)));
         let room = if self.removed.is_some() { 0 } else { scale.max.saturating_sub(away).max(scale.min) };
+        let room = self.trial().map_or(room, |it| room.min(it.instances(&self.policy).max(scale.min).max(1)));
         let ceiling = if self.is_over_budget() { room.min(count(home()).max(scale.min)) } else { room };
         let concurrency_milli = serving().map(|lease| u64::from(lease.concurrency_milli())).sum();
 

@@ -70,6 +70,8 @@ const GROUPS: u8 = 5;
 
 fn group(change: &Change) -> u8 {
     match change {
+        // Any node of the mesh can cause these.
+        _ if matches!(change.incident_kind(), Some("refused" | "refusal_lifted")) => 3,
         // A crash loop repeats the excepted kinds, and must not push out a restore.
         _ if change.incident_kind().is_some_and(|kind| !matches!(kind, "health" | "out_of_memory" | "price_rose")) => 4,
         Change::Noted { .. } | Change::MoveRequested { .. } => 3,
@@ -143,6 +145,12 @@ impl State {
             endorsers: history.chain.endorsers(),
         });
         self.history = Some(history);
+    }
+
+    /// `None` after an upgrade from before the timeline, or a recovery.
+    pub(super) fn created(&self) -> Option<Timestamp> {
+        let ledger = &self.history.as_ref()?.ledger;
+        (ledger.origin == Origin::Created).then_some(ledger.complete_since)
     }
 
     fn location_of(&self, node: NodeId) -> Option<Location> {

@@ -9,11 +9,13 @@ use minicbor::Decode;
 
 use crate::cell::{
     Annotation, Hosting, Outcome, Versioned,
+    billing::Account,
+    contract::Contract,
     data::Data,
     deletion::Deletion,
     history::Incident,
     rollout::{Deployment, Observations, Phase, Rollout, Trouble},
-    state::{Effects, RULES_OF_DATA, RULES_OF_DELETION, RULES_OF_ROLLOUTS, State, leases::cut, no},
+    state::{Effects, RULES_OF_CONTRACTS, RULES_OF_DATA, RULES_OF_DELETION, RULES_OF_ROLLOUTS, State, leases::cut, no},
 };
 
 /// The kind and the encoding of an event that a node reports.
@@ -34,6 +36,7 @@ impl State {
             (Rollout::KEY, _) => self.judge(new.by, read(&new.value)?)?,
             (Observations::KEY, _) => self.take_observation(new.by, read(&new.value)?)?,
             (Data::KEY, _) if self.rules >= RULES_OF_DATA => self.take_data_report(new.by, read(&new.value)?)?,
+            (Contract::KEY, _) if self.rules >= RULES_OF_CONTRACTS => self.update_contract(read(&new.value)?)?,
             (_, None) => return self.annotate(key, expected, new),
             (_, Some(kind)) if kind.len() + new.value.len() > INCIDENT_BYTES_MAX => {
                 return Err(no(Code::Invalid, format!("an event is limited to {INCIDENT_BYTES_MAX} bytes")));
@@ -58,7 +61,7 @@ impl State {
             return Err(no(Code::Unauthorised, "only a voter can end a rollout"));
         }
         // A revert restores the scale, which must not lift a suspension.
-        let runs = self.policy.scale.max > 0;
+        let runs = self.policy.scale.max > 0 && !self.account().is_some_and(Account::is_suspended);
         let open = self.rollouts.as_mut().filter(|it| it.current.phase == Phase::Starting && runs);
         match (open.filter(|it| it.current.target == verdict.target), verdict.phase) {
             (Some(rollouts), Phase::Healthy) => rollouts.succeed(),
@@ -94,6 +97,9 @@ impl State {
         }
         if let Some(data) = self.published_data() {
             hosting.annotations.insert(Data::KEY.into(), annotation(codec::encode(&data)));
+        }
+        if let Some(contract) = &self.contract {
+            hosting.annotations.insert(Contract::KEY.into(), annotation(codec::encode(contract)));
         }
         if let Some(deletion) = &self.deletion {
             hosting.annotations.insert(Deletion::KEY.into(), annotation(codec::encode(deletion)));
