@@ -154,6 +154,12 @@ pub(crate) fn table<const N: usize>(headers: [&str; N], rows: impl IntoIterator<
     text.lines().map(|line| line.trim_end().to_owned() + "\n").collect()
 }
 
+/// One labelled value on each line.
+pub(crate) fn fields(fields: &[(&str, String)]) -> String {
+    let width = fields.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
+    fields.iter().fold(String::new(), |text, (label, value)| format!("{text}{label:width$}  {}\n", printable(value)))
+}
+
 pub(crate) fn bold(text: &str) -> String {
     format!("\x1b[1m{text}\x1b[0m")
 }

@@ -142,6 +142,9 @@ pub(crate) enum Verb {
     Bill(verb::billing::bill::Bill),
     /// Show or set an app's monthly budget
     Budget(verb::billing::budget::Budget),
+    /// Show who bills an app and who may hold its data, or change your billing hoster
+    #[command(subcommand)]
+    Contract(verb::contract::Contract),
     /// Delete an app, keeping its data for 7 days
     Rm(verb::rm::Rm),
     /// Bring back a deleted app, bucket or volume
@@ -166,9 +169,11 @@ pub(crate) enum Verb {
     /// Create a mesh, invite operators and show their shares
     #[command(subcommand)]
     Mesh(verb::mesh::Mesh),
-    /// Invite, suspend and block tenants, and set their quotas
+    /// Invite, suspend, hold, terminate and block tenants, and set their quotas
     #[command(subcommand)]
     Tenant(verb::tenant::Tenant),
+    /// Find the tenant and the hosters that answer for a hostname
+    Whois(verb::whois::Whois),
     /// List, admit and exclude operators
     #[command(subcommand)]
     Operator(verb::operator::Operator),

@@ -271,6 +271,10 @@ impl Daemon {
         let mut conditions = host.conditions.borrow().clone();
         conditions.capabilities = conditions.capabilities.without(needing_runner());
         let _ = node.ask(Ask::within(Duration::from_secs(5)), Command::Admit(Box::new(conditions))).await;
+        let contracts = Arc::new(
+            crate::contracts::Contracts::open(public.clone(), billing.clone()).map_err(io("the billing directory"))?,
+        );
+        let entry = entry.denying(host.denylist.clone());
         let entry = entry.trusting(hosting.edge.trusted_proxies).with_frontend(public.clone());
         let entry = workloads.buckets.serve_at(entry.with_metrics(&mut registry), &settings.mesh.zone);
         workloads.containers.serve_hairpins_at(&entry, leaving.clone());
@@ -300,6 +304,7 @@ impl Daemon {
             public: public.clone(),
             hoster: hoster.clone(),
             billing: billing.clone(),
+            contracts: contracts.clone(),
             backups: backups.clone(),
         };
         let https = https.map(|(listener, kept)| {
@@ -317,6 +322,7 @@ impl Daemon {
             tokio::spawn(public.run()),
             tokio::spawn(hoster.run()),
             tokio::spawn(billing.run()),
+            tokio::spawn(contracts.run()),
             tokio::spawn(crate::history::run(workloads.clone(), outbound)),
             tokio::spawn(backups.run()),
             tokio::spawn(edge::serve(edge_port, edge_kept, entry, leaving)),

@@ -41,6 +41,7 @@ pub mod history;
 mod erasure;
 pub mod backups;
 pub mod billing;
+pub mod contracts;
 mod shares;
 pub mod hoster;
 pub mod control;

@@ -60,6 +60,7 @@ impl Login {
         });
         if let Some(invite) = invite {
             let access = redeem(at, &tenant, &invite).await?;
+            said["clauses"] = json!(invite.sponsorship(tenant.id()).map(|it| it.clauses()));
             said["mesh"] = access.mesh.to_string().into();
             said["endpoints"] = access.endpoints.iter().map(|it| format!("https://{}", it.address)).collect();
             let endpoints = say::counted(access.endpoints.len(), "endpoint");
@@ -90,6 +91,9 @@ async fn redeem(at: &Invocation, tenant: &Tenant, invite: &Access) -> Result<Acc
         control::decode(&control.call(Method::POST, "/v1/login", codec::encode(&invite.pass).0).await?)?;
     access.endpoints = logins::merge(access.endpoints, &invite.endpoints);
     let sponsorship = super::billing::terms::accept(invite, tenant, at.say)?;
+    if all.iter().any(|it| (it.tenant, it.access.mesh) == (tenant.id(), access.mesh) && it.sponsorship != sponsorship) {
+        at.say.step("This applies to new apps. To move your existing ones: bocage contract transfer");
+    }
     all.retain(|login| (login.tenant, login.access.mesh) != (tenant.id(), access.mesh));
     all.insert(0, logins::Login { tenant: tenant.id(), access: access.clone(), made: wall(), sponsorship });
     logins::save(&all).map(|()| access)

@@ -39,6 +39,8 @@ pub(crate) mod keys;
 pub(crate) mod node;
 pub(crate) mod mesh;
 pub(crate) mod tenant;
+pub(crate) mod whois;
+pub(crate) mod contract;
 pub(crate) mod operator;
 pub(crate) mod charter;
 pub(crate) mod attestor;
@@ -110,6 +112,8 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Secrets(secrets) => wait(secrets.run(&at)),
         Verb::Domains(domains) => wait(domains.run(&at)),
         Verb::Tokens(tokens) => wait(tokens.run(&at)),
+        Verb::Whois(whois) => wait(whois.run(&at)),
+        Verb::Contract(contract) => wait(contract.run(&at)),
         Verb::Tenant(tenant) => wait(tenant.run(&at)),
         Verb::Bill(bill) => wait(bill.run(&at)),
         Verb::Budget(budget) => wait(budget.run(&at)),

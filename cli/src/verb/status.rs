@@ -30,7 +30,7 @@ impl Status {
         let cell = control.cell_of(tenant.id(), &self.app).await?;
         let full = current(&control, cell, self.allow_stale).await?;
         let status = &full.status;
-        super::billing::view::warn(&status.app, &status.billing);
+        super::contract::warn(&full);
         let services = services::list(&control, cell, status).await;
         let warnings = services::warnings(&services);
         let Domains { domains, .. } = control.probe(&report::path(cell)).await.unwrap_or_default();

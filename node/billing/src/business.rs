@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use bocage_protocol::{cell::billing::Clauses, quantity};
+use bocage_protocol::{cell::billing::Clauses, quantity, time::millis};
 use serde::{
     Deserialize, Deserializer, Serialize,
     de::{DeserializeSeed, IntoDeserializer as _, MapAccess, Visitor, value::MapAccessDeserializer},
@@ -74,6 +74,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for SellerKeys<'_, A> {
             match key.as_str() {
                 "margin" => clauses.margin_basis_points = map.next_value::<Margin>()?.0,
                 "hold" => clauses.may_hold = map.next_value()?,
+                "operator_notice" => clauses.operator_notice_ms = millis(map.next_value::<Period>()?.0),
                 "phone" => details.phone = map.next_value_seed(Text(|it| Ok(plain(it))))?,
                 "bic" => details.bic = map.next_value_seed(Text(bic))?,
                 "payment_note" => details.payment_note = map.next_value_seed(Text(|it| Ok(plain(it))))?,
@@ -82,7 +83,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for SellerKeys<'_, A> {
                     return seed.deserialize(key.into_deserializer()).map(Some).map_err(
                         |error: serde::de::value::Error| {
                             serde::de::Error::custom(format!(
-                                "{error}, `margin`, `hold`, `phone`, `bic`, `payment_note`, `peppol_id`"
+                                "{error}, `margin`, `hold`, `operator_notice`, `phone`, `bic`, `payment_note`, `peppol_id`"
                             ))
                         },
                     );
@@ -106,6 +107,10 @@ impl<'de> DeserializeSeed<'de> for Text {
         optional(deserializer, self.0)
     }
 }
+
+#[derive(Deserialize)]
+#[serde(transparent)]
+struct Period(#[serde(deserialize_with = "crate::parties::duration")] std::time::Duration);
 
 struct Margin(u32);
 

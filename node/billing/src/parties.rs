@@ -206,7 +206,7 @@ fn vat_number<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
     optional(d, vat_id)
 }
 
-fn duration<'de, D: Deserializer<'de>>(d: D) -> Result<Duration, D::Error> {
+pub(crate) fn duration<'de, D: Deserializer<'de>>(d: D) -> Result<Duration, D::Error> {
     quantity::deserialize(d, quantity::duration)
 }
 

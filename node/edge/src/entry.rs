@@ -49,6 +49,7 @@ pub struct Entry {
     kept: Arc<Semaphore>,
     load: Load,
     trusted: Vec<TrustedProxy>,
+    pub(super) denylist: tokio::sync::watch::Sender<crate::Denylist>,
     pub(super) frontend: Option<Arc<dyn Frontend>>,
     storage: Option<Box<dyn Storage>>,
     metrics: Option<Metrics>,
@@ -77,6 +78,7 @@ impl Entry {
             kept,
             load: Load::default(),
             trusted: Vec::new(),
+            denylist: tokio::sync::watch::Sender::default(),
             frontend: None,
             storage: None,
             metrics: None,
@@ -87,6 +89,12 @@ impl Entry {
     #[must_use]
     pub fn trusting(self, trusted: Vec<TrustedProxy>) -> Self {
         Self { trusted, ..self }
+    }
+
+    /// Refuses the apps on this list.
+    #[must_use]
+    pub fn denying(self, denylist: tokio::sync::watch::Sender<crate::Denylist>) -> Self {
+        Self { denylist, ..self }
     }
 
     /// Enables TLS, ACME challenges and redirects.
@@ -163,6 +171,7 @@ impl Entry {
         if may_redirect
             && parts.uri.scheme() == Some(&Scheme::HTTP)
             && let Some((frontend, route)) = self.frontend.as_deref().zip(self.known(&host))
+            && !self.denylist.borrow().covers(&route)
             && let Some(response) = frontend::intercept(frontend, &route, &host, &parts).await
         {
             return response;
@@ -186,6 +195,9 @@ impl Entry {
         let mut changed = self.node.table_changed();
         loop {
             let table = Arc::clone(&changed.borrow_and_update());
+            if table.route(&host).is_some_and(|route| self.denylist.borrow().covers(route)) {
+                return crate::denylist::response();
+            }
             let http = policy(&table);
             let repeatable = parts.method.is_idempotent() || (is_keyed && http.retry_keyed);
             let facts =
@@ -210,7 +222,9 @@ impl Entry {
                     let to_app = upgrade.as_ref().map(|_| websocket::offer(&mut request));
                     match self.attempt(request.map(|body| upload.watch(body)), &target, http.idle_timeout).await {
                         Tried::Answered(response) => {
-                            let response = response.map(|body| Body::new(Keeping::new(body, in_flight)));
+                            let route = table.of_cell(target.instance.cell).cloned().unwrap_or_default();
+                            let response =
+                                response.map(|body| self.guard(Body::new(Keeping::new(body, in_flight)), route));
                             return match upgrade.zip(to_app) {
                                 Some((client, to_app)) => websocket::switch(response, client, to_app, upload),
                                 None => response,
@@ -245,6 +259,10 @@ impl Entry {
                 Decision::Refuse(refusal) => return last.unwrap_or_else(|| problem(&refusal)),
             }
         }
+    }
+
+    pub(super) fn guard(&self, body: Body, route: Arc<AppRoute>) -> Body {
+        crate::Denylist::guard(&self.denylist, body, move |list| list.covers(&route))
     }
 
     pub(super) async fn find(&self, host: &str) -> Option<Arc<AppRoute>> {

@@ -13,6 +13,7 @@ mod entry;
 mod frontend;
 mod storage;
 mod admission;
+mod denylist;
 mod upload;
 mod proxy;
 mod load;
@@ -44,6 +45,7 @@ use hyper_util::{
 use tokio::net::{TcpListener, TcpStream};
 
 pub use body::{Body, full, keeping};
+pub use denylist::Denylist;
 pub use entry::Entry;
 pub use frontend::{Frontend, PeerClient};
 pub use hairpin::Hairpin;

@@ -68,6 +68,7 @@ impl TlsEdge {
             Some(identity) => {
                 terminate(stream, identity, route.cell, client, self.entry.clone(), self.leaving.clone()).await;
             }
+            None if self.entry.denylist.borrow().covers(route) => bocage_tls::refuse(stream).await,
             None => self.forward(stream, route, host, client).await,
         }
     }
@@ -83,6 +84,7 @@ impl TlsEdge {
             let head = Request::builder().header(SERVICE, "tls").header(NAME, host);
             let head = head.header(CELL, route.cell.to_string()).header(CLIENT, client.to_string());
             if let Ok(Some(from_peer)) = timeout(FORWARD_MAX, self.peers.send(node, head, activity.watch(body))).await {
+                let from_peer = self.entry.guard(from_peer, Arc::new(route.clone()));
                 let closing = async {
                     self.leaving.clone().closing().await;
                     sleep(FORWARD_LINGER).await;
@@ -108,7 +110,7 @@ pub(super) fn accept_forwarded(
     let text = |name| headers.get(name)?.to_str().ok();
     let (cell, client) = (text(CELL)?.parse().ok()?, text(CLIENT)?.parse().ok()?);
     let identity = entry.frontend.as_ref()?.identity(cell, text(NAME)?).filter(|_| !leaving.is_parting())?;
-    let place = admit(client)?;
+    let place = admit(client).filter(|_| !entry.denylist.borrow().cells.contains(&cell))?;
     let (inner, outer) = tokio::io::duplex(PIPE_BYTES);
     leaving.under_way.spawn(terminate(inner, identity, cell, client, entry.clone(), leaving.clone()));
     let activity = Activity::new(HttpPolicy::IDLE_TIMEOUT_MAX);

@@ -13,7 +13,7 @@ use bocage_protocol::{
 };
 use tokio::sync::watch;
 
-use super::{Apps, links::Links, tombstones::Tombstones};
+use super::{Apps, links::Links, takedowns::Directives, tombstones::Tombstones};
 use crate::{runtime::Logs, transport::Mesh, trees::Trees};
 
 pub(crate) struct Host {
@@ -24,6 +24,8 @@ pub(crate) struct Host {
     pub(crate) logs: Arc<Logs>,
     /// What the hoster allows. The offer lists those of its capabilities that no driver reports as missing.
     pub(crate) conditions: watch::Sender<Admission>,
+    pub(crate) denylist: watch::Sender<bocage_edge::Denylist>,
+    pub(crate) directives: Directives,
     pub(crate) tombstones: Tombstones,
     pub(super) links: Links,
 }
@@ -36,6 +38,8 @@ impl Host {
             conditions: watch::Sender::new(Admission { capabilities, ..Admission::default() }),
             folder: folder.to_owned(),
             tombstones: Tombstones::open(folder.join("deleted")),
+            denylist: watch::Sender::default(),
+            directives: Directives::open(folder.join("directives")),
             links: Links::default(),
             apps,
             mesh,

@@ -1,13 +1,12 @@
 //! The node's billing records. See `docs/design/billing.md`.
 //!
-//! `delivery` stores each signed statement and sends it to its parties, `books` answers queries, `invoices` numbers
-//! invoices, and `suspensions` carries the hoster's orders to a tenant's apps.
+//! `delivery` stores each signed statement and sends it to its parties, `books` answers queries, and `invoices`
+//! numbers invoices.
 
 mod books;
 mod delivery;
 mod invoices;
 mod standing;
-mod suspensions;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,9 +19,12 @@ use std::{
 
 use bocage_billing::{Archive, Entry, Error};
 use bocage_protocol::{
-    cell::billing::{Attested, StatementId},
+    cell::{
+        HostAction,
+        billing::{Action, Attested, StatementId},
+    },
     command::{Command, Reply},
-    id::{MeshId, OperatorId},
+    id::{CellId, MeshId, OperatorId},
     identity::{NodeCertificate, Signed},
     metering::{Order, Schedule},
     refusal::{Code, Refusal},
@@ -38,8 +40,7 @@ use crate::{apps::Host, settings::Folder};
 pub(crate) use self::books::{Call, PEER_PATH};
 pub use self::{
     books::{Page, Query},
-    standing::{Budget, Standing, SuspensionNotice},
-    suspensions::Suspended,
+    standing::{Budget, Standing, Suspended, SuspensionNotice},
 };
 
 const RETRY: Duration = Duration::from_secs(2);
@@ -47,7 +48,7 @@ const RETRY: Duration = Duration::from_secs(2);
 pub(crate) struct Billing {
     host: Arc<Host>,
     mesh: MeshId,
-    operator: OperatorId,
+    pub(crate) operator: OperatorId,
     /// Tells peers whose node this is.
     certificate: Signed<NodeCertificate>,
     directory: PathBuf,
@@ -56,13 +57,12 @@ pub(crate) struct Billing {
     outbox_grew: Notify,
     /// Held while an invoice gets its number.
     numbering: Mutex<()>,
-    orders: Mutex<suspensions::Delivered>,
 }
 
 impl Billing {
     pub(crate) fn open(folder: &Folder, host: Arc<Host>) -> io::Result<Self> {
         let directory = folder.path.join("billing");
-        for part in ["outbox", "invoices", "suspensions"] {
+        for part in ["outbox", "invoices"] {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(directory.join(part))?;
         }
         Ok(Self {
@@ -75,7 +75,6 @@ impl Billing {
             directory,
             outbox_grew: Notify::new(),
             numbering: Mutex::default(),
-            orders: Mutex::default(),
         })
     }
 
@@ -85,7 +84,15 @@ impl Billing {
             sleep(RETRY).await;
         }
         let stored = Mutex::default();
-        tokio::join!(self.host.apps.reconcile(|cell| self.collect(cell, &stored)), self.deliver(), self.enforce());
+        tokio::join!(self.host.apps.reconcile(|cell| self.collect(cell, &stored)), self.deliver());
+    }
+
+    /// Reports to a cell that need not be on this node.
+    pub(crate) async fn relay(&self, cell: CellId, action: Action) -> Result<(), Refusal> {
+        let app = self.host.apps.current(cell).await;
+        let app =
+            app.ok_or_else(|| Refusal::definite(Code::Unreachable, "a quorum of the app's voters is unreachable"))?;
+        self.host.apps.report(&app, HostAction::Billing(Box::new(action))).await
     }
 
     async fn order(&self, order: Order) -> Result<Reply, Refusal> {
@@ -130,7 +137,9 @@ impl Billing {
     }
 }
 
-async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> Result<T, Error> + Send + 'static) -> Result<T, Refusal> {
+pub(crate) async fn on_disk<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Refusal> {
     blocking(work).await.map_err(|error| {
         Refusal::definite(
             if matches!(error, Error::Io(..)) { Code::DiskFailed } else { Code::Invalid },
@@ -140,7 +149,7 @@ async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> Result<T, Error> + Se
 }
 
 /// Every JSON file in a directory.
-fn read_all<T: serde::de::DeserializeOwned>(directory: &Path) -> Result<Vec<T>, Error> {
+pub(crate) fn read_all<T: serde::de::DeserializeOwned>(directory: &Path) -> Result<Vec<T>, Error> {
     let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     let paths = entries.map_err(|error| Error::Io(directory.into(), error))?.into_iter().map(|it| it.path());
     let read = |path: PathBuf| {
@@ -149,11 +158,11 @@ fn read_all<T: serde::de::DeserializeOwned>(directory: &Path) -> Result<Vec<T>, 
     paths.filter(|path| path.extension().is_some_and(|it| it == "json")).map(read).collect()
 }
 
-fn write_json(path: PathBuf, value: &impl serde::Serialize) -> Result<(), Error> {
+pub(crate) fn write_json(path: PathBuf, value: &impl serde::Serialize) -> Result<(), Error> {
     crate::durable::write(&path, serde_json::to_vec_pretty(value).expect("it is plain JSON"))
         .map_err(|error| Error::Io(path, error))
 }
 
-fn unexpected() -> Refusal {
+pub(crate) fn unexpected() -> Refusal {
     Refusal::definite(Code::Unsupported, "unexpected response type from the node: this is a bug")
 }

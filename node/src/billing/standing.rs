@@ -30,6 +30,16 @@ pub struct SuspensionNotice {
     pub in_force: bool,
 }
 
+/// The apps that a billing hoster's order concerned, grouped by its result.
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Suspended {
+    pub applied: Vec<String>,
+    /// Apps for which this node is not the billing hoster.
+    pub foreign: Vec<String>,
+    /// Apps that could not be reached. The node keeps trying.
+    pub unreachable: Vec<String>,
+}
+
 impl Standing {
     fn new(hoster: Option<&BillingHoster>, spending: Option<(u64, Amount)>, suspension: Option<&Suspension>) -> Self {
         Self {

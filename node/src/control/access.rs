@@ -1,11 +1,11 @@
 //! The tenants' public endpoint, and what invited tenants and deploy tokens may ask.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use axum::{
     Extension, Router,
     body::Bytes,
-    extract::{Query, State},
+    extract::State,
     http::{HeaderName, StatusCode, request::Parts},
     response::{IntoResponse as _, Response},
     routing::{get, post},
@@ -19,7 +19,7 @@ use bocage_protocol::{
     refusal::Code,
 };
 use bocage_tls::Identity;
-use serde::Deserialize;
+
 use tokio_rustls::TlsAcceptor;
 use utoipa::OpenApi;
 
@@ -50,11 +50,11 @@ const LOGIN: &str = "/v1/login";
 pub(super) type Served = Extension<Arc<Public>>;
 
 #[derive(OpenApi)]
-#[openapi(paths(challenge, invite, login, endpoints))]
+#[openapi(paths(challenge, login, endpoints))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
-    Router::new().route("/v1/invites", post(invite)).route(LOGIN, post(login)).route("/v1/endpoints", get(endpoints))
+    Router::new().route(LOGIN, post(login)).route("/v1/endpoints", get(endpoints))
 }
 
 /// Serves the API under the node's own key. Metrics and health checks stay on the control port.
@@ -87,10 +87,6 @@ pub(super) async fn admit(control: &Control, via: Via, parts: &Parts) -> Result<
     if let Some(public) = parts.extensions.get::<Arc<Public>>()
         && (via == Via::Endpoint || (via == Via::Port && public.setup.invited_only))
     {
-        if let Some(reason) = public.host.conditions.borrow().blocked.get(&tenant) {
-            let blocked = no(Code::Unauthorised, format!("this node's hoster has blocked you: {reason}"));
-            return Err((TRY_ELSEWHERE, blocked).into_response());
-        }
         let text = |name| parts.headers.get::<HeaderName>(name)?.to_str().ok();
         let length = text(http::header::CONTENT_LENGTH).and_then(|length| length.parse::<usize>().ok());
         if path != LOGIN || length.is_none_or(|length| length > LOGIN_BYTES_MAX) {
@@ -102,6 +98,18 @@ pub(super) async fn admit(control: &Control, via: Via, parts: &Parts) -> Result<
         check_token(control, tenant, delegation, parts.method.as_str(), path).await.map_err(No::into_response)?;
     }
     Ok((announced, delegation.is_some()))
+}
+
+/// Turns away a blocked tenant's new code. Reading, exporting and deleting stay possible.
+pub(super) fn refuse_blocked(via: Via, caller: Caller, parts: &Parts, body: &[u8]) -> Option<Response> {
+    let Caller::Tenant(tenant) = caller else { return None };
+    let reason = parts.extensions.get::<Arc<Public>>()?.host.denylist.borrow().tenants.get(&tenant)?.clone();
+    let path = parts.uri.path();
+    let adds = [LOGIN, "/v1/apps", "/v1/plan", "/v1/content/", "/v1/trees"].iter().any(|it| path.starts_with(it))
+        || (path.ends_with("/commands") && is_deploy(body).unwrap_or(false));
+    let status = if via == Via::Endpoint { TRY_ELSEWHERE } else { StatusCode::FORBIDDEN };
+    let blocked = no(Code::Unauthorised, format!("this node's hoster has blocked you: {reason}"));
+    (adds && !parts.method.is_safe()).then(|| (status, blocked).into_response())
 }
 
 async fn check_token(
@@ -126,13 +134,12 @@ async fn check_token(
 
 /// The cell checks this too, but writes to CRDT stores bypass it.
 pub(super) fn check_token_body(path: &str, body: &[u8]) -> Result<(), No> {
-    if !path.ends_with("/commands") {
-        return Ok(());
-    }
-    match decode::<Signed<TenantCommand>>("tenant command", body)?.open().map(|command| command.action) {
-        Ok(TenantAction::Release(_) | TenantAction::Rollback { .. }) => Ok(()),
-        _ => Err(beyond_token("its app")),
-    }
+    if !path.ends_with("/commands") || is_deploy(body)? { Ok(()) } else { Err(beyond_token("its app")) }
+}
+
+fn is_deploy(body: &[u8]) -> Result<bool, No> {
+    let action = decode::<Signed<TenantCommand>>("tenant command", body)?.open().map(|command| command.action);
+    Ok(matches!(action, Ok(TenantAction::Release(_) | TenantAction::Rollback { .. })))
 }
 
 fn beyond_token(app: &str) -> No {
@@ -144,20 +151,6 @@ fn beyond_token(app: &str) -> No {
     responses((status = 200, body = Vec<u8>), (status = 503, body = Vec<u8>, description = "Prefer another endpoint")))]
 async fn challenge(hoster: Option<Managed>, control: State<Shared>) -> (StatusCode, Vec<u8>) {
     (hoster::ready(hoster, control.clone()).await.0, control.door.challenge().to_vec())
-}
-
-#[derive(Deserialize)]
-struct Lifetime {
-    seconds: u64,
-}
-
-/// Invite a tenant. For the node's operator. The response is the CBOR of an `Access`.
-#[utoipa::path(post, path = "/v1/invites", params(("seconds" = u64, Query)), responses((status = 200, body = Vec<u8>)))]
-async fn invite(public: Served, known: Known, Query(lifetime): Query<Lifetime>) -> Result<Bytes, No> {
-    if !known.0.is_operator() {
-        return Err(no(Code::Unauthorised, "only this node's operator can invite tenants"));
-    }
-    Ok(codec::encode(&public.invite(Duration::from_secs(lifetime.seconds)).await?).0)
 }
 
 /// Exchange an invite's `Pass` for the caller's own `Access`, both in CBOR.

@@ -1,4 +1,4 @@
-//! The routes for bills, earnings, invoices, billing terms and suspensions.
+//! The routes for bills, earnings, invoices and billing terms.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use bocage_protocol::{
         state::RULES_OF_USAGE,
     },
     codec,
-    id::{CellId, NodeId, TenantId},
+    id::{CellId, NodeId},
     refusal::Code,
 };
 use utoipa::OpenApi;
@@ -25,16 +25,13 @@ use super::{
     auth::AUTHORIZATION,
     routes::{Known, No, Said, Shared, decode, describe, must_be_tenant, no},
 };
-use crate::billing::{Billing, Query, Suspended};
-
-/// The reason for a suspension.
-const REASON_BYTES_MAX: usize = 500;
+use crate::billing::{Billing, Query};
 
 /// Absent where a program serves the API without a daemon.
 type Books = Option<Extension<Arc<Billing>>>;
 
 #[derive(OpenApi)]
-#[openapi(paths(bill, terms, agree, earnings, issue_invoice, invoice, suspend))]
+#[openapi(paths(bill, terms, agree, earnings, issue_invoice, invoice))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
@@ -44,7 +41,6 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/v1/earnings", post(earnings))
         .route("/v1/invoices", post(issue_invoice))
         .route("/v1/invoices/{number}", get(invoice))
-        .route("/v1/suspensions/{tenant}", post(suspend))
 }
 
 fn open(books: Books) -> Result<Arc<Billing>, No> {
@@ -61,7 +57,7 @@ fn for_operator(books: Books, known: Known) -> Result<Arc<Billing>, No> {
     open(books)
 }
 
-fn json<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<T, No> {
+pub(super) fn json<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<T, No> {
     serde_json::from_slice(body).map_err(|error| no(Code::Invalid, error.to_string()))
 }
 
@@ -98,8 +94,15 @@ pub(super) async fn terms(State(control): State<Shared>, known: Known, Path(cell
 
 /// Set an app's budget and billing hoster. The body is the CBOR of the tenant's `Mandate`.
 #[utoipa::path(post, path = "/v1/cells/{cell}/mandate", params(("cell" = String, Path)), request_body = Vec<u8>, responses((status = 204)))]
-async fn agree(books: Books, Path(cell): Path<CellId>, body: Bytes) -> Result<StatusCode, No> {
-    open(books)?.relay(cell, Action::Agree(decode("mandate", &body)?)).await?;
+async fn agree(
+    books: Books,
+    register: super::contracts::Register,
+    Path(cell): Path<CellId>,
+    body: Bytes,
+) -> Result<StatusCode, No> {
+    let mandate = decode("mandate", &body)?;
+    super::contracts::check_terms(register, cell, &mandate).await?;
+    open(books)?.relay(cell, Action::Agree(mandate)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -119,17 +122,6 @@ async fn issue_invoice(books: Books, known: Known, body: Bytes) -> Said<Invoice>
 #[utoipa::path(get, path = "/v1/invoices/{number}", params(("number" = String, Path)), responses((status = 200, body = Object)))]
 async fn invoice(books: Books, known: Known, Path(number): Path<String>) -> Said<Invoice> {
     Ok(Json(for_operator(books, known)?.invoice(&number).await?))
-}
-
-/// Give a tenant notice of suspension, with a JSON string as the reason, or resume it with `null`. For the operator.
-#[utoipa::path(post, path = "/v1/suspensions/{tenant}", params(("tenant" = String, Path)), request_body = Option<String>,
-    responses((status = 200, body = Suspended)))]
-async fn suspend(books: Books, known: Known, Path(tenant): Path<TenantId>, body: Bytes) -> Said<Suspended> {
-    let (books, reason) = (for_operator(books, known)?, json::<Option<String>>(&body)?);
-    if reason.as_ref().is_some_and(|it| it.len() > REASON_BYTES_MAX) {
-        return Err(no(Code::Invalid, format!("the reason is limited to {REASON_BYTES_MAX} bytes")));
-    }
-    Ok(Json(books.suspend(tenant, reason).await?))
 }
 
 /// The transport has authenticated the peer.

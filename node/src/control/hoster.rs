@@ -2,7 +2,13 @@
 
 use std::sync::Arc;
 
-use axum::{Extension, Json, Router, body::Bytes, extract::State, http::StatusCode, routing::get};
+use axum::{
+    Extension, Json, Router,
+    body::Bytes,
+    extract::State,
+    http::StatusCode,
+    routing::{get, post},
+};
 use bocage_protocol::{
     command::{Command, Reply},
     refusal::Code,
@@ -13,13 +19,13 @@ use super::{
     doctor::Checkup,
     routes::{COMMAND_MAX, Known, No, Said, Shared, ask, no},
 };
-use crate::hoster::{Change, Conditions, HostedApp, Hoster, Quota};
+use crate::hoster::{Change, Conditions, HostedApp, Hoster, Quota, Refused};
 
 /// Absent where a program serves the API without a daemon.
 pub(super) type Managed = Extension<Arc<Hoster>>;
 
 #[derive(OpenApi)]
-#[openapi(paths(hosted_apps, kept_apps, conditions, change_conditions))]
+#[openapi(paths(hosted_apps, kept_apps, conditions, change_conditions, refuse))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
@@ -27,6 +33,7 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/v1/node/apps", get(hosted_apps))
         .route("/v1/node/deleted", get(kept_apps))
         .route("/v1/node/conditions", get(conditions).post(change_conditions))
+        .route("/v1/node/refusals", post(refuse))
 }
 
 fn for_operator(hoster: Option<Managed>, known: Known) -> Result<Arc<Hoster>, No> {
@@ -58,7 +65,16 @@ async fn conditions(hoster: Option<Managed>, known: Known) -> Said<Conditions> {
 #[utoipa::path(post, path = "/v1/node/conditions", request_body = Change, responses((status = 204)))]
 async fn change_conditions(hoster: Option<Managed>, known: Known, body: Bytes) -> Result<StatusCode, No> {
     let hoster = for_operator(hoster, known)?;
-    hoster.change(serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))?).await?;
+    let change: Change = super::billing::json(&body)?;
+    hoster.change(|it| it.with(change)).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Stop running, forwarding and resolving an app, or without a reason serve it again. For the node's operator.
+#[utoipa::path(post, path = "/v1/node/refusals", request_body = Refused, responses((status = 204)))]
+async fn refuse(hoster: Option<Managed>, known: Known, body: Bytes) -> Result<StatusCode, No> {
+    let (hoster, refused) = (for_operator(hoster, known)?, super::billing::json::<Refused>(&body)?);
+    hoster.change(|it| it.refusing(refused)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -15,6 +15,7 @@ pub mod export;
 pub mod backups;
 mod parts;
 mod billing;
+mod contracts;
 mod buckets;
 mod forward;
 mod hoster;
@@ -159,6 +160,7 @@ pub(crate) struct Services {
     pub(crate) public: Arc<Public>,
     pub(crate) hoster: Arc<Hoster>,
     pub(crate) billing: Arc<crate::billing::Billing>,
+    pub(crate) contracts: Arc<crate::contracts::Contracts>,
     pub(crate) backups: Arc<crate::backups::Backups>,
 }
 
@@ -172,6 +174,7 @@ impl Services {
             .layer(axum::Extension(self.public.clone()))
             .layer(axum::Extension(self.hoster.clone()))
             .layer(axum::Extension(self.billing.clone()))
+            .layer(axum::Extension(self.contracts.clone()))
             .layer(axum::Extension(self.backups.clone()))
     }
 }

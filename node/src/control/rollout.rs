@@ -54,6 +54,8 @@ pub struct FullStatus {
     /// Names the source of a restore or import that has not finished.
     #[serde(default)]
     pub restoring: Option<String>,
+    #[serde(default)]
+    pub contract: crate::contracts::AppContract,
 }
 
 /// How far the current release and secrets have come.
@@ -164,6 +166,7 @@ impl FullStatus {
             price_ceiling,
             price_ceiling_per_hour_micro,
             copies: DataCopy::reported(view),
+            contract: crate::contracts::AppContract::of(view.app),
             backups: BackupStatus::of(view.app),
             restoring: Restoring::source_of(view.app).map(|it| it.to_string()),
         }

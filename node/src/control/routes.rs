@@ -29,7 +29,7 @@ use utoipa::{
 use super::{
     Control, access, api,
     auth::{Caller, Via},
-    billing, changes, containers,
+    billing, changes, containers, contracts,
     doctor::{self, Around, Health, Relaying},
     domains, events, evidence, forward,
     hoster::{self, Managed},
@@ -118,6 +118,7 @@ fn openapi() -> utoipa::openapi::OpenApi {
         super::deleted_volumes::Api::openapi(),
         hoster::Api::openapi(),
         billing::Api::openapi(),
+        contracts::Api::openapi(),
         containers::Api::openapi(),
         volumes::Api::openapi(),
         super::buckets::Api::openapi(),
@@ -186,6 +187,7 @@ pub(super) fn guarded(control: &Shared, via: Via) -> Router<Shared> {
         .merge(super::deleted::routes())
         .merge(hoster::routes())
         .merge(billing::routes())
+        .merge(contracts::routes())
         .merge(super::sovereignty::routes())
         .merge(on_one_node(control))
         .merge(changes::node_routes())
@@ -220,6 +222,7 @@ fn private_reads() -> Router<Shared> {
         .route("/v1/cells/{cell}/components/{content}", get(super::export::component))
         .route("/v1/cells/{cell}/logs", get(super::logs::logs))
         .route("/v1/cells/{cell}/terms", get(billing::terms))
+        .route("/v1/cells/{cell}/operators", get(contracts::holders))
         .merge(super::buckets::routes())
         .merge(super::rollout::routes())
         .merge(super::backups::routes())
@@ -236,6 +239,7 @@ pub(super) fn peer_router(control: Shared) -> Router {
         .route("/v1/bill", post(billing::bill))
         .route_layer(middleware::from_fn_with_state((Arc::clone(&control), Via::Peer), enter))
         .route(crate::billing::PEER_PATH, post(billing::from_peer))
+        .route(crate::contracts::PEER_PATH, post(contracts::from_peer))
         .route(crate::history::log_copies::PEER_PATH, post(super::logs::copy))
         .route(evidence::PEER_PATH, get(evidence::for_peer))
         .route(crate::apps::testimony::PEER_PATH, get(super::copies::for_peer))
@@ -261,6 +265,7 @@ async fn enter(State((control, via)): State<(Shared, Via)>, request: Request, ne
         return no.into_response();
     }
     match announced.map_or(Ok(Caller::Local), |announced| announced.with_body(&body)) {
+        Ok(caller) if let Some(refusal) = access::refuse_blocked(via, caller, &parts, &body) => refusal,
         Ok(caller) => {
             parts.extensions.insert(Known(caller));
             next.run(Request::from_parts(parts, axum::body::Body::from(body))).await
@@ -557,7 +562,14 @@ async fn upload(
 /// The body is a CBOR-encoded `Founding`, which contains the tenant's identity and the release.
 #[utoipa::path(post, path = "/v1/apps", request_body = Vec<u8>,
     responses((status = 200, body = api::Deployed), (status = 422, body = api::Problem)))]
-async fn deploy(host: Option<Hosted>, known: Known, State(control): State<Shared>, body: Bytes) -> Said<api::Deployed> {
+async fn deploy(
+    host: Option<Hosted>,
+    register: contracts::Register,
+    headers: http::HeaderMap,
+    known: Known,
+    State(control): State<Shared>,
+    body: Bytes,
+) -> Said<api::Deployed> {
     let api::Founding { tenant, release, successions } = decode("deploy", &body)?;
     let successions = successions.unwrap_or_default();
     let lineage =
@@ -571,6 +583,7 @@ async fn deploy(host: Option<Hosted>, known: Known, State(control): State<Shared
     let TenantAction::Release(wanted) = command.action else {
         return Err(no(Code::Invalid, "creating a cell requires a release"));
     };
+    contracts::check_new_app(register, known, &headers, command.tenant, &wanted).await?;
     let ask = Ask { op: Some(command.op), tenant: Some(command.tenant), ..Ask::within(DEPLOY_MAX) };
     let reply = control.node.ask(ask, Command::Deploy { tenant, successions, release }).await?;
     let Reply::Deployed { cell, host, .. } = reply else { return Err(unexpected()) };

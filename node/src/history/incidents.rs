@@ -1,10 +1,15 @@
 //! Incidents as sentences.
 
-use bocage_protocol::cell::{
-    billing::{Amount, charge},
-    data::FULL_PERCENT,
-    history::{Incident, Location},
-    rollout::Revision,
+use bocage_protocol::{
+    cell::{
+        billing::{Amount, charge},
+        contract::Takedown,
+        data::FULL_PERCENT,
+        history::{Incident, Location},
+        rollout::Revision,
+    },
+    id::NodeId,
+    identity::Signed,
 };
 
 use super::wording::{ERROR, INFO, WARNING, Worded, clause, place, rfc3339};
@@ -60,9 +65,31 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
             };
             (level, format!("The app is {state}. {summary}"))
         }
+        Incident::Held { operator, statement } => {
+            (ERROR, format!("Billing hoster {operator} holds the app across the mesh: {}", signed(statement)?))
+        }
+        Incident::HoldLifted => (INFO, "The billing hoster lifted its hold.".into()),
+        Incident::Refused { operator, statement } => {
+            (WARNING, format!("Operator {operator} refuses to serve the app on its node: {}", signed(statement)?))
+        }
+        Incident::RefusalLifted { operator } => (INFO, format!("Operator {operator} no longer refuses the app.")),
+        Incident::TerminationScheduled { at } => {
+            (ERROR, format!("The contract was terminated. Export the app before it is deleted at {}.", rfc3339(*at)))
+        }
+        Incident::Terminated => (ERROR, "The contract has ended, so the app is deleted.".into()),
+        Incident::Transferred { operator } => (INFO, format!("The billing hoster is now {operator}.")),
+        Incident::OperatorAnnounced { operator, name, from } => {
+            let from = rfc3339(*from);
+            (INFO, format!("Operator {name} ({operator}) has joined the mesh, and may hold the app from {from}."))
+        }
         _ => return None,
     };
     Some((incident.kind(), level, message))
+}
+
+fn signed(statement: &Signed<Takedown>) -> Option<String> {
+    let (reason, node) = (statement.verify().ok()?.into_inner().reason?, NodeId(statement.key().0));
+    Some(format!("{}. The data is kept. Signed by node {}.", clause(&reason), node.short()))
 }
 
 fn rollout(failed: Revision, restored: Option<Revision>, error: &str) -> String {

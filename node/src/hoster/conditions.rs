@@ -1,4 +1,4 @@
-//! Blocked tenants, evicted apps and quotas, and the file that stores them.
+//! Blocked tenants, evicted and refused apps and quotas, and the file that stores them.
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
@@ -34,6 +34,27 @@ pub struct Conditions {
     /// The evicted apps, by cell id.
     #[schema(value_type = BTreeMap<String, Evicted>)]
     pub evicted: BTreeMap<CellId, Evicted>,
+    /// The reasons for refusing apps, by tenant id and app name.
+    #[serde(default)]
+    #[schema(value_type = BTreeMap<String, BTreeMap<String, String>>)]
+    pub refused: BTreeMap<TenantId, BTreeMap<String, String>>,
+}
+
+/// Refuses an app, or serves it again if the reason is null.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Refused {
+    #[schema(value_type = String)]
+    tenant: TenantId,
+    app: String,
+    reason: Option<String>,
+}
+
+impl Refused {
+    #[must_use]
+    pub const fn new(tenant: TenantId, app: String, reason: Option<String>) -> Self {
+        Self { tenant, app, reason }
+    }
 }
 
 /// What one tenant may reserve on one node. A missing value sets no limit.
@@ -108,7 +129,7 @@ impl Conditions {
     #[must_use]
     pub fn initial() -> Self {
         let (quotas, blocked, evicted) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        Self { version: VERSION, default_quota: None, quotas, blocked, evicted }
+        Self { version: VERSION, default_quota: None, quotas, blocked, evicted, refused: BTreeMap::new() }
     }
 
     /// A node without the file has no quota: one that came with an upgrade could block the repair of running apps.
@@ -137,7 +158,7 @@ impl Conditions {
         durable::write(&path, text + "\n").map_err(|source| SettingsError::Io { path, source })
     }
 
-    pub(super) fn with(mut self, change: Change) -> Result<Self, String> {
+    pub(crate) fn with(mut self, change: Change) -> Result<Self, String> {
         change.check()?;
         match change {
             Change::Block { tenant, reason } => set(&mut self.blocked, tenant, reason),
@@ -145,7 +166,19 @@ impl Conditions {
             Change::Quota { tenant, quota } => set(&mut self.quotas, tenant, quota),
             Change::DefaultQuota { quota } => self.default_quota = quota,
         }
-        if self.blocked.len() + self.evicted.len() + self.quotas.len() > ENTRIES_MAX {
+        self.within_limit()
+    }
+
+    pub(crate) fn refusing(mut self, Refused { tenant, app, reason }: Refused) -> Result<Self, String> {
+        reason.as_deref().map_or(Ok(()), check_reason)?;
+        set(self.refused.entry(tenant).or_default(), app, reason);
+        self.refused.retain(|_, apps| !apps.is_empty());
+        self.within_limit()
+    }
+
+    fn within_limit(self) -> Result<Self, String> {
+        let refused: usize = self.refused.values().map(BTreeMap::len).sum();
+        if refused + self.blocked.len() + self.evicted.len() + self.quotas.len() > ENTRIES_MAX {
             return Err(format!("a node holds at most {ENTRIES_MAX} blocks, evictions and quotas: remove one first"));
         }
         Ok(self)
@@ -164,11 +197,7 @@ impl Change {
     fn check(&self) -> Result<(), String> {
         match self {
             Self::Block { reason: Some(reason), .. }
-            | Self::Eviction { eviction: Some(Evicted { reason, .. }), .. }
-                if reason.trim().is_empty() || reason.len() > REASON_BYTES_MAX || reason.contains(char::is_control) =>
-            {
-                Err(format!("the reason must be one line of 1 to {REASON_BYTES_MAX} bytes"))
-            }
+            | Self::Eviction { eviction: Some(Evicted { reason, .. }), .. } => check_reason(reason),
             Self::Quota { quota: Some(quota), .. } | Self::DefaultQuota { quota: Some(quota) }
                 if quota.share_percent > Some(100) =>
             {
@@ -177,6 +206,13 @@ impl Change {
             _ => Ok(()),
         }
     }
+}
+
+fn check_reason(reason: &str) -> Result<(), String> {
+    if reason.trim().is_empty() || reason.len() > REASON_BYTES_MAX || reason.contains(char::is_control) {
+        return Err(format!("the reason must be one line of 1 to {REASON_BYTES_MAX} bytes"));
+    }
+    Ok(())
 }
 
 fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {

@@ -33,7 +33,7 @@ use crate::{
 };
 
 pub use self::{
-    conditions::{Change, Conditions, Evicted, Quota},
+    conditions::{Change, Conditions, Evicted, Quota, Refused},
     usage::{Amounts, HostedApp, Measured},
 };
 
@@ -124,11 +124,14 @@ impl Hoster {
     }
 
     /// Persists a change, then applies it.
-    pub(crate) async fn change(self: Arc<Self>, change: Change) -> Result<(), Refusal> {
+    pub(crate) async fn change(
+        self: Arc<Self>,
+        change: impl FnOnce(Conditions) -> Result<Conditions, String> + Send + 'static,
+    ) -> Result<(), Refusal> {
         // On a thread, so that a caller who hangs up cannot separate the two steps.
         blocking(move || {
             let mut state = self.state.blocking_lock();
-            let changed = state.conditions.clone().with(change).map_err(|why| Refusal::definite(Code::Invalid, why))?;
+            let changed = change(state.conditions.clone()).map_err(|why| Refusal::definite(Code::Invalid, why))?;
             let saved = changed.write(&self.host.folder);
             saved.map_err(|error| Refusal::indefinite(Code::DiskFailed, error.to_string()))?;
             state.conditions = changed;
@@ -153,6 +156,15 @@ impl Hoster {
 
 impl State {
     fn apply(&self, host: &Host) {
+        let Conditions { blocked, refused, .. } = &self.conditions;
+        let has_changed = host.denylist.send_if_modified(|list| {
+            let differs = (&list.tenants, &list.apps) != (blocked, refused);
+            (list.tenants, list.apps) = (blocked.clone(), refused.clone());
+            differs
+        });
+        if has_changed {
+            host.apps.changed(None);
+        }
         host.conditions.send_if_modified(|admission| {
             let before = admission.clone();
             self.conditions.apply(admission, self.offer, self.is_only_operator);

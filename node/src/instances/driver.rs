@@ -50,6 +50,9 @@ pub(crate) trait Driver: Send + Sync {
     /// Stops what cancelled starts and earlier daemons left of an instance, unless it is `serving` or `wanted`.
     async fn stop_strays(&self, _instance: InstanceId, _serving: Option<&dyn Running>, _wanted: Option<&Start>) {}
 
+    /// Ends all that is left of an instance, whatever time its app has asked for.
+    async fn kill(&self, _instance: InstanceId) {}
+
     /// The state of this node's copy of the data that is stored outside the cell, if the app has any.
     async fn report(&self, _app: &Description) -> Option<DataReport> {
         None

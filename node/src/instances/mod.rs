@@ -22,7 +22,7 @@ use std::{
     time::Instant,
 };
 
-use bocage_edge::keeping;
+use bocage_edge::{Denylist, keeping};
 use bocage_protocol::{
     app::{cron::Cron, data::DataReporter},
     id::InstanceId,
@@ -189,7 +189,8 @@ impl Runtime for Instances {
                 lock(&activator.vitals).recover();
             }
             self.traffic.observe(instance.cell, began, &result);
-            Ok(result?.map(|body| keeping(body, in_use)))
+            let is_denied = move |list: &Denylist| list.cells.contains(&instance.cell);
+            Ok(result?.map(|body| keeping(Denylist::guard(&self.host.denylist, body, is_denied), in_use)))
         })
     }
 }

@@ -29,6 +29,8 @@ const WRITER_DRAIN_MAX: Duration = Duration::from_secs(3);
 
 /// After a failed start, requests wait this long for the cell to order the previous release.
 const REVERT_MAX: Duration = Duration::from_secs(15);
+/// The time for an app that is taken down to stop by itself.
+const TAKEDOWN_GRACE_MAX: Duration = Duration::from_secs(2);
 const OUTDATED_POLL: Duration = Duration::from_secs(3);
 
 pub(super) struct Supervisor {
@@ -69,23 +71,46 @@ impl Supervisor {
     pub(super) async fn run(mut self, mut orders: watch::Receiver<Wanted>) {
         let first = orders.borrow().start.clone();
         Box::pin(self.adopt(&first)).await;
+        let (cell, mut denylist) = (self.instance.cell, self.host.denylist.subscribe());
         loop {
             let Wanted { start, is_parked } = orders.borrow_and_update().clone();
-            if is_parked {
+            let was_listed = denylist.borrow().cells.contains(&cell);
+            let takedown = Box::pin(self.host.takedown_of(cell)).await;
+            if let Some(why) = takedown {
+                self.switch(Serving::Nothing);
+                self.end_start(false);
+                Box::pin(self.report(&start, InstanceChange::Lost(why.into()))).await;
+                Box::pin(self.take_down()).await;
+            } else if is_parked {
                 self.switch(Serving::Held);
                 self.end_start(false);
             }
-            let changed = tokio::select! {
-                biased;
-                changed = orders.changed() => changed,
-                () = self.follow(&start), if !is_parked => orders.changed().await,
+            let work = async {
+                if !is_parked && takedown.is_none() {
+                    self.follow(&start).await;
+                }
+                std::future::pending::<()>().await;
             };
-            if changed.is_err() {
-                break;
+            tokio::select! {
+                            biased;
+                            changed = orders.changed() => if changed.is_err() { break },
+                            _ = denylist.wait_for(|it| it.cells.contains(&cell) != was_listed) => {}
+                            () = work => {}
             }
         }
         self.switch(Serving::Nothing);
         self.stop_strays(None).await;
+        if Box::pin(self.host.takedown_of(cell)).await.is_some() {
+            Box::pin(self.take_down()).await;
+        }
+    }
+
+    async fn take_down(&self) {
+        self.stop_strays(None).await;
+        sleep(TAKEDOWN_GRACE_MAX).await;
+        for driver in self.used_drivers() {
+            driver.kill(self.instance).await;
+        }
     }
 
     /// Serves from what outlived the last daemon.

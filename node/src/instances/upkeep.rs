@@ -100,7 +100,8 @@ impl Upkeep<'_> {
         let (me, conditions) = (self.host.apps.me, self.host.conditions.borrow());
         let (offered, objection) =
             (conditions.capabilities.without(missing), conditions.objection(app.tenant, app.cell));
-        let objection = objection.or_else(|| driver.objection(app));
+        let refusal = self.host.denylist.borrow().reason(app.tenant, &app.app).map(str::to_owned);
+        let objection = objection.or(refusal.as_deref()).or_else(|| driver.objection(app));
         let refuses = |needs| objection.is_some() || !offered.contains(needs);
         let replica =
             app.members.iter().rfind(|it| it.node == me && refuses(app.policy.replica_needs())).map(|it| it.replica);

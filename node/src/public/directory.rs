@@ -41,6 +41,10 @@ impl Public {
             return if refusal.code == Code::NotFound { Lookup::Missing } else { Lookup::Unavailable };
         }
         let Some(route) = node.table().route(host).cloned() else { return Lookup::Missing };
+        // A denial of the name would be cached, and so override the other nameservers.
+        if self.host.denylist.borrow().covers(&route) {
+            return Lookup::Unavailable;
+        }
         let addresses = self.edges_of(&route).await;
         if addresses.is_empty() { Lookup::Unavailable } else { Lookup::Addresses(addresses) }
     }
@@ -53,7 +57,8 @@ impl Public {
         let policy = Policy { home: report.home.clone(), away: report.away.clone(), ..Policy::default() };
         let (neighbours, places) = self.survey_neighbours().await;
         let at_home = neighbours.iter().filter(|(node, _)| places.get(node).is_some_and(|it| policy.is_home(*it)));
-        best(at_home.map(|(_, report)| report))
+        // The app's own nodes have answered for themselves.
+        best(at_home.filter(|(node, _)| reports.iter().all(|it| it.0 != *node)).map(|(_, report)| report))
     }
 }
 

@@ -3,32 +3,29 @@
 //! A hoster's node signs an invite, and any endpoint exchanges it for a pass in one tenant's name. Both carry their
 //! node's certificate, so every endpoint can check them while that node is down.
 
-use std::{fs, io, os::unix::fs::DirBuilderExt as _, path::Path, sync::Mutex, time::Duration};
+use std::time::Duration;
 
 use bocage_protocol::{
-    cell::billing::{Acceptance, Invitation, Sponsorship},
+    cell::billing::{Acceptance, Clauses, Invitation, Sponsorship, Trial},
     codec,
     command::Command,
     id::{ContentHash, MeshId, NodeId, TenantId},
     identity::{Keypair, NodeCertificate, Signed, Statement},
     refusal::{Code, Refusal},
-    time::Timestamp,
+    time::{Timestamp, millis},
 };
-use bocage_task::{blocking, lock};
+use bocage_task::blocking;
 use data_encoding::BASE64URL_NOPAD;
-use futures::future::join_all;
+
 use minicbor::{Decode, Encode, bytes::ByteArray};
 
-use super::{Public, survey::Call};
-use crate::{
-    durable,
-    settings::{Folder, Hosting, wall},
-};
+use super::Public;
+use crate::settings::{Folder, Hosting, wall};
 
 /// The longest life of an invite, and how long its use is remembered.
 pub const INVITE_LIFETIME_MAX: Duration = Duration::from_hours(90 * 24);
-/// Used invites that one node remembers. At the limit it redeems no more.
-const REDEEMED_MAX: usize = 100_000;
+/// The user of a withdrawn invite. No key has this id.
+pub(crate) const WITHDRAWN: TenantId = TenantId([0; 32]);
 /// Endpoints in an invite or login.
 pub const ENDPOINTS_MAX: usize = 12;
 /// Longer text is no invite, pass or token.
@@ -85,6 +82,25 @@ struct Welcome {
     issued: Timestamp,
     #[n(1)]
     guest: Guest,
+    /// The contract under which the guest is welcome. Release 0.2.0 leaves it out.
+    #[n(2)]
+    invitation: Option<Signed<Invitation>>,
+}
+
+impl Pass {
+    /// Identifies an invite.
+    #[must_use]
+    pub fn id(&self) -> ContentHash {
+        ContentHash(self.welcome.hash())
+    }
+
+    pub(super) fn issuer(&self) -> NodeId {
+        NodeId(self.welcome.key().0)
+    }
+
+    pub(super) fn has_expired(&self) -> bool {
+        matches!(self.welcome.open(), Ok(Welcome { guest: Guest::Bearer { expires, .. }, .. }) if expires <= wall())
+    }
 }
 
 impl Statement for Welcome {
@@ -122,32 +138,43 @@ fn refuse(why: impl std::fmt::Display) -> Refusal {
 }
 
 impl Public {
-    pub(crate) async fn invite(&self, lifetime: Duration) -> Result<Access, Refusal> {
+    /// Also returns its clauses, and its notice period in milliseconds.
+    pub(crate) async fn invite(
+        &self,
+        lifetime: Duration,
+        trial: Option<Trial>,
+    ) -> Result<(Access, Clauses, u64), Refusal> {
         if lifetime.is_zero() || lifetime > INVITE_LIFETIME_MAX {
             return Err(Refusal::definite(Code::Invalid, "an invite must expire within 90 days"));
         }
         let nonce = getrandom::u64().expect("the operating system gives randomness");
-        let access = self.welcome(Guest::Bearer { nonce, expires: wall() + lifetime }).await?;
         let (folder, mut secret) = (self.host.folder.clone(), [0; 32]);
         getrandom::fill(&mut secret).expect("the operating system gives randomness");
         let settings = blocking(move || Hosting::read(&folder)).await;
-        let notice = settings.map_err(|error| Refusal::definite(Code::Invalid, error.to_string()))?.billing.notice;
-        let invitation = Invitation { key: Keypair::from_secret(&secret).public(), notice, issued: wall() };
-        Ok(Access { billing: Some((Signed::seal(&self.host.apps.keys, &invitation), secret.into())), ..access })
+        let Hosting { billing, mut clauses, .. } =
+            settings.map_err(|error| Refusal::definite(Code::Invalid, error.to_string()))?;
+        clauses.trial = trial;
+        let invitation =
+            Invitation { key: Keypair::from_secret(&secret).public(), notice: billing.notice, issued: wall() };
+        let invitation = clauses.seal(&self.host.apps.keys, &invitation);
+        let access =
+            self.welcome(Guest::Bearer { nonce, expires: wall() + lifetime }, Some(invitation.clone())).await?;
+        Ok((Access { billing: Some((invitation, secret.into())), ..access }, clauses, millis(billing.notice)))
     }
 
-    /// Uses up an invite here and at the endpoints that this node reaches. Its first tenant may use it again.
+    /// Its first tenant may use an invite again.
     pub(crate) async fn redeem(&self, invite: Pass, tenant: TenantId) -> Result<Access, Refusal> {
-        let used = || refuse("this invite was already used by another tenant");
-        if self.record_use(&invite, tenant).await? != tenant {
-            return Err(used());
+        match self.use_up(&invite, tenant).await? {
+            Some(WITHDRAWN) => Err(refuse("this invite was withdrawn")),
+            Some(_) => Err(refuse("this invite was already used by another tenant")),
+            None => self.welcome(Guest::Tenant(tenant), invite.welcome.open().ok().and_then(|it| it.invitation)).await,
         }
-        let (call, (neighbours, _)) = (Call::Redeem(invite, tenant), self.survey_neighbours().await);
-        let calls: Vec<_> = neighbours.iter().map(|(node, _)| self.call::<TenantId>(*node, &call)).collect();
-        if join_all(calls).await.into_iter().flatten().any(|first| first != tenant) {
-            return Err(used());
-        }
-        self.welcome(Guest::Tenant(tenant)).await
+    }
+
+    /// `None` for a pass of another mesh, which a control port may be sent.
+    pub(crate) fn invitation_in(&self, pass: &Pass) -> Option<Signed<Invitation>> {
+        pass.certificate.open().ok().filter(|it| it.mesh == self.mesh_id)?;
+        pass.welcome.open().ok()?.invitation
     }
 
     pub(crate) async fn check_pass(&self, pass: Option<Pass>, tenant: TenantId) -> Result<(), Refusal> {
@@ -164,18 +191,15 @@ impl Public {
         nth(0).chain(nth(1)).take(ENDPOINTS_MAX).map(|(node, address)| Endpoint { node, address }).collect()
     }
 
-    /// Returns the tenant that used the invite first.
-    pub(super) async fn record_use(&self, invite: &Pass, tenant: TenantId) -> Result<TenantId, Refusal> {
-        let Guest::Bearer { expires, .. } = self.verify(invite).await? else { return Err(refuse("invalid invite")) };
-        if expires <= wall() {
-            return Err(refuse("this invite has expired"));
+    pub(super) async fn check_invite(&self, invite: &Pass) -> Result<(), Refusal> {
+        match self.verify(invite).await? {
+            Guest::Tenant(_) => Err(refuse("invalid invite")),
+            Guest::Bearer { .. } if invite.has_expired() => Err(refuse("this invite has expired")),
+            Guest::Bearer { .. } => Ok(()),
         }
-        let (directory, id) = (self.host.folder.join("invites"), ContentHash(invite.welcome.hash()));
-        let first = blocking(move || first_use(&directory, id, tenant)).await;
-        first.map_err(|error| Refusal::definite(Code::DiskFailed, format!("cannot record the invite's use: {error}")))
     }
 
-    async fn welcome(&self, guest: Guest) -> Result<Access, Refusal> {
+    async fn welcome(&self, guest: Guest, invitation: Option<Signed<Invitation>>) -> Result<Access, Refusal> {
         let endpoints = self.endpoints().await;
         if endpoints.is_empty() {
             let detail =
@@ -186,7 +210,7 @@ impl Public {
         let (path, issued) = (self.host.folder.clone(), wall());
         let folder = blocking(move || Folder::open(&path, issued)).await;
         let identity = folder.map_err(|error| Refusal::definite(Code::DiskFailed, error.to_string()))?.identity;
-        let welcome = identity.seal(&Welcome { issued, guest });
+        let welcome = identity.seal(&Welcome { issued, guest, invitation });
         let pass = Pass { certificate: identity.signed_certificate().clone(), welcome };
         Ok(Access { mesh: self.mesh_id, zone: self.setup.zone.name.clone(), endpoints, pass, billing: None })
     }
@@ -194,7 +218,7 @@ impl Public {
     /// A pass outlives its node's certificate, but not a revocation, its operator's key or that one's membership.
     async fn verify(&self, Pass { certificate, welcome }: &Pass) -> Result<Guest, Refusal> {
         let void = |why: &dyn std::fmt::Display| refuse(format!("your invite is not valid here ({why})"));
-        let Welcome { issued, guest } = welcome.verify().map_err(|error| void(&error))?.into_inner();
+        let Welcome { issued, guest, .. } = welcome.verify().map_err(|error| void(&error))?.into_inner();
         certificate.verify().map_err(|error| void(&error))?;
         let issuer = NodeCertificate::accept(certificate, self.mesh_id, issued).map_err(|error| void(&error))?;
         if welcome.key() != issuer.node.into() {
@@ -206,28 +230,4 @@ impl Public {
             result => result.map(|_| guest),
         }
     }
-}
-
-/// Each used invite is a file that names its tenant.
-fn first_use(directory: &Path, invite: ContentHash, tenant: TenantId) -> io::Result<TenantId> {
-    static WRITING: Mutex<()> = Mutex::new(());
-    let _writing = lock(&WRITING);
-    let path = directory.join(invite.to_string());
-    if path.try_exists()? {
-        return fs::read_to_string(path)?.parse().map_err(io::Error::other);
-    }
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    let mut kept = 0;
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        if entry.metadata()?.modified()?.elapsed().is_ok_and(|age| age > INVITE_LIFETIME_MAX) {
-            fs::remove_file(entry.path())?;
-        } else {
-            kept += 1;
-        }
-    }
-    if kept >= REDEEMED_MAX {
-        return Err(io::ErrorKind::QuotaExceeded.into());
-    }
-    durable::write(&path, tenant.to_string()).map(|()| tenant)
 }

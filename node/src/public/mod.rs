@@ -12,6 +12,7 @@ mod survey;
 mod directory;
 mod ownership;
 pub mod invites;
+mod invite_uses;
 
 use std::{
     collections::BTreeMap,

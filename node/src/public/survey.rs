@@ -12,7 +12,7 @@ use bocage_edge::Frontend;
 use bocage_protocol::{
     codec,
     command::{Command, Reply},
-    id::{CellId, NodeId, TenantId},
+    id::{CellId, ContentHash, NodeId, TenantId},
     resources::Jurisdiction,
     route::AppRoute,
 };
@@ -45,12 +45,15 @@ pub(super) enum Call {
     /// Answered with the tenant that used the invite first.
     #[n(1)]
     Redeem(#[n(0)] Pass, #[n(1)] TenantId),
+    /// Answered with the tenant that used each of these invites, if any.
+    #[n(2)]
+    Uses(#[n(0)] Vec<ContentHash>),
 }
 
 /// What a node tells any member about itself and one app. None of it is secret.
 #[derive(Default, Encode, Decode)]
 pub(super) struct Report {
-    /// Empty if it is not a public edge, or is shutting down.
+    /// Empty if it is not a public edge, is shutting down or has taken the app down.
     #[n(0)]
     pub(super) addresses: Vec<IpAddr>,
     /// `host:port` of its HTTPS listener.
@@ -127,7 +130,7 @@ impl Public {
 
     fn report(&self, cell: Option<CellId>) -> Report {
         let mut report = Report::default();
-        if !self.leaving.is_parting() {
+        if !self.leaving.is_parting() && cell.is_none_or(|cell| !self.host.denylist.borrow().cells.contains(&cell)) {
             report.addresses = lock(&self.addresses).values().flatten().copied().collect();
             let endpoint = |host: &String| {
                 let port = self.setup.https_port()?;
@@ -178,7 +181,11 @@ impl Frontend for Public {
         Box::pin(async move {
             Some(match codec::decode("a peer's call", &call).ok()? {
                 Call::Report(cell) => codec::encode(&self.report(cell)).0,
-                Call::Redeem(invite, tenant) => codec::encode(&self.record_use(&invite, tenant).await.ok()?).0,
+                Call::Redeem(invite, tenant) => {
+                    self.check_invite(&invite).await.ok()?;
+                    codec::encode(&self.record_use(invite.id(), tenant).await.ok()?).0
+                }
+                Call::Uses(invites) => codec::encode(&self.users_of(invites).await).0,
             })
         })
     }

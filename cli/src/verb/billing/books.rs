@@ -35,7 +35,7 @@ const SIGNING_MAX: Duration = Duration::from_secs(20);
 const FINAL_MAX: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-pub(super) struct Books {
+pub(crate) struct Books {
     pub(super) control: Control,
     query: Query,
     /// A tenant's own copies. An operator's are on its node.
@@ -54,7 +54,7 @@ impl Books {
         Self::open(control, query, Some(archive)).await
     }
 
-    pub(super) async fn of_operator(control: Control, month: Option<Month>) -> Result<Self, Failure> {
+    pub(crate) async fn of_operator(control: Control, month: Option<Month>) -> Result<Self, Failure> {
         Self::open(control, Query { month, ..Query::default() }, None).await
     }
 
@@ -123,12 +123,12 @@ impl Books {
     }
 
     /// Signed and estimated.
-    pub(super) fn statements(&self) -> impl Iterator<Item = &Statement> {
+    pub(crate) fn statements(&self) -> impl Iterator<Item = &Statement> {
         self.fetched.statements().chain(self.estimates.values().map(|it| &it.statement))
     }
 
     /// By ID, alias or the start of an ID in `among`. Without text, the only one in `among`.
-    pub(super) async fn tenant(&self, typed: Option<&str>, mut among: BTreeSet<TenantId>) -> Result<TenantId, Failure> {
+    pub(crate) async fn tenant(&self, typed: Option<&str>, mut among: BTreeSet<TenantId>) -> Result<TenantId, Failure> {
         if let Some(typed) = typed.map(|it| it.trim().to_lowercase()) {
             among.retain(|tenant| is_id(&tenant.to_string(), &typed));
             let roll: Roll = self.control.get("/v1/roll").await?;

@@ -9,7 +9,6 @@ pub(crate) mod budget;
 pub(crate) mod earnings;
 pub(crate) mod invoice;
 pub(crate) mod settle;
-pub(crate) mod suspend;
 
 use std::{
     fs::File,

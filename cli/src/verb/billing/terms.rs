@@ -16,19 +16,27 @@ use crate::{
     tenant::Tenant,
 };
 
-/// Does nothing if the terms stay the same.
-pub(super) async fn amend(
-    Owned { tenant, control, cell }: &Owned,
-    change: impl FnOnce(&mut Terms),
-) -> Result<(), Failure> {
-    let bytes = control.octets(&format!("/v1/cells/{cell}/terms")).await.map_err(explain_old_node)?;
-    let (current, mut terms): (Option<Terms>, Terms) = control::decode(&bytes)?;
+/// The signed terms, if any, and a draft of the next.
+pub(crate) async fn read(Owned { control, cell, .. }: &Owned) -> Result<(Option<Terms>, Terms), Failure> {
+    control::decode(&control.octets(&format!("/v1/cells/{cell}/terms")).await.map_err(explain_old_node)?)
+}
+
+/// The contract of the tenant's login to this mesh.
+pub(crate) async fn of_login(tenant: &Tenant, control: &control::Control) -> Result<Option<Sponsorship>, Failure> {
     let mut logins = logins::available();
     logins.retain(|login| login.tenant == tenant.id());
-    if terms.sponsorship.is_none() && !logins.is_empty() {
-        let mesh = control.status().await?.mesh;
-        terms.sponsorship =
-            logins.into_iter().find(|it| it.access.mesh.to_string() == mesh).and_then(|it| it.sponsorship);
+    if logins.is_empty() {
+        return Ok(None);
+    }
+    let mesh = control.status().await?.mesh;
+    Ok(logins.into_iter().find(|it| it.access.mesh.to_string() == mesh).and_then(|it| it.sponsorship))
+}
+
+/// Does nothing if the terms stay the same.
+pub(crate) async fn amend(app: &Owned, change: impl FnOnce(&mut Terms)) -> Result<(), Failure> {
+    let (Owned { tenant, control, cell }, (current, mut terms)) = (app, read(app).await?);
+    if terms.sponsorship.is_none() {
+        terms.sponsorship = of_login(tenant, control).await?;
     }
     change(&mut terms);
     if current.as_ref() == Some(&terms) {
@@ -57,10 +65,6 @@ pub(crate) fn accept(invite: &Access, tenant: &Tenant, say: Say) -> Result<Optio
         Failure::new(Exit::Usage, "invite", format!("the invite is damaged: {why}"))
             .next("check that it was copied completely")
     })?;
-    let notice = say::duration(std::time::Duration::from_millis(hoster.notice_ms));
-    say.step(format!(
-        "{} will invoice your apps, and can suspend them {notice} after giving notice.",
-        say::printable(&hoster.operator)
-    ));
+    say.step(crate::verb::contract::describe(&hoster.operator, hoster.notice_ms, &sponsorship.clauses()).trim_end());
     Ok(Some(sponsorship))
 }

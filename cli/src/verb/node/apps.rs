@@ -50,6 +50,15 @@ fn shown(Hosted { apps, deleted, conditions, .. }: &Hosted) -> String {
             note(&evicted.app, &cell, "was evicted", &evicted.reason);
         }
     }
+    for (tenant, apps) in &conditions.refused {
+        for (app, reason) in apps {
+            let _ = writeln!(
+                text,
+                "{}",
+                say::printable(&format!("{app} of tenant {} is refused ({reason})", tenant.short()))
+            );
+        }
+    }
     if !deleted.is_empty() {
         let bytes = say::in_bytes(deleted.iter().map(|app| app.reserved.disk_bytes).fold(0, u64::saturating_add));
         let _ = writeln!(text, "Deleted apps reserve {bytes} of disk. List them with --deleted.");

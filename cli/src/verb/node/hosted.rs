@@ -99,7 +99,8 @@ impl Hosted {
             return Ok(ExitCode::SUCCESS);
         }
         let count = say::counted(remaining.len(), "app");
-        let text = format!("{count} will stay here until another node has taken over. Check with: bocage node apps");
+        let text =
+            format!("{count} will keep a copy here until another node has taken over. Check with: bocage node apps");
         self.control.say.done(&result, text);
         if removal.wait.is_none() {
             return Ok(ExitCode::SUCCESS);

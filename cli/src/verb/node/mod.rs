@@ -14,6 +14,7 @@ pub(super) mod ports;
 mod hosted;
 mod apps;
 mod evict;
+mod refuse;
 pub(crate) mod tenants;
 mod quota;
 pub(crate) mod edit;
@@ -51,8 +52,10 @@ pub(crate) enum Node {
     Status(status::Status),
     /// List the apps on a node, their tenants and what they use
     Apps(apps::Apps),
-    /// Move an app off a node and refuse it from then on
+    /// Move an app off a node without interrupting it
     Evict(evict::Evict),
+    /// Stop running, forwarding and resolving an app at once, and keep its data
+    Refuse(refuse::Refuse),
 }
 
 /// The directory of a local node.
@@ -102,6 +105,7 @@ impl Node {
             Self::Leave(leave) => wait(leave.run(at)),
             Self::Status(status) => wait(status.run(at)),
             Self::Apps(apps) => wait(apps.run(at)),
+            Self::Refuse(refuse) => wait(refuse.run(at)),
             Self::Evict(evict) => wait(evict.run(at)),
         }
     }

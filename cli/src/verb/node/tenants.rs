@@ -14,7 +14,7 @@ use crate::{failure::Failure, invocation::Invocation, verb::offer::Whose};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Tenants {
-    /// Move a tenant's apps off your node and refuse new ones
+    /// Stop serving a tenant's apps on your node at once, move their data away and refuse new ones
     Block(Block),
     /// Accept a blocked tenant's apps again
     Unblock(Unblock),
@@ -55,7 +55,7 @@ impl Block {
         let hosted = Hosted::load(&self.whose, at).await?;
         let tenant = hosted.tenant(&self.tenant).await?;
         hosted.change(&Change::Block { tenant, reason: Some(self.removal.reason.clone()) }).await?;
-        at.say.step(format!("Blocked tenant {} on this node.", tenant.short()));
+        at.say.step(format!("Blocked tenant {}: this node no longer serves its apps.", tenant.short()));
         let result = json!({ "tenant_id": tenant, "blocked": true });
         hosted.follow(&self.removal, |app| app.tenant_id == tenant.to_string(), result).await
     }

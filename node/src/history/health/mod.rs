@@ -10,6 +10,7 @@ use bocage_protocol::{
     cell::{
         Cause, Description, InstanceState, LeaseInfo, Placement,
         billing::Amount,
+        contract::Contract,
         data::Data,
         history::Location,
         rollout::{Observations, Phase, Severity, Trouble},
@@ -19,7 +20,7 @@ use bocage_protocol::{
 
 use super::{
     shown::{AppHealth, AppSummary, Move},
-    wording::{clause, copies, instances, place, plain},
+    wording::{clause, copies, instances, place, plain, rfc3339},
 };
 use crate::apps::Executor;
 
@@ -29,6 +30,7 @@ pub(crate) struct View<'a> {
     lost: BTreeSet<NodeId>,
     observations: Observations,
     data: Data,
+    contract: Contract,
 }
 
 /// Puts changes of health in the timeline. It goes by recorded outages, because a new daemon has no connections yet.
@@ -70,7 +72,13 @@ impl<'a> View<'a> {
                 lost.insert(node);
             }
         }
-        Self { app, lost, observations: app.observations(), data: app.data().unwrap_or_default() }
+        Self {
+            app,
+            lost,
+            observations: app.observations(),
+            data: app.data().unwrap_or_default(),
+            contract: app.contract().unwrap_or_default(),
+        }
     }
 
     pub(crate) fn reaches(&self, node: NodeId) -> bool {
@@ -90,7 +98,11 @@ impl<'a> View<'a> {
     }
 
     fn serving(&self) -> impl Iterator<Item = &LeaseInfo> {
-        self.leases().filter(|it| it.state == InstanceState::Running && self.severity(it) <= Some(Severity::Degraded))
+        self.leases().filter(|it| {
+            it.state == InstanceState::Running
+                && !self.refuses(it.node)
+                && self.severity(it) <= Some(Severity::Degraded)
+        })
     }
 
     pub(crate) fn severity(&self, lease: &LeaseInfo) -> Option<Severity> {
@@ -121,6 +133,11 @@ impl<'a> View<'a> {
                 }
             });
         summary.extend(self.data_notes());
+        if matches!(state, "degraded" | "down")
+            && self.contract.pending(&self.app.policy, crate::settings::wall()).next().is_some()
+        {
+            summary += " A new operator cannot take over until its notice has passed: see `bocage contract operators`.";
+        }
         if let Some((_, problem)) = backups::trouble(self.app) {
             state = if matches!(state, "healthy" | "idle") { "degraded" } else { state };
             summary = format!("{summary} However, {problem}.");
@@ -136,8 +153,12 @@ impl<'a> View<'a> {
         } else if !self.has_quorum() {
             let (reachable, all) = (self.reachable_voters(), app.voters().count());
             ("down", format!("Only {reachable} of {all} copies can be reached, too few for writes or repairs."))
+        } else if let Some(reason) = self.contract.hold.as_ref().and_then(|it| it.open().ok()?.reason) {
+            ("stopped", format!("Held by the billing hoster: {}.", clause(&reason)))
         } else if let Some(suspension) = suspension {
-            ("stopped", format!("Suspended by the billing hoster: {}.", clause(&suspension.reason)))
+            let end =
+                self.contract.deletion.map(|at| format!(" It will be deleted at {}.", rfc3339(at))).unwrap_or_default();
+            ("stopped", format!("Suspended by the billing hoster: {}.{end}", clause(&suspension.reason)))
         } else if Restoring::source_of(app).is_some() {
             (
                 "starting",
@@ -153,6 +174,8 @@ impl<'a> View<'a> {
             return None;
         } else if app.rollout().is_some_and(|it| it.phase == Phase::Staged) {
             ("starting", "It is waiting for its secrets. If its first deploy was interrupted, deploy again.".into())
+        } else if let Some(refusal) = self.refusal().filter(|_| self.leases().all(|it| self.refuses(it.node))) {
+            ("down", format!("Not serving: {refusal}."))
         } else if let Some(trouble) = self.worst(Severity::Down) {
             ("down", format!("Not serving: {trouble}."))
         } else if let Some(error) = self.failure().map(str::to_owned).or_else(|| failure::message(app)) {
@@ -164,6 +187,16 @@ impl<'a> View<'a> {
         } else {
             ("down", format!("No instance is running, and no node has taken a new one yet.{}", self.price_hint()))
         })
+    }
+
+    fn refuses(&self, node: NodeId) -> bool {
+        self.contract.refusing().any(|it| it.0 == node)
+    }
+
+    /// By one of the app's own nodes.
+    fn refusal(&self) -> Option<String> {
+        let (_, operator, reason) = self.contract.refusing().find(|it| self.app.is_hosted_by(it.0))?;
+        Some(format!("{operator} refuses to run it ({})", clause(&reason)))
     }
 
     fn price_hint(&self) -> String {
@@ -187,6 +220,8 @@ impl<'a> View<'a> {
             trouble
         } else if let Some(at) = self.locations().find(|it| !self.reaches(it.node)) {
             format!("{} is not responding; {reachable} of {} copies can be reached", place(&at), app.voters().count())
+        } else if let Some(refusal) = self.refusal() {
+            refusal
         } else if let Some(problem) = self.data_problem() {
             problem
         } else if let Some(error) = self.failure() {

@@ -60,6 +60,9 @@ pub(super) async fn endpoint(buckets: &Arc<Buckets>, tenant: TenantId, key: &str
 
 impl Remote {
     async fn gateway(&self) -> Result<(NodeId, CellId)> {
+        if self.buckets.host.denylist.borrow().reason(self.tenant, &self.app).is_some() {
+            return Err(error::denied("This node's hoster refuses to serve the bucket."));
+        }
         let found = timeout(GATEWAY_WAIT_MAX, self.gateway.get_or_try_init(|| self.find())).await;
         found.map_err(|_| error::unavailable("The bucket has no reachable gateway."))?.copied()
     }

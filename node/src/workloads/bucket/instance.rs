@@ -93,10 +93,28 @@ impl Instance {
     }
 
     async fn answer(&self, request: Request<Body>) -> Response<Body> {
+        if let Err(error) =
+            self.check_standing(request.method().is_safe() && bocage_s3::access_key_id(&request).is_some())
+        {
+            return bocage_s3::error_response(error);
+        }
         let bucket = self.buckets.upgrade().and_then(|buckets| {
             routing::virtual_bucket(&request, buckets.zone(), buckets.app(self.id.cell).as_deref())
         });
         self.endpoint.clone().serve(request, bucket).await
+    }
+
+    /// A suspended bucket can only be read, and only with a key.
+    pub(super) fn check_standing(&self, is_signed_read: bool) -> bocage_s3::Result<()> {
+        let app = self.buckets.upgrade().and_then(|buckets| buckets.app(self.id.cell));
+        if !is_signed_read && app.is_some_and(|app| app.account().is_some_and(Account::is_suspended)) {
+            return Err(error::custom(
+                http::StatusCode::FORBIDDEN,
+                "AccountProblem",
+                "The bucket is suspended. It can only be read, with a key.",
+            ));
+        }
+        Ok(())
     }
 
     pub(super) fn follow(&self, app: &Description) {

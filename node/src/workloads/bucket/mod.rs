@@ -132,7 +132,9 @@ impl Driver for Buckets {
 }
 
 fn size_limit(app: &Description) -> Option<u64> {
-    app.env.iter().find(|(name, _)| name == SIZE_VARIABLE)?.1.parse().ok()
+    let own = app.env.iter().find(|(name, _)| name == SIZE_VARIABLE).and_then(|it| it.1.parse().ok());
+    let trial = app.contract().and_then(|it| Some(it.trial?.disk_bytes.saturating_sub(INDEX_DISK_BYTES)));
+    own.into_iter().chain(trial).min()
 }
 
 /// The name of the cell's only bucket, unless it is the pool.

@@ -152,6 +152,7 @@ impl Buckets {
                 if instance.delegation(peer, &key)?.0.read_only && call.writes() {
                     return Err(denied("This key is read-only."));
                 }
+                instance.check_standing(!call.writes())?;
                 instance.gateway.call(call).await
             }
             Request::Locate { bucket, asks_peers } => Ok(value(&self.locate(&bucket, asks_peers).await)),

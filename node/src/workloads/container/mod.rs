@@ -120,6 +120,15 @@ impl Driver for Containers {
         }
     }
 
+    async fn kill(&self, instance: InstanceId) {
+        let Some(runner) = &self.runner else { return };
+        for (name, ..) in self.pods(instance).await {
+            if let Err(error) = runner.pods.kill(&name).await {
+                tracing::warn!(pod = name, %error, "cannot kill a pod");
+            }
+        }
+    }
+
     async fn report(&self, app: &Description) -> Option<DataReport> {
         if !app.policy.has_volumes() {
             return None;

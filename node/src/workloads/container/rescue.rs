@@ -96,8 +96,13 @@ fn check(host: &Host, app: &Description) -> Result<(), Refusal> {
         (Code::Invalid, "has no volumes to rescue")
     } else if app.data().is_none() {
         (Code::Unsupported, "has nodes that are too old for a rescue session: ask their operators to upgrade")
-    } else if app.account().and_then(|it| it.suspension.as_ref()?.scale).is_some() {
-        (Code::Invalid, "is suspended, so it runs no commands: download its data with `bocage volumes export`")
+    } else if app.account().is_some_and(bocage_protocol::cell::billing::Account::is_suspended)
+        || host.takedown(app).is_some()
+    {
+        (
+            Code::Invalid,
+            "is suspended or taken down, so it runs no commands: download its data with `bocage volumes export`",
+        )
     } else if app.voters().all(|voter| voter != host.apps.me) {
         (Code::Unreachable, "has no voter on this node: try again")
     } else {

@@ -1,0 +1,218 @@
+//! What this node's hoster has ordered for each of its tenants: one file, from which the directive is signed.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use bocage_billing::Error;
+use bocage_protocol::{
+    cell::contract::{Directive, HOLDS_MAX, TERMINATION_MIN, Takedown},
+    id::TenantId,
+    identity::{Keypair, Signed},
+    refusal::{Code, Refusal},
+    time::Timestamp,
+};
+use bocage_task::{blocking, lock};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use serde::{Deserialize, Serialize};
+use tokio::sync::{MappedMutexGuard, MutexGuard};
+use utoipa::ToSchema;
+
+use super::Contracts;
+use crate::{
+    billing::{Suspended, SuspensionNotice, on_disk, read_all, write_json},
+    settings::{Hosting, wall},
+};
+
+pub(super) const DIRECTORY: &str = "billing/suspensions";
+const VERSION: u32 = 1;
+/// The reason for a suspension or a hold.
+const REASON_BYTES_MAX: usize = 500;
+/// Stands for all of a tenant's apps.
+const ALL: &str = "*";
+
+/// One change to a tenant's contract.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "order", rename_all = "snake_case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum Order {
+    Suspend {
+        reason: String,
+    },
+    /// It also cancels a termination.
+    Resume,
+    Terminate,
+    /// Without `app`, all the tenant's apps.
+    Hold {
+        app: Option<String>,
+        reason: String,
+    },
+    /// Without `app`, all holds.
+    Release {
+        app: Option<String>,
+    },
+    EndTrial,
+}
+
+/// A contract as its billing hoster has ordered it. An app that was reached late keeps later dates.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Contract {
+    #[schema(value_type = String)]
+    pub tenant_id: TenantId,
+    pub is_trial: bool,
+    pub suspension: Option<SuspensionNotice>,
+    pub deletion_ms: Option<u64>,
+    /// The reasons, by app. `*` stands for all.
+    pub holds: BTreeMap<String, String>,
+}
+
+/// Release 0.2.0 wrote only the first four fields.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Orders {
+    version: u32,
+    pub(super) tenant: TenantId,
+    pub(super) serial: u64,
+    pub(super) reason: Option<String>,
+    noticed_ms: Option<u64>,
+    terminated_ms: Option<u64>,
+    /// By app: the reason and the time.
+    pub(super) holds: BTreeMap<String, (String, u64)>,
+    is_trial_over: bool,
+}
+
+impl Orders {
+    pub(super) fn directive(&self, keys: &Keypair) -> Signed<Directive> {
+        let mut directive = Directive::default();
+        (directive.tenant, directive.serial) = (self.tenant, self.serial);
+        (directive.terminates, directive.is_trial_over) = (self.terminated_ms.is_some(), self.is_trial_over);
+        directive.suspension = self.reason.clone().zip(self.noticed());
+        // In reverse, so that an app's own reason comes before the one for all.
+        for (app, (reason, made)) in self.holds.iter().rev() {
+            let hold = Takedown::hold(self.tenant, (app != ALL).then(|| app.clone()), reason.clone(), Timestamp(*made));
+            directive.holds.push(Signed::seal(keys, &hold));
+        }
+        Signed::seal(keys, &directive)
+    }
+
+    fn noticed(&self) -> Option<Timestamp> {
+        self.reason.as_ref().map(|_| Timestamp(self.noticed_ms.unwrap_or(self.serial)))
+    }
+
+    fn after(&self, order: Order, now: Timestamp) -> Result<Self, Refusal> {
+        let conflict = |detail: &str| Err(Refusal::definite(Code::Conflict, detail));
+        let mut new = Self { noticed_ms: self.noticed().map(|it| it.0), ..self.clone() };
+        match order {
+            Order::Suspend { reason } | Order::Hold { reason, .. } if reason.len() > REASON_BYTES_MAX => {
+                return Err(Refusal::definite(
+                    Code::Invalid,
+                    format!("the reason is limited to {REASON_BYTES_MAX} bytes"),
+                ));
+            }
+            Order::Hold { reason, .. } if reason.trim().is_empty() => {
+                return Err(Refusal::definite(Code::Invalid, "a hold needs a reason, which the tenant will see"));
+            }
+            Order::Terminate if self.reason.is_none() => {
+                return conflict("the tenant is not suspended: suspend it first");
+            }
+            Order::Hold { app: Some(app), .. } if self.holds.len() >= HOLDS_MAX && !self.holds.contains_key(&app) => {
+                return conflict("too many of the tenant's apps are held by name: hold the whole tenant");
+            }
+            Order::Release { app: Some(_) } if self.holds.contains_key(ALL) => {
+                return conflict("all the tenant's apps are held together: release the whole tenant");
+            }
+            Order::Suspend { reason } => (new.reason, new.noticed_ms) = (Some(reason), new.noticed_ms.or(Some(now.0))),
+            Order::Resume => (new.reason, new.noticed_ms, new.terminated_ms) = (None, None, None),
+            Order::Terminate => new.terminated_ms = new.terminated_ms.or(Some(now.0)),
+            Order::Hold { app, reason } => {
+                new.holds.entry(app.unwrap_or(ALL.into())).or_insert((String::new(), now.0)).0 = reason;
+            }
+            Order::Release { app } => new.holds.retain(|held, _| app.as_ref().is_some_and(|app| app != held)),
+            Order::EndTrial => new.is_trial_over = true,
+        }
+        // Even without a change, so that an order wins over one that a restored directory has forgotten.
+        Ok(Self { serial: now.0.max(self.serial.saturating_add(1)), ..new })
+    }
+}
+
+impl Contracts {
+    /// Stores the order, and makes a first attempt to deliver it.
+    pub(crate) async fn order(&self, tenant: TenantId, order: Order) -> Result<Suspended, Refusal> {
+        if let Order::Hold { app, .. } = &order {
+            self.check_hold(tenant, app.as_deref()).await?;
+        }
+        let mut all = self.orders().await?;
+        let none = Orders { version: VERSION, tenant, ..Orders::default() };
+        let orders = all.get(&tenant).unwrap_or(&none).after(order.clone(), wall())?;
+        let (path, stored) = (self.host.folder.join(format!("{DIRECTORY}/{tenant}.json")), orders.clone());
+        on_disk(move || write_json(path, &stored)).await?;
+        all.insert(tenant, orders.clone());
+        drop(all);
+        self.deliver(&orders, Some(&order)).await
+    }
+
+    /// For any tenant, even an unknown one.
+    pub(crate) async fn view(&self, tenant: TenantId) -> Result<Contract, Refusal> {
+        self.has_read_invites.get_or_try_init(|| async { self.invites().await.map(drop) }).await?;
+        let orders = self.orders().await?.get(&tenant).cloned().unwrap_or_default();
+        let (invite, folder) = (lock(&self.used).get(&tenant).cloned(), self.host.folder.clone());
+        let notice = match &invite {
+            Some(invite) => Duration::from_millis(invite.notice_ms),
+            // Release 0.2.0 kept no register of invites.
+            None => blocking(move || Hosting::read(&folder).unwrap_or_default().billing.notice).await,
+        };
+        let from = orders.noticed().map(|at| at + notice);
+        Ok(Contract {
+            tenant_id: tenant,
+            is_trial: !orders.is_trial_over && invite.is_some_and(|it| it.clauses.trial.is_some()),
+            deletion_ms: from.zip(orders.terminated_ms).map(|(from, at)| (from.max(Timestamp(at)) + TERMINATION_MIN).0),
+            suspension: orders.reason.zip(from).map(|(reason, from)| SuspensionNotice {
+                reason,
+                from_ms: from.0,
+                in_force: from <= wall(),
+            }),
+            holds: orders.holds.into_iter().map(|(app, (reason, _))| (app, reason)).collect(),
+        })
+    }
+
+    /// Of the tenants that have used an invite or got an order.
+    pub(crate) async fn views(&self) -> Result<Vec<Contract>, Refusal> {
+        let mut tenants: BTreeSet<_> = self.invites().await?.into_iter().filter_map(|it| it.tenant_id).collect();
+        tenants.extend(self.orders().await?.keys());
+        stream::iter(tenants).then(|tenant| self.view(tenant)).try_collect().await
+    }
+
+    pub(super) async fn orders(&self) -> Result<MappedMutexGuard<'_, BTreeMap<TenantId, Orders>>, Refusal> {
+        let (mut all, directory) = (self.orders.lock().await, self.host.folder.join(DIRECTORY));
+        if all.is_none() {
+            let read = on_disk(move || match read_all::<Orders>(&directory)? {
+                orders if orders.iter().all(|it| it.version == VERSION) => Ok(orders),
+                _ => Err(Error::Invalid(format!("{} was written by a newer version", directory.display()))),
+            });
+            *all = Some(read.await?.into_iter().map(|it| (it.tenant, it)).collect());
+        }
+        Ok(MutexGuard::map(all, Option::get_or_insert_default))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_released_suspension_keeps_its_date_through_later_orders() {
+        let stored = serde_json::json!({ "version": 1, "tenant": TenantId([1; 32]), "serial": 70, "reason": "unpaid" });
+        let mut orders: Orders = serde_json::from_value(stored).unwrap();
+        for (order, now) in
+            [Order::Terminate, Order::Suspend { reason: "still".into() }, Order::Terminate].into_iter().zip(100..)
+        {
+            orders = orders.after(order, Timestamp(now)).unwrap();
+        }
+        assert_eq!((orders.noticed(), orders.terminated_ms), (Some(Timestamp(70)), Some(100)));
+        let resumed = orders.after(Order::Resume, Timestamp(5)).unwrap();
+        assert_eq!((resumed.serial, resumed.terminated_ms), (103, None));
+        assert_eq!(resumed.after(Order::Terminate, Timestamp(200)).unwrap_err().code, Code::Conflict);
+    }
+}
