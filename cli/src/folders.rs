@@ -54,10 +54,22 @@ pub(crate) fn is_running(node: &Path) -> bool {
 /// Restarts root's command as the service's user if `node` is that user's, who could not read what root creates.
 pub(crate) fn become_owner(node: &Path) -> Result<(), Failure> {
     let home = Path::new(SERVICE_HOME).metadata().ok().filter(|home| home.uid() != 0);
-    let Some(home) = home.filter(|_| geteuid().is_root() && node.starts_with(SERVICE_HOME)) else { return Ok(()) };
+    let Some(home) = home.filter(|_| geteuid().is_root() && is_in_service_home(node)) else { return Ok(()) };
     let mut command = Command::new("/proc/self/exe");
     command.arg0("bocage").args(env::args_os().skip(1)).uid(home.uid()).gid(home.gid());
     Err(Failure::io(format!("cannot run as the owner of {SERVICE_HOME}"), &command.exec()))
+}
+
+/// However the path is spelt, and whether or not it exists yet.
+fn is_in_service_home(path: &Path) -> bool {
+    let real = std::path::absolute(path).ok().and_then(|path| path.ancestors().find_map(|it| it.canonicalize().ok()));
+    path.starts_with(SERVICE_HOME)
+        || real.zip(Path::new(SERVICE_HOME).canonicalize().ok()).is_some_and(|(real, home)| real.starts_with(home))
+}
+
+/// Whether the service is installed here, and closed to this user.
+pub(crate) fn service_needs_sudo() -> bool {
+    Path::new(SERVICE_HOME).join("node").metadata().is_err_and(|it| it.kind() == std::io::ErrorKind::PermissionDenied)
 }
 
 /// Where pulled layers and packed files are cached.

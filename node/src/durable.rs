@@ -2,19 +2,25 @@
 use std::{
     fs::{self, File},
     io::{self, Write as _},
-    os::unix::fs::{MetadataExt as _, fchown},
+    os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown},
     path::Path,
 };
+
+use rustix::{fs::OFlags, process::geteuid};
 
 /// Writes a temporary file, syncs it and renames it over `path`. An existing file keeps its mode and owner.
 pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> io::Result<()> {
     let next = path.with_added_extension("next");
-    let mut file = File::create(&next)?;
+    // Root must not follow a link that the directory's owner has left.
+    let no_follow = OFlags::NOFOLLOW.bits().cast_signed();
+    let mut file = File::options().write(true).create(true).truncate(true).custom_flags(no_follow).open(&next)?;
     let mut replace = || {
         if let Ok(old) = fs::metadata(path) {
             // Only root can give a file away, and only root needs to: it edits the service user's files.
             let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
             file.set_permissions(old.permissions())?;
+        } else {
+            give_to_node(&file, path)?;
         }
         file.write_all(contents.as_ref())?;
         file.sync_all()?;
@@ -23,11 +29,35 @@ pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> io::Result<()> {
     replace().inspect_err(|_| drop(fs::remove_file(&next)))
 }
 
+/// Creates and syncs a file that only its owner can read. It fails if `path` exists.
+pub fn create_private(path: &Path, contents: &[u8]) -> io::Result<()> {
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
+    let written = give_to_node(&file, path).and_then(|()| file.write_all(contents)).and_then(|()| file.sync_all());
+    written.inspect_err(|_| drop(fs::remove_file(path)))
+}
+
+/// A file that root creates in a node's directory gets the owner of its parent, or the node could not read it.
+fn give_to_node(file: &File, path: &Path) -> io::Result<()> {
+    if !geteuid().is_root() {
+        return Ok(());
+    }
+    let parent = parent_of(path).canonicalize()?;
+    let owner = parent.metadata()?;
+    let is_node = |directory: &Path| directory.join("bocage.toml").is_file() && directory.join("keys").is_dir();
+    if owner.uid() != 0 && parent.ancestors().any(is_node) {
+        fchown(file, Some(owner.uid()), Some(owner.gid()))?;
+    }
+    Ok(())
+}
+
+fn parent_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
 /// Renames a file that is already synced, then syncs the destination directory.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)?;
-    let parent = to.parent().filter(|parent| !parent.as_os_str().is_empty());
-    File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+    File::open(parent_of(to))?.sync_all()
 }
 
 #[cfg(test)]

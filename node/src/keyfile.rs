@@ -4,8 +4,7 @@
 //! how the party came to this key: losing it is losing the party, unless recovery keys were named.
 use std::{
     fs,
-    io::Write as _,
-    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown},
     path::{Path, PathBuf},
 };
 
@@ -174,10 +173,8 @@ impl KeyFile {
         if let Some(folder) = path.parent() {
             fs::create_dir_all(folder).map_err(io)?;
         }
-        let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(io)?;
         let head = "# Bocage secret key. Anyone with this file can act as you: keep it private and back it up.\n";
-        file.write_all(head.as_bytes()).and_then(|()| file.write_all(body.as_bytes())).map_err(io)?;
-        file.sync_all().map_err(io)
+        crate::durable::create_private(path, format!("{head}{body}").as_bytes()).map_err(io)
     }
 
     fn text(&self) -> String {
@@ -294,6 +291,10 @@ impl KeyFile {
         let io = |source| KeyFileError::Io { path: path.to_owned(), source };
         let retired = |number: u64| retired_as(path, number);
         let retired = (serial..=u64::MAX).map(retired).find(|path| !path.exists()).unwrap_or_else(|| retired(serial));
+        if let Ok(old) = fs::metadata(path) {
+            // Only root can give a file away, and only root can have read another user's key.
+            let _ = lchown(next, Some(old.uid()), Some(old.gid()));
+        }
         match fs::rename(path, &retired) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(io(error)),
             Ok(()) | Err(_) => {}

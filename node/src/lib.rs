@@ -24,6 +24,7 @@ pub mod durable;
 pub mod keyfile;
 pub mod sealing;
 pub mod settings;
+pub mod machine;
 pub mod sockets;
 pub mod ports;
 

@@ -105,6 +105,8 @@ pub(super) struct Around {
     pub(super) disk_free_bytes: Option<u64>,
     pub(super) relaying: Option<Relaying>,
     pub(super) checkup: Checkup,
+    /// Settings that do not fit the machine, each with its advice.
+    pub(super) mismatches: Vec<(String, &'static str)>,
 }
 
 /// The node's membership, conditions and runner.
@@ -259,6 +261,10 @@ fn findings(status: &NodeStatus, reach: &ReachShown, around: &Around) -> Vec<Fin
         let what = format!("{} MiB are free on its disk", free >> 20);
         find(free < DISK_LOW_BYTES / 16, what, "free disk space, or lower the offer: bocage offer set");
     }
+    // A demo's nodes overcommit on purpose.
+    for (what, advice) in around.mismatches.iter().filter(|_| reach.openness != Openness::Local) {
+        find(false, what.clone(), advice);
+    }
     around.checkup.report(reach.openness != Openness::Local, &mut find);
     if !around.checkup.is_alone && !reach.links.iter().any(|link| link.over.is_some()) {
         find(
@@ -375,6 +381,7 @@ mod tests {
             disk_free_bytes: Some(64 << 30),
             relaying: None,
             checkup: Checkup::default(),
+            mismatches: Vec::new(),
         }
     }
 

@@ -303,10 +303,16 @@ async fn status(public: Option<access::Served>, State(control): State<Shared>) -
 
 /// Diagnose this node's health and connectivity.
 #[utoipa::path(get, path = "/v1/doctor", responses((status = 200, body = Health)))]
-async fn health(hoster: Option<Managed>, State(control): State<Shared>) -> Said<Health> {
+async fn health(
+    hoster: Option<Managed>,
+    public: Option<access::Served>,
+    State(control): State<Shared>,
+) -> Said<Health> {
     let Reply::Status(status) = ask(&control, COMMAND_MAX, Command::Status).await? else { return Err(unexpected()) };
     let Reply::Reach(reach) = ask(&control, COMMAND_MAX, Command::Reach).await? else { return Err(unexpected()) };
+    let mismatches = public.map(|it| crate::machine::mismatches(&control.folder, &it.published(), &reach.seen));
     let around = Around {
+        mismatches: mismatches.unwrap_or_default(),
         checkup: hoster::checkup(hoster).await,
         now: wall(),
         certificate_expires: status.keys.certificate_expires,

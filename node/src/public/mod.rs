@@ -103,6 +103,11 @@ impl Public {
         );
     }
 
+    /// The addresses that DNS gives for this node.
+    pub(crate) fn published(&self) -> Vec<IpAddr> {
+        lock(&self.addresses).values().flatten().copied().collect()
+    }
+
     async fn resolve_addresses(&self) {
         while !self.setup.public.addresses.is_empty() {
             for name in &self.setup.public.addresses {

@@ -22,6 +22,8 @@ use crate::{
 
 /// A server-side copy of 5 GiB sends the client nothing until it ends.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(15);
+const UNPLACEABLE: &str = "a bucket needs three operators with room: widen --home, or ask for more quota, or accept \
+                           fewer copies with --allow-degraded";
 
 #[derive(Debug, Args)]
 pub(crate) struct Settings {
@@ -33,6 +35,9 @@ pub(crate) struct Settings {
     /// Refuse uploads beyond this total size, such as 50GiB; 0B removes the limit
     #[arg(long, value_name = "SIZE")]
     pub(super) size: Option<Bytes>,
+    /// Accept fewer than three copies while the mesh has too few operators; =false turns it off again
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(super) allow_degraded: Option<bool>,
 }
 
 impl Settings {
@@ -78,9 +83,7 @@ impl Settings {
         let deployed =
             deploy::found(control, tenant, &app, &content, release, Intent::default()).await.map_err(|failure| {
                 match failure.code.as_str() {
-                    "unplaceable" => {
-                        failure.next("a bucket needs three operators with room: widen --home, or ask for more quota")
-                    }
+                    "unplaceable" => failure.next(UNPLACEABLE),
                     _ => failure,
                 }
             })?;
@@ -92,8 +95,9 @@ impl Settings {
 
     pub(super) async fn update(self, account: Account<'_>) -> Result<(), Failure> {
         let (Account { control, tenant }, name) = (account, &self.name);
-        if self.home.is_empty() && self.size.is_none() {
-            return Err(Failure::new(Exit::Usage, "bucket", "there is nothing to change").next("pass --home or --size"));
+        if self.home.is_empty() && self.size.is_none() && self.allow_degraded.is_none() {
+            return Err(Failure::new(Exit::Usage, "bucket", "there is nothing to change")
+                .next("pass --home or --size, or --allow-degraded"));
         }
         let storage = account.bucket(name).await?;
         if storage.app != *name {
@@ -118,6 +122,7 @@ impl Settings {
         if let Some(Bytes(size)) = self.size {
             release.env = Vec::from_iter((size > 0).then(|| (SIZE_VARIABLE.into(), size.to_string())));
         }
+        release.policy.allow_degraded = self.allow_degraded.unwrap_or(release.policy.allow_degraded);
         release.policy.replica.disk_bytes = INDEX_DISK_BYTES;
         Ok(TenantAction::Release(Box::new(release)))
     }

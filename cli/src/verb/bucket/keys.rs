@@ -40,7 +40,7 @@ pub(crate) enum Keys {
 #[derive(Debug, Args)]
 pub(crate) struct Create {
     /// The bucket that the key is for
-    #[arg(required_unless_present = "tenant", conflicts_with_all = ["tenant", "gateway", "home"])]
+    #[arg(required_unless_present = "tenant", conflicts_with_all = ["tenant", "gateway", "home", "allow_degraded"])]
     bucket: Option<String>,
     /// Make a tenant-wide key, which reaches all your buckets and can create more
     #[arg(long)]
@@ -51,6 +51,9 @@ pub(crate) struct Create {
     /// With your first tenant-wide key: the jurisdictions for the buckets that such keys create
     #[arg(long, value_name = "CODES", value_delimiter = ',')]
     home: Vec<String>,
+    /// With your first tenant-wide key: accept fewer than three copies while the mesh has too few operators
+    #[arg(long)]
+    allow_degraded: bool,
     /// Deny all writes
     #[arg(long)]
     read_only: bool,
@@ -93,12 +96,21 @@ impl Create {
         let sealed =
             sealed.ok_or_else(|| Failure::new(Exit::Usage, "gateway", "a gateway's id is not a node's key"))?;
         let pool = match account.storage(POOL).await? {
+            Some(_) if self.allow_degraded => {
+                let what = "--allow-degraded applies only to your first tenant-wide key";
+                return Err(Failure::new(Exit::Usage, "bucket", what)
+                    .next(format!("change those keys' buckets with: bocage bucket update {POOL} --allow-degraded")));
+            }
             Some(pool) if self.home.is_empty() => pool,
             Some(_) => {
                 return Err(Failure::new(Exit::Usage, "home", "--home applies only to your first tenant-wide key")
                     .next(format!("move those keys' buckets with: bocage bucket update {POOL} --home CODES")));
             }
-            None => Settings { name: POOL.into(), home: self.home, size: None }.found(account).await?,
+            None => {
+                Settings { name: POOL.into(), home: self.home, size: None, allow_degraded: Some(self.allow_degraded) }
+                    .found(account)
+                    .await?
+            }
         };
         let (id, key) = (
             keys::tenant_key_id(account.tenant.id(), &secret),

@@ -1,8 +1,6 @@
 //! `bocage keys backup`: a key file, sealed with a passphrase in age's format, so that `age -d` opens it too.
 use std::{
     fs,
-    io::Write as _,
-    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -65,6 +63,5 @@ pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
         .next("choose another file with --to"),
         _ => Failure::io(path.display(), &error),
     };
-    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(failed)?;
-    file.write_all(bytes).and_then(|()| file.sync_all()).map_err(failed)
+    bocage_node::durable::create_private(path, bytes).map_err(failed)
 }

@@ -1,8 +1,11 @@
 //! What this machine has, against which an offer is checked: who offers more than that is refused by nobody but the first
 //! app that fails on it.
-use std::{fs, path::Path};
+use std::path::Path;
 
-use bocage_node::settings::OfferSettings;
+use bocage_node::{
+    machine::{cpu_millis, memory_mib},
+    settings::OfferSettings,
+};
 
 use crate::{
     failure::{Exit, Failure},
@@ -21,9 +24,8 @@ pub(crate) struct Machine {
 impl Machine {
     /// This one. What cannot be found out is taken to be without end.
     pub(crate) fn here(folder: &Path) -> Self {
-        let cores = std::thread::available_parallelism().map_or(u64::MAX / 1_000, |cores| cores.get() as u64);
         Self {
-            cpu_millis: cores * 1_000,
+            cpu_millis: cpu_millis().unwrap_or(u64::MAX),
             memory_mib: memory_mib().unwrap_or(u64::MAX),
             disk_gib: disk_gib(folder).unwrap_or(u64::MAX),
         }
@@ -60,14 +62,6 @@ impl Machine {
             ..offer
         }
     }
-}
-
-/// `MemTotal` of `/proc/meminfo`.
-fn memory_mib() -> Option<u64> {
-    let text = fs::read_to_string("/proc/meminfo").ok()?;
-    let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    let kib: u64 = line.trim().trim_end_matches("kB").trim().parse().ok()?;
-    Some(kib >> 10)
 }
 
 /// Free where the folder is, or will be.

@@ -7,7 +7,7 @@ mod attempt;
 mod join;
 mod renew;
 mod status;
-mod drain;
+pub(super) mod drain;
 mod leave;
 mod public;
 pub(super) mod ports;

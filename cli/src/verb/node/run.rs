@@ -121,7 +121,7 @@ impl Run {
 /// Settings that are probably mistakes, but do not keep the node from starting.
 fn warnings(path: &Path, flag: &str) -> Vec<String> {
     // The check and the daemon both report unreadable files themselves.
-    let Ok(Settings { node: set, .. }) = Settings::read(path) else { return Vec::new() };
+    let Ok(Settings { node: set, offer, .. }) = Settings::read(path) else { return Vec::new() };
     let country = country_warning(set.jurisdiction)
         .map(|warning| format!("{}: node.jurisdiction: {warning}", path.join(FILE).display()));
     let certified = NodeFolder::certificate(path).ok().and_then(|signed| signed.open().ok());
@@ -134,7 +134,8 @@ fn warnings(path: &Path, flag: &str) -> Vec<String> {
             set.site, set.jurisdiction, certified.site, certified.jurisdiction
         )
     });
-    country.into_iter().chain(location).collect()
+    let excess = offer.iter().flat_map(|offer| bocage_node::machine::overcommitted(path, offer));
+    country.into_iter().chain(location).chain(excess).collect()
 }
 
 /// A node that left does not come back by itself.

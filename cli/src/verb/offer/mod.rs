@@ -55,7 +55,13 @@ impl Whose {
             (Some(dir), ..) if !at.globals.node_is_typed => Target::socket(dir),
             (_, Some(node), _) => node.clone(),
             (_, None, Some(own)) => Target::socket(&own),
-            (_, None, None) => Target::find(None)?,
+            (_, None, None) => Target::find(None).map_err(|failure| {
+                if folders::service_needs_sudo() {
+                    failure.next("to manage this machine's node, use sudo")
+                } else {
+                    failure
+                }
+            })?,
         };
         let signer = match &target {
             Target::Unix(_) => None,

@@ -4,6 +4,7 @@ mod conditions;
 mod dominance;
 mod health;
 mod namespaces;
+mod operating;
 
 use std::{fs, process::Command};
 

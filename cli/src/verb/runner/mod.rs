@@ -1,5 +1,7 @@
 //! `bocage runner`: the privileged process that runs containers and stores volumes for a node.
 
+mod restart;
+
 use std::{
     net::{IpAddr, SocketAddr},
     path::PathBuf,
@@ -8,7 +10,7 @@ use std::{
 
 use bocage_container::{Config, Outbound};
 use bocage_node::hosting::runner;
-use clap::Args;
+use clap::{Args, Subcommand};
 use ipnet::IpNet;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -21,7 +23,10 @@ use crate::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "Run it as root, and add [runner] to the node's bocage.toml. Stopping it stops its containers.")]
+#[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Runner {
+    #[command(subcommand)]
+    action: Option<Action>,
     /// Directory for image layers, scratch space and volumes
     #[arg(long, default_value = "/var/lib/bocage-runner")]
     dir: PathBuf,
@@ -57,12 +62,21 @@ pub(crate) struct Runner {
     linger: std::time::Duration,
 }
 
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Restart the runner's service, after listing the apps that this stops or draining the node
+    Restart(restart::Restart),
+}
+
 fn failed(error: impl std::fmt::Display) -> Failure {
     Failure::new(Exit::Failed, "runner", format!("{error}"))
 }
 
 impl Runner {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
+        if let Some(Action::Restart(restart)) = self.action {
+            return super::wait(restart.run(at));
+        }
         let absolute = |path| std::path::absolute(path).map_err(failed);
         let mut config = Config::new(absolute(self.dir)?, absolute(self.socket)?);
         (config.group, config.runtime, config.allow_rootless) = (self.group, self.runtime, self.rootless);
