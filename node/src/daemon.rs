@@ -16,7 +16,6 @@ use bocage_protocol::{
     refusal::{Code, Refusal},
     store::{self, Store, StoreConfig},
 };
-use futures::FutureExt as _;
 use prometheus_client::registry::Registry;
 use tokio::{
     net::{TcpListener, UdpSocket},
@@ -309,9 +308,8 @@ impl Daemon {
                 edge::TlsEdge { entry: entry.clone(), peers, unnamed, leaving: leaving.clone() }.serve(listener, kept),
             )
         });
-        // The server returns only for an invalid zone, which `read_setup` has ruled out.
-        let dns = dns.map(|(udp, tcp)| {
-            tokio::spawn(bocage_dns::serve(udp, tcp, public.setup.zone.clone(), public.clone()).map(drop))
+        let dns = dns.zip(public.setup.records.clone()).map(|((udp, tcp), records)| {
+            tokio::spawn(bocage_dns::Responder::of(records, public.clone()).serve(udp, tcp))
         });
         let mut tasks = vec![
             tokio::spawn(public.run()),

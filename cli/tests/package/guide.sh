@@ -9,7 +9,8 @@ key=$node/keys/operator.key
 follow() {
     local commands
     commands=$(awk -v heading="$2" '/^```/ { code = /^```sh/; next }
-        !code && sub(/^#+ /, "") { inside = $0 == heading } inside && code' "/usr/share/doc/bocage/$1.md" | sed "${3:-}")
+        !code && sub(/^#+ /, "") { inside = $0 == heading } inside && code' "/usr/share/doc/bocage/$1.md" |
+        sed "${3:-}")
     echo "--- $1: $2 ($SECONDS s)"
     [[ -n $commands ]]
     sudo -u ada bash -exc "cd; $commands"

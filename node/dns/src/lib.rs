@@ -6,6 +6,7 @@
 
 mod name;
 mod zone;
+mod record;
 mod responder;
 mod server;
 mod proof;
@@ -13,6 +14,7 @@ mod proof;
 pub use futures::future::BoxFuture;
 pub use name::{NameError, display, hostname};
 pub use proof::{CHECK_TIME_MAX, Expected, PROOF_LABEL, Proof, Prover};
+pub use record::RecordError;
 pub use responder::{Directory, LOOKUP_TIME_MAX, LOOKUPS_MAX, Lookup, Responder, Transport};
 pub use server::{CONNECTIONS_MAX, serve};
-pub use zone::{Zone, ZoneError};
+pub use zone::{Records, Zone, ZoneError};

@@ -70,7 +70,11 @@ struct Reply {
 
 impl Responder {
     pub fn new(zone: &Zone, directory: Arc<dyn Directory>) -> Result<Self, ZoneError> {
-        Ok(Self { zone: Records::new(zone)?, directory, lookups: Semaphore::new(LOOKUPS_MAX) })
+        Ok(Self::of(Records::new(zone)?, directory))
+    }
+
+    pub fn of(zone: Records, directory: Arc<dyn Directory>) -> Self {
+        Self { zone, directory, lookups: Semaphore::new(LOOKUPS_MAX) }
     }
 
     /// The response to `message`, or `None` if it is not a query: two servers must never answer each other in a loop.
@@ -109,6 +113,8 @@ impl Responder {
         }
         let is_address = |record: &&Record| record.record_type().is_ip_addr();
         let fixed: Vec<_> = self.zone.fixed.iter().filter(|record| record.name == *name).collect();
+        // The resolver follows an alias itself.
+        let kind = if fixed.iter().any(|it| it.record_type() == RecordType::CNAME) { RecordType::CNAME } else { kind };
         let exists = self.zone.fixed.iter().any(|record| name.zone_of(&record.name));
         let settled = exists && (!kind.is_ip_addr() || fixed.iter().any(is_address));
         let mut data: Vec<_> = fixed.iter().map(|record| (record.ttl, record.data.clone())).collect();
@@ -134,7 +140,8 @@ impl Responder {
             push_new(&mut reply.answers, Record::from_rdata(name.clone(), ttl, data));
         }
         if kind == RecordType::NS {
-            reply.glue = self.zone.fixed.iter().filter(is_address).cloned().collect();
+            let is_named = |it: &&Record| fixed.iter().any(|ns| matches!(&ns.data, RData::NS(ns) if ns.0 == it.name));
+            reply.glue = self.zone.fixed.iter().filter(is_address).filter(is_named).cloned().collect();
         }
         reply
     }

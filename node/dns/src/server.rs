@@ -37,9 +37,16 @@ pub async fn serve(
     zone: Zone,
     directory: Arc<dyn Directory>,
 ) -> Result<(), ZoneError> {
-    let responder = Arc::new(Responder::new(&zone, directory)?);
-    tokio::join!(serve_udp(Arc::new(udp), &responder), serve_tcp(tcp, &responder));
+    Responder::new(&zone, directory)?.serve(udp, tcp).await;
     Ok(())
+}
+
+impl Responder {
+    /// Answers queries as [`serve`] does.
+    pub async fn serve(self, udp: UdpSocket, tcp: TcpListener) {
+        let responder = Arc::new(self);
+        tokio::join!(serve_udp(Arc::new(udp), &responder), serve_tcp(tcp, &responder));
+    }
 }
 
 async fn serve_udp(socket: Arc<UdpSocket>, responder: &Arc<Responder>) {

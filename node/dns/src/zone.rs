@@ -11,7 +11,7 @@ use crate::name::absolute;
 /// In seconds. A name that was looked up just before its app was deployed must resolve soon after.
 const NEGATIVE_TTL_MAX: u32 = 5;
 /// In seconds. The fixed records change only with the settings, and resolvers need them for every lookup.
-const FIXED_TTL: u32 = 300;
+pub(crate) const FIXED_TTL: u32 = 300;
 /// A week, in seconds. Resolvers cache no longer.
 const TTL_MAX: u32 = 7 * 24 * 3600;
 const CAA_BYTES_MAX: usize = 1024;
@@ -48,17 +48,19 @@ impl Zone {
     }
 }
 
-pub(crate) struct Records {
+/// The records of a [`Zone`] that do not come from its directory.
+#[derive(Clone, Debug)]
+pub struct Records {
     pub(crate) apex: Name,
     pub(crate) ttl: u32,
     /// The SOA record for negative answers.
     pub(crate) negative: Record,
-    /// SOA, NS, CAA and the nameservers' addresses.
+    /// SOA, NS, CAA, the nameservers' addresses and the operator's records.
     pub(crate) fixed: Vec<Record>,
 }
 
 impl Records {
-    pub(crate) fn new(zone: &Zone) -> Result<Self, ZoneError> {
+    pub fn new(zone: &Zone) -> Result<Self, ZoneError> {
         if zone.ttl > TTL_MAX {
             return Err(ZoneError::Ttl(zone.ttl));
         }
@@ -96,7 +98,7 @@ pub(crate) fn push_new(records: &mut Vec<Record>, record: Record) {
     }
 }
 
-fn parse_caa(text: &str) -> Option<CAA> {
+pub(crate) fn parse_caa(text: &str) -> Option<CAA> {
     if text.is_empty() || text.len() > CAA_BYTES_MAX {
         return None;
     }

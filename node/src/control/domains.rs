@@ -110,7 +110,7 @@ fn domains(public: &Public, app: &Description) -> Domains {
             automatic: public.can_certify(&name) && matches!(public.setup.ca, Some(Ca::Acme(_))),
             certificate: certificate.map(DomainCertificate::of),
             problem: failure.map(|it| it.reason.clone()),
-            failures: failure.map_or(0, |it| it.count),
+            failures: failure.map_or(0, |it| it.count.max(certificates.failed_validations(&name))),
             retry_ms: failure.map(|it| it.retry.0),
             addresses: Vec::new(),
             custom,

@@ -47,10 +47,17 @@ pub(crate) fn holders(app: &Description) -> Holders {
 }
 
 pub(crate) fn seal(identity: &Identity, names: &[String], source: Source, by: NodeId, to: &Holders) -> Certificate {
-    let stamp = |time: SystemTime| Timestamp(time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis));
     let Sealed(pem) = Sealed::new([identity.chain_pem(), identity.key_pem()].join("\n").as_bytes(), to);
     let valid = stamp(identity.not_before())..stamp(identity.not_after());
     Certificate::new(names.to_vec(), pem, source, identity.issuer().to_owned(), valid, by)
+}
+
+pub(super) fn stamp(time: SystemTime) -> Timestamp {
+    Timestamp(time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis))
+}
+
+pub(super) fn identity(certificate: &Certificate, keys: &Keypair) -> Option<Identity> {
+    Identity::from_pem(&unseal(&certificate.pem, keys)?, b"").ok()
 }
 
 pub(crate) fn unseal(sealed: &SealedKey, keys: &Keypair) -> Option<Vec<u8>> {

@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 use super::{
     Public,
-    certificates::{holders, share, unseal},
+    certificates::{holders, identity, share},
 };
 
 /// Attempts at a change that conflicts with other nodes' changes.
@@ -68,7 +68,7 @@ impl Public {
             let mut known = before.iter().flat_map(|held| &held.identities);
             let identity = match known.find(|(it, _)| it.pem.body == certificate.pem.body) {
                 Some((_, identity)) => identity.clone(),
-                None => Identity::from_pem(&unseal(&certificate.pem, &self.host.apps.keys)?, b"").ok()?,
+                None => identity(&certificate, &self.host.apps.keys)?,
             };
             Some((certificate, identity))
         };

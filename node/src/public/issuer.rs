@@ -1,44 +1,52 @@
-//! The tasks of the certificate controller: DNS proofs, and orders from an ACME or local CA.
+//! The tasks of the certificate controller: DNS proofs, orders from an ACME or local CA, and renewal advice.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use bocage_dns::Proof;
 use bocage_protocol::{
-    app::certificates::{Certificates, Facts, Issuer, ORDER_AGE_MAX, Outcome, Source, Stage, TURN, Task},
+    app::certificates::{Advice, Certificates, Facts, Issuer, ORDER_AGE_MAX, Outcome, Source, Stage, TURN, Task},
     birth::host_of,
     cell::Description,
     id::CellId,
 };
-use bocage_tls::{Acme, AcmeError, Challenge, Identity, ORDER_TIME_MAX};
+use bocage_tls::{Account, Acme, AcmeError, Challenge, Identity, ORDER_TIME_MAX, Order};
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
 use super::{
     Ca, Public, Sealed,
-    certificates::{holders, seal, unseal},
+    accounts::AcmeCa,
+    certificates::{holders, identity, seal, stamp, unseal},
     ownership::recheck_after,
 };
 use crate::{apps::Executor, settings::wall};
 
 const _: () = assert!(ORDER_TIME_MAX.as_secs() * 2 <= ORDER_AGE_MAX.as_secs(), "an order ends before its lock lapses");
+/// The wait for renewal advice, during which this node orders nothing for the app.
+const ADVICE_TIME_MAX: Duration = Duration::from_mins(1);
 
 impl Executor<Issuer> for Public {
     async fn facts(&self, app: &Description) -> Facts {
         let names = self.hostnames(app).into_iter().filter(|name| self.can_certify(name));
         let (in_zone, custom) = names.partition(|name| self.setup.is_in_zone(name));
         Facts::new(in_zone, custom, Certificates::of(app).order.is_some_and(|order| self.host.mesh.is_up(order.by)))
+            .acme_cas(self.setup.acme_cas().len())
     }
 
     async fn execute(&self, app: &Description, task: Task) -> Outcome {
-        let _turn = self.orders.acquire().await;
-        match task {
-            Task::Prove(names) => self.prove_all(app, &names).await,
-            Task::Order(names) => {
-                let outcome = Box::pin(self.obtain(app.cell, &names)).await;
-                outcome.unwrap_or(Outcome::Failed { failures: BTreeMap::new(), lost_account: None })
-            }
-            _ => unreachable!("the daemon executes every task"),
+        if task == Task::Advise {
+            let advised = timeout(ADVICE_TIME_MAX, Box::pin(self.advise(app))).await;
+            return advised.unwrap_or(Outcome::Advised(Vec::new(), Some(Duration::ZERO)));
         }
+        let _turn = self.orders.acquire().await;
+        let (names, ca) = match task {
+            Task::Prove(names) => return self.prove_all(app, &names).await,
+            Task::Order(names) => (names, 0),
+            Task::Fallback(names) => (names, 1),
+            _ => unreachable!("the daemon executes every task"),
+        };
+        let outcome = Box::pin(self.obtain(app.cell, &names, ca)).await;
+        outcome.unwrap_or(Outcome::Failed { failures: BTreeMap::new(), lost_account: None })
     }
 }
 
@@ -72,11 +80,35 @@ impl Public {
                 Some(stored.failure(name, Stage::Proof, &why, |count| now + recheck_after(count)))
             }
         });
-        Outcome::Checked(failures.collect())
+        let mut failures: BTreeMap<_, _> = failures.collect();
+        failures.extend(self.spend_budget(app, names).await);
+        Outcome::Checked(failures)
+    }
+
+    /// A CA knows only its own certificates, so each is asked in turn.
+    async fn advise(&self, app: &Description) -> Outcome {
+        let _turn = self.enquiries.acquire().await;
+        let (mut advice, mut pauses) = (Vec::new(), Vec::new());
+        for certificate in Certificates::of(app).issued {
+            let opened = identity(&certificate, &self.host.apps.keys);
+            let Some(opened) = opened.filter(|_| certificate.source == Source::Acme) else { continue };
+            for ca in self.setup.acme_cas() {
+                match ca.acme.renewal_info(&opened).await {
+                    Ok(Some(info)) => {
+                        advice.push(Advice::new(&certificate, stamp(info.window.start)..stamp(info.window.end)));
+                        pauses.extend(info.retry_after);
+                        break;
+                    }
+                    Ok(None) => {}
+                    Err(error) => tracing::debug!(app = app.app, %error, "cannot get renewal information"),
+                }
+            }
+        }
+        Outcome::Advised(advice, pauses.into_iter().min())
     }
 
     /// `None` if the node may have lost the lock while it waited for its turn.
-    async fn obtain(&self, cell: CellId, names: &[String]) -> Option<Outcome> {
+    async fn obtain(&self, cell: CellId, names: &[String], ca: usize) -> Option<Outcome> {
         let (me, app) = (self.host.apps.me, self.host.apps.current(cell).await?);
         let stored = Some(Certificates::of(&app)).filter(|it| it.is_ordered_by(me))?;
         let issued = |identity, source| Outcome::Issued(seal(&identity, names, source, me, &holders(&app)));
@@ -89,7 +121,7 @@ impl Public {
                     Outcome::Failed { failures: failures.collect(), lost_account: None }
                 }
             },
-            Ca::Acme(acme) => match self.order(acme, cell, &stored, names).await {
+            Ca::Acme(cas) => match self.order(cas.get(ca)?, cell, &stored, names).await {
                 Ok(identity) => {
                     tracing::info!(app = app.app, ?names, "obtained a certificate");
                     issued(identity, Source::Acme)
@@ -97,7 +129,7 @@ impl Public {
                 Err(error) => {
                     tracing::warn!(app = app.app, ?names, %error, "a certificate order failed");
                     self.failures.inc();
-                    back_off(acme, &stored, names, &error)
+                    back_off(&cas[ca].acme, &stored, names, &error)
                 }
             },
         })
@@ -105,20 +137,39 @@ impl Public {
 
     async fn order(
         &self,
-        acme: &Acme,
+        ca: &AcmeCa,
         cell: CellId,
         stored: &Certificates,
         names: &[String],
     ) -> Result<Identity, AcmeError> {
-        let secret = stored.accounts.get(&acme.directory).and_then(|it| unseal(&it.secret, &self.host.apps.keys));
-        let account = match secret {
-            Some(secret) => String::from_utf8_lossy(&secret).parse()?,
-            None => self.register(acme, cell).await?,
-        };
-        acme.order(&account, names, |challenges| self.publish(cell, challenges)).await
+        let (acme, keys) = (&ca.acme, &self.host.apps.keys);
+        let old = names.iter().filter_map(|name| stored.find(name)).find(|it| it.source == Source::Acme);
+        let old = old.and_then(|it| identity(it, keys));
+        let publish = |challenges| self.publish(cell, challenges);
+        let mut order = Order::new(names);
+        order.replaces = old.as_ref();
+        if let Some(secret) = stored.accounts.get(&acme.directory).and_then(|it| unseal(&it.secret, keys)) {
+            let account = String::from_utf8_lossy(&secret).parse()?;
+            return acme.submit(&account, order, publish).await;
+        }
+        // A tenant's CAA records can only name an account that moves with the app.
+        if acme.external_account.is_none() && names.iter().any(|name| !self.setup.is_in_zone(name)) {
+            match self.register(acme, cell).await {
+                Ok(account) => return acme.submit(&account, order, publish).await,
+                Err(error) => tracing::debug!(%error, "cannot register an account for the app; using the node's"),
+            }
+        }
+        order.deactivates = true;
+        let account = ca.account(None).await?;
+        match acme.submit(&account, order, publish).await {
+            Err(error) if error.is_account_gone() => {
+                acme.submit(&ca.account(Some(&account)).await?, order, publish).await
+            }
+            result => result,
+        }
     }
 
-    async fn register(&self, acme: &Acme, cell: CellId) -> Result<bocage_tls::Account, AcmeError> {
+    async fn register(&self, acme: &Acme, cell: CellId) -> Result<Account, AcmeError> {
         let account = acme.register().await?;
         let stored = self.update(cell, |certificates, app| {
             let Sealed(secret) = Sealed::new(account.to_secret_string().as_bytes(), &holders(app));
@@ -147,13 +198,15 @@ impl Public {
 
 /// A name that failed validation waits alone, so that the others can be ordered without it.
 fn back_off(acme: &Acme, stored: &Certificates, names: &[String], error: &AcmeError) -> Outcome {
-    let (failed, stage) = match names.iter().find(|name| Some(name.as_str()) == error.failed_name()) {
-        Some(name) => (std::slice::from_ref(name), Stage::Validation),
-        None => (names, Stage::Ca),
-    };
     let (now, reason) = (wall(), error.to_string());
+    let at_fault: Vec<_> = error.failed_names().filter(|(name, _)| names.iter().any(|it| it == name)).collect();
+    let (failed, stage) = if at_fault.is_empty() {
+        (names.iter().map(|name| (name.as_str(), reason.as_str())).collect(), Stage::Ca)
+    } else {
+        (at_fault, Stage::Validation)
+    };
     let failures =
-        failed.iter().map(|name| stored.failure(name, stage, &reason, |count| now + error.retry_delay(count)));
+        failed.iter().map(|(name, why)| stored.failure(name, stage, why, |count| now + error.retry_delay(count)));
     Outcome::Failed {
         failures: failures.collect(),
         lost_account: error.is_account_gone().then(|| acme.directory.clone()),

@@ -4,9 +4,11 @@
 //! `issuer` orders them. `survey` asks an app's nodes what they serve, for redirects, challenges and the DNS
 //! `directory`. `ownership` checks domains for the router, and [`invites`] admits tenants.
 
+mod accounts;
 mod setup;
 pub(crate) mod certificates;
 mod custody;
+mod budgets;
 mod issuer;
 mod survey;
 mod directory;
@@ -57,6 +59,10 @@ pub(crate) struct Public {
     /// Wakes `ownership`.
     claims_changed: Notify,
     orders: Semaphore,
+    /// Requests for renewal advice, which all apps make at a start and which must not delay orders.
+    enquiries: Semaphore,
+    /// Held while a budget's file changes.
+    budgets: tokio::sync::Mutex<()>,
     expiry: Family<[(&'static str, String); 2], Gauge>,
     failures: Counter,
 }
@@ -81,6 +87,8 @@ impl Public {
             surveys: survey::Surveys::default(),
             claims_changed: Notify::new(),
             orders: Semaphore::new(ORDERS_MAX),
+            enquiries: Semaphore::new(ORDERS_MAX),
+            budgets: tokio::sync::Mutex::default(),
             host,
             setup,
             mesh_id,
@@ -98,6 +106,7 @@ impl Public {
             apps.reconcile(|cell| self.load(cell)),
             apps.reconcile(|cell| self.share(cell)),
             OptionFuture::from(self.setup.ca.is_some().then(|| apps.control::<Issuer>(self.clone()))),
+            OptionFuture::from(self.setup.new_names_per_week.map(|_| apps.reconcile(|cell| self.observe_budget(cell)))),
             self.check_ownership(),
             self.resolve_addresses(),
         );

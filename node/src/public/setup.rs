@@ -2,16 +2,23 @@
 
 use std::{net::IpAddr, path::Path};
 
-use bocage_dns::{Prover, Zone};
+use bocage_dns::{Prover, Records, Zone};
 use bocage_protocol::id::MeshId;
 use bocage_tls::{Acme, LocalCa};
 use bocage_workload::Edge;
 
-use crate::settings::{AcmeSettings, Hosting, PublicSettings};
+use super::accounts::AcmeCa;
+use crate::settings::{AcmeSettings, DnsSettings, Hosting, PublicSettings};
+
+/// A tenant's default part of the 50 new certificates a week that Let's Encrypt allows a zone.
+const NEW_NAMES_PER_WEEK: usize = 20;
 
 pub(crate) struct Setup {
     pub(crate) public: PublicSettings,
     pub(crate) zone: Zone,
+    /// `None` unless it serves DNS.
+    pub(crate) records: Option<Records>,
+    pub(super) new_names_per_week: Option<usize>,
     pub(crate) serves_dns: bool,
     pub(crate) invited_only: bool,
     pub(crate) ca: Option<Ca>,
@@ -20,7 +27,8 @@ pub(crate) struct Setup {
 }
 
 pub(crate) enum Ca {
-    Acme(Acme),
+    /// The first CA, and perhaps its fallback.
+    Acme(Vec<AcmeCa>),
     Local(LocalCa),
 }
 
@@ -30,18 +38,20 @@ impl Setup {
         let Hosting { public, acme, dns, control, .. } = settings;
         let nameservers = dns.nameservers.clone().into_iter().collect();
         let zone = Zone { name: zone.to_owned(), nameservers, caa: dns.caa.clone(), ttl: dns.ttl };
-        if dns.listen.is_some() {
-            zone.check().map_err(|error| format!("[dns]: {error}"))?;
-        }
+        let records = dns.listen.map(|_| read_records(&zone, dns)).transpose()?;
         let ca = match (acme, &public.local_ca) {
             (Some(_), Some(_)) => return Err("both [acme] and public.local_ca are set\nRemove one of them.".into()),
-            (Some(acme), None) => Some(read_acme(folder, acme).map_err(|error| format!("[acme]: {error}"))?),
+            (Some(acme), None) => Some(read_cas(folder, acme)?),
             (None, Some(dir)) => Some(read_ca(&folder.join(dir)).map_err(|error| format!("public.local_ca: {error}"))?),
             (None, None) => None,
         };
         let is_loopback = |address: &String| address.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let resolves = !dns.resolvers.is_empty() || acme.is_some() || !public.addresses.iter().all(is_loopback);
+        let is_limited = matches!(&ca, Some(Ca::Acme(cas)) if cas[0].acme.directory == Acme::LETS_ENCRYPT);
+        let budget = acme.as_ref().and_then(|it| it.new_names_per_week);
         Ok(Self {
+            new_names_per_week: budget.or(is_limited.then_some(NEW_NAMES_PER_WEEK)),
+            records,
             public: public.clone(),
             serves_dns: dns.listen.is_some(),
             invited_only: control.invited_only,
@@ -49,6 +59,13 @@ impl Setup {
             zone,
             ca,
         })
+    }
+
+    pub(super) fn acme_cas(&self) -> &[AcmeCa] {
+        match &self.ca {
+            Some(Ca::Acme(cas)) => cas,
+            Some(Ca::Local(_)) | None => &[],
+        }
     }
 
     /// The port that visitors use for HTTPS.
@@ -67,8 +84,29 @@ impl Setup {
     }
 }
 
-fn read_acme(folder: &Path, settings: &AcmeSettings) -> Result<Ca, String> {
-    let AcmeSettings { directory, contact, root, external_key_id, external_key } = settings.clone();
+fn read_records(zone: &Zone, dns: &DnsSettings) -> Result<Records, String> {
+    let mut records = Records::new(zone).map_err(|error| format!("[dns]: {error}"))?;
+    for record in &dns.records {
+        records.add(&record.name, &record.r#type, &record.value).map_err(|error| format!("dns.records: {error}"))?;
+    }
+    Ok(records)
+}
+
+fn read_cas(folder: &Path, settings: &AcmeSettings) -> Result<Ca, String> {
+    let first = read_acme(folder, settings).map_err(|error| format!("[acme]: {error}"))?;
+    let Some(fallback) = &settings.fallback else { return Ok(Ca::Acme(vec![first])) };
+    if fallback.fallback.is_some() || fallback.new_names_per_week.is_some() {
+        return Err("[acme.fallback] cannot have fallback or new_names_per_week\nSet them under [acme].".into());
+    }
+    let second = read_acme(folder, fallback).map_err(|error| format!("[acme.fallback]: {error}"))?;
+    if second.acme.directory == first.acme.directory {
+        return Err("[acme.fallback] has the same directory as [acme]\nName another CA, or remove it.".into());
+    }
+    Ok(Ca::Acme(vec![first, second]))
+}
+
+fn read_acme(folder: &Path, settings: &AcmeSettings) -> Result<AcmeCa, String> {
+    let AcmeSettings { directory, contact, root, external_key_id, external_key, .. } = settings.clone();
     if external_key_id.is_some() != external_key.is_some() {
         return Err("external_key_id and external_key must be set together".into());
     }
@@ -79,7 +117,7 @@ fn read_acme(folder: &Path, settings: &AcmeSettings) -> Result<Ca, String> {
         contact,
     };
     acme.check().map_err(|error| error.to_string())?;
-    Ok(Ca::Acme(acme))
+    Ok(AcmeCa::new(folder, acme))
 }
 
 fn read_ca(directory: &Path) -> Result<Ca, String> {

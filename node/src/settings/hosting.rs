@@ -101,6 +101,10 @@ pub struct AcmeSettings {
     /// For CAs that require external account binding.
     pub external_key_id: Option<String>,
     pub external_key: Option<String>,
+    /// New names in the zone for each tenant. The default depends on the CA.
+    pub new_names_per_week: Option<usize>,
+    /// `[acme.fallback]`: a second CA.
+    pub fallback: Option<Box<Self>>,
 }
 
 /// `[dns]`
@@ -112,6 +116,7 @@ pub struct DnsSettings {
     pub listen: Option<SocketAddr>,
     pub nameservers: BTreeMap<String, Vec<IpAddr>>,
     pub caa: Vec<String>,
+    pub(crate) records: Vec<ZoneRecord>,
     /// Of apps' addresses, in seconds.
     pub ttl: u32,
     /// Recursive resolvers for proofs of domains. Empty: the system's, on a public edge or with `[acme]`.
@@ -121,8 +126,24 @@ pub struct DnsSettings {
 
 impl Default for DnsSettings {
     fn default() -> Self {
-        Self { listen: None, nameservers: BTreeMap::new(), caa: Vec::new(), ttl: 5, resolvers: Vec::new() }
+        Self {
+            listen: None,
+            nameservers: BTreeMap::new(),
+            caa: Vec::new(),
+            records: Vec::new(),
+            ttl: 5,
+            resolvers: Vec::new(),
+        }
     }
+}
+
+/// An entry of `dns.records`.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ZoneRecord {
+    pub(crate) name: String,
+    pub(crate) r#type: String,
+    pub(crate) value: String,
 }
 
 /// `[control]`

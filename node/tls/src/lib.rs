@@ -17,7 +17,7 @@ use std::sync::{Arc, LazyLock};
 
 use rustls::crypto::CryptoProvider;
 
-pub use acme::{Account, Acme, AcmeError, Challenge, ORDER_NAMES_MAX, ORDER_TIME_MAX};
+pub use acme::{Account, Acme, AcmeError, Challenge, ORDER_NAMES_MAX, ORDER_TIME_MAX, Order, RenewalInfo};
 pub use client::{pinned_client, webpki_client};
 pub use error::CertificateError;
 pub use hello::{HELLO_BYTES_MAX, Replay, read_hello, refuse};

@@ -14,16 +14,18 @@ use crate::common::{hoster::Hoster, network::Internet, nodes::eventually};
 
 const DOMAIN: &str = "shop.example.test";
 const INTERNATIONAL: &str = "xn--bcher-kva.example.test";
+pub(super) const EXTERNAL_KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 /// Renewal is due after two thirds of it.
 const VALIDITY_SECONDS: u32 = 54;
 
 /// The CA, and the DNS of the rest of the world.
-fn start_services(services: &mut Hoster, every_name: &str) {
+pub(super) fn start_services(services: &mut Hoster, every_name: &str) {
     let (ip, ca) = (services.host().ip.clone(), LocalCa::generate().unwrap());
     let identity = ca.issue(std::slice::from_ref(&ip)).unwrap();
     let config = json!({"pebble": {
         "listenAddress": format!("{ip}:14000"), "managementListenAddress": format!("{ip}:15000"), "httpPort": 80,
         "certificate": "cert.pem", "privateKey": "key.pem", "certificateValidityPeriod": VALIDITY_SECONDS,
+        "externalAccountMACKeys": {"kid": EXTERNAL_KEY},
     }});
     services.person.has("root.pem", ca.certificate_pem());
     services.person.has("cert.pem", identity.chain_pem());
@@ -37,7 +39,7 @@ fn start_services(services: &mut Hoster, every_name: &str) {
     eventually("the CA is up", || services.tries(&fetch).code == 0);
 }
 
-fn start_node(hoster: &mut Hoster, command: &str, jurisdiction: &str, services: &Hoster) {
+pub(super) fn start_node(hoster: &mut Hoster, command: &str, jurisdiction: &str, services: &Hoster) {
     let (name, ip, ca, root) = (hoster.name, &hoster.host().ip, &services.host().ip, services.person.path("root.pem"));
     hoster.sh(&format!(
         r#"bocage {command} --name {name} --jurisdiction {jurisdiction} --site {name} \

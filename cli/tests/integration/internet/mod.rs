@@ -4,6 +4,7 @@ mod demo;
 mod endpoint;
 mod workflows;
 mod guide;
+mod limits;
 
 use serde_json::Value;
 

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use bocage_dns::{
-    BoxFuture, CONNECTIONS_MAX, Directory, LOOKUPS_MAX, Lookup, Prover, Responder, Transport, Zone, serve,
+    BoxFuture, CONNECTIONS_MAX, Directory, LOOKUPS_MAX, Lookup, Prover, Records, Responder, Transport, Zone, serve,
 };
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::RecordType;
@@ -196,6 +196,64 @@ proptest! {
         if let Some(response) = response {
             prop_assert_eq!(&response[..2], &message[..2]);
             prop_assert_eq!(runtime.block_on(responder.respond(response, CLIENT, Transport::Udp)), None);
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_operators_records_are_served_beside_the_apps() {
+    let (long, mut records) = ("k".repeat(256), Records::new(&zone()).unwrap());
+    let cases = [
+        ("_dmarc", "txt", "v=DMARC1; p=reject", "TXT _DMARC.mesh.test", "IN TXT \"v=DMARC1; p=reject\""),
+        ("Mesh.test", "TXT", "\"v=spf1 \" \"-all\"", "TXT mesh.test", "IN TXT \"v=spf1 -all\""),
+        ("a._domainkey.mesh.test.", "TXT", &long, "TXT a._domainkey.mesh.test", "kk\" \"k\""),
+        ("b._domainkey", "CNAME", "b._k.mail.test", "TXT b._domainkey.mesh.test", "IN CNAME b._k.mail.test."),
+        ("@", "MX", "10 mail.other.test", "MX mesh.test", "IN MX 10 mail.other.test."),
+        ("_imaps._tcp", "SRV", "0 1 993 mail.test.", "SRV _imaps._tcp.mesh.test", "IN SRV 0 1 993 mail.test."),
+        ("www", "A", "192.0.2.80", "A www.mesh.test", "IN A 192.0.2.80"),
+        ("www", "AAAA", "2001:db8::80", "AAAA www.mesh.test", "IN AAAA 2001:db8::80"),
+        ("shop", "CAA", "ca.test", "CAA shop.mesh.test", "IN CAA 0 issue \"ca.test\""),
+        ("shop", "MX", "0 .", "A shop.mesh.test", "IN A 192.0.2.9"),
+    ];
+    for (name, kind, value, ..) in cases {
+        records.add(name, kind, value).unwrap();
+    }
+    for (name, kind, value, advice) in [
+        ("other.test.", "TXT", "x", "in the zone"),
+        ("*", "A", "192.0.2.1", "without *"),
+        ("@", "CNAME", "other.test", "only record"),
+        ("b._domainkey", "TXT", "x", "only record"),
+        ("@", "MX", "mail.other.test", "priority"),
+        ("@", "MX", "10 mail", "full hostname"),
+        ("@", "NS", "other.test", "type must be"),
+    ] {
+        assert!(records.add(name, kind, value).unwrap_err().to_string().contains(advice), "{name} {kind}");
+    }
+    let (udp, tcp) = crate::sockets().await;
+    let server = udp.local_addr().unwrap();
+    tokio::spawn(Responder::of(records, Arc::new(Apps)).serve(udp, tcp));
+    for (.., query, answer) in cases {
+        dig(server, query, &[answer]).await;
+    }
+    dig(server, "A _domainkey.mesh.test", &["NOERROR", "ANSWER: 0"]).await;
+    dig(server, "NS mesh.test", &["ADDITIONAL: 3"]).await;
+}
+
+proptest! {
+    #![proptest_config(crate::seeded())]
+
+    #[test]
+    fn any_accepted_record_can_be_served(
+        kind in "CAA|CNAME|MX|SRV|TXT",
+        value in r#"([0-9]{1,5} ){0,3}([a-z_]{1,70}\.?|[ ;"\\é-]){0,9}"#,
+    ) {
+        let mut records = Records::new(&zone()).unwrap();
+        if records.add("x", &kind, &value).is_ok() {
+            let query = Query::query("x.mesh.test.".parse().unwrap(), kind.parse().unwrap());
+            let query = Message::query().add_query(query).to_vec().unwrap();
+            let responder = Responder::of(records, Arc::new(Apps));
+            let response = futures::FutureExt::now_or_never(responder.respond(query, CLIENT, Transport::Tcp));
+            prop_assert_eq!(Message::from_vec(&response.flatten().unwrap()).unwrap().answers.len(), 1);
         }
     }
 }

@@ -19,7 +19,8 @@ pub struct AcmeError {
     pub(super) kind: Kind,
     message: String,
     retry_after: Option<Duration>,
-    failed_name: Option<String>,
+    /// Each hostname at fault, with its own message.
+    failed_names: Vec<(String, String)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +48,12 @@ impl AcmeError {
     /// A hostname that the CA rejected or could not validate. An order without it may succeed.
     #[must_use]
     pub fn failed_name(&self) -> Option<&str> {
-        self.failed_name.as_deref()
+        self.failed_names().next().map(|(name, _)| name)
+    }
+
+    /// Every such hostname, with the reason for it.
+    pub fn failed_names(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.failed_names.iter().map(|(name, reason)| (name.as_str(), reason.as_str()))
     }
 
     /// How long to wait after `failures` consecutive failures, including this one. Never below [`Self::retry_after`].
@@ -67,7 +73,12 @@ impl AcmeError {
     }
 
     pub(super) fn new(kind: Kind, message: impl AsRef<str>) -> Self {
-        Self { kind, message: printable(message.as_ref(), MESSAGE_CHARS_MAX), retry_after: None, failed_name: None }
+        Self {
+            kind,
+            message: printable(message.as_ref(), MESSAGE_CHARS_MAX),
+            retry_after: None,
+            failed_names: Vec::new(),
+        }
     }
 
     pub(super) fn rejected(message: impl AsRef<str>) -> Self {
@@ -103,10 +114,13 @@ impl AcmeError {
             _ => Kind::Rejected,
         };
         let mut error = Self::new(kind, format!("the CA rejected the request: {detail}"));
-        error.failed_name = problem.subproblems.iter().find_map(|subproblem| match &subproblem.identifier {
-            Some(Identifier::Dns(name)) => Some(name.clone()),
-            _ => None,
-        });
+        // A limit is no fault of a name, and another CA may well accept it.
+        for subproblem in problem.subproblems.iter().filter(|_| code != "rateLimited") {
+            if let Some(Identifier::Dns(name)) = &subproblem.identifier {
+                let reason = format!("the CA rejected the request: {}", subproblem.detail.as_deref().unwrap_or(detail));
+                error.failed_names.push((name.clone(), printable(&reason, MESSAGE_CHARS_MAX)));
+            }
+        }
         match code {
             "externalAccountRequired" => error.fix("The operator must configure the CA's external account key."),
             _ => error,
@@ -119,7 +133,12 @@ impl AcmeError {
             "caa" => "Allow this CA and account in the domain's CAA records.",
             _ => "Check that all of the domain's A and AAAA records point at this app, and that port 80 is reachable.",
         });
-        Self { failed_name: Some(name), ..error }
+        Self { failed_names: vec![(name, error.message.clone())], ..error }
+    }
+
+    pub(super) fn and(mut self, other: Self) -> Self {
+        self.failed_names.extend(other.failed_names);
+        self
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod account;
 mod order;
+mod renewal;
 mod transport;
 mod error;
 
@@ -15,6 +16,7 @@ use tokio::time::timeout;
 
 pub use account::Account;
 pub use error::AcmeError;
+pub use renewal::RenewalInfo;
 
 use crate::Identity;
 use error::{Kind, retrying};
@@ -25,6 +27,8 @@ pub const ORDER_NAMES_MAX: usize = 100;
 /// The longest that [`Acme::order`] runs, including `publish`.
 pub const ORDER_TIME_MAX: Duration = Duration::from_mins(5);
 const REGISTER_TIME_MAX: Duration = Duration::from_mins(1);
+/// The part of [`ORDER_TIME_MAX`] that is left for deactivating authorisations.
+const DEACTIVATE_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// How to reach a CA.
 #[derive(Clone, PartialEq, Eq)]
@@ -46,6 +50,24 @@ pub struct Challenge {
     /// At most 256 base64url characters.
     pub token: String,
     pub response: String,
+}
+
+/// A certificate to order.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Order<'a> {
+    pub names: &'a [String],
+    /// The certificate that it renews, for which a CA with ARI may waive its limits.
+    pub replaces: Option<&'a Identity>,
+    /// Deactivate the authorisations afterwards, so that an account that serves many apps retains no power over them.
+    pub deactivates: bool,
+}
+
+impl<'a> Order<'a> {
+    #[must_use]
+    pub const fn new(names: &'a [String]) -> Self {
+        Self { names, replaces: None, deactivates: false }
+    }
 }
 
 impl Acme {
@@ -82,20 +104,34 @@ impl Acme {
         P: FnOnce(Vec<Challenge>) -> F + Send,
         F: Future<Output = Result<(), String>> + Send,
     {
+        self.submit(account, Order::new(names), publish).await
+    }
+
+    /// [`Self::order`], with the options of an [`Order`].
+    pub async fn submit<P, F>(&self, account: &Account, wanted: Order<'_>, publish: P) -> Result<Identity, AcmeError>
+    where
+        P: FnOnce(Vec<Challenge>) -> F + Send,
+        F: Future<Output = Result<(), String>> + Send,
+    {
+        let mut created = None;
         let steps = async {
-            let names = order::checked_names(names)?;
+            let names = order::checked_names(wanted.names)?;
             let account = account.connect(self).await?;
-            let mut order = order::create(&account, &names).await?;
-            let challenges = order::challenges(&mut order).await?;
+            let order = created.insert(order::create(&account, &names, wanted.replaces.and_then(renewal::id)).await?);
+            let challenges = order::challenges(order).await?;
             if !challenges.is_empty() {
                 publish(challenges).await.map_err(|reason| {
                     AcmeError::new(Kind::Transient, format!("cannot publish the CA's challenges: {reason}"))
                 })?;
             }
-            order::validate(&account, &mut order).await?;
-            order::finalize(&mut order, &names).await
+            order::validate(&account, order).await?;
+            order::finalize(order, &names).await
         };
-        timeout(ORDER_TIME_MAX, Box::pin(steps)).await.map_err(|_| AcmeError::timeout())?
+        let result = timeout(ORDER_TIME_MAX.saturating_sub(DEACTIVATE_TIME_MAX), Box::pin(steps)).await;
+        if let Some(order) = created.as_mut().filter(|_| wanted.deactivates) {
+            let _ = timeout(DEACTIVATE_TIME_MAX, Box::pin(order::deactivate(order))).await;
+        }
+        result.map_err(|_| AcmeError::timeout())?
     }
 
     fn external_key(&self) -> Result<Option<ExternalAccountKey>, AcmeError> {

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use instant_acme::{
-    Account, AuthorizationStatus, ChallengeStatus, ChallengeType, Error, Identifier, NewOrder, Order, OrderStatus,
-    RetryPolicy,
+    Account, AuthorizationStatus, CertificateIdentifier, ChallengeStatus, ChallengeType, Error, Identifier, NewOrder,
+    Order, OrderStatus, RetryPolicy,
 };
 use rcgen::{CertificateParams, DistinguishedName, KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::pki_types::DnsName;
+use tokio::time::{Instant, sleep};
 
 use super::{AcmeError, Challenge, Kind, ORDER_NAMES_MAX, ORDER_TIME_MAX, retrying};
 use crate::Identity;
@@ -16,6 +17,8 @@ const POLL: RetryPolicy =
     RetryPolicy::new().initial_delay(Duration::from_millis(100)).backoff(1.5).timeout(ORDER_TIME_MAX);
 /// Failed requests tolerated while polling. Abandoning an order that late wastes a rate-limited validation or issuance.
 const POLL_OUTAGES_MAX: u32 = 3;
+/// The wait for the other validations of an order after one has failed.
+const SETTLE_TIME_MAX: Duration = Duration::from_secs(40);
 /// Tokens are 43 characters in practice.
 const TOKEN_BYTES_MAX: usize = 256;
 
@@ -34,8 +37,20 @@ pub(super) fn checked_names(names: &[String]) -> Result<Vec<String>, AcmeError> 
     Ok(names)
 }
 
-pub(super) async fn create(account: &Account, names: &[String]) -> Result<Order, AcmeError> {
+pub(super) async fn create(
+    account: &Account,
+    names: &[String],
+    replaces: Option<CertificateIdentifier<'_>>,
+) -> Result<Order, AcmeError> {
     let identifiers: Vec<_> = names.iter().cloned().map(Identifier::Dns).collect();
+    if let Some(old) = replaces {
+        let renewal = NewOrder::new(&identifiers).replaces(old);
+        match retrying!(account.new_order(&renewal)) {
+            // The CA lacks ARI, or the certificate is another account's, or is already replaced.
+            Err(error) if error.kind == Kind::Rejected && error.retry_after().is_none() => {}
+            result => return result,
+        }
+    }
     retrying!(account.new_order(&NewOrder::new(&identifiers)))
 }
 
@@ -91,14 +106,35 @@ pub(super) async fn validate(account: &Account, order: &mut Order) -> Result<(),
 }
 
 /// An invalid order rarely has a reason of its own. Loading it again drops the cached, pending authorisations.
+///
+/// The first failure invalidates the order, but the CA also counts those that end later.
 async fn failed_validation(account: &Account, url: &str) -> Option<AcmeError> {
-    let mut order = retrying!(account.order(url.to_owned())).ok()?;
-    retrying!(fetch_authorizations(&mut order)).ok()?;
-    order.state().authorizations.iter().find_map(|authorization| {
-        let state = authorization.state.as_ref()?;
-        let problem = state.challenges.iter().find_map(|challenge| challenge.error.as_ref())?;
-        Some(AcmeError::validation(state.identifier().to_string(), problem))
-    })
+    let (deadline, mut pause, mut found) = (Instant::now() + SETTLE_TIME_MAX, Duration::from_millis(250), None);
+    while let Ok(mut order) = retrying!(account.order(url.to_owned()))
+        && retrying!(fetch_authorizations(&mut order)).is_ok()
+    {
+        let states: Vec<_> = order.state().authorizations.iter().filter_map(|it| it.state.as_ref()).collect();
+        let errors = states.iter().filter_map(|state| {
+            let problem = state.challenges.iter().find_map(|challenge| challenge.error.as_ref())?;
+            Some(AcmeError::validation(state.identifier().to_string(), problem))
+        });
+        found = errors.reduce(AcmeError::and);
+        if states.iter().all(|it| it.status != AuthorizationStatus::Pending) || Instant::now() + pause > deadline {
+            break;
+        }
+        sleep(pause).await;
+        pause *= 2;
+    }
+    found
+}
+
+/// Gives up the order's authorisations, with which the account could get certificates for weeks without a challenge.
+pub(super) async fn deactivate(order: &mut Order) {
+    let mut authorizations = order.authorizations();
+    while let Some(Ok(mut authorization)) = authorizations.next().await {
+        // The CA refuses this for one that has failed.
+        let _ = retrying!(authorization.deactivate());
+    }
 }
 
 pub(super) async fn finalize(order: &mut Order, names: &[String]) -> Result<Identity, AcmeError> {

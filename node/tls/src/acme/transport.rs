@@ -5,10 +5,12 @@ use std::pin::Pin;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use http::header::RETRY_AFTER;
+use http::header::{RETRY_AFTER, USER_AGENT};
+use http::response::Parts;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use instant_acme::{AccountBuilder, BodyWrapper, BytesResponse, Error, HttpClient, Problem};
+use serde::de::DeserializeOwned;
 
 use super::{Acme, AcmeError, Kind};
 use crate::webpki_client;
@@ -47,16 +49,24 @@ impl Transport {
         instant_acme::Account::builder_with_http(Box::new(self.clone()))
     }
 
+    /// Fetches a public resource, and its `Retry-After`.
+    pub(super) async fn get<T: DeserializeOwned>(&self, url: &str) -> Result<(T, Option<Duration>), AcmeError> {
+        let request = self.0.get(url).header(USER_AGENT, concat!("bocage/", env!("CARGO_PKG_VERSION")));
+        let (mut parts, body) = send(url, request).await?;
+        let wait = take_retry_after(&mut parts.headers);
+        if !parts.status.is_success() {
+            return Err(error_response(url, parts.status, &body).wait(wait));
+        }
+        let unexpected = |error| AcmeError::rejected(format!("unexpected response from {url}: {error}"));
+        Ok((serde_json::from_slice(&body).map_err(unexpected)?, wait))
+    }
+
     async fn exchange(self, request: Request<BodyWrapper<Bytes>>) -> Result<BytesResponse, AcmeError> {
         let (head, body) = request.into_parts();
         let Ok(body) = body.collect().await;
         let url = head.uri.to_string();
         let request = self.0.request(head.method.clone(), &url).headers(head.headers).body(body.to_bytes());
-        let response = request.send().await.map_err(|error| failed_exchange(&url, &error))?;
-        let (mut parts, body) = Response::<reqwest::Body>::from(response).into_parts();
-        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
-        let body = body.map_err(|error| failed_exchange(&url, &*error))?.to_bytes();
-
+        let (mut parts, body) = send(&url, request).await?;
         let wait = take_retry_after(&mut parts.headers);
         if !parts.status.is_success() {
             let error = error_response(&url, parts.status, &body).wait(wait);
@@ -65,7 +75,7 @@ impl Transport {
                 return Err(error);
             }
         }
-        // The directory is the only resource that ACME fetches by GET.
+        // The directory is the only resource that instant-acme fetches by GET.
         if head.method == Method::GET && !is_directory(&body) {
             return Err(AcmeError::rejected(format!("{url} is not an ACME directory")).fix("Check the CA's URL."));
         }
@@ -84,6 +94,13 @@ impl HttpClient for Transport {
         let exchange = self.clone().exchange(request);
         Box::pin(async { exchange.await.map_err(|error| Error::Other(Box::new(error))) })
     }
+}
+
+async fn send(url: &str, request: reqwest::RequestBuilder) -> Result<(Parts, Bytes), AcmeError> {
+    let response = request.send().await.map_err(|error| failed_exchange(url, &error))?;
+    let (parts, body) = Response::<reqwest::Body>::from(response).into_parts();
+    let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
+    Ok((parts, body.map_err(|error| failed_exchange(url, &*error))?.to_bytes()))
 }
 
 /// instant-acme panics on a malformed directory or nonce URL, so both are checked before it sees them.

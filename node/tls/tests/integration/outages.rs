@@ -1,6 +1,6 @@
 //! Responses that pebble cannot produce: rate limits, maintenance pages and URLs that are not a CA.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bocage_tls::{Acme, LocalCa};
 use hyper::Response;
@@ -55,4 +55,29 @@ async fn mistakes_in_the_settings_are_named() {
     }
     let error = Acme { root_pem: None, ..acme }.register().await.unwrap_err();
     assert!(error.to_string().contains("UnknownIssuer"), "{error}");
+}
+
+#[tokio::test]
+async fn a_rate_limit_is_not_the_fault_of_its_names() {
+    for (code, expected) in [("rejectedIdentifier", 2), ("rateLimited", 0)] {
+        let names = ["a.test", "b.test"].map(|it| serde_json::json!({"identifier": {"type": "dns", "value": it}}));
+        let problem = serde_json::json!({"type": format!("urn:ietf:params:acme:error:{code}"), "subproblems": names});
+        let error = answering(400, "", &problem.to_string()).await.register().await.unwrap_err();
+        assert_eq!(error.failed_names().count(), expected, "{code}");
+    }
+}
+
+#[tokio::test]
+async fn renewal_information_is_read_if_the_ca_has_any() {
+    let certificate = LocalCa::generate().unwrap().issue(&strings(&["shop.test"])).unwrap();
+    assert_eq!(answering(200, "", "{}").await.renewal_info(&certificate).await.unwrap(), None);
+    let hour = |hours| UNIX_EPOCH + Duration::from_hours(hours);
+    for (status, end, expected) in [(200, 3, Some(hour(2)..hour(3))), (200, 1, None), (404, 3, None)] {
+        let window = serde_json::json!({"start": "1970-01-01T02:00:00Z", "end": format!("1970-01-01T0{end}:00:00Z")});
+        let endpoint = answering(status, "21600", &format!(r#"{{"suggestedWindow": {window}}}"#)).await;
+        let mut acme = answering(200, "", &format!(r#"{{"renewalInfo": "{}"}}"#, endpoint.directory)).await;
+        acme.root_pem.as_mut().unwrap().extend(endpoint.root_pem.unwrap());
+        let info = acme.renewal_info(&certificate).await.ok().map(Option::unwrap);
+        assert_eq!(info.map(|it| (it.window, it.retry_after)), expected.map(|it| (it, Some(Duration::from_hours(6)))));
+    }
 }

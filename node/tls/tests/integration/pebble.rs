@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bocage_dns::{BoxFuture, Directory, Lookup, Zone};
-use bocage_tls::{Account, Acme, AcmeError, Challenge, Identity, LocalCa};
+use bocage_tls::{Account, Acme, AcmeError, Challenge, Identity, LocalCa, Order};
 use hyper::Response;
 use serde_json::json;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
@@ -22,7 +22,7 @@ struct Loopback;
 impl Directory for Loopback {
     fn lookup(&self, name: &str, _: IpAddr) -> BoxFuture<'_, Lookup> {
         let found = Lookup::Addresses(vec![Ipv4Addr::LOCALHOST.into()]);
-        Box::pin(std::future::ready(if name == "missing.mesh.test" { Lookup::Missing } else { found }))
+        Box::pin(std::future::ready(if name.starts_with("missing") { Lookup::Missing } else { found }))
     }
 }
 
@@ -42,8 +42,9 @@ impl Pebble {
         static NEXT: AtomicU8 = AtomicU8::new(2);
         let [_, _, high, low] = std::process::id().to_be_bytes();
         let ip = Ipv4Addr::new(127, high, low, NEXT.fetch_add(1, Ordering::Relaxed));
-        let (udp, tcp) = (UdpSocket::bind((ip, 0)).await.unwrap(), TcpListener::bind((ip, 0)).await.unwrap());
-        let dns = udp.local_addr().unwrap();
+        let tcp = TcpListener::bind((ip, 0)).await.unwrap();
+        let dns = tcp.local_addr().unwrap();
+        let udp = UdpSocket::bind(dns).await.unwrap();
         let zone = Zone { name: "mesh.test".into(), nameservers: vec![], caa: vec![], ttl: 5 };
         tokio::spawn(bocage_dns::serve(udp, tcp, zone, Arc::new(Loopback)));
         let addresses =
@@ -57,6 +58,7 @@ impl Pebble {
             "privateKey": "key.pem",
             "httpPort": serve_challenges(Arc::clone(&published)).await.port(),
             "certificateValidityPeriod": 600,
+            "profiles": {"default": {"validityPeriod": 600}},
             "externalAccountBindingRequired": external_account,
             "externalAccountMACKeys": {"kid": data_encoding::BASE64URL_NOPAD.encode(&HMAC_KEY)},
         }});
@@ -195,4 +197,34 @@ async fn a_ca_goes_down_and_returns_without_its_accounts() {
 
     pebble.acme.directory.push_str("-staging");
     assert!(pebble.order(&new, &names).await.unwrap_err().is_account_gone());
+}
+
+#[tokio::test]
+async fn every_name_that_fails_is_reported_with_its_own_reason() {
+    let pebble = Pebble::start(false).await;
+    let account = pebble.acme.register().await.unwrap();
+    let names = ["missing1.mesh.test", "missing2.mesh.test", "missing3.mesh.test", "shop.mesh.test"];
+    let error = pebble.order(&account, &names).await.unwrap_err();
+    let mut failed: Vec<_> = error.failed_names().filter(|(name, why)| why.contains(name)).map(|it| it.0).collect();
+    failed.sort_unstable();
+    assert_eq!(failed, names[..3], "{error:?}");
+}
+
+#[tokio::test]
+async fn a_shared_account_retains_no_authorisation_and_any_account_can_renew() {
+    let pebble = Pebble::start(false).await;
+    let (own, other) = (pebble.acme.register().await.unwrap(), pebble.acme.register().await.unwrap());
+    let (names, mut first) = (strings(&["shop.mesh.test"]), None);
+    // The third order names a certificate that is already replaced.
+    for (account, validations) in [&own, &own, &own, &other].into_iter().zip(1..) {
+        let mut order = Order::new(&names);
+        (order.replaces, order.deactivates) = (first.as_ref(), true);
+        let publish = |challenges| {
+            pebble.published.lock().unwrap().extend(challenges);
+            std::future::ready(Ok(()))
+        };
+        let identity = pebble.acme.submit(account, order, publish).await.unwrap();
+        assert_eq!(pebble.published.lock().unwrap().len(), validations);
+        first.get_or_insert(identity);
+    }
 }

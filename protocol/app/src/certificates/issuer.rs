@@ -3,13 +3,14 @@
 //!
 //! ```text
 //! due ─► Task::Prove ─► commit the order as a lock ─► Task::Order ─► commit the certificate or the failure
+//!                                                       └─► Task::Fallback ─┘
 //! ```
 
 use std::{collections::BTreeMap, time::Duration};
 
 use bocage_base::time::{Instant, Timestamp};
 
-use super::{Certificate, Certificates, Failure, Stage, are_kept_by};
+use super::{Advice, Certificate, Certificates, Failure, Source, Stage, are_kept_by};
 use crate::{Action, Controller, Record as _, View};
 
 /// The leader's head start on work that any member can do, and the pause between attempts.
@@ -22,6 +23,14 @@ const WAIT_MAX: Duration = Duration::from_hours(1);
 const COMMIT_TRIES_MAX: u32 = 40;
 /// The pause after a new certificate proved useless, which keeps the orders within a CA's limits.
 const USELESS_PAUSE: Duration = Duration::from_hours(1);
+/// The pause between requests for renewal advice, unless the CA names one.
+const ADVICE_PAUSE: Duration = Duration::from_hours(6);
+/// The shortest such pause. It also bounds the orders if a CA always advises renewal.
+const ADVICE_PAUSE_MIN: Duration = Duration::from_hours(1);
+/// The longest such pause.
+const ADVICE_PAUSE_MAX: Duration = Duration::from_hours(24);
+/// The part of the second CA's message that is stored with the first's.
+const FALLBACK_CHARS_MAX: usize = 200;
 
 type Failures = BTreeMap<String, Failure>;
 
@@ -31,6 +40,7 @@ pub struct Issuer {
     phase: Phase,
     /// Those of the attempt in progress, each with the expiry of the certificate that it had.
     names: BTreeMap<String, Option<Timestamp>>,
+    next_advice: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -44,6 +54,11 @@ enum Phase {
     Working,
     Proven(Failures),
     Locking,
+    /// The first CA has failed.
+    Refused(Failures),
+    /// The second CA is at work, after these failures of the first.
+    FallingBack(Failures),
+    Advised(Vec<Advice>, Duration),
     Committing {
         outcome: Outcome,
         tries: u32,
@@ -57,6 +72,7 @@ enum Phase {
 pub struct Facts {
     groups: [Vec<String>; 2],
     reaches_orderer: bool,
+    acme_cas: usize,
 }
 
 impl Facts {
@@ -65,17 +81,28 @@ impl Facts {
     /// The two groups get separate certificates, so that the zone's rate limit never holds up a tenant's own domain.
     #[must_use]
     pub const fn new(in_zone: Vec<String>, custom: Vec<String>, reaches_orderer: bool) -> Self {
-        Self { groups: [in_zone, custom], reaches_orderer }
+        Self { groups: [in_zone, custom], reaches_orderer, acme_cas: 0 }
+    }
+
+    /// How many ACME CAs this node has. One can give renewal advice, and a second is the fallback.
+    #[must_use]
+    pub fn acme_cas(self, acme_cas: usize) -> Self {
+        Self { acme_cas, ..self }
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Task {
-    /// Check that DNS assigns these names to the app. The outcome is [`Outcome::Checked`].
+    /// Check that DNS assigns these names to the app, and that its [`super::Budget`] covers them.
+    /// The outcome is [`Outcome::Checked`].
     Prove(Vec<String>),
     /// Obtain one certificate for these names.
     Order(Vec<String>),
+    /// The same, from the second CA.
+    Fallback(Vec<String>),
+    /// Ask when to renew the app's certificates. The outcome is [`Outcome::Advised`].
+    Advise,
 }
 
 #[derive(Clone, Debug)]
@@ -84,6 +111,8 @@ pub enum Outcome {
     /// All names but these are proven.
     Checked(Failures),
     Issued(Certificate),
+    /// With the pause that the CA asks for.
+    Advised(Vec<Advice>, Option<Duration>),
     Failed {
         failures: Failures,
         /// The directory of a CA that no longer knows the app's account.
@@ -99,12 +128,18 @@ impl Controller for Issuer {
     fn step(&mut self, view: &View<'_>, facts: &Facts) -> Action<Task> {
         let (stored, now) = (Certificates::of(view.app), view.now.instant);
         match &self.phase {
-            Phase::Working => return Action::Wait(WAIT_MAX),
+            Phase::Working | Phase::FallingBack(_) => return Action::Wait(WAIT_MAX),
             _ if !are_kept_by(view.app, view.me) => return Action::Idle,
             Phase::Yielding { until } | Phase::Pausing { until } if now < *until => {
                 return Action::Wait(until.since(now));
             }
-            Phase::Proven(_) | Phase::Locking | Phase::Committing { .. } if !view.is_current => return Action::Read,
+            Phase::Proven(_) | Phase::Locking | Phase::Refused(_) | Phase::Committing { .. } if !view.is_current => {
+                return Action::Read;
+            }
+            // Unchanged advice needs no quorum, and so wakes no cell.
+            Phase::Advised(advice, _) if !view.is_current && stored.clone().follow(advice, view.now.wall) => {
+                return Action::Read;
+            }
             _ => {}
         }
         let (phase, action) = match std::mem::take(&mut self.phase) {
@@ -115,16 +150,29 @@ impl Controller for Issuer {
                 (Phase::Working, Action::Run(Task::Order(self.ordered(facts))))
             }
             Phase::Committing { outcome, tries } => self.commit(view, &stored, outcome, tries),
-            Phase::Locking | Phase::Working => pause(view, TURN),
+            Phase::Refused(failures) => self.fall_back(view, facts, &stored, failures),
+            Phase::Advised(advice, again) => {
+                self.next_advice = Some(now + again);
+                self.commit(view, &stored, Outcome::Advised(advice, None), 0)
+            }
+            Phase::Locking | Phase::Working | Phase::FallingBack(_) => pause(view, TURN),
         };
         self.phase = phase;
         action
     }
 
     fn finished(&mut self, outcome: Outcome) {
-        self.phase = match outcome {
-            Outcome::Checked(failures) => Phase::Proven(failures),
-            outcome => Phase::Committing { outcome, tries: 0 },
+        self.phase = match (std::mem::take(&mut self.phase), outcome) {
+            (_, Outcome::Checked(failures)) => Phase::Proven(failures),
+            (_, Outcome::Advised(advice, again)) => {
+                Phase::Advised(advice, again.unwrap_or(ADVICE_PAUSE).clamp(ADVICE_PAUSE_MIN, ADVICE_PAUSE_MAX))
+            }
+            (Phase::FallingBack(first), Outcome::Failed { failures, lost_account }) => Phase::Committing {
+                outcome: Outcome::Failed { failures: both(first, failures), lost_account },
+                tries: 0,
+            },
+            (_, Outcome::Failed { failures, lost_account: None }) => Phase::Refused(failures),
+            (_, outcome) => Phase::Committing { outcome, tries: 0 },
         };
     }
 }
@@ -133,7 +181,11 @@ type Next = (Phase, Action<Task>);
 
 impl Issuer {
     fn begin(&mut self, view: &View<'_>, facts: &Facts, stored: &Certificates, has_turn: bool) -> Next {
+        let wants_advice = facts.acme_cas > 0
+            && self.next_advice.is_none_or(|next| next <= view.now.instant)
+            && stored.issued.iter().any(|it| it.source == Source::Acme);
         match next_order(view, facts, stored) {
+            Err(_) if wants_advice => (Phase::Working, Action::Run(Task::Advise)),
             Err(wait) => (Phase::Watching, Action::Wait(wait)),
             Ok(_) if !has_turn => (Phase::Yielding { until: view.now.instant + TURN }, Action::Wait(TURN)),
             Ok(names) => {
@@ -152,7 +204,7 @@ impl Issuer {
         }
         self.names.retain(|name, _| !failures.contains_key(name));
         all.failures.retain(|name, failure| failure.stage != Stage::Proof || !self.names.contains_key(name));
-        all.failures.extend(failures);
+        all.record(failures);
         let phase = if self.names.keys().any(|name| all.due(name) <= view.now.wall) {
             all.set_order(view.me, view.now.wall, BTreeMap::new());
             Phase::Locking
@@ -160,6 +212,15 @@ impl Issuer {
             Phase::Pausing { until: view.now.instant + TURN }
         };
         (phase, Action::Write(all.replacing(view.app)))
+    }
+
+    /// A name that failed validation would fail at any CA, and a brief outage is no reason to change the issuer.
+    fn fall_back(&self, view: &View<'_>, facts: &Facts, stored: &Certificates, failures: Failures) -> Next {
+        let is_urgent = failures.iter().any(|(name, it)| it.stage == Stage::Ca && !stored.can_wait(name, it.retry));
+        if facts.acme_cas > 1 && is_urgent && stored.is_ordered_by(view.me) {
+            return (Phase::FallingBack(failures), Action::Run(Task::Fallback(self.ordered(facts))));
+        }
+        self.commit(view, stored, Outcome::Failed { failures, lost_account: None }, 0)
     }
 
     /// The attempt's names, in the order that the app lists them.
@@ -177,8 +238,9 @@ impl Issuer {
             Outcome::Issued(certificate) => self.install(&mut all, certificate.clone(), view.now.wall),
             Outcome::Failed { failures, lost_account } => {
                 all.accounts.retain(|directory, _| Some(directory) != lost_account.as_ref());
-                all.failures.extend(failures.clone());
+                all.record(failures.clone());
             }
+            Outcome::Advised(advice, _) => _ = all.follow(advice, view.now.wall),
             Outcome::Checked(_) => {}
         }
         match outcome {
@@ -192,6 +254,7 @@ impl Issuer {
                 self.commit(view, stored, Outcome::Failed { failures, lost_account: None }, 0)
             }
             Outcome::Failed { .. } | Outcome::Checked(_) => pause(view, USELESS_PAUSE),
+            Outcome::Advised(..) => pause(view, TURN),
         }
     }
 
@@ -201,11 +264,13 @@ impl Issuer {
         if certificate.names.is_empty() || all.issued.iter().any(|it| it.pem.body == certificate.pem.body) {
             return;
         }
+        let new: Vec<_> = certificate.names.iter().filter(|name| all.is_new(name)).cloned().collect();
+        certificate.new_names = (certificate.source == Source::Acme && !new.is_empty()).then_some(new);
         let (names, is_due) = (certificate.names.clone(), certificate.renew_at() <= now);
         all.install(certificate);
         if is_due {
             let reason = "the new certificate is already due for renewal: a node's clock may be wrong";
-            all.failures.extend(useless(all, &names, reason, now));
+            all.record(useless(all, &names, reason, now));
         }
     }
 }
@@ -224,6 +289,23 @@ fn next_order(view: &View<'_>, facts: &Facts, stored: &Certificates) -> Result<V
         order.by != view.me && facts.reaches_orderer && view.app.is_hosted_by(order.by) && age < ORDER_AGE_MAX
     });
     if is_taken { Err(TURN) } else { Ok(names.iter().filter(|name| stored.may_order(name, now)).cloned().collect()) }
+}
+
+/// What to record when both CAs have failed. Every attempt starts at the first CA, so its pause is the least.
+fn both(mut first: Failures, second: Failures) -> Failures {
+    if second.values().any(|it| it.stage == Stage::Validation) {
+        // The other names need not wait for these.
+        return second;
+    }
+    for (name, failure) in &mut first {
+        if let Some(other) = second.get(name) {
+            failure.reason.push_str("\nThe second CA failed too: ");
+            failure.reason.extend(other.reason.chars().take(FALLBACK_CHARS_MAX));
+            // The first CA may recover long before the second's limit ends.
+            failure.retry = other.retry.clamp(failure.retry, failure.retry + USELESS_PAUSE);
+        }
+    }
+    first
 }
 
 fn pause(view: &View<'_>, time: Duration) -> Next {

@@ -1,22 +1,23 @@
 //! An app's TLS certificates as its cell stores them, and when each is due. The [`Issuer`] orders them.
 
 mod issuer;
+mod renewal;
+mod budget;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeMap, ops::Range, time::Duration};
+use std::{collections::BTreeMap, ops::Range};
 
 use bocage_base::{codec::Blob, id::NodeId, time::Timestamp};
 use bocage_cell::cell::{Description, state::RULES_OF_HOSTING};
 use minicbor::{Decode, Encode};
 
-pub use self::issuer::{Facts, Issuer, ORDER_AGE_MAX, Outcome, TURN, Task};
+pub use self::{
+    budget::Budget,
+    issuer::{Facts, Issuer, ORDER_AGE_MAX, Outcome, TURN, Task},
+    renewal::Advice,
+};
 use crate::{Record as _, record::record};
-
-/// A key that a former node knows is replaced at this age: Let's Encrypt allows five duplicates a week.
-const ROTATE_AFTER: Duration = Duration::from_hours(48);
-/// An uploaded certificate gives way to an automatic one this long before it expires, or in its last tenth.
-const UPLOAD_MARGIN_MAX: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
@@ -32,6 +33,9 @@ pub struct Certificates {
     /// By hostname. They are replicated so that a new leader keeps backing off.
     #[n(3)]
     pub failures: BTreeMap<String, Failure>,
+    /// By hostname, since its last certificate. A CA pauses a name after too many, whatever else failed in between.
+    #[n(4)]
+    failed_validations: Option<BTreeMap<String, u32>>,
 }
 
 record!(Certificates, "tls/1", cbor);
@@ -56,6 +60,12 @@ pub struct Certificate {
     /// The node that ordered or stored it.
     #[n(6)]
     pub by: NodeId,
+    /// When the CA wants it renewed.
+    #[n(7)]
+    advised: Option<Timestamp>,
+    /// The hostnames that had no automatic certificate before, which count against the tenant's [`Budget`].
+    #[n(8)]
+    pub new_names: Option<Vec<String>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -170,15 +180,16 @@ impl Certificate {
         valid: Range<Timestamp>,
         by: NodeId,
     ) -> Self {
-        Self { names, pem, source, issuer, not_before: valid.start, not_after: valid.end, by }
-    }
-
-    fn renew_at(&self) -> Timestamp {
-        let lifetime = self.not_after.since(self.not_before);
-        match self.source {
-            Source::Uploaded => self.not_after - UPLOAD_MARGIN_MAX.min(lifetime / 10),
-            _ if self.pem.is_exposed => self.not_before + ROTATE_AFTER.min(lifetime * 2 / 3),
-            Source::Acme | Source::Local => self.not_before + lifetime * 2 / 3,
+        Self {
+            names,
+            pem,
+            source,
+            issuer,
+            not_before: valid.start,
+            not_after: valid.end,
+            by,
+            advised: None,
+            new_names: None,
         }
     }
 }
@@ -201,6 +212,10 @@ impl Certificates {
 
     pub fn retain(&mut self, is_kept: impl Fn(&String) -> bool) {
         self.failures.retain(|name, _| is_kept(name));
+        self.failed_validations.take_if(|counts| {
+            counts.retain(|name, _| is_kept(name));
+            counts.is_empty()
+        });
         self.issued.retain_mut(|certificate| {
             certificate.names.retain(&is_kept);
             !certificate.names.is_empty()
@@ -235,7 +250,31 @@ impl Certificates {
         self.due(name) <= now || !(is_uploaded || self.failures.contains_key(name))
     }
 
-    /// The name's next failure. `retry` gets the number of consecutive failures at this stage.
+    /// Whether a certificate for this name would be its first from a CA, and so not a renewal.
+    #[must_use]
+    pub fn is_new(&self, name: &str) -> bool {
+        self.find(name).is_none_or(|it| it.source != Source::Acme)
+    }
+
+    /// How often the CA could not validate the name since its last certificate.
+    #[must_use]
+    pub fn failed_validations(&self, name: &str) -> u32 {
+        let latest = self.failures.get(name).filter(|it| it.stage == Stage::Validation).map(|it| it.count);
+        latest.max(self.failed_validations.as_ref().and_then(|counts| counts.get(name).copied())).unwrap_or(0)
+    }
+
+    fn record(&mut self, failures: BTreeMap<String, Failure>) {
+        for (name, failure) in failures {
+            let count = self.failed_validations(&name);
+            if count > 0 && failure.stage != Stage::Validation {
+                self.failed_validations.get_or_insert_default().insert(name.clone(), count);
+            }
+            self.failures.insert(name, failure);
+        }
+    }
+
+    /// The name's next failure. `retry` gets the number of failed validations, or of consecutive failures at another
+    /// stage.
     pub fn failure(
         &self,
         name: &str,
@@ -243,8 +282,11 @@ impl Certificates {
         reason: &str,
         retry: impl Fn(u32) -> Timestamp,
     ) -> (String, Failure) {
-        let before = self.failures.get(name).filter(|it| it.stage == stage);
-        let count = before.map_or(1, |it| it.count.saturating_add(1));
+        let before = match stage {
+            Stage::Validation => self.failed_validations(name),
+            Stage::Proof | Stage::Ca => self.failures.get(name).filter(|it| it.stage == stage).map_or(0, |it| it.count),
+        };
+        let count = before.saturating_add(1);
         (name.into(), Failure { reason: reason.into(), count, retry: retry(count), stage })
     }
 }

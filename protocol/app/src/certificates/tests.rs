@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use super::*;
 use crate::{
     Action, Controller as _,
@@ -150,4 +152,101 @@ fn a_failing_or_uploaded_name_keeps_its_certificate_while_others_renew() {
     assert_eq!(["a", "b", "c"].map(|name| all.may_order(name, now)), [true, false, false]);
     all.install(certificate("a", Source::Acme, 900));
     assert!(all.issued.iter().map(|it| it.names.join(",")).eq(["b", "c", "a"]));
+}
+
+#[test]
+fn failed_validations_are_counted_across_other_failures_until_a_certificate() {
+    use Stage::{Ca, Proof, Validation};
+    let mut all = Certificates::default();
+    let steps = [(Validation, 1), (Validation, 2), (Ca, 1), (Ca, 2), (Validation, 3), (Proof, 1), (Validation, 4)];
+    for (stage, count) in steps {
+        all.record([all.failure("a", stage, "no route", |_| at(0))].into());
+        all = Certificates::from_bytes(&all.to_bytes()).unwrap();
+        assert_eq!(all.failures["a"].count, count, "{stage:?}");
+    }
+    all.install(certificate("a", Source::Acme, 900));
+    assert_eq!((all.failed_validations("a"), all.failed_validations), (0, None));
+}
+
+fn failed(text: &str, stage: Stage) -> Outcome {
+    Outcome::Failed { failures: failures(text, stage), lost_account: None }
+}
+
+#[test]
+fn the_second_ca_is_used_when_the_first_fails_a_name_that_cannot_wait() {
+    let cases: &[Case<(usize, Stage, bool)>] = &[
+        ("no certificate", |_| {}, (2, Stage::Ca, true)),
+        ("no second CA", |_| {}, (1, Stage::Ca, false)),
+        ("a wrong address", |_| {}, (2, Stage::Validation, false)),
+        ("time to retry", |it| issued(it, "a b", Source::Acme), (2, Stage::Ca, false)),
+        ("near expiry", |it| edit(it, |all| all.install(certificate("a b", Source::Acme, 35))), (2, Stage::Ca, true)),
+        ("the lock is lost", |it| ordered(it, it.node(1), 0), (2, Stage::Ca, false)),
+    ];
+    for (name, change, (cas, stage, falls_back)) in cases {
+        let (mut world, mut issuer) = ended(failed("a b", *stage));
+        change(&mut world);
+        let expected = if *falls_back { Action::Run(Task::Fallback(names("a b"))) } else { wait(2) };
+        assert_eq!(world.settle(&mut issuer, &facts().acme_cas(*cas)), expected, "{name}");
+    }
+}
+
+#[test]
+fn the_second_cas_outcome_ends_the_attempt() {
+    let twice = "no route\nThe second CA failed too: no route";
+    for (outcome, reasons) in [
+        (Outcome::Issued(certificate("a b", Source::Acme, 900)), vec![]),
+        (failed("b", Stage::Validation), vec!["no route"]),
+        (failed("a b", Stage::Ca), vec![twice, twice]),
+    ] {
+        let (mut world, mut issuer) = ended(failed("a b", Stage::Ca));
+        world.settle(&mut issuer, &facts().acme_cas(2));
+        issuer.finished(outcome);
+        assert_eq!(world.settle(&mut issuer, &facts().acme_cas(2)), wait(2));
+        let all = Certificates::of(&world.app);
+        assert_eq!(all.failures.values().map(|it| it.reason.as_str()).collect::<Vec<_>>(), reasons);
+        assert_eq!((all.order, all.issued.len()), (None, usize::from(reasons.is_empty())));
+    }
+}
+
+#[test]
+fn renewal_follows_the_cas_window_and_unchanged_advice_needs_no_quorum() {
+    let (own, other) = (certificate("a b", Source::Acme, 90_000), certificate("a", Source::Acme, 90_000));
+    for (name, about, window, due) in [
+        ("earlier", &own, 10_000..20_000, 10_000..=20_000),
+        ("later", &own, 70_000..71_000, 70_000..=71_000),
+        ("after expiry", &own, 95_000..99_000, 81_000..=81_000),
+        ("a replaced certificate", &other, 10_000..20_000, 60_000..=60_000),
+    ] {
+        let (mut world, mut issuer, facts) = (World::new(), Issuer::default(), facts().acme_cas(1));
+        edit(&mut world, |all| all.install(own.clone()));
+        for second in [0, 3_600] {
+            (world.second, world.has_quorum) = (second, second == 0);
+            assert_eq!(world.settle(&mut issuer, &facts), Action::Run(Task::Advise), "{name}");
+            let advice = Advice::new(about, at(window.start)..at(window.end));
+            issuer.finished(Outcome::Advised(vec![advice], Some(Duration::ZERO)));
+            assert_eq!(world.settle(&mut issuer, &facts), wait(2), "{name}");
+            world.second += 2;
+            assert_eq!(world.settle(&mut issuer, &facts), wait(3_600), "{name}");
+        }
+        assert!((at(*due.start())..=at(*due.end())).contains(&Certificates::of(&world.app).due("a")), "{name}");
+        world.second = *due.end();
+        assert_eq!(world.settle(&mut issuer, &facts), prove("a b"), "{name}");
+    }
+}
+
+#[test]
+fn a_budget_limits_new_names_for_a_week_whoever_ordered_them() {
+    let (mut world, mut issuer) = ended(Outcome::Issued(certificate("a b", Source::Acme, 900)));
+    world.settle(&mut issuer, &facts());
+    let (mut budget, certified, none) = (Budget::default(), Certificates::of(&world.app), Certificates::default());
+    budget.observe(&certified, &names("a"), at(0));
+    for (name, stored, wanted, day, refused) in [
+        ("one place is left", &none, "c d", 1, "d"),
+        ("a retry, and a redeployed app", &none, "a c", 2, ""),
+        ("a renewal", &certified, "b e", 6, "e"),
+        ("the oldest has lapsed", &none, "d e", 7, "e"),
+    ] {
+        let failures = budget.spend(stored, &names(wanted), 2, at(day * 86_400));
+        assert_eq!(failures.into_keys().collect::<Vec<_>>(), names(refused), "{name}");
+    }
 }
