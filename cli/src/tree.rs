@@ -189,8 +189,10 @@ pub(crate) enum Verb {
     Offer(verb::offer::Offer),
     /// Show what you have earned as an operator
     Earnings(verb::billing::earnings::Earnings),
-    /// Issue an EN 16931 invoice to a tenant, as UBL and a printable page
+    /// Issue an EN 16931 invoice to a tenant or a hoster, as UBL and a printable page
     Invoice(verb::billing::invoice::Invoice),
+    /// List open invoices, record payments and issue credit notes
+    Invoices(verb::billing::invoices::Invoices),
     /// Net what operators owe each other for a month
     Settle(verb::billing::settle::Settle),
     /// Diagnose a node's connectivity and health

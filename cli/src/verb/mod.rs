@@ -115,6 +115,7 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Budget(budget) => wait(budget.run(&at)),
         Verb::Earnings(earnings) => wait(earnings.run(&at)),
         Verb::Invoice(invoice) => wait(invoice.run(&at)),
+        Verb::Invoices(invoices) => wait(invoices.run(&at)),
         Verb::Settle(settle) => wait(settle.run(&at)),
         Verb::Rm(rm) => wait(rm.run(&at)),
         Verb::Undelete(undelete) => wait(undelete.run(&at)),

@@ -70,7 +70,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for SellerKeys<'_, A> {
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, A::Error> {
         let Self(map, Business { clauses, details, .. }) = self;
-        while let Some(key) = map.next_key::<String>()? {
+        while let Some(key) = map.next_key_seed(Text(known_key))? {
             match key.as_str() {
                 "margin" => clauses.margin_basis_points = map.next_value::<Margin>()?.0,
                 "hold" => clauses.may_hold = map.next_value()?,
@@ -78,15 +78,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for SellerKeys<'_, A> {
                 "bic" => details.bic = map.next_value_seed(Text(bic))?,
                 "payment_note" => details.payment_note = map.next_value_seed(Text(|it| Ok(plain(it))))?,
                 "peppol_id" => details.peppol_id = map.next_value_seed(Text(peppol_id))?,
-                _ => {
-                    return seed.deserialize(key.into_deserializer()).map(Some).map_err(
-                        |error: serde::de::value::Error| {
-                            serde::de::Error::custom(format!(
-                                "{error}, `margin`, `hold`, `phone`, `bic`, `payment_note`, `peppol_id`"
-                            ))
-                        },
-                    );
-                }
+                _ => return seed.deserialize(key.into_deserializer()).map(Some),
             }
         }
         Ok(None)
@@ -95,6 +87,14 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for SellerKeys<'_, A> {
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, A::Error> {
         self.0.next_value_seed(seed)
     }
+}
+
+/// Rejects an unknown key while the parser is still at its line.
+fn known_key(key: &str) -> Result<String, String> {
+    const KEYS: &str = "name street postcode city country vat_id tax_number registration email phone iban bic \
+        payment_note peppol_id vat_rate vat_exemption invoice_prefix payment_term notice margin hold";
+    let known = KEYS.split(' ').find(|it| *it == key).map(String::from);
+    known.ok_or_else(|| format!("unknown field `{key}`, expected one of `{}`", KEYS.replace(' ', "`, `")))
 }
 
 struct Text(fn(&str) -> Result<String, String>);

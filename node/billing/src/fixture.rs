@@ -2,7 +2,7 @@
 
 use bocage_protocol::{
     cell::{
-        billing::{Attested, Line, Series, Statement, StatementId, Tariff, Terms, Voter},
+        billing::{Attested, Clauses, Line, Series, Statement, StatementId, Tariff, Terms, Voter},
         fixture::{self, FOUNDED, Host, Party},
     },
     id::CellId,
@@ -51,6 +51,17 @@ pub fn statement(app: &str, day: u64, hosts: &[Host], hoster: Option<&Host>) -> 
         billing_hoster,
         mandate: Some(tenant.mandate(&terms)),
     }
+}
+
+/// The same for a tenant who accepted this margin.
+#[must_use]
+pub fn with_margin(app: &str, day: u64, hosts: &[Host], hoster: &Host, basis_points: u32) -> Statement {
+    let (statement, mut clauses) = (statement(app, day, hosts, Some(hoster)), Clauses::default());
+    clauses.margin_basis_points = basis_points;
+    let mut terms = statement.mandate.as_ref().and_then(|it| it.terms.open().ok()).expect("it has terms");
+    let invitation = &mut terms.sponsorship.as_mut().expect("it has a hoster").invitation;
+    *invitation = clauses.seal(&hoster.keys, &invitation.open().expect("it was just signed"));
+    Statement { mandate: Some(Party::tenant("tenant").mandate(&terms)), ..statement }
 }
 
 #[must_use]

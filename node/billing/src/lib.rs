@@ -6,18 +6,21 @@
 mod ledger;
 pub mod file;
 mod archive;
+pub mod margin;
 mod report;
 mod settlement;
 mod parties;
 mod business;
 mod invoice;
+mod balance;
 pub mod text;
 #[doc(hidden)]
 pub mod fixture;
 
 pub use archive::{Archive, Known};
+pub use balance::{Balance, Payment, PaymentOrder};
 pub use business::Business;
-pub use invoice::{Invoice, InvoiceOrder};
+pub use invoice::{CreditOrder, Invoice, InvoiceOrder, InvoiceRequest};
 pub use ledger::{Entry, Ledger};
 pub use parties::{Buyer, Seller, VatRate, country, peppol_id, vat_id};
 pub use report::{Report, Row, Selection};

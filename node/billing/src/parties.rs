@@ -48,7 +48,7 @@ pub struct Seller {
     pub notice: Duration,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Buyer {
     #[serde(deserialize_with = "text")]

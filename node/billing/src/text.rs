@@ -1,6 +1,8 @@
 //! Keeps names that others chose from acting as anything but text.
 
-use bocage_protocol::time::Timestamp;
+use bocage_protocol::{cell::billing::Amount, quantity, resources::Currency, time::Timestamp};
+
+use crate::Error;
 
 /// Replaces characters that terminals obey, that reorder text or that XML forbids.
 #[must_use]
@@ -37,4 +39,14 @@ pub(crate) fn csv<const N: usize>(header: [&str; N], rows: impl Iterator<Item = 
         writer.write_record(fields).expect("a Vec takes every byte");
     }
     String::from_utf8(writer.into_inner().expect("a Vec takes every byte")).expect("all fields are text")
+}
+
+/// Parses a positive amount such as `12.50` or `12,50 EUR` into millionths.
+pub(crate) fn amount(text: &str, currency: Currency) -> Result<u64, Error> {
+    let parse = |unit: &str| quantity::monthly_price(&format!("{} {unit}/month", text.replace(',', "."))).ok();
+    let money = parse("").or_else(|| parse(&currency.to_string())).filter(|it| it.currency == currency);
+    money.map(|it| Amount::from(it).micros).filter(|it| *it > 0 && it.is_multiple_of(10_000)).ok_or_else(|| {
+        let example = Amount { micros: 1_200_000_000, currency };
+        Error::Invalid(format!("invalid amount {text:?}: expected a positive one such as {example}"))
+    })
 }

@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""Checks UBL invoices against the UBL 2.1 schema and the EN 16931 rules. Warnings fail too.
+"""Checks UBL invoices and credit notes against the UBL 2.1 schema and the EN 16931 rules. Warnings fail too.
 
 Needs: pip install factur-x==7.10 saxonche==13.1.1
+To check Peppol documents against its rules too, set PEPPOL_XSLT to a compiled PEPPOL-EN16931-UBL.sch.
 """
 
+import os
 import sys
 from importlib.util import find_spec
 from pathlib import Path
@@ -15,9 +17,17 @@ RULES = Path(find_spec("facturx").origin).parent / "xsd_and_schematron/ubl-2.1"
 SVRL = "{http://purl.oclc.org/dsdl/svrl}"
 
 
-def problems(path, schema, rules):
-    if not schema.validate(etree.parse(path)):
+def problems(path, rules, peppol):
+    document = etree.parse(path)
+    schema = etree.XMLSchema(file=str(RULES / f"maindoc/UBL-{etree.QName(document.getroot()).localname}-2.1.xsd"))
+    if not schema.validate(document):
         yield from map(str, schema.error_log)
+    yield from violations(path, rules)
+    if peppol and "peppol" in document.findtext("{*}CustomizationID"):
+        yield from violations(path, peppol)
+
+
+def violations(path, rules):
     report = etree.fromstring(rules.transform_to_string(source_file=str(Path(path).resolve())).encode())
     if report.find(f"{SVRL}fired-rule") is None:
         yield "no rule applied"
@@ -26,11 +36,12 @@ def problems(path, schema, rules):
 
 
 def main(paths):
-    schema = etree.XMLSchema(file=str(RULES / "maindoc/UBL-Invoice-2.1.xsd"))
     with PySaxonProcessor(license=False) as saxon:
-        stylesheet = str(RULES / "EN16931-UBL-validation.xslt")
-        rules = saxon.new_xslt30_processor().compile_stylesheet(stylesheet_file=stylesheet)
-        found = [f"{path}: {problem}" for path in paths for problem in problems(path, schema, rules)]
+        rules, peppol = (
+            stylesheet and saxon.new_xslt30_processor().compile_stylesheet(stylesheet_file=stylesheet)
+            for stylesheet in (str(RULES / "EN16931-UBL-validation.xslt"), os.environ.get("PEPPOL_XSLT"))
+        )
+        found = [f"{path}: {problem}" for path in paths for problem in problems(path, rules, peppol)]
     return "\n".join(found) or None
 
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use axum::body::{Body, Bytes};
-use bocage_billing::{Archive, Known};
+use bocage_billing::{Archive, Known, Report};
 use bocage_protocol::{
     cell::{
         HostAction,
@@ -18,6 +18,7 @@ use bocage_protocol::{
     identity::{Certified, NodeCertificate, Signed},
     metering::{Estimate, Order},
     refusal::{Code, Refusal},
+    resources::Currency,
 };
 use futures::{StreamExt as _, future::join_all, stream};
 use http::Request;
@@ -131,6 +132,41 @@ impl Billing {
         self.store(self.admit(std::mem::take(&mut page.statements)).await?).await?;
         page.merge(self.local(query, Some(self.operator)).await?);
         Ok(page)
+    }
+
+    /// All that this node's operator invoices a tenant for, with its margin and before VAT.
+    pub(crate) async fn usage(
+        &self,
+        tenant: TenantId,
+        month: Option<Month>,
+        currency: Option<Currency>,
+    ) -> Result<Report, Refusal> {
+        let (tenant, operator) = (Some(tenant), self.operator);
+        let known = || {
+            let archive = self.archive.clone();
+            on_disk(move || archive.known(None, tenant))
+        };
+        let mut query = Query { tenant, month, known: known().await?, ..Query::default() };
+        let estimates = loop {
+            let page = self.earnings(&query).await?;
+            query.known = known().await?;
+            if !page.has_more || page.statements.is_empty() {
+                break page.estimates;
+            }
+        };
+        let archive = self.archive.clone();
+        on_disk(move || {
+            let ledger = archive.load(month, tenant)?;
+            ledger.statements().for_each(|it| query.known.insert(it.id));
+            let mut open: Vec<_> = estimates.into_values().map(|it| it.statement).collect();
+            open.retain(|it| {
+                Some(it.tenant) == tenant
+                    && !query.known.contains(it.id)
+                    && month.is_none_or(|month| month == it.month())
+            });
+            Report::billed_by(&ledger, &open, operator, currency)
+        })
+        .await
     }
 
     pub(crate) async fn answer(&self, peer: NodeId, call: Call) -> Result<Page, Refusal> {

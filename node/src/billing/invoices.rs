@@ -1,51 +1,125 @@
-//! The register of issued invoices, which gives each a consecutive number and each statement one invoice.
+//! The register of invoices, credit notes and payments. It numbers consecutively, and invoices each statement once.
 
-use std::sync::Arc;
+use std::{fs, io, path::PathBuf, sync::Arc};
 
-use bocage_billing::{Error, Invoice, InvoiceOrder};
+use bocage_billing::{Balance, Business, CreditOrder, Error, Invoice, InvoiceRequest, PaymentOrder};
 use bocage_protocol::refusal::{Code, Refusal};
+use bocage_task::blocking;
 
-use super::{Billing, on_disk, read_all, write_json};
+use super::{Billing, read_all, refusal, write_json};
 use crate::settings::{Hosting, wall};
 
 impl Billing {
-    pub(crate) async fn issue(self: Arc<Self>, order: InvoiceOrder) -> Result<Invoice, Refusal> {
-        // On a thread, so that a caller who hangs up cannot release the lock early.
-        on_disk(move || {
-            let _numbering = self.numbering.blocking_lock();
-            // Read again, so that new legal details need no restart.
-            let seller = Hosting::read(&self.host.folder).map_err(|error| Error::Invalid(error.to_string()))?.billing;
-            let (ledger, earlier) = (self.archive.load(None, Some(order.tenant))?, self.register()?);
-            let Some(invoice) = Invoice::new(&order, self.operator, seller, &ledger, &earlier, wall())? else {
-                let last = earlier.iter().rfind(|it| it.tenant_id == order.tenant);
-                let hint =
-                    last.map(|it| format!("; to write the last invoice again: bocage invoice --number {}", it.number));
-                let detail = format!(
-                    "tenant {} has no signed statements left to invoice{}",
-                    order.tenant.short(),
-                    hint.unwrap_or_default()
-                );
-                return Ok(Err(Refusal::definite(Code::Conflict, detail)));
-            };
-            if !order.draft {
-                write_json(self.directory.join(format!("invoices/{:06}.json", invoice.serial)), &invoice)?;
-            }
-            Ok(Ok(invoice))
+    pub(crate) async fn issue(self: Arc<Self>, request: InvoiceRequest) -> Result<Invoice, Refusal> {
+        self.with_register(move |this, all| {
+            let ledger = this.archive.load(None, request.tenant()).map_err(refusal)?;
+            let issued = Invoice::issue(&request, this.operator, this.business()?, &ledger, all, wall());
+            this.record(issued.map_err(refusal)?.ok_or_else(|| nothing_left(&request, all))?, request.order.draft)
         })
-        .await?
+        .await
     }
 
-    pub(crate) async fn invoice(self: Arc<Self>, number: &str) -> Result<Invoice, Refusal> {
-        let all = on_disk(move || self.register()).await?;
-        let detail = format!("there is no invoice {number:?} among the {} that this node has issued", all.len());
-        let found =
-            all.into_iter().find(|it| it.number.eq_ignore_ascii_case(number) || number.parse() == Ok(it.serial));
-        found.ok_or_else(|| Refusal::definite(Code::NotFound, detail))
+    pub(crate) async fn credit(self: Arc<Self>, number: String, order: CreditOrder) -> Result<Invoice, Refusal> {
+        self.with_register(move |this, all| {
+            let note = find_invoice(all, &number)?.credit_note(&order, &this.business()?.seller, all, wall());
+            this.record(note.map_err(refusal)?, order.draft)
+        })
+        .await
     }
 
-    fn register(&self) -> Result<Vec<Invoice>, Error> {
-        let mut all: Vec<Invoice> = read_all(&self.directory.join("invoices"))?;
-        all.sort_by_key(|it| it.serial);
-        Ok(all)
+    pub(crate) async fn pay(self: Arc<Self>, number: String, order: PaymentOrder) -> Result<Balance, Refusal> {
+        self.with_register(move |this, all| {
+            let invoice = find_invoice(all, &number)?;
+            let mut balance = this.balance(invoice, all)?;
+            balance.payments.extend(balance.payment(&order, wall()).map_err(refusal)?);
+            write_json(this.file("payments", invoice), &balance.payments).map_err(refusal)?;
+            this.balance(invoice, all)
+        })
+        .await
     }
+
+    pub(crate) async fn balances(self: Arc<Self>) -> Result<Vec<Balance>, Refusal> {
+        self.with_register(|this, all| {
+            let notes: Vec<_> = all.iter().filter(|it| it.is_credit_note()).cloned().collect();
+            all.iter().filter(|it| !it.is_credit_note()).map(|it| this.balance(it, &notes)).collect()
+        })
+        .await
+    }
+
+    /// Never a credit note, which an older CLI would print as an invoice.
+    pub(crate) async fn invoice(self: Arc<Self>, number: String) -> Result<Invoice, Refusal> {
+        self.with_register(move |_, all| find_invoice(all, &number).cloned()).await
+    }
+
+    pub(crate) async fn credit_note(self: Arc<Self>, number: String) -> Result<Invoice, Refusal> {
+        self.with_register(move |_, all| {
+            let found = find(all, &number).filter(|it| it.is_credit_note()).cloned();
+            found.ok_or_else(|| Refusal::definite(Code::NotFound, format!("there is no credit note {number:?}")))
+        })
+        .await
+    }
+
+    /// Works on a thread, so that a caller who hangs up cannot release the lock early.
+    async fn with_register<T: Send + 'static>(
+        self: Arc<Self>,
+        work: impl FnOnce(&Self, &[Invoice]) -> Result<T, Refusal> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        blocking(move || {
+            let _numbering = self.numbering.blocking_lock();
+            let mut all: Vec<Invoice> = read_all(&self.directory.join("invoices")).map_err(refusal)?;
+            all.sort_by_key(|it| it.serial);
+            work(&self, &all)
+        })
+        .await
+    }
+
+    /// Read each time, so that new legal details need no restart.
+    fn business(&self) -> Result<Business, Refusal> {
+        let settings = Hosting::read(&self.host.folder);
+        settings.map(|it| it.business).map_err(|error| Refusal::definite(Code::Invalid, error.to_string()))
+    }
+
+    fn record(&self, invoice: Invoice, is_draft: bool) -> Result<Invoice, Refusal> {
+        if !is_draft {
+            write_json(self.file("invoices", &invoice), &invoice).map_err(refusal)?;
+        }
+        Ok(invoice)
+    }
+
+    fn balance(&self, invoice: &Invoice, all: &[Invoice]) -> Result<Balance, Refusal> {
+        let path = self.file("payments", invoice);
+        let payments = match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            read => read.map_err(|error| refusal(Error::Io(path, error)))?,
+        };
+        Ok(Balance::new(invoice, all, payments, wall()))
+    }
+
+    fn file(&self, part: &str, invoice: &Invoice) -> PathBuf {
+        self.directory.join(format!("{part}/{:06}.json", invoice.serial))
+    }
+}
+
+fn find<'a>(all: &'a [Invoice], number: &str) -> Option<&'a Invoice> {
+    all.iter().find(|it| it.number.eq_ignore_ascii_case(number) || number.parse() == Ok(it.serial))
+}
+
+fn find_invoice<'a>(all: &'a [Invoice], number: &str) -> Result<&'a Invoice, Refusal> {
+    let detail = match find(all, number) {
+        Some(it) if it.is_credit_note() => format!("{} is a credit note, not an invoice", it.number),
+        Some(it) => return Ok(it),
+        None => format!("there is no invoice {number:?} among the {} that this node has issued", all.len()),
+    };
+    Err(Refusal::definite(Code::NotFound, detail))
+}
+
+fn nothing_left(request: &InvoiceRequest, all: &[Invoice]) -> Refusal {
+    let buyer = match request.hoster {
+        Some(hoster) => format!("hoster {}", hoster.short()),
+        None => format!("tenant {}", request.order.tenant.short()),
+    };
+    let last = all.iter().rfind(|it| request.continues(it));
+    let hint = last.map(|it| format!("; to write the last invoice again: bocage invoice --number {}", it.number));
+    let hint = hint.unwrap_or_default();
+    Refusal::definite(Code::Conflict, format!("{buyer} has no signed statements left to invoice{hint}"))
 }

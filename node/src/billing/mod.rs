@@ -54,7 +54,7 @@ pub(crate) struct Billing {
     archive: Archive,
     outbox: Mutex<BTreeMap<StatementId, delivery::Recipients>>,
     outbox_grew: Notify,
-    /// Held while an invoice gets its number.
+    /// Held while the register of invoices is in use.
     numbering: Mutex<()>,
     orders: Mutex<suspensions::Delivered>,
 }
@@ -62,7 +62,7 @@ pub(crate) struct Billing {
 impl Billing {
     pub(crate) fn open(folder: &Folder, host: Arc<Host>) -> io::Result<Self> {
         let directory = folder.path.join("billing");
-        for part in ["outbox", "invoices", "suspensions"] {
+        for part in ["outbox", "invoices", "payments", "suspensions"] {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(directory.join(part))?;
         }
         Ok(Self {
@@ -131,12 +131,15 @@ impl Billing {
 }
 
 async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> Result<T, Error> + Send + 'static) -> Result<T, Refusal> {
-    blocking(work).await.map_err(|error| {
-        Refusal::definite(
-            if matches!(error, Error::Io(..)) { Code::DiskFailed } else { Code::Invalid },
-            error.to_string(),
-        )
-    })
+    blocking(work).await.map_err(refusal)
+}
+
+fn refusal(error: Error) -> Refusal {
+    match error {
+        Error::Invalid(why) => Refusal::definite(Code::Invalid, why),
+        Error::Io(..) => Refusal::definite(Code::DiskFailed, error.to_string()),
+        _ => Refusal::definite(Code::Invalid, error.to_string()),
+    }
 }
 
 /// Every JSON file in a directory.

@@ -9,7 +9,7 @@ use axum::{
     http::{Request, StatusCode, request::Parts},
     routing::{get, post},
 };
-use bocage_billing::Invoice;
+use bocage_billing::{Balance, Invoice, InvoiceRequest};
 use bocage_protocol::{
     cell::{
         billing::{Action, Terms},
@@ -34,7 +34,7 @@ const REASON_BYTES_MAX: usize = 500;
 type Books = Option<Extension<Arc<Billing>>>;
 
 #[derive(OpenApi)]
-#[openapi(paths(bill, terms, agree, earnings, issue_invoice, invoice, suspend))]
+#[openapi(paths(bill, terms, agree, earnings, issue_invoice, invoice, balances, credit, credit_note, pay, suspend))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
@@ -42,8 +42,11 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/v1/bill", post(bill))
         .route("/v1/cells/{cell}/mandate", post(agree))
         .route("/v1/earnings", post(earnings))
-        .route("/v1/invoices", post(issue_invoice))
+        .route("/v1/invoices", post(issue_invoice).get(balances))
         .route("/v1/invoices/{number}", get(invoice))
+        .route("/v1/invoices/{number}/credit-notes", post(credit))
+        .route("/v1/invoices/{number}/payments", post(pay))
+        .route("/v1/credit-notes/{number}", get(credit_note))
         .route("/v1/suspensions/{tenant}", post(suspend))
 }
 
@@ -109,16 +112,45 @@ async fn earnings(books: Books, known: Known, body: Bytes) -> Result<Bytes, No> 
     Ok(codec::encode(&for_operator(books, known)?.earnings(&decode("query", &body)?).await?).0)
 }
 
-/// Invoice a tenant's open statements. For the node's operator. The body is the JSON of an `InvoiceOrder`.
+/// Invoice a tenant's or a hoster's open statements. For the operator. The body is the JSON of an `InvoiceRequest`.
 #[utoipa::path(post, path = "/v1/invoices", request_body = Object, responses((status = 200, body = Object)))]
 async fn issue_invoice(books: Books, known: Known, body: Bytes) -> Said<Invoice> {
-    Ok(Json(for_operator(books, known)?.issue(json(&body)?).await?))
+    let books = for_operator(books, known)?;
+    let request: InvoiceRequest = json(&body)?;
+    Ok(Json(books.issue(request).await?))
 }
 
 /// Get an issued invoice. For the node's operator.
 #[utoipa::path(get, path = "/v1/invoices/{number}", params(("number" = String, Path)), responses((status = 200, body = Object)))]
 async fn invoice(books: Books, known: Known, Path(number): Path<String>) -> Said<Invoice> {
-    Ok(Json(for_operator(books, known)?.invoice(&number).await?))
+    Ok(Json(for_operator(books, known)?.invoice(number).await?))
+}
+
+/// List the issued invoices, with what is credited, paid and open. For the node's operator.
+#[utoipa::path(get, path = "/v1/invoices", responses((status = 200, body = Vec<Object>)))]
+async fn balances(books: Books, known: Known) -> Said<Vec<Balance>> {
+    Ok(Json(for_operator(books, known)?.balances().await?))
+}
+
+/// Cancel or reduce an invoice. For the node's operator. The body is the JSON of a `CreditOrder`.
+#[utoipa::path(post, path = "/v1/invoices/{number}/credit-notes", params(("number" = String, Path)),
+    request_body = Object, responses((status = 200, body = Object)))]
+async fn credit(books: Books, known: Known, Path(number): Path<String>, body: Bytes) -> Said<Invoice> {
+    Ok(Json(for_operator(books, known)?.credit(number, json(&body)?).await?))
+}
+
+/// Get an issued credit note. For the node's operator.
+#[utoipa::path(get, path = "/v1/credit-notes/{number}", params(("number" = String, Path)),
+    responses((status = 200, body = Object)))]
+async fn credit_note(books: Books, known: Known, Path(number): Path<String>) -> Said<Invoice> {
+    Ok(Json(for_operator(books, known)?.credit_note(number).await?))
+}
+
+/// Record a payment or a refund. For the node's operator. The body is the JSON of a `PaymentOrder`.
+#[utoipa::path(post, path = "/v1/invoices/{number}/payments", params(("number" = String, Path)),
+    request_body = Object, responses((status = 200, body = Object)))]
+async fn pay(books: Books, known: Known, Path(number): Path<String>, body: Bytes) -> Said<Balance> {
+    Ok(Json(for_operator(books, known)?.pay(number, json(&body)?).await?))
 }
 
 /// Give a tenant notice of suspension, with a JSON string as the reason, or resume it with `null`. For the operator.

@@ -15,7 +15,8 @@ use crate::{
   bocage budget guestbook 20 EUR
   bocage budget guestbook none
 
-From 80% of the budget, status, deploy and bill warn. At 100% the app stops growing, but keeps running.")]
+From 80% of the budget, status, deploy and bill warn. At 100% the app stops growing, but keeps running.
+A budget counts the operators' prices. Your billing hoster's margin and VAT come on top.")]
 pub(crate) struct Budget {
     /// App name
     app: String,
@@ -36,7 +37,9 @@ impl Budget {
             Some([it.limit_micros, it.spent_micros].map(|micros| Amount { micros, currency }))
         });
         at.say.result(&standing, |_| match amounts {
-            Some([limit, spent]) => format!("{limit} a month, with {spent} used at the last hourly reading\n"),
+            Some([limit, spent]) => {
+                format!("{limit} a month before margin and VAT, with {spent} used at the last hourly reading\n")
+            }
             None => format!("{} has no budget\n", self.app),
         });
         view::warn(&self.app, &standing);

@@ -1,11 +1,12 @@
 //! `bocage invoice [TENANT]`: issues an invoice, and writes it as UBL and as a printable page.
 
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
 };
 
-use bocage_billing::{Buyer, Invoice as Issued, InvoiceOrder, VatRate, text::plain};
+use bocage_billing::{Buyer, Invoice as Issued, InvoiceOrder, InvoiceRequest, VatRate, text::plain};
 use bocage_node::durable;
 use bocage_protocol::{
     cell::billing::{Amount, Month, Statement},
@@ -22,8 +23,9 @@ use super::{
 };
 use crate::{
     control::{self, Control, Repeat},
-    failure::Failure,
+    failure::{Exit, Failure},
     invocation::Invocation,
+    roll::is_id,
     say,
     verb::offer::Whose,
 };
@@ -32,20 +34,25 @@ use crate::{
 #[command(after_help = "Examples:
   bocage invoice TENANT --draft --name 'Example Ltd' --street '1 Main Street' --city Cork --country IE
   bocage invoice TENANT --period last
+  bocage invoice --hoster birch --period last
   bocage invoice --number INV-000001
 
-Your own details and VAT rate are under [billing] in bocage.toml. The tenant's are kept from their last invoice.")]
+Your own details and VAT rate are under [billing] in bocage.toml. The buyer's come from your customer register
+and their last invoice, which also gives the tax treatment. For payments and credit notes, see `bocage invoices`.")]
 pub(crate) struct Invoice {
     /// Tenant ID or alias, as listed by `bocage earnings` [default: your only tenant]
     tenant: Option<String>,
+    /// Invoice this operator, by name or ID, for hosting the tenants that it invited
+    #[arg(long, value_name = "OPERATOR", conflicts_with = "tenant")]
+    hoster: Option<String>,
     /// Last month to include, such as 2027-01 or `last` [default: all use until now]
     #[arg(long, alias = "month", value_name = "MONTH", value_parser = view::month)]
     period: Option<Month>,
     /// Preview the invoice without issuing it
     #[arg(long)]
     draft: bool,
-    /// Write an issued invoice again
-    #[arg(long, conflicts_with_all = ["tenant", "period", "draft", "currency", "Recipient"])]
+    /// Write an issued invoice or credit note again
+    #[arg(long, conflicts_with_all = ["tenant", "hoster", "period", "draft", "currency", "Recipient"])]
     number: Option<String>,
     /// Directory for the XML and HTML files
     #[arg(long, default_value = ".", value_name = "DIR")]
@@ -61,98 +68,133 @@ pub(crate) struct Invoice {
 
 #[derive(Clone, Debug, Args)]
 struct Recipient {
-    /// Tenant's legal name
+    /// Buyer's legal name
     #[arg(long)]
     name: Option<String>,
-    /// Tenant's street and number
+    /// Buyer's street and number
     #[arg(long)]
     street: Option<String>,
-    /// Tenant's postcode
+    /// Buyer's postcode
     #[arg(long)]
     postcode: Option<String>,
-    /// Tenant's city
+    /// Buyer's city
     #[arg(long)]
     city: Option<String>,
-    /// Tenant's country code [default: yours]
+    /// Buyer's country code [default: yours, or that of a hoster's node]
     #[arg(long, value_name = "CODE", value_parser = bocage_billing::country)]
     country: Option<String>,
-    /// Tenant's VAT identification number
+    /// Buyer's VAT identification number
     #[arg(long, value_name = "ID", value_parser = bocage_billing::vat_id)]
     vat_id: Option<String>,
-    /// VAT rate for this invoice, instead of your usual one
+    /// VAT rate for this buyer, instead of your usual one
     #[arg(long, value_name = "PERCENT", group = "vat")]
     vat_rate: Option<VatRate>,
-    /// Charge no VAT on this invoice, for this legal reason
+    /// Charge this buyer no VAT, for this legal reason
     #[arg(long, value_name = "TEXT", group = "vat")]
     vat_exemption: Option<String>,
-    /// The tenant accounts for the VAT on this invoice
+    /// The buyer accounts for the VAT
     #[arg(long, group = "vat")]
     reverse_charge: bool,
+    /// Return this buyer to your usual VAT rate
+    #[arg(long, group = "vat")]
+    usual_vat: bool,
+    /// Buyer's Peppol participant ID, such as 9930:DE123456789, or '' to remove it
+    #[arg(long, value_name = "ID")]
+    peppol_id: Option<String>,
+    /// Reference that the buyer wants on its invoices, or '' to remove it
+    #[arg(long, value_name = "TEXT")]
+    reference: Option<String>,
 }
 
 impl Invoice {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let control = earning_node(&self.whose, at).await?;
         fs::create_dir_all(&self.out).map_err(|error| Failure::io(self.out.display(), &error))?;
-        let invoice: Issued = match &self.number {
-            Some(number) => control
-                .get(&format!("/v1/invoices/{}", control::encode(number)))
-                .await
-                .map_err(|it| Failure { next: None, ..it })?,
+        let invoice = match &self.number {
+            Some(number) => fetch(&control, &control::encode(number)).await?,
             None => self.issue(control).await?,
         };
-        let (xml, html) = (
-            write(&invoice, &self.out, "xml", &invoice.to_xml())?,
-            write(&invoice, &self.out, "html", &invoice.to_html())?,
-        );
-        let total = Amount { micros: invoice.total_micros, currency: invoice.currency };
-        let statements = say::counted(invoice.statements.len(), "statement");
-        at.say.step(format!(
-            "Invoice {} to {}: {total} with VAT, for {statements}.",
-            invoice.number,
-            plain(&invoice.buyer.name)
-        ));
-        if invoice.buyer.street.is_empty() {
-            say::warning("it has no postal address, which tax law usually requires: see bocage invoice --help");
-        }
-        let mut value = json!(invoice);
-        (value["xml"], value["html"]) = (json!(xml), json!(html));
-        at.say.result(&value, |_| format!("{xml}\n{html}\n"));
-        Ok(())
+        deliver(&invoice, &self.out, at)
     }
 
     async fn issue(&self, control: Control) -> Result<Issued, Failure> {
         let me: OperatorId = parse_id(&control.status().await?.operator_id)?;
-        let pays_me = |it: &Statement| it.lines.iter().any(|line| it.payee(line) == me);
-        let mut books = Books::of_operator(control, None).await?;
-        let tenants = books.statements().filter(|it| pays_me(it)).map(|it| it.tenant).collect();
-        let tenant = books.tenant(self.tenant.as_deref(), tenants).await?;
-        books
-            .sign(|it| it.tenant == tenant && pays_me(it) && self.period.is_none_or(|last| it.month() <= last))
-            .await?;
+        let (mut books, mut request) = (Books::of_operator(control, None).await?, self.request());
+        if let Some(typed) = &self.hoster {
+            request.hoster = Some(hoster(&books, me, typed.trim())?);
+        } else {
+            let pays_me = |it: &&Statement| it.lines.iter().any(|line| it.payee(line) == me);
+            let tenants = books.statements().filter(pays_me).map(|it| it.tenant).collect();
+            request.order.tenant = books.tenant(self.tenant.as_deref(), tenants).await?;
+        }
+        books.sign(|it| it.lines.iter().any(|line| request.covers(me, it, line))).await?;
         books.warn();
-
-        let Recipient { name, street, postcode, city, country, vat_id, vat_rate, vat_exemption, reverse_charge } =
-            self.recipient.clone();
-        let [name, street, postcode, city, country, vat_id] =
-            [name, street, postcode, city, country, vat_id].map(Option::unwrap_or_default);
-        let buyer = Buyer { name, street, postcode, city, country, vat_id };
-        let order = InvoiceOrder {
-            tenant,
-            buyer,
-            through: self.period,
-            currency: self.currency,
-            vat_rate,
-            vat_exemption,
-            reverse_charge,
-            draft: self.draft,
-        };
-        let invoice: Issued =
-            control::read(&books.control.post("/v1/invoices", json!(order).to_string().into(), Repeat::Never).await?)?;
+        let body = json!(request).to_string().into();
+        let invoice: Issued = control::read(&books.control.post("/v1/invoices", body, Repeat::Never).await?)?;
         books.fetched.retain(|it| invoice.statements.contains(&it.id));
         super::warn_of_unconfirmed(&books.fetched);
         Ok(invoice)
     }
+
+    fn request(&self) -> InvoiceRequest {
+        let to = self.recipient.clone();
+        let [name, street, postcode, city, country, vat_id] =
+            [to.name, to.street, to.postcode, to.city, to.country, to.vat_id].map(Option::unwrap_or_default);
+        let mut request = InvoiceRequest::from(InvoiceOrder {
+            buyer: Buyer { name, street, postcode, city, country, vat_id },
+            through: self.period,
+            currency: self.currency,
+            vat_rate: to.vat_rate,
+            vat_exemption: to.vat_exemption,
+            reverse_charge: to.reverse_charge,
+            draft: self.draft,
+            ..InvoiceOrder::default()
+        });
+        (request.usual_vat, request.peppol_id, request.reference) = (to.usual_vat, to.peppol_id, to.reference);
+        request
+    }
+}
+
+/// One of the billing hosters whose tenants this operator has hosted.
+fn hoster(books: &Books, me: OperatorId, typed: &str) -> Result<OperatorId, Failure> {
+    let hosters = books.statements().filter_map(|it| it.billing_hoster.as_ref()).filter(|it| it.operator_id != me);
+    let all: BTreeMap<_, _> = hosters.map(|it| (it.operator_id, plain(&it.operator))).collect();
+    let mut found = all.iter().filter(|(id, name)| name.eq_ignore_ascii_case(typed) || is_id(&id.to_string(), typed));
+    let failure = match (found.next(), found.next()) {
+        (Some((id, _)), None) => return Ok(*id),
+        (Some(_), Some(_)) => Failure::new(Exit::Usage, "ambiguous", "more than one operator could be meant"),
+        (None, _) => Failure::new(Exit::NotFound, "not-found", format!("you have hosted no tenant of {typed:?}")),
+    };
+    let names: Vec<_> = all.iter().map(|(id, name)| format!("{} ({name})", id.short())).collect();
+    Err(if names.is_empty() { failure } else { failure.next(format!("name one of: {}", names.join(", "))) })
+}
+
+async fn fetch(control: &Control, number: &str) -> Result<Issued, Failure> {
+    match control.get(&format!("/v1/invoices/{number}")).await {
+        Err(failure) if failure.exit == Exit::NotFound => {
+            control.get(&format!("/v1/credit-notes/{number}")).await.map_err(|_| Failure { next: None, ..failure })
+        }
+        answer => answer,
+    }
+}
+
+/// Writes the files of an invoice or a credit note, and prints the result.
+pub(super) fn deliver(invoice: &Issued, directory: &Path, at: &Invocation) -> Result<(), Failure> {
+    let xml = write(invoice, directory, "xml", &invoice.to_xml())?;
+    let html = write(invoice, directory, "html", &invoice.to_html())?;
+    let total = Amount { micros: invoice.total_micros, currency: invoice.currency };
+    let covered = match invoice.statements.len() {
+        0 => String::new(),
+        count => format!(", for {}", say::counted(count, "statement")),
+    };
+    let (title, buyer, vat) = (invoice.title(), plain(&invoice.buyer.name), invoice.tax_treatment());
+    at.say.step(format!("{title} {} to {buyer}: {total} {vat}{covered}.", invoice.number));
+    invoice.warnings().into_iter().for_each(say::warning);
+    let mut value = json!(invoice);
+    (value["xml"], value["html"]) = (json!(xml), json!(html));
+    (value["margin_micros"], value["peppol"]) = (json!(invoice.margin_micros()), json!(invoice.is_peppol()));
+    at.say.result(&value, |_| format!("{xml}\n{html}\n"));
+    Ok(())
 }
 
 /// Returns the file's path. Only a draft replaces a different file.

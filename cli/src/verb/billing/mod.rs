@@ -8,6 +8,7 @@ mod verify;
 pub(crate) mod budget;
 pub(crate) mod earnings;
 pub(crate) mod invoice;
+pub(crate) mod invoices;
 pub(crate) mod settle;
 pub(crate) mod suspend;
 

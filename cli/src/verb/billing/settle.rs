@@ -73,14 +73,34 @@ fn table(Settlement { period, currency, transfers, statements, late, .. }: &Sett
         );
     };
     let rows = transfers.iter().map(|it| {
-        let [amount, offset] =
-            [it.amount_micros, it.offset_micros].map(|micros| Amount { micros, currency }.to_string());
-        [plain(&it.from), plain(&it.to), amount, offset, it.digest.short()]
+        let [owed, offset, due] = [it.amount_micros + it.offset_micros, it.offset_micros, it.amount_micros]
+            .map(|micros| Amount { micros, currency }.to_string());
+        [plain(&it.from), plain(&it.to), owed, offset, due, it.digest.short()]
     });
-    let table = say::table(["FROM", "TO", "AMOUNT", "AFTER OFFSETTING", "DIGEST"], rows);
+    let table = say::table(["FROM", "TO", "OWES", "IS OWED", "AFTER OFFSETTING", "DIGEST"], rows);
     format!(
         "{table}\n{period}: {}, {} rolled forward, before VAT\n",
         say::counted(statements.len(), "statement"),
         late.len()
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use bocage_billing::fixture::{ledger, statement};
+    use bocage_protocol::cell::fixture::hosts;
+
+    use super::*;
+
+    #[test]
+    fn the_column_after_offsetting_shows_what_is_due() {
+        let hosts = hosts(2);
+        let ledger = ledger(&[statement("shop", 0, &hosts, hosts.first())], &hosts);
+        let text = table(&Settlement::new(&ledger, "2027-01".parse().unwrap(), &[], None).unwrap());
+        let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(
+            words.contains("OWES IS OWED AFTER OFFSETTING") && words.contains("0.48 EUR 0.00 EUR 0.48 EUR"),
+            "{text}"
+        );
+    }
 }

@@ -55,6 +55,7 @@ impl Verify {
             Format::Json => {
                 let mut value = json!(report);
                 (value["statements"], value["signers"]) = (json!(count), json!(signers));
+                value["margin_micros"] = json!(report.margin_micros());
                 say::json(&value);
             }
             Format::Table => {

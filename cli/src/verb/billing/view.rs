@@ -1,11 +1,20 @@
 //! The flags and output that `bill` and `earnings` share.
 
-use std::{fmt::Write as _, path::PathBuf, process::ExitCode, str::FromStr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write as _,
+    path::PathBuf,
+    process::ExitCode,
+    str::FromStr,
+};
 
-use bocage_billing::{Ledger, Report, Selection, file, text::plain};
+use bocage_billing::{
+    Ledger, Report, Row, Selection, file, margin,
+    text::{percent, plain},
+};
 use bocage_node::{billing::Standing, durable, settings::wall};
 use bocage_protocol::{
-    cell::billing::{Amount, Month},
+    cell::billing::{Amount, Month, Statement},
     id::OperatorId,
     quantity,
     resources::Currency,
@@ -93,12 +102,23 @@ impl View {
             open.filter(|it| self.includes(it.month()) || self.includes(Month::of(it.until_ms))).cloned().collect();
         let report = Report::new(&ledger, &open, Selection { operator, currency: self.currency })?;
         let period = self.period.0.map_or_else(|| "all months".to_owned(), String::from);
+        let mut passed_on = operator.map(|it| Report::passed_on(&ledger, &open, it)).transpose()?.unwrap_or_default();
+        passed_on.retain(|it| self.currency.is_none() || it.currency == self.currency);
         match say.format {
-            Format::Table => say::to_stdout(&table(&report, &period, operator.is_some())),
+            Format::Table => {
+                let mut text = table(&report, &period, operator.is_some());
+                text.extend(margin_line(&report, ledger.statements().chain(&open), operator));
+                text.extend(passed_on.iter().filter_map(passed_on_table));
+                say::to_stdout(&text);
+            }
             Format::Csv => say::to_stdout(&report.to_csv()),
             Format::Json => {
                 let mut value = json!(report);
                 (value["period"], value["statements"]) = (json!(self.period.0), json!(ledger.entries().len()));
+                value["margin_micros"] = json!(report.margin_micros());
+                if operator.is_some() {
+                    value["passed_on"] = json!(passed_on);
+                }
                 say::json(&value);
             }
         }
@@ -117,24 +137,53 @@ fn table(report: &Report, period: &str, for_operator: bool) -> String {
     let amount = |micros| Amount { micros, currency };
     let width = amount(report.total_micros).decimal(6).len();
     // Leaves out the moment between a requested statement and this report.
-    let rows =
-        report.lines.iter().filter(|it| !it.estimate || it.amount_micros > 0 || it.duration_ms >= 5_000).map(|it| {
-            let seconds = it.duration_ms / 1_000;
-            [
-                plain(&it.app),
-                if for_operator { it.tenant_id.short() } else { plain(&it.operator) },
-                plain(&it.item),
-                format!("{}h {:02}m {:02}s", seconds / 3_600, seconds / 60 % 60, seconds % 60),
-                format!("{:>width$} {currency}", amount(it.amount_micros).decimal(6)),
-                if it.estimate { "estimate" } else { "signed" }.to_owned(),
-                plain(&it.billed_by),
-            ]
-        });
+    let is_shown = |it: &&Row| !it.estimate || it.amount_micros > 0 || it.duration_ms >= 5_000;
+    let rows = report.lines.iter().filter(|it| is_shown(it) || (for_operator && it.item == margin::ITEM)).map(|it| {
+        let seconds = it.duration_ms / 1_000;
+        let time = format!("{}h {:02}m {:02}s", seconds / 3_600, seconds / 60 % 60, seconds % 60);
+        [
+            plain(&it.app),
+            if for_operator { it.tenant_id.short() } else { plain(&it.operator) },
+            plain(&it.item),
+            if it.item == margin::ITEM { "-".into() } else { time },
+            format!("{:>width$} {currency}", amount(it.amount_micros).decimal(6)),
+            if it.estimate { "estimate" } else { "signed" }.to_owned(),
+            plain(&it.billed_by),
+        ]
+    });
     let party = if for_operator { "TENANT" } else { "OPERATOR" };
     let mut text = say::table(["APP", party, "ITEM", "TIME", "AMOUNT", "STATUS", "BILLED BY"], rows);
     let [total, signed, estimated] = [report.total_micros, report.signed_micros, report.estimated_micros].map(amount);
     let _ = writeln!(text, "\ntotal for {period}: {total} before VAT ({signed} signed, {estimated} estimated)");
     text
+}
+
+fn margin_line<'a>(
+    report: &Report,
+    statements: impl Iterator<Item = &'a Statement>,
+    operator: Option<OperatorId>,
+) -> Option<String> {
+    let own =
+        statements.filter(|it| operator.is_none() || it.billing_hoster.as_ref().map(|it| it.operator_id) == operator);
+    let rates: BTreeSet<_> = own.map(|it| it.clauses().margin_basis_points).filter(|it| *it > 0).collect();
+    let rates: Vec<_> = rates.into_iter().map(|it| percent(it) + "%").collect();
+    let amount = Amount { micros: report.margin_micros(), currency: report.currency? };
+    (!rates.is_empty())
+        .then(|| format!("of which margin: {amount} ({} on the operators' prices)\n", rates.join(" or ")))
+}
+
+fn passed_on_table(report: &Report) -> Option<String> {
+    let currency = report.currency?;
+    let mut sums = BTreeMap::<_, u64>::new();
+    for row in &report.lines {
+        *sums.entry((row.tenant_id, &row.app, &row.operator, row.operator_id)).or_default() += row.amount_micros;
+    }
+    let rows = sums.into_iter().map(|((tenant, app, operator, _), micros)| {
+        [plain(app), tenant.short(), plain(operator), format!("{} {currency}", Amount { micros, currency }.decimal(6))]
+    });
+    let (table, total) =
+        (say::table(["APP", "TENANT", "OPERATOR", "AMOUNT"], rows), Amount { micros: report.total_micros, currency });
+    Some(format!("\nYou also invoice your tenants for {total}, which you owe to other operators:\n{table}"))
 }
 
 /// Warns of a budget that is nearly used, and of a suspension.

@@ -121,6 +121,7 @@ fn add_billing_details(folder: &Path, plant: &Plant) -> Result<(), Failure> {
         ("vat_id", format!("{}000000000", plant.jurisdiction)),
         ("vat_rate", "20%".into()),
         ("invoice_prefix", format!("{}-", plant.operator.to_uppercase())),
+        ("payment_note", "This is a demo. Do not pay.".into()),
         ("notice", "1m".into()),
     ];
     edit::change(folder, |settings| settings["billing"] = toml_edit::Item::Table(details.into_iter().collect()))

@@ -3,9 +3,11 @@ mod outline;
 
 use std::fmt::Write as _;
 
+use bocage_billing::{margin, text::percent};
 use bocage_node::control::api::Plan as Shown;
 use bocage_protocol::{
     cell::{billing::Amount, state::RULES_OF_SOVEREIGNTY},
+    id::TenantId,
     placement::{Policy, estimated_round_trip},
     time::millis,
 };
@@ -18,6 +20,7 @@ use crate::{
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
+    logins,
     review::{self, Review},
     say,
 };
@@ -64,18 +67,21 @@ impl Plan {
         }
         let fsync_ms = fsync_ms(&plan).filter(|_| policy.has_volumes());
         let quote = quote(&control, policy, &plan, ceiling).await;
-        let [month_min_micros, month_max_micros] = [0, 1].map(|bound| quote.map(|it| it[bound].micros));
+        let margin_basis_points = accepted_margin(&control, tenant.id()).await?;
+        let [month_min_micros, month_max_micros] =
+            [0, 1].map(|bound| quote.map(|it| with_margin(it[bound], margin_basis_points).micros));
         at.say.result(
             &Planned {
                 plan,
                 fsync_ms,
                 month_min_micros,
                 month_max_micros,
+                margin_basis_points,
                 price_ceiling,
                 outline,
                 warnings: say::recorded_warnings(),
             },
-            |it| shown(it, &cost(policy, &it.plan, quote)),
+            |it| shown(it, &cost(policy, &it.plan, quote, margin_basis_points)),
         );
         Ok(())
     }
@@ -104,6 +110,8 @@ struct Planned {
     fsync_ms: Option<u64>,
     month_min_micros: Option<u64>,
     month_max_micros: Option<u64>,
+    /// Included in the two amounts above, and in no other.
+    margin_basis_points: u32,
     price_ceiling: Option<String>,
     #[serde(flatten)]
     outline: Outline,
@@ -130,14 +138,41 @@ async fn quote(control: &Control, policy: &Policy, plan: &Shown, ceiling: Option
     Some([min, policy.max_price.map(Amount::from).filter(|limit| limit.micros < max.micros).unwrap_or(max)])
 }
 
-fn cost(policy: &Policy, plan: &Shown, quote: Option<[Amount; 2]>) -> String {
+/// That of the tenant's login to this mesh, which a deploy would sign.
+async fn accepted_margin(control: &Control, tenant: TenantId) -> Result<u32, Failure> {
+    let mut logins = logins::available();
+    logins.retain(|login| login.tenant == tenant);
+    if logins.is_empty() {
+        return Ok(0);
+    }
+    let mesh = control.status().await?.mesh;
+    let sponsorship = logins.into_iter().find(|it| it.access.mesh.to_string() == mesh).and_then(|it| it.sponsorship);
+    Ok(sponsorship.map_or(0, |it| it.clauses().margin_basis_points))
+}
+
+/// Rounded up to the minor unit, as the quote is.
+fn with_margin(Amount { micros, currency }: Amount, basis_points: u32) -> Amount {
+    let exact = micros.saturating_add(margin::on(micros, basis_points));
+    Amount { micros: exact.checked_next_multiple_of(Amount::minor_unit(currency)).unwrap_or(exact), currency }
+}
+
+fn cost(policy: &Policy, plan: &Shown, quote: Option<[Amount; 2]>, margin: u32) -> String {
     let Some([least, most]) = quote else {
         // An older node does not name the currency.
         let amount = Amount::monthly(plan.price_per_hour_micro, super::offer::set::euro()).decimal(2);
         return format!("{amount} per month, in the currency of the offers");
     };
     let limit = if policy.max_price.map(Amount::from) == Some(most) { " (limited by max_price)" } else { "" };
-    format!("{least} per month at min = {}, and up to {most} at max = {}{limit}", policy.scale.min, policy.scale.max)
+    let ([low, high], scale) = ([least, most].map(|it| with_margin(it, margin)), &policy.scale);
+    let cost = format!("{low} per month at min = {}, and up to {high} at max = {}{limit}", scale.min, scale.max);
+    if margin == 0 {
+        return cost;
+    }
+    format!(
+        "{cost}\nincludes your billing hoster's margin of {}%\n\
+         max_price, the price ceiling and budgets apply before the margin: {least} to {most}",
+        percent(margin)
+    )
 }
 
 /// The estimated round trip from the instance to the nearest quorum.

@@ -11,10 +11,10 @@ use bocage_protocol::cell::{
 
 use crate::rejected;
 
-const ADDRESS: &str =
+pub(crate) const ADDRESS: &str =
     "name = 'Example & Co'\nstreet = '1 Example Street'\npostcode = 35000\ncity = 'Rennes'\ncountry = 'fr'\n";
-const TAXED: &str = "vat_id = 'fr 00 123456789'\nvat_rate = 8.1\niban = 'gb82 west 1234 5698 7654 32'\nemail = 'a@example.org'\nregistration = 'RCS 1'";
-const MARKUP: &str = "<script>\"&amp;]]>\u{0}\u{ffff}</script>";
+pub(crate) const TAXED: &str = "vat_id = 'fr 00 123456789'\nvat_rate = 8.1\niban = 'gb82 west 1234 5698 7654 32'\nemail = 'a@example.org'\nregistration = 'RCS 1'";
+pub(crate) const MARKUP: &str = "<script>\"&amp;]]>\u{0}\u{ffff}</script>";
 
 /// From the first of three hosts.
 fn invoice(
@@ -101,17 +101,19 @@ fn invoices_pass_the_en_16931_rules() {
     let valid = cases.map(|(settings, order, currency)| {
         invoice(settings, order, &[day(MARKUP, 0, currency), day("shop", 1, currency)], &[]).unwrap().unwrap().to_xml()
     });
-    let check = |documents: &[String]| {
-        let (directory, mut python) = (tempfile::tempdir().unwrap(), Command::new("python3"));
-        python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/en16931.py"));
-        for (index, xml) in documents.iter().enumerate() {
-            let path = directory.path().join(format!("{index}.xml"));
-            fs::write(&path, xml).unwrap();
-            python.arg(path);
-        }
-        let output = python.output().unwrap();
-        if output.status.success() { Ok(()) } else { Err(String::from_utf8(output.stderr).unwrap()) }
-    };
     check(&valid).unwrap();
     rejected(check(&[valid[0].replace(">3.11<", ">3.12<")]), "BR-CO-15");
+}
+
+/// Runs `en16931.py`.
+pub(crate) fn check(documents: &[String]) -> Result<(), String> {
+    let (directory, mut python) = (tempfile::tempdir().unwrap(), Command::new("python3"));
+    python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/en16931.py"));
+    for (index, xml) in documents.iter().enumerate() {
+        let path = directory.path().join(format!("{index}.xml"));
+        fs::write(&path, xml).unwrap();
+        python.arg(path);
+    }
+    let output = python.output().unwrap();
+    if output.status.success() { Ok(()) } else { Err(String::from_utf8(output.stderr).unwrap()) }
 }

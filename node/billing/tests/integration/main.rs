@@ -1,6 +1,8 @@
 mod statements;
 mod sums;
 mod invoices;
+mod margins;
+mod register;
 
 #[track_caller]
 fn rejected<T: std::fmt::Debug>(result: Result<T, impl std::fmt::Display>, reason: &str) {
