@@ -55,14 +55,14 @@ pub(crate) struct Billing {
     archive: Archive,
     outbox: Mutex<BTreeMap<StatementId, delivery::Recipients>>,
     outbox_grew: Notify,
-    /// Held while an invoice gets its number.
+    /// Held while the register of invoices is in use.
     numbering: Mutex<()>,
 }
 
 impl Billing {
     pub(crate) fn open(folder: &Folder, host: Arc<Host>) -> io::Result<Self> {
         let directory = folder.path.join("billing");
-        for part in ["outbox", "invoices"] {
+        for part in ["outbox", "invoices", "payments"] {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(directory.join(part))?;
         }
         Ok(Self {
@@ -140,12 +140,15 @@ impl Billing {
 pub(crate) async fn on_disk<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Refusal> {
-    blocking(work).await.map_err(|error| {
-        Refusal::definite(
-            if matches!(error, Error::Io(..)) { Code::DiskFailed } else { Code::Invalid },
-            error.to_string(),
-        )
-    })
+    blocking(work).await.map_err(refusal)
+}
+
+fn refusal(error: Error) -> Refusal {
+    match error {
+        Error::Invalid(why) => Refusal::definite(Code::Invalid, why),
+        Error::Io(..) => Refusal::definite(Code::DiskFailed, error.to_string()),
+        _ => Refusal::definite(Code::Invalid, error.to_string()),
+    }
 }
 
 /// Every JSON file in a directory.
