@@ -337,11 +337,13 @@ async fn create(
     app: &str,
     content: &Content,
     action: TenantAction,
-    intent: Intent,
+    mut intent: Intent,
 ) -> Result<Deployed, Failure> {
     if let TenantAction::Release(release) = &action {
         super::plan::check_requirements(control, &release.policy).await?;
     }
+    intent.needs_hoster =
+        super::billing::terms::of_login(tenant, control).await?.is_some_and(|it| it.clauses().trial.is_some());
     let command = tenant.change(None, action, intent);
     let unknown = match content.while_copying(control, async || control.found(&tenant.key, command.clone()).await).await
     {

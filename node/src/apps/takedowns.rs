@@ -8,7 +8,7 @@ use std::{
 };
 
 use bocage_protocol::{
-    app::contract::hold,
+    app::contract::{hold, unbilled_from},
     cell::{Description, contract::Directive},
     codec,
     id::{CellId, NodeId, TenantId},
@@ -17,7 +17,7 @@ use bocage_protocol::{
 use bocage_task::{blocking, lock};
 
 use super::Host;
-use crate::durable;
+use crate::{durable, settings::wall};
 
 /// The directives that are kept from one node. A further tenant's is rejected.
 const DIRECTIVES_BYTES_MAX: usize = 16 << 20;
@@ -88,6 +88,9 @@ impl Host {
         if hold(app, self.directives.of(app).as_ref()).is_some() {
             return Some("its billing hoster holds it");
         }
+        if unbilled_from(app).is_some_and(|from| from <= wall()) {
+            return Some("its billing terms are not signed: run bocage contract transfer");
+        }
         self.denylist.borrow().reason(app.tenant, &app.app).map(|_| "the node's hoster refuses to run it")
     }
 
@@ -98,9 +101,10 @@ impl Host {
     /// Keeps the denylist's cells current, and never ends.
     pub(crate) async fn follow_takedowns(&self) {
         let step = |cell| async move {
-            let is_down = self.takedown_of(cell).await.is_some();
+            let app = self.apps.get(cell).await;
+            let is_down = app.as_ref().is_some_and(|app| self.takedown(app).is_some());
             self.denylist.send_if_modified(|it| if is_down { it.cells.insert(cell) } else { it.cells.remove(&cell) });
-            None
+            unbilled_from(&*app?).filter(|_| !is_down).map(|from| from.since(wall()))
         };
         self.apps.reconcile(step).await;
     }

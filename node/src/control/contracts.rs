@@ -12,7 +12,8 @@ use axum::{
 use bocage_protocol::{
     cell::{
         Release,
-        billing::{Mandate, Trial},
+        billing::{Clauses, Mandate, Trial},
+        rollout::Intent,
     },
     codec,
     id::{CellId, ContentHash, NodeId, TenantId},
@@ -166,12 +167,16 @@ pub(super) async fn check_new_app(
     headers: &HeaderMap,
     tenant: TenantId,
     release: &Release,
+    intent: Intent,
 ) -> Result<(), No> {
     if let Some((contracts, pass)) = register.zip(headers.get(PASS).and_then(|it| from_text("", it.to_str().ok()?)))
         && let Some(invitation) = contracts.public.invitation_in(&pass)
     {
         // Otherwise a second key would escape the contract.
         must_be_tenant(known, tenant)?;
+        if Clauses::of(&invitation).trial.is_some() && !intent.needs_hoster {
+            return Err(no(Code::Conflict, "an invite with a trial needs a newer CLI: upgrade bocage"));
+        }
         contracts.admit(&invitation, tenant, &release.app, &release.policy).await?;
     }
     Ok(())

@@ -589,7 +589,8 @@ async fn deploy(
     let TenantAction::Release(wanted) = command.action else {
         return Err(no(Code::Invalid, "creating a cell requires a release"));
     };
-    contracts::check_new_app(register, known, &headers, command.tenant, &wanted).await?;
+    let intent = cell::rollout::Intent::of(&release).unwrap_or_default();
+    contracts::check_new_app(register, known, &headers, command.tenant, &wanted, intent).await?;
     let ask = Ask { op: Some(command.op), tenant: Some(command.tenant), ..Ask::within(DEPLOY_MAX) };
     let reply = control.node.ask(ask, Command::Deploy { tenant, successions, release }).await?;
     let Reply::Deployed { cell, host, .. } = reply else { return Err(unexpected()) };

@@ -1,6 +1,6 @@
 //! Brings the billing hoster's directive and the mesh's new operators into an app's cell.
 
-use std::{convert::Infallible, sync::Arc};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use bocage_base::{id::OperatorId, time::Timestamp};
 use bocage_cell::cell::{
@@ -10,6 +10,9 @@ use bocage_cell::cell::{
 use bocage_membership::identity::Signed;
 
 use crate::{Action, Controller, RETRY, Record as _, View, record::record};
+
+/// The time from the creation of an app on trial until its terms must name a billing hoster.
+const UNBILLED_MAX: Duration = Duration::from_secs(45);
 
 record!(Update, Contract::KEY, cbor);
 
@@ -67,6 +70,13 @@ pub fn hold(app: &Description, directive: Option<&Signed<Directive>>) -> Option<
         Some(directive) => app.account()?.clauses().may_hold.then(|| Directive::hold_on(directive, &app.app))?,
         None => app.contract()?.hold,
     }
+}
+
+/// When an app stops for lack of the billing hoster that it was admitted with, because nobody could hold it.
+#[must_use]
+pub fn unbilled_from(app: &Description) -> Option<Timestamp> {
+    let contract = app.account().is_none_or(|it| it.hoster.is_none()).then(|| app.contract())??;
+    contract.needs_hoster.then_some(contract.since + UNBILLED_MAX)
 }
 
 /// Whether it binds the app, and the cell has yet to apply it.

@@ -27,7 +27,7 @@ fn https(node: &Value, ca: &str, url: &str, options: &[&str]) -> String {
     said(curl.args(options).arg(format!("https://{url}")).output().unwrap()).out
 }
 
-fn dig(node: &Value, name: &str, option: &str) -> String {
+pub(crate) fn dig(node: &Value, name: &str, option: &str) -> String {
     let port = text(&node["dns"]).rsplit(':').next().unwrap();
     said(Command::new("dig").args(["@127.0.0.1", "-p", port, option, name]).output().unwrap()).out
 }
@@ -84,7 +84,7 @@ fn an_app_without_a_public_node_is_reached_through_other_edges() {
     let _running = demo.start_again(private);
     let tenant = demo.person.asks(&["whoami"]);
     for node in &demo.nodes()[..2] {
-        demo.person.asks(&["tenant", "block", text(&tenant["tenant"]), "--reason=full", "--dir", text(&node["dir"])]);
+        demo.person.asks(&["tenant", "quota", text(&tenant["tenant"]), "--apps=0", "--dir", text(&node["dir"])]);
     }
     demo.person.has("www/index.html", "private");
     demo.person.has("bocage.toml", "app = 'site'\nsite.path = 'www'\nplace = { voters = 1, allow_degraded = true }");

@@ -63,8 +63,9 @@ fn only_invited_tenants_and_their_tokens_are_admitted() {
     stranger.types(&["login", text(&expired["token"])]).failed(5, &["expired"]);
 
     demo.person.asks(&["tenant", "block", text(&login["tenant"]), "--reason=unpaid", "--dir", text(&second["dir"])]);
-    laptop.types(&["apps", "--node", &endpoint(second)]).failed(5, &["unpaid"]);
-    laptop.asks(&["apps"]);
+    laptop.types(&["deploy", "site", "--node", &endpoint(second)]).failed(5, &["unpaid"]);
+    laptop.asks(&["export", "site", "--node", &endpoint(second)]);
+    laptop.asks(&["deploy", "site"]);
 
     // A request is valid once, at one endpoint, until that restarts.
     let key = KeyFile::load(&laptop.path("config/bocage/tenant.key"), Kind::Tenant).unwrap();

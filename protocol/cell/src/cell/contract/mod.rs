@@ -55,6 +55,9 @@ pub struct Contract {
     /// Each node's last refusal or withdrawal of one, with its operator's name.
     #[n(8)]
     pub refusals: BTreeMap<NodeId, (String, Signed<Takedown>)>,
+    /// See [`Intent::needs_hoster`](super::rollout::Intent::needs_hoster).
+    #[n(9)]
+    pub needs_hoster: bool,
 }
 
 /// The value of an annotation under [`Contract::KEY`].

@@ -40,6 +40,9 @@ pub struct Intent {
     /// Of a removal, from rules 26 on: the data is erased at once, even if the app is already deleted.
     #[cbor(n(7), default)]
     pub purges: bool,
+    /// Of a first release, from rules 27 on: the app stops unless its tenant goes on to name a billing hoster.
+    #[cbor(n(8), default)]
+    pub needs_hoster: bool,
 }
 
 /// A `TenantCommand` with its intent.
@@ -70,7 +73,8 @@ impl Intent {
         Signed::seal(by, &Extended { tenant, cell, op, issued, action, intent: self }).envelope().clone().into()
     }
 
-    pub(in crate::cell) fn of(signed: &Signed<TenantCommand>) -> Option<Self> {
+    #[must_use]
+    pub fn of(signed: &Signed<TenantCommand>) -> Option<Self> {
         codec::decode::<Extended>("intent", &signed.envelope().payload).ok().map(|it| it.intent)
     }
 }

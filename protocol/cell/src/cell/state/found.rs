@@ -115,7 +115,7 @@ impl State {
         state.check_volume_size(&state.policy, None)?;
         state.begin_volumes();
         state.record_creation();
-        state.follow_contract();
+
         state.begin_first_rollout(&genesis.release)?;
         Ok(state)
     }

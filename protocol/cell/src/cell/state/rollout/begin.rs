@@ -39,6 +39,10 @@ impl State {
         self.record_signer(signed, false);
         self.take_settings(&intent);
         self.follow_rollout();
+        self.follow_contract();
+        if let Some(contract) = &mut self.contract {
+            contract.needs_hoster = intent.needs_hoster;
+        }
         let rollout = &mut self.rollouts.get_or_insert_default().current;
         rollout.is_first = true;
         if intent.awaits_secrets {
