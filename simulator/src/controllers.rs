@@ -17,6 +17,8 @@ pub struct Controllers {
     /// Tenants keep changing releases and secrets until the faults are over, and most of those changes do not start.
     /// The scenario itself must then change neither.
     pub rollouts: bool,
+    /// A billing hoster keeps holding and releasing the apps until the faults are over.
+    pub holds: bool,
 }
 
 impl Controllers {
@@ -33,6 +35,9 @@ impl Controllers {
         world.add_controllers(self.bug);
         if self.rollouts {
             world.add_rollouts();
+        }
+        if self.holds {
+            world.add_holds();
         }
         world.run_before(&mut Nobody);
         world.report(seed, began.elapsed()).0

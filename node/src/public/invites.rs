@@ -10,7 +10,7 @@ use bocage_protocol::{
     codec,
     command::Command,
     id::{ContentHash, MeshId, NodeId, TenantId},
-    identity::{Keypair, NodeCertificate, Signed, Statement},
+    identity::{Keypair, NodeCertificate, NodeIdentity, Signed, Statement},
     refusal::{Code, Refusal},
     time::{Timestamp, millis},
 };
@@ -156,7 +156,7 @@ impl Public {
         clauses.trial = trial;
         let invitation =
             Invitation { key: Keypair::from_secret(&secret).public(), notice: billing.notice, issued: wall() };
-        let invitation = clauses.seal(&self.host.apps.keys, &invitation);
+        let invitation = clauses.seal(&self.own_identity().await?, &invitation);
         let access =
             self.welcome(Guest::Bearer { nonce, expires: wall() + lifetime }, Some(invitation.clone())).await?;
         Ok((Access { billing: Some((invitation, secret.into())), ..access }, clauses, millis(billing.notice)))
@@ -206,13 +206,17 @@ impl Public {
                 "no reachable node has a public endpoint: set public.addresses and public.https in bocage.toml";
             return Err(Refusal::definite(Code::Conflict, detail));
         }
-        // Read again, because the certificate is renewed while the node runs.
-        let (path, issued) = (self.host.folder.clone(), wall());
-        let folder = blocking(move || Folder::open(&path, issued)).await;
-        let identity = folder.map_err(|error| Refusal::definite(Code::DiskFailed, error.to_string()))?.identity;
+        let (identity, issued) = (self.own_identity().await?, wall());
         let welcome = identity.seal(&Welcome { issued, guest, invitation });
         let pass = Pass { certificate: identity.signed_certificate().clone(), welcome };
         Ok(Access { mesh: self.mesh_id, zone: self.setup.zone.name.clone(), endpoints, pass, billing: None })
+    }
+
+    /// Read again, because the certificate is renewed while the node runs.
+    async fn own_identity(&self) -> Result<NodeIdentity, Refusal> {
+        let path = self.host.folder.clone();
+        let folder = blocking(move || Folder::open(&path, wall())).await;
+        Ok(folder.map_err(|error| Refusal::definite(Code::DiskFailed, error.to_string()))?.identity)
     }
 
     /// A pass outlives its node's certificate, but not a revocation, its operator's key or that one's membership.

@@ -88,3 +88,88 @@ fn is_pending(app: &Description, signed: &Signed<Directive>) -> bool {
             && app.contract().is_none_or(|it| directive.serial > it.serial)
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use bocage_base::codec;
+    use bocage_cell::cell::{
+        billing::{Clauses, Terms},
+        fixture::{Host, Party},
+    };
+
+    use super::*;
+    use crate::testing::{Case, World, at};
+
+    fn set(world: &mut World, change: impl FnOnce(&mut Contract)) {
+        let mut contract = world.app.contract().unwrap_or_default();
+        change(&mut contract);
+        world.put_text(Contract::KEY, "");
+        world.app.hosting.as_mut().unwrap().annotations.get_mut(Contract::KEY).unwrap().value =
+            codec::encode(&contract);
+    }
+
+    fn bill(world: &mut World, hoster: &str, may_hold: bool) {
+        let (hoster, mut clauses) = (Host::new(hoster, "site", "FR"), Clauses::default());
+        clauses.may_hold = may_hold;
+        let mut invite = hoster.sponsor(world.app.tenant);
+        invite.invitation = clauses.seal(&hoster.identity(), &invite.invitation.open().unwrap());
+        let account = world.app.hosting.get_or_insert_default().account.get_or_insert_default();
+        account.hoster = Some(invite.verify(hoster.identity().certificate().mesh, world.app.tenant).unwrap());
+        let terms = Terms { cell: world.app.cell, serial: 1, voters: vec![], budget: None, sponsorship: Some(invite) };
+        account.mandate = Some(Party::tenant("tess").mandate(&terms));
+    }
+
+    #[test]
+    fn a_node_submits_and_enforces_only_a_new_directive_of_the_billing_hoster() {
+        let cases: [Case<(bool, bool)>; 6] = [
+            ("new", |_| (), (true, true)),
+            ("on a follower", |it| it.app.leader = None, (true, true)),
+            ("under older rules", |it| it.app.rules = 23, (false, true)),
+            ("without the right to hold", |it| bill(it, "hoster", false), (true, false)),
+            ("from another hoster", |it| bill(it, "another", true), (false, false)),
+            ("superseded", |it| set(it, |contract| contract.serial = 6), (false, false)),
+        ];
+        for (name, change, expected) in cases {
+            let (mut world, mut directive, keys) =
+                (World::new(), Directive::default(), Host::new("hoster", "site", "FR").keys);
+            bill(&mut world, "hoster", true);
+            set(&mut world, |_| ());
+            change(&mut world);
+            (directive.tenant, directive.serial) = (world.app.tenant, 5);
+            directive.holds.push(Signed::seal(&keys, &Takedown::hold(world.app.tenant, None, "why".into(), at(0))));
+            let facts = Facts { directive: Some(Signed::seal(&keys, &directive)), ..Facts::default() };
+            let submits = Registrar::default().step(&world.view(true), &facts) != Action::Idle;
+            assert_eq!((submits, hold(&world.app, facts.directive.as_ref()).is_some()), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn the_leader_announces_a_later_operator_that_the_policy_allows() {
+        const NEW: OperatorId = OperatorId([9; 32]);
+        let cases: [Case<bool>; 5] = [
+            ("new", |_| (), true),
+            ("on a follower", |it| it.app.leader = None, false),
+            ("older than the app", |it| set(it, |contract| contract.since = at(5)), false),
+            ("announced", |it| set(it, |contract| contract.newcomers = [(NEW, at(9))].into()), false),
+            ("excluded", |it| it.app.policy.requires.get_or_insert_default().exclude_operators.push(NEW), false),
+        ];
+        for (name, change, expected) in cases {
+            let (mut world, facts) =
+                (World::new(), Facts { directive: None, members: [(NEW, "new".into(), at(5))].into() });
+            set(&mut world, |_| ());
+            change(&mut world);
+            assert_eq!(Registrar::default().step(&world.view(true), &facts) != Action::Idle, expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn only_an_app_that_promised_a_billing_hoster_stops_without_one() {
+        let mut world = World::new();
+        set(&mut world, |contract| contract.since = at(0));
+        assert_eq!(unbilled_from(&world.app), None);
+        set(&mut world, |contract| contract.needs_hoster = true);
+        assert_eq!(unbilled_from(&world.app), Some(at(45)));
+        bill(&mut world, "hoster", true);
+        assert_eq!(unbilled_from(&world.app), None);
+    }
+}

@@ -60,3 +60,16 @@ fn a_tick_that_fires_twice_is_caught() {
         |seed: &u64| buggy.run(&scenario, *seed).violations.iter().any(|it| it.what.contains("fired twice"));
     clean(&scenario, (1..13).find(is_caught).expect("a seed shows the bug"));
 }
+
+#[test]
+fn holds_and_their_ends_take_effect_in_order_under_faults() {
+    let mut controllers = Controllers::default();
+    controllers.holds = true;
+    for seed in 0..if cfg!(debug_assertions) { 1 } else { 25 } {
+        for scenario in [storm("crash", 2, 2), storm("cut", 6, 2)] {
+            let report = controllers.run(&scenario, seed);
+            assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+            assert!(report.counts["holds_seen"] > 0);
+        }
+    }
+}

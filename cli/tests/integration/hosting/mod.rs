@@ -13,6 +13,7 @@ mod health;
 mod heavy;
 mod own_url;
 mod rescue;
+mod contracts;
 mod rollouts;
 mod settings;
 mod configure;

@@ -1,6 +1,6 @@
 //! HTTPS, DNS, domains, invites and deploy tokens.
 
-mod demo;
+pub(crate) mod demo;
 mod endpoint;
 mod workflows;
 mod guide;

@@ -3,11 +3,12 @@
 mod tasks;
 mod rollouts;
 mod backups;
+mod holds;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bocage_protocol::{
-    app::{Action, Bug, RETRY, View, Write, release_command::ReleaseCommand},
+    app::{Action, Bug, RETRY, View, Write, contract::Registrar, release_command::ReleaseCommand},
     cell::{self, Answer, Barrier, Description, HostReport, Outcome, Query},
     command::{Command, Reply},
     id::CellId,
@@ -29,6 +30,7 @@ pub(super) struct Control {
     serial: u64,
     check: Controlled,
     has_rollouts: bool,
+    holds: Option<holds::Holds>,
     starts: rollouts::Starts,
 }
 
@@ -65,6 +67,8 @@ pub(super) enum Step {
     Volumes(super::volumes::Step),
     /// Each tenant changes its app.
     Change,
+    /// The billing hoster signs its next directive.
+    Direct,
     /// The release that follows an app's staged secrets.
     Release(usize, Box<(cell::rollout::Intent, cell::TenantAction)>),
 }
@@ -84,6 +88,7 @@ impl World {
             serial: 0,
             check: Controlled::default(),
             has_rollouts: false,
+            holds: None,
             starts: BTreeMap::new(),
         });
     }
@@ -127,6 +132,7 @@ impl World {
     pub(super) fn control_step(&mut self, node: u32, step: Step) {
         match step {
             Step::Volumes(step) => self.volume_step(step),
+            Step::Direct => self.direct_apps(),
             Step::Change => self.change_apps(),
             Step::Release(app, change) => self.send_change(app, change.0, change.1),
             Step::Booted if !self.runs(node) => {}
@@ -179,6 +185,7 @@ impl World {
         for (_, app) in
             self.apps.iter().filter(|app| app.is_controlled && app.is_wanted()).filter_map(|app| app.newest())
         {
+            found.extend(control.holds.as_ref().and_then(|it| it.undelivered(app)));
             if control.has_rollouts {
                 found.extend(crate::check::rollouts::unfinished(app));
                 if app.rollout().is_some_and(|it| !it.reverts.is_empty()) {
@@ -198,6 +205,9 @@ impl World {
         if let Some(app) = self.by_cell.get(&cell) {
             for (concern, machine) in Machine::of(&self.apps[*app as usize]) {
                 self.wake_or_create((node, cell, concern), machine);
+            }
+            if self.control().holds.is_some() {
+                self.wake_or_create((node, cell, Concern::Contract), Machine::Contract(Registrar::default()));
             }
         }
     }

@@ -7,6 +7,7 @@ use bocage_protocol::{
         Action, Controller as _, View,
         backup::{Archiver, Made, Scheduler, Shipped},
         certificates::{self, Certificate, Certificates, Issuer, Outcome, SealedKey, Source, Stage, Task},
+        contract::Registrar,
         cron::{self, Cron, Tick},
         data::DataReporter,
         health::Reporter,
@@ -44,6 +45,7 @@ pub(super) enum Concern {
     Rollout,
     Health,
     Data,
+    Contract,
     /// Of this instance.
     Command(u64),
 }
@@ -54,6 +56,7 @@ pub(super) enum Machine {
     Rollout(Judge),
     Health(Reporter),
     Data(DataReporter),
+    Contract(Registrar),
     Backup(Scheduler),
     Archive(Archiver),
     /// With the delivery whose events are being read.
@@ -118,9 +121,12 @@ impl World {
         let seen = self.control().starts.get(&(node, handle.key.1)).map(|it| it.seen.clone());
         let position = Some(codec::encode(&self.volume_position()));
         let copy = self.data_report(node, handle.key.1);
+        let received = self.control().holds.as_ref().map(|it| it.facts(node, handle.key.1)).unwrap_or_default();
+        self.check_hold(node, view.app);
         let Some(slot) = self.slot(handle) else { return Action::Idle };
         match &mut slot.machine {
             Machine::Rollout(judge) => judge.step(view, &()).map(|task| match task {}),
+            Machine::Contract(registrar) => registrar.step(view, &received).map(|task| match task {}),
             Machine::Health(reporter) => reporter.step(view, &seen).map(|task| match task {}),
             Machine::Data(reporter) => reporter.step(view, &copy).map(|task| match task {}),
             Machine::Backup(_) if let Some(write) = super::backups::set_plan(view) => write,

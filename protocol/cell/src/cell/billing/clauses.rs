@@ -7,7 +7,7 @@ use bocage_base::{
     refusal::{Code, Refusal},
     time::Timestamp,
 };
-use bocage_membership::identity::{self, Keypair, PublicKey, Signed};
+use bocage_membership::identity::{self, NodeIdentity, PublicKey, Signed};
 use bocage_scheduling::placement::Policy;
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
@@ -97,9 +97,9 @@ impl identity::Statement for Extended {
 impl Clauses {
     /// Signs an invitation that states these clauses.
     #[must_use]
-    pub fn seal(self, node: &Keypair, invitation: &Invitation) -> Signed<Invitation> {
+    pub fn seal(self, node: &NodeIdentity, invitation: &Invitation) -> Signed<Invitation> {
         let Invitation { key, notice, issued } = *invitation;
-        Signed::seal(node, &Extended { key, notice, issued, clauses: Some(self) }).envelope().clone().into()
+        node.seal(&Extended { key, notice, issued, clauses: Some(self) }).envelope().clone().into()
     }
 
     /// Reads them without checking the signature.

@@ -20,7 +20,7 @@ use crate::cell::{
 const INSTANCE_HOUR: u64 = 56_250;
 
 impl Story {
-    fn metered() -> Self {
+    pub(super) fn metered() -> Self {
         let story = Self::of(3);
         let state = State::found(&CellGenesis { rules: RULES_MAX, ..story.founding.genesis() }).unwrap();
         Self { state, ..story }.with_meters()
@@ -32,7 +32,7 @@ impl Story {
         self
     }
 
-    fn bills(&mut self, by: &Host, action: Action) -> Outcome {
+    pub(super) fn bills(&mut self, by: &Host, action: Action) -> Outcome {
         let report = HostReport { cell: self.state.cell(), line: 1, action: HostAction::Billing(Box::new(action)) };
         self.apply(Command::Report(Signed::seal(&by.keys, &report)))
     }
@@ -42,7 +42,7 @@ impl Story {
     }
 
     /// The first voters report these hours more on each running meter.
-    fn round(&mut self, hours: &[u64]) {
+    pub(super) fn round(&mut self, hours: &[u64]) {
         let account = self.account().clone();
         let vote = Vote { round: account.round + 1, wall: self.state.time(), is_due: false };
         for (voter, hours) in hours.iter().enumerate() {
@@ -54,7 +54,7 @@ impl Story {
         }
     }
 
-    fn statement(&mut self, hours: &[u64]) -> Statement {
+    pub(super) fn statement(&mut self, hours: &[u64]) -> Statement {
         self.bills(&self.host(0), Action::Request);
         self.round(hours);
         self.bills(&self.host(0), Action::Draft);

@@ -15,6 +15,7 @@ mod data;
 mod bucket;
 mod authority;
 mod billing;
+mod contracts;
 mod history;
 mod rollouts;
 mod deletion;
