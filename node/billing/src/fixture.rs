@@ -60,7 +60,7 @@ pub fn with_margin(app: &str, day: u64, hosts: &[Host], hoster: &Host, basis_poi
     clauses.margin_basis_points = basis_points;
     let mut terms = statement.mandate.as_ref().and_then(|it| it.terms.open().ok()).expect("it has terms");
     let invitation = &mut terms.sponsorship.as_mut().expect("it has a hoster").invitation;
-    *invitation = clauses.seal(&hoster.keys, &invitation.open().expect("it was just signed"));
+    *invitation = clauses.seal(&hoster.identity(), &invitation.open().expect("it was just signed"));
     Statement { mandate: Some(Party::tenant("tenant").mandate(&terms)), ..statement }
 }
 

@@ -23,7 +23,7 @@ fn evicted_and_blocked_work_moves_with_its_data_and_the_tenant_sees_why() {
     assert_eq!(d.apps().len(), 1);
     assert!(a.attempt("status book").out.contains("too noisy"));
     let events = a.attempt("events book").out;
-    assert!(events.find("Operator d (").unwrap() < events.find(" d (FR").unwrap(), "{events}");
+    assert!(events.find("Operator d (").unwrap() < events.find("d in d (FR").unwrap(), "{events}");
 
     a.ask("node evict book --undo");
     b.ask(&format!("tenant block {} --reason unpaid --wait 3m", &a.tenant()[..8]));

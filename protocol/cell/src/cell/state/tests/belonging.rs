@@ -5,7 +5,7 @@ use bocage_membership::{
 };
 
 use super::{super::*, *};
-use crate::cell::{Candidate, Evidence};
+use crate::cell::{Candidate, Evidence, billing::Clauses, contract::Update};
 
 /// A mesh that was founded, and a cell of its founders.
 struct Hedge {
@@ -49,7 +49,7 @@ impl Hedge {
 
     /// These electors carry a motion under the newest charter.
     fn carry(&mut self, by: &fixture::Party, matter: Matter, electors: &[&str]) {
-        let at = fixture::FOUNDED;
+        let at = self.story.state.time();
         let charter = self.register.versions().last().unwrap().hash;
         let motion = Signed::seal(&by.keys, &Motion { mesh: self.story.state.mesh(), charter, matter, made: at });
         let mut statements: Vec<Envelope> = vec![motion.envelope().clone()];
@@ -187,4 +187,28 @@ fn a_genesis_with_a_stranger_founds_nothing_once_anybody_shows_how_the_mesh_was_
     let credentials = hedge.register.credentials(hosts[0].operator.operator_id());
     genesis.voters[0].candidate.credentials = credentials.map(Box::new);
     definite(&State::found(&genesis).unwrap_err(), Code::Unauthorised);
+}
+
+#[test]
+fn a_later_operator_is_announced_first_and_waits_for_the_agreed_notice() {
+    for operator_notice_ms in [0, 5_000] {
+        let mut hedge = Hedge::of(RULES_MAX);
+        let (early, late) = (hedge.host("early"), hedge.host("late"));
+        hedge.admit(&early, &BOTH);
+        assert_eq!(hedge.story.accepts(&early, Clauses { operator_notice_ms, ..Clauses::default() }), Outcome::Done);
+        hedge.story.wait(Duration::from_secs(1));
+        hedge.admit(&late, &BOTH);
+        assert_eq!(hedge.story.apply(hedge.lease(&early)), Outcome::Done);
+        if operator_notice_ms > 0 {
+            let is_skipped = |state: &State| state.description().search_policy(state.time()).requires.is_some();
+            definite(&hedge.story.refused(hedge.lease(&late)), Code::Unplaceable);
+            hedge.story.updates(&Update::Newcomer(late.operator.operator_id(), "late".into()));
+            definite(&hedge.story.refused(hedge.lease(&late)), Code::Unplaceable);
+            assert!(is_skipped(&hedge.story.state));
+            hedge.story.wait(Duration::from_millis(operator_notice_ms));
+            assert!(!is_skipped(&hedge.story.state));
+        }
+        assert_eq!(hedge.story.apply(hedge.lease(&late)), Outcome::Done);
+        assert_eq!(hedge.story.incident_kinds().matches("operator_announced").count(), 1);
+    }
 }

@@ -26,7 +26,7 @@ impl Story {
         self
     }
 
-    fn accepts(&mut self, hoster: &Host, clauses: Clauses) -> Outcome {
+    pub(super) fn accepts(&mut self, hoster: &Host, clauses: Clauses) -> Outcome {
         let mut sponsorship = hoster.sponsor(self.state.tenant_id());
         sponsorship.invitation = clauses.seal(&hoster.identity(), &sponsorship.invitation.open().unwrap());
         let (cell, serial) = (self.state.cell(), self.state.applied());
@@ -34,7 +34,7 @@ impl Story {
         self.bills(hoster, Action::Agree(self.founding.tenant.mandate(&terms)))
     }
 
-    fn updates(&mut self, update: &Update) -> Outcome {
+    pub(super) fn updates(&mut self, update: &Update) -> Outcome {
         let action = HostAction::Annotate { key: Contract::KEY.into(), expected: 0, value: codec::encode(update) };
         self.apply(Command::Report(Signed::seal(
             &self.host(0).keys,
@@ -71,7 +71,7 @@ impl Story {
         self.state.policy().scale.max
     }
 
-    fn incident_kinds(&self) -> String {
+    pub(super) fn incident_kinds(&self) -> String {
         self.state.events_after(0).iter().filter_map(|it| it.change.incident_kind()).collect::<Vec<_>>().join(" ")
     }
 }
