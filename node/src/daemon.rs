@@ -217,6 +217,7 @@ impl Daemon {
         let runtime = Arc::new(WasmRuntime::new(bounds, guest_state, logs.clone())?);
         let apps = Apps::new(me, node.clone(), folder.node_key.keys.clone());
         let host = Arc::new(Host::open(path, apps, mesh.clone(), logs.clone()).map_err(io("the blob store"))?);
+        host.set_bandwidth(hosting.bandwidth);
         let (leave, leaving) = leaving::begin();
         let origins = Origins {
             zone: setup.zone.name.clone(),
@@ -263,7 +264,8 @@ impl Daemon {
         let driver = Driver::start(Parts { store, open, effects, inbox, handles, clock }).map_err(io("a thread"))?;
         driver.register_metrics(&mut registry);
 
-        let entry = edge::Entry::new(me, node.clone(), mesh.clone(), workloads.instances.clone());
+        let entry = edge::Entry::new(me, node.clone(), mesh.clone(), workloads.instances.clone())
+            .with_limiter(edge::Limiter::new(hosting.edge.requests_per_second, hosting.edge.request_burst));
 
         let public = Arc::new(Public::new(host.clone(), setup, folder.mesh, leaving.clone(), &mut registry));
         // Before any request is served, so that no deploy is planned on an offer without the hoster's conditions.

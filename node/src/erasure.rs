@@ -134,6 +134,7 @@ impl Eraser {
         let (unused, owner) = (&tombstone.contents - &needed, Owner(tombstone.tenant.0));
         blocking(move || {
             host.logs.erase(cell);
+            host.meters.erase(cell);
             logs::erase(&host.folder, cell)?;
             contents.erase_snapshots(cell)?;
             for content in &unused {

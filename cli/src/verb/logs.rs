@@ -1,5 +1,6 @@
 //! `bocage logs APP`: what an app prints, on all its hosts.
 mod since;
+mod access;
 
 use bytes::{Buf as _, BytesMut};
 use clap::Args;
@@ -30,6 +31,9 @@ pub(crate) struct Logs {
     /// Start at a time (02:14, 2027-03-10) or this long ago (10m, 2d) [default: each node's last 1,000 lines]
     #[arg(long, value_name = "TIME")]
     since: Option<Since>,
+    /// Show visitors' requests instead of the app's output
+    #[arg(long)]
+    access: bool,
 }
 
 /// A line, as far as people look at it.
@@ -62,6 +66,9 @@ impl Logs {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
+        if self.access {
+            return access::show(&control, cell, self.since, self.follow).await;
+        }
         let follow = self.follow;
         let since = self.since.map(|since| format!("&since={}", since.0)).unwrap_or_default();
         let mut body =

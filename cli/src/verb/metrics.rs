@@ -1,18 +1,19 @@
-//! `bocage metrics APP`: requests, errors and latency, summed over the app's nodes.
+//! `bocage metrics APP`: requests, errors, latency and bytes, summed over the app's nodes.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use bocage_node::{
-    control::events::AppHealth,
-    settings::wall,
-    traffic::{HISTORY_MAX, TrafficSample, interval_ms},
+    control::{api::AppStatus, events::AppHealth},
+    settings::{Bandwidth, wall},
+    traffic::{HISTORY_MAX, TrafficSample, Transfer, TransferHistory, interval_ms},
 };
-use bocage_protocol::time::millis;
+use bocage_protocol::{id::CellId, time::millis};
 use clap::Args;
 use futures::StreamExt as _;
 use serde::Serialize;
 
 use crate::{
+    control::Control,
     failure::{Exit, Failure},
     hosts,
     invocation::Invocation,
@@ -21,7 +22,7 @@ use crate::{
 };
 
 /// Nodes that are asked at once.
-const PARALLEL_MAX: usize = 16;
+pub(super) const PARALLEL_MAX: usize = 16;
 
 #[derive(Debug, Args)]
 pub(crate) struct Metrics {
@@ -41,6 +42,8 @@ struct Report {
     points: Vec<Point>,
     /// Operators of the nodes that did not answer.
     missing: Vec<String>,
+    /// By node ID, for the nodes that limit it.
+    bandwidth_bytes_per_second: BTreeMap<String, u64>,
 }
 
 #[derive(Serialize)]
@@ -52,6 +55,8 @@ struct Point {
     p50_ms: Option<f64>,
     p95_ms: Option<f64>,
     p99_ms: Option<f64>,
+    #[serde(flatten)]
+    bytes: Transfer,
 }
 
 impl Metrics {
@@ -64,20 +69,27 @@ impl Metrics {
         let tenant = at.tenant()?;
         let control = &at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
-        // One voter's view needs no quorum, so the metrics stay readable in an outage.
-        let status = match control.probe(&format!("/v1/cells/{cell}/last-status")).await {
-            Some(status) => status,
-            None => control.app_status(cell).await?,
-        };
-        // A replica's node may have run an instance earlier.
-        let replicas = status.cells.iter().flat_map(|it| &it.replicas).map(|it| (&it.node_id, &it.operator));
-        let nodes: BTreeMap<_, _> =
-            status.instances.iter().map(|it| (&it.node_id, &it.operator)).chain(replicas).collect();
-        let asked = futures::stream::iter(nodes).map(|(node, operator)| async move {
-            let path = format!("{}/traffic?seconds={}", hosts::prefix(cell, node), window.as_secs());
-            control.probe::<Vec<TrafficSample>>(&path).await.ok_or_else(|| operator.clone())
+        let (status, nodes) = serving_nodes(control, cell).await?;
+        let asked = futures::stream::iter(&nodes).map(|(node, operator)| async move {
+            let [requests, bytes] = ["traffic", "transfer"]
+                .map(|it| format!("{}/{it}?seconds={}", hosts::prefix(cell, node), window.as_secs()));
+            let (requests, bytes) = tokio::join!(control.probe(&requests), control.probe::<TransferHistory>(&bytes));
+            // An older node counts no bytes.
+            (requests.ok_or_else(|| operator.clone()), (node, bytes.unwrap_or_default()))
         });
-        let mut report = Report::sum(asked.buffered(PARALLEL_MAX).collect().await, wall().0, window);
+        let (requests, bytes): (Vec<_>, Vec<_>) = asked.buffered(PARALLEL_MAX).unzip().await;
+        let mut report = Report::sum(requests, wall().0, window);
+        for (node, history) in bytes {
+            let throttled = report.add_bytes(node, &history);
+            if throttled > 0 && !at.say.is_json() {
+                let (operator, limit) =
+                    (say::printable(&nodes[node]), Bandwidth::from(history.bandwidth_bytes_per_second));
+                say::warning(format!(
+                    "a node of {operator} throttled {}; its bandwidth per app is {limit}",
+                    say::in_bytes(throttled)
+                ));
+            }
+        }
         report.health = status.health.clone();
         if !at.say.is_json() {
             at.say.step(super::status::verdict(&status));
@@ -88,6 +100,23 @@ impl Metrics {
         at.say.result(&report, Report::table);
         Ok(())
     }
+}
+
+/// The nodes that may have served the app, with their operators.
+pub(super) async fn serving_nodes(
+    control: &Control,
+    cell: CellId,
+) -> Result<(AppStatus, BTreeMap<String, String>), Failure> {
+    // One voter's view needs no quorum, so it stays readable in an outage.
+    let status = match control.probe(&format!("/v1/cells/{cell}/last-status")).await {
+        Some(status) => status,
+        None => control.app_status(cell).await?,
+    };
+    // A replica's node may have run an instance earlier.
+    let replicas = status.cells.iter().flat_map(|it| &it.replicas).map(|it| (&it.node_id, &it.operator));
+    let nodes = status.instances.iter().map(|it| (&it.node_id, &it.operator)).chain(replicas);
+    let nodes = nodes.map(|(node, operator)| (node.clone(), operator.clone())).collect();
+    Ok((status, nodes))
 }
 
 impl Report {
@@ -109,12 +138,29 @@ impl Report {
             total: Point::of(first * interval_ms, &total),
             points: sums.iter().map(|(time_ms, sum)| Point::of(*time_ms, sum)).collect(),
             missing: answers.into_iter().filter_map(Result::err).collect(),
+            bandwidth_bytes_per_second: BTreeMap::new(),
         }
     }
 
+    /// Returns how many of them were throttled.
+    fn add_bytes(&mut self, node: &str, history: &TransferHistory) -> u64 {
+        self.bandwidth_bytes_per_second.extend(history.bandwidth_bytes_per_second.map(|rate| (node.to_owned(), rate)));
+        let mut sum = Transfer::default();
+        for point in &mut self.points {
+            let bytes = history.intervals.get(&point.time_ms).copied().unwrap_or_default();
+            (point.bytes, sum) = (point.bytes.plus(bytes), sum.plus(bytes));
+        }
+        self.total.bytes = self.total.bytes.plus(sum);
+        sum.throttled_bytes
+    }
+
     fn table(&self) -> String {
-        let rows = self.points.iter().filter(|it| it.requests > 0).map(|it| it.row(say::time(it.time_ms)));
-        let headers = ["TIME", "REQUESTS", "4XX", "5XX", "P50", "P95", "P99"];
+        let rows = self
+            .points
+            .iter()
+            .filter(|it| it.requests > 0 || it.bytes != Transfer::default())
+            .map(|it| it.row(say::time(it.time_ms)));
+        let headers = ["TIME", "REQUESTS", "4XX", "5XX", "P50", "P95", "P99", "IN", "OUT"];
         say::table(headers, rows.chain([self.total.row("total".into())]))
     }
 }
@@ -123,12 +169,15 @@ impl Point {
     fn of(time_ms: u64, sample: &TrafficSample) -> Self {
         let TrafficSample { requests, client_errors, errors, .. } = *sample;
         let [p50_ms, p95_ms, p99_ms] = [50, 95, 99].map(|percent| sample.percentile_ms(percent));
-        Self { time_ms, requests, client_errors, errors, p50_ms, p95_ms, p99_ms }
+        Self { time_ms, requests, client_errors, errors, p50_ms, p95_ms, p99_ms, bytes: Transfer::default() }
     }
 
-    fn row(&self, label: String) -> [String; 7] {
+    fn row(&self, label: String) -> [String; 9] {
         let [p50, p95, p99] = [self.p50_ms, self.p95_ms, self.p99_ms]
             .map(|ms| ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.1} ms")));
-        [label, self.requests.to_string(), self.client_errors.to_string(), self.errors.to_string(), p50, p95, p99]
+        let [requests, client_errors, errors] =
+            [self.requests, self.client_errors, self.errors].map(|it| it.to_string());
+        let [received, sent] = [self.bytes.received_bytes, self.bytes.sent_bytes].map(say::in_bytes);
+        [label, requests, client_errors, errors, p50, p95, p99, received, sent]
     }
 }

@@ -28,6 +28,7 @@ mod sim;
 mod sovereignty;
 mod stolen;
 mod tape;
+mod traffic;
 mod typed;
 mod validate;
 mod workflow;

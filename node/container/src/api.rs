@@ -160,6 +160,16 @@ impl fmt::Display for ServiceState {
     }
 }
 
+/// The bytes on a pod's outbound connections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct OutboundBytes {
+    pub sent: u64,
+    pub received: u64,
+    /// Those of both that had to wait.
+    pub throttled: u64,
+}
+
 /// A line of a service's output. The runner's own lines start with `bocage: `.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {

@@ -154,6 +154,11 @@ impl Client {
         Ok(report.status.services.into_iter().map(service).collect())
     }
 
+    /// Limits each direction of the pod's outbound connections, and returns their bytes since the last call.
+    pub async fn meter(&self, pod: &str, bytes_per_second: Option<u64>) -> Result<crate::OutboundBytes> {
+        self.call(Request::Meter { pod: pod.into(), bytes_per_second }).await
+    }
+
     /// Connects to a service, or with `None` to the first that listens on the port.
     pub async fn connect(&self, pod: &str, service: Option<&str>, port: u16) -> Result<TcpStream> {
         self.socket(Request::Connect { pod: pod.into(), service: service.map(Into::into), port }).await

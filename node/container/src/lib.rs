@@ -19,8 +19,8 @@ mod holder;
 mod host;
 
 pub use api::{
-    Error, ErrorKind, Exec, Features, Info, Launch, Line, OutOfMemory, PodReport, PodSpec, PodStatus, Result,
-    ScratchUse, ServiceReport, ServiceState, ServiceStatus,
+    Error, ErrorKind, Exec, Features, Info, Launch, Line, OutOfMemory, OutboundBytes, PodReport, PodSpec, PodStatus,
+    Result, ScratchUse, ServiceReport, ServiceState, ServiceStatus,
 };
 pub use client::Client;
 pub use config::{Config, Outbound};

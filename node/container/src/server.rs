@@ -201,6 +201,9 @@ impl Runner {
             Request::ScratchUse { pod } => {
                 reply(&client, async { self.find(&pod)?.sandbox()?.holder.scratch_use().await }.await).await
             }
+            Request::Meter { pod, bytes_per_second } => {
+                reply(&client, self.find(&pod).map(|pod| pod.meter.read(bytes_per_second))).await
+            }
             Request::Logs { pod } => while_connected(&client, self.logs(&pod, &client)).await?,
             Request::Exec { pod, exec } => self.exec(&pod, exec, &mut client).await,
         }

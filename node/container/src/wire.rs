@@ -52,6 +52,7 @@ pub(crate) enum Request {
     AcceptHairpin { pod: String },
     SetHostnames { pod: String, hostnames: Vec<String> },
     ScratchUse { pod: String },
+    Meter { pod: String, bytes_per_second: Option<u64> },
     Logs { pod: String },
     Exec { pod: String, exec: Exec },
 }

@@ -22,7 +22,7 @@ use tokio::sync::Semaphore;
 
 use super::{error_page, problem::body_interrupted};
 use crate::{
-    Directed, Peers, Storage, TrustedProxy, admission,
+    Directed, Limiter, Peers, Storage, TrustedProxy, admission,
     body::{self, Body, KEPT_BYTES_MAX, Keeping, Replay},
     forward::Forwarder,
     frontend::{self, Frontend},
@@ -48,6 +48,7 @@ pub struct Entry {
     /// Memory for bodies that are kept for a repetition.
     kept: Arc<Semaphore>,
     load: Load,
+    limiter: Limiter,
     trusted: Vec<TrustedProxy>,
     pub(super) frontend: Option<Arc<dyn Frontend>>,
     storage: Option<Box<dyn Storage>>,
@@ -76,6 +77,7 @@ impl Entry {
             runtime,
             kept,
             load: Load::default(),
+            limiter: Limiter::default(),
             trusted: Vec::new(),
             frontend: None,
             storage: None,
@@ -87,6 +89,11 @@ impl Entry {
     #[must_use]
     pub fn trusting(self, trusted: Vec<TrustedProxy>) -> Self {
         Self { trusted, ..self }
+    }
+
+    #[must_use]
+    pub fn with_limiter(self, limiter: Limiter) -> Self {
+        Self { limiter, ..self }
     }
 
     /// Enables TLS, ACME challenges and redirects.
@@ -134,6 +141,9 @@ impl Entry {
             Ok(host) => host,
             Err(rejected) => return rejected.response(),
         };
+        if let Some(refusal) = self.limiter.refuse(&parts.headers) {
+            return refusal;
+        }
         if let Some(hairpin) = parts.extensions.get::<crate::Hairpin>()
             && let Some(refusal) = Box::pin(hairpin.refuse(self, &host, is_s3)).await
         {

@@ -15,6 +15,7 @@ mod storage;
 mod admission;
 mod upload;
 mod proxy;
+mod limiter;
 mod load;
 mod forward;
 mod pool;
@@ -48,6 +49,7 @@ pub use entry::Entry;
 pub use frontend::{Frontend, PeerClient};
 pub use hairpin::Hairpin;
 pub use idempotency::Idempotent;
+pub use limiter::Limiter;
 pub use peers::{PeerStream, Peers};
 pub use porch::Porch;
 pub use problem::{BodyInterrupted, problem};
@@ -55,6 +57,7 @@ pub use proxy::TrustedProxy;
 pub use storage::{Directed, Storage};
 pub use tls::{TlsEdge, Unnamed};
 pub use upstream::Upstream;
+pub use websocket::{is_websocket, map_incoming};
 
 /// Connections of clients at once; a further one is closed.
 const CONNECTIONS_MAX: usize = 4_096;

@@ -81,9 +81,23 @@ pub(super) fn unmark(mut request: Request<Body>) -> Request<Body> {
     request
 }
 
+/// For a runtime: wraps the bytes that the client sends, whether as a body or over a WebSocket.
+pub fn map_incoming(request: Request<Body>, wrap: impl FnOnce(Body) -> Body) -> Request<Body> {
+    let Some(Offered(offered)) = request.extensions().get().cloned() else { return request.map(wrap) };
+    let mut from_client = bocage_task::lock(&offered);
+    *from_client = from_client.take().map(wrap);
+    request
+}
+
+/// Whether a runtime's response accepts a WebSocket, so that the client gets status 101.
+#[must_use]
+pub fn is_websocket(response: &Response<Body>) -> bool {
+    response.extensions().get::<Accepted>().is_some()
+}
+
 /// After the app's own headers are sanitised.
 pub(super) fn mark(response: &mut Response<Body>) {
-    if response.extensions().get::<Accepted>().is_some() {
+    if is_websocket(response) {
         response.headers_mut().insert(MARK, PROTOCOL);
     }
 }

@@ -14,7 +14,7 @@ use bocage_protocol::{
 use tokio::sync::watch;
 
 use super::{Apps, links::Links, tombstones::Tombstones};
-use crate::{runtime::Logs, transport::Mesh, trees::Trees};
+use crate::{runtime::Logs, settings::Bandwidth, traffic::Meters, transport::Mesh, trees::Trees};
 
 pub(crate) struct Host {
     pub(crate) apps: Apps,
@@ -22,6 +22,7 @@ pub(crate) struct Host {
     pub(crate) folder: PathBuf,
     pub(crate) trees: Arc<Trees>,
     pub(crate) logs: Arc<Logs>,
+    pub(crate) meters: Arc<Meters>,
     /// What the hoster allows. The offer lists those of its capabilities that no driver reports as missing.
     pub(crate) conditions: watch::Sender<Admission>,
     pub(crate) tombstones: Tombstones,
@@ -37,6 +38,7 @@ impl Host {
             folder: folder.to_owned(),
             tombstones: Tombstones::open(folder.join("deleted")),
             links: Links::default(),
+            meters: Arc::default(),
             apps,
             mesh,
             logs,
@@ -46,6 +48,14 @@ impl Host {
     /// Adds to what the node can run. Drivers call it before the hoster's settings are applied.
     pub(crate) fn provide(&self, capabilities: Capabilities) {
         self.conditions.send_modify(|conditions| conditions.capabilities = conditions.capabilities | capabilities);
+    }
+
+    /// Publishes the rate in the node's offer, and throttles each app to it.
+    pub(crate) fn set_bandwidth(&self, bandwidth: Bandwidth) {
+        self.conditions.send_modify(|conditions| {
+            conditions.capabilities = conditions.capabilities.with_bandwidth(bandwidth.bytes_per_second);
+            self.meters.set_bandwidth(conditions.capabilities.bandwidth());
+        });
     }
 
     /// The total and the used part.

@@ -168,6 +168,7 @@ pub(super) fn guarded(control: &Shared, via: Via) -> Router<Shared> {
         .route("/v1/apps", get(apps).post(deploy))
         .route("/v1/plan", post(plan))
         .route("/v1/offer", put(set_offer))
+        .merge(super::traffic::offer_routes())
         .route("/v1/drain", get(super::drain::drained).put(super::drain::drain))
         .route("/v1/leave", put(super::drain::leave))
         .route("/v1/roll", get(super::roll::roll))

@@ -1,20 +1,37 @@
-//! An app's request counts and latencies on one of its nodes.
+//! An app's requests, bytes and access log on one of its nodes, and the bandwidth in the node's offer.
 
 use std::time::Duration;
 
-use axum::{Json, Router, extract::Query, routing::get};
+use axum::{Json, Router, extract::Query, http::StatusCode, routing::get};
+use bocage_protocol::refusal::Code;
+use bocage_task::blocking;
 use serde::Deserialize;
 use utoipa::OpenApi;
 
-use super::{Local, routes::Shared, tunnel::App};
-use crate::{settings::wall, traffic::TrafficSample};
+use super::{
+    Local,
+    routes::{Known, No, Shared, no},
+    tunnel::App,
+};
+use crate::{
+    history::visits,
+    settings::{Bandwidth, wall},
+    traffic::{TrafficSample, TransferHistory, Visit},
+};
 
 #[derive(OpenApi)]
-#[openapi(paths(traffic))]
+#[openapi(paths(traffic, transfer, access_log, bandwidth, set_bandwidth))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
-    Router::new().route("/v1/cells/{cell}/nodes/{node}/traffic", get(traffic))
+    Router::new()
+        .route("/v1/cells/{cell}/nodes/{node}/traffic", get(traffic))
+        .route("/v1/cells/{cell}/nodes/{node}/transfer", get(transfer))
+        .route("/v1/cells/{cell}/nodes/{node}/access-log", get(access_log))
+}
+
+pub(super) fn offer_routes() -> Router<Shared> {
+    Router::new().route("/v1/offer/bandwidth", get(bandwidth).put(set_bandwidth))
 }
 
 #[derive(Deserialize)]
@@ -28,4 +45,41 @@ struct Window {
     responses((status = 200, body = Vec<TrafficSample>)))]
 async fn traffic(local: Local, app: App, Query(window): Query<Window>) -> Json<Vec<TrafficSample>> {
     Json(local.instances.traffic.read(app.cell, wall().0, Duration::from_secs(window.seconds)))
+}
+
+/// Count the app's bytes on a node, in the same intervals as its requests.
+#[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/transfer",
+    params(("cell" = String, Path), ("node" = String, Path), ("seconds" = u64, Query)),
+    responses((status = 200, body = TransferHistory)))]
+async fn transfer(local: Local, app: App, Query(window): Query<Window>) -> Json<TransferHistory> {
+    Json(local.host.meters.history(app.cell, wall().0, Duration::from_secs(window.seconds)))
+}
+
+#[derive(Deserialize)]
+struct Cursor {
+    after: Option<u64>,
+}
+
+/// Read up to 1,000 entries of the app's access log on a node, oldest first: those after an ID, or else the newest.
+#[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/access-log",
+    params(("cell" = String, Path), ("node" = String, Path), ("after" = Option<u64>, Query)),
+    responses((status = 200, body = Vec<Visit>)))]
+async fn access_log(local: Local, app: App, Query(Cursor { after }): Query<Cursor>) -> Json<Vec<Visit>> {
+    Json(blocking(move || visits::read(&local.host.folder, &local.host.meters, app.cell, after)).await)
+}
+
+/// Get the bytes per second that this node allows each app in each direction, or `null` if it sets no limit.
+#[utoipa::path(get, path = "/v1/offer/bandwidth", responses((status = 200, body = Option<u64>)))]
+async fn bandwidth(local: Local) -> Json<Option<u64>> {
+    Json(local.host.meters.bandwidth())
+}
+
+/// Set the bandwidth in this node's offer until it restarts. For the node's operator.
+#[utoipa::path(put, path = "/v1/offer/bandwidth", request_body = Option<u64>, responses((status = 204)))]
+async fn set_bandwidth(local: Local, known: Known, Json(rate): Json<Option<u64>>) -> Result<StatusCode, No> {
+    if !known.0.is_operator() {
+        return Err(no(Code::Unauthorised, "only this node's operator can change its offer"));
+    }
+    local.host.set_bandwidth(Bandwidth::from(rate).checked().map_err(|why| no(Code::Invalid, why))?);
+    Ok(StatusCode::NO_CONTENT)
 }

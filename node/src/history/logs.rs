@@ -61,6 +61,7 @@ pub(super) async fn run(host: &Host, output: &Arc<Logs>) {
         loop {
             sleep(SWEEP).await;
             let hosted = host.apps.all().await.iter().filter(|app| !app.is_erased()).map(|app| app.cell).collect();
+            host.meters.keep_only(&hosted);
             let folder = host.folder.clone();
             blocking(move || keep_only(&folder, &hosted)).await;
         }
@@ -87,6 +88,7 @@ pub(crate) fn erase(folder: &Path, cell: CellId) -> io::Result<()> {
     paths(folder, cell)
         .iter()
         .chain(&copy_paths(folder, cell))
+        .chain(&visit_paths(folder, cell))
         .filter(|path| path.exists())
         .try_for_each(fs::remove_file)
 }
@@ -149,19 +151,19 @@ impl Writer {
     }
 }
 
-fn append(
+pub(super) fn append(
     folder: &Path,
     [newer, older]: [PathBuf; 2],
     file_bytes_max: u64,
-    lines: &[LogLine],
+    lines: &[impl serde::Serialize],
     unchecked_bytes: &mut u64,
 ) -> io::Result<()> {
     let bytes = encode(lines);
     *unchecked_bytes += bytes.len() as u64;
     if *unchecked_bytes >= CHECK_BYTES {
         *unchecked_bytes = bytes.len() as u64;
-        // Own lines and copies are counted separately.
-        shrink(folder, LOGS_BYTES_MAX - 2 * CHECK_BYTES);
+        // Own lines, copies and visits are counted separately.
+        shrink(folder, LOGS_BYTES_MAX - 3 * CHECK_BYTES);
     }
     match newer.metadata() {
         Ok(file) if file.len() + bytes.len() as u64 > file_bytes_max => fs::rename(&newer, older)?,
@@ -172,7 +174,7 @@ fn append(
 }
 
 /// The line break comes first, so that a torn line does not spoil the next one.
-pub(super) fn encode(lines: &[LogLine]) -> Vec<u8> {
+pub(super) fn encode(lines: &[impl serde::Serialize]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for line in lines {
         bytes.push(b'\n');
@@ -193,6 +195,10 @@ fn paths(folder: &Path, cell: CellId) -> [PathBuf; 2] {
 
 fn copy_paths(folder: &Path, cell: CellId) -> [PathBuf; 2] {
     ["copy", "old-copy"].map(|extension| folder.join(format!("{DIRECTORY}/{cell}.{extension}")))
+}
+
+pub(super) fn visit_paths(folder: &Path, cell: CellId) -> [PathBuf; 2] {
+    ["access", "old-access"].map(|extension| folder.join(format!("{DIRECTORY}/{cell}.{extension}")))
 }
 
 fn files(folder: &Path) -> impl Iterator<Item = PathBuf> {

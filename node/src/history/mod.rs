@@ -7,6 +7,7 @@ mod crashes;
 pub mod evidence;
 pub(crate) mod health;
 pub mod logs;
+pub(crate) mod visits;
 pub(crate) mod log_copies;
 mod incidents;
 pub(crate) mod shown;
@@ -47,6 +48,7 @@ pub(crate) async fn run(workloads: Arc<Workloads>, outbound: Arc<Outbound>) {
         host.apps.control(Arc::new(health::Recorder)),
         crashes::run(host, &workloads.containers),
         webhook::run(host, outbound),
+        visits::run(host),
         logs::run(host, &host.logs)
     );
 }

@@ -1,4 +1,5 @@
-//! Gauges that are measured on a scrape. `/metrics` needs no authentication, so none names an app or a tenant.
+//! Gauges that are measured on a scrape. `/metrics` needs no authentication, so by default none names an app or
+//! a tenant.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +15,7 @@ use prometheus_client::{
 };
 use tokio::sync::Mutex;
 
-use super::{Hoster, usage};
+use super::{Hoster, traffic, usage};
 use crate::{history::health::View, shares::gauges::ShareGauges};
 
 /// Scrapes within this time share one measurement, which reads every app's description.
@@ -44,10 +45,11 @@ pub(super) struct Gauges {
     volume_bytes: Gauge,
     volumes_behind: Gauge,
     shares: ShareGauges,
+    traffic: traffic::Counters,
 }
 
 impl Gauges {
-    pub(super) fn register(to: &mut Registry) -> Self {
+    pub(super) fn register(to: &mut Registry, by_app: bool) -> Self {
         Self {
             measured: Mutex::default(),
             ready: add(to, "ready", "1 if /readyz succeeds"),
@@ -70,6 +72,7 @@ impl Gauges {
             volume_bytes: add(to, "volume_used_bytes", "Data in all volume replicas"),
             volumes_behind: add(to, "volume_replicas_behind", "Volume replicas that are not up to date"),
             shares: ShareGauges::register(to),
+            traffic: traffic::Counters::register(to, by_app),
         }
     }
 
@@ -98,6 +101,7 @@ impl Hoster {
     async fn measure_apps(&self) -> Result<(), Refusal> {
         let (gauges, status, apps) = (&self.gauges, self.status().await?, self.descriptions().await?);
         gauges.set_offer(&status);
+        gauges.traffic.update(&self.host.meters, &apps);
         set(&gauges.certificate_expiry, status.keys.certificate_expires.0 / 1_000);
         let with_role = |role: &'static str| apps.iter().filter(move |app| self.role(app) == Some(role));
         for role in ["leader", "voter", "learner"] {

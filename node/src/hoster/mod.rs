@@ -7,6 +7,7 @@ mod usage;
 mod readiness;
 mod exposure;
 mod metrics;
+mod traffic;
 
 use std::{
     sync::{Arc, atomic::AtomicBool},
@@ -90,7 +91,7 @@ impl Hoster {
             warnings: exposure::warnings(&folder.settings.listen, &Hosting::read(&folder.path)?),
             started: Instant::now(),
             has_warmed_up: AtomicBool::new(false),
-            gauges: metrics::Gauges::register(registry),
+            gauges: metrics::Gauges::register(registry, Hosting::read(&folder.path)?.control.metrics_by_app),
             state: Mutex::new(state),
         })
     }

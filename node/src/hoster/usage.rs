@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use utoipa::ToSchema;
 
 use super::{ANSWER_MAX, Hoster, unexpected};
-use crate::workloads::container::pod::Pod;
+use crate::{traffic::Transfer, workloads::container::pod::Pod};
 
 /// An app with a replica or an instance on this node.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -35,6 +35,9 @@ pub struct HostedApp {
     /// What counts against the offer and the tenant's quota.
     pub reserved: Amounts,
     pub used: Measured,
+    /// Since the node started. Null from an older node.
+    #[serde(default)]
+    pub traffic: Option<Transfer>,
     /// Why the app is to move away, if it is.
     pub eviction: Option<String>,
     /// False while one of the app's nodes runs a version of Bocage that does not support eviction.
@@ -108,6 +111,7 @@ impl Hoster {
             instances: self.leases(app).map(|lease| state(lease).into()).collect(),
             reserved: Amounts { cpu_millis, memory_bytes, disk_bytes },
             used,
+            traffic: Some(self.host.meters.total_of(app.cell)),
             eviction: self.eviction(app),
             evictable: app.rules >= RULES_OF_HOSTING,
             kept_until_ms: app.kept_until().map(|at| at.0),

@@ -41,7 +41,7 @@ use self::{
 use crate::{
     apps::Host,
     runtime::{Body, RequestContext, RunError, Runtime},
-    traffic::Traffic,
+    traffic::{Exchange, Traffic},
 };
 
 pub(crate) use self::{activator::InUse, orders::Orders};
@@ -184,12 +184,13 @@ impl Runtime for Instances {
             lock(&activator.vitals).request(began);
             let in_use =
                 timeout_at(context.deadline.into(), activator.clone().enter()).await.or(Err(RunError::NotRunning))?;
+            let (exchange, request) = Exchange::begin(self.host.meters.of(instance.cell), request, began).await;
             let result = self.dispatch(instance, request, context).await;
             if !result.as_ref().map_or_else(RunError::status, Response::status).is_server_error() {
                 lock(&activator.vitals).recover();
             }
             self.traffic.observe(instance.cell, began, &result);
-            Ok(result?.map(|body| keeping(body, in_use)))
+            Ok(exchange.end(result).await?.map(|body| keeping(body, in_use)))
         })
     }
 }

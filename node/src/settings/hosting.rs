@@ -14,6 +14,8 @@ use super::{Document, SettingsError};
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Hosting {
+    /// From `[offer]`.
+    pub bandwidth: super::Bandwidth,
     pub edge: EdgeSettings,
     pub wasm: WasmSettings,
     pub runner: Option<RunnerSettings>,
@@ -53,6 +55,10 @@ impl Default for RunnerSettings {
 pub struct EdgeSettings {
     /// Reverse proxies that may report the client's address and scheme.
     pub trusted_proxies: Vec<TrustedProxy>,
+    /// For each client. 0: unlimited. `None`: a generous limit, for public addresses only.
+    pub requests_per_second: Option<u32>,
+    /// `None`: ten seconds' worth.
+    pub request_burst: Option<std::num::NonZeroU32>,
 }
 
 /// `[wasm]`
@@ -153,6 +159,8 @@ pub(crate) struct ZoneRecord {
 pub struct ControlSettings {
     /// The control port admits only invited tenants, as the public endpoint does.
     pub invited_only: bool,
+    /// `/metrics`, which needs no authentication, names apps and tenants with their traffic.
+    pub metrics_by_app: bool,
 }
 
 fn addresses<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
@@ -176,8 +184,10 @@ fn resolvers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<SocketAdd
 impl Hosting {
     /// Reads the settings file in a node's directory.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
-        let Document { edge, wasm, runner, public, acme, dns, control, billing: business, .. } = Document::read(path)?;
+        let Document { offer, edge, wasm, runner, public, acme, dns, control, billing: business, .. } =
+            Document::read(path)?;
         let (billing, clauses) = (business.seller.clone(), business.clauses);
-        Ok(Self { edge, wasm, runner, public, acme, dns, control, billing, clauses, business })
+        let bandwidth = offer.map(|it| it.bandwidth).unwrap_or_default();
+        Ok(Self { bandwidth, edge, wasm, runner, public, acme, dns, control, billing, clauses, business })
     }
 }

@@ -10,6 +10,7 @@
 //!   FOLDER/control.sock         the control API, for this machine's own users
 //! ```
 mod quantities;
+mod bandwidth;
 mod hosting;
 mod accept;
 
@@ -42,6 +43,7 @@ use crate::{
 };
 
 pub(crate) use accept::Accept;
+pub use bandwidth::Bandwidth;
 pub(crate) use hosting::RUNNER_SOCKET;
 pub use hosting::{
     AcmeSettings, ControlSettings, DnsSettings, EdgeSettings, Hosting, PublicSettings, RunnerSettings, WasmSettings,
@@ -82,7 +84,7 @@ struct Document {
     node: NodeSettings,
     #[serde(deserialize_with = "apart")]
     listen: ListenSettings,
-    offer: Option<OfferSettings>,
+    offer: Option<quantities::FullOffer>,
     relay: Option<RelaySettings>,
     #[serde(default)]
     edge: EdgeSettings,
@@ -104,7 +106,7 @@ struct Document {
 
 impl From<Document> for Settings {
     fn from(Document { mesh, node, listen, offer, relay, .. }: Document) -> Self {
-        Self { mesh, node, listen, offer, relay }
+        Self { mesh, node, listen, offer: offer.map(|it| it.settings), relay }
     }
 }
 

@@ -7,7 +7,7 @@ use bocage_protocol::{
 };
 use serde::{Deserialize, Deserializer};
 
-use super::{Folder, OfferSettings, Settings};
+use super::{Bandwidth, Folder, OfferSettings, Settings};
 
 /// `[offer]` before its prices are checked against its currency.
 #[derive(Deserialize)]
@@ -27,6 +27,24 @@ pub(super) struct Offer {
     memory_gib_month: OfferPrice,
     #[serde(deserialize_with = "price")]
     disk_gib_month: OfferPrice,
+    #[serde(default)]
+    bandwidth: Bandwidth,
+}
+
+/// All of `[offer]`, since [`OfferSettings`] cannot grow.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(try_from = "Offer")]
+pub(super) struct FullOffer {
+    pub(super) settings: OfferSettings,
+    pub(super) bandwidth: Bandwidth,
+}
+
+impl TryFrom<Offer> for FullOffer {
+    type Error = String;
+
+    fn try_from(offer: Offer) -> Result<Self, String> {
+        Ok(Self { bandwidth: offer.bandwidth, settings: offer.try_into()? })
+    }
 }
 
 impl TryFrom<Offer> for OfferSettings {

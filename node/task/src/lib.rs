@@ -1,7 +1,8 @@
-//! How the tasks of every server lock, block and accept connections.
+//! How the tasks of every server lock, block, accept connections and limit rates.
 #![forbid(unsafe_code)]
 
 pub mod bridge;
+pub mod pace;
 
 use std::{
     io,

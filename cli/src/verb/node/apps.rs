@@ -1,15 +1,16 @@
 //! `bocage node apps`: what runs on a node, for whom, and what it uses.
 
-use std::fmt::Write as _;
+use std::{collections::BTreeMap, fmt::Write as _};
 
-use bocage_node::hoster::HostedApp;
+use bocage_node::{hoster::HostedApp, traffic::Transfer};
 use clap::Args;
 
 use super::hosted::{Hosted, cores};
 use crate::{failure::Failure, invocation::Invocation, say, verb::offer::Whose};
 
 #[derive(Debug, Args)]
-#[command(after_help = "Resources are shown as used / reserved. CPU use is the time since the instances started.")]
+#[command(after_help = "Resources are shown as used / reserved. CPU use is the time since the instances started.
+Traffic is counted since the node started.")]
 pub(crate) struct Apps {
     #[command(flatten)]
     whose: Whose,
@@ -32,7 +33,7 @@ impl Apps {
 }
 
 fn shown(Hosted { apps, deleted, conditions, .. }: &Hosted) -> String {
-    let headers = ["APP", "CELL", "TENANT", "KIND", "REPLICA", "INSTANCES", "CPU", "MEMORY", "DISK"];
+    let headers = ["APP", "CELL", "TENANT", "KIND", "REPLICA", "INSTANCES", "CPU", "MEMORY", "DISK", "IN", "OUT"];
     let mut text =
         if apps.is_empty() { "No apps are on this node.\n".into() } else { say::table(headers, apps.iter().map(row)) };
     let mut note = |app: &str, cell: &str, state: &str, reason: &str| {
@@ -54,15 +55,32 @@ fn shown(Hosted { apps, deleted, conditions, .. }: &Hosted) -> String {
         let bytes = say::in_bytes(deleted.iter().map(|app| app.reserved.disk_bytes).fold(0, u64::saturating_add));
         let _ = writeln!(text, "Deleted apps reserve {bytes} of disk. List them with --deleted.");
     }
-    text
+    text + &by_tenant(apps)
+}
+
+/// Empty unless a tenant has several apps.
+fn by_tenant(apps: &[HostedApp]) -> String {
+    let mut tenants = BTreeMap::<_, (usize, Transfer)>::new();
+    for (app, traffic) in apps.iter().filter_map(|app| Some((app, app.traffic?))) {
+        let (count, sum) = tenants.entry((&app.tenant_id, &app.tenant_alias)).or_default();
+        (*count, *sum) = (*count + 1, sum.plus(traffic));
+    }
+    if tenants.values().all(|(count, _)| *count == 1) {
+        return String::new();
+    }
+    let rows = tenants.into_iter().map(|((id, alias), (count, sum))| {
+        let name = alias.clone().unwrap_or_else(|| say::short(id));
+        [name, count.to_string(), say::in_bytes(sum.received_bytes), say::in_bytes(sum.sent_bytes)]
+    });
+    format!("\n{}", say::table(["TENANT", "APPS", "IN", "OUT"], rows))
 }
 
 fn deleted_row(app: &HostedApp) -> [String; 5] {
-    let [name, cell, tenant, .., disk] = row(app);
+    let [name, cell, tenant, .., disk, _, _] = row(app);
     [name, cell, tenant, disk, app.kept_until_ms.map(say::time).unwrap_or_default()]
 }
 
-fn row(app: &HostedApp) -> [String; 9] {
+fn row(app: &HostedApp) -> [String; 11] {
     let HostedApp { used, reserved, .. } = app;
     let both = |used: Option<String>, reserved: String| format!("{} / {reserved}", used.as_deref().unwrap_or("?"));
     let bytes = |used: Option<u64>, reserved| both(used.map(say::in_bytes), say::in_bytes(reserved));
@@ -80,5 +98,7 @@ fn row(app: &HostedApp) -> [String; 9] {
             used.volume_bytes.map(|it| it.saturating_add(used.release_bytes).saturating_add(used.object_bytes)),
             reserved.disk_bytes,
         ),
+        app.traffic.map_or_else(|| "?".into(), |it| say::in_bytes(it.received_bytes)),
+        app.traffic.map_or_else(|| "?".into(), |it| say::in_bytes(it.sent_bytes)),
     ]
 }

@@ -1,7 +1,7 @@
 //! `bocage offer set`: change what a node offers, now; and in its settings, where they are at hand, so that it stays so.
 use std::path::Path;
 
-use bocage_node::settings::OfferSettings;
+use bocage_node::settings::{Bandwidth, OfferSettings};
 use bocage_protocol::{
     quantity::{self, OfferPrice},
     resources::Currency,
@@ -9,8 +9,9 @@ use bocage_protocol::{
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::Whose;
+use super::{Whose, show::Offered};
 use crate::{
+    authority::explain_old_node,
     failure::{Exit, Failure},
     invocation::Invocation,
     target::Target,
@@ -49,6 +50,9 @@ pub(crate) struct Set {
     whose: Whose,
     #[command(flatten)]
     terms: Terms,
+    /// Rate at which each app may send and receive, such as 100Mbit/s, or `unlimited`
+    #[arg(long, value_name = "RATE", conflicts_with = "nothing")]
+    bandwidth: Option<Bandwidth>,
     /// Withdraw the offer; existing workloads keep running
     #[arg(long, conflicts_with_all = ["cpu", "memory", "disk", "currency", "cpu_price", "memory_price", "disk_price"])]
     nothing: bool,
@@ -98,7 +102,7 @@ impl Terms {
 
 impl Set {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        if self.terms.is_empty() && !self.nothing {
+        if self.terms.is_empty() && self.bandwidth.is_none() && !self.nothing {
             return Err(Failure::new(Exit::Usage, "nothing-to-set", "no change was specified")
                 .next("pass a flag such as --memory 4GiB, or --nothing to withdraw the offer"));
         }
@@ -116,15 +120,25 @@ impl Set {
                 failure.next(format!("{less}, or add --overcommit"))
             })?;
         }
+        if let Some(bandwidth) = self.bandwidth {
+            control.put_json("/v1/offer/bandwidth", &bandwidth.bytes_per_second).await.map_err(explain_old_node)?;
+        }
         control.put_json("/v1/offer", &offer.as_ref().map(asked)).await?;
-        let kept = folder.map(|folder| edit::offer(&folder, offer.as_ref())).transpose()?;
+        let kept = folder.as_ref().map(|folder| edit::offer(folder, offer.as_ref())).transpose()?;
+        let offered = Offered::read(&control).await?;
+        if let Some((folder, offered)) = folder.zip(offered.as_ref()) {
+            // Also without the flag, because a limit outlasts a withdrawal, which removes the section.
+            if let Some(rate) = self.bandwidth.or(offered.limit().filter(|_| before.is_none())) {
+                edit::change(&folder, |it| it["offer"]["bandwidth"] = toml_edit::value(rate.to_string()))?;
+            }
+        }
         let said = match (offer.is_some(), kept.is_some()) {
             (true, true) => "Offer updated and saved to bocage.toml.",
             (true, false) => "Offer updated until the next restart. To keep it, edit bocage.toml on the node.",
             (false, true) => "Offer withdrawn and removed from bocage.toml. Existing workloads keep running.",
             (false, false) => "Offer withdrawn until a restart reloads bocage.toml. Existing workloads keep running.",
         };
-        at.say.done(&control.status().await?.offer, said);
+        at.say.done(&offered, said);
         Ok(())
     }
 }

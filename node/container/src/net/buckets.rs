@@ -54,7 +54,7 @@ impl Sandbox {
         if let Ok((outer, inner)) = self.pair().await
             && backlog.sender.send_timeout(outer, HAND_OVER_MAX).await.is_ok()
         {
-            self.lease.relay(inside, inner).await;
+            self.lease.relay(inside, inner, None).await;
         }
     }
 }

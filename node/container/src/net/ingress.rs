@@ -37,7 +37,7 @@ impl Sandbox {
         if self.lease.can_lapse() {
             let (outer, inner) = self.pair().await.or_cannot("relay a connection")?;
             let (service, lease) = (std::mem::replace(&mut stream, outer), self.lease.clone());
-            self.pod.spawn(async move { lease.relay(inner, service).await });
+            self.pod.spawn(async move { lease.relay(inner, service, None).await });
         }
         Ok(stream.into_std().or_cannot("pass on a connection")?.into())
     }

@@ -11,6 +11,7 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
+use super::meter::{Flow, Meter};
 use crate::Attached;
 
 const TICK: Duration = Duration::from_millis(50);
@@ -66,19 +67,21 @@ impl Lease {
     }
 
     /// Copies both ways. If it fails or is dropped, both peers see a reset rather than a clean end.
-    pub(crate) async fn relay(&self, a: TcpStream, b: TcpStream) {
+    /// For a meter, `a` is the pod.
+    pub(crate) async fn relay(&self, a: TcpStream, b: TcpStream, meter: Option<&Meter>) {
         for stream in [&a, &b] {
             let _ = stream.set_nodelay(true);
             reset_on_close(stream, true);
         }
-        if self.copy_both(&a, &b).await.unwrap_or(false) {
+        if self.copy_both(&a, &b, meter).await.unwrap_or(false) {
             reset_on_close(&a, false);
             reset_on_close(&b, false);
         }
     }
 
-    async fn copy_both(&self, a: &TcpStream, b: &TcpStream) -> io::Result<bool> {
-        let (forward, backward) = (pin!(self.copy(a, b)), pin!(self.copy(b, a)));
+    async fn copy_both(&self, a: &TcpStream, b: &TcpStream, meter: Option<&Meter>) -> io::Result<bool> {
+        let (forward, backward) =
+            (pin!(self.copy(a, b, meter.map(|it| &it.sent))), pin!(self.copy(b, a, meter.map(|it| &it.received))));
         let (first, ended, second) = match select(forward, backward).await {
             Either::Left((first, second)) => (first?, a, second),
             Either::Right((first, second)) => (first?, b, second),
@@ -92,7 +95,7 @@ impl Lease {
     }
 
     /// Whether all was delivered. A failed write is no error, because its peer may have sent an early answer.
-    async fn copy(&self, from: &TcpStream, to: &TcpStream) -> io::Result<bool> {
+    async fn copy(&self, from: &TcpStream, to: &TcpStream, flow: Option<&Flow>) -> io::Result<bool> {
         loop {
             from.readable().await?;
             // An idle connection holds no buffer.
@@ -101,6 +104,9 @@ impl Lease {
                 Ok(0) => break,
                 Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
                 _ => {}
+            }
+            if let Some(flow) = flow.filter(|_| !buffer.is_empty()) {
+                flow.pass(buffer.len()).await;
             }
             if self.write(to, &buffer).await.is_err() {
                 return Ok(false);

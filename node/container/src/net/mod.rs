@@ -8,3 +8,4 @@ pub(crate) mod buckets;
 pub(crate) mod hairpin;
 mod dns;
 pub(crate) mod lease;
+pub(crate) mod meter;

@@ -119,7 +119,7 @@ impl Gateway {
         }
         self.sandbox.lease.held().await;
         match connect(target, &inside).await {
-            Ok(outside) => self.sandbox.lease.relay(inside, outside).await,
+            Ok(outside) => self.sandbox.lease.relay(inside, outside, Some(&self.sandbox.pod.meter)).await,
             Err(error) => self.report(service, &format!("outbound connection to {target} failed: {error}")),
         }
     }

@@ -20,7 +20,7 @@ use crate::{
     Error, ErrorKind, PodSpec, PodStatus, Result, ServiceState, ServiceStatus,
     api::{OutOfMemory, PodReport},
     holder::{Plan, handle::Holder},
-    net::{buckets::Backlog, hairpin::Hairpin, ingress::Ingress, lease::Lease},
+    net::{buckets::Backlog, hairpin::Hairpin, ingress::Ingress, lease::Lease, meter::Meter},
     redact::Redactor,
 };
 
@@ -46,6 +46,7 @@ pub(crate) struct Pod {
     pub(crate) log: log::Log,
     pub(crate) buckets: Backlog,
     pub(crate) hairpin: Hairpin,
+    pub(crate) meter: Meter,
     redactor: Redactor,
     state: watch::Sender<State>,
     sandbox: OnceLock<Weak<Sandbox>>,
@@ -111,6 +112,7 @@ impl Pod {
             sandbox: OnceLock::new(),
             buckets: Backlog::default(),
             hairpin: Hairpin::new(spec),
+            meter: Meter::default(),
             redactor: Redactor::new(&spec.redacted),
             stop: kill.child_token(),
             disconnect: kill.child_token(),

@@ -5,7 +5,6 @@
 //! would take raft's links down), so the relay's side is ours and the client's side is libp2p's. Who may have a circuit:
 //! who has a link and has introduced itself.
 mod messages;
-mod pace;
 
 use std::{
     collections::BTreeMap,
@@ -25,8 +24,8 @@ use super::{
     peer::{node_of, peer_of},
     streams::Kind,
 };
+use bocage_task::pace::Pace;
 use messages::{Hop, HopType, Peer, Reservation, Status, Stop, StopType};
-use pace::Pace;
 
 /// Peers that this node relays for; one more is refused.
 const RESERVATIONS_MAX: usize = 128;

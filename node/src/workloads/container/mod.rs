@@ -9,6 +9,7 @@ pub(crate) mod images;
 mod values;
 pub(crate) mod origin;
 mod hairpin;
+mod traffic;
 mod census;
 pub(crate) mod rescue;
 pub(crate) mod pod;

@@ -105,6 +105,8 @@ impl Pod {
             census: runner.census.subscribe(),
         });
         tokio::spawn(pod.clone().copy_logs(containers.host.logs.clone()));
+        let meters = containers.host.meters.clone();
+        tokio::spawn(super::traffic::follow(meters, pod.client.clone(), pod.label.cell, Arc::downgrade(&pod)));
         if pod.upstream.is_some() {
             let (client, name) = (pod.client.clone(), pod.name.clone());
             tokio::spawn(containers.clone().serve_hairpins(client, pod.label.cell, name, Arc::downgrade(&pod)));

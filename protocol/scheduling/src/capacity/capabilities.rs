@@ -5,7 +5,13 @@ use std::{fmt, ops::BitOr};
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
+const LOWER_HALF: u64 = 0xffff_ffff;
+const KILOBIT_BYTES: u64 = 125;
+
 /// A set of capabilities. Unknown bits are kept, so that a node can plan for kinds that it does not run.
+///
+/// In an offer, the upper 32 bits are its [bandwidth](Self::bandwidth) in kbit/s. No app needs those bits, so older
+/// nodes ignore them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
 #[cbor(transparent)]
 #[serde(transparent)]
@@ -65,10 +71,32 @@ impl Capabilities {
         Self(self.0 & !other.0)
     }
 
+    /// The bytes per second that each app may send, and as many that it may receive. `None`: unlimited.
+    #[must_use]
+    pub fn bandwidth(self) -> Option<u64> {
+        Some((self.0 >> 32) * KILOBIT_BYTES).filter(|it| *it > 0)
+    }
+
+    /// Rounds up to whole kbit/s.
+    #[must_use]
+    pub fn with_bandwidth(self, bytes_per_second: Option<u64>) -> Self {
+        let kilobits = bytes_per_second.map_or(0, |it| it.div_ceil(KILOBIT_BYTES).clamp(1, LOWER_HALF));
+        Self((self.0 & LOWER_HALF) | (kilobits << 32))
+    }
+
     /// This set if `condition` holds, and the empty one otherwise.
     #[must_use]
     pub const fn when(self, condition: bool) -> Self {
         if condition { self } else { Self::NONE }
+    }
+}
+
+/// Such as `100 Mbit/s`, rounded up as in an offer.
+#[must_use]
+pub fn bandwidth_text(bytes_per_second: u64) -> String {
+    match bytes_per_second.div_ceil(KILOBIT_BYTES) {
+        kilobits if kilobits.is_multiple_of(1_000) => format!("{} Mbit/s", kilobits / 1_000),
+        kilobits => format!("{kilobits} kbit/s"),
     }
 }
 
@@ -91,7 +119,20 @@ impl fmt::Display for Capabilities {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut names: Vec<_> =
             Self::NAMES.iter().filter(|(bit, _)| self.contains(*bit)).map(|(_, name)| *name).collect();
-        names.extend((self.0 >> Self::NAMES.len() != 0).then_some("newer features"));
+        names.extend(((self.0 & LOWER_HALF) >> Self::NAMES.len() != 0).then_some("newer features"));
         f.pad(&names.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bandwidth_and_the_set_do_not_affect_each_other() {
+        let rated = Capabilities::default().with_bandwidth(Some(u64::MAX)).with_bandwidth(Some(12_500_000));
+        let changed = (rated | Capabilities::SITE).without(Capabilities::default());
+        assert_eq!((changed.bandwidth(), changed.to_string()), (Some(12_500_000), "static sites".into()));
+        assert_eq!((changed.with_bandwidth(None), Capabilities::SITE.bandwidth()), (Capabilities::SITE, None));
     }
 }

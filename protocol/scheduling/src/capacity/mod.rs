@@ -23,7 +23,7 @@ pub use accept::{ROLES_MAX, accept};
 pub use admission::{Admission, Usage};
 pub use ask::{Ask, Named, WITHHELD_MAX};
 pub use candidate::{Candidate, Role};
-pub use capabilities::Capabilities;
+pub use capabilities::{Capabilities, bandwidth_text};
 pub use inventory::{ANSWER_MAX, Capacity, Health, Inventory, NODES_MAX, Unusable};
 pub use market::{Gates, Input, Market, Output};
 pub use offer::{Offer, Terms};

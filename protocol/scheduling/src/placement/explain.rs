@@ -120,6 +120,9 @@ pub(super) fn instance(policy: &Policy, host: &Ranked<'_>, by_a_voter: bool, ask
     }
     why.push_str(&asked.place(jurisdiction, host.of.instance_price));
     why.push_str(&distance(host));
+    if let Some(rate) = host.of.capacity.offer.capabilities.unwrap_or_default().bandwidth() {
+        let _ = write!(why, "; throttled above {}", crate::capacity::bandwidth_text(rate));
+    }
     cut(why)
 }
 

@@ -1,4 +1,10 @@
 //! Request counts and latencies of the apps that this node serves, kept in memory for a day.
+//!
+//! `meter` counts and throttles their bytes, `exchange` applies it to one request, and `visit` is its access log entry.
+
+mod meter;
+mod exchange;
+mod visit;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -13,6 +19,12 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::{runtime::RunError, settings::wall};
+
+pub(crate) use self::{exchange::Exchange, meter::Meters};
+pub use self::{
+    meter::{Transfer, TransferHistory},
+    visit::{VISITS_PAGE_MAX, Visit},
+};
 
 /// Apps with a request history on one node. Another replaces the one that has been idle longest.
 const APPS_MAX: usize = 4_096;
