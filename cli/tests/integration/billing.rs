@@ -66,8 +66,8 @@ fn a_bill_is_estimated_signed_and_equals_the_earnings_after_a_crash_and_removal(
     stranger.types(&words("bill verify all.json all.json")).failed(1, &["duplicated"]);
 
     assert_eq!(person.asks(&words("invoice --draft"))["number"], "DRAFT");
-    person.types(&on(&nodes[0], "invoice --name <b>")).failed(1, &["--street, --city"]);
-    let invoice = person.asks(&on(&nodes[0], "invoice --name <b> --street Quay --city Cork"));
+    person.types(&on(&nodes[0], "invoice --country IE")).failed(1, &["--street, --city"]);
+    let invoice = person.asks(&on(&nodes[0], "invoice --name <b>"));
     assert!(fs::read_to_string(person.path(invoice["xml"].as_str().unwrap())).unwrap().contains("&#60;b"));
     person.types(&on(&nodes[0], "invoice")).failed(4, &["--number", "000001"]);
     assert_eq!(person.asks(&on(&nodes[0], "invoice --number 1")), invoice);
@@ -109,10 +109,7 @@ fn the_inviting_hoster_invoices_settles_and_suspends_an_app_that_it_does_not_hos
     let owed = settled["transfers"].as_array().unwrap().iter().map(|it| micros(it, "amount"));
     assert_eq!(owed.sum::<u64>(), micros(&tenant.asks(&["bill"]), "signed"));
     operators.types(&on(host, &format!("invoice {id}"))).failed(4, &["no signed statements"]);
-    assert_eq!(
-        operators.asks(&on(hoster, &format!("invoice {} --street Quay --city Cork", &id[..8])))["tenant_id"],
-        *id
-    );
+    assert_eq!(operators.asks(&on(hoster, &format!("invoice {}", &id[..8])))["tenant_id"], *id);
     let earned = operators.asks(&on(hoster, "earnings"));
     assert_eq!(micros(&earned["passed_on"][0], "signed"), micros(&tenant.asks(&["bill"]), "signed"));
     let line = format!("invoice --hoster {} --street Quay --city Cork", hoster["operator"].as_str().unwrap());

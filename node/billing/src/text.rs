@@ -44,9 +44,12 @@ pub(crate) fn csv<const N: usize>(header: [&str; N], rows: impl Iterator<Item = 
 /// Parses a positive amount such as `12.50` or `12,50 EUR` into millionths.
 pub(crate) fn amount(text: &str, currency: Currency) -> Result<u64, Error> {
     let parse = |unit: &str| quantity::monthly_price(&format!("{} {unit}/month", text.replace(',', "."))).ok();
-    let money = parse("").or_else(|| parse(&currency.to_string())).filter(|it| it.currency == currency);
-    money.map(|it| Amount::from(it).micros).filter(|it| *it > 0 && it.is_multiple_of(10_000)).ok_or_else(|| {
-        let example = Amount { micros: 1_200_000_000, currency };
-        Error::Invalid(format!("invalid amount {text:?}: expected a positive one such as {example}"))
+    // Three digits after a separator could be thousands, also in a currency with three decimals.
+    let is_clear = text.split(['.', ',']).skip(1).all(|it| it.bytes().take_while(u8::is_ascii_digit).count() <= 2);
+    let money = parse("").or_else(|| parse(&currency.to_string())).filter(|it| is_clear && it.currency == currency);
+    money.map(|it| Amount::from(it).micros).filter(|it| *it > 0).ok_or_else(|| {
+        Error::Invalid(format!(
+            "invalid amount {text:?}: use a positive one in {currency}, without thousands separators"
+        ))
     })
 }

@@ -7,20 +7,18 @@ use bocage_billing::{margin, text::percent};
 use bocage_node::control::api::Plan as Shown;
 use bocage_protocol::{
     cell::{billing::Amount, state::RULES_OF_SOVEREIGNTY},
-    id::TenantId,
     placement::{Policy, estimated_round_trip},
     time::millis,
 };
 use clap::Args;
 
 use self::outline::Outline;
-use super::status::survives;
+use super::{billing::terms::of_login, status::survives};
 use crate::{
     ceiling,
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
-    logins,
     review::{self, Review},
     say,
 };
@@ -58,6 +56,7 @@ impl Plan {
         if let Some(existing) = &existing {
             review::warn_of_old_nodes(&existing.full.status, policy);
             super::billing::view::warn(app, &existing.full.status.billing);
+            super::contract::warn(&existing.full);
             at.say.step(format!(
                 "{app} is already deployed and keeps its placement (see `bocage status {app}`). Plan for a new app:"
             ));
@@ -67,7 +66,10 @@ impl Plan {
         }
         let fsync_ms = fsync_ms(&plan).filter(|_| policy.has_volumes());
         let quote = quote(&control, policy, &plan, ceiling).await;
-        let margin_basis_points = accepted_margin(&control, tenant.id()).await?;
+        let margin_basis_points = match existing.as_ref().filter(|it| it.full.status.billing.billing_hoster.is_some()) {
+            Some(app) => app.full.contract.clauses.margin_basis_points,
+            None => of_login(&tenant, &control).await?.map_or(0, |it| it.clauses().margin_basis_points),
+        };
         let [month_min_micros, month_max_micros] =
             [0, 1].map(|bound| quote.map(|it| with_margin(it[bound], margin_basis_points).micros));
         at.say.result(
@@ -136,18 +138,6 @@ async fn quote(control: &Control, policy: &Policy, plan: &Shown, ceiling: Option
     let [min, max] = [0, added]
         .map(|count| Amount::monthly(plan.price_per_hour_micro.saturating_add(each.saturating_mul(count)), currency));
     Some([min, policy.max_price.map(Amount::from).filter(|limit| limit.micros < max.micros).unwrap_or(max)])
-}
-
-/// That of the tenant's login to this mesh, which a deploy would sign.
-async fn accepted_margin(control: &Control, tenant: TenantId) -> Result<u32, Failure> {
-    let mut logins = logins::available();
-    logins.retain(|login| login.tenant == tenant);
-    if logins.is_empty() {
-        return Ok(0);
-    }
-    let mesh = control.status().await?.mesh;
-    let sponsorship = logins.into_iter().find(|it| it.access.mesh.to_string() == mesh).and_then(|it| it.sponsorship);
-    Ok(sponsorship.map_or(0, |it| it.clauses().margin_basis_points))
 }
 
 /// Rounded up to the minor unit, as the quote is.

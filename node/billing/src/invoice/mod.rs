@@ -26,6 +26,8 @@ use crate::{
 
 /// Each version has its own templates, because an issued invoice must never change.
 const VERSION: u32 = 2;
+/// The total of an invoice without the buyer's address, in millionths of its currency.
+const SIMPLIFIED_MICROS_MAX: u64 = 100_000_000;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -138,11 +140,21 @@ impl Invoice {
         let Buyer { street, city, .. } = &invoice.buyer;
         if let Some(flags) = unset([("--street", street.is_empty()), ("--city", city.is_empty())])
             && !request.order.draft
+            && !invoice.may_be_simplified()
         {
             return Err(Error::Invalid(format!("an invoice needs the buyer's address: pass {flags}")));
         }
         invoice.check_peppol()?;
         Ok(Some(invoice))
+    }
+
+    /// A small domestic invoice to a tenant needs no address.
+    fn may_be_simplified(&self) -> bool {
+        self.total_micros <= SIMPLIFIED_MICROS_MAX
+            && self.buyer.country == self.seller.country
+            && self.vat.category != tax::REVERSE_CHARGE
+            && self.hoster_id.is_none()
+            && !self.is_peppol()
     }
 
     fn compose(

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{Invoice, InvoiceOrder, InvoiceRequest, round, unset};
 use crate::{Buyer, Error, Seller, VatRate, text::plain};
 
-const REVERSE_CHARGE: &str = "AE";
+pub(super) const REVERSE_CHARGE: &str = "AE";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Vat {

@@ -95,7 +95,7 @@ fn a_buyer_keeps_a_special_tax_treatment_and_others_follow_the_settings() {
 }
 
 #[test]
-fn the_newest_address_is_used_and_one_is_required() {
+fn the_newest_address_is_used_and_only_a_small_domestic_invoice_needs_none() {
     let mut office = Office::new();
     office.invoice(json!({"buyer": {"street": "Weg 2"}})).unwrap();
     assert_eq!(office.invoice(json!({})).unwrap().buyer.street, "Weg 2");
@@ -103,8 +103,16 @@ fn the_newest_address_is_used_and_one_is_required() {
     assert_eq!(office.invoice(json!({})).unwrap().buyer.street, "Weg 3");
 
     let mut office = Office { customer: None, ..Office::new() };
-    rejected(office.invoice(json!({"buyer": {"street": " "}})), "--street, --city");
-    assert!(office.invoice(json!({"draft": true})).unwrap().warnings()[0].contains("address"));
+    let abroad = json!({"street": " ", "country": "DE"});
+    rejected(office.invoice(json!({"buyer": abroad})), "--street, --city");
+    rejected(office.invoice(json!({"buyer": {"vat_id": "FR123"}, "reverse_charge": true})), "--street");
+    for request in [json!({}), json!({"buyer": abroad, "draft": true})] {
+        assert!(office.invoice(request).unwrap().warnings()[0].contains("address"));
+    }
+
+    let mut office = Office { customer: None, ..Office::new() };
+    office.hosts.iter_mut().for_each(|it| it.price.currency = "JPY".parse().unwrap());
+    rejected(office.invoice(json!({})), "--street");
 }
 
 #[test]
