@@ -8,12 +8,15 @@ use std::{
 
 use bocage_node::{control, settings::FILE};
 use etcetera::{BaseStrategy as _, base_strategy::Xdg};
-use rustix::process::geteuid;
+use rustix::{
+    process::{Gid, Uid, geteuid},
+    thread::{self, CapabilitySet, CapabilitySets},
+};
 
 use crate::failure::{Exit, Failure};
 
 /// The home of the packaged service's user.
-pub(crate) const SERVICE_HOME: &str = "/var/lib/bocage";
+pub(crate) const SERVICE_HOME: &str = bocage_node::durable::SERVICE_HOME;
 
 fn xdg() -> Result<Xdg, Failure> {
     Xdg::new().map_err(|_| {
@@ -55,9 +58,24 @@ pub(crate) fn is_running(node: &Path) -> bool {
 pub(crate) fn become_owner(node: &Path) -> Result<(), Failure> {
     let home = Path::new(SERVICE_HOME).metadata().ok().filter(|home| home.uid() != 0);
     let Some(home) = home.filter(|_| geteuid().is_root() && is_in_service_home(node)) else { return Ok(()) };
-    let mut command = Command::new("/proc/self/exe");
-    command.arg0("bocage").args(env::args_os().skip(1)).uid(home.uid()).gid(home.gid());
-    Err(Failure::io(format!("cannot run as the owner of {SERVICE_HOME}"), &command.exec()))
+    let error = match drop_privileges(Uid::from_raw(home.uid()), Gid::from_raw(home.gid())) {
+        Ok(()) => Command::new("/proc/self/exe").arg0("bocage").args(env::args_os().skip(1)).exec(),
+        Err(error) => error.into(),
+    };
+    Err(Failure::io(format!("cannot run as the owner of {SERVICE_HOME}"), &error))
+}
+
+/// Changes this thread's user before it calls `exec`. Like the service, it can still listen on ports 53, 80 and 443.
+fn drop_privileges(user: Uid, group: Gid) -> rustix::io::Result<()> {
+    let kept = thread::capabilities(None)?.permitted & CapabilitySet::NET_BIND_SERVICE;
+    thread::set_keep_capabilities(true)?;
+    thread::set_thread_groups(&[])?;
+    thread::set_thread_res_gid(group, group, group)?;
+    thread::set_thread_res_uid(user, user, user)?;
+    thread::set_capabilities(None, CapabilitySets { effective: kept, permitted: kept, inheritable: kept })?;
+    // A container may forbid this. A port that needs it then reports its own error.
+    let _ = thread::configure_capability_in_ambient_set(kept, true);
+    Ok(())
 }
 
 /// However the path is spelt, and whether or not it exists yet.

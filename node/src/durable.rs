@@ -8,12 +8,15 @@ use std::{
 
 use rustix::{fs::OFlags, process::geteuid};
 
+/// The home of the packaged service's user, which has no node directory until that is set up.
+pub const SERVICE_HOME: &str = "/var/lib/bocage";
+/// Root must not follow a link that a directory's owner has left.
+const NO_FOLLOW: i32 = OFlags::NOFOLLOW.bits().cast_signed();
+
 /// Writes a temporary file, syncs it and renames it over `path`. An existing file keeps its mode and owner.
 pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> io::Result<()> {
     let next = path.with_added_extension("next");
-    // Root must not follow a link that the directory's owner has left.
-    let no_follow = OFlags::NOFOLLOW.bits().cast_signed();
-    let mut file = File::options().write(true).create(true).truncate(true).custom_flags(no_follow).open(&next)?;
+    let mut file = File::options().write(true).create(true).truncate(true).custom_flags(NO_FOLLOW).open(&next)?;
     let mut replace = || {
         if let Ok(old) = fs::metadata(path) {
             // Only root can give a file away, and only root needs to: it edits the service user's files.
@@ -36,6 +39,15 @@ pub fn create_private(path: &Path, contents: &[u8]) -> io::Result<()> {
     written.inspect_err(|_| drop(fs::remove_file(path)))
 }
 
+/// Creates the missing directories above `path`.
+pub fn create_parents(path: &Path) -> io::Result<()> {
+    let missing: Vec<_> = path.ancestors().skip(1).take_while(|it| *it != Path::new("") && !it.exists()).collect();
+    missing.into_iter().rev().try_for_each(|directory| {
+        fs::create_dir_all(directory)?;
+        give_to_node(&File::options().read(true).custom_flags(NO_FOLLOW).open(directory)?, directory)
+    })
+}
+
 /// A file that root creates in a node's directory gets the owner of its parent, or the node could not read it.
 fn give_to_node(file: &File, path: &Path) -> io::Result<()> {
     if !geteuid().is_root() {
@@ -44,7 +56,7 @@ fn give_to_node(file: &File, path: &Path) -> io::Result<()> {
     let parent = parent_of(path).canonicalize()?;
     let owner = parent.metadata()?;
     let is_node = |directory: &Path| directory.join("bocage.toml").is_file() && directory.join("keys").is_dir();
-    if owner.uid() != 0 && parent.ancestors().any(is_node) {
+    if owner.uid() != 0 && (parent.starts_with(SERVICE_HOME) || parent.ancestors().any(is_node)) {
         fchown(file, Some(owner.uid()), Some(owner.gid()))?;
     }
     Ok(())

@@ -170,9 +170,7 @@ impl KeyFile {
             std::io::ErrorKind::AlreadyExists => KeyFileError::Exists(path.to_owned()),
             _ => KeyFileError::Io { path: path.to_owned(), source },
         };
-        if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder).map_err(io)?;
-        }
+        crate::durable::create_parents(path).map_err(io)?;
         let head = "# Bocage secret key. Anyone with this file can act as you: keep it private and back it up.\n";
         crate::durable::create_private(path, format!("{head}{body}").as_bytes()).map_err(io)
     }

@@ -39,9 +39,7 @@ impl Restore {
             let what = format!("cannot decrypt {}: {error}", self.backup.display());
             Failure::new(Exit::Unauthorised, "backup", what).next("check the passphrase and the file")
         })?;
-        if let Some(folder) = to.parent() {
-            fs::create_dir_all(folder).map_err(|error| Failure::io(folder.display(), &error))?;
-        }
+        bocage_node::durable::create_parents(&to).map_err(|error| Failure::io(to.display(), &error))?;
         write_new(&to, &bytes)?;
         let key = load(&to)?;
         let said = json!({ "key": to, "serial": key.successions.len() });

@@ -1,6 +1,6 @@
 //! Everyday operations that could leave a node or a mesh unable to continue. Needs root.
 
-use crate::common::{hoster::Hoster, nodes::eventually};
+use crate::common::{hoster::Hoster, network::Internet, nodes::eventually};
 
 #[test]
 fn files_that_root_writes_in_a_nodes_directory_belong_to_its_user() {
@@ -11,6 +11,7 @@ fn files_that_root_writes_in_a_nodes_directory_belong_to_its_user() {
         "bocage keys rotate $key",
         "bocage keys backup $key --passphrase-file phrase",
         "rm $key; bocage keys restore $key.age --to $key --passphrase-file phrase",
+        "bocage keys restore $key.age --to $key.d/new/key --passphrase-file phrase",
         "rm $key; bocage keys recover $key --recovery $key.recovery-1",
         "bocage node renew",
         "bocage offer set --memory 512MiB",
@@ -55,4 +56,23 @@ fn a_lone_founder_can_create_degraded_buckets() {
         hoster.ask(&format!("{command} --allow-degraded"));
     }
     hoster.ask("bucket update photos --size 1GiB");
+}
+
+#[test]
+fn root_can_join_as_the_service_user_with_privileged_ports() {
+    let mut internet = Internet::new();
+    let [mut founder, joiner] = ["alder", "birch"].map(|it| Hoster::on(internet.public(it), it));
+    founder.create("mesh found m --zone mesh.test");
+    founder.start();
+    let (invite, ip) = (founder.invite(&founder.host().ip), &joiner.host().ip);
+    let strays = joiner.sh(&format!(
+        "unshare --mount sh -ec 'unset XDG_DATA_HOME
+        mount -t tmpfs -o size=8g none /var/lib
+        install -d -o 65534 -g 65534 -m 700 /var/lib/bocage
+        bocage node join {invite} --name birch --jurisdiction FR --site b --public {ip} --dns {ip}:53 >&2
+        cd /var/lib/bocage
+        bocage node run --dir node --check-config >&2
+        find . ! -uid 65534'"
+    ));
+    assert_eq!(strays, "");
 }
