@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use bocage_protocol::{cell::billing::Clauses, quantity};
+use bocage_protocol::{cell::billing::Clauses, quantity, time::millis};
 use serde::{
     Deserialize, Deserializer, Serialize,
     de::{DeserializeSeed, IntoDeserializer as _, MapAccess, Visitor, value::MapAccessDeserializer},
@@ -74,6 +74,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for SellerKeys<'_, A> {
             match key.as_str() {
                 "margin" => clauses.margin_basis_points = map.next_value::<Margin>()?.0,
                 "hold" => clauses.may_hold = map.next_value()?,
+                "operator_notice" => clauses.operator_notice_ms = millis(map.next_value::<Period>()?.0),
                 "phone" => details.phone = map.next_value_seed(Text(|it| Ok(plain(it))))?,
                 "bic" => details.bic = map.next_value_seed(Text(bic))?,
                 "payment_note" => details.payment_note = map.next_value_seed(Text(|it| Ok(plain(it))))?,
@@ -92,7 +93,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for SellerKeys<'_, A> {
 /// Rejects an unknown key while the parser is still at its line.
 fn known_key(key: &str) -> Result<String, String> {
     const KEYS: &str = "name street postcode city country vat_id tax_number registration email phone iban bic \
-        payment_note peppol_id vat_rate vat_exemption invoice_prefix payment_term notice margin hold";
+        payment_note peppol_id vat_rate vat_exemption invoice_prefix payment_term notice margin hold operator_notice";
     let known = KEYS.split(' ').find(|it| *it == key).map(String::from);
     known.ok_or_else(|| format!("unknown field `{key}`, expected one of `{}`", KEYS.replace(' ', "`, `")))
 }
@@ -106,6 +107,10 @@ impl<'de> DeserializeSeed<'de> for Text {
         optional(deserializer, self.0)
     }
 }
+
+#[derive(Deserialize)]
+#[serde(transparent)]
+struct Period(#[serde(deserialize_with = "crate::parties::duration")] std::time::Duration);
 
 struct Margin(u32);
 

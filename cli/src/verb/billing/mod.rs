@@ -10,7 +10,6 @@ pub(crate) mod earnings;
 pub(crate) mod invoice;
 pub(crate) mod invoices;
 pub(crate) mod settle;
-pub(crate) mod suspend;
 
 use std::{
     fs::File,
