@@ -55,7 +55,6 @@ impl Plan {
             ceiling.and_then(|it| Some(Amount::monthly(it, plan.currency.as_ref()?.parse().ok()?).to_string()));
         if let Some(existing) = &existing {
             review::warn_of_old_nodes(&existing.full.status, policy);
-            super::billing::view::warn(app, &existing.full.status.billing);
             super::contract::warn(&existing.full);
             at.say.step(format!(
                 "{app} is already deployed and keeps its placement (see `bocage status {app}`). Plan for a new app:"
