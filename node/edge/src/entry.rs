@@ -22,7 +22,7 @@ use tokio::sync::Semaphore;
 
 use super::{error_page, problem::body_interrupted};
 use crate::{
-    Directed, Peers, Storage, TrustedProxy, admission,
+    Directed, Limiter, Peers, Storage, TrustedProxy, admission,
     body::{self, Body, KEPT_BYTES_MAX, Keeping, Replay},
     forward::Forwarder,
     frontend::{self, Frontend},
@@ -48,6 +48,7 @@ pub struct Entry {
     /// Memory for bodies that are kept for a repetition.
     kept: Arc<Semaphore>,
     load: Load,
+    limiter: Limiter,
     trusted: Vec<TrustedProxy>,
     pub(super) denylist: tokio::sync::watch::Sender<crate::Denylist>,
     pub(super) frontend: Option<Arc<dyn Frontend>>,
@@ -77,6 +78,7 @@ impl Entry {
             runtime,
             kept,
             load: Load::default(),
+            limiter: Limiter::default(),
             trusted: Vec::new(),
             denylist: tokio::sync::watch::Sender::default(),
             frontend: None,
@@ -89,6 +91,11 @@ impl Entry {
     #[must_use]
     pub fn trusting(self, trusted: Vec<TrustedProxy>) -> Self {
         Self { trusted, ..self }
+    }
+
+    #[must_use]
+    pub fn with_limiter(self, limiter: Limiter) -> Self {
+        Self { limiter, ..self }
     }
 
     /// Refuses the apps on this list.
@@ -142,6 +149,9 @@ impl Entry {
             Ok(host) => host,
             Err(rejected) => return rejected.response(),
         };
+        if let Some(refusal) = self.limiter.refuse(&parts.headers) {
+            return refusal;
+        }
         if let Some(hairpin) = parts.extensions.get::<crate::Hairpin>()
             && let Some(refusal) = Box::pin(hairpin.refuse(self, &host, is_s3)).await
         {
