@@ -157,6 +157,12 @@ fn web(bytes: &[u8]) {
         bocage_site::parse_ranges(text, 1_000).into_iter().flatten().all(|it| it.start < it.end && it.end <= 1_000)
     );
     assert!(bocage_dns::hostname(text).into_iter().all(|name| name.is_ascii() && name.len() <= 253));
+    let zone = bocage_dns::Zone { name: "mesh.test".into(), nameservers: Vec::new(), caa: Vec::new(), ttl: 5 };
+    let mut records = bocage_dns::Records::new(&zone).expect("the zone is valid");
+    let _ = records.add(text, "TXT", "text");
+    for kind in ["A", "AAAA", "CAA", "CNAME", "MX", "SRV", "TXT"] {
+        assert_eq!(records.add(kind, kind, text), records.add(kind, kind, text), "a repeated record changes nothing");
+    }
     let _ = (bocage_node::transport::parse_addresses(text), bocage_node::hoster::Conditions::parse(bytes));
     let _ = bocage_node::public::invites::from_text::<bocage_node::public::invites::Access>("", text);
     let _ = bocage_tls::Identity::from_pem(bytes, bytes);

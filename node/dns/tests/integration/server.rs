@@ -201,7 +201,7 @@ proptest! {
 }
 
 #[tokio::test]
-async fn an_operators_records_are_served_beside_the_apps() {
+async fn dig_finds_an_operators_records_beside_the_apps() {
     let (long, mut records) = ("k".repeat(256), Records::new(&zone()).unwrap());
     let cases = [
         ("_dmarc", "txt", "v=DMARC1; p=reject", "TXT _DMARC.mesh.test", "IN TXT \"v=DMARC1; p=reject\""),

@@ -130,10 +130,12 @@ async fn failed_validation(account: &Account, url: &str) -> Option<AcmeError> {
 
 /// Gives up the order's authorisations, with which the account could get certificates for weeks without a challenge.
 pub(super) async fn deactivate(order: &mut Order) {
+    // Polling has dropped the cached ones.
+    let _ = retrying!(fetch_authorizations(order), POLL_OUTAGES_MAX);
     let mut authorizations = order.authorizations();
     while let Some(Ok(mut authorization)) = authorizations.next().await {
         // The CA refuses this for one that has failed.
-        let _ = retrying!(authorization.deactivate());
+        let _ = retrying!(authorization.deactivate(), POLL_OUTAGES_MAX);
     }
 }
 
