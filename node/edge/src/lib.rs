@@ -16,6 +16,7 @@ mod admission;
 mod denylist;
 mod upload;
 mod proxy;
+mod limiter;
 mod load;
 mod forward;
 mod pool;
@@ -50,6 +51,7 @@ pub use entry::Entry;
 pub use frontend::{Frontend, PeerClient};
 pub use hairpin::Hairpin;
 pub use idempotency::Idempotent;
+pub use limiter::Limiter;
 pub use peers::{PeerStream, Peers};
 pub use porch::Porch;
 pub use problem::{BodyInterrupted, problem};
@@ -57,6 +59,7 @@ pub use proxy::TrustedProxy;
 pub use storage::{Directed, Storage};
 pub use tls::{TlsEdge, Unnamed};
 pub use upstream::Upstream;
+pub use websocket::{is_websocket, map_incoming};
 
 /// Connections of clients at once; a further one is closed.
 const CONNECTIONS_MAX: usize = 4_096;

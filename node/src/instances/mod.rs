@@ -41,7 +41,7 @@ use self::{
 use crate::{
     apps::Host,
     runtime::{Body, RequestContext, RunError, Runtime},
-    traffic::Traffic,
+    traffic::{Exchange, Traffic},
 };
 
 pub(crate) use self::{activator::InUse, orders::Orders};
@@ -184,13 +184,15 @@ impl Runtime for Instances {
             lock(&activator.vitals).request(began);
             let in_use =
                 timeout_at(context.deadline.into(), activator.clone().enter()).await.or(Err(RunError::NotRunning))?;
+            let (exchange, request) = Exchange::begin(self.host.meters.of(instance.cell), request, began).await;
             let result = self.dispatch(instance, request, context).await;
             if !result.as_ref().map_or_else(RunError::status, Response::status).is_server_error() {
                 lock(&activator.vitals).recover();
             }
             self.traffic.observe(instance.cell, began, &result);
+            let response = exchange.end(result).await?;
             let is_denied = move |list: &Denylist| list.cells.contains(&instance.cell);
-            Ok(result?.map(|body| keeping(Denylist::guard(&self.host.denylist, body, is_denied), in_use)))
+            Ok(response.map(|body| keeping(Denylist::guard(&self.host.denylist, body, is_denied), in_use)))
         })
     }
 }
