@@ -19,6 +19,11 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "Over 5% of requests fail." }
+      - alert: BocageMailFailing
+        expr: bocage_mail_failing > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations: { summary: "Mail to customers is failing. bocage doctor shows the relay's error." }
       - alert: BocageNoLeader
         expr: bocage_raft_leaderless_cells > 0
         for: 5m

@@ -55,8 +55,8 @@ need_nextest() {
     hash -r
 }
 
-# need_s3 COMMAND PACKAGE: an S3 server that Debian lacks.
-need_s3() {
+# need_conda COMMAND PACKAGE: a server from conda-forge that Debian lacks.
+need_conda() {
     PATH="$PATH:$cache/$2/bin"
     has "$1" || { has micromamba && micromamba create --quiet --yes --prefix "$cache/$2" -c conda-forge "$2"; }
 }

@@ -22,7 +22,7 @@ use crate::{
     target::Target,
 };
 
-pub(crate) const INVITE_PREFIX: &str = "bocage-tenant-1.";
+pub(crate) const INVITE_PREFIX: &str = bocage_customers::INVITE_PREFIX;
 pub(crate) const TOKEN_PREFIX: &str = "bocage-token-1.";
 const LOGIN_PREFIX: &str = "bocage-login-1.";
 

@@ -174,6 +174,9 @@ pub(crate) enum Verb {
     Tenant(verb::tenant::Tenant),
     /// Find the tenant and the hosters that answer for a hostname
     Whois(verb::whois::Whois),
+    /// Manage your customers, their sign-ups and mail, and the provisioning API
+    #[command(subcommand)]
+    Customers(verb::customers::Customers),
     /// List, admit and exclude operators
     #[command(subcommand)]
     Operator(verb::operator::Operator),

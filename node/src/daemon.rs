@@ -29,6 +29,7 @@ use crate::{
     clock::{self, Clock},
     content::{self, Contents},
     control::{self, Control, auth::Door},
+    customers::{self, CustomerService},
     disk::{DirError, Disk, FaultFile, Layer},
     driver::{Driver, Parts},
     edge,
@@ -111,6 +112,7 @@ fn setting_of(listener: &str) -> String {
 
 fn read_setup(path: &Path, folder: &Folder, hosting: &Hosting) -> Result<Setup, StartError> {
     let invalid = |why| StartError::Io { what: crate::settings::FILE, source: std::io::Error::other(why) };
+    customers::check(path, hosting).map_err(invalid)?;
     Setup::read(path, &folder.settings.mesh.zone, hosting).map_err(invalid)
 }
 
@@ -229,6 +231,19 @@ impl Daemon {
         let hoster =
             Arc::new(Hoster::open(&folder, workloads.clone(), runtime.clone(), leaving.clone(), &mut registry)?);
         let billing = Arc::new(Billing::open(&folder, host.clone()).map_err(io("the billing directory"))?);
+        let public = Arc::new(Public::new(host.clone(), setup, folder.mesh, leaving.clone(), &mut registry));
+        let contracts = Arc::new(
+            crate::contracts::Contracts::open(public.clone(), billing.clone()).map_err(io("the billing directory"))?,
+        );
+        let customers = CustomerService::open(
+            &hosting,
+            edge_addr.port(),
+            public.clone(),
+            contracts.clone(),
+            billing.clone(),
+            &mut registry,
+        );
+        let customers = Arc::new(customers.map_err(std::io::Error::other).map_err(io("the customer register"))?);
         let outbound = Arc::new(Outbound::new(Accept::read(path)?));
         let backups = Arc::new(Backups::new(workloads.clone(), contents.clone(), outbound.clone()));
         let transfers = Transfers::start_with(
@@ -267,15 +282,12 @@ impl Daemon {
         let entry = edge::Entry::new(me, node.clone(), mesh.clone(), workloads.instances.clone())
             .with_limiter(edge::Limiter::new(hosting.edge.requests_per_second, hosting.edge.request_burst));
 
-        let public = Arc::new(Public::new(host.clone(), setup, folder.mesh, leaving.clone(), &mut registry));
         // Before any request is served, so that no deploy is planned on an offer without the hoster's conditions.
         let mut conditions = host.conditions.borrow().clone();
         conditions.capabilities = conditions.capabilities.without(needing_runner());
         let _ = node.ask(Ask::within(Duration::from_secs(5)), Command::Admit(Box::new(conditions))).await;
-        let contracts = Arc::new(
-            crate::contracts::Contracts::open(public.clone(), billing.clone()).map_err(io("the billing directory"))?,
-        );
         let entry = entry.denying(host.denylist.clone());
+        let entry = entry.with_portal(customers.portal());
         let entry = entry.trusting(hosting.edge.trusted_proxies).with_frontend(public.clone());
         let entry = workloads.buckets.serve_at(entry.with_metrics(&mut registry), &settings.mesh.zone);
         workloads.containers.serve_hairpins_at(&entry, leaving.clone());
@@ -307,6 +319,7 @@ impl Daemon {
             billing: billing.clone(),
             contracts: contracts.clone(),
             backups: backups.clone(),
+            customers: customers.clone(),
         };
         let https = https.map(|(listener, kept)| {
             let (peers, unnamed) =
@@ -325,6 +338,7 @@ impl Daemon {
             tokio::spawn(contracts.run()),
             tokio::spawn(crate::history::run(workloads.clone(), outbound)),
             tokio::spawn(backups.run()),
+            tokio::spawn(customers.run()),
             tokio::spawn(edge::serve(edge_port, edge_kept, entry, leaving)),
             tokio::spawn(porch.serve(mesh.clone())),
             tokio::spawn(control::serve_with(control, Some(services), socket, control_port)),

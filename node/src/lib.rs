@@ -45,5 +45,6 @@ pub mod billing;
 pub mod contracts;
 mod shares;
 pub mod hoster;
+mod customers;
 pub mod control;
 pub mod daemon;

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFile, execSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -19,12 +19,12 @@ const PATIENCE_MS = 90_000;
 export const TIME_ZONE = 'Asia/Kolkata';
 const VIEWS = { phone: [360, 'light'], dark: [1360, 'dark'], light: [1360, 'light'] };
 
-const inRepository = (path) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
-const binary = process.env.BOCAGE ?? inRepository('target/debug/bocage');
-const home = mkdtempSync(join(tmpdir(), 'bocage-browser-'));
+export const inRepository = (path) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
+export const binary = process.env.BOCAGE ?? inRepository('target/debug/bocage');
+export const home = mkdtempSync(join(tmpdir(), 'bocage-browser-'));
 const { PATH, BOCAGE_DASHBOARD_ASSETS, SCREENSHOTS } = process.env;
-const asUser = { cwd: home, env: { PATH, BOCAGE_DASHBOARD_ASSETS, HOME: home, XDG_DATA_HOME: join(home, 'data') } };
-const execute = async (program, args) => (await promisify(execFile)(program, args, asUser)).stdout;
+export const asUser = { cwd: home, env: { PATH, BOCAGE_DASHBOARD_ASSETS, HOME: home, XDG_DATA_HOME: join(home, 'data') } };
+export const execute = async (program, args) => (await promisify(execFile)(program, args, asUser)).stdout;
 const children = [];
 
 export const bocage = (...args) => execute(binary, args);
@@ -121,6 +121,9 @@ page.on('pageerror', (error) => problems.push(error.stack));
 page.on('console', (it) => it.type() === 'error' && !it.text().includes('net::ERR_') && problems.push(it.text()));
 page.on('request', (it) => it.url().startsWith('http://127.0.0.1:') || problems.push(it.url()));
 
+/** A page in a browser of its own, which accepts self-signed certificates. */
+export const visitor = async (options) => (await browser.newContext({ ignoreHTTPSErrors: true, ...options })).newPage();
+
 export async function openDashboard(...args) {
   const child = background('dashboard', '--no-open', ...args);
   await page.goto(String(await once(child.stdout, 'data')).trim());
@@ -130,7 +133,7 @@ export async function openDashboard(...args) {
 export async function cleanUp() {
   await browser.close();
   children.forEach((child) => child.kill('SIGKILL'));
-  await bocage('demo', 'stop', '--dir=demo');
+  if (existsSync(join(home, 'demo'))) await bocage('demo', 'stop', '--dir=demo');
   rmSync(home, { recursive: true, maxRetries: 5 });
 }
 
@@ -162,21 +165,21 @@ export async function act(name, fields, command) {
 }
 
 /** Checks the page with axe, and that nothing is cut off, at phone width and in both themes. */
-export async function audit(name) {
-  await page.locator('.loading').first().waitFor({ state: 'detached' });
+export async function audit(name, tab = page) {
+  await tab.locator('.loading').first().waitFor({ state: 'detached' });
   for (const [view, [width, colorScheme]] of Object.entries(VIEWS)) {
-    await page.setViewportSize({ width, height: 800 });
-    await page.emulateMedia({ colorScheme });
-    await page.locator(`html[style*=${colorScheme}]`).waitFor();
-    const { violations } = await new AxeBuilder({ page }).options({ preload: false }).setLegacyMode().analyze();
+    await tab.setViewportSize({ width, height: 800 });
+    await tab.emulateMedia({ colorScheme });
+    if (tab === page) await tab.locator(`html[style*=${colorScheme}]`).waitFor();
+    const { violations } = await new AxeBuilder({ page: tab }).options({ preload: false }).setLegacyMode().analyze();
     const found = violations.flatMap((it) => it.nodes.map((node) => `${node.html} ${node.failureSummary}`));
-    const cut = await page
+    const cut = await tab
       .locator('html, .card, dialog')
       .evaluateAll((all) =>
         all.filter((it) => it.scrollWidth > it.clientWidth).map((it) => `too wide: ${it.innerText.slice(0, 40)}`),
       );
     problems.push(...[...found, ...cut].map((it) => `${name} (${view}): ${it}`));
     if (SCREENSHOTS)
-      await page.screenshot({ path: join(SCREENSHOTS, `${name}-${view}.png`), fullPage: true, caret: 'initial' });
+      await tab.screenshot({ path: join(SCREENSHOTS, `${name}-${view}.png`), fullPage: true, caret: 'initial' });
   }
 }

@@ -13,6 +13,7 @@ pub(crate) mod events;
 pub(crate) mod evidence;
 pub(crate) mod logs;
 pub(crate) mod metrics;
+pub(crate) mod customers;
 pub(crate) mod dashboard;
 pub(crate) mod exec;
 pub(crate) mod proxy;
@@ -115,6 +116,7 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Verb::Whois(whois) => wait(whois.run(&at)),
         Verb::Contract(contract) => wait(contract.run(&at)),
         Verb::Tenant(tenant) => wait(tenant.run(&at)),
+        Verb::Customers(customers) => wait(customers.run(&at)),
         Verb::Bill(bill) => wait(bill.run(&at)),
         Verb::Budget(budget) => wait(budget.run(&at)),
         Verb::Earnings(earnings) => wait(earnings.run(&at)),

@@ -22,7 +22,7 @@ use tokio::sync::Semaphore;
 
 use super::{error_page, problem::body_interrupted};
 use crate::{
-    Directed, Limiter, Peers, Storage, TrustedProxy, admission,
+    Directed, Limiter, Peers, Portal, Storage, TrustedProxy, admission,
     body::{self, Body, KEPT_BYTES_MAX, Keeping, Replay},
     forward::Forwarder,
     frontend::{self, Frontend},
@@ -52,6 +52,7 @@ pub struct Entry {
     trusted: Vec<TrustedProxy>,
     pub(super) denylist: tokio::sync::watch::Sender<crate::Denylist>,
     pub(super) frontend: Option<Arc<dyn Frontend>>,
+    portal: Option<Arc<dyn Portal>>,
     storage: Option<Box<dyn Storage>>,
     metrics: Option<Metrics>,
 }
@@ -82,6 +83,7 @@ impl Entry {
             trusted: Vec::new(),
             denylist: tokio::sync::watch::Sender::default(),
             frontend: None,
+            portal: None,
             storage: None,
             metrics: None,
         }
@@ -113,6 +115,16 @@ impl Entry {
     #[must_use]
     pub fn with_metrics(self, registry: &mut Registry) -> Self {
         Self { metrics: Some(Metrics::register(registry)), ..self }
+    }
+
+    /// Lets the daemon answer for a hostname of its own.
+    #[must_use]
+    pub fn with_portal(self, portal: Option<Arc<dyn Portal>>) -> Self {
+        Self { portal, ..self }
+    }
+
+    pub(super) fn portal_at(&self, host: &str) -> Option<&dyn Portal> {
+        self.portal.as_deref().filter(|portal| portal.hostname() == host)
     }
 
     /// Enables S3 at the edge's own address.
@@ -158,6 +170,9 @@ impl Entry {
             return refusal;
         }
         let request = Request::from_parts(parts, body);
+        if let Some(portal) = self.portal_at(&host) {
+            return portal.answer(request).await;
+        }
         let directed = match self.storage.as_deref().filter(|_| is_s3 || self.node.table().route(&host).is_none()) {
             Some(storage) => storage.direct(&host, request).await,
             None => Directed::Route(None, request),

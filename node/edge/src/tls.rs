@@ -53,6 +53,12 @@ impl TlsEdge {
     async fn connection(self: Arc<Self>, socket: TcpStream, client: IpAddr) {
         let Ok(Ok((name, stream))) = timeout(HEADERS_MAX, bocage_tls::read_hello(socket)).await else { return };
         let Some(host) = name else { return drop(tokio::spawn((self.unnamed)(Box::new(stream), client))) };
+        if let Some(portal) = self.entry.portal_at(&host) {
+            let Some(identity) = portal.identity() else { return bocage_tls::refuse(stream).await };
+            // No app has this id, so the connection carries no app's requests.
+            return terminate(stream, identity, CellId::default(), client, self.entry.clone(), self.leaving.clone())
+                .await;
+        }
         let Some(route) = self.entry.find(&host).await else { return bocage_tls::refuse(stream).await };
         self.serve_route(stream, &route, &host, client).await;
     }

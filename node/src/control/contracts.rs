@@ -12,7 +12,7 @@ use axum::{
 use bocage_protocol::{
     cell::{
         Release,
-        billing::{Clauses, Mandate, Trial},
+        billing::{Clauses, Mandate},
         rollout::Intent,
     },
     codec,
@@ -76,8 +76,12 @@ struct NewInvite {
 #[utoipa::path(post, path = "/v1/invites", params(("seconds" = u64, Query), ("trial" = Option<bool>, Query)),
     responses((status = 200, body = Vec<u8>)))]
 async fn invite(register: Register, known: Known, Query(new): Query<NewInvite>) -> Result<Bytes, No> {
-    let (lifetime, trial) = (Duration::from_secs(new.seconds), new.trial.then(Trial::default));
-    Ok(codec::encode(&for_operator(register, known)?.invite(lifetime, trial).await?.1).0)
+    let contracts = for_operator(register, known)?;
+    let folder = contracts.public.host.folder.clone();
+    let settings = bocage_task::blocking(move || crate::settings::Hosting::read(&folder)).await;
+    let quota = settings.map_err(|error| no(Code::Invalid, error.to_string()))?.customers.trial();
+    let (lifetime, trial) = (Duration::from_secs(new.seconds), new.trial.then_some(quota));
+    Ok(codec::encode(&contracts.invite(lifetime, trial).await?.1).0)
 }
 
 /// List the invites that this node has issued. For its operator.

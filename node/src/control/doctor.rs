@@ -119,6 +119,8 @@ pub(super) struct Checkup {
     pub(super) warnings: Vec<(&'static str, &'static str)>,
     pub(super) runner: Option<Result<bocage_container::Info, String>>,
     pub(super) volume_problems: Vec<String>,
+    /// Problems with mail and the sign-up page, each with its advice.
+    pub(super) customers: Vec<(String, &'static str)>,
 }
 
 impl Checkup {
@@ -131,6 +133,9 @@ impl Checkup {
         if self.lacks_quota && is_public {
             let what = "there is no default quota, so one tenant can reserve the whole offer";
             find(false, what.into(), "set one: bocage tenant quota --default --share 60%");
+        }
+        for (what, advice) in &self.customers {
+            find(false, what.clone(), advice);
         }
         for &(what, advice) in &self.warnings {
             find(false, what.into(), advice);

@@ -101,5 +101,6 @@ pub(super) async fn checkup(hoster: Option<Managed>) -> Checkup {
         warnings: hoster.warnings.clone(),
         runner: hoster.runner().await,
         volume_problems: hoster.volumes().await.into_iter().flatten().filter_map(|group| group.problem).collect(),
+        ..Checkup::default()
     }
 }

@@ -17,6 +17,7 @@ mod parts;
 mod billing;
 mod contracts;
 mod buckets;
+mod customers;
 mod forward;
 mod hoster;
 mod keys;
@@ -162,6 +163,7 @@ pub(crate) struct Services {
     pub(crate) billing: Arc<crate::billing::Billing>,
     pub(crate) contracts: Arc<crate::contracts::Contracts>,
     pub(crate) backups: Arc<crate::backups::Backups>,
+    pub(crate) customers: Arc<crate::customers::CustomerService>,
 }
 
 type Local = axum::Extension<Arc<Workloads>>;
@@ -176,6 +178,7 @@ impl Services {
             .layer(axum::Extension(self.billing.clone()))
             .layer(axum::Extension(self.contracts.clone()))
             .layer(axum::Extension(self.backups.clone()))
+            .layer(axum::Extension(self.customers.clone()))
     }
 }
 

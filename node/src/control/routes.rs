@@ -126,6 +126,7 @@ fn openapi() -> utoipa::openapi::OpenApi {
         super::traffic::Api::openapi(),
         super::backups::Api::openapi(),
         super::parts::Api::openapi(),
+        bocage_customers::api::Api::openapi(),
     ]
     .into_iter()
     .fold(Api::openapi(), utoipa::openapi::OpenApi::merge_from);
@@ -190,6 +191,7 @@ pub(super) fn guarded(control: &Shared, via: Via) -> Router<Shared> {
         .merge(billing::routes())
         .merge(contracts::routes())
         .merge(super::sovereignty::routes())
+        .merge(super::customers::routes())
         .merge(on_one_node(control))
         .merge(changes::node_routes())
         .merge(on_a_voter().route_layer(middleware::from_fn_with_state(Arc::clone(control), events::to_voter)))
@@ -242,6 +244,7 @@ pub(super) fn peer_router(control: Shared) -> Router {
         .route(crate::billing::PEER_PATH, post(billing::from_peer))
         .route(crate::contracts::PEER_PATH, post(contracts::from_peer))
         .route(crate::history::log_copies::PEER_PATH, post(super::logs::copy))
+        .route(crate::customers::reports::PEER_PATH, post(super::customers::for_peer))
         .route(evidence::PEER_PATH, get(evidence::for_peer))
         .route(crate::apps::testimony::PEER_PATH, get(super::copies::for_peer))
         .with_state(control)
@@ -310,6 +313,8 @@ async fn status(public: Option<access::Served>, State(control): State<Shared>) -
 /// Diagnose this node's health and connectivity.
 #[utoipa::path(get, path = "/v1/doctor", responses((status = 200, body = Health)))]
 async fn health(
+    customers: super::customers::Service,
+    known: Known,
     hoster: Option<Managed>,
     public: Option<access::Served>,
     State(control): State<Shared>,
@@ -317,9 +322,10 @@ async fn health(
     let Reply::Status(status) = ask(&control, COMMAND_MAX, Command::Status).await? else { return Err(unexpected()) };
     let Reply::Reach(reach) = ask(&control, COMMAND_MAX, Command::Reach).await? else { return Err(unexpected()) };
     let mismatches = public.map(|it| crate::machine::mismatches(&control.folder, &it.published(), &reach.seen));
+    let customers = super::customers::problems(customers, known).await;
     let around = Around {
         mismatches: mismatches.unwrap_or_default(),
-        checkup: hoster::checkup(hoster).await,
+        checkup: doctor::Checkup { customers, ..hoster::checkup(hoster).await },
         now: wall(),
         certificate_expires: status.keys.certificate_expires,
         disk_free_bytes: doctor::disk_free_bytes(&control.folder),

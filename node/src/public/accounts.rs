@@ -17,7 +17,7 @@ use crate::durable;
 pub(super) const DIRECTORY: &str = "acme";
 
 pub(crate) struct AcmeCa {
-    pub(super) acme: Acme,
+    pub(crate) acme: Acme,
     path: PathBuf,
     /// Locked during registration, because an external account key may work only once.
     account: Mutex<Option<Account>>,
@@ -30,7 +30,7 @@ impl AcmeCa {
     }
 
     /// Registers if there is no account yet, or only the `lost` one. That stays on disk until it has a successor.
-    pub(super) async fn account(&self, lost: Option<&Account>) -> Result<Account, AcmeError> {
+    pub(crate) async fn account(&self, lost: Option<&Account>) -> Result<Account, AcmeError> {
         let mut known = self.account.lock().await;
         let path = self.path.clone();
         let stored = blocking(move || fs::read_to_string(path)).await.ok().and_then(|text| text.parse().ok());

@@ -39,6 +39,7 @@ use tokio::sync::{Notify, Semaphore};
 
 use crate::{apps::Host, leaving::Leaving};
 
+pub(crate) use accounts::AcmeCa;
 pub use certificates::Sealed;
 pub use ownership::proof_token;
 pub(crate) use setup::{Ca, Setup};

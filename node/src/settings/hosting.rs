@@ -28,6 +28,8 @@ pub struct Hosting {
     pub clauses: bocage_protocol::cell::billing::Clauses,
     /// All of `[billing]`.
     pub(crate) business: bocage_billing::Business,
+    pub(crate) customers: bocage_customers::settings::CustomerSettings,
+    pub(crate) mail: Option<bocage_customers::settings::MailSettings>,
 }
 
 /// `[runner]`. The section's presence opts in to containers and volumes.
@@ -184,10 +186,25 @@ fn resolvers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<SocketAdd
 impl Hosting {
     /// Reads the settings file in a node's directory.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
-        let Document { offer, edge, wasm, runner, public, acme, dns, control, billing: business, .. } =
-            Document::read(path)?;
+        let Document {
+            offer, edge, wasm, runner, public, acme, dns, control, billing: business, customers, mail, ..
+        } = Document::read(path)?;
         let (billing, clauses) = (business.seller.clone(), business.clauses);
         let bandwidth = offer.map(|it| it.bandwidth).unwrap_or_default();
-        Ok(Self { bandwidth, edge, wasm, runner, public, acme, dns, control, billing, clauses, business })
+        Ok(Self {
+            bandwidth,
+            edge,
+            wasm,
+            runner,
+            public,
+            acme,
+            dns,
+            control,
+            billing,
+            clauses,
+            business,
+            customers,
+            mail,
+        })
     }
 }

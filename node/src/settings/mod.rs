@@ -102,6 +102,9 @@ struct Document {
     control: ControlSettings,
     #[serde(default)]
     billing: bocage_billing::Business,
+    #[serde(default)]
+    customers: bocage_customers::settings::CustomerSettings,
+    mail: Option<bocage_customers::settings::MailSettings>,
 }
 
 impl From<Document> for Settings {
