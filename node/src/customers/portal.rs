@@ -60,7 +60,7 @@ impl Address {
 }
 
 impl Portal {
-    async fn respond(&self, request: Request<Body>) -> axum::response::Response {
+    async fn respond(&self, request: axum::extract::Request) -> axum::response::Response {
         let (origin, path) = (&self.address.origin, request.uri().path());
         if let Some(token) = path.strip_prefix("/.well-known/acme-challenge/") {
             return self.certificate.challenge(token).ok_or(StatusCode::NOT_FOUND).into_response();
@@ -88,6 +88,7 @@ impl bocage_edge::Portal for Portal {
     }
 
     fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
+        let request = request.map(axum::body::Body::new);
         Box::pin(async move { self.respond(request).await.map(into_edge_body) })
     }
 }
