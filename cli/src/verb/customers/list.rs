@@ -27,7 +27,7 @@ pub(super) async fn all(control: &Control) -> Result<Vec<CustomerView>, Failure>
     let mut all = Vec::<CustomerView>::new();
     loop {
         let after = all.last().map_or("", |it| &it.id);
-        let page: Vec<_> = control.get(&format!("/v1/customers?after={after}")).await?;
+        let page: Vec<CustomerView> = control.get(&format!("/v1/customers?after={after}")).await?;
         if page.is_empty() {
             return Ok(all);
         }
