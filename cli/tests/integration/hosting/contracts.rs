@@ -124,7 +124,7 @@ fn a_suspended_tenant_reads_its_bucket_but_cannot_start_again_by_importing() {
     eventually("the bucket takes no writes", || s3("'PUT', 'two'") == "AccountProblem");
     assert_eq!(s3("'GET', 'one'"), "200");
 
-    mesh.sh("bocage export photos --out photos.export; bocage export shop --out shop.export; bocage rm shop --yes");
+    mesh.sh("bocage export photos photos.export; bocage export shop shop.export; bocage rm shop --yes");
     mesh.signal("KILL", &[0], &[DAEMON]);
     mesh.tries("bocage import shop.export").failed(4, &["suspended", "overdue"]);
     mesh.restart(0, &[DAEMON]);
