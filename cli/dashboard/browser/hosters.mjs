@@ -71,6 +71,7 @@ export async function addHoster(name, settings = '') {
   const endpoint = `[public]\naddresses = ["127.0.0.1"]\nhttps = "127.0.0.1:${https}"`;
   write(`${name}/bocage.toml`, [made, endpoint, settings].join('\n'));
   await start([name]);
+  if (!invite) await as(name, 'offer', 'set', '--nothing');
 }
 
 /** Writes tls.pem, with a key and a certificate for the relay and this hostname. */

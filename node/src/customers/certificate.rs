@@ -56,7 +56,7 @@ impl Certificate {
             format!("the certificate for {} is not current: {}", self.hostname, lock(&self.state).error.as_ref()?);
         let advice = match self.own_file {
             Some(_) => "replace the file in customers.certificate",
-            None => "point the name at this node only, and open port 80",
+            None => "check that the CA is reachable, the name points only at this node, and port 80 is open",
         };
         Some((what, advice))
     }

@@ -39,7 +39,6 @@ pub(crate) struct Edit {
 }
 
 #[derive(Debug, Args, Serialize)]
-#[group(required = true)]
 struct Fields {
     /// Address for notices
     #[arg(long, value_name = "ADDRESS")]

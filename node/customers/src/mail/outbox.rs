@@ -100,7 +100,9 @@ impl Outbox {
 
     /// Leaves half of the outbox to mails about the account.
     fn digest_due(&self) -> Option<Timestamp> {
-        let burst_ms = (INTERVAL * (BURST_MAX - 1)).as_secs() * 1_000;
+        // A flapping app must not delay the notice of a hold.
+        let burst = if self.notices.iter().any(|it| it.1) { BURST_MAX * 2 } else { BURST_MAX };
+        let burst_ms = (INTERVAL * (burst - 1)).as_secs() * 1_000;
         (!self.notices.is_empty() && self.mails.len() < MAILS_MAX / 2)
             .then(|| Timestamp(self.rested.0.saturating_sub(burst_ms)))
     }

@@ -80,8 +80,21 @@ async fn a_storm_of_events_is_bundled_without_loss_or_repetition() {
         mails.extend(hoster.mails_after(MINUTE).await);
         hoster.restart();
     }
-    assert_eq!(mails.len(), 8);
+    assert_eq!(mails.len(), 16);
     mails.extend(hoster.mails_after(MINUTE * 30).await);
-    assert_eq!(header(&mails[8], "Subject"), "A notice about shop, and 11 other notices");
+    assert_eq!(header(&mails[16], "Subject"), "A notice about shop, and 3 other notices");
     assert!((0..20).all(|number| mails.concat().matches(&format!("({number})")).count() == 1));
+}
+
+#[tokio::test]
+async fn flapping_is_limited_and_does_not_delay_a_hold() {
+    let (hoster, mut count) = (Hoster::with_tenant().await, 0);
+    for round in 0..12 {
+        hoster.mesh().app().backup_problem = (round % 2 == 0).then(String::new);
+        count += hoster.mails_after(MINUTE).await.len();
+    }
+    assert_eq!(count, 8);
+    let now = hoster.mesh().now.0;
+    hoster.mesh().app().events.push((now, 1, "Held.".into()));
+    assert_eq!(hoster.subjects_after(MINUTE).await, "A notice about shop, and 4 other notices");
 }
