@@ -224,7 +224,13 @@ step('the invoice, the bill, the usage and the settlement add up', async () => {
   }
   const [cost, margin] = [sum(transfers, 'amount_micros'), await earned('alder')];
   assert.equal(cost + margin, exact);
-  assert(Math.abs(margin - cost / 8) <= invoice.statements.length, `${margin} is 12.5% of ${cost}, to the millionth`);
+
+  // The margin is rounded down to a millionth for each meter.
+  const rows = (await monthly((month) => json('bill', `--period=${month}`))).flatMap((it) => it.lines);
+  const meters = {};
+  for (const it of rows) if (!it.estimate && it.item !== 'margin') (meters[it.operator + it.item] ??= []).push(it);
+  const expected = Object.values(meters).reduce((total, it) => total + Math.floor(sum(it, 'amount_micros') / 8), 0);
+  assert.deepEqual([margin, invoice.margin_micros], [expected, expected]);
 });
 
 step('a credit note and a payment close the invoice', async () => {
