@@ -296,7 +296,7 @@ step('termination leaves 30 days for an export, and then deletes the app', async
   await eventually(async () => assert.equal(await hosted(), 0));
   await siteAnswers(404);
   await eventually(async () => assert.deepEqual(await json('apps'), []));
-  await assert.rejects(bocage('export', 'shop'), /not-found|deleted/);
+  await assert.rejects(bocage('export', 'shop', 'late.tar'), /not-found|deleted/);
   await mailTo(EMAIL, /Your account is closed/);
 });
 
