@@ -23,7 +23,10 @@ export const inRepository = (path) => fileURLToPath(new URL(`../../../${path}`, 
 export const binary = process.env.BOCAGE ?? inRepository('target/debug/bocage');
 export const home = mkdtempSync(join(tmpdir(), 'bocage-browser-'));
 const { PATH, BOCAGE_DASHBOARD_ASSETS, SCREENSHOTS } = process.env;
-export const asUser = { cwd: home, env: { PATH, BOCAGE_DASHBOARD_ASSETS, HOME: home, XDG_DATA_HOME: join(home, 'data') } };
+export const asUser = {
+  cwd: home,
+  env: { PATH, BOCAGE_DASHBOARD_ASSETS, HOME: home, XDG_DATA_HOME: join(home, 'data') },
+};
 export const execute = async (program, args) => (await promisify(execFile)(program, args, asUser)).stdout;
 const children = [];
 

@@ -94,7 +94,8 @@ pub(crate) fn conditions(config: &Config, is_trial: bool) -> Vec<String> {
     all.extend(lead.map(|it| format!("A new operator is announced {} before it may hold your data.", period(it))));
     all.extend(is_trial.then(|| {
         format!(
-            "You start with a trial quota of {}, with up to {} of memory and {} of disk per app. Use is billed as usual.",
+            "You start with a trial quota of {}, with up to {} of memory and {} of disk per app. \
+             Use is billed as usual.",
             counted(trial.apps.into(), "app"),
             size(trial.memory_bytes),
             size(trial.disk_bytes)

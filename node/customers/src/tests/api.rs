@@ -3,7 +3,9 @@ use std::fs;
 use super::*;
 
 fn ada() -> Value {
-    json!({ "email": "ada@example.org", "name": " Ada\r\nLtd", "country": "de", "vat_id": "de 123.456", "is_trial": true })
+    json!({
+        "email": "ada@example.org", "name": " Ada\r\nLtd", "country": "de", "vat_id": "de 123.456", "is_trial": true,
+    })
 }
 
 #[tokio::test]
