@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::{Json, Router, extract::Query, http::StatusCode, routing::get};
+use axum::{Json, Router, body::Bytes, extract::Query, http::StatusCode, routing::get};
 use bocage_protocol::refusal::Code;
 use bocage_task::blocking;
 use serde::Deserialize;
@@ -76,10 +76,11 @@ async fn bandwidth(local: Local) -> Json<Option<u64>> {
 
 /// Set the bandwidth in this node's offer until it restarts. For the node's operator.
 #[utoipa::path(put, path = "/v1/offer/bandwidth", request_body = Option<u64>, responses((status = 204)))]
-async fn set_bandwidth(local: Local, known: Known, Json(rate): Json<Option<u64>>) -> Result<StatusCode, No> {
+async fn set_bandwidth(local: Local, known: Known, body: Bytes) -> Result<StatusCode, No> {
     if !known.0.is_operator() {
         return Err(no(Code::Unauthorised, "only this node's operator can change its offer"));
     }
+    let rate: Option<u64> = serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))?;
     local.host.set_bandwidth(Bandwidth::from(rate).checked().map_err(|why| no(Code::Invalid, why))?);
     Ok(StatusCode::NO_CONTENT)
 }
