@@ -11,7 +11,7 @@ use http::{HeaderMap, Response};
 
 use crate::{Body, problem};
 
-/// Requests per second of one client with a public address, unless the operator sets a limit. Past it the response is 429.
+/// Requests per second of one client with a public address, unless the operator sets a limit.
 const CLIENT_RATE_MAX: u32 = 1_000;
 const BURST_SECONDS: u32 = 10;
 /// Clients in each of the limiter's two generations. A client that is silent for a whole one is forgotten.

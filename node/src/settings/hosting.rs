@@ -58,8 +58,10 @@ pub struct EdgeSettings {
     /// Reverse proxies that may report the client's address and scheme.
     pub trusted_proxies: Vec<TrustedProxy>,
     /// For each client. 0: unlimited. `None`: a generous limit, for public addresses only.
+    #[serde(deserialize_with = "super::quantities::optional_count")]
     pub requests_per_second: Option<u32>,
     /// `None`: ten seconds' worth.
+    #[serde(deserialize_with = "super::quantities::optional_count")]
     pub request_burst: Option<std::num::NonZeroU32>,
 }
 

@@ -91,6 +91,11 @@ pub(super) fn optional_bandwidth<'de, D: Deserializer<'de>>(d: D) -> Result<Opti
     bandwidth(d).map(Some)
 }
 
+pub(super) fn optional_count<'de, D: Deserializer<'de>, T: std::str::FromStr>(d: D) -> Result<Option<T>, D::Error> {
+    let invalid = |text: &str| format!("invalid count {text:?}: use a positive whole number, such as 100");
+    quantity::deserialize(d, |text| text.trim().parse::<T>().map(Some).map_err(|_| invalid(text)))
+}
+
 fn mebibytes<'de, D: Deserializer<'de>>(d: D) -> Result<u64, D::Error> {
     integer_or(d, quantity::mebibytes)
 }
