@@ -38,10 +38,13 @@ pub(super) async fn find_app(control: &Control, typed: &str) -> Result<contracts
 
 async fn look_up(control: &Control, typed: &str, is_brief: bool) -> Result<contracts::Whois, Failure> {
     let host = hostname(typed).ok_or_else(|| {
-        Failure::new(Exit::Usage, "hostname", format!("{typed:?} is not a hostname or URL"))
+        Failure::new(Exit::Usage, "hostname", format!("{typed:?} contains no hostname"))
             .next("pass one such as shop.example.org")
     })?;
-    control.get(&format!("/v1/whois/{host}?brief={is_brief}")).await.map_err(explain_old_node)
+    control.get(&format!("/v1/whois/{host}?brief={is_brief}")).await.map_err(|failure| match failure.exit {
+        Exit::NotFound => failure.next("check the spelling, and that the name points at this mesh"),
+        _ => explain_old_node(failure),
+    })
 }
 
 /// Abuse reports write `hxxps://shop[.]example`, so that nobody follows the link.

@@ -15,6 +15,7 @@ use super::{Contracts, peers::Call};
 use crate::settings::wall;
 
 impl Contracts {
+    /// The refusal is never a conflict, which tells a CLI that the app exists already.
     pub(crate) async fn admit(
         &self,
         invitation: &Signed<Invitation>,
@@ -22,7 +23,7 @@ impl Contracts {
         app: &str,
         policy: &Policy,
     ) -> Result<(), Refusal> {
-        let refuse = |why: String| Err(Refusal::definite(Code::Conflict, why));
+        let refuse = |why: String| Err(Refusal::definite(Code::Unauthorised, why));
         let (directive, clauses) = (self.directive(NodeId(invitation.key().0), tenant).await, Clauses::of(invitation));
         let notice = invitation.open().map(|it| it.notice).unwrap_or_default();
         if let Some((reason, _)) = directive.suspension.filter(|(_, given)| *given + notice <= wall()) {
@@ -41,7 +42,7 @@ impl Contracts {
             let advice = "delete one, or ask your billing hoster to end the trial";
             return refuse(format!("your trial allows {} apps and buckets: {advice}", trial.apps));
         }
-        trial.check(policy)
+        trial.check(policy).or_else(|refusal| refuse(refusal.detail))
     }
 
     /// The last known one, if the billing hoster's node does not answer.

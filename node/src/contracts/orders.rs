@@ -101,9 +101,14 @@ impl Orders {
         self.reason.as_ref().map(|_| Timestamp(self.noticed_ms.unwrap_or(self.serial)))
     }
 
+    fn numbered(&self, serial: u64) -> Self {
+        Self { serial, noticed_ms: self.noticed().map(|it| it.0), ..self.clone() }
+    }
+
     fn after(&self, order: Order, now: Timestamp) -> Result<Self, Refusal> {
         let conflict = |detail: &str| Err(Refusal::definite(Code::Conflict, detail));
-        let mut new = Self { noticed_ms: self.noticed().map(|it| it.0), ..self.clone() };
+        // Even without a change, so that an order wins over one that a restored directory has forgotten.
+        let mut new = self.numbered(now.0.max(self.serial.saturating_add(1)));
         match order {
             Order::Suspend { reason } | Order::Hold { reason, .. } if reason.len() > REASON_BYTES_MAX => {
                 return Err(Refusal::definite(
@@ -132,25 +137,52 @@ impl Orders {
             Order::Release { app } => new.holds.retain(|held, _| app.as_ref().is_some_and(|app| app != held)),
             Order::EndTrial => new.is_trial_over = true,
         }
-        // Even without a change, so that an order wins over one that a restored directory has forgotten.
-        Ok(Self { serial: now.0.max(self.serial.saturating_add(1)), ..new })
+        Ok(new)
     }
 }
 
 impl Contracts {
     /// Stores the order, and makes a first attempt to deliver it.
     pub(crate) async fn order(&self, tenant: TenantId, order: Order) -> Result<Suspended, Refusal> {
-        if let Order::Hold { app, .. } = &order {
+        let (_, orders) = self.record(tenant, &order).await?;
+        self.deliver(&orders, Some(&order)).await
+    }
+
+    /// Like [`Self::order`], but a restriction that every app rejects is taken back. The operator is told that it
+    /// failed, so it must not take effect when the tenant later becomes a customer.
+    pub(crate) async fn order_for_apps(&self, tenant: TenantId, order: Order) -> Result<Suspended, Refusal> {
+        let (before, orders) = self.record(tenant, &order).await?;
+        let apps = self.deliver(&orders, Some(&order)).await?;
+        let is_rejected = !apps.foreign.is_empty() && apps.applied.is_empty() && apps.unreachable.is_empty();
+        if is_rejected && matches!(order, Order::Suspend { .. } | Order::Terminate | Order::Hold { .. }) {
+            let undo = |now: &Orders| {
+                Ok(if *now == orders { before.numbered(now.serial.saturating_add(1)) } else { now.clone() })
+            };
+            self.deliver(&self.change(tenant, undo).await?.1, None).await?;
+        }
+        Ok(apps)
+    }
+
+    async fn record(&self, tenant: TenantId, order: &Order) -> Result<(Orders, Orders), Refusal> {
+        if let Order::Hold { app, .. } = order {
             self.check_hold(tenant, app.as_deref()).await?;
         }
+        self.change(tenant, |orders| orders.after(order.clone(), wall())).await
+    }
+
+    /// Returns the orders before and after it.
+    async fn change(
+        &self,
+        tenant: TenantId,
+        change: impl FnOnce(&Orders) -> Result<Orders, Refusal>,
+    ) -> Result<(Orders, Orders), Refusal> {
         let mut all = self.orders().await?;
-        let none = Orders { version: VERSION, tenant, ..Orders::default() };
-        let orders = all.get(&tenant).unwrap_or(&none).after(order.clone(), wall())?;
+        let before = all.get(&tenant).cloned().unwrap_or(Orders { version: VERSION, tenant, ..Orders::default() });
+        let orders = change(&before)?;
         let (path, stored) = (self.host.folder.join(format!("{DIRECTORY}/{tenant}.json")), orders.clone());
         on_disk(move || write_json(path, &stored)).await?;
         all.insert(tenant, orders.clone());
-        drop(all);
-        self.deliver(&orders, Some(&order)).await
+        Ok((before, orders))
     }
 
     /// For any tenant, even an unknown one.
@@ -177,10 +209,12 @@ impl Contracts {
         })
     }
 
-    /// Of the tenants that have used an invite or got an order.
+    /// Of the tenants that have used an invite or are restricted.
     pub(crate) async fn views(&self) -> Result<Vec<Contract>, Refusal> {
         let mut tenants: BTreeSet<_> = self.invites().await?.into_iter().filter_map(|it| it.tenant_id).collect();
-        tenants.extend(self.orders().await?.keys());
+        tenants.extend(
+            self.orders().await?.values().filter(|it| it.reason.is_some() || !it.holds.is_empty()).map(|it| it.tenant),
+        );
         stream::iter(tenants).then(|tenant| self.view(tenant)).try_collect().await
     }
 

@@ -115,7 +115,7 @@ async fn list_contracts(register: Register, known: Known) -> Said<Vec<Contract>>
 #[utoipa::path(post, path = "/v1/contracts/{tenant}", params(("tenant" = String, Path)), request_body = Order,
     responses((status = 200, body = Suspended)))]
 async fn order(register: Register, known: Known, Path(tenant): Path<TenantId>, body: Bytes) -> Said<Suspended> {
-    Ok(Json(for_operator(register, known)?.order(tenant, json(&body)?).await?))
+    Ok(Json(for_operator(register, known)?.order_for_apps(tenant, json(&body)?).await?))
 }
 
 /// Give a tenant notice of suspension, with a JSON string as the reason, or resume it with `null`. For the operator.
@@ -123,7 +123,7 @@ async fn order(register: Register, known: Known, Path(tenant): Path<TenantId>, b
     responses((status = 200, body = Suspended)))]
 async fn suspend(register: Register, known: Known, Path(tenant): Path<TenantId>, body: Bytes) -> Said<Suspended> {
     let (contracts, reason) = (for_operator(register, known)?, json::<Option<String>>(&body)?);
-    Ok(Json(contracts.order(tenant, reason.map_or(Order::Resume, |reason| Order::Suspend { reason })).await?))
+    Ok(Json(contracts.order_for_apps(tenant, reason.map_or(Order::Resume, |reason| Order::Suspend { reason })).await?))
 }
 
 #[derive(Deserialize)]
@@ -179,7 +179,7 @@ pub(super) async fn check_new_app(
         // Otherwise a second key would escape the contract.
         must_be_tenant(known, tenant)?;
         if Clauses::of(&invitation).trial.is_some() && !intent.needs_hoster {
-            return Err(no(Code::Conflict, "an invite with a trial needs a newer CLI: upgrade bocage"));
+            return Err(no(Code::Unauthorised, "an invite with a trial needs a newer CLI: upgrade bocage"));
         }
         contracts.admit(&invitation, tenant, &release.app, &release.policy).await?;
     }

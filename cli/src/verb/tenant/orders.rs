@@ -73,27 +73,29 @@ impl Orders {
                 (control.clone(), find_tenant(&control, &whom.tenant).await?, None)
             }
         };
-        let is_termination = matches!(self, Self::Terminate(_));
+        let has_dates = matches!(self, Self::Suspend { .. } | Self::Terminate(_));
         // Older nodes have only the first route.
         let (route, order, done) = match self {
             Self::Suspend { reason, .. } => ("suspensions", json!(reason), "Gave notice to"),
             Self::Resume(_) => ("suspensions", json!(null), "Resumed"),
             Self::Terminate(_) => ("contracts", json!(Order::Terminate), "Scheduled the deletion of"),
             Self::Hold { reason, .. } => ("contracts", json!(Order::Hold { app, reason }), "Put a hold on"),
-            Self::Release(_) => ("contracts", json!(Order::Release { app }), "There is no hold on"),
+            Self::Release(_) => ("contracts", json!(Order::Release { app }), "Released"),
             Self::EndTrial(_) => ("contracts", json!(Order::EndTrial), "Lifted the trial quota of"),
         };
         let answer = control.post(&format!("/v1/{route}/{tenant}"), order.to_string().into(), Repeat::Safely).await;
         report(at, &control::read(&answer.map_err(explain_old_node)?)?, done, tenant)?;
-        if is_termination
-            && let Some(time) =
-                contracts(&control).await?.iter().find(|it| it.tenant_id == tenant).and_then(|it| it.deletion_ms)
+        if has_dates
+            && let Some(contract) = contracts(&control).await.iter().flatten().find(|it| it.tenant_id == tenant)
         {
-            at.say.step(format!(
-                "They are deleted from {}. To cancel: bocage tenant resume {}",
-                say::time(time),
-                tenant.short()
-            ));
+            let stop = contract.suspension.as_ref().map(|it| ("stopped", it.from_ms));
+            if let Some((what, time)) = contract.deletion_ms.map(|it| ("deleted", it)).or(stop) {
+                at.say.step(format!(
+                    "They are {what} from {}. To cancel: bocage tenant resume {}",
+                    say::time(time),
+                    tenant.short()
+                ));
+            }
         }
         Ok(())
     }
@@ -132,7 +134,11 @@ fn report(at: &Invocation, apps: &Suspended, done: &str, tenant: TenantId) -> Re
     for app in &apps.unreachable {
         say::warning(format!("some nodes of {app:?} are unreachable or too old, and your node will keep trying"));
     }
-    at.say.done(apps, format!("{done} {} of tenant {}.", say::counted(apps.applied.len(), "app"), tenant.short()));
+    let done = match apps.applied.len() {
+        0 => "Recorded the order for the apps".to_owned(),
+        count => format!("{done} {}", say::counted(count, "app")),
+    };
+    at.say.done(apps, format!("{done} of tenant {}.", tenant.short()));
     if apps.unreachable.is_empty() {
         return Ok(());
     }

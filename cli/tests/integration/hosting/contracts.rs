@@ -126,7 +126,7 @@ fn a_suspended_tenant_reads_its_bucket_but_cannot_start_again_by_importing() {
 
     mesh.sh("bocage export photos photos.export; bocage export shop shop.export; bocage rm shop --yes");
     mesh.signal("KILL", &[0], &[DAEMON]);
-    mesh.tries("bocage import shop.export").failed(4, &["suspended", "overdue"]);
+    mesh.tries("bocage import shop.export").failed(5, &["suspended", "overdue"]);
     mesh.restart(0, &[DAEMON]);
     eventually("the hoster resumes the tenant", || mesh.at(0, &format!("tenant resume {tenant}")).code == 0);
     eventually("the bucket takes writes", || s3("'PUT', 'two'") == "200");
@@ -144,11 +144,13 @@ fn a_tenant_outgrows_a_trial_and_changes_its_billing_hoster_in_place() {
 
     let host = &mesh.live(SITE);
     mesh.sh("bocage deploy shop --name two; bocage deploy shop --name three");
-    mesh.attempt("deploy shop --name four").failed(4, &["trial allows 3"]);
+    mesh.attempt("deploy shop --name four").failed(5, &["trial allows 3"]);
     mesh.orders(0, &format!("tenant end-trial {tenant}"));
     mesh.ask("deploy shop --name four");
 
+    mesh.at(1, &format!("tenant suspend {tenant}")).failed(5, &["not the billing hoster"]);
     mesh.invited_by(1, "hold = false\nmargin = '5%'", "");
+    assert_eq!(mesh.orders(1, "tenant list")[0]["suspension"], Value::Null, "the rejected order is gone");
     assert_eq!(mesh.ask("contract transfer")["transferred"].as_array().unwrap().len(), 4);
     assert_eq!(mesh.ask("contract show shop")["clauses"]["margin_basis_points"], 500);
     mesh.at(0, &format!("tenant suspend {tenant}")).failed(5, &["not the billing hoster"]);
