@@ -234,8 +234,13 @@ impl Metering {
         let (watch, account) = (self.cells.get_mut(&app.cell)?, app.account()?);
         watch.advance(self.clock, &self.linked);
         let total_ms = |meter: u64, _: &Meter| millis(watch.total(meter));
+        let mut statement = account.statement(app.tenant, &app.app, now.wall, total_ms);
+        // The mandate is large, and an estimate needs it only for the margin.
+        if statement.clauses().margin_basis_points == 0 {
+            statement.mandate = None;
+        }
         Some(Estimate {
-            statement: Statement { mandate: None, ..account.statement(app.tenant, &app.app, now.wall, total_ms) },
+            statement,
             budget: account.spending(total_ms).map(|(spent, _)| spent).zip(account.budget),
             suspension: account.suspension.clone(),
         })

@@ -111,6 +111,15 @@ impl Paid {
         (order.amount, order.date, order.refund) = (self.amount, self.date, self.refund);
         order.note = self.note.unwrap_or_default();
         let balance: Balance = self.invoice.post("payments", json!(order), at).await?;
+        if !order.refund && balance.refund_due_micros > 0 {
+            say::warning(format!(
+                "that is more than was due; to reverse the excess: bocage invoices paid {} --refund",
+                balance.number
+            ));
+        }
+        if order.date.is_some_and(|date| date.trim() < balance.issued.as_str()) {
+            say::warning(format!("the date is before the invoice, which was issued on {}", balance.issued));
+        }
         at.say.result(&balance, |it| table(std::slice::from_ref(it)));
         Ok(())
     }

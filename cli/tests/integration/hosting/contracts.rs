@@ -155,6 +155,9 @@ fn a_tenant_outgrows_a_trial_and_changes_its_billing_hoster_in_place() {
     assert_eq!(mesh.ask("contract show shop")["clauses"]["margin_basis_points"], 500);
     mesh.at(0, &format!("tenant suspend {tenant}")).failed(5, &["not the billing hoster"]);
     mesh.at(1, &format!("tenant hold {host} --reason why")).failed(5, &["did not allow"]);
+    eventually("the estimate includes the margin", || {
+        mesh.ask("bill")["lines"].as_array().unwrap().iter().any(|it| it["item"] == "margin" && it["estimate"] == true)
+    });
     let bill =
         mesh.sh("bocage -q bill --sign --period all --export all.json >/dev/null; bocage bill verify all.json -o json");
     let bill: Value = serde_json::from_str(&bill).unwrap();

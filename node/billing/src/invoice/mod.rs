@@ -219,7 +219,10 @@ impl Invoice {
     pub fn warnings(&self) -> Vec<&'static str> {
         let Self { seller, seller_details, buyer, .. } = self;
         let all = [
-            (buyer.street.is_empty() || buyer.city.is_empty(), "it lacks the buyer's address: see --street and --city"),
+            (
+                buyer.street.is_empty() || buyer.city.is_empty(),
+                "it lacks the buyer's address: see --name, --street and --city",
+            ),
             (
                 seller.iban.is_empty() && seller_details.payment_note.is_empty(),
                 "it does not say how to pay: set iban or payment_note under [billing] in bocage.toml",
