@@ -28,7 +28,11 @@ impl Story {
 
     pub(super) fn accepts(&mut self, hoster: &Host, clauses: Clauses) -> Outcome {
         let mut sponsorship = hoster.sponsor(self.state.tenant_id());
-        sponsorship.invitation = clauses.seal(&hoster.identity(), &sponsorship.invitation.open().unwrap());
+        let (keys, certificate) = (hoster.keys.clone(), hoster.certificate.clone());
+        let identity =
+            bocage_membership::identity::NodeIdentity::new(keys, certificate, self.state.mesh(), fixture::FOUNDED)
+                .unwrap();
+        sponsorship.invitation = clauses.seal(&identity, &sponsorship.invitation.open().unwrap());
         let (cell, serial) = (self.state.cell(), self.state.applied());
         let terms = Terms { cell, serial, voters: Vec::new(), budget: None, sponsorship: Some(sponsorship) };
         self.bills(hoster, Action::Agree(self.founding.tenant.mandate(&terms)))

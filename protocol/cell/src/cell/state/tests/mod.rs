@@ -131,7 +131,7 @@ fn refusal(outcome: Outcome) -> Refusal {
 fn but_for_time(before: &State, after: &State) -> bocage_base::codec::Blob {
     let mut state = before.clone();
     state.applied = after.applied;
-    state.time = after.time;
+    (state.time, state.leap) = (after.time, after.leap);
     state.digest = after.digest;
     state.tenant_sessions = after.tenant_sessions.clone();
     state.data_sessions = after.data_sessions.clone();
