@@ -290,14 +290,21 @@ step('termination leaves 30 days for an export, and then deletes the app', async
   await eventually(async () => assert.match(await bocage('events', 'shop', '--output=json'), /termination_scheduled/));
   await hosters.travel(32);
   await eventually(() => bocage('export', 'shop'));
-  const hosted = async () => (await Promise.all(NAMES.map((name) => as(name, 'node', 'apps')))).flat().length;
+  const hosted = async (...flags) =>
+    (await Promise.all(NAMES.map((name) => as(name, 'node', 'apps', ...flags)))).flat().length;
   assert.equal(await hosted(), 3);
   await hosters.travel(34);
   await eventually(async () => assert.equal(await hosted(), 0));
   await siteAnswers(404);
   await eventually(async () => assert.deepEqual(await json('apps'), []));
-  await assert.rejects(bocage('export', 'shop', 'late.tar'), /not-found|deleted/);
   await mailTo(EMAIL, /Your account is closed/);
+
+  // Like any deleted app, it is kept for seven more days.
+  assert.equal(await hosted('--deleted'), 3);
+  await assert.rejects(bocage('undelete', 'shop'), /suspen|terminat/);
+  await hosters.travel(42);
+  await eventually(async () => assert.equal(await hosted('--deleted'), 0));
+  await assert.rejects(bocage('export', 'shop', 'late.tar'), /not-found|deleted|erased/);
 });
 
 step('every mail was plain text, and none was repeated', async () => {
