@@ -81,6 +81,13 @@ impl Customers {
         } else if is_new {
             customer.is_trial = change.is_trial.unwrap_or(false);
             self.invite(&mut customer, &self.provider.config().await?).await?;
+        } else if customer.details.email != email && customer.state == State::Invited {
+            // The invite may have reached a stranger.
+            let config = self.provider.config().await?;
+            self.withdraw(&mut customer).await?;
+            if customer.tenant.is_none() {
+                self.invite(&mut customer, &config).await?;
+            }
         }
         slot.save(&customer).await?;
         Ok((is_new, self.view(customer).await?))
@@ -102,8 +109,8 @@ impl Customers {
     async fn act_on_contract(&self, tenant: TenantId, action: Action, reason: Option<String>) -> Result<(), Refusal> {
         let (provider, contract) = (&self.provider, self.provider.contract(tenant).await?);
         let give_notice = async |default: &str| match contract.suspension_ms {
-            Some(_) => Ok(()),
-            None => provider.suspend(tenant, reason.unwrap_or_else(|| default.into())).await,
+            Some(_) if reason.is_none() || reason == contract.reason => Ok(()),
+            _ => provider.suspend(tenant, reason.unwrap_or_else(|| default.into())).await,
         };
         match action {
             Action::Approve => Ok(()),
@@ -148,6 +155,8 @@ impl Customers {
         if next != customer.state {
             customer.outbox.post(&config, wording::closed(next, reason.as_deref()), self.provider.now());
             (customer.state, customer.reason) = (next, reason);
+        } else if reason.is_some() && action != Action::EndTrial {
+            customer.reason = reason;
         }
         Ok(())
     }
@@ -175,7 +184,7 @@ impl Customers {
 
     /// Keeps an invite that is still valid.
     pub(crate) async fn invite(&self, customer: &mut Customer, config: &Config) -> Result<(), Refusal> {
-        if customer.state == State::Invited {
+        if customer.state == State::Invited && customer.invite.is_some() {
             return Ok(());
         }
         let (lifetime, is_trial, now) = (config.customers.invite_expires, customer.is_trial, self.provider.now());
@@ -208,7 +217,9 @@ impl Customers {
             self.refresh(customer).await?;
             customer.tenant.ok_or(refusal)?;
         }
-        customer.invite = None;
+        if let Some(invite) = customer.invite.take() {
+            customer.outbox.recall(&invite.text);
+        }
         Ok(())
     }
 }

@@ -31,6 +31,7 @@ pub trait Provider: Send + Sync {
 
     async fn contract(&self, tenant: TenantId) -> Result<Contract, Refusal>;
     async fn end_trial(&self, tenant: TenantId) -> Result<(), Refusal>;
+    /// A second notice changes only the reason.
     async fn suspend(&self, tenant: TenantId, reason: String) -> Result<(), Refusal>;
     async fn resume(&self, tenant: TenantId) -> Result<(), Refusal>;
     /// Fails with `Conflict` unless the tenant was given notice.

@@ -24,6 +24,9 @@ pub struct CustomerSettings {
     pub(crate) signup: Signup,
     #[serde(deserialize_with = "url")]
     pub(crate) terms: String,
+    /// Where customers get the CLI.
+    #[serde(deserialize_with = "url")]
+    pub(crate) download: String,
     #[serde(deserialize_with = "lifetime")]
     pub(crate) invite_expires: Duration,
     #[serde(deserialize_with = "count")]
@@ -53,6 +56,7 @@ impl Default for CustomerSettings {
             certificate: None,
             signup: Signup::Off,
             terms: String::new(),
+            download: String::new(),
             invite_expires: Duration::from_hours(7 * 24),
             signups_per_hour: 60,
             signups_per_network: 5,

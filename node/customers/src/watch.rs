@@ -110,7 +110,9 @@ impl Customers {
 
 impl Customer {
     fn follow_contract(&mut self, config: &Config, contract: &Contract, now: Timestamp) {
-        let deadlines = [contract.suspension_ms, contract.deletion_ms].map(|it| it.map(|ms| (ms, ms <= now.0)));
+        // The mail about a termination also states when the apps stop.
+        let suspension_ms = contract.suspension_ms.filter(|_| contract.deletion_ms.is_none());
+        let deadlines = [suspension_ms, contract.deletion_ms].map(|it| it.map(|ms| (ms, ms <= now.0)));
         if std::mem::replace(&mut self.watched.deadlines, deadlines) != deadlines {
             self.outbox.post(config, wording::contract(contract, now), now);
         }

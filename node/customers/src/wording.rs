@@ -11,6 +11,8 @@ use crate::{
     provider::{Config, Contract},
 };
 
+/// The tenant may have transferred some or all of its apps to another hoster.
+const APPS: &str = "The apps that we bill you for";
 const EXPORT: &str = "You can export your data with `bocage export --all`.";
 
 /// It contains nothing that the visitor typed, so that it cannot carry a message to a stranger.
@@ -34,13 +36,21 @@ pub(crate) fn application(customer: &Customer) -> Text {
 
 pub(crate) fn invite(config: &Config, invite: &Invite) -> Text {
     let body = format!(
-        "Your account is ready. Run this command on your computer before {}:\n\nbocage login {}\n\n\
+        "Your account is ready. {}\n\nThen run this before {}:\n\nbocage login {}\n\n\
          It works for one key, so keep it private. Your key stays on your computer, and we cannot recover it.\n\n- {}",
+        installation(config),
         time(invite.expires),
         invite.text,
         conditions(config, invite.is_trial).join("\n- ")
     );
     Text::new("Your invite", body)
+}
+
+fn installation(config: &Config) -> String {
+    match &config.customers.download[..] {
+        "" => "Install the bocage command on your computer. If you need a copy, reply to this mail.".into(),
+        url => format!("Install the bocage command on your computer, from {url}"),
+    }
 }
 
 /// For a customer who has not logged in.
@@ -54,18 +64,18 @@ pub(crate) fn contract(contract: &Contract, now: Timestamp) -> Text {
     let (subject, body) = match (contract.suspension_ms.map(Timestamp), contract.deletion_ms.map(Timestamp)) {
         (_, Some(deletion)) if deletion <= now => (
             "Your account is closed",
-            format!("The time for exports ended on {}. Your apps and data are being deleted.", time(deletion)),
+            format!("The time for exports ended on {}. {APPS} are being deleted.", time(deletion)),
         ),
         (stop, Some(deletion)) => {
             let stop = stop.filter(|it| *it > now).map_or("are stopped".into(), |it| format!("stop on {}", time(it)));
             let deletion = time(deletion);
-            let body = format!("Your apps {stop}. They and all their data will be deleted on {deletion}. {EXPORT}");
+            let body = format!("{APPS} {stop}. They and all their data will be deleted on {deletion}. {EXPORT}");
             ("Your contract is terminated", body)
         }
         (Some(stop), None) if stop > now => {
-            ("Notice of suspension", format!("Your apps will stop on {}. Your data is kept. {EXPORT}", time(stop)))
+            ("Notice of suspension", format!("{APPS} will stop on {}. Your data is kept. {EXPORT}", time(stop)))
         }
-        (Some(_), None) => ("Your account is suspended", format!("Your apps are stopped. Your data is kept. {EXPORT}")),
+        (Some(_), None) => ("Your account is suspended", format!("{APPS} are stopped. Your data is kept. {EXPORT}")),
         (None, None) => ("Your account is active again", "We have lifted the suspension of your account.".into()),
     };
     Text::new(subject, body + &because(contract.reason.as_deref()))

@@ -144,6 +144,11 @@ impl Outbox {
         }
     }
 
+    /// Removes the unsent mail with an invite that no longer works.
+    pub(crate) fn recall(&mut self, invite: &str) {
+        self.mails.retain(|it| !it.text.body.contains(invite));
+    }
+
     pub(crate) fn retry_now(&mut self) {
         self.error = None;
         for mail in &mut self.mails {

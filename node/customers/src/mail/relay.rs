@@ -130,7 +130,7 @@ pub(super) async fn send(config: &Config, to: &Details, mail: &Mail, patience: D
         general(format!("relay {host} did not answer in {} s: check its port and mail.security", patience.as_secs()))
     })?;
     sent.map(drop).map_err(|error| Failure {
-        detail: bocage_billing::text::plain(&format!("relay {host}: {:.500}", error.to_string())),
+        detail: format!("relay {host}: {}", explain(&error)),
         is_about_mail: match error.status() {
             // These concern the connection or the login (RFC 5321, RFC 4954).
             Some(code) => !matches!(u16::from(code), 421 | 454 | 530..=538),
@@ -138,6 +138,12 @@ pub(super) async fn send(config: &Config, to: &Details, mail: &Mail, patience: D
             None => error.is_client() && !to.email.is_ascii(),
         },
     })
+}
+
+fn explain(error: &lettre::transport::smtp::Error) -> String {
+    let text = bocage_billing::text::plain(error.to_string().trim_start_matches("internal client error: "));
+    let hint = r#"; check the port, and that mail.security ("starttls", "tls" or "none") matches it"#;
+    format!("{text:.500}{}", if error.status().is_none() { hint } else { "" })
 }
 
 fn relay<'de, D: Deserializer<'de>>(d: D) -> Result<(String, Option<u16>), D::Error> {

@@ -119,3 +119,27 @@ async fn an_unreadable_record_is_reported_and_never_overwritten() {
         assert_eq!(hoster.api("GET", "1", json!({})).await.1["state"], "active");
     }
 }
+
+#[tokio::test]
+async fn a_corrected_address_gets_a_new_invite_and_the_old_one_is_withdrawn() {
+    let (hoster, correction) = (Hoster::new("download = 'https://a.test/cli'").await, json!({ "email": "b@a.test" }));
+    let (_, old) = hoster.api("PUT", "1", ada()).await;
+    let (_, new) = hoster.api("PUT", "1", correction.clone()).await;
+    assert_ne!(new["invite"], old["invite"]);
+    assert_eq!(hoster.api("PUT", "1", correction).await.1, new);
+    assert_eq!(hoster.mesh().invites.len(), 1);
+    let [mail] = &hoster.mails_after(MINUTE).await[..] else { panic!("expected one mail") };
+    assert_eq!(header(mail, "To"), "b@a.test");
+    assert!(mail.contains(new["invite"].as_str().unwrap()) && mail.contains("https://a.test/cli"));
+}
+
+#[tokio::test]
+async fn a_repeated_suspension_takes_a_new_reason_before_and_after_login() {
+    let hoster = Hoster::with_tenant().await;
+    hoster.api("PUT", "2", ada()).await;
+    for path in ["1/suspend", "2/suspend"] {
+        for (reason, expected) in [(Some("a"), "a"), (Some("b"), "b"), (None, "b")] {
+            assert_eq!(hoster.api("POST", path, json!({ "reason": reason })).await.1["reason"], expected);
+        }
+    }
+}

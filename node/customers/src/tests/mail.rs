@@ -39,7 +39,8 @@ async fn a_relay_without_starttls_gets_nothing() {
     let hoster = with_two_invites().await;
     hoster.mesh().config.mail = Some(hoster.relay.settings("starttls"));
     assert_eq!(hoster.subjects_after(MINUTE).await, "");
-    assert!(hoster.customers.send_test("a@example.org").await.unwrap_err().detail.contains("STARTTLS"));
+    let error = hoster.customers.send_test("a@example.org").await.unwrap_err().detail;
+    assert!(error.contains("STARTTLS") && error.contains("mail.security") && !error.contains("internal"), "{error}");
 }
 
 #[test]

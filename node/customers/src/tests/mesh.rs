@@ -85,7 +85,7 @@ impl Provider for Mutex<Mesh> {
 
     async fn suspend(&self, _: TenantId, reason: String) -> Result<(), Refusal> {
         let Mesh { contract, now, .. } = &mut *lock(self);
-        (contract.reason, contract.suspension_ms) = (Some(reason), Some((*now + DAY).0));
+        (contract.reason, contract.suspension_ms) = (Some(reason), contract.suspension_ms.or(Some((*now + DAY).0)));
         Ok(())
     }
 

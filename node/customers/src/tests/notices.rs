@@ -10,6 +10,7 @@ async fn each_step_of_a_contract_is_mailed_once() {
         ("suspend", DAY, "Your account is suspended"),
         ("resume", MINUTE, "Your account is active again"),
         ("terminate", MINUTE, "Your contract is terminated"),
+        ("terminate", DAY, ""),
         ("terminate", DAY * 31, "Your account is closed"),
         ("terminate", DAY, ""),
     ] {
