@@ -3,9 +3,15 @@
 use std::time::Duration;
 
 use bocage_base::{codec, refusal::Code};
-use bocage_membership::identity::Signed;
+use bocage_membership::identity::{NodeIdentity, Signed};
 
-use super::{RULES_MAX, Story, bucket::bucket, definite, fixture::Host, refusal};
+use super::{
+    RULES_MAX, Story,
+    bucket::bucket,
+    definite,
+    fixture::{FOUNDED, Host},
+    refusal,
+};
 use crate::cell::{
     Command, HostAction, HostReport, Outcome, TenantAction,
     billing::{Action, Clauses, Terms, Trial},
@@ -29,9 +35,7 @@ impl Story {
     pub(super) fn accepts(&mut self, hoster: &Host, clauses: Clauses) -> Outcome {
         let mut sponsorship = hoster.sponsor(self.state.tenant_id());
         let (keys, certificate) = (hoster.keys.clone(), hoster.certificate.clone());
-        let identity =
-            bocage_membership::identity::NodeIdentity::new(keys, certificate, self.state.mesh(), fixture::FOUNDED)
-                .unwrap();
+        let identity = NodeIdentity::new(keys, certificate, self.state.mesh(), FOUNDED).unwrap();
         sponsorship.invitation = clauses.seal(&identity, &sponsorship.invitation.open().unwrap());
         let (cell, serial) = (self.state.cell(), self.state.applied());
         let terms = Terms { cell, serial, voters: Vec::new(), budget: None, sponsorship: Some(sponsorship) };
