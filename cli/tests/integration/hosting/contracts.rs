@@ -86,7 +86,7 @@ fn a_hold_kills_a_container_that_ignores_its_signal_and_keeps_its_volume() {
     assert!(mesh.sh("bocage events notes").contains("malware. The data is kept. Signed by node"));
     assert_ne!(mesh.tries("bocage exec --rescue notes true").code, 0);
     mesh.sh("bocage export notes");
-    mesh.tries(SITE).failed(4, &["malware"]);
+    mesh.tries(SITE).failed(5, &["malware"]);
     mesh.orders(2, &format!("tenant release {host}"));
     mesh.await_page(0, host, "/note", "kept");
 }
