@@ -344,7 +344,7 @@ fn a_release_with_another_number_of_voters_is_refused() {
         founding.release.policy.voters = voters;
         let goal = Goal::Release { cell: cell.cell, signed: founding.signed_release() };
         let context = Context::until(RequestId(7), START.instant);
-        Project::new(context, goal, mesh(), Arc::default(), Admitted::everybody())
+        Project::new(crate::time::Timestamp(0), context, goal, mesh(), Arc::default(), Admitted::everybody())
             .unwrap()
             .cannot_become(&cell)
             .is_some()
