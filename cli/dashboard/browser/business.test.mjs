@@ -79,7 +79,7 @@ async function assertIsValid({ xml, html, lines, net_micros, vat_micros, total_m
   await tab.goto(`file://${join(harness.home, html)}`);
   await assertNameIsText(tab);
   const [buyer, total] = await tab.evaluate((text) => {
-    const document = new DOMParser().parseFromString(text, 'text/xml');
+    const document = new globalThis.DOMParser().parseFromString(text, 'text/xml');
     const selectors = ['AccountingCustomerParty RegistrationName', 'TaxInclusiveAmount'];
     return selectors.map((it) => document.querySelector(it).textContent);
   }, read(xml));

@@ -65,7 +65,7 @@ fn only_invited_tenants_and_their_tokens_are_admitted() {
     demo.person.asks(&["tenant", "block", text(&login["tenant"]), "--reason=unpaid", "--dir", text(&second["dir"])]);
     laptop.types(&["deploy", "site", "--node", &endpoint(second)]).failed(5, &["unpaid"]);
     laptop.asks(&["export", "site", "--node", &endpoint(second)]);
-    laptop.asks(&["deploy", "site"]);
+    laptop.asks(&["deploy", "site", "--name", "site"]);
 
     // A request is valid once, at one endpoint, until that restarts.
     let key = KeyFile::load(&laptop.path("config/bocage/tenant.key"), Kind::Tenant).unwrap();
