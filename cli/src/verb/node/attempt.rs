@@ -21,7 +21,7 @@ const MARK: &str = "joining";
 /// There before it, and as long. Names, one a line, what of all that an attempt may make was there already.
 const THERE: &str = "joining.there";
 /// Folders that an attempt may make.
-const FOLDERS: [&str; 6] = ["blobs", "invites", "disk", "content", "cache", "billing"];
+const FOLDERS: [&str; 8] = ["blobs", "invites", "disk", "content", "cache", "billing", "customers", "directives"];
 /// Files that it may make, beside the operator's keys and what makes a node a member.
 const FILES: [&str; 5] = [Conditions::FILE, "control.sock", FILE, "bocage.toml.new", "keys/node.key"];
 
