@@ -10,6 +10,7 @@ use crate::{
     cell::{
         AppClaim, Carried, CellGenesis, Command, DataBatch, DataGroup, Delegation, Entry, Grant, HostReport, Missed,
         Receipt, Recovered, Recovery, RecoveryPapers, Renewal, Rewrap, SetBack, State, Support, TenantCommand, billing,
+        contract,
     },
     charter::{Ballot, Claim, Invite, Motion, Stamp},
     claims::Attestation,
@@ -141,6 +142,8 @@ fn statements_are_judged_as_the_vectors_say() {
             billing::Terms::DOMAIN => verdict::<billing::Terms>(&bytes),
             billing::Invitation::DOMAIN => verdict::<billing::Invitation>(&bytes),
             billing::Acceptance::DOMAIN => verdict::<billing::Acceptance>(&bytes),
+            contract::Takedown::DOMAIN => verdict::<contract::Takedown>(&bytes),
+            contract::Directive::DOMAIN => verdict::<contract::Directive>(&bytes),
             billing::Approval::DOMAIN => verdict::<billing::Approval>(&bytes),
             Attestation::DOMAIN => verdict::<Attestation>(&bytes),
             Countersignature::DOMAIN => verdict::<Countersignature>(&bytes),

@@ -10,7 +10,7 @@ use crate::{
     bundle::{BUNDLE_FORMAT, BundleHead, Part},
     cell::{
         AppClaim, Base, Carried, Command, DataKey, Delegation, HostAction, HostReport, InstanceState, Missed, Recovery,
-        Rewrap, Role, SetBack, State, Support, Wrapping, billing, fixture,
+        Rewrap, Role, SetBack, State, Support, Wrapping, billing, contract, fixture,
     },
     claims::{Attestation, Fact, Publication},
     codec,
@@ -57,6 +57,7 @@ pub(super) fn statements() -> Value {
     let delegation = Delegation { cell: state.cell(), key: key(2).public(), name: "ci".into(), expires: from };
     add(&mut list, &Signed::seal(&key(1), &delegation));
     add_billing(&mut list, &founding, &state);
+    add_contracts(&mut list, &founding, &state);
     add_claims(&mut list, host);
     let alive = Alive { process: 7, at: NOW, addresses: vec!["/ip4/192.0.2.1/udp/4001/quic-v1".to_owned()] };
     add(&mut list, &Signed::seal(&key(1), &alive));
@@ -205,6 +206,16 @@ fn plus_order(s: &mut [u8]) {
         *byte = sum.to_le_bytes()[0];
         carry = sum >> 8;
     }
+}
+
+fn add_contracts(list: &mut Vec<Value>, founding: &fixture::Founding, state: &State) {
+    let (keys, tenant) = (&founding.voters[0].keys, state.tenant_id());
+    let hold = Signed::seal(keys, &contract::Takedown::hold(tenant, Some("shop".into()), "phishing".into(), NOW));
+    add(list, &hold);
+    let mut directive = contract::Directive::default();
+    (directive.tenant, directive.serial) = (tenant, 1);
+    (directive.suspension, directive.holds) = (Some(("unpaid".into(), NOW)), vec![hold]);
+    add(list, &Signed::seal(keys, &directive));
 }
 
 fn add_billing(list: &mut Vec<Value>, founding: &fixture::Founding, state: &State) {
