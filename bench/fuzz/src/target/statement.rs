@@ -6,6 +6,7 @@ use bocage_protocol::{
     cell::{
         AppClaim, Carried, DataBatch, DataGroup, Delegation, Grant, HostReport, Missed, Receipt, Recovery, Renewal,
         Rewrap, SetBack, Support, TenantCommand,
+        contract::{Directive, Takedown},
     },
     charter::{Ballot, Claim, Invite, Motion, Stamp},
     codec,
@@ -48,6 +49,8 @@ fn run(bytes: &[u8]) {
         Grant::DOMAIN => drop(open::<Grant>(bytes)),
         Receipt::DOMAIN => drop(open::<Receipt>(bytes)),
         ControlRequest::DOMAIN => drop(open::<ControlRequest>(bytes)),
+        Directive::DOMAIN => drop(open::<Directive>(bytes)),
+        Takedown::DOMAIN => drop(open::<Takedown>(bytes)),
         Missed::DOMAIN => drop(open::<Missed>(bytes)),
         Rewrap::DOMAIN => drop(open::<Rewrap>(bytes)),
         SetBack::DOMAIN => drop(open::<SetBack>(bytes)),
