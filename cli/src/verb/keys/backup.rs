@@ -15,6 +15,9 @@ use crate::{
     invocation::Invocation,
 };
 
+/// The base-2 logarithm of scrypt's cost, as in the `age` program. The library would weaken it on a busy machine.
+const WORK_FACTOR: u8 = 18;
+
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   bocage keys backup NODE/keys/operator.key --to /media/usb/operator.key.age")]
@@ -35,7 +38,9 @@ impl Backup {
         // Whatever is wrong with the file is found now and not when it is needed.
         let key = load(&path)?;
         let bytes = fs::read(&path).map_err(|error| Failure::io(path.display(), &error))?;
-        let sealed = age::encrypt(&Recipient::new(self.passphrase.new_one()?), &bytes)
+        let mut recipient = Recipient::new(self.passphrase.new_one()?);
+        recipient.set_work_factor(WORK_FACTOR);
+        let sealed = age::encrypt(&recipient, &bytes)
             .map_err(|error| Failure::new(Exit::Failed, "backup", format!("cannot encrypt the key: {error}")))?;
         write_new(&to, &sealed)?;
         let said = json!({ "key": path, "backup": to, "serial": key.successions.len() });

@@ -14,6 +14,9 @@ use crate::{
 
 /// A key file is some hundred bytes; with all successions that a party may have, some thousand.
 const BACKUP_BYTES_MAX: u64 = 1 << 20;
+/// The base-2 logarithm of the highest scrypt cost, as in the `age` program. The library would derive it from this
+/// machine's speed, and refuse a backup from a faster one.
+const WORK_FACTOR_MAX: u8 = 22;
 
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
@@ -35,7 +38,9 @@ impl Restore {
             return Err(Failure::new(Exit::Usage, "backup", what));
         }
         let sealed = fs::read(&self.backup).map_err(io)?;
-        let bytes = age::decrypt(&Identity::new(self.passphrase.known_one()?), &sealed).map_err(|error| {
+        let mut identity = Identity::new(self.passphrase.known_one()?);
+        identity.set_max_work_factor(WORK_FACTOR_MAX);
+        let bytes = age::decrypt(&identity, &sealed).map_err(|error| {
             let what = format!("cannot decrypt {}: {error}", self.backup.display());
             Failure::new(Exit::Unauthorised, "backup", what).next("check the passphrase and the file")
         })?;
