@@ -7,3 +7,4 @@ pub mod membership;
 pub mod vigil;
 pub mod charter;
 pub mod claims;
+pub mod attestation;

@@ -21,7 +21,10 @@ use bocage_scheduling::placement::Policy;
 /// 25: data reports, and the recovery of volumes.
 /// 26: purging, confirmed erasure, and compliance locks that prevent a bucket's deletion.
 /// 27: holds, refusals, termination, trial quotas, a change of billing hoster and notice of new operators.
-pub const RULES_MAX: u32 = 27;
+/// 28: checkpoints, proofs of faults, token roles, and object lock and billed sizes that do not trust the gateway.
+pub const RULES_MAX: u32 = 28;
+/// From these rules on the cell protects itself against one lying operator.
+pub const RULES_OF_INTEGRITY: u32 = 28;
 /// From these rules on the cell keeps a [`crate::cell::contract::Contract`].
 pub const RULES_OF_CONTRACTS: u32 = 27;
 /// From these rules on every member keeps a deleted app's data, and the cell keeps a [`crate::cell::deletion::Deletion`].
