@@ -46,6 +46,17 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
         Incident::VolumeEmptied { volume, previous } => {
             (WARNING, format!("Emptied volume {volume}. {}", undo(previous)))
         }
+        Incident::SnapshotDeleted { snapshot } => (INFO, format!("Deleted snapshot {snapshot}.")),
+        Incident::VolumeDeleted { volume, purged } => {
+            (WARNING, format!("{} volume {volume}.", if *purged { "Purged" } else { "Deleted" }))
+        }
+        Incident::VolumeLoaded { volume, from_trash, previous } => {
+            let source = if *from_trash { "a deleted volume" } else { "a backup or another app" };
+            (WARNING, format!("Filled {} from {source}. {}", which(volume), undo(previous)))
+        }
+        Incident::VolumesDiverged => {
+            (ERROR, "The replicas of the volumes differ. Check the data: each replica keeps its own snapshots.".into())
+        }
         Incident::VolumeFilling { volume, percent: FULL_PERCENT.. } => (ERROR, format!("Volume {volume} is full.")),
         Incident::VolumeFilling { volume, percent } => (WARNING, format!("Volume {volume} is {percent}% full.")),
         Incident::VolumesRecovered { complete_until } => {

@@ -99,6 +99,31 @@ pub enum Incident {
         #[n(0)]
         complete_until: Option<Timestamp>,
     },
+    #[n(40)]
+    SnapshotDeleted {
+        #[n(0)]
+        snapshot: u64,
+    },
+    #[n(41)]
+    VolumeDeleted {
+        #[n(0)]
+        volume: String,
+        #[n(1)]
+        purged: bool,
+    },
+    /// From the trash, or from a backup or another app. `None` stands for all volumes.
+    #[n(42)]
+    VolumeLoaded {
+        #[n(0)]
+        volume: Option<String>,
+        #[n(1)]
+        from_trash: bool,
+        #[n(2)]
+        previous: u64,
+    },
+    /// The reporting node's replica of the volumes differs from another, and nothing proves which is wrong.
+    #[n(43)]
+    VolumesDiverged,
     #[n(11)]
     VolumeEmptied {
         #[n(0)]
@@ -201,6 +226,10 @@ impl Incident {
             Self::VolumeFilling { .. } => "volume_filling",
             Self::VolumesRecovered { .. } => "volumes_recovered",
             Self::VolumeEmptied { .. } => "emptied",
+            Self::SnapshotDeleted { .. } => "snapshot_deleted",
+            Self::VolumeDeleted { .. } => "volume_deleted",
+            Self::VolumeLoaded { .. } => "volume_loaded",
+            Self::VolumesDiverged => "volumes_diverged",
             Self::Held { .. } => "held",
             Self::HoldLifted => "hold_lifted",
             Self::Refused { .. } => "refused",
