@@ -56,6 +56,14 @@ pub(crate) async fn handle(service: Arc<Shared>, mut stream: UnixStream) -> io::
             answer_or_cancel(stream, async { service.group(group)?.empty(volume).await }).await
         }
         Call::Condition(group) => write_json(&mut stream, &service.condition(group)).await,
+        Call::ConfigureGuarded(group, desired, guard) => {
+            answer(stream, service.configure_guarded(group, desired, Some(*guard))).await
+        }
+        Call::Authorise(group, order) => {
+            answer(stream, async { service.group(group)?.authorise_order(order).await }).await
+        }
+        Call::Notice => answer_or_cancel(stream, async { Ok(service.notices.next().await) }).await,
+        Call::Retained(group) => answer(stream, async { service.group(group)?.retained().await }).await,
         Call::Export(group, volume, snapshot) => {
             export(stream, async { service.group(group)?.read_volume(&volume, snapshot).await }).await
         }
@@ -101,7 +109,10 @@ async fn answer<T: Serialize>(mut stream: UnixStream, result: impl Future<Output
     write_json(&mut stream, &result.await).await
 }
 
-async fn answer_or_cancel(mut stream: UnixStream, work: impl Future<Output = Result<Snapshot>>) -> io::Result<()> {
+async fn answer_or_cancel<T: Serialize>(
+    mut stream: UnixStream,
+    work: impl Future<Output = Result<T>>,
+) -> io::Result<()> {
     let result = unless_hung_up(&mut stream, Box::pin(work)).await;
     write_json(&mut stream, &result).await
 }

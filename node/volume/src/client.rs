@@ -16,7 +16,8 @@ use tokio::{
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 use crate::{
-    Condition, DeletedVolume, Desired, Error, GroupId, History, Node, Position, Result, Snapshot, Source, Span, Status,
+    Condition, DeletedVolume, Desired, Error, GroupId, Guard, History, Node, Notice, Order, Position, Result, Snapshot,
+    Source, Span, Status,
     socket::{self, CHUNK_BYTES, Call},
 };
 
@@ -35,6 +36,29 @@ impl Client {
     /// Creates or updates a group. Idempotent, and durable on return.
     pub async fn configure(&self, group: GroupId, desired: Desired) -> Result<()> {
         self.call(Call::Configure(group, desired)).await
+    }
+
+    /// Like [`Client::configure`], for a replica that does not trust its peers. Once all are configured so, each call
+    /// that replaces or deletes data needs an order. A service that lacks this call gives [`Error::Invalid`].
+    pub async fn configure_guarded(&self, group: GroupId, desired: Desired, guard: Guard) -> Result<()> {
+        self.call(Call::ConfigureGuarded(group, desired, Box::new(guard))).await
+    }
+
+    /// Passes on an order whose warrant the caller has verified. It permits one call, at the node that it names.
+    /// An order to delete a retained snapshot takes effect at once.
+    pub async fn authorise(&self, group: GroupId, order: Order) -> Result<()> {
+        self.call(Call::Authorise(group, order)).await
+    }
+
+    /// Waits for the next notice of any group.
+    pub async fn notice(&self) -> Result<(GroupId, Notice)> {
+        self.call(Call::Notice).await
+    }
+
+    /// The snapshots that this replica keeps although the group no longer lists them, oldest first. They can be
+    /// restored and exported like any other.
+    pub async fn retained(&self, group: GroupId) -> Result<Vec<Snapshot>> {
+        self.call(Call::Retained(group)).await
     }
 
     /// The streams that the service wants carried to other nodes.

@@ -4,6 +4,8 @@
 //! traffic through a [`Client`]. `docs/design/volumes.md` explains the design and the stored formats.
 mod types;
 mod condition;
+mod guard;
+mod notices;
 mod service;
 mod attachment;
 mod client;
@@ -28,6 +30,7 @@ mod host;
 pub use attachment::Attachment;
 pub use client::{Client, Dials, Export};
 pub use condition::{Condition, ReplicaState};
+pub use guard::{Deed, Guard, Notice, Order, WARRANT_BYTES_MAX};
 pub use replay::{History, Position, REPLAY_END, Replay, Source, Span};
 #[doc(hidden)]
 pub use replica::memory::{fuzz, fuzz_seeds};

@@ -18,12 +18,13 @@ use tokio::{net::UnixListener, runtime::Handle, time::sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::{
-    Attachment, Condition, Desired, Epoch, Error, GroupId, Result, Status, aside, calls,
+    Attachment, Condition, Desired, Epoch, Error, GroupId, Guard, Result, Status, aside, calls,
     condition::Fault,
     fuse::mount,
     group::{Configured, Group, home::Home},
     host::{free_bytes, sync_directory, unix_seconds},
     links::Links,
+    notices::Notices,
     replica::command::Plan,
     socket,
     space::Space,
@@ -47,6 +48,7 @@ pub(crate) struct Shared {
     pub runtime: Handle,
     pub links: Arc<Links>,
     pub space: Arc<Space>,
+    pub notices: Notices,
     pub stop: CancellationToken,
     groups: Mutex<BTreeMap<GroupId, Arc<Group>>>,
     /// The groups that could not be created or loaded.
@@ -75,6 +77,7 @@ impl Service {
             runtime: runtime.handle().clone(),
             links: Arc::new(Links::new(runtime.handle().clone())),
             stop: stop.clone(),
+            notices: Notices::default(),
             groups: Mutex::default(),
             unopened: Mutex::default(),
             changing: ().into(),
@@ -203,15 +206,24 @@ impl Shared {
     }
 
     pub(crate) async fn configure(self: &Arc<Self>, id: GroupId, desired: Desired) -> Result<()> {
-        let (plan, Desired { me, mut may_found, .. }) = (Plan::of(&desired)?, desired);
+        self.configure_guarded(id, desired, None).await
+    }
+
+    pub(crate) async fn configure_guarded(
+        self: &Arc<Self>,
+        id: GroupId,
+        desired: Desired,
+        guard: Option<Guard>,
+    ) -> Result<()> {
+        let (plan, Desired { me, mut may_found, .. }) = (Plan::of(&desired, guard.as_ref())?, desired);
         loop {
             let changing = self.changing.lock().await;
             let group = match self.group(id) {
                 Err(Error::NotFound(_)) if plan.wants(me) || may_found => {
-                    let (shared, plan) = (self.clone(), plan.clone());
+                    let (shared, plan, guard) = (self.clone(), plan.clone(), guard.clone());
                     try_blocking::<_, Error>(move || {
                         let home = create_directories(&shared.directory)
-                            .and_then(|()| Home::open(shared.path(id), me, plan, may_found));
+                            .and_then(|()| Home::open(shared.path(id), me, plan, guard, may_found));
                         Ok(shared.start(id, home)?)
                     })
                     .await?
@@ -220,7 +232,7 @@ impl Shared {
                 group => group?,
             };
             drop(changing);
-            let outcome = group.configure(me, plan.clone()).await?;
+            let outcome = group.configure(me, plan.clone(), guard.clone()).await?;
             if outcome == Configured::Done {
                 return Ok(());
             }

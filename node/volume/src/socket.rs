@@ -13,7 +13,7 @@ use tokio::{
     sync::mpsc,
 };
 
-use crate::{Desired, GroupId, Node, Position, Source, codec};
+use crate::{Desired, GroupId, Guard, Node, Order, Position, Source, codec};
 
 /// An archive travels in frames of about this size, and an empty frame ends it.
 pub(crate) const CHUNK_BYTES: usize = 256 << 10;
@@ -35,6 +35,11 @@ pub(crate) enum Call {
     Export(GroupId, String, Option<u64>),
     Import(GroupId, String),
     Condition(GroupId),
+    ConfigureGuarded(GroupId, Desired, Box<Guard>),
+    Authorise(GroupId, Order),
+    /// Answered when there is one.
+    Notice,
+    Retained(GroupId),
     /// Answered like `Export`.
     ExportLocal(GroupId, String),
     Empty(GroupId, String),

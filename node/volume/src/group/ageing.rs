@@ -4,18 +4,15 @@
 //! therefore expire anything early.
 use std::{
     collections::BTreeMap,
-    fs,
-    io::{self, Write},
+    io,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use minicbor::{Decode, Encode};
 
-use crate::{
-    codec::{decode, encode, sum},
-    host::{millis, open_file, sync_directory},
-};
+use super::record;
+use crate::host::millis;
 
 const TRASH_KEPT: Duration = Duration::from_hours(7 * 24);
 /// A restart loses this much uptime at most.
@@ -46,9 +43,7 @@ pub(super) struct Ageing {
 impl Ageing {
     /// Without an intact file, all ages start again.
     pub(super) fn load(directory: &Path, now: Duration) -> Self {
-        let bytes = fs::read(directory.join("ages")).unwrap_or_default();
-        let checked = bytes.split_first_chunk().filter(|(expected, body)| **expected == sum(body));
-        let state = checked.and_then(|(_, body)| decode(body).ok()).unwrap_or_default();
+        let state = record::load(directory, "ages").unwrap_or_default();
         Self { directory: directory.into(), state, ticked_ms: millis(now), save_at: now + SAVE_EVERY }
     }
 
@@ -89,12 +84,7 @@ impl Ageing {
     }
 
     fn save(&mut self, state: State) -> io::Result<()> {
-        let (body, draft) = (encode(&state), self.directory.join("ages.new"));
-        let mut file = open_file(&draft, true)?;
-        file.write_all(&[&sum(&body)[..], &body].concat())?;
-        file.sync_data()?;
-        fs::rename(draft, self.directory.join("ages"))?;
-        sync_directory(&self.directory)?;
+        record::save(&self.directory, "ages", &state)?;
         self.state = state;
         Ok(())
     }

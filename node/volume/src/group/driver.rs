@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use bocage_base::id::ContentHash;
 use bocage_task::lock;
 
 use super::{
@@ -19,7 +20,7 @@ use super::{
     seeding::Fetch,
 };
 use crate::{
-    Error, Node, ReplicaState, Result, Status, aside,
+    Error, Guard, Node, ReplicaState, Result, Status, aside,
     condition::Fault,
     host::{boot_time, free_bytes, sync_directory},
     replica::{Event, Identity, TICK, command::Plan, control::Control, version},
@@ -102,7 +103,7 @@ impl Driver {
             self.due = boot_time() + TICK;
         }
         for event in running.advance()? {
-            self.handle(event);
+            self.handle(event)?;
         }
         if ticks {
             self.publish();
@@ -110,9 +111,20 @@ impl Driver {
         Ok(())
     }
 
-    fn handle(&mut self, event: Event) {
-        let Some(running) = &mut self.running else { return };
+    fn handle(&mut self, event: Event) -> io::Result<()> {
+        if let Event::Notice(notice) = event {
+            self.service.notices.push(self.group.id, notice);
+            return Ok(());
+        }
+        let Some(running) = &mut self.running else { return Ok(()) };
         match event {
+            Event::Notice(_) => unreachable!("it has returned above"),
+            Event::Standing(standing) => {
+                if standing.doubted == Some(self.home.me.plan.recovery) {
+                    tracing::error!(group = ?self.group.id, "a volume replica is rolled back or differs from the others");
+                }
+                self.home.update(Identity { standing: Some(standing), ..self.home.me.clone() })?;
+            }
             Event::Leased { stream, until } => running.leased(stream, until),
             Event::Committed { stream, sequence } => running.committed(stream, sequence),
             Event::Closed { stream } => running.close(stream),
@@ -127,6 +139,7 @@ impl Driver {
                 self.group.runtime.spawn(async move { service.remove(id).await });
             }
         }
+        Ok(())
     }
 
     fn open(&mut self) -> io::Result<()> {
@@ -181,7 +194,7 @@ impl Driver {
             tracing::error!(group = ?self.group.id, problem, "a volume replica failed");
         }
         self.monitor.problem = Some(problem);
-        self.monitor.failed(fault, &self.home);
+        self.monitor.failed(fault, self.group.id, &self.home);
         self.publish();
     }
 
@@ -191,7 +204,7 @@ impl Driver {
             .ok_or_else(|| self.monitor.problem.clone().map_or_else(Error::stopped, Error::Unavailable))
     }
 
-    pub(super) fn configure(&mut self, node: Node, plan: Plan) -> Result<Configured> {
+    pub(super) fn configure(&mut self, node: Node, plan: Plan, guard: Option<Guard>) -> Result<Configured> {
         let me = self.home.me.clone();
         if self.home.is_gone() {
             return Ok(Configured::Gone);
@@ -206,14 +219,14 @@ impl Driver {
             )));
         }
         self.owned_until = boot_time() + OWNED_FOR;
-        if plan.version() <= me.plan.version() {
+        if plan.version() < me.plan.version() || (plan.version() == me.plan.version() && guard == me.guard) {
             return Ok(Configured::Done);
         }
-        let saved = self.home.update(Identity { plan, ..me });
+        let saved = self.home.update(Identity { plan, guard, ..me });
         if self.home.me.plan.recovery > me.plan.recovery {
             self.close();
         } else if let Some(running) = &mut self.running {
-            running.replica.configure(self.home.me.plan.clone());
+            running.replica.configure(self.home.me.plan.clone(), self.home.me.guard.clone());
         }
         self.publish();
         Ok(saved.map(|()| Configured::Done)?)
@@ -228,28 +241,35 @@ impl Driver {
         }
     }
 
-    /// Replaces the replica with the store in `built`, if that is still an improvement.
-    pub(super) fn install(&mut self, built: &Path, image: &Control) -> Result<()> {
-        let replica = &self.running()?.replica;
-        let Some(state) = replica.adopt(image) else { return Ok(()) };
-        let is_superseded = replica.is_dormant() && replica.control().applied > 0;
+    /// Replaces the replica with the store in `built`, if that is still an improvement. Returns false while the
+    /// peers have not confirmed it.
+    pub(super) fn install(&mut self, built: &Path, image: &Control, root: ContentHash) -> Result<bool> {
+        let replica = &mut self.running()?.replica;
+        let Some(state) = replica.adopt(image) else { return Ok(true) };
+        let Some(standing) = replica.confirm(image, root) else { return Ok(false) };
+        let is_superseded = replica.is_sidelined() && replica.control().applied > 0;
         Wal::create(built, image.applied, image.term, &state)?;
         // The fetch stays, to report the result.
-        (self.running, self.due) = (None, Duration::ZERO);
+        self.due = Duration::ZERO;
+        let current_ms = self.home.current_at().unwrap_or(0).saturating_mul(1000);
+        if let Some(Err(error)) = self.running.take().map(|running| running.retire(&self.home.path(), current_ms)) {
+            tracing::warn!(group = ?self.group.id, %error, "cannot keep the history of a replaced copy");
+        }
         if is_superseded {
             aside::link_generation(&self.home.directory, &self.home.path())?;
         }
         self.group.garbage.notify_one();
         lock(&self.group.health).copy_fault = None;
         self.monitor.forget_copy();
-        Ok(self.home.install(built)?)
+        self.home.install(built, standing)?;
+        Ok(true)
     }
 
     /// This replica's own copy, whatever its state.
     pub(super) fn local_view(&mut self) -> Result<View> {
         let view = match &self.running {
             Some(running) if self.monitor.fault.is_none() => {
-                salvage::with_whole_log(running.view(), &running.replica.disk().wal)?
+                salvage::with_whole_log(self.group.id, running.view(), &running.replica.disk().wal)?
             }
             // The next failure of an open replica would end the export.
             _ => {
@@ -259,7 +279,7 @@ impl Driver {
                         "another export is reading this failed replica\nTry again when it has finished.".into(),
                     ));
                 }
-                let view = salvage::open(&self.home.path())?;
+                let view = salvage::open(self.group.id, &self.home.path())?;
                 self.salvaged = Arc::downgrade(&view.store);
                 view
             }

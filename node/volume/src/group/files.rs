@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, io, ops::RangeInclusive, path::Path, sync::Arc,
 use raft::eraftpb::{Entry, HardState};
 
 use crate::{
+    GroupId,
     batch::{Batch, Key},
     history::{Bounds, Recorder},
     host::boot_time,
@@ -11,7 +12,7 @@ use crate::{
         control::Control,
         disk::{Contents, Disk},
     },
-    store::{Repair, Store, wal::Wal},
+    store::{Repair, Store, View, wal::Wal},
 };
 
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(10);
@@ -20,6 +21,9 @@ const SCRUB_EVERY: Duration = Duration::from_hours(7 * 24);
 const SCRUB_SOON: Duration = Duration::from_hours(1);
 
 pub(super) struct Files {
+    group: GroupId,
+    /// Two views of each new cut: one for its root, and one for its image.
+    pub frozen: Vec<[View; 2]>,
     pub store: Arc<Store>,
     pub wal: Wal,
     pub history: Recorder,
@@ -39,10 +43,17 @@ pub(super) struct Files {
 }
 
 impl Files {
-    pub(super) fn open(directory: &Path, repair: Repair, uptime_ms: u64) -> io::Result<(Self, Control)> {
+    pub(super) fn open(
+        group: GroupId,
+        directory: &Path,
+        repair: Repair,
+        uptime_ms: u64,
+    ) -> io::Result<(Self, Control)> {
         let (store, control) = Store::open(directory, repair)?;
         let now = boot_time();
         let files = Self {
+            group,
+            frozen: Vec::new(),
             store,
             wal: Wal::open(directory)?,
             history: Recorder::open(directory, &control, uptime_ms),
@@ -141,12 +152,20 @@ impl Disk for Files {
         self.wal.entry(index)
     }
 
+    fn freeze(&mut self, control: &Control) {
+        self.frozen.push([(); 2].map(|()| self.store.view(control.clone())));
+    }
+
     fn append(&mut self, entries: &[Entry], state: &HardState) -> io::Result<()> {
         self.wal.append(entries, state)
     }
 }
 
 impl Contents for Files {
+    fn group(&self) -> GroupId {
+        self.group
+    }
+
     fn write(&mut self, batch: Batch, control: &Control) -> io::Result<bool> {
         let record = self.history.prepare(&batch, control);
         if !self.store.apply(batch, &self.sizes)? {

@@ -129,7 +129,7 @@ impl Inventory {
             position: (control.applied > 0).then_some((control.recovery, control.term, control.applied)),
             votes: control.voters().any(|id| id == member),
             volumes: volumes.collect(),
-            snapshots: available().map(|(id, record)| record.describe(*id)).collect(),
+            snapshots: available().map(|(id, record)| record.content.describe(*id)).collect(),
             newest_snapshot: held.map(|(_, record)| record.content.time).max(),
             log_version: control.version(),
         }

@@ -9,11 +9,11 @@ use std::{
 use raft::eraftpb::HardState;
 
 use crate::{
-    Node,
+    Guard, Node,
     codec::{self, corrupt, decode, encode, sum},
     history,
     host::{erase_directory, open_file, random_id, remove_directory, sync_directory},
-    replica::{Identity, command::Plan},
+    replica::{Identity, command::Plan, standing::Standing},
     store::{Store, wal::Wal},
 };
 
@@ -39,7 +39,13 @@ impl Home {
     }
 
     /// Loads the replica, or else creates an empty one.
-    pub(crate) fn open(directory: PathBuf, node: Node, plan: Plan, may_found: bool) -> io::Result<Self> {
+    pub(crate) fn open(
+        directory: PathBuf,
+        node: Node,
+        plan: Plan,
+        guard: Option<Guard>,
+        may_found: bool,
+    ) -> io::Result<Self> {
         let may_found = match Self::load(directory.clone()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => may_found,
             Err(error) if error.kind() == io::ErrorKind::InvalidData => false,
@@ -47,7 +53,11 @@ impl Home {
         };
         fs::create_dir_all(&directory)?;
         sync_directory(&directory.join(".."))?;
-        let mut home = Self { directory, me: Identity::new(node, plan, may_found, random_id()), generation: 0 };
+        let mut home = Self {
+            directory,
+            me: Identity { guard, ..Identity::new(node, plan, may_found, random_id()) },
+            generation: 0,
+        };
         home.start_empty(home.me.clone())?;
         Ok(home)
     }
@@ -94,7 +104,8 @@ impl Home {
 
     /// Starts again under a new Raft id. The damaged generation stays until a good copy has replaced it.
     pub(super) fn reset(&mut self) -> io::Result<()> {
-        self.start_empty(Identity::new(self.me.node, self.me.plan.clone(), false, random_id()))
+        let Identity { node, plan, guard, .. } = self.me.clone();
+        self.start_empty(Identity { guard, ..Identity::new(node, plan, false, random_id()) })
     }
 
     fn start_empty(&mut self, me: Identity) -> io::Result<()> {
@@ -109,10 +120,10 @@ impl Home {
     }
 
     /// Makes the log and store in `built` the current generation, and deletes all others.
-    pub(super) fn install(&mut self, built: &Path) -> io::Result<()> {
+    pub(super) fn install(&mut self, built: &Path, standing: Standing) -> io::Result<()> {
         let generation = random_id();
         fs::rename(built, self.path_of(generation))?;
-        self.save(Identity { may_found: false, ..self.me.clone() }, generation)?;
+        self.save(Identity { may_found: false, standing: Some(standing), ..self.me.clone() }, generation)?;
         for entry in fs::read_dir(&self.directory)? {
             let entry = entry?;
             if entry.file_name().to_string_lossy().starts_with(GENERATION) && entry.path() != self.path() {

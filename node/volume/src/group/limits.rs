@@ -43,6 +43,7 @@ impl Running {
         let group = &self.group;
         let other =
             self.replica.disk().wal.bytes() + self.replica.disk().history.bytes() + group.blobs()?.total_usage();
+        let other = other + self.earlier.iter().map(|it| it.history.bytes()).sum::<u64>();
         group.space.claim(group.id, Claim { size: plan.size(), live: self.store().disk_bytes()?, other });
         if let Some(stage) = self.replica.control().stage.as_ref().filter(|_| !self.replica.control().bars_writers())
             && self.used(&stage.volumes)? > STEP_BYTES
@@ -73,6 +74,9 @@ impl Running {
     pub(super) fn tend_history(&mut self) -> io::Result<()> {
         let window_ms = self.ageing.window_ms();
         let bytes = if window_ms > Some(0) { self.history_bytes_max()? } else { None };
+        if let Some(window_ms) = window_ms {
+            self.expire_earlier(bytes.map_or(0, |_| window_ms));
+        }
         let (files, control) = self.replica.disk_and_control();
         files.history.uptime_ms = self.ageing.uptime_ms();
         match (window_ms, bytes) {

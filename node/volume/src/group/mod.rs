@@ -7,16 +7,20 @@ mod monitor;
 mod health;
 mod salvage;
 mod snapshots;
+mod cuts;
+mod retained;
 mod upkeep;
 mod transfer;
 pub(crate) mod seeding;
 mod replace;
 mod load;
 mod past;
+mod earlier;
 mod trash;
 mod ageing;
 mod limits;
 mod ballast;
+mod record;
 
 use std::{
     collections::BTreeMap,
@@ -30,20 +34,21 @@ use bocage_task::lock;
 use bytes::Bytes;
 use tokio::{
     runtime::Handle,
-    sync::{Notify, oneshot, watch},
+    sync::{Notify, Semaphore, oneshot, watch},
     time::timeout,
 };
 use tokio_util::sync::CancellationToken;
 
 use self::{driver::Driver, health::Health, home::Home, running::Running};
 use crate::{
-    Condition, Epoch, Error, GroupId, Node, Result, Status,
+    Condition, Epoch, Error, GroupId, Guard, Node, Result, Status,
     host::{Scratch, boot_time, random_id, remove_directory},
     links::{Budget, Links},
     overlay::Overlay,
     replica::{
         command::{Action, Plan},
         control::{Control, Volumes},
+        vault::Vault,
     },
     service::Shared,
     space::{self, Space},
@@ -79,6 +84,11 @@ pub(crate) struct Group {
     garbage: Notify,
     /// New snapshots that the state may not list yet.
     unlisted: Mutex<Pins>,
+    /// The same for the last one that another member asked for.
+    last_cut: Mutex<Option<(Arc<bocage_blob::Tree>, Duration)>>,
+    queued_cuts: Arc<Semaphore>,
+    /// It outlasts the replica's generations.
+    vault: Mutex<Vault>,
     seeds: seeding::Seeds,
     space: Arc<Space>,
     stop: CancellationToken,
@@ -133,6 +143,9 @@ impl Group {
             collecting: Arc::default(),
             garbage: Notify::new(),
             unlisted: Mutex::default(),
+            last_cut: Mutex::default(),
+            queued_cuts: Arc::new(Semaphore::new(cuts::QUEUED_MAX)),
+            vault: Mutex::new(record::load(&home.directory, retained::VAULT).unwrap_or_default()),
             seeds: seeding::Seeds::default(),
             space: service.space.clone(),
             stop: service.stop.child_token(),
@@ -177,8 +190,8 @@ impl Group {
         }));
     }
 
-    pub(crate) async fn configure(&self, me: Node, plan: Plan) -> Result<Configured> {
-        self.call(move |driver| driver.configure(me, plan)).await
+    pub(crate) async fn configure(&self, me: Node, plan: Plan, guard: Option<Guard>) -> Result<Configured> {
+        self.call(move |driver| driver.configure(me, plan, guard)).await
     }
 
     pub(crate) async fn status(&self) -> Result<Status> {
@@ -215,9 +228,13 @@ impl Group {
 
     /// Returns when the action has been applied on this replica.
     pub(crate) async fn request(&self, action: Action) -> Result<u64> {
+        self.request_within(REQUEST_MAX, action).await
+    }
+
+    async fn request_within(&self, patience: Duration, action: Action) -> Result<u64> {
         let (reply, done) = oneshot::channel();
         self.with(|running| running.request(action, reply)).await?;
-        timeout(REQUEST_MAX, done).await.map_err(|_| Error::no_quorum())?.map_err(|_| Error::stopped())?
+        timeout(patience, done).await.map_err(|_| Error::no_quorum())?.map_err(|_| Error::stopped())?
     }
 
     /// A view with every write that was synced before this call, and with the local writer's other writes.

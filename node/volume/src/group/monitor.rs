@@ -39,11 +39,12 @@ impl Monitor {
         (self.inventory, self.current_at) = (None, None);
     }
 
-    pub(super) fn failed(&mut self, fault: Fault, home: &Home) {
+    pub(super) fn failed(&mut self, fault: Fault, group: GroupId, home: &Home) {
         (self.fault, self.probe_at) = (Some(fault), Duration::ZERO);
         self.inventory.get_or_insert_with(|| {
             // Whatever made the replica panic may do so again.
-            let read = || salvage::open(&home.path()).map(|view| Inventory::of(&view.store, &view.control, home.me.id));
+            let read =
+                || salvage::open(group, &home.path()).map(|view| Inventory::of(&view.store, &view.control, home.me.id));
             std::panic::catch_unwind(read).ok().and_then(Result::ok).unwrap_or_default()
         });
     }

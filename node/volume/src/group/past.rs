@@ -3,7 +3,7 @@ use std::{sync::Arc, time::Duration};
 
 use bocage_task::try_blocking;
 
-use super::{Group, driver::Driver, limits::Allowance, running::Running};
+use super::{Group, driver::Driver, earlier::Earlier, limits::Allowance, running::Running};
 use crate::{
     Error, History, Position, Result, Snapshot, Source, Span,
     history::{Changes, Past},
@@ -17,11 +17,22 @@ impl Running {
         self.replica.control().span(unix_ms())
     }
 
+    /// The end of the history. From version 4 on, marks that were set back do not shorten it.
+    fn known_until_ms(&self) -> u64 {
+        let latest = self.replica.disk().history.latest_ms().filter(|_| self.replica.control().is_guarded());
+        self.span().until_ms.max(latest.unwrap_or(0).min(unix_ms()))
+    }
+
+    fn earlier_at(&self, at_ms: u64) -> Option<&Earlier> {
+        self.earlier.iter().find(|it| at_ms <= it.until_ms && it.history.earliest_ms(at_ms).is_some())
+    }
+
     fn history(&self) -> History {
         let (span, history) = (self.span(), &self.replica.disk().history);
         // With a quorum, a barrier extends the range to the present.
-        let until_ms = if self.replica.current_at().is_some() { unix_ms() } else { span.until_ms };
-        let from_ms = history.earliest_ms(until_ms);
+        let until_ms = if self.replica.current_at().is_some() { unix_ms() } else { self.known_until_ms() };
+        let all = self.earlier.iter().map(|it| &it.history).chain([history]);
+        let from_ms = all.filter_map(|history| history.earliest_ms(until_ms)).min();
         History { from_ms, until_ms: from_ms.and(Some(until_ms)), position: span.to, bytes: history.bytes() }
     }
 }
@@ -81,10 +92,19 @@ impl Group {
 
     async fn past(&self, at_ms: u64, only: Option<&str>) -> Result<Past> {
         // An earlier time needs no quorum.
-        if self.with(move |running| at_ms > running.span().until_ms || running.replica.current_at().is_some()).await? {
-            self.request(Action::Barrier).await?;
+        let state = self.with(move |running| {
+            let is_known = at_ms <= running.known_until_ms() || running.earlier_at(at_ms).is_some();
+            (is_known, running.replica.current_at().is_some())
+        });
+        match state.await? {
+            (false, _) => drop(self.request(Action::Barrier).await?),
+            (true, true) => drop(self.request(Action::Barrier).await),
+            (true, false) => {}
         }
-        let find = self.with(move |running| running.replica.disk().history.past(at_ms, running.span().until_ms));
+        let find = self.with(move |running| match running.earlier_at(at_ms) {
+            Some(earlier) => earlier.history.past(at_ms, earlier.until_ms),
+            None => running.replica.disk().history.past(at_ms, running.known_until_ms()),
+        });
         let mut past = try_blocking(find.await??).await?;
         only.map_or(Ok(()), |name| past.keep_only(name)).map(|()| past)
     }

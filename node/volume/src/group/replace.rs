@@ -105,11 +105,14 @@ impl Group {
     }
 
     /// With much data, takes a first snapshot while the app still runs. The safety snapshot, for which it is stopped,
-    /// then has only the changes to copy.
+    /// then has only the changes to copy. From version 4 on, snapshots are not copied.
     async fn rehearse(self: &Arc<Self>) -> Result<Option<Temporary>> {
         let used = self.with(|running| running.used(&running.replica.control().volumes)).await??;
         let control = self.control();
-        if used < REHEARSAL_BYTES_MIN || control.writer.is_none() || control.version() < version::SECOND {
+        if used < REHEARSAL_BYTES_MIN
+            || control.writer.is_none()
+            || !(version::SECOND..version::FOURTH).contains(&control.version())
+        {
             return Ok(None);
         }
         Ok(Some(Temporary(self.clone(), self.snapshot(Reason::Safety).await?.id)))

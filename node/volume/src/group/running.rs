@@ -1,10 +1,14 @@
 //! An open replica, connected to its overlays, its peers and the callers that wait for it.
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
+use bocage_task::lock;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{Group, Session, Volumes, ageing::Ageing, ballast, files::Files, health::Inventory, home::Home};
+use super::{
+    Group, Session, Volumes, ageing::Ageing, ballast, cuts::Frozen, earlier::Earlier, files::Files, health::Inventory,
+    home::Home,
+};
 use crate::{
     Epoch, Error, Node, ReplicaStatus, Result, Status,
     batch::Key,
@@ -34,6 +38,10 @@ pub(super) struct Running {
     pub member: u64,
     pub opened: Duration,
     pub ageing: Ageing,
+    pub earlier: Vec<Earlier>,
+    /// This replica's own cuts by index, until their callers take them.
+    pub frozen: BTreeMap<u64, Frozen>,
+    pub is_vault_unsaved: bool,
     /// When a past state was last being read.
     pub history_read: Option<Duration>,
     /// The ballast has been given up.
@@ -61,9 +69,10 @@ impl Running {
             }));
         };
         let ageing = Ageing::load(&home.directory, boot_time());
-        let (files, control) = Files::open(&home.path(), Box::new(repair), ageing.uptime_ms())?;
+        let (files, control) = Files::open(group.id, &home.path(), Box::new(repair), ageing.uptime_ms())?;
         let mut replica = Replica::open(home.me.clone(), files, control, boot_time())?;
         replica.wall_clock = unix_ms;
+        replica.load_vault(lock(&group.vault).clone());
         Ok(Self {
             group,
             sessions: BTreeMap::new(),
@@ -71,6 +80,9 @@ impl Running {
             member: home.me.id,
             opened: boot_time(),
             ageing,
+            earlier: Earlier::open_all(&home.directory)?,
+            frozen: BTreeMap::new(),
+            is_vault_unsaved: false,
             history_read: None,
             is_full: false,
             shortage: None,
@@ -93,6 +105,7 @@ impl Running {
             self.replica.cancel(id);
         }
         self.ageing.tick(now, self.replica.control().trashed().iter().map(|trashed| trashed.volume.tree));
+        self.replica.expired_trees = self.ageing.expired_trees();
         self.tend_history()?;
         let (applied, floor) = (self.replica.control().applied, self.replica.floor());
         let log_bytes_max = self.log_bytes_max()?;
@@ -140,11 +153,13 @@ impl Running {
         let events = self
             .replica
             .advance(now, &mut |node, envelope| group.links.send(node, group.id, &Packet::Replica(envelope)))?;
+        self.save_vault();
+        self.start_cuts(now);
         let applied = self.replica.control().applied;
         self.replica.disk_mut().wal.evict(applied);
         if std::mem::take(&mut self.replica.disk_mut().changed) {
             self.update_sessions();
-            group.control.send_replace(Arc::new(self.replica.control().clone()));
+            self.group.control.send_replace(Arc::new(self.replica.control().clone()));
         }
         Ok(events)
     }
@@ -273,7 +288,7 @@ impl Running {
     pub(super) fn describe(&self, status: &mut Status) {
         let (replica, control) = (&self.replica, self.replica.control());
         status.peers = replica.contacts().into_iter().collect();
-        if replica.is_dormant() {
+        if replica.is_sidelined() {
             status.problem.get_or_insert_with(|| "waiting for the other replicas to supply the latest copy".into());
             return;
         }

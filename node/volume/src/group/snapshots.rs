@@ -26,17 +26,37 @@ const REPAIR_ROUNDS_MAX: usize = 16;
 
 impl Group {
     pub(crate) async fn snapshot(self: &Arc<Self>, reason: Reason) -> Result<Snapshot> {
-        let view = async {
-            let mut view = self.current_view().await?;
-            // The space of snapshots that have just been deleted counts as free.
-            let _ = self.collect().await;
-            (view.control.stage, view.control.trash) = (None, None);
-            Ok(view)
-        };
-        let (content, tree) = self.write_blob(view, reason).await?;
-        lock(&self.unlisted).insert(content.root, (tree, boot_time() + IN_DOUBT_FOR));
+        self.request(Action::Barrier).await?;
+        let was_guarded = self.control().is_guarded();
+        match self.take_snapshot(reason, was_guarded).await {
+            Err(Error::Invalid(_)) if !was_guarded && self.control().is_guarded() => {
+                self.take_snapshot(reason, true).await
+            }
+            result => result,
+        }
+    }
+
+    async fn take_snapshot(self: &Arc<Self>, reason: Reason, at_cut: bool) -> Result<Snapshot> {
         let member = self.with(|running| running.member).await?;
-        let added = self.request(Action::AddSnapshot { member, content }).await;
+        let (action, content, tree) = if at_cut {
+            let (at, content, tree) = self.store_cut(self.cut(Some(reason)).await?, reason).await?;
+            (Action::AddCut { member, at, content }, content, tree)
+        } else {
+            let view = async {
+                let mut view = self.current_view().await?;
+                // The space of snapshots that have just been deleted counts as free.
+                let _ = self.collect().await;
+                (view.control.stage, view.control.trash) = (None, None);
+                Ok(view)
+            };
+            let (content, tree) = self.write_blob(view, reason).await?;
+            (Action::AddSnapshot { member, content }, content, tree)
+        };
+        let patience = 3 * REQUEST_MAX + Duration::from_secs(content.bytes / BYTES_PER_SECOND_MIN);
+        // At a cut, the request waits for another replica to write the same snapshot.
+        let wait = if at_cut { patience } else { REQUEST_MAX };
+        lock(&self.unlisted).insert(content.root, (tree, boot_time() + wait + IN_DOUBT_FOR));
+        let added = self.request_within(wait, action).await;
         if !matches!(added, Err(Error::Unavailable(_))) {
             lock(&self.unlisted).entry(content.root).and_modify(|(_, until)| *until = Duration::ZERO);
             self.garbage.notify_one();
@@ -44,10 +64,9 @@ impl Group {
         let id = added?;
         let mut changes = self.control.subscribe();
         let held = changes.wait_for(|control| control.snapshots.get(&id).is_none_or(|record| record.complete));
-        let patience = 3 * REQUEST_MAX + Duration::from_secs(content.bytes / BYTES_PER_SECOND_MIN);
         drop(self.stop.run_until_cancelled(timeout(patience, held)).await);
         match self.record(id) {
-            Ok(record) if record.is_available() => Ok(record.describe(id)),
+            Ok(record) if record.is_available() => Ok(record.content.describe(id)),
             Ok(_) => Err(Error::no_quorum()),
             Err(_) => Err(Error::Invalid(
                 "too few replicas have room for the snapshot\nDelete snapshots, or ask the nodes' operators for space."
@@ -57,7 +76,12 @@ impl Group {
     }
 
     fn record(&self, id: u64) -> Result<Record> {
-        self.control().snapshots.get(&id).cloned().ok_or_else(|| Error::no_snapshot(id))
+        let retained = || {
+            let (_, content) = lock(&self.vault).all().find(|kept| kept.0 == id)?;
+            let holders = self.control().members.keys().copied().collect();
+            Some(Record { content, holders, complete: true, days_kept: None, declined: None })
+        };
+        self.control().snapshots.get(&id).cloned().or_else(retained).ok_or_else(|| Error::no_snapshot(id))
     }
 
     /// Verifies the local copy first, and repairs it from the other holders. A known snapshot needs no quorum.
@@ -100,8 +124,19 @@ impl Group {
 
     pub(super) async fn obtain(self: &Arc<Self>, record: &Record) -> Result<()> {
         let (blobs, content) = (self.blobs()?, record.content);
-        if try_blocking::<_, Error>(move || Ok(blobs.is_complete(Hash(content.root)))).await? {
+        let is_complete = || {
+            let blobs = blobs.clone();
+            try_blocking::<_, Error>(move || Ok(blobs.is_complete(Hash(content.root))))
+        };
+        if is_complete().await? {
             return Ok(());
+        }
+        if self.control().is_guarded() {
+            // This replica may still be writing the same snapshot.
+            drop(self.imaging.lock().await);
+            if is_complete().await? {
+                return Ok(());
+            }
         }
         let mut holders: Vec<u64> = record.holders.iter().copied().collect();
         let nodes = self.with(move |running| {

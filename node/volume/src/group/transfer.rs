@@ -9,7 +9,7 @@ use bocage_blob::{Hash, Owner, Quota, STALL_MAX, Tree};
 use bocage_task::{lock, try_blocking};
 use tokio::{
     net::UnixStream,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -33,6 +33,8 @@ use crate::{
 /// The only file of a blob tree.
 const FILE: &str = "image";
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(2);
+/// The wait for peers to confirm an image, beyond the time that its copy took.
+const CONFIRM_MAX: Duration = Duration::from_secs(15);
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// Reads a blob until the group stops.
@@ -181,12 +183,22 @@ impl Group {
         let (built, cancelled) = (self.scratch(), self.stop.child_token());
         let input = Allowance::urgent(self, "a copy of the volumes").meter(input, cancelled.clone());
         let _wanted = cancelled.drop_guard();
+        let began = Instant::now();
         let unpack = try_blocking::<_, Error>(move || {
             let view = Image::open(input)?.unpack(&built.0, None)?;
+            let root = view.root()?;
             view.store.close();
-            Ok((built, view.control.clone()))
+            Ok(Arc::new((built, view.control.clone(), root)))
         });
-        let (built, control) = unpack.await?;
-        self.call(move |driver| driver.install(&built.0, &control)).await
+        let image = unpack.await?;
+        let deadline = Instant::now() + began.elapsed() + CONFIRM_MAX;
+        while Instant::now() < deadline {
+            let image = image.clone();
+            if self.call(move |driver| driver.install(&image.0.0, &image.1, image.2)).await? {
+                return Ok(());
+            }
+            sleep(CHECK_EVERY).await;
+        }
+        Err(Error::Unavailable("no second operator has confirmed the image".into()))
     }
 }

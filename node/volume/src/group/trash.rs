@@ -63,7 +63,7 @@ impl Group {
             Ok(view.each_batch(volume.tree, |batch| Ok(overlay.push(batch.moved_to(tree)).or(Err(Error::Fenced))?))?)
         });
         let safety = replacing.await?;
-        // If this fails, the spare copy expires.
+        // If this fails, the spare copy expires. From version 4 on, the swap has discarded it.
         let _ = self.request(Action::DiscardTree(volume.tree)).await;
         Ok(safety)
     }

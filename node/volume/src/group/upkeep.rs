@@ -76,6 +76,7 @@ impl Group {
             let _ = self.collect().await;
         }
         let obtained = self.obtain(record).await;
+        lock(&self.last_cut).take_if(|(tree, _)| tree.root().0 == record.content.root);
         let may_decline = !record.complete && self.control().version() >= version::SECOND;
         match obtained {
             Ok(()) if is_new => self.request(Action::Hold { member, snapshot }).await.map(drop),
@@ -104,9 +105,11 @@ impl Group {
         let turn = self.collecting.clone().lock_owned().await;
         // Before the state is read, so that a new snapshot is always in one of the two.
         lock(&self.unlisted).retain(|_, (_, until)| boot_time() < *until);
+        lock(&self.last_cut).take_if(|(_, until)| boot_time() >= *until);
         let roots = self.with(|running| {
             let replica = &running.replica;
-            let roots = replica.control().snapshots.values().map(|record| Hash(record.content.root));
+            let listed = replica.control().snapshots.values().map(|record| record.content);
+            let roots = listed.chain(replica.vault().all().map(|kept| kept.1)).map(|content| Hash(content.root));
             // A replica that lags may hold snapshots that its state does not list.
             (replica.has_replayed() && (replica.is_current() || running.is_full)).then(|| roots.collect::<Vec<_>>())
         });
@@ -123,7 +126,8 @@ impl Group {
         }
     }
 
-    /// On the leader, if one is due. From `thin_at` on, the oldest daily snapshot makes room unless it is the only one.
+    /// On the leader, if one is due. From `thin_at` on, the oldest daily snapshot makes room unless it is the only one
+    /// or, on a guarded replica, within its retention.
     async fn take_daily(self: &Arc<Self>, now: u64, thin_at: &mut Duration) -> Result<()> {
         let (control, mut result) = (self.control(), Ok(()));
         if self.with(|running| running.replica.is_leader()).await? && control.needs_daily_snapshot(now) {
@@ -131,6 +135,7 @@ impl Group {
             let mut dailies = control.snapshots.iter().filter(|(_, record)| record.is_daily() && record.is_available());
             if let (Err(Error::Invalid(_)), Some((&oldest, _)), Some(_)) = (&result, dailies.next(), dailies.next())
                 && boot_time() >= *thin_at
+                && self.with(move |running| running.replica.has_expired(oldest)).await?
             {
                 tracing::warn!(group = ?self.id, snapshot = oldest, "deleting the oldest daily snapshot to make room");
                 *thin_at = boot_time() + THIN_EVERY;

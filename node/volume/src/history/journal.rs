@@ -13,7 +13,7 @@ use std::{
 use super::segment::{self, Layout, Segment, Start};
 use crate::{
     codec::corrupt,
-    host::{random_id, sync_directory},
+    host::{random_id, sync_directory, unix_ms},
     replica::{control::Control, timeline::Mark},
 };
 
@@ -57,7 +57,8 @@ pub(super) fn mark(control: &Control) -> Mark {
 }
 
 fn start(control: &Control, previous: Mark, uptime_ms: u64) -> Start {
-    Start { applied: control.applied, mark: mark(control), previous, layout: Layout::of(control), uptime_ms }
+    let wall_ms = control.is_guarded().then(unix_ms);
+    Start { applied: control.applied, mark: mark(control), previous, layout: Layout::of(control), uptime_ms, wall_ms }
 }
 
 impl Journal {

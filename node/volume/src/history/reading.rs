@@ -24,6 +24,11 @@ impl Recorder {
         parts.map(|part| part.start().mark.time_ms).find(|time| *time <= until_ms)
     }
 
+    /// The highest mark, if any time can be restored.
+    pub(crate) fn latest_ms(&self) -> Option<u64> {
+        self.journal.as_ref()?.parts.range(self.origin_index()?..).map(|part| part.end.time_ms).max()
+    }
+
     /// Returns the blocking work that finds the state. The history is complete up to `until_ms`.
     pub(crate) fn past(&self, at_ms: u64, until_ms: u64) -> Result<impl FnOnce() -> Result<Past> + use<>> {
         let (Some(journal), Some(origin), Some(first), Some(from_ms)) =
@@ -40,6 +45,12 @@ impl Recorder {
             )));
         }
         let mut parts: Vec<Part> = journal.parts.range(first..).cloned().collect();
+        // A leader that sets the marks back cannot hide a time that had passed by this replica's own clock.
+        let hides = |part: &Part| {
+            part.start().mark.time_ms < part.start().previous.time_ms && part.start().wall_ms > Some(at_ms)
+        };
+        let known = parts.iter().position(|part| part.start().mark.time_ms == from_ms).unwrap_or(0) + 1;
+        parts.truncate(known + parts[known..].iter().take_while(|part| !hides(part)).count());
         let (origin, reader) = (origin.view.clone(), self.readers.clone());
         Ok(move || {
             let last = cut(&mut parts, from_ms, at_ms)?;

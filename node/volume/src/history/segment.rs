@@ -52,6 +52,9 @@ pub(super) struct Start {
     /// The replica's running time.
     #[n(4)]
     pub uptime_ms: u64,
+    /// The replica's own clock. Since log version 4.
+    #[n(5)]
+    pub wall_ms: Option<u64>,
 }
 
 pub(super) struct Segment {

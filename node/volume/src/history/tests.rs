@@ -20,6 +20,10 @@ const YEAR: u64 = 365 * 86_400_000;
 struct Files(Arc<Store>, Recorder);
 
 impl Contents for Files {
+    fn group(&self) -> crate::GroupId {
+        crate::GroupId([7; 32])
+    }
+
     fn write(&mut self, batch: Batch, control: &Control) -> io::Result<bool> {
         self.1.append(self.1.prepare(&batch, control), control);
         self.0.apply(batch, &control.trees())

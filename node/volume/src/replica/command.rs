@@ -4,9 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use minicbor::{Decode, Encode};
 
-use super::version;
+use super::{
+    integrity::Anchor,
+    motion::{Motion, Seal},
+    version,
+};
 use crate::{
-    Desired, Epoch, Error, MEMBERS_MAX, NAME_BYTES_MAX, Node, Result, VOLUMES_MAX, batch::Batch, codec::encode,
+    Desired, Epoch, Error, Guard, MEMBERS_MAX, NAME_BYTES_MAX, Node, Result, VOLUMES_MAX, batch::Batch, codec::encode,
 };
 
 #[derive(Clone, Debug, Encode, Decode)]
@@ -58,6 +62,9 @@ pub(crate) enum Command {
     /// Later entries have this version.
     #[n(6)]
     Raise(#[n(0)] u64),
+    /// Since version 4.
+    #[n(7)]
+    Sealed(#[n(0)] Box<Motion>, #[n(1)] Vec<Seal>),
 }
 
 /// Appends the leader's time to an encoded command. Builds before version 3 do not read that far.
@@ -135,6 +142,24 @@ pub(crate) enum Action {
     /// Erases one volume in the trash.
     #[n(11)]
     DiscardTree(#[n(0)] u64),
+    /// Makes this entry a [`Cut`](super::integrity::Cut), and returns its index.
+    #[n(12)]
+    Cut {
+        #[n(0)]
+        member: u64,
+        #[n(1)]
+        reason: Option<Reason>,
+    },
+    /// Lists the snapshot of a cut. It replaces `AddSnapshot`.
+    #[n(13)]
+    AddCut {
+        #[n(0)]
+        member: u64,
+        #[n(1)]
+        at: Anchor,
+        #[n(2)]
+        content: Content,
+    },
 }
 
 impl Action {
@@ -150,6 +175,7 @@ impl Action {
             | Self::DeleteSnapshot(_) => version::FIRST,
             Self::StopWriter { .. } | Self::Decline { .. } => version::SECOND,
             Self::TrashVolume(..) | Self::PurgeVolume(_) | Self::DiscardTree(_) => version::THIRD,
+            Self::Cut { .. } | Self::AddCut { .. } => version::FOURTH,
         }
     }
 }
@@ -202,6 +228,8 @@ pub(crate) struct Genesis {
     pub voters: BTreeMap<u64, Node>,
 }
 
+pub(crate) type Operator = minicbor::bytes::ByteArray<32>;
+
 /// The part of [`Desired`] that is the same on every node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Plan {
@@ -219,10 +247,13 @@ pub(crate) struct Plan {
     pub volumes: BTreeMap<String, u64>,
     #[n(6)]
     pub snapshots_kept: u32,
+    /// Since version 4.
+    #[n(7)]
+    pub operators: Option<BTreeMap<Node, Operator>>,
 }
 
 impl Plan {
-    pub(crate) fn of(desired: &Desired) -> Result<Self> {
+    pub(crate) fn of(desired: &Desired, guard: Option<&Guard>) -> Result<Self> {
         let plan = Self {
             recovery: desired.recovery,
             revision: desired.revision,
@@ -231,6 +262,7 @@ impl Plan {
             learners: desired.learners.iter().copied().collect(),
             volumes: desired.volumes.clone(),
             snapshots_kept: desired.snapshots_kept,
+            operators: guard.map(|guard| guard.operators.iter().map(|it| (it.0, it.1.into())).collect()),
         };
         plan.check().map(|()| plan)
     }
@@ -246,6 +278,22 @@ impl Plan {
 
     pub(crate) fn version(&self) -> (u64, u64) {
         (self.recovery, self.revision)
+    }
+
+    /// Whether they differ at most in their revisions.
+    pub(super) fn is_like(&self, other: &Self) -> bool {
+        let Self { recovery, revision: _, founders, voters, learners, volumes, snapshots_kept, operators } = other;
+        (&self.recovery, &self.founders, &self.voters, &self.learners) == (recovery, founders, voters, learners)
+            && (&self.volumes, &self.snapshots_kept, &self.operators) == (volumes, snapshots_kept, operators)
+    }
+
+    /// Skips the nodes that the plan does not know.
+    pub(super) fn operators_of(&self, nodes: &BTreeSet<Node>) -> BTreeSet<Operator> {
+        nodes.iter().filter_map(|node| self.operators.as_ref()?.get(node).copied()).collect()
+    }
+
+    pub(super) fn is_majority(&self, nodes: &BTreeSet<Node>) -> bool {
+        self.voters.intersection(nodes).count() > self.voters.len() / 2
     }
 
     pub(crate) fn size(&self) -> u64 {

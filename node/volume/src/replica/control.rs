@@ -3,17 +3,19 @@
 //! Every function here is deterministic, and ignores a command that does not apply.
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use bocage_base::id::ContentHash;
 use bocage_raft::NUMBER_MAX;
 use minicbor::{Decode, Encode};
 
 use super::{
     command::{Action, Change, Command, Content, Genesis, Plan, Reason, check_volumes},
+    integrity::Integrity,
     timeline::Timeline,
     trash::Trashed,
     version,
 };
 use crate::{
-    Epoch, Error, MEMBERS_MAX, NAME_BYTES_MAX, Node, Result, SNAPSHOTS_MAX, Snapshot, VOLUMES_MAX, batch::Batch,
+    Epoch, Error, MEMBERS_MAX, NAME_BYTES_MAX, Node, Result, Snapshot, VOLUMES_MAX, batch::Batch, codec::encode,
 };
 
 /// Requests whose outcome is remembered, to recognise duplicates.
@@ -67,7 +69,7 @@ pub(crate) struct Control {
     forgotten: u64,
     /// The log's version, once it is above the first.
     #[n(17)]
-    raised: Option<u64>,
+    pub(super) raised: Option<u64>,
     /// The last stage that asked the writer to stop.
     #[n(18)]
     barring: Option<u64>,
@@ -76,6 +78,9 @@ pub(crate) struct Control {
     pub timeline: Option<Timeline>,
     #[n(20)]
     pub trash: Option<Vec<Trashed>>,
+    /// Since version 4.
+    #[n(21)]
+    pub integrity: Option<Box<Integrity>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -141,9 +146,11 @@ impl Record {
     pub(crate) fn is_available(&self) -> bool {
         self.complete && !self.holders.is_empty()
     }
+}
 
-    pub(crate) fn describe(&self, id: u64) -> Snapshot {
-        let Content { bytes, time, reason, .. } = self.content;
+impl Content {
+    pub(crate) fn describe(self, id: u64) -> Snapshot {
+        let Self { bytes, time, reason, .. } = self;
         Snapshot { id, time, automatic: reason != Reason::Manual, bytes }
     }
 }
@@ -179,9 +186,12 @@ impl Control {
             Command::Raise(version) if version > self.version() => {
                 self.raised = Some(version);
                 self.settle();
+                if version >= version::FOURTH {
+                    self.begin_integrity();
+                }
             }
             Command::Request { action, .. } if self.version() < action.version() => {}
-            Command::Raise(_) => {}
+            Command::Raise(_) | Command::Sealed(..) => {}
             Command::Request { id, after, action } => self.request(id, after, action),
         }
         None
@@ -223,7 +233,9 @@ impl Control {
         }
     }
 
-    fn configure(&mut self, plan: Plan) {
+    fn configure(&mut self, mut plan: Plan) {
+        // An older build drops them.
+        plan.operators.take_if(|_| !self.is_guarded());
         if plan.check().is_err() || plan.recovery != self.recovery || self.has_reached(&plan) {
             return;
         }
@@ -238,6 +250,7 @@ impl Control {
             }
         }
         self.plan = Some(plan);
+        self.note_operators();
         self.settle();
     }
 
@@ -269,24 +282,16 @@ impl Control {
                 self.writer.take_if(|_| fence);
             }
             Action::Swap { stream } => {
+                let undeleted = self.check_swap()?;
                 let stage = self.stage.take_if(|stage| stage.id == stream).ok_or(Error::Fenced)?;
                 let volumes = self.volumes.clone().into_iter().chain(stage.volumes).collect();
                 check_volumes(&volumes)?;
                 (self.volumes, self.writer) = (volumes, None);
+                self.discard(|trashed| Some(trashed.volume.tree) == undeleted);
             }
-            Action::AddSnapshot { member, content } => {
-                let manual = self.snapshots.values().filter(|record| record.content.reason == Reason::Manual);
-                if content.reason == Reason::Manual && manual.count() >= SNAPSHOTS_MAX {
-                    return Err(Error::Invalid(format!(
-                        "the app has {SNAPSHOTS_MAX} manual snapshots\nDelete one first."
-                    )));
-                }
-                self.last_snapshot += 1;
-                self.snapshots.insert(
-                    self.last_snapshot,
-                    Record { content, holders: [member].into(), complete: false, days_kept: None, declined: None },
-                );
-            }
+            Action::AddSnapshot { member, content } => self.add_snapshot(member, content)?,
+            Action::Cut { member, reason } => return self.begin_cut(member, reason),
+            Action::AddCut { member, at, content } => self.add_cut(member, at, content)?,
             Action::Hold { member, snapshot } => {
                 self.snapshots.get_mut(&snapshot).ok_or_else(|| Error::no_snapshot(snapshot))?.holders.insert(member);
             }
@@ -326,6 +331,7 @@ impl Control {
     pub(super) fn change(&mut self, change: Change) -> bool {
         let votes = |id| self.members.get(&id).map(|member| member.voter);
         match change {
+            _ if !self.follows_plan(change) => return false,
             Change::Add(id, node)
                 if id != 0
                     && votes(id).is_none()
@@ -353,6 +359,10 @@ impl Control {
         (self.recovery, self.lineage, self.recovering) = (genesis.recovery, genesis.lineage, genesis.recovery > 0);
         self.members = genesis.voters.into_iter().map(|(id, node)| (id, Member { node, voter: true })).collect();
         (self.plan, self.writer, self.stage) = (None, None, None);
+        if let Some(integrity) = &mut self.integrity {
+            // The new members get their copies on the word of one.
+            integrity.anchor = None;
+        }
         self.begin_chain(0);
         self.settle();
     }
@@ -382,8 +392,21 @@ impl Control {
         self.outcomes.iter().find(|outcome| outcome.request == request).map(|outcome| &outcome.result)
     }
 
+    pub(super) fn is_new_request(&self, request: u64, after: u64) -> bool {
+        self.outcome(request).is_none() && after >= self.forgotten
+    }
+
+    /// A hash of the state, without the wording of errors, which may differ between builds.
+    pub(crate) fn fingerprint(&self) -> ContentHash {
+        let mut state = self.clone();
+        state.outcomes.iter_mut().filter(|it| it.result.is_err()).for_each(|it| it.result = Err(Error::Fenced));
+        ContentHash::of(&encode(&state))
+    }
+
     pub(crate) fn has_reached(&self, plan: &Plan) -> bool {
-        self.plan.as_ref().is_some_and(|own| own.version() >= plan.version())
+        self.plan
+            .as_ref()
+            .is_some_and(|own| own.version() >= plan.version() || (self.is_guarded() && own.is_like(plan)))
     }
 
     pub(crate) fn is_listed(&self, volume: &str) -> bool {
@@ -426,6 +449,7 @@ impl Control {
     pub(crate) fn is_valid(&self) -> bool {
         let counters = [self.applied, self.term, self.last_tree, self.last_snapshot];
         counters.into_iter().chain(self.streams().map(|stream| stream.sequence)).all(|number| number < NUMBER_MAX)
+            && self.is_guarded() == (self.version() >= version::FOURTH)
             && self.applied.min(self.term) > 0
             && self.members.len() <= MEMBERS_MAX
             && !self.members.contains_key(&0)

@@ -12,6 +12,7 @@ use super::{
     version,
 };
 use crate::{
+    GroupId,
     batch::Batch,
     codec::{check_version, decode},
 };
@@ -30,10 +31,13 @@ pub(crate) trait Disk: Contents {
     fn entry(&self, index: u64) -> io::Result<Entry>;
     /// Replaces the log from the first of `entries` on. Durable on return.
     fn append(&mut self, entries: &[Entry], state: &HardState) -> io::Result<()>;
+    /// Keeps a view of the contents at a cut. The driver then calls `measured` and, for a snapshot, `stored`.
+    fn freeze(&mut self, control: &Control);
 }
 
 /// The part of a disk that entries are applied to.
 pub(crate) trait Contents {
+    fn group(&self) -> GroupId;
     /// Stores a committed batch. Returns false, on every replica alike, if its writer has ignored a size limit.
     fn write(&mut self, batch: Batch, control: &Control) -> io::Result<bool>;
     /// Called after each entry other than a stored batch, and before one that starts a new chain.
@@ -42,10 +46,13 @@ pub(crate) trait Contents {
 
 /// Applies a committed entry. A malformed one changes nothing but the applied index, and a newer version is an error.
 pub(crate) fn apply(disk: &mut impl Contents, control: &mut Control, entry: &Entry) -> io::Result<Applied> {
-    if let Some(raised) = version::raised_by(entry).filter(|raised| *raised > control.version()) {
+    if let Some(raised) =
+        version::raised_by(entry).filter(|raised| *raised > control.version() && !control.is_guarded())
+    {
         check_version("the volume's log", raised, version::LATEST)?;
     }
     (control.applied, control.term) = (entry.index, entry.term);
+    control.extend_digest(entry);
     let mut applied = Applied::Other;
     match entry.entry_type {
         GENESIS => control.begin(decode(&entry.data)?),
@@ -58,12 +65,14 @@ pub(crate) fn apply(disk: &mut impl Contents, control: &mut Control, entry: &Ent
         }
         COMMAND => {
             if let Some((command, stamp)) = read_stamped(&entry.data)
+                && let Some(command) = control.unseal(disk.group(), command)
                 && let Some(stream) = execute(disk, control, command, stamp)?
             {
                 return Ok(Applied::Write(stream));
             }
         }
     }
+    check_version("the volume's log", control.version(), version::LATEST)?;
     disk.changed(control);
     Ok(applied)
 }

@@ -8,7 +8,11 @@ use super::{
     command::{Genesis, Plan},
     control::Control,
     disk::{Disk, GENESIS},
-    message::{Body, Position},
+    integrity::EMPTY,
+    message::{Body, Note, Position},
+    planted,
+    standing::Standing,
+    version,
 };
 use crate::{Node, codec::encode};
 
@@ -17,7 +21,12 @@ impl Identity {
     pub(crate) fn new(node: Node, plan: Plan, may_found: bool, fresh_id: u64) -> Self {
         let place = plan.founders.iter().position(|founder| *founder == node).filter(|_| may_found);
         let id = place.filter(|_| plan.recovery == 0).map_or(fresh_id, |place| place as u64 + 1);
-        Self { node, id, may_found: place.is_some(), plan }
+        let standing = Some(Standing { copy: fresh_id, anchor: Some(EMPTY), doubted: None });
+        Self { node, id, may_found: place.is_some(), plan, guard: None, standing }
+    }
+
+    pub(super) fn supports(&self) -> u64 {
+        if self.guard.is_some() { version::LATEST } else { version::THIRD }
     }
 }
 
@@ -76,9 +85,13 @@ impl<D: Disk> Replica<D> {
         let Some(plan) = control.plan.as_ref().filter(|_| !self.is_dormant()) else { return };
         if plan.wants(sender) || control.member_at(sender).is_some() {
             self.outgoing.push((sender, Body::Members(control.members.values().map(|member| member.node).collect())));
+            if control.is_guarded() {
+                self.tell(sender, Note::Guarded);
+            }
         } else if !control.recovering && (position <= Position::Unfounded || self.is_staffed(plan)) {
-            self.outgoing
-                .push((sender, Body::Removed { revision: plan.revision, applied: (control.term, control.applied) }));
+            // From version 4 on, the log omits a revision that changes nothing.
+            let revision = plan.revision.max(if plan.is_like(&self.me.plan) { self.me.plan.revision } else { 0 });
+            self.outgoing.push((sender, Body::Removed { revision, applied: (control.term, control.applied) }));
         }
     }
 
@@ -86,12 +99,18 @@ impl<D: Disk> Replica<D> {
     /// whole log. An entry that has not applied here yet may have added this replica again.
     ///
     /// A copy from an earlier recovery epoch may hold writes that the group lacks, so only the daemon deletes it.
-    pub(super) fn consider_removal(&mut self, revision: u64, applied: (u64, u64)) {
+    /// From version 4 on, so does one with retained snapshots, and the word of one operator is not enough.
+    pub(super) fn consider_removal(&mut self, sender: Node, revision: u64, applied: (u64, u64)) {
         let log = &self.node.raft.raft_log;
         let is_covered =
             if self.is_dormant() { self.control.applied == 0 } else { applied >= (log.last_term(), log.last_index()) };
         let is_current = revision >= self.me.plan.revision && is_covered;
-        if is_current && !self.me.plan.wants(self.me.node) {
+        if !is_current || self.me.plan.wants(self.me.node) {
+            return;
+        }
+        self.dismissals.insert(sender);
+        let is_confirmed = self.are_convincing(&self.dismissals) && !self.vault.retains_any();
+        if is_confirmed || !self.control.is_guarded() || planted!(OneDismissalSuffices) {
             self.events.push(Event::Removed);
         }
     }

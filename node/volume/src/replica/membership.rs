@@ -27,7 +27,9 @@ impl<D: Disk> Replica<D> {
         self.track_members();
         self.review_version();
         if !self.control.has_reached(&self.me.plan) {
-            self.propose(encode(&Command::Configure(self.me.plan.clone())));
+            if let Ok(Some(entry)) = self.sealed(&Command::Configure(self.me.plan.clone()), None) {
+                self.propose(entry);
+            }
             return;
         }
         if !self.is_established() {
@@ -57,7 +59,8 @@ impl<D: Disk> Replica<D> {
     fn next_change(&self, plan: &Plan) -> Option<Change> {
         let members = &self.control.members;
         let mut others = members.iter().filter(|(id, _)| **id != self.me.id);
-        let change = others.find_map(|(id, member)| self.change_for(plan, *id, *member));
+        let change = others
+            .find_map(|(id, member)| self.change_for(plan, *id, *member).filter(|it| self.control.follows_plan(*it)));
         change.or_else(|| {
             let mut missing = plan.nodes().filter(|node| self.control.member_at(*node).is_none());
             missing.find_map(|node| {

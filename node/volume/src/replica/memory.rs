@@ -1,6 +1,7 @@
 //! A disk in memory, for the simulation and for fuzzing.
 use std::{io, ops::RangeInclusive, time::Duration};
 
+use bocage_base::id::ContentHash;
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
 
@@ -9,9 +10,11 @@ use super::{
     command::{Command, Plan},
     control::Control,
     disk::{self, CHANGE, COMMAND, Contents, Disk},
+    sample,
+    vault::Vault,
 };
 use crate::{
-    Node,
+    GroupId, Node,
     batch::{self, Batch, Inode, Key},
     codec::{Data, decode, encode, write_frame},
     links::Packet,
@@ -26,6 +29,10 @@ pub(super) struct Memory {
     pub written: Vec<(u64, Key)>,
     /// The next append stores only this many entries, and fails.
     pub tear: Option<usize>,
+    /// The state at each cut that has yet to be measured.
+    pub frozen: Vec<Control>,
+    /// The index, running digest and link of the entries that were applied.
+    pub digests: Vec<((u64, ContentHash), ContentHash)>,
 }
 
 impl Memory {
@@ -35,6 +42,8 @@ impl Memory {
             log: vec![Entry { index: control.applied, term: control.term, ..Entry::default() }],
             written: Vec::new(),
             tear: None,
+            frozen: Vec::new(),
+            digests: Vec::new(),
         }
     }
 
@@ -60,6 +69,10 @@ impl Disk for Memory {
         self.find(index).cloned().ok_or(io::ErrorKind::NotFound.into())
     }
 
+    fn freeze(&mut self, control: &Control) {
+        self.frozen.push(control.clone());
+    }
+
     fn append(&mut self, entries: &[Entry], state: &HardState) -> io::Result<()> {
         for entry in entries.iter().take(self.tear.unwrap_or(usize::MAX)) {
             self.log.truncate(self.log.partition_point(|old| old.index < entry.index));
@@ -75,12 +88,19 @@ impl Disk for Memory {
 }
 
 impl Contents for Memory {
+    fn group(&self) -> GroupId {
+        GroupId([7; 32])
+    }
+
     fn write(&mut self, batch: Batch, control: &Control) -> io::Result<bool> {
         self.written.extend(batch.keys().next().map(|key| (control.applied, *key)));
+        self.changed(control);
         Ok(true)
     }
 
-    fn changed(&mut self, _: &Control) {}
+    fn changed(&mut self, control: &Control) {
+        self.digests.extend(control.integrity.as_ref().map(|it| ((control.applied, it.digest), it.link)));
+    }
 }
 
 /// Reads `bytes` as a row, an image, an archive, a replay, a log entry and messages from a peer. It must never panic.
@@ -91,7 +111,13 @@ pub fn fuzz(bytes: &[u8]) {
     if let Ok(mut image) = Image::open(bytes) {
         while let Ok(Some(_)) = image.next_batch() {}
     }
-    let mut replica = founder(0);
+    let _ = (decode::<Vault>(bytes), decode::<Identity>(bytes));
+    feed(founder(0), NODES[1], bytes);
+    let (replica, peer) = sample::follower();
+    feed(replica, peer, bytes);
+}
+
+fn feed(mut replica: Replica<Memory>, peer: Node, bytes: &[u8]) {
     for entry_type in [COMMAND, CHANGE] {
         let entry = Entry { entry_type, index: 2, term: 1, data: Bytes::copy_from_slice(bytes), ..Entry::default() };
         if let Err(error) = disk::apply(&mut replica.disk().clone(), &mut replica.control.clone(), &entry) {
@@ -103,7 +129,7 @@ pub fn fuzz(bytes: &[u8]) {
     while replica.advance(Duration::ZERO, &mut |_, _| ()).is_ok()
         && let Ok(envelope) = decoder.decode()
     {
-        replica.receive(Duration::ZERO, NODES[1], envelope);
+        replica.receive(Duration::ZERO, peer, envelope);
     }
 }
 
@@ -135,6 +161,9 @@ pub fn fuzz_seeds() -> Vec<Vec<u8>> {
         archive,
         replay,
     ]
+    .into_iter()
+    .chain(sample::seeds())
+    .collect()
 }
 
 const NODES: [Node; 3] = [Node([0; 32]), Node([1; 32]), Node([2; 32])];

@@ -2,12 +2,18 @@
 //! encoding and are validated before each step.
 use std::{collections::BTreeSet, time::Duration};
 
+use bocage_base::id::ContentHash;
+use bocage_membership::attestation::Attested;
 use bocage_raft::Receiver;
 use minicbor::{Decode, Encode};
 use protobuf::ProtobufEnum;
 use raft::eraftpb::{Entry, Message, MessageType};
 
-use super::disk::{CHANGE, COMMAND};
+use super::{
+    cuts::Measure,
+    disk::{CHANGE, COMMAND},
+    motion::{Motion, Seal},
+};
 use crate::{
     Epoch, Node,
     codec::{Data, FRAME_BYTES_MAX},
@@ -79,6 +85,36 @@ pub(crate) enum Body {
     /// The same as `Raft`, but a build of version 1 cannot decode it.
     #[n(6)]
     Raised(#[n(0)] RaftMessage, #[n(1)] Option<Report>),
+    /// A build before version 4 drops it.
+    #[n(7)]
+    Note(#[n(0)] Box<Note>),
+}
+
+/// What replicas send each other directly, so that the leader cannot alter or withhold it.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(crate) enum Note {
+    #[n(0)]
+    Motion(#[n(0)] Motion),
+    /// Answers the motion with this subject. Without a seal it is a refusal.
+    #[n(1)]
+    Verdict(#[n(0)] ContentHash, #[n(1)] Option<Seal>),
+    #[n(2)]
+    Warrant(#[n(0)] Data),
+    /// A running digest that the sender, the receiver or a third replica has signed.
+    #[n(3)]
+    Digest(#[n(0)] Attested),
+    /// Asks for the last digest that the sender has signed.
+    #[n(4)]
+    Recall,
+    #[n(5)]
+    Admission(#[n(0)] Attested),
+    #[n(6)]
+    Measure(#[n(0)] Measure),
+    #[n(7)]
+    AskMeasure(#[n(0)] u64),
+    /// Answers `Hello`, so that a newcomer accepts no image of a version that needs no confirmation.
+    #[n(8)]
+    Guarded,
 }
 
 /// How advanced a copy is. Greater is better.

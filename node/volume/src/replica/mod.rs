@@ -16,7 +16,15 @@ mod silence;
 mod progress;
 mod membership;
 mod joining;
+pub(crate) mod integrity;
+mod motion;
+mod approvals;
+pub(crate) mod vault;
+mod digests;
+mod cuts;
+pub(crate) mod standing;
 pub(crate) mod memory;
+mod sample;
 #[cfg(test)]
 mod simulation;
 
@@ -40,15 +48,29 @@ use self::{
     message::{Body, Envelope, Position, RaftMessage, Report, Shortage},
     proposals::{Outbox, Request},
     silence::Support,
+    standing::Standing,
     writer::Claim,
 };
-use crate::{MEMBERS_MAX, Node, Result, codec::corrupt};
+use crate::{Guard, MEMBERS_MAX, Node, Notice, Result, codec::corrupt};
+
+/// Whether the simulation has planted this bug.
+macro_rules! planted {
+    ($bug:ident) => {{
+        #[cfg(test)]
+        let is_planted = crate::replica::simulation::Bug::$bug.is_planted();
+        #[cfg(not(test))]
+        let is_planted = false;
+        is_planted
+    }};
+}
+use planted;
 
 pub(crate) const TICK: Duration = Duration::from_millis(250);
 const HEARTBEAT_TICKS: usize = 4;
 const ELECTION_TICKS: usize = 10;
 /// Between the election timeouts of two voters.
 const SLOT_TICKS: usize = 2;
+const VAULT_TICKS: usize = 240;
 /// A peer that is silent for longer counts as unreachable.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
@@ -66,6 +88,10 @@ pub(crate) struct Identity {
     /// The newest plan that the daemon has sent.
     #[n(3)]
     pub plan: Plan,
+    #[n(4)]
+    pub guard: Option<Guard>,
+    #[n(5)]
+    pub standing: Option<Standing>,
 }
 
 #[derive(Debug)]
@@ -94,6 +120,9 @@ pub(crate) enum Event {
     Reopen,
     /// The group no longer needs this replica's data.
     Removed,
+    /// To be stored in the identity.
+    Standing(Standing),
+    Notice(Notice),
 }
 
 struct Peer {
@@ -106,14 +135,32 @@ struct Peer {
     supported: Option<(u64, Duration)>,
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(crate) struct Replica<D: Disk> {
     me: Identity,
     /// The newest log version that it announces.
     supports: u64,
     /// The driver sets it, and peers learn it from each message.
     pub shortage: Option<Shortage>,
-    /// Unix milliseconds. The driver sets it, and it only stamps entries.
+    /// Unix milliseconds. The driver sets it. It stamps entries, and dates orders and snapshots.
     pub wall_clock: fn() -> u64,
+    /// The trees that have been in the trash for long enough. The driver sets it.
+    pub expired_trees: Vec<u64>,
+    /// The vault may have changed. The driver resets it.
+    pub has_reviewed_vault: bool,
+    vault: vault::Vault,
+    approvals: approvals::Approvals,
+    digests: digests::Digests,
+    cuts: cuts::Cuts,
+    /// The last copy of each node that the daemon was given a proof against.
+    accused: BTreeMap<Node, u64>,
+    has_diverged: bool,
+    /// A peer's log has version 4.
+    knows_guarded: bool,
+    /// The peers that have confirmed this replica's removal under its current plan.
+    dismissals: BTreeSet<Node>,
+    /// When a quorum was last in step.
+    quorate_at: Duration,
     control: Control,
     node: RawNode<Log<D>>,
     now: Duration,
@@ -138,11 +185,11 @@ pub(crate) struct Replica<D: Disk> {
     support: Support,
     outboxes: BTreeMap<u64, Outbox>,
     requests: BTreeMap<u64, Request>,
-    /// The term and leader that pending proposals were sent to.
-    route: (u64, u64),
+    /// The term, leader and log version for which pending proposals were sent.
+    route: (u64, u64, u64),
     /// Something other than file data has changed, so the plan and the members need a look.
     review: bool,
-    /// Its log holds a new genesis, and it awaits reopening.
+    /// Its log holds a new genesis or its copy is doubted, and it awaits reopening.
     halted: bool,
     failure: Option<io::Error>,
     outgoing: Vec<(Node, Body)>,
@@ -183,9 +230,20 @@ impl<D: Disk> Replica<D> {
         let log = Log { disk, initial, failure: Cell::new(None) };
         let node =
             RawNode::new(&config, log, &slog::Logger::root(slog::Discard, slog::o!())).map_err(io::Error::other)?;
-        Ok(Self {
+        let mut replica = Self {
+            supports: me.supports(),
             me,
-            supports: version::LATEST,
+            expired_trees: Vec::new(),
+            has_reviewed_vault: false,
+            vault: vault::Vault::default(),
+            approvals: approvals::Approvals::default(),
+            digests: digests::Digests::default(),
+            cuts: cuts::Cuts::default(),
+            accused: BTreeMap::new(),
+            has_diverged: false,
+            knows_guarded: false,
+            dismissals: BTreeSet::new(),
+            quorate_at: now,
             shortage: None,
             wall_clock: || 0,
             leading_since: None,
@@ -205,19 +263,28 @@ impl<D: Disk> Replica<D> {
             support: Support::new(now),
             outboxes: BTreeMap::new(),
             requests: BTreeMap::new(),
-            route: (0, 0),
+            route: (0, 0, 0),
             review: true,
             halted: false,
             failure: None,
             outgoing: Vec::new(),
             events: Vec::new(),
-        })
+        };
+        replica.note_digest();
+        Ok(replica)
     }
 
     /// Takes a newer plan of the same recovery epoch. For a new epoch, open the replica again.
-    pub(crate) fn configure(&mut self, plan: Plan) {
+    pub(crate) fn configure(&mut self, plan: Plan, guard: Option<Guard>) {
         assert_eq!(plan.recovery, self.me.plan.recovery, "a recovery epoch starts with a fresh replica");
-        self.me.plan = plan;
+        self.dismissals.retain(|_| plan.is_like(&self.me.plan));
+        let was_guarded = self.me.guard.is_some();
+        (self.me.plan, self.me.guard) = (plan, guard);
+        self.supports = self.me.supports();
+        if !was_guarded {
+            self.review_vault(false);
+        }
+        self.reconsider();
         self.review = true;
     }
 
@@ -225,9 +292,17 @@ impl<D: Disk> Replica<D> {
         self.now = now;
         self.greet();
         self.ticks += 1;
+        if self.ticks.is_multiple_of(VAULT_TICKS) {
+            self.review_vault(false);
+        }
         if self.is_dormant() {
             self.recover();
+        }
+        if self.is_sidelined() {
             return;
+        }
+        if self.is_quorate() {
+            self.quorate_at = now;
         }
         let (voters, place) = (self.control.voters().count(), self.control.voters().position(|id| id == self.me.id));
         let raft = &mut self.node.raft;
@@ -247,8 +322,11 @@ impl<D: Disk> Replica<D> {
             self.marks = [self.marks[1], self.control.applied];
             self.review = true;
             self.close_abandoned();
+            self.forget_polls();
+            self.repeat_measures();
         }
         self.tick_claim();
+        self.tick_digests();
     }
 
     /// `sender` is authenticated. Whether it belongs to the group is checked here.
@@ -281,7 +359,8 @@ impl<D: Disk> Replica<D> {
             }
             Body::Claim(epoch) => self.yield_to(sender, from, epoch),
             Body::Members(nodes) if nodes.len() <= MEMBERS_MAX => self.introduced = nodes,
-            Body::Removed { revision, applied } => self.consider_removal(revision, applied),
+            Body::Removed { revision, applied } => self.consider_removal(sender, revision, applied),
+            Body::Note(note) => self.take_note(sender, *note),
             Body::Hello(_) | Body::Raft(..) | Body::Raised(..) | Body::Propose(_) | Body::Members(_) => {}
         }
     }
@@ -290,7 +369,7 @@ impl<D: Disk> Replica<D> {
         if let Some(report) = &report {
             self.sources = report.sources.iter().flatten().copied().take(MEMBERS_MAX).collect();
         }
-        if self.is_dormant() {
+        if self.is_sidelined() {
             self.events.extend(report.map(|_| Event::Fetch(sender)));
             return;
         }
@@ -306,8 +385,7 @@ impl<D: Disk> Replica<D> {
         }
         if message.msg_type == MessageType::MsgHeartbeat && message.term >= raft.term {
             if message.commit > log.last_index() {
-                self.failure = Some(corrupt("the log has lost entries that this replica acknowledged"));
-                return;
+                return self.miss_entries(message.term);
             }
             self.report = report.map(|report| (report, self.now));
             self.support.note(message.term, self.now);
@@ -326,13 +404,13 @@ impl<D: Disk> Replica<D> {
             if let Some(error) = self.failure.take().or_else(|| self.node.store().failure.take()) {
                 return Err(error);
             }
-            if !self.is_dormant() {
+            if !self.is_sidelined() {
                 self.track_proposals();
                 self.pursue_claim();
                 self.send_proposals();
                 self.review_members();
             }
-            if self.is_dormant() || !self.node.has_ready() {
+            if self.is_sidelined() || !self.node.has_ready() {
                 self.post(Vec::new(), send);
                 return Ok(std::mem::take(&mut self.events));
             }
@@ -373,7 +451,12 @@ impl<D: Disk> Replica<D> {
                 self.reconfigure(change)?;
                 self.support.members_changed = self.now;
             }
-            self.review |= !matches!(applied, Applied::Write(_));
+            self.note_digest();
+            if !matches!(applied, Applied::Write(_)) {
+                self.review = true;
+                self.review_vault(true);
+                self.note_cut();
+            }
             // No follower is waiting for the leader's own writes, so their commit travels with the next message.
             announce |= !matches!(applied, Applied::Write(stream) if self.outboxes.contains_key(&stream));
         }

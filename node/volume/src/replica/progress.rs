@@ -12,6 +12,9 @@ use crate::Node;
 /// A lagging member that is silent for longer is no longer taken to be catching up.
 const COPYING_SILENCE_MAX: Duration = Duration::from_secs(30);
 
+/// A leader that can commit nothing for this long no longer counts as one, so that the tenant can recover.
+const INQUORATE_MAX: Duration = Duration::from_mins(1);
+
 /// A member that is out of step.
 #[derive(Clone, Copy)]
 pub(super) struct Lag {
@@ -92,7 +95,12 @@ impl<D: Disk> Replica<D> {
     }
 
     pub(crate) fn has_leader(&self) -> bool {
-        self.node.raft.leader_id != 0 && self.fresh_report().is_some()
+        let is_stuck = self.control.is_guarded() && self.now > self.quorate_at + INQUORATE_MAX;
+        self.node.raft.leader_id != 0 && self.fresh_report().is_some() && !is_stuck
+    }
+
+    pub(crate) fn is_quorate(&self) -> bool {
+        self.control.voters().filter(|id| self.is_in_step(*id)).count() > self.control.voters().count() / 2
     }
 
     pub(crate) fn writer_leads(&self) -> bool {
@@ -108,8 +116,7 @@ impl<D: Disk> Replica<D> {
     /// The log has every write that was acknowledged before this time. Without a quorum in step, the leader may have
     /// been deposed.
     pub(crate) fn current_at(&self) -> Option<Duration> {
-        let in_step = self.control.voters().filter(|id| self.is_in_step(*id)).count();
-        let is_known = self.is_current() && in_step > self.control.voters().count() / 2;
+        let is_known = self.is_current() && self.is_quorate();
         self.report.as_ref().filter(|_| is_known).map(|(_, time)| time.saturating_sub(SILENCE_MAX))
     }
 

@@ -11,6 +11,7 @@ use super::{
     message::{Body, ENTRY_BYTES_MAX},
 };
 use crate::{
+    Order,
     batch::Batch,
     codec::{Data, decode, encode},
 };
@@ -30,7 +31,10 @@ pub(super) struct Outbox {
 }
 
 pub(super) struct Request {
-    command: Bytes,
+    command: Command,
+    order: Option<Order>,
+    /// The command with the seals that this log version needs.
+    entry: Option<(u64, Bytes)>,
     sent: Option<Duration>,
 }
 
@@ -50,8 +54,9 @@ impl<D: Disk> Replica<D> {
         if let Action::Stage { stream, .. } = action {
             self.outboxes.insert(stream, Outbox::default());
         }
-        let command = encode(&Command::Request { id, after: self.control.applied, action });
-        self.requests.insert(id, Request { command, sent: None });
+        let order = self.order_for(&action);
+        let command = Command::Request { id, after: self.control.applied, action };
+        self.requests.insert(id, Request { command, order, entry: None, sent: None });
     }
 
     /// Stops resending a request, which may still apply.
@@ -112,7 +117,7 @@ impl<D: Disk> Replica<D> {
     }
 
     pub(super) fn send_proposals(&mut self) {
-        let route = (self.node.raft.term, self.node.raft.leader_id);
+        let route = (self.node.raft.term, self.node.raft.leader_id, self.control.version());
         let rerouted = std::mem::replace(&mut self.route, route) != route;
         self.review |= rerouted;
         let (now, forwards) = (self.now, !self.is_leader());
@@ -132,9 +137,23 @@ impl<D: Disk> Replica<D> {
         // A request that follows `configure` must see its effect.
         let is_configured = self.control.has_reached(&self.me.plan);
         let mut requests = std::mem::take(&mut self.requests);
-        for request in requests.values_mut().filter(|request| request.sent.is_none_or(is_lost)) {
-            request.sent = (is_configured && self.propose(request.command.clone())).then_some(now);
-        }
+        requests.retain(|&id, request| {
+            request.sent.take_if(|sent| is_lost(*sent));
+            if request.sent.is_some() || !is_configured || route.1 == 0 {
+                return true;
+            }
+            if request.entry.as_ref().is_none_or(|(version, _)| *version != route.2) {
+                match self.sealed(&request.command, request.order.as_ref()) {
+                    Ok(entry) => request.entry = entry.map(|entry| (route.2, entry)),
+                    Err(error) => {
+                        self.events.push(Event::Done { request: id, result: Err(error) });
+                        return false;
+                    }
+                }
+            }
+            request.sent = request.entry.clone().is_some_and(|(_, entry)| self.propose(entry)).then_some(now);
+            true
+        });
         self.requests = requests;
     }
 
@@ -149,7 +168,7 @@ impl<D: Disk> Replica<D> {
                 owns(stream) || self.control.stage.as_ref().is_some_and(|stage| stage.id == stream)
             }
             Ok(Command::Configure(plan)) => !self.control.has_reached(&plan),
-            Ok(Command::Request { .. }) => true,
+            Ok(Command::Request { .. } | Command::Sealed(..)) => true,
             Ok(Command::Attach { .. } | Command::Lease { .. } | Command::Raise(_)) | Err(_) => false,
         };
         if is_allowed {

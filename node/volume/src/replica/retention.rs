@@ -2,13 +2,13 @@
 use std::collections::BTreeSet;
 
 use super::{
-    command::Reason,
+    command::{Content, Reason},
     control::{Control, Record},
     version,
 };
-use crate::SNAPSHOTS_MAX;
+use crate::{Error, Result, SNAPSHOTS_MAX};
 
-const DAY_SECONDS: u64 = 86_400;
+pub(super) const DAY_SECONDS: u64 = 86_400;
 const SAFETY_SNAPSHOTS_MAX: usize = 8;
 /// Snapshots that no quorum holds yet.
 const PENDING_SNAPSHOTS_MAX: usize = 8;
@@ -22,6 +22,19 @@ impl Record {
 }
 
 impl Control {
+    pub(super) fn add_snapshot(&mut self, member: u64, content: Content) -> Result<()> {
+        let manual = self.snapshots.values().filter(|record| record.content.reason == Reason::Manual);
+        if content.reason == Reason::Manual && manual.count() >= SNAPSHOTS_MAX {
+            return Err(Error::Invalid(format!("the app has {SNAPSHOTS_MAX} manual snapshots\nDelete one first.")));
+        }
+        self.last_snapshot += 1;
+        self.snapshots.insert(
+            self.last_snapshot,
+            Record { content, holders: [member].into(), complete: false, days_kept: None, declined: None },
+        );
+        Ok(())
+    }
+
     pub(super) fn settle_snapshots(&mut self) {
         let (voters, mut new_daily) = (self.voters().collect::<BTreeSet<_>>(), None);
         for record in self.snapshots.values_mut() {

@@ -11,17 +11,16 @@ use super::{
     command::Command,
     disk::{COMMAND, Disk},
 };
-use crate::{
-    Node,
-    codec::{decode, encode},
-};
+use crate::{Node, codec::decode};
 
 pub(crate) const FIRST: u64 = 1;
 /// Adds extended attributes, stopping the writer for a restore, and the expiry of snapshots by age.
 pub(crate) const SECOND: u64 = 2;
 /// Adds time marks and the trash.
 pub(crate) const THIRD: u64 = 3;
-pub(crate) const LATEST: u64 = THIRD;
+/// Adds seals, cuts and the running digest. Only a replica with a [`Guard`](crate::Guard) announces it.
+pub(crate) const FOURTH: u64 = 4;
+pub(crate) const LATEST: u64 = FOURTH;
 
 /// A node that is silent for this long no longer holds the version back. It must be upgraded to take part again.
 pub(super) const ABSENCE_MAX: Duration = Duration::from_hours(1);
@@ -55,8 +54,10 @@ impl<D: Disk> Replica<D> {
         let nodes = self.control.members.values().map(|member| member.node).chain(self.me.plan.nodes());
         let present = nodes.filter(|node| *node != self.me.node && self.now < heard(node) + ABSENCE_MAX);
         let version = present.map(|node| self.supported_by(node)).fold(self.supports, u64::min);
-        if version > self.control.version() {
-            self.append(COMMAND, encode(&Command::Raise(version)));
+        if version > self.control.version()
+            && let Ok(Some(entry)) = self.sealed(&Command::Raise(version), None)
+        {
+            self.append(COMMAND, entry);
         }
     }
 }

@@ -84,7 +84,8 @@ impl<D: Disk> Replica<D> {
         } else {
             self.has_predecessor_expired().then_some(Command::Lease { stream })
         };
-        if let Some(index) = command.and_then(|command| self.append(COMMAND, encode(&command))) {
+        let entry = command.and_then(|command| self.sealed(&command, None).ok()?);
+        if let Some(index) = entry.and_then(|entry| self.append(COMMAND, entry)) {
             self.claim = Some(Claim { proposed: (term, index), ..claim });
         }
     }

@@ -1,14 +1,35 @@
 //! Copies trees out of a view, and into a store that no replica runs on.
 use std::{io, path::Path, sync::Arc};
 
+use bocage_base::id::ContentHash;
+
 use super::{Store, View, extent};
 use crate::{
     batch::{Batch, Key, table},
+    codec::encode,
     host::Scratch,
     replica::control::Control,
 };
 
 impl View {
+    /// A hash of the rows and of the blocks' checksums, against which every read is verified. It reads no block, and
+    /// does not depend on where blocks are stored.
+    pub(crate) fn root(&self) -> io::Result<ContentHash> {
+        let mut hasher = blake3::Hasher::new();
+        for tree in self.control.trees().into_keys() {
+            self.rows.each(Key::header(tree)..Key::header(tree + 1), |key, row| {
+                if key.table <= table::ORPHAN {
+                    hasher.update(&encode(&(key, &row)));
+                }
+                for (block, pointer) in extent::pointers(key, &row, extent::ALL) {
+                    hasher.update(&encode(&block)).update(&pointer.sum);
+                }
+                self.store.check()
+            })?;
+        }
+        Ok(ContentHash(hasher.finalize().into()))
+    }
+
     /// Visits one batch for each row and extent of the tree.
     pub(crate) fn each_batch(&self, tree: u64, mut visit: impl FnMut(Batch) -> io::Result<()>) -> io::Result<()> {
         self.rows.each(Key::header(tree)..Key::header(tree + 1), |key, row| {

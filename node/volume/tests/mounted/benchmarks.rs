@@ -145,3 +145,33 @@ fn processor_time_of_an_idle_group() {
     println!("{:.1?} per replica and second", used().saturating_sub(before) / 24);
     assert!(attachment.is_leased());
 }
+
+#[test]
+#[ignore = "benchmark"]
+fn commit_latency_in_log_versions_3_and_4() {
+    for (delay, bytes, rounds) in [(0, 4096, 4000), (0, 256 << 10, 500), (5, 4096, 500)] {
+        // Each group needs a thread of its own for its mount namespace. They take turns, so both meet the same load.
+        let turn = std::sync::Barrier::new(2);
+        let measure = |is_guarded: bool| {
+            let cluster = Cluster::with_delay(3, 64 * MIB, Duration::from_millis(delay));
+            let cluster = if is_guarded { cluster.guarded() } else { cluster };
+            let ((_writer, data), block, mut times) = (cluster.attach(0, 1), noise(1, bytes), Vec::new());
+            let file = File::create(data.join("file")).unwrap();
+            for round in 0..2 * rounds {
+                turn.wait();
+                if (round / 10 % 2 == 0) == is_guarded {
+                    let start = Instant::now();
+                    file.write_all_at(&block, 0).and_then(|()| file.sync_data()).unwrap();
+                    times.push(start.elapsed());
+                }
+            }
+            times.sort_unstable();
+            (cluster.condition(0).log_version, times[rounds / 2], times[rounds * 99 / 100])
+        };
+        let both = std::thread::scope(|scope| {
+            [false, true].map(|it| scope.spawn(move || measure(it))).map(|it| it.join().unwrap())
+        });
+        assert_eq!(both.map(|it| it.0), [3, 4]);
+        println!("{bytes} bytes at {delay} ms each way: version, median and 99th percentile: {both:.3?}");
+    }
+}

@@ -6,10 +6,11 @@ use std::{
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::Command,
-    sync::{Arc, Mutex},
+    sync::{Arc, LazyLock, Mutex},
     time::{Duration, Instant},
 };
 
+use bocage_membership::identity::Keypair;
 use bocage_volume::{
     Attachment, Client, Condition, Desired, Epoch, GroupId, Node, ReplicaState, Result, Service, Status,
 };
@@ -27,8 +28,20 @@ pub(crate) const GROUP: GroupId = GroupId([7; 32]);
 pub(crate) const MIB: u64 = 1 << 20;
 const PATIENCE: Duration = Duration::from_secs(90);
 
+/// The public key starts with the node's index.
+pub(crate) fn key(index: u8) -> &'static Keypair {
+    static KEYS: LazyLock<Vec<Keypair>> = LazyLock::new(|| {
+        (0..2048_u32).map(|seed| Keypair::from_secret(blake3::hash(&seed.to_le_bytes()).as_bytes())).collect()
+    });
+    KEYS.iter().find(|key| key.public().0[0] == index).unwrap()
+}
+
+pub(crate) fn node(index: u8) -> Node {
+    Node(key(index).public().0)
+}
+
 pub(crate) fn nodes(indexes: impl IntoIterator<Item = u8>) -> Vec<Node> {
-    indexes.into_iter().map(|index| Node([index; 32])).collect()
+    indexes.into_iter().map(node).collect()
 }
 
 #[derive(Default)]
@@ -63,6 +76,7 @@ pub(crate) struct Cluster {
     pub services: BTreeMap<u8, Service>,
     pub network: Arc<Mutex<Network>>,
     pub desired: Desired,
+    pub is_guarded: bool,
     pub directory: tempfile::TempDir,
 }
 
@@ -90,6 +104,7 @@ impl Cluster {
                 volumes: [("data".into(), size)].into(),
                 snapshots_kept: 2,
             },
+            is_guarded: false,
             directory: tempfile::tempdir().unwrap(),
         };
         fs::set_permissions(cluster.directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
@@ -120,7 +135,7 @@ impl Cluster {
             (self.client(index).dials(), self.directory.path().to_owned(), self.network.clone());
         self.runtime.spawn(async move {
             while let Ok((Node([to, ..]), local)) = dials.next().await {
-                let Ok(remote) = Client::new(home(&root, to).join("socket")).accept(Node([index; 32])).await else {
+                let Ok(remote) = Client::new(home(&root, to).join("socket")).accept(node(index)).await else {
                     continue;
                 };
                 let (delay, network) = (network.lock().unwrap().delay, network.clone());
@@ -139,8 +154,12 @@ impl Cluster {
     }
 
     fn configure(&self, index: u8) {
-        self.run(self.client(index).configure(GROUP, Desired { me: Node([index; 32]), ..self.desired.clone() }))
-            .unwrap();
+        let (client, desired) = (self.client(index), Desired { me: node(index), ..self.desired.clone() });
+        if self.is_guarded {
+            self.run(client.configure_guarded(GROUP, desired, self.guard(index))).unwrap();
+        } else {
+            self.run(client.configure(GROUP, desired)).unwrap();
+        }
     }
 
     pub(crate) fn change(&mut self, change: impl FnOnce(&mut Desired)) {

@@ -11,5 +11,7 @@ mod replays;
 mod trash;
 mod disks;
 mod seeding;
+mod guarded;
+mod tamper;
 mod databases;
 mod benchmarks;

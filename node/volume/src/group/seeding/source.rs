@@ -44,7 +44,11 @@ impl Group {
             let view = (is_member && request.received == 0).then(|| running.view())?;
             Some((image::estimate(&view).ok()?, view))
         });
-        let Ok(Some((bytes, view))) = view.await else { return Ok(write_frame(&mut stream, &[]).await?) };
+        let Ok(Some((bytes, mut view))) = view.await else { return Ok(write_frame(&mut stream, &[]).await?) };
+        if view.control.is_guarded() && self.with(|running| running.replica.is_quorate()).await? {
+            // While entries commit, the other replicas can confirm only the image of a cut.
+            view = self.cut(None).await?.view;
+        }
         let (mut seed, (task, streams)) = (Seed::start(view, bytes)?, mpsc::channel(1));
         lock(&self.seeds.0).insert(to, (request.copy, task));
         let mut control = self.control.subscribe();

@@ -1,5 +1,8 @@
 //! Seeded faults against the replication and fencing machine: safety throughout, and liveness once they end.
 mod world;
+mod daemons;
+mod liar;
+mod lies;
 mod repairs;
 mod upgrades;
 
@@ -12,6 +15,7 @@ use super::{
     memory::{fuzz, fuzz_seeds},
 };
 use crate::{
+    Deed,
     batch::{Batch, Key, table},
     codec::{Data, encode},
 };
@@ -19,11 +23,28 @@ use crate::{
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Deliberate bugs, which show that the checks can fail.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Bug {
     EarlyAcknowledgement,
     MissingFence,
     NoLeaseWait,
+    OneSealSuffices,
+    AnyEpoch,
+    AnyPlan,
+    UncheckedWarrants,
+    ReplayableOrders,
+    AnySnapshot,
+    UnlimitedSnapshots,
+    NoVault,
+    UnconfirmedImages,
+    AnyChange,
+    OneDismissalSuffices,
+    ResetsOnHeartbeat,
+    AdmitsEchoes,
+    SignsBeforeSync,
+    SameCopyId,
+    NoAnchor,
+    NoDoubt,
 }
 
 thread_local!(static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) });
@@ -83,6 +104,8 @@ impl World {
 
     fn restore(&mut self, index: usize) {
         let (stream, stop, swap) = (self.id(), self.id(), self.id());
+        self.order(index, Deed::Replace(None));
+        self.daemons.swaps.extend(self.daemons.are_guarding.then_some((swap, stream)));
         if let Some(replica) = self.replica(index) {
             replica
                 .request(stream, Action::Stage { stream, member: replica.me.id, volumes: [("data".into(), 0)].into() });
@@ -143,11 +166,14 @@ impl World {
     }
 
     fn writing(seed: u64, founders: usize, writer: usize) -> Self {
-        let mut world = Self::new(seed, founders);
-        world.attach(writer);
-        world.run(3 * SECOND).unwrap();
-        assert!(world.hosts[&writer].writer.unwrap().committed > 0);
-        world
+        Self::new(seed, founders).written_by(writer)
+    }
+
+    fn written_by(mut self, writer: usize) -> Self {
+        self.attach(writer);
+        self.run(3 * SECOND).unwrap();
+        assert!(self.hosts[&writer].writer.unwrap().committed > 0);
+        self
     }
 
     fn is_leased(&self, index: usize) -> bool {
@@ -156,7 +182,14 @@ impl World {
 }
 
 fn storm(seed: u64) -> Result<World, &'static str> {
-    let mut world = World::writing(seed, [3, 1, 3, 5][(seed % 4) as usize], 0);
+    batter(World::writing(seed, [3, 1, 3, 5][(seed % 4) as usize], 0))
+}
+
+fn guarded_storm(seed: u64) -> Result<World, &'static str> {
+    batter(World::new(seed, [3, 1, 3, 5][(seed % 4) as usize]).guarded().written_by(0))
+}
+
+fn batter(mut world: World) -> Result<World, &'static str> {
     world.lossy = true;
     for _ in 0..60 {
         world.disturb();
@@ -166,7 +199,7 @@ fn storm(seed: u64) -> Result<World, &'static str> {
     world.converge().map(|()| world)
 }
 
-fn weather(seeds: impl IntoIterator<Item = u64>) {
+fn weather(storm: fn(u64) -> Result<World, &'static str>, seeds: impl IntoIterator<Item = u64>) {
     let (mut images, mut failures) = (0, Vec::new());
     for seed in seeds {
         match std::panic::catch_unwind(|| storm(seed)).unwrap_or(Err("panicked")) {
@@ -180,7 +213,12 @@ fn weather(seeds: impl IntoIterator<Item = u64>) {
 
 #[test]
 fn acknowledged_writes_survive_crashes_partitions_and_membership_changes() {
-    weather(0..24);
+    weather(storm, 0..24);
+}
+
+#[test]
+fn so_they_do_when_changes_need_seals_and_images_confirmation() {
+    weather(guarded_storm, 0..12);
 }
 
 #[test]
@@ -332,7 +370,19 @@ mod slow {
     #[test]
     #[ignore = "slow"]
     fn acknowledged_writes_survive_many_more_seeds() {
-        weather(24..1000);
+        weather(storm, 24..1000);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn so_they_do_in_version_4() {
+        weather(guarded_storm, 12..300);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn snapshots_survive_a_lying_voter_for_many_more_seeds() {
+        lies::lie_during(8..520);
     }
 
     #[test]

@@ -8,8 +8,7 @@ impl World {
     fn mixed(seed: u64, outdated: impl IntoIterator<Item = usize>) -> Self {
         let mut world = Self::new(seed, 3);
         world.outdated.extend(outdated);
-        world.heal();
-        world
+        world.guarded()
     }
 
     fn upgrade(&mut self, index: usize) {

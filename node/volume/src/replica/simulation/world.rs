@@ -11,6 +11,10 @@ use rand_chacha::{
     rand_core::{RngCore, SeedableRng},
 };
 
+use super::{
+    daemons::{self, Daemons},
+    liar::Liar,
+};
 use crate::{
     Epoch, Node,
     batch::{Batch, Key, table},
@@ -20,6 +24,7 @@ use crate::{
         control::Control,
         memory::Memory,
         message::{Body, Envelope},
+        vault::Vault,
         version,
     },
 };
@@ -28,21 +33,24 @@ pub(super) const NODES: usize = 5;
 const STEP: Duration = Duration::from_millis(50);
 
 pub(super) type Verdict = Result<(), &'static str>;
-type Written = Vec<(u64, Key)>;
+pub(super) type Written = Vec<(u64, Key)>;
 
 pub(super) fn node(index: usize) -> Node {
-    Node([u8::try_from(index).unwrap(); 32])
+    Node(daemons::KEYS[index].0.public().0)
 }
 
 pub(super) struct Host {
     pub me: Identity,
     pub replica: Option<Replica<Memory>>,
     /// The disk as of the last crash.
-    disk: Memory,
-    checkpoint: Control,
+    pub disk: Memory,
+    pub checkpoint: Control,
     pub writer: Option<Writer>,
     pub paused: bool,
-    tick_at: Duration,
+    pub vault: Vault,
+    /// The snapshots' data by root, and when each was stored.
+    pub blobs: BTreeMap<[u8; 32], (Written, Duration)>,
+    pub tick_at: Duration,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -54,9 +62,10 @@ pub(super) struct Writer {
     pub leased_until: Duration,
 }
 
-enum Delivery {
+pub(super) enum Delivery {
     Message(usize, Envelope),
-    Image(Control, Written),
+    /// With the time until which it waits for confirmation.
+    Image(Box<Control>, Written, Duration),
 }
 
 pub(super) struct World {
@@ -87,6 +96,8 @@ pub(super) struct World {
     pub images: usize,
     /// Some of the messages from node 1 to node 0.
     pub recorded: Vec<Envelope>,
+    pub daemons: Daemons,
+    pub liar: Option<Liar>,
 }
 
 impl World {
@@ -117,6 +128,8 @@ impl World {
             applied: 0,
             images: 0,
             recorded: Vec::new(),
+            daemons: Daemons::new(),
+            liar: None,
         };
         (0..founders).for_each(|index| world.create(index, true));
         world
@@ -148,6 +161,8 @@ impl World {
                 checkpoint: Control::default(),
                 writer: None,
                 paused: false,
+                vault: Vault::default(),
+                blobs: BTreeMap::new(),
                 tick_at: self.now,
             },
         );
@@ -161,19 +176,29 @@ impl World {
             Some(host) if host.me.plan.recovery < self.plan.recovery => self.crash(index),
             _ => {}
         }
+        let guard = self.guard(index);
         let Some(host) = self.hosts.get_mut(&index) else { return };
-        (host.me.plan, host.paused) = (self.plan.clone(), false);
-        let open = || Replica::open(host.me.clone(), host.disk.clone(), host.checkpoint.clone(), self.now).unwrap();
+        (host.me.plan, host.me.guard, host.paused) = (self.plan.clone(), guard.clone(), false);
+        let open = || {
+            let mut replica =
+                Replica::open(host.me.clone(), host.disk.clone(), host.checkpoint.clone(), self.now).unwrap();
+            replica.wall_clock = daemons::wall_ms;
+            replica.load_vault(host.vault.clone());
+            replica
+        };
         let replica = host.replica.get_or_insert_with(open);
-        replica.supports = if self.outdated.contains(&index) { self.outdated_version } else { version::LATEST };
-        replica.configure(self.plan.clone());
+        replica.configure(self.plan.clone(), guard);
+        if self.outdated.contains(&index) {
+            replica.supports = self.outdated_version;
+        }
     }
 
     pub(super) fn crash(&mut self, index: usize) {
         if let Some(host) = self.hosts.get_mut(&index)
             && let Some(replica) = host.replica.take()
         {
-            (host.disk, host.writer) = (Memory { tear: None, ..replica.disk().clone() }, None);
+            (host.disk, host.writer) = (Memory { tear: None, frozen: Vec::new(), ..replica.disk().clone() }, None);
+            host.vault = replica.vault().clone();
             host.disk.written.retain(|(index, _)| *index <= host.checkpoint.applied);
         }
     }
@@ -189,6 +214,7 @@ impl World {
     pub(super) fn attach(&mut self, index: usize) {
         self.detach(index);
         let stream = self.id();
+        self.grant(index, stream);
         if let Some(Host { replica: Some(replica), writer, .. }) = self.hosts.get_mut(&index) {
             replica.attach(stream, Epoch { recovery: self.plan.recovery, lease: stream });
             *writer = Some(Writer { stream, ..Writer::default() });
@@ -207,6 +233,7 @@ impl World {
         let end = self.now + span;
         while self.now < end {
             self.now += STEP;
+            daemons::pass(STEP);
             let mut busy = BTreeSet::new();
             while let Some(due) = self.network.first_entry().filter(|due| due.key().0 <= self.now) {
                 let (to, delivery) = due.remove();
@@ -218,12 +245,13 @@ impl World {
                     self.advance(index)?;
                 }
             }
-            if self
-                .hosts
-                .values()
-                .filter(|host| host.writer.is_some_and(|writer| writer.leased_until > self.now))
-                .count()
-                > 1
+            if self.liar.is_none()
+                && self
+                    .hosts
+                    .values()
+                    .filter(|host| host.writer.is_some_and(|writer| writer.leased_until > self.now))
+                    .count()
+                    > 1
             {
                 return Err("two writers hold leases");
             }
@@ -261,25 +289,30 @@ impl World {
         let Some(replica) = self.replica(to) else { return };
         match delivery {
             Delivery::Message(_, Envelope { body: Body::Raised(..), .. }) if replica.supports == version::FIRST => {}
-            Delivery::Image(control, _) if control.version() > replica.supports => {}
+            Delivery::Image(control, ..) if control.version() > replica.supports => {}
             Delivery::Message(from, envelope) => replica.receive(now, node(from), envelope),
-            Delivery::Image(control, written) => {
-                let Some(state) = replica.adopt(&control) else { return };
+            Delivery::Image(control, written, until) => {
+                let Some(state) = replica.adopt(&control).filter(|_| now < until) else { return };
+                let Some(standing) = replica.confirm(&control, daemons::root(&written)) else {
+                    return self.schedule(TICK, to, Delivery::Image(control, written, until));
+                };
                 self.crash(to);
                 let host = self.hosts.get_mut(&to).unwrap();
-                (host.disk, host.checkpoint) = (Memory { written, ..Memory::after(&control, state) }, control);
+                (host.disk, host.checkpoint) = (Memory { written, ..Memory::after(&control, state) }, *control);
+                host.me.standing = Some(standing);
                 self.images += 1;
                 self.start(to);
             }
         }
     }
 
-    fn schedule(&mut self, delay: Duration, to: usize, delivery: Delivery) {
+    pub(super) fn schedule(&mut self, delay: Duration, to: usize, delivery: Delivery) {
         let key = (self.now + delay, self.id());
         self.network.insert(key, (to, delivery));
     }
 
-    fn send(&mut self, from: usize, to: usize, envelope: Envelope) {
+    fn send(&mut self, from: usize, to: usize, mut envelope: Envelope) {
+        let Some((from, to)) = self.intercept(from, to, &mut envelope) else { return };
         if (from, to) == (1, 0) && self.recorded.len() < 40 {
             self.recorded.push(envelope.clone());
         }
@@ -309,13 +342,26 @@ impl World {
             let applied = replica.control().applied;
             self.fenced.entry(stream).and_modify(|index| *index = applied.min(*index)).or_insert(applied);
         }
+        self.note_digests(index);
         for (to, envelope) in sent {
+            self.check_signature(index, &envelope)?;
             self.send(index, to, envelope);
         }
-        self.compare(index)?;
+        if self.liar.is_some() {
+            self.check_honest(index)?;
+        } else {
+            self.compare(index)?;
+        }
+        self.serve_cuts(index);
         match result {
-            Ok(events) => events.iter().for_each(|event| self.handle(index, event)),
+            Ok(events) => {
+                for event in events {
+                    self.heed(index, &event)?;
+                    self.handle(index, &event);
+                }
+            }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => self.crash(index),
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err("a replica gave up its copy"),
             Err(error) => panic!("{error}"),
         }
         Ok(())
@@ -336,14 +382,10 @@ impl World {
                 }
             }
             Event::Closed { stream } => drop(writer.take_if(|writer| writer.stream == stream)),
-            Event::Done { .. } => {}
+            Event::Done { .. } | Event::Standing(_) | Event::Notice(_) => {}
             Event::Fetch(leader) => {
-                let from = replica.sources(leader)[0];
-                let delay = Duration::from_millis(self.below(1500) as u64);
-                if let Some(source) = self.replica(from.0[0].into()) {
-                    let image = Delivery::Image(source.control().clone(), source.disk().written.clone());
-                    self.schedule(delay, index, image);
-                }
+                let sources = replica.sources(leader);
+                self.fetch(index, &sources);
             }
             Event::Reopen => {
                 self.crash(index);
