@@ -1,5 +1,6 @@
 //! The replicas on this node: each an island that knows only its inputs and outputs, so that they could be spread over
 //! threads without touching them. Those that sleep for long are on disk only.
+mod aside;
 mod ended;
 mod former;
 mod marks;
@@ -267,6 +268,7 @@ impl Cells {
     fn found_no_replica(&mut self, now: Now, cell: CellId, found: &CellSnapshot, fault: &Refusal) {
         // What is kept of a line lies under another name than its cell's.
         if let Some(kept) = Kept::read(&found.state).filter(|kept| kept.line().cell == cell) {
+            self.ended.set(cell, aside::expiry(now, &kept));
             self.kept.insert(cell, kept);
             return;
         }
@@ -380,7 +382,7 @@ impl Cells {
         if !self.keyring.is_empty() {
             self.hand(now, cell, CellInput::Keys(self.keyring.clone()));
         }
-        if self.admitted.has_excluded() {
+        if self.admitted.members().is_some() {
             self.hand(now, cell, CellInput::Counted(self.admitted.clone()));
         }
         if self.said.clock_off {
@@ -389,6 +391,7 @@ impl Cells {
     }
 
     fn drain(&mut self, now: Now, cell: CellId) {
+        self.keep_aside(now, cell);
         let Some(replica) = self.open.get_mut(&cell) else { return };
         let (mut newcomers, mut left, mut is_erased) = (BTreeSet::new(), false, false);
         while let Some(output) = replica.poll_output() {
@@ -415,6 +418,7 @@ impl Cells {
             if let CellOutput::Ended { kept: Some(state), .. } = &output
                 && let Some(kept) = Kept::read(state)
             {
+                self.ended.set(kept.line().cell, None);
                 self.kept.insert(kept.line().cell, kept);
             }
             self.outbox.push(Output::Of { cell, output });
@@ -594,6 +598,9 @@ impl Cells {
     }
 
     fn received(&mut self, now: Now, from: NodeId, cell: CellId, message: Message) {
+        if matches!(&message, Message::Raft { message, .. } if message.is_of_audit()) {
+            return self.hand(now, cell, CellInput::Received { from, message });
+        }
         if self.is_outgrown(now, cell, &message) {
             // What was granted is for whoever is wanted now.
             let expected = self.expected.remove(&cell);
@@ -726,8 +733,8 @@ impl Machine for Cells {
                 let before = std::mem::replace(&mut self.admitted, after.clone());
                 if before.has_excluded() || after.has_excluded() {
                     self.rouse_those(None, |dormant| dormant.has_lost_a_member(&before, &after));
-                    self.hand_to_all(now, &CellInput::Counted(after));
                 }
+                self.hand_to_all(now, &CellInput::Counted(after));
             }
             Input::Rouse(cell) => self.rouse(cell),
             Input::Loaded { cell, result } => self.loaded(now, cell, result),

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use bocage_backup::Reader;
-use bocage_node::keyfile::KeyFile;
+use bocage_node::{keyfile::KeyFile, sealing};
 use bocage_protocol::{
     codec::{self, Blob},
-    id::TenantId,
-    identity::{Lineage, Signed, Statement},
+    id::{CellId, TenantId},
+    identity::{Keypair, Lineage, Signed, Statement},
 };
 use minicbor::{Decode, Encode};
 
@@ -76,6 +76,22 @@ pub(crate) async fn create(location: &Location, tenant: &Tenant, keys: &Keys) ->
     Ok(location.connect()?.init(&keys.seeds, &recipients, sign, |message, proof| keys.trust(message, proof)).await?)
 }
 
+/// Seals the tenant's own copy of an app's backup settings. Anyone can seal to the tenant, so a MAC shows that the
+/// retention by which it prunes is its own.
+pub(crate) fn seal_settings(keys: &Keypair, cell: CellId, settings: &[u8]) -> Blob {
+    sealing::seal(sealing::sealing_public(keys), &[&mac(keys, cell, settings).as_bytes()[..], settings].concat())
+}
+
+pub(super) fn open_settings(keys: &Keypair, cell: CellId, sealed: &Blob) -> Option<Vec<u8>> {
+    let opened = sealing::open(&sealing::sealing_key(keys), sealed).ok()?;
+    let (tag, settings) = opened.split_first_chunk::<32>()?;
+    (mac(keys, cell, settings) == *tag).then(|| settings.to_vec())
+}
+
+fn mac(keys: &Keypair, cell: CellId, settings: &[u8]) -> blake3::Hash {
+    blake3::keyed_hash(&blake3::derive_key("bocage/v1/backup-settings", &keys.secret()), &[&cell.0, settings].concat())
+}
+
 /// Every choice of `size` among at most 16 keys.
 fn groups<T: Copy>(keys: &[T], size: u32) -> impl Iterator<Item = Vec<T>> {
     let masks = (1..1_u32 << keys.len()).filter(move |mask| mask.count_ones() == size);
@@ -88,6 +104,15 @@ mod tests {
     use bocage_protocol::time::Timestamp;
 
     use super::*;
+
+    #[test]
+    fn only_settings_that_the_tenant_sealed_for_this_app_open() {
+        let (keys, [cell, other]) = (Keypair::from_secret(&[1; 32]), [1, 2].map(|it| CellId([it; 32])));
+        let own = seal_settings(&keys, cell, b"keep 30d");
+        assert_eq!(open_settings(&keys, cell, &own).unwrap(), b"keep 30d");
+        assert_eq!(open_settings(&keys, other, &own), None);
+        assert_eq!(open_settings(&keys, cell, &sealing::seal(sealing::sealing_public(&keys), &[0; 40])), None);
+    }
 
     #[test]
     fn recovery_keys_open_backups_only_in_groups_of_the_threshold() {

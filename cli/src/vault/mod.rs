@@ -4,17 +4,14 @@ mod keys;
 mod point;
 
 use bocage_backup::{Entry, Error, Reader, Repository, Target};
-use bocage_node::{
-    backups::format::{Access, Label},
-    sealing,
-};
+use bocage_node::backups::format::{Access, Label};
 use bocage_protocol::{
     app::backup::Plan,
     codec::{self, Blob},
 };
 
 pub(crate) use self::{
-    keys::{Keys, create},
+    keys::{Keys, create, seal_settings},
     point::{Point, When, gaps},
 };
 use crate::{
@@ -87,9 +84,9 @@ impl Owned {
     /// With the credentials that `backups set` was run with.
     pub(crate) async fn backup_access(&self, name: &str) -> Result<Access, Failure> {
         let plan = self.backup_plan().await?.ok_or_else(|| not_set(name))?;
-        let own = self.tenant.keypairs().find_map(|keys| sealing::open(&sealing::sealing_key(&keys), &plan.own).ok());
+        let own = self.tenant.keypairs().find_map(|keys| keys::open_settings(&keys, self.cell, &plan.own));
         control::decode(&own.ok_or_else(|| {
-            Failure::new(Exit::Unauthorised, "sealed", format!("the backups of {name} were set with another key"))
+            Failure::new(Exit::Unauthorised, "sealed", format!("the backups of {name} were not set with your key"))
                 .next(format!("name their target instead of the app: {}", say::printable(&plan.target)))
         })?)
     }

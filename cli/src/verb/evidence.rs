@@ -4,9 +4,9 @@ use std::{collections::BTreeSet, fs::File, io::Read as _, path::PathBuf};
 
 use bocage_node::{
     durable,
-    history::evidence::{EVIDENCE_BYTES_MAX, FullReport, Proof},
+    history::evidence::{EVIDENCE_BYTES_MAX, FullReport, Proof, fault_clause},
 };
-use bocage_protocol::id::TenantId;
+use bocage_protocol::{cell::state::RULES_OF_INTEGRITY, id::TenantId};
 use clap::{Args, Subcommand};
 
 use crate::{
@@ -114,11 +114,17 @@ async fn fetch(app: &Owned, name: &str) -> Result<(Proof, FullReport), Failure> 
         return Err(wrong("it is for another app".into()));
     }
     let mut confirmations = None;
-    if app.control.app_status(app.cell).await?.removed_ms.is_some() {
+    let status = app.control.app_status(app.cell).await?;
+    if status.removed_ms.is_some() {
         let bytes = app.control.octets(&format!("/v1/cells/{}/deletion/confirmations", app.cell)).await;
         confirmations = Some(control::decode(&bytes.map_err(authority::explain_old_node)?)?);
     }
-    Ok((proof, FullReport::new(report, confirmations).map_err(wrong)?))
+    let mut faults = Vec::new();
+    if status.cells.iter().any(|cell| cell.rules >= RULES_OF_INTEGRITY) {
+        let bytes = app.control.octets(&format!("/v1/cells/{}/evidence/faults", app.cell)).await;
+        faults = control::decode(&bytes.map_err(authority::explain_old_node)?)?;
+    }
+    Ok((proof, FullReport::new(report, confirmations).and_then(|it| it.with_faults(faults)).map_err(wrong)?))
 }
 
 impl Verify {
@@ -156,7 +162,7 @@ fn invalid(what: String) -> Failure {
     Failure::new(Exit::Failed, "invalid", what)
 }
 
-fn shown(FullReport { report, erasures, .. }: &FullReport) -> String {
+fn shown(FullReport { report, erasures, faults, .. }: &FullReport) -> String {
     let time = |rfc3339: &str| format!("{rfc3339:.19}").replace('T', " ");
     let origin = match &report.origin[..] {
         "created" => "when the app was created",
@@ -185,6 +191,10 @@ fn shown(FullReport { report, erasures, .. }: &FullReport) -> String {
         format!("Signed by {} of {}:", report.signers.len(), say::counted(report.voters, "voter")),
     ];
     lines.extend(report.signers.iter().map(|it| format!("  {} ({})", it.operator_id, it.operator)));
+    lines.extend(faults.first().map(|_| "\nProven faults, which need not have been deliberate:".into()));
+    lines.extend(faults.iter().map(|it| {
+        format!("  {} (node {}) {}", it.operator, it.node_id.short(), say::red(&fault_clause(it.log, it.fault)))
+    }));
     if let Some(erasures) = erasures {
         lines.push("\nThe app is deleted. Of its last members:".into());
         lines.extend(erasures.iter().map(|it| {

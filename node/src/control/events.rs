@@ -62,6 +62,7 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/v1/cells/{cell}/events", get(events))
         .route("/v1/cells/{cell}/last-status", get(last_status))
         .route("/v1/cells/{cell}/evidence", get(super::evidence::evidence))
+        .route("/v1/cells/{cell}/evidence/faults", get(super::evidence::faults))
 }
 
 /// Middleware: forwards the request to any reachable voter, unless this node is one.

@@ -6,7 +6,8 @@ use axum::{
     extract::{Path, State},
 };
 use bocage_protocol::{
-    cell::{Answer, Description, Query, history::roster},
+    attestation,
+    cell::{Answer, Description, Query, history::roster, state::RESPONSES_STORE},
     codec,
     id::{CellId, NodeId},
     refusal::Code,
@@ -29,7 +30,7 @@ use crate::{
 pub(super) const PEER_PATH: &str = "/v1/peer/attestation/{cell}";
 
 #[derive(OpenApi)]
-#[openapi(paths(evidence))]
+#[openapi(paths(evidence, faults))]
 pub(super) struct Api;
 
 /// Get the signed history of the nodes that held an app, as the CBOR of a `Proof`.
@@ -76,6 +77,16 @@ pub(super) async fn evidence(
     proof.attestations = valid.collect();
     proof.verify().map_err(|why| no(Code::Unreachable, format!("{why}: try again")))?;
     Ok(codec::encode(&proof).0)
+}
+
+/// Get the proofs of faults in an app's copies, as a CBOR list of byte strings.
+#[utoipa::path(get, path = "/v1/cells/{cell}/evidence/faults", params(("cell" = String, Path)),
+    responses((status = 200, body = Vec<u8>)))]
+pub(super) async fn faults(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Result<Bytes, No> {
+    must_be_tenant(known, own(&control, cell).await?.tenant)?;
+    let query = Query::Get { store: RESPONSES_STORE.into(), key: attestation::Proof::KEY.into() };
+    let Answer::Value(proofs) = read(&control, known, cell, query).await? else { return Err(unexpected()) };
+    Ok(proofs.map_or_else(|| codec::encode(&Vec::<codec::Blob>::new()), |it| it.value).0)
 }
 
 async fn attestation_of(control: &Control, app: &Description, voter: NodeId) -> Option<Attestation> {

@@ -20,6 +20,18 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
     let which = |volume: &Option<String>| volume.as_ref().map_or("all volumes".into(), |name| format!("volume {name}"));
     let (level, message) = match incident {
         Incident::RolloutFailed { failed, restored, error } => (ERROR, rollout(*failed, *restored, clause(error))),
+        Incident::FaultProven(named) => {
+            let (who, what) = (place(&named.at), super::evidence::fault_clause(named.log, named.fault));
+            (ERROR, format!("Operator {who} {what}, and is to be replaced. `bocage evidence` has the proof."))
+        }
+        Incident::SetAside { epoch, .. } => {
+            let advice =
+                format!("It may hold lost writes, and is kept for seven days: `bocage export APP --line {epoch}`");
+            (
+                ERROR,
+                format!("The app's state at {} conflicted with the others', and was replaced. {advice}.", place(by)),
+            )
+        }
         Incident::Restarted => (INFO, "A restart was requested.".into()),
         Incident::RateRose { from, to, currency } => {
             let [from, to] =

@@ -37,6 +37,9 @@ impl Cells {
     /// Forgets what is due. A replica that is on disk only comes back before: it knows whom to tell.
     pub(super) fn forget_ended(&mut self, now: Now) {
         while let Some(cell) = self.ended.pop_due(now) {
+            if self.kept.remove(&cell).is_some() {
+                self.outbox.push(Output::Closed(cell));
+            }
             self.drop_earlier_epochs(cell);
             match self.open.get_mut(&cell) {
                 Some(replica) => {

@@ -6,6 +6,7 @@ use super::{
     stored,
 };
 use crate::{
+    attestation,
     bundle::BundleHead,
     cell::{
         AppClaim, Carried, CellGenesis, Command, DataBatch, DataGroup, Delegation, Entry, Grant, HostReport, Missed,
@@ -142,6 +143,8 @@ fn statements_are_judged_as_the_vectors_say() {
             billing::Terms::DOMAIN => verdict::<billing::Terms>(&bytes),
             billing::Invitation::DOMAIN => verdict::<billing::Invitation>(&bytes),
             billing::Acceptance::DOMAIN => verdict::<billing::Acceptance>(&bytes),
+            attestation::Attestation::DOMAIN => verdict::<attestation::Attestation>(&bytes),
+            attestation::Deputy::DOMAIN => verdict::<attestation::Deputy>(&bytes),
             contract::Takedown::DOMAIN => verdict::<contract::Takedown>(&bytes),
             contract::Directive::DOMAIN => verdict::<contract::Directive>(&bytes),
             billing::Approval::DOMAIN => verdict::<billing::Approval>(&bytes),

@@ -409,6 +409,13 @@ impl World {
                 let found = self.checks.fencing.described(&description);
                 self.note(Property::Fencing, Some(node), found);
             }
+            if self.scenario.check.blame {
+                for named in description.integrity().named {
+                    let against = self.numbers.get(&named.at.node).copied();
+                    let found = self.checks.blame.proven(against, against.is_some_and(|it| self.liars.is_honest(it)));
+                    self.note(Property::Blame, Some(node), found);
+                }
+            }
             if let Some(admitted) = self.population.admitted() {
                 let found = strangers::described(&description, admitted);
                 self.note(Property::Strangers, Some(node), found);

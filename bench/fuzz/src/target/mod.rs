@@ -5,6 +5,7 @@ mod statement;
 mod genesis;
 mod state;
 mod letter;
+mod audit;
 mod node;
 mod segment;
 mod blocks;
@@ -59,13 +60,14 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 31] = [
+pub const ALL: [Target; 32] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
     genesis::TARGET,
     state::TARGET,
     letter::TARGET,
+    audit::TARGET,
     node::TARGET,
     segment::TARGET,
     blocks::TARGET,

@@ -1,6 +1,7 @@
 //! Whatever is signed, by the domain that its envelope names: read, and written again to the same bytes.
 use bocage_node::control::auth::ControlRequest;
 use bocage_protocol::{
+    attestation,
     bundle::BundleHead,
     cell::fixture::{FOUNDED, mesh},
     cell::{
@@ -50,6 +51,8 @@ fn run(bytes: &[u8]) {
         Receipt::DOMAIN => drop(open::<Receipt>(bytes)),
         ControlRequest::DOMAIN => drop(open::<ControlRequest>(bytes)),
         Directive::DOMAIN => drop(open::<Directive>(bytes)),
+        attestation::Attestation::DOMAIN => drop(open::<attestation::Attestation>(bytes)),
+        attestation::Deputy::DOMAIN => drop(open::<attestation::Deputy>(bytes)),
         Takedown::DOMAIN => drop(open::<Takedown>(bytes)),
         Missed::DOMAIN => drop(open::<Missed>(bytes)),
         Rewrap::DOMAIN => drop(open::<Rewrap>(bytes)),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bocage_backup::{Kind, Reader, Target};
-use bocage_node::{backups::format::Access, public::Sealed, sealing, settings::wall};
+use bocage_node::{backups::format::Access, public::Sealed, settings::wall};
 use bocage_protocol::{
     app::backup::{EVERY_MIN, PERIOD_MAX, Plan},
     codec,
@@ -136,7 +136,7 @@ async fn install(app: &Owned, name: &str, own: Access, every: Duration) -> Resul
         codec::encode(&access)
     });
     let holders = secrets::holders(&secrets::sealed(&app.control, app.cell).await?).into_iter().collect();
-    let own = sealing::seal(sealing::sealing_public(&app.tenant.key.keys), &own);
+    let own = vault::seal_settings(&app.tenant.key.keys, app.cell, &own);
     put(app, Some(Plan::new(target.clone(), every, keep, Sealed::new(&theirs, &holders).into(), own))).await?;
     let [every, keep] = [every, keep].map(period);
     app.control.say.step(format!("{name} is backed up to {target} every {every}, and each backup is kept for {keep}."));

@@ -51,7 +51,7 @@ pub(crate) struct Export {
     /// Output file [default: APP.bundle.tar]
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Export the state retained from this earlier recovery epoch, including writes that the recovery lost
+    /// Export the state retained from this recovery epoch, with the writes that a recovery or a conflict lost
     #[arg(long, value_name = "N")]
     line: Option<u64>,
 }

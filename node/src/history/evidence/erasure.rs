@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{Report, altered};
 use crate::history::wording::rfc3339;
 
-/// A report, with the erasures of an app that is deleted.
+/// A report, with proven faults, and the erasures of an app that is deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct FullReport {
@@ -23,6 +23,10 @@ pub struct FullReport {
     pub erasures: Option<Vec<Erasure>>,
     #[serde(skip)]
     pub(super) confirmations: Option<Vec<Signed<HostReport>>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<super::ProvenFault>,
+    #[serde(skip)]
+    pub(super) fault_proofs: Vec<bocage_protocol::codec::Blob>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +44,7 @@ impl FullReport {
     /// Checks a deleted app's confirmations against a verified report, which ties each node's key to its operator.
     pub fn new(report: Report, confirmations: Option<Vec<Signed<HostReport>>>) -> Result<Self, String> {
         let erasures = confirmations.as_deref().map(|all| erasures(&report, all)).transpose()?;
-        Ok(Self { report, erasures, confirmations })
+        Ok(Self { report, erasures, confirmations, faults: Vec::new(), fault_proofs: Vec::new() })
     }
 }
 

@@ -6,6 +6,7 @@
 pub mod fixture;
 mod report;
 mod erasure;
+mod faults;
 #[cfg(test)]
 mod tests;
 
@@ -25,6 +26,7 @@ use bocage_protocol::{
 use minicbor::{Decode, Encode};
 
 pub use erasure::{Erasure, FullReport};
+pub use faults::{ProvenFault, fault_clause};
 pub use report::{EVIDENCE_BYTES_MAX, Holder, Report, Signer, read_file, write_file};
 
 #[derive(Clone, Debug, Encode, Decode)]

@@ -19,6 +19,8 @@ use crate::history::wording::{plain, rfc3339};
 const FORMAT: &str = "bocage-evidence/1";
 /// Adds `erasures` and `confirmations`.
 const FORMAT_OF_DELETED: &str = "bocage-evidence-deleted/1";
+/// Adds `faults` and `fault_proofs` to either.
+const FORMAT_WITH_FAULTS: &str = "bocage-evidence-faults/1";
 /// An evidence file: several times the largest ledger.
 pub const EVIDENCE_BYTES_MAX: u64 = 16 << 20;
 
@@ -77,6 +79,10 @@ struct File {
     erasures: Option<Vec<Erasure>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     confirmations: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    faults: Vec<super::ProvenFault>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    fault_proofs: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -136,7 +142,14 @@ fn holder(role: &str, Tenure { holder, from, until, is_merged }: &Tenure) -> Hol
 
 #[must_use]
 pub fn write_file(proof: &Proof, report: &Report) -> String {
-    FullReport { report: report.clone(), erasures: None, confirmations: None }.to_file(proof)
+    FullReport {
+        report: report.clone(),
+        erasures: None,
+        confirmations: None,
+        faults: Vec::new(),
+        fault_proofs: Vec::new(),
+    }
+    .to_file(proof)
 }
 
 /// Verifies a file, as [`Proof::verify`] does.
@@ -152,6 +165,8 @@ impl FullReport {
             report: self.report.clone(),
             proof: BASE64.encode(&codec::encode(proof)),
             erasures: self.erasures.clone(),
+            faults: self.faults.clone(),
+            fault_proofs: (!self.faults.is_empty()).then(|| BASE64.encode(&codec::encode(&self.fault_proofs))),
             confirmations: self.confirmations.as_ref().map(|all| BASE64.encode(&codec::encode(all))),
         };
         serde_json::to_string_pretty(&file).expect("it is plain JSON") + "\n"
@@ -163,22 +178,34 @@ impl FullReport {
             bocage_protocol::text::decode(bytes).map_err(|error| format!("it is not an evidence file: {error}"))?;
         let Header { format } =
             serde_json::from_str(&text).map_err(|error| format!("it is not an evidence file: {error}"))?;
-        if format != FORMAT && format != FORMAT_OF_DELETED {
+        if ![FORMAT, FORMAT_OF_DELETED, FORMAT_WITH_FAULTS].contains(&&format[..]) {
             return Err(format!(
-                "it has format {format:?}, but this version reads {FORMAT:?} and {FORMAT_OF_DELETED:?}"
+                "it has format {format:?}, but this version reads {FORMAT:?}, {FORMAT_OF_DELETED:?} and \
+                 {FORMAT_WITH_FAULTS:?}"
             ));
         }
         let file: File = serde_json::from_str(&text).map_err(altered)?;
         let signed =
-            Self::new(decode::<Proof>(&file.proof)?.verify()?, file.confirmations.as_deref().map(decode).transpose()?)?;
-        if signed.report != file.report || signed.erasures != file.erasures || signed.format() != format {
+            Self::new(decode::<Proof>(&file.proof)?.verify()?, file.confirmations.as_deref().map(decode).transpose()?)?
+                .with_faults(file.fault_proofs.as_deref().map(decode).transpose()?.unwrap_or_default())?;
+        if signed.report != file.report
+            || signed.erasures != file.erasures
+            || signed.faults != file.faults
+            || signed.format() != format
+        {
             return Err(altered("its report differs from what was signed"));
         }
         Ok(signed)
     }
 
     const fn format(&self) -> &'static str {
-        if self.erasures.is_some() { FORMAT_OF_DELETED } else { FORMAT }
+        if !self.faults.is_empty() {
+            FORMAT_WITH_FAULTS
+        } else if self.erasures.is_some() {
+            FORMAT_OF_DELETED
+        } else {
+            FORMAT
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod backups;
 mod data;
+mod integrity;
 
 use std::{collections::BTreeSet, convert::Infallible};
 
@@ -133,6 +134,7 @@ impl<'a> View<'a> {
                 }
             });
         summary.extend(self.data_notes());
+        summary.extend(self.integrity_note());
         if matches!(state, "degraded" | "down")
             && self.contract.pending(&self.app.policy, crate::settings::wall()).next().is_some()
         {
@@ -219,7 +221,9 @@ impl<'a> View<'a> {
         let (app, reachable) = (self.app, self.reachable_voters());
         let (wanted, min) = (app.policy.voters as usize, app.policy.scale.min as usize);
         let at_home = self.serving().filter(|it| !app.policy.is_away(it.jurisdiction)).count();
-        let problem = if let Some(trouble) = self.worst(Severity::Degraded) {
+        let problem = if let Some(problem) = self.integrity_problem() {
+            problem
+        } else if let Some(trouble) = self.worst(Severity::Degraded) {
             trouble
         } else if let Some(at) = self.locations().find(|it| !self.reaches(it.node)) {
             format!("{} is not responding; {reachable} of {} copies can be reached", place(&at), app.voters().count())

@@ -20,6 +20,8 @@ pub mod history;
 pub mod rollout;
 pub mod data;
 pub mod deletion;
+pub mod integrity;
+mod header;
 mod secrets;
 mod capture;
 mod recovery;

@@ -338,6 +338,10 @@ impl Message {
             Self::Propose { command, .. } => check_command(command, known),
             Self::Recovered(recovered) => check_all(&**recovered, known),
             Self::Recover { papers, .. } => check_all(&**papers, known),
+            Self::Raft { message, .. } if message.is_of_audit() => {
+                // The replica drops a kind from a later version.
+                super::replica::Note::read(message).map_or(Ok(()), |note| check_all(&note, known))
+            }
             Self::Raft { message, .. } => {
                 for log_entry in &message.entries {
                     let data = if log_entry.kind == 0 { &log_entry.data } else { &log_entry.context };

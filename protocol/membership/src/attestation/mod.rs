@@ -55,7 +55,7 @@ pub struct Attestation {
 }
 
 impl Statement for Attestation {
-    const DOMAIN: &'static str = "bocage/v1/attestation";
+    const DOMAIN: &'static str = "bocage/v1/replica-attestation";
 }
 
 impl Attestation {

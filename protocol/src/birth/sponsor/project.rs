@@ -67,6 +67,15 @@ pub enum Goal {
 }
 
 impl Goal {
+    /// The operators that a repair avoids, and whether it replaces one of them.
+    fn integrity(&self) -> (crate::cell::integrity::Integrity, bool) {
+        let Self::Seek { description, need, .. } = self else { return Default::default() };
+        let integrity = description.integrity();
+        let replaces =
+            description.members.iter().any(|it| Some(it.replica) == need.replaces && integrity.avoids(it.operator));
+        (integrity, replaces)
+    }
+
     /// The goal of a command for a living cell whose bytes must be placed before it is proposed; `None` for any other.
     #[must_use]
     pub fn for_release(cell: CellId, command: &crate::cell::Command) -> Option<Self> {
@@ -400,15 +409,22 @@ impl Project {
             }
         };
         let ceiling = self.ceiling();
-        let without = |tried: &BTreeSet<NodeId>| {
+        let (integrity, replaces_named) = self.goal.integrity();
+        let avoiding = |tried: &BTreeSet<NodeId>, avoids_named: bool| {
             let may_serve = |node| rejoins.is_none_or(|it| it == node) && Some(node) != goes && !tried.contains(&node);
             let candidates = self.shortlist.candidates().filter(|it| {
                 let (per_hour, currency) = (it.offer.price.per_hour(&self.policy.instance), it.offer.price.currency);
                 may_serve(it.offer.node)
+                    && !(avoids_named && integrity.avoids(it.by.standing.operator))
                     && ceiling
                         .is_none_or(|most| most.allows(&self.policy, it.by.standing.jurisdiction, per_hour, currency))
             });
             steering.plan(placing, &request, candidates)
+        };
+        // A named operator is better than a missing replica, but no better than itself.
+        let needs_anybody = !integrity.named.is_empty() && (rejoins.is_some() || !replaces_named);
+        let without = |tried: &BTreeSet<NodeId>| {
+            avoiding(tried, true).or_else(|nobody| if needs_anybody { avoiding(tried, false) } else { Err(nobody) })
         };
         let plan =
             without(tried).or_else(|nobody| if tried.is_empty() { Err(nobody) } else { without(&BTreeSet::new()) })?;

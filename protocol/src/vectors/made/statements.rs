@@ -7,6 +7,7 @@ use super::{
     forged, hex, key, party, rotated,
 };
 use crate::{
+    attestation,
     bundle::{BUNDLE_FORMAT, BundleHead, Part},
     cell::{
         AppClaim, Base, Carried, Command, DataKey, Delegation, HostAction, HostReport, InstanceState, Missed, Recovery,
@@ -58,6 +59,7 @@ pub(super) fn statements() -> Value {
     add(&mut list, &Signed::seal(&key(1), &delegation));
     add_billing(&mut list, &founding, &state);
     add_contracts(&mut list, &founding, &state);
+    add_attestations(&mut list, &founding, &state);
     add_claims(&mut list, host);
     let alive = Alive { process: 7, at: NOW, addresses: vec!["/ip4/192.0.2.1/udp/4001/quic-v1".to_owned()] };
     add(&mut list, &Signed::seal(&key(1), &alive));
@@ -206,6 +208,15 @@ fn plus_order(s: &mut [u8]) {
         *byte = sum.to_le_bytes()[0];
         carry = sum >> 8;
     }
+}
+
+fn add_attestations(list: &mut Vec<Value>, founding: &fixture::Founding, state: &State) {
+    let (keys, history) = (&founding.voters[0].keys, ContentHash::of(b"history"));
+    add(
+        list,
+        &Signed::seal(keys, &attestation::Attestation::new(state.cell(), attestation::Log::Cell, 1, 2, 3, history)),
+    );
+    add(list, &Signed::seal(keys, &attestation::Deputy::new(founding.voters[1].keys.public())));
 }
 
 fn add_contracts(list: &mut Vec<Value>, founding: &fixture::Founding, state: &State) {

@@ -8,6 +8,16 @@ use std::{cell::Cell, marker::PhantomData};
 pub enum DataBug {
     /// A member does not report that its disk has failed.
     UnreportedFault,
+    /// A replica installs a snapshot that no quorum has sealed.
+    UnsealedSnapshot,
+    /// A voter deletes its state on one member's word.
+    UnconfirmedRemoval,
+    /// A voter ignores attestations that differ from its own.
+    UnnoticedConflict,
+    /// A voter ignores its own signature on entries that it lacks.
+    UnnoticedRollback,
+    /// The losing side of a conflict is not set aside.
+    DiscardedSide,
     /// A recovery ranks survivors by the cell's log alone.
     RecoveryByLog,
     /// A planned move replaces a healthy voter although another one is lost.

@@ -14,7 +14,7 @@ use data_encoding::BASE64;
 use minicbor::{Decode, Encode};
 
 use super::{Change, Location, Note};
-use crate::cell::{HostAction, contract::Takedown, rollout::Revision};
+use crate::cell::{HostAction, contract::Takedown, integrity::Named, rollout::Revision};
 
 const MARKER: NodeId = NodeId([0; 32]);
 
@@ -71,6 +71,17 @@ pub enum Incident {
     },
     #[n(6)]
     AppImported,
+    /// Only apply records this, once it has verified the proof.
+    #[n(30)]
+    FaultProven(#[n(0)] Named),
+    /// The reporting voter was on the losing side of a conflict, and keeps its state up to `index` for export.
+    #[n(31)]
+    SetAside {
+        #[n(0)]
+        epoch: u64,
+        #[n(1)]
+        index: u64,
+    },
     /// `service` is `None` for a component.
     #[n(7)]
     OutOfMemory {
@@ -182,6 +193,7 @@ impl Incident {
     pub(in crate::cell) const PREFIX: &str = "event/";
     /// This annotation is kept, and each new value also goes to the timeline.
     pub const HEALTH_KEY: &str = "health/1";
+    pub(in crate::cell) const FAULT_PROVEN: &str = "fault_proven";
 
     /// The event's published name.
     #[must_use]
@@ -189,6 +201,8 @@ impl Incident {
         match self {
             Self::RolloutFailed { .. } => "rollout_failed",
             Self::Restarted => "restarted",
+            Self::FaultProven(_) => Self::FAULT_PROVEN,
+            Self::SetAside { .. } => "state_set_aside",
             Self::RateRose { .. } => "price_rose",
             Self::Resized { .. } => "resized",
             Self::BackupFailed { .. } => "backup_failed",
@@ -229,7 +243,10 @@ impl Change {
     /// Also `None` for a kind from a later version.
     #[must_use]
     pub fn incident(&self) -> Option<Incident> {
-        codec::decode("incident", &BASE64.decode(self.carried()?.1.as_bytes()).ok()?).ok()
+        let (kind, encoded) = self.carried()?;
+        let incident = codec::decode("incident", &BASE64.decode(encoded.as_bytes()).ok()?).ok()?;
+        // Apply looks only at the kind under which a node reports.
+        (kind == Incident::FAULT_PROVEN || !matches!(incident, Incident::FaultProven(_))).then_some(incident)
     }
 
     pub(in crate::cell) fn carrying(at: Location, kind: &str, incident: &[u8]) -> Self {

@@ -26,9 +26,10 @@ impl Replica {
         self.resign_if_removed();
         if self.agreed().is_erased() && !was_erased {
             // The log and earlier snapshots still hold the data.
-            self.withdraw(None);
+            self.withdraw();
             self.save();
         }
+        self.seal_if_vouched();
         self.save_if_due();
         self.end_if_it_left();
     }
@@ -53,6 +54,7 @@ impl Replica {
         let applied = Notice::Applied { cell: self.cell, line, index: entry.index, digest };
         self.outbox.push(cell::Output::Notice(applied));
         self.answer_proposal(entry.index, entry.term, outcome);
+        self.audit_entry(entry);
     }
 
     fn apply_command(&mut self, entry: &Entry) -> Option<Applied> {
@@ -69,6 +71,7 @@ impl Replica {
             decoded.stamp = wall;
         }
         let effects = state.apply(entry.index, &decoded);
+        self.audit_command(entry.index, &decoded.command);
         self.head_changed |= effects.head_changed;
         self.head_at = if effects.head_changed { entry.index } else { self.head_at };
         self.leading.stirred |= effects.head_changed;

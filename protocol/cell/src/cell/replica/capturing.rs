@@ -5,11 +5,11 @@ use std::time::Duration;
 use bocage_base::{
     codec::{self, Blob},
     id::{CellId, ContentHash, NodeId},
-    time::Instant,
+    time::{Instant, Timestamp},
 };
 
 use super::{Replica, answers::in_one_frame, reads::QUERIES_MAX};
-use crate::cell::{Answer, Answered, Description, KeptLine, Query, Reached, State};
+use crate::cell::{Answer, Answered, Description, KeptLine, Query, Reached, State, header::Header};
 
 /// A capture is kept so long after it was last read.
 const KEPT: Duration = Duration::from_secs(30);
@@ -80,13 +80,24 @@ impl Replica {
 pub struct Kept {
     state: State,
     captured: Option<Captured>,
+    set_aside: Option<Timestamp>,
 }
 
 impl Kept {
     /// From its encoded state; `None`: that is none.
     #[must_use]
     pub fn read(state: &[u8]) -> Option<Self> {
-        Some(Self { state: State::decode(state).ok()?, captured: None })
+        Some(Self {
+            state: State::decode(state).ok()?,
+            captured: None,
+            set_aside: Header::of(state).and_then(|it| it.set_aside),
+        })
+    }
+
+    /// When a voter gave it up in a conflict, or for an unconfirmed removal. `None` if a recovery ended it.
+    #[must_use]
+    pub const fn set_aside(&self) -> Option<Timestamp> {
+        self.set_aside
     }
 
     /// Of which cell.
@@ -154,7 +165,7 @@ mod tests {
         let write = TenantAction::Write(vec![fixture::set("default", "big", &"x".repeat(200 << 10))]);
         let entry = fixture::entry(&state, founding.tenant.command(&state, fixture::op("t", 1), write));
         state.apply(state.applied() + 1, &entry);
-        let mut kept = Kept { state, captured: None };
+        let mut kept = Kept { state, captured: None, set_aside: None };
         let get = Query::Get { store: "default".into(), key: "big".into() };
         assert!(matches!(kept.answer(&vec![get.clone(); 2], Instant::START), Reached::Yes(_)));
         assert!(matches!(kept.answer(&vec![get; QUERIES_MAX], Instant::START), Reached::No(_)));

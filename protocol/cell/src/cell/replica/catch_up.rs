@@ -25,6 +25,8 @@ const _: () = assert!(SNAPSHOT_BYTES_MAX + (16 << 20) <= BATCH_BYTES_MAX);
 const NIGHT_BYTES: u64 = 16 << 10;
 /// A quarter of what a snapshot is made after stays in the log for slow followers.
 const TAIL_SHARE: u64 = 4;
+/// A log that gets no seal is shortened without one, at so many times the size that a snapshot is made after.
+const UNSEALED_SNAPSHOTS_MAX: u64 = 6;
 
 /// The entries on disk behind a snapshot; `None` when they have a gap or are of unknown form.
 pub(super) fn read_back(meta: &SnapshotMeta, stored: Vec<LogEntry>) -> Option<Vec<Entry>> {
@@ -54,30 +56,42 @@ impl Replica {
 
     /// Keeps the state and forgets the log before it, once the log is long.
     pub(super) fn save_if_due(&mut self) {
-        let Some(state) = &self.state else { return };
-        let entries = state.applied() - self.saved.index;
-        let long = entries >= self.config.snapshot_entries && self.saved.bytes_since >= self.least_bytes();
-        if long || self.saved.bytes_since >= self.log_bytes_due() {
+        let (entries, bytes) = self.unchecked();
+        // A follower leaves the request to its leader at first.
+        let patience = if self.saves_at_checkpoints() && !self.is_leader() { 2 } else { 1 };
+        let long = entries / patience >= self.config.snapshot_entries && bytes >= self.least_bytes();
+        let is_due = long || bytes / patience >= self.log_bytes_due();
+        let is_overdue = self.saved.bytes_since / UNSEALED_SNAPSHOTS_MAX >= self.log_bytes_due();
+        if is_overdue || (is_due && !self.saves_at_checkpoints()) {
             self.save();
+        } else if is_due {
+            self.request_checkpoint();
         }
     }
 
-    /// The same of a replica that falls asleep.
-    pub(super) fn save_for_the_night(&mut self) {
-        let state_bytes = self.state.as_ref().map_or(0, State::bytes);
-        if self.saved.bytes_since >= state_bytes.max(NIGHT_BYTES) {
-            self.save();
-        }
+    /// Whether the log is too long to fall asleep on.
+    pub(super) fn is_long_for_the_night(&self) -> bool {
+        self.unchecked().1 >= self.state.as_ref().map_or(0, State::bytes).max(NIGHT_BYTES)
     }
 
     pub(super) fn save(&mut self) {
         let (meta, bytes) = self.snapshot_now();
+        self.keep_snapshot(meta, bytes, 0);
+    }
+
+    /// Writes a snapshot that `bytes_since` of applied log follow, and forgets the log before it.
+    pub(super) fn keep_snapshot(&mut self, meta: SnapshotMeta, bytes: Blob, bytes_since: u64) {
         assert!(
             bytes.len() as u64 <= SNAPSHOT_BYTES_MAX,
             "a state is within its bounds, unless it came as a forged snapshot"
         );
+        if self.is_guarded() && self.has_applied_own_removal() {
+            // A restart would delete such a snapshot without asking anybody.
+            return;
+        }
         let index = meta.index;
-        self.saved = Saved { index, bytes_since: 0 };
+        self.saved = Saved { index, bytes_since };
+        self.hold(&meta, &bytes);
         self.write(vec![StoreOp::Snapshot { cell: self.cell, meta, state: bytes }], None, Vec::new());
         // A follower that fetches a snapshot needs the entries behind it, unless it takes for ever.
         let patient = self.raw.store().bytes() < 2 * self.log_bytes_due();
@@ -87,10 +101,14 @@ impl Replica {
         self.raw.mut_store().compact(index, keep.0, keep.1);
     }
 
-    fn snapshot_now(&self) -> (SnapshotMeta, Blob) {
-        let state = self.state.as_ref().expect("only a replica with state makes snapshots");
-        let term = self.raw.raft.raft_log.term(state.applied()).expect("the log holds what was just applied");
-        (log::to_stored_meta(state.applied(), term, &self.conf()), state.encode())
+    pub(super) fn snapshot_now(&self) -> (SnapshotMeta, Blob) {
+        (self.meta_now(), self.unsealed(self.state.as_ref().expect("only a replica with state makes snapshots")))
+    }
+
+    pub(super) fn meta_now(&self) -> SnapshotMeta {
+        let applied = self.state.as_ref().map_or(0, State::applied);
+        let term = self.raw.raft.raft_log.term(applied).expect("the log holds what was just applied");
+        log::to_stored_meta(applied, term, &self.conf())
     }
 }
 
@@ -102,6 +120,9 @@ impl Replica {
         if wanted.is_empty() || !self.is_leader() {
             return;
         }
+        if self.is_guarded() {
+            return self.serve_sealed(&wanted);
+        }
         self.provide();
         for peer in wanted {
             if self.raw.raft.prs().get(peer).is_some() {
@@ -112,21 +133,27 @@ impl Replica {
 
     pub(super) fn provide(&mut self) {
         let (meta, bytes) = self.snapshot_now();
+        self.provide_snapshot(&meta, bytes, !self.is_guarded());
+    }
+
+    /// Raft may send the offer only if its followers would accept it.
+    pub(super) fn provide_snapshot(&mut self, meta: &SnapshotMeta, bytes: Blob, is_for_raft: bool) {
         let content = ContentHash::of(&bytes);
-        self.withdraw(Some(content));
+        if self.provided.as_ref().is_some_and(|it| it.offer.content == content) {
+            return;
+        }
+        self.withdraw();
         let offer = SnapshotOffer { meta: meta.clone(), content, size_bytes: bytes.len() as u64 };
         self.provided = Some(Provided::new(offer, self.now.instant));
-        self.raw.mut_store().offer(Some(log::to_raft_meta(&meta)));
+        self.raw.mut_store().offer(is_for_raft.then(|| log::to_raft_meta(meta)));
         self.outbox.push(Output::Provide { content, bytes });
     }
 
-    /// Nobody can fetch what was offered any more, unless it is the `same` that is offered anew.
-    pub(super) fn withdraw(&mut self, same: Option<ContentHash>) {
+    /// Nobody can fetch what was offered any more.
+    pub(super) fn withdraw(&mut self) {
         let Some(provided) = self.provided.take() else { return };
         self.raw.mut_store().offer(None);
-        if same == Some(provided.offer.content) {
-            return;
-        }
+
         for peer in provided.peers() {
             self.raw.report_snapshot(peer, SnapshotStatus::Failure);
         }
@@ -136,8 +163,12 @@ impl Replica {
     /// Repeats offers, and ends them when their time is over.
     pub(super) fn tick_snapshots(&mut self) {
         let now = self.now.instant;
-        if self.provided.as_ref().is_some_and(|provided| provided.is_over(now)) {
-            self.withdraw(None);
+        if let Some(provided) = self.provided.as_ref().filter(|provided| provided.is_over(now)) {
+            if self.is_fetched(provided) {
+                // The follower may not accept the operators that sealed this one.
+                self.request_checkpoint();
+            }
+            self.withdraw();
         }
         let Some(mut provided) = self.provided.take() else { return };
         let due = provided.repeat(now, |peer| self.waits_for_snapshot(peer) && !self.wiped.has(ReplicaId(peer)));
@@ -198,8 +229,7 @@ impl Replica {
     pub(super) fn fetch(&mut self, from: NodeId, kept: RaftMessage) {
         let Some(offer) = &kept.snapshot else { return };
         let (content, size_bytes) = (offer.content, offer.size_bytes);
-        let bytes_max = self.config.state_bytes_max.saturating_mul(2).saturating_add(SNAPSHOT_EXTRA_BYTES_MAX);
-        if size_bytes > bytes_max.min(SNAPSHOT_BYTES_MAX) {
+        if !self.may_fetch(offer) {
             return;
         }
         let again = self.fetching.as_ref().is_some_and(|fetching| fetching.is_of(content) && fetching.from == from);
@@ -209,21 +239,32 @@ impl Replica {
         }
     }
 
+    pub(super) fn may_fetch(&self, offer: &SnapshotOffer) -> bool {
+        let bytes_max = self.config.state_bytes_max.saturating_mul(2).saturating_add(SNAPSHOT_EXTRA_BYTES_MAX);
+        offer.size_bytes <= bytes_max.min(SNAPSHOT_BYTES_MAX)
+    }
+
+    /// The state in a fetched snapshot, if it is of this cell and epoch and knows this replica.
+    pub(super) fn read_offered(&self, offer: &SnapshotOffer, bytes: &[u8]) -> Option<State> {
+        let state = State::decode(bytes).ok()?;
+        let mine = state.node_of(self.id) == Some(self.me);
+        let fits = state.cell() == self.cell && state.applied() == offer.meta.index && mine && state.is_understood();
+        (fits && self.state.as_ref().is_none_or(|own| own.line() == state.line())).then_some(state)
+    }
+
     /// The bytes came, or did not: then the leader's next message asks again.
     pub(super) fn fetched(&mut self, content: ContentHash, bytes: Option<Blob>) {
+        self.fetched_from_rival(content, bytes.as_ref());
         let Some(fetching) = self.fetching.take_if(|fetching| fetching.is_of(content)) else { return };
         let Some(bytes) = bytes else { return };
         let Some(offer) = fetching.message.snapshot.clone() else { return };
-        let Ok(state) = State::decode(&bytes) else { return };
-        let mine = state.node_of(self.id) == Some(self.me);
-        let fits = state.cell() == self.cell && state.applied() == offer.meta.index && mine && state.is_understood();
-        if !fits || self.state.as_ref().is_some_and(|own| own.line() != state.line()) {
-            return;
-        }
+        let Some(mut state) = self.read_offered(&offer, &bytes) else { return };
         // While the members change it may count still, though it is to leave.
         if letter::shows_out(&fetching.message) && self.is_shown_out(&state) {
-            self.state = Some(state);
-            return self.end();
+            return self.leave_if_confirmed(Some(fetching.from), Some(state));
+        }
+        if !self.accepts(&offer.meta, &mut state, &bytes) {
+            return self.distrust(fetching.message.from, fetching.message.term);
         }
         self.arrived = Some((offer.meta, Box::new(state), bytes));
         // It waited: what it says is checked again against what is known now.
@@ -248,8 +289,12 @@ impl Replica {
             "raft takes the very snapshot that it was told of last"
         );
         self.raw.mut_store().install(meta);
-        self.withdraw(None);
+        self.withdraw();
+        if !self.conflicts().is_empty() {
+            self.set_aside();
+        }
         self.state = Some(*state);
+        let bytes = self.audit_new_copy(&stored, &bytes);
         self.contacts.clear();
         self.saved = Saved { index: meta.index, bytes_since: 0 };
         self.head_changed = true;

@@ -51,6 +51,7 @@ pub struct Dormant {
     /// Whose loss wakes it.
     relies_on: Box<[NodeId]>,
     told: Told,
+    reminders: super::audit::Reminders,
 }
 
 impl Dormant {
@@ -176,6 +177,7 @@ impl Replica {
             left: state.left().map(|(_, node)| node).collect(),
             relies_on: self.relied_on().into_iter().collect(),
             told: Told::Whole(self.description.clone()?),
+            reminders: self.reminders(),
         })
     }
 
@@ -204,6 +206,7 @@ impl Replica {
             return Err(Refusal::definite(Code::DiskFailed, detail));
         }
         this.take_role(dormant);
+        this.resume_audit(&dormant.reminders);
         this.description = Some(description);
         this.contained(now, |_| {});
         this.sleep_on();

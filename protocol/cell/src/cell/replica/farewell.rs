@@ -98,15 +98,27 @@ impl Replica {
         let raft = &self.raw.raft;
         let (term, index, log_term) = (raft.term, raft.raft_log.last_index(), raft.raft_log.last_term());
         let (line, from, kind) = (self.line(), self.id.0, letter::REQUEST_PRE_VOTE);
+        let (commit, commit_term) = self.last_agreed().filter(|_| self.is_guarded()).unwrap_or_default();
         for (to, node) in self.who_may_know() {
             let context = Blob::from(AM_I_A_MEMBER);
-            let message = RaftMessage { kind, to, from, term, log_term, index, context, ..RaftMessage::default() };
+            let message = RaftMessage {
+                kind,
+                to,
+                from,
+                term,
+                log_term,
+                index,
+                commit,
+                commit_term,
+                context,
+                ..RaftMessage::default()
+            };
             self.send(node, CellMessage::Raft { line, message });
         }
     }
 
     /// The other voters, who was joining (he may be the only one of them that is left), and their heirs.
-    fn who_may_know(&self) -> Vec<(u64, NodeId)> {
+    pub(super) fn who_may_know(&self) -> Vec<(u64, NodeId)> {
         let voters = self.state.iter().flat_map(|state| {
             let learner = state.joining().map(|(learner, _)| learner);
             state.members().filter(move |it| it.votes || Some(it.replica) == learner)
@@ -145,7 +157,7 @@ impl Replica {
         let was_member = state.members().any(|it| it.node == from) || state.left().any(|(_, node)| node == from);
         let is_heir = self.contacts.values().any(|node| *node == from);
         if self.has_asked() && (was_member || is_heir) && from != self.me {
-            self.end();
+            self.leave_if_confirmed(Some(from), None);
         }
     }
 }
@@ -154,8 +166,7 @@ impl Replica {
 impl Replica {
     /// Whether a replica that is no member any more asks for a vote, or one that knows less than this one who leads.
     pub(super) fn is_asked_by_who_was_away(&self, message: &RaftMessage) -> bool {
-        let asks = [MessageType::MsgRequestVote, MessageType::MsgRequestPreVote].map(|kind| kind as i32);
-        if !asks.contains(&i32::from(message.kind)) {
+        if !letter::asks_for_vote(message) {
             return false;
         }
         let raft = &self.raw.raft;
@@ -176,11 +187,23 @@ impl Replica {
         self.send(from, CellMessage::Left { line: state.line(), replica: ReplicaId(message.to), heirs });
     }
 
+    /// A sealed snapshot can be older than the asker's state, so its committed entries are tried as well as its last.
+    pub(super) fn answer_who_was_away(&mut self, asked: &RaftMessage) {
+        if self.is_guarded() && !self.has_entry(asked.index, asked.log_term) {
+            return self.tell_what_was_agreed(asked.from, asked.commit, asked.commit_term);
+        }
+        self.tell_what_was_agreed(asked.from, asked.index, asked.log_term);
+    }
+
+    fn has_entry(&self, index: u64, term: u64) -> bool {
+        let log = &self.raw.raft.raft_log;
+        (log.first_index() - 1..=log.last_index()).contains(&index) && log.term(index).ok() == Some(term)
+    }
+
     /// Sends what is committed after `index`, if that is an entry of this log; else the whole state says it.
     pub(super) fn tell_what_was_agreed(&mut self, to: u64, index: u64, log_term: u64) {
         let log = &self.raw.raft.raft_log;
-        let held = (log.first_index() - 1..=log.last_index()).contains(&index);
-        if !held || log.term(index).ok() != Some(log_term) {
+        if !self.has_entry(index, log_term) {
             return self.show_state(to);
         }
         let context = GetEntriesContext::empty(false);
@@ -206,7 +229,12 @@ impl Replica {
         if self.state.as_ref().is_none_or(|state| state.node_of(ReplicaId(to)).is_none()) {
             return;
         }
-        if self.provided.is_none() {
+        if self.is_guarded() && self.raw.raft.prs().get(to).is_some() {
+            self.wake();
+            if !self.provide_sealed(to) {
+                return;
+            }
+        } else if self.provided.is_none() {
             // What is offered is withdrawn by ticks.
             self.wake();
             self.provide();
@@ -259,15 +287,14 @@ impl Replica {
     /// Ends for good once the cell has agreed that it left, and raft's group goes on without it: nobody will ask it for
     /// anything that was not asked already.
     pub(super) fn end_if_it_left(&mut self) {
-        let Some(state) = &self.state else { return };
-        let conf = self.conf();
-        let id = self.id.0;
-        let counts = [&conf.voters, &conf.voters_outgoing, &conf.learners, &conf.learners_next];
-        let is_member = state.members().any(|member| member.replica == self.id);
-        if is_member || counts.iter().any(|ids| ids.contains(&id)) || state.node_of(self.id) != Some(self.me) {
-            return;
+        if self.has_applied_own_removal() {
+            self.leave_if_confirmed(None, None);
         }
-        self.end();
+    }
+
+    pub(super) fn has_applied_own_removal(&self) -> bool {
+        let is_out = |state: &State| has_left(state, self.id.0) && state.node_of(self.id) == Some(self.me);
+        self.state.as_ref().is_some_and(is_out) && self.raw.raft.prs().get(self.id.0).is_none()
     }
 
     /// Entries that it does not know to be agreed may be the last copy of some that were.

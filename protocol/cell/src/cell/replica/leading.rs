@@ -183,7 +183,7 @@ impl Replica {
             return;
         }
         self.give_up_leading();
-        self.withdraw(None);
+        self.withdraw();
         self.leading.searches.abandon();
         self.leading.proposed.clear();
         self.leading.joined_by = None;

@@ -14,7 +14,7 @@ use crate::cell::{RaftMessage, SnapshotOffer, state::STAMP_AHEAD_MAX};
 /// Entries in one append; a leader sends far fewer.
 const ENTRIES_MAX: usize = 16_384;
 /// Members of a cell, of each kind.
-const MEMBERS_MAX: usize = 16;
+pub(super) const MEMBERS_MAX: usize = 16;
 /// A payload of a membership change.
 const CHANGE_BYTES_MAX: usize = 1_024;
 
@@ -69,6 +69,8 @@ pub(super) enum Dropped {
     FromTheFuture,
     /// Not now: memory is full, or it answers nothing we asked.
     Untimely,
+    /// The leader counts on entries that this replica does not have.
+    BeyondTheLog,
 }
 
 /// Raft's message, if everything raft assumes of it holds. A snapshot comes without its bytes.
@@ -105,7 +107,7 @@ pub(super) fn admit(message: RaftMessage, receiver: &Receiver) -> Result<Message
             }
         }
         MessageType::MsgHeartbeat if current && message.commit > receiver.last => {
-            return Err(Malformed("a commit beyond what is known to match"));
+            return Err(Dropped::BeyondTheLog);
         }
         MessageType::MsgRequestVote if !message.context.is_empty() => check_forced(&message, receiver)?,
         MessageType::MsgTimeoutNow if receiver.installing => return Err(Untimely),
@@ -154,6 +156,10 @@ pub(super) fn heir(message: &RaftMessage, receiver: &Receiver) -> Result<u64, Dr
 /// Whether it says what the log or the state is: entries, a commit, a snapshot.
 pub(super) fn is_of_a_leader(message: &RaftMessage) -> bool {
     matches!(kind_of(message.kind), Some(MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot))
+}
+
+pub(super) fn asks_for_vote(message: &RaftMessage) -> bool {
+    matches!(kind_of(message.kind), Some(MessageType::MsgRequestVote | MessageType::MsgRequestPreVote))
 }
 
 fn kind_of(kind: u8) -> Option<MessageType> {

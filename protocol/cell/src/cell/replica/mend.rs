@@ -451,6 +451,8 @@ mod tests {
         repair(&mut state, Repair::AddLearner { replaces: Some(ReplicaId(2)), evidence, candidate, grant });
         let command = hosts[3].support(&state, ReplicaId(4), RULES_MAX);
         apply(&mut state, command);
+        let command = hosts[3].anchor(&state);
+        apply(&mut state, command);
         let look = |learner: (u64, bool), voter: (u64, bool)| {
             let known = |(matched, answers)| Known { matched, committed: 500, answers };
             let logs = [(1, (500, true)), (2, voter), (3, (500, true)), (4, learner)];

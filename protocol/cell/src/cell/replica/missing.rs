@@ -6,7 +6,7 @@ use std::{
 };
 
 use bocage_base::{
-    id::{NodeId, ReplicaId},
+    id::{NodeId, OperatorId, ReplicaId},
     time::{Instant, Timestamp},
 };
 use bocage_membership::identity::Admitted;
@@ -63,6 +63,10 @@ impl Missing {
 
     pub(super) fn is_linked(&self, node: NodeId) -> bool {
         self.linked.contains(&node)
+    }
+
+    pub(super) fn counts(&self, operator: OperatorId) -> bool {
+        self.admitted.counts(&operator)
     }
 
     pub(super) fn is_unreached(&self, node: NodeId, now: Instant) -> bool {

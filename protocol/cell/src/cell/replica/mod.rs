@@ -43,6 +43,7 @@ mod capturing;
 mod recovering;
 mod returning;
 mod fresh;
+mod audit;
 mod properties;
 #[cfg(test)]
 mod tests;
@@ -86,8 +87,9 @@ use self::{
     wiped::Wiped,
 };
 use super::state::RULES_OF_DRAIN;
-use super::{CellConfig, Description, Input, Message, Output, RaftMessage, Reached, State};
+use super::{CellConfig, Description, Input, Message, Output, RaftMessage, Reached, State, integrity::Integrity};
 
+pub(super) use audit::Note;
 pub use capturing::{Kept, PIECE_BYTES_MAX};
 pub use dormant::Dormant;
 pub use farewell::{asks_who_leads, declined};
@@ -153,6 +155,7 @@ pub struct Replica {
     asked_who_leads: Instant,
     sleep: Sleep,
     fresh: Fresh,
+    audit: audit::Audit,
     /// Term and leader as last told.
     told_leader: (u64, u64),
     description: Option<Arc<Description>>,
@@ -309,6 +312,7 @@ impl Replica {
 
     fn receive(&mut self, from: NodeId, message: Message) {
         match message {
+            Message::Raft { line, message } if message.is_of_audit() => self.receive_note(from, line, &message),
             Message::Raft { line, message } => self.receive_raft(from, line, message),
             Message::Propose { context, command } => {
                 let context = context.rebase(self.now, answers::LEFT_MAX);
@@ -324,7 +328,10 @@ impl Replica {
             Message::Committed { line, serial, index } => self.told_committed(from, line, serial, index),
             Message::Left { line, replica, heirs: None } => self.told_that_it_left(from, line, replica),
             Message::Left { line, replica, heirs: Some(heirs) } => self.told_of_heirs(from, line, replica, &heirs),
-            Message::Outdated { line } => self.asked_for_line(from, line),
+            Message::Outdated { line } => {
+                self.remind(from);
+                self.asked_for_line(from, line);
+            }
             Message::Recovered(recovered) => self.shown_recovery(from, &recovered),
             Message::Surveyed { request, report } if request == MEMBER_ASKED => self.told_what_is_held(from, &report),
             // Answers are for callers, the word to wake is for hosts without a replica, and the rest is between nodes.
@@ -349,7 +356,8 @@ impl Replica {
             }
             return;
         }
-        if letter::is_of_a_leader(&message) && self.has_no_say(ReplicaId(message.from)) {
+        if (letter::is_of_a_leader(&message) && self.has_no_say(ReplicaId(message.from))) || self.shuns(from, &message)
+        {
             return;
         }
         if message.to > self.id.0 {
@@ -362,7 +370,7 @@ impl Replica {
         }
         self.answer_for_predecessor(from, &message);
         if self.is_asked_by_who_was_away(&message) {
-            return self.tell_what_was_agreed(message.from, message.index, message.log_term);
+            return self.answer_who_was_away(&message);
         }
         if letter::shows_out(&message) && message.to == self.id.0 {
             return self.fetch(from, message);
@@ -384,12 +392,16 @@ impl Replica {
                     _ => self.step(message),
                 }
             }
-            Err(letter::Dropped::FromTheFuture) => {
-                let ticks = u32::try_from(self.elections.timing.bound()).unwrap_or(u32::MAX);
-                self.clocks.distrust(sender, term, self.now.instant, self.config.tick.saturating_mul(ticks));
-            }
+            Err(letter::Dropped::FromTheFuture) => self.distrust(sender, term),
+            Err(letter::Dropped::BeyondTheLog) => self.tell_of_short_log((ReplicaId(sender), from)),
             Err(letter::Dropped::Malformed(_) | letter::Dropped::Untimely) => {}
         }
+    }
+
+    /// Ignores a leader for as long as it takes to elect another.
+    fn distrust(&mut self, leader: u64, term: u64) {
+        let ticks = u32::try_from(self.elections.timing.bound()).unwrap_or(u32::MAX);
+        self.clocks.distrust(leader, term, self.now.instant, self.config.tick.saturating_mul(ticks));
     }
 
     /// Whether a replica that the cell knows can never lead it: a copy away, or one that has left. It is answered, and not believed.
@@ -449,7 +461,7 @@ impl Replica {
         }
         let ticks_max = u32::try_from(self.elections.timing.bound()).unwrap_or(u32::MAX).max(CATCH_UP_TICKS_MAX);
         for _ in 0..ticks_max {
-            if self.now.instant < self.next_tick {
+            if self.now.instant < self.next_tick || self.stopped.is_some() {
                 return;
             }
             self.next_tick = self.next_tick + self.config.tick;
@@ -500,6 +512,7 @@ impl Replica {
         self.tick_sleep();
         self.tick_fresh();
         self.tick_farewell();
+        self.tick_audit();
     }
 
     fn link(&mut self, node: NodeId, up: bool) {
@@ -592,7 +605,9 @@ impl Replica {
 
     /// The head of the state with what only this replica knows.
     fn described(&self) -> Option<Description> {
-        let mut description = self.state.as_ref()?.description();
+        let state = self.state.as_ref()?;
+        let integrity = Integrity { conflicts: self.conflicts(), ..state.integrity() };
+        let mut description = state.description().with_integrity(&integrity);
         description.leader = self.leader();
         if self.is_leader() {
             let prs = self.raw.raft.prs();
@@ -650,7 +665,11 @@ impl Machine for Replica {
         }
         self.contained(now, |this| {
             this.catch_up();
-            this.react(input);
+            if this.stopped.is_some() {
+                this.refuse(input);
+            } else {
+                this.react(input);
+            }
         });
     }
 

@@ -93,10 +93,14 @@ impl Replica {
 
     /// The first write of the only voter of a line: it takes the place of all that was here.
     pub(super) fn begin_line(&mut self, snapshot: StoreOp) -> WriteId {
-        let ops = vec![StoreOp::DropCell { cell: self.cell }, snapshot, self.hard_state_op()];
-        let write = self.write(ops, None, Vec::new());
+        let write = self.replace_on_disk(snapshot);
         self.writes.founding = Some(write);
         write
+    }
+
+    pub(super) fn replace_on_disk(&mut self, snapshot: StoreOp) -> WriteId {
+        let ops = vec![StoreOp::DropCell { cell: self.cell }, snapshot, self.hard_state_op()];
+        self.write(ops, None, Vec::new())
     }
 
     /// Numbers a write and remembers what waits for it.
@@ -261,6 +265,9 @@ impl Replica {
             };
             let line = self.line();
             for message in letter::write(message, offer, FRAME_ENTRY_BYTES_MAX) {
+                if self.abstains() && letter::asks_for_vote(&message) {
+                    continue;
+                }
                 self.note_offer_sent(&message);
                 self.send(to, CellMessage::Raft { line, message });
             }

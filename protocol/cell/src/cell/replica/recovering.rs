@@ -120,6 +120,9 @@ impl Replica {
 
     /// When it was last one of a majority, as far as it can know.
     fn in_company(&self, now: Instant) -> Option<Instant> {
+        if self.is_deadlocked() {
+            return None;
+        }
         if self.is_asleep() || (self.is_leader() && self.raw.raft.prs().is_singleton()) {
             return Some(now);
         }
@@ -140,7 +143,7 @@ impl Replica {
             line: state.line(),
             base: self.base(),
             committed: self.raw.raft.raft_log.committed,
-            votes: state.members().any(|member| member.replica == self.id && member.votes),
+            votes: state.members().any(|member| member.replica == self.id && member.votes) && !self.is_deadlocked(),
             stamp: self.newest_stamp(state),
             alone_ms: alone.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),
             leader: self.leader(),
@@ -262,18 +265,28 @@ impl Replica {
         let term = self.raw.raft.term.max(self.raw.raft.raft_log.last_term()) + 1;
         let meta = SnapshotMeta { index: state.applied(), term, voters: vec![id.0], ..SnapshotMeta::default() };
         let hard_state = HardState { term, commit: meta.index, ..HardState::default() };
+        let encoded = state.encode();
+        self.restart_from(id, hard_state, &meta, state);
+        let state = self.audit_new_copy(&meta, &encoded);
+        self.stop_abstaining();
+        let write = self.begin_line(StoreOp::Snapshot { cell: self.cell, meta, state });
+        self.contact = Contact { begins: Some((write, ticket)), ..Contact::default() };
+    }
+
+    /// Starts Raft again with an empty log, behind a state that does not continue the old one.
+    pub(super) fn restart_from(&mut self, id: ReplicaId, hard_state: HardState, meta: &SnapshotMeta, state: State) {
         self.stop_leading();
         self.give_up_leading();
         for serial in self.reads.asks.serials() {
             let Some((asker, _)) = self.reads.asks.take(serial) else { continue };
             self.tell_answers(asker, Reached::NotLeader(None));
         }
-        self.withdraw(None);
+        self.withdraw();
         self.wake();
 
         let timing = Timing::of(&self.config, state.round_trip());
         self.id = id;
-        self.raw = start::start_raft(id, &timing, meta.index, Log::new(hard_state, &meta, Vec::new()));
+        self.raw = start::start_raft(id, &timing, meta.index, Log::new(hard_state, meta, Vec::new()));
         self.elections = Elections::new(self.cell, timing);
         self.elections.settle(&mut self.raw.raft);
         self.writes.forget();
@@ -281,13 +294,8 @@ impl Replica {
         self.contacts.clear();
         (self.captured, self.fetching, self.arrived, self.handing) = (None, None, None, None);
         (self.heir, self.fresh) = (Heir::default(), Fresh::default());
-        self.head_changed = true;
-
-        let cell = self.cell;
-        let snapshot = StoreOp::Snapshot { cell, meta, state: state.encode() };
+        (self.head_changed, self.head_at) = (true, 0);
         self.state = Some(state);
-        let write = self.begin_line(snapshot);
-        self.contact = Contact { begins: Some((write, ticket)), ..Contact::default() };
     }
 
     /// The line has begun once its first state is durable.
@@ -387,6 +395,7 @@ impl Replica {
             let state = bytes.insert(kept.encode()).clone();
             let term = self.raw.raft.raft_log.last_term();
             let meta = SnapshotMeta { index: kept.applied(), term, voters: vec![self.id.0], ..SnapshotMeta::default() };
+            ops.push(StoreOp::DropCell { cell: CellId::of_line(cell, line) });
             ops.push(StoreOp::Snapshot { cell: CellId::of_line(cell, line), meta, state });
         }
         ops.push(StoreOp::DropCell { cell });
@@ -408,7 +417,7 @@ impl Replica {
     /// whoever has an entry of a later term, or of the same term and no earlier index.
     fn holds_beyond(&self, recovery: &Recovery) -> bool {
         let (own, base) = (self.base(), recovery.base);
-        self.line() != recovery.line || own.term > base.term || own.index > base.index
+        self.line() != recovery.line || own.term > base.term || own.index > base.index || !self.conflicts().is_empty()
     }
 }
 

@@ -88,6 +88,9 @@ impl Replica {
         }
         let undecided = self.sleep.bedtime.is_none();
         self.sleep.due = since_beat == self.elections.timing.lead && undecided && self.was_quiet_for_long();
+        if self.sleep.due && self.saves_at_checkpoints() && self.is_long_for_the_night() && self.is_quiet() {
+            self.request_checkpoint();
+        }
     }
 
     /// Whether the next heartbeat can wait: all who vote sleep already, and it would only wake them.
@@ -172,7 +175,10 @@ impl Replica {
     fn fall_asleep(&mut self) {
         if !std::mem::replace(&mut self.sleep.asleep, true) {
             self.outbox.push(Output::Sleeps(true));
-            self.save_for_the_night();
+            self.attest_news();
+            if self.is_long_for_the_night() && !self.saves_at_checkpoints() {
+                self.save();
+            }
         }
     }
 
@@ -261,7 +267,11 @@ impl Replica {
 
     /// Whether nothing is to be done, or only what was just tried: a copy that nobody grants keeps no cell awake.
     fn is_mended(&self, state: &State, seen: &mend::Seen<'_>) -> bool {
-        let tried = |need: &Need| need.law.is_some() && self.leading.searches.seeks(need, self.now.instant);
+        let is_for_named =
+            |need: &Need| state.members().any(|it| Some(it.replica) == need.replaces && state.is_named(it));
+        let tried = |need: &Need| {
+            (need.law.is_some() || is_for_named(need)) && self.leading.searches.seeks(need, self.now.instant)
+        };
         mend::mend(state, seen).iter().all(|step| matches!(step, mend::Step::Seek(need) if tried(need)))
     }
 
@@ -284,6 +294,7 @@ impl Replica {
             && self.fetching.is_none()
             && self.arrived.is_none()
             && self.word_due().is_none()
+            && !self.audit.is_busy()
     }
 
     fn has_work(&self) -> bool {

@@ -18,6 +18,13 @@ const OFFER_LASTS: Duration = Duration::from_mins(1);
 /// The slowest peer that an offer waits for.
 const FETCH_BYTES_PER_S_MIN: u64 = 256 << 10;
 
+impl SnapshotOffer {
+    /// How long the slowest peer takes to fetch it.
+    pub(super) const fn fetch_time(&self) -> Duration {
+        Duration::from_secs(self.size_bytes / FETCH_BYTES_PER_S_MIN)
+    }
+}
+
 /// What peers can fetch from here.
 #[derive(Debug)]
 pub(super) struct Provided {
@@ -29,7 +36,7 @@ pub(super) struct Provided {
 
 impl Provided {
     pub(super) fn new(offer: SnapshotOffer, now: Instant) -> Self {
-        let slowest = Duration::from_secs(offer.size_bytes / FETCH_BYTES_PER_S_MIN);
+        let slowest = offer.fetch_time();
         Self { offer, until: now + OFFER_LASTS + slowest, sent: BTreeMap::new() }
     }
 

@@ -79,12 +79,13 @@ impl Replica {
             ..SnapshotMeta::default()
         };
         let hard_state = HardState { term: 1, commit: index, ..HardState::default() };
-        let snapshot = StoreOp::Snapshot { cell: state.cell(), meta: meta.clone(), state: state.encode() };
+        let encoded = state.encode();
         let log = Log::new(hard_state, &meta, Vec::new());
         let cell = state.cell();
         let mut this = Self::new(config, seed, me, cell, Origin { id, log, applied: index, state: Some(state) }, now);
         let first = target.voters.first() == Some(&id);
-        this.begin_founding(snapshot, first);
+        this.audit_from(&meta, &encoded);
+        this.begin_founding(StoreOp::Snapshot { cell, meta, state: encoded }, first);
         Ok(this)
     }
 
@@ -137,7 +138,10 @@ impl Replica {
             ..HardState::default()
         };
         let log = Log::new(hard_state, &meta, entries);
-        Ok(Self::new(config, seed, me, cell, Origin { id, log, applied: meta.index, state: Some(state) }, now))
+        let mut this =
+            Self::new(config, seed, me, cell, Origin { id, log, applied: meta.index, state: Some(state) }, now);
+        this.audit_from(&meta, &snapshot.state);
+        Ok(this)
     }
 
     /// A newcomer that was told of its membership by the first message to `id`: an empty log, waiting for a snapshot.
@@ -184,6 +188,7 @@ impl Replica {
             asked_who_leads: now.instant,
             sleep: Sleep::default(),
             fresh: Fresh::default(),
+            audit: super::audit::Audit::new(seed, now),
             told_leader: (0, 0),
             description: None,
             head_changed: true,

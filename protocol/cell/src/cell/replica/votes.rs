@@ -78,6 +78,7 @@ impl Votes<'_> {
         if is_there
             && caught_up
             && self.state.holds_data(replica)
+            && !self.state.awaits_anchor(replica)
             && needier.is_empty()
             && self.is_introduced(replaces)
             && self.understands(replica)
@@ -190,7 +191,8 @@ impl Votes<'_> {
 
     /// Whether a vote could be placed on its node anew: a release may have come since.
     fn has_a_place(&self, member: &Member) -> bool {
-        self.state.policy().is_home(member.jurisdiction) && !self.state.should_bring_home(member)
+        self.state.policy().is_home(member.jurisdiction)
+            && (self.state.is_named(member) || !self.state.should_bring_home(member))
     }
 
     /// A member that has lost its disk comes back on its own node, unless that drains or is no place for a vote any more.

@@ -334,6 +334,17 @@ impl Host {
         Command::Data(Signed::seal(&self.keys, &self.batch(state, op, writes)))
     }
 
+    /// Its learner shows that it was given this cell's state.
+    #[must_use]
+    pub fn anchor(&self, state: &State) -> Command {
+        let value = state.anchor().unwrap_or_default().0[..].into();
+        let action = crate::cell::HostAction::Annotate { key: super::ANCHOR_KEY.into(), expected: 0, value };
+        Command::Report(Signed::seal(
+            &self.keys,
+            &crate::cell::HostReport { cell: state.cell(), line: state.line(), action },
+        ))
+    }
+
     /// Its replica supports `rules`.
     #[must_use]
     pub fn support(&self, state: &State, replica: ReplicaId, rules: u32) -> Command {

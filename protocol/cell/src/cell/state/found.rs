@@ -109,6 +109,7 @@ impl State {
             data: None,
             deletion: None,
             contract: None,
+            guard: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
         };
@@ -117,6 +118,7 @@ impl State {
         state.record_creation();
 
         state.begin_first_rollout(&genesis.release)?;
+        state.follow_guard(true);
         Ok(state)
     }
 }

@@ -95,6 +95,7 @@ impl State {
             HostAction::Annotate { ref key, .. } if key == Deletion::KEY && self.rules >= super::RULES_OF_DELETION => {
                 self.report_erasure(signed, &report).map(|()| Effects::head(Outcome::Done))
             }
+            HostAction::Annotate { key, value, .. } if self.guards(&key) => self.report_to_guard(by, &key, value),
             HostAction::Note(_) | HostAction::Annotate { .. } if self.is_erased() => {
                 Err(no(Code::Conflict, "the app was erased"))
             }
@@ -156,11 +157,13 @@ impl State {
     pub(in crate::cell) fn evicts_member(&self, member: &Member) -> bool {
         self.eviction(member.node).is_some_and(|it| it.replica == Some(member.replica))
             || self.upheld(Placement::Replica(member.replica), member.node).is_some()
+            || self.is_named(member)
     }
 
     pub(super) fn evicts_lease(&self, lease: &LeaseInfo) -> bool {
         self.eviction(lease.node).is_some_and(|it| it.instance == Some(lease.instance.number))
             || self.upheld(Placement::Instance(lease.instance.number), lease.node).is_some()
+            || self.is_of_named(lease)
     }
 
     /// Whether a learner has the data that is stored outside the log.

@@ -21,6 +21,7 @@ mod sessions;
 mod responses;
 mod access;
 mod hosting;
+mod integrity;
 mod bucket;
 mod object_lock;
 mod deletion;
@@ -55,6 +56,7 @@ use bocage_base::{
     time::Timestamp,
 };
 use bocage_membership::{
+    attestation::Proof,
     charter::Credentials,
     identity::{Lineage, PublicKey},
 };
@@ -81,6 +83,7 @@ pub use copies::COPIES_MAX;
 pub use found::{ROUND_TRIP_MAX, WHY_BYTES_MAX};
 pub use history::{EVENTS_MAX, HANDOVERS_MAX};
 pub use hosting::{VOLUMES_MAX, is_volume_name};
+pub(super) use integrity::{ANCHOR_KEY, CHECKPOINT_KEY};
 pub use keys::{BATCH_WRITES_MAX, KEY_BYTES_MAX, LIST_KEYS_MAX, STATE_BYTES_MAX, STORE_BYTES_MAX, VALUE_BYTES_MAX};
 pub use leases::{FAILURE_BYTES_MAX, LEASE, SILENCE_MARGIN, VERDICTS_MAX};
 pub use members::{JOIN_MAX, LEFT_MAX};
@@ -200,6 +203,9 @@ pub struct State {
     /// `None` before rules 27.
     #[n(34)]
     contract: Option<Box<super::contract::Contract>>,
+    /// `None` before rules 28.
+    #[n(35)]
+    guard: Option<Box<integrity::Guard>>,
 }
 
 /// What applying an entry did.
@@ -244,6 +250,7 @@ impl State {
             self.follow_contract();
         }
         self.chain(index, &codec::encode(entry), &mark(&effects.outcome));
+        self.follow_guard(effects.head_changed);
         effects
     }
 
@@ -406,6 +413,9 @@ impl State {
                 let value = self.object_lock().as_ref().map(codec::encode);
                 Answer::Value(value.map(|value| super::Versioned { value, version: self.applied }))
             }
+            Query::Get { store, key } if store == RESPONSES_STORE && key == Proof::KEY => {
+                Answer::Value(Some(self.proofs()))
+            }
             Query::Get { store, key } if store == RESPONSES_STORE => {
                 Answer::Value(self.responses.as_ref().and_then(|responses| responses.get(key)).cloned())
             }
@@ -479,6 +489,7 @@ impl State {
             proof: current.proof.clone(),
             scaling: self.scaling.clone(),
         }
+        .with_integrity(&self.integrity())
     }
 
     /// Which cell.
@@ -581,6 +592,7 @@ impl State {
 
     /// A hash chained over every entry and what it did: two replicas that differ in it at one index have diverged, or
     /// read different logs. Of a refusal only its code counts, for its words may differ between versions.
+    /// At a checkpoint it restarts from the hash of the whole state.
     #[must_use]
     pub const fn digest(&self) -> [u8; 32] {
         self.digest
@@ -687,13 +699,13 @@ impl State {
         codec::encode(self)
     }
 
-    /// Reads what [`State::encode`] wrote. Fields that a newer version added are passed over.
+    /// Reads what [`State::encode`] wrote, or a snapshot. Fields that a newer version added are passed over.
     ///
     /// # Errors
     /// When it is not a state, or of a format that this version does not know.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         const WHAT: &str = "state of a cell";
-        let mut state: Self = codec::decode(WHAT, bytes)?;
+        let mut state: Self = codec::decode(WHAT, super::header::Header::split(bytes)?.1)?;
         if state.format != FORMAT {
             return Err(DecodeError { what: WHAT, why: format!("format {}, expected {FORMAT}", state.format) });
         }

@@ -64,6 +64,7 @@ impl State {
         next.restart_account();
         next.restart_data();
         next.record_recovery(self.time);
+        next.follow_guard(true);
         Ok(next)
     }
 

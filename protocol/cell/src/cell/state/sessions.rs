@@ -112,6 +112,16 @@ impl Sessions {
         }
     }
 
+    /// Leaves only the codes of stored refusals.
+    pub(super) fn forget_wording(&mut self) {
+        for outcome in self.by_id.values_mut().flat_map(|session| session.results.values_mut()) {
+            if let Outcome::Refused(refusal) = outcome {
+                "the first attempt was refused: repeat the command to see why".clone_into(&mut refusal.detail);
+            }
+        }
+        self.bytes = self.by_id.values().map(Session::bytes).sum();
+    }
+
     /// Forgets the sessions that ended by `now`.
     pub(super) fn expire(&mut self, now: Timestamp) {
         while let Some((ends, id)) = self.by_end.first().copied()

@@ -9,8 +9,15 @@ const SEEDS: u64 = 64;
 /// Three replicas under crashes, loss, cuts and slow disks, with clients that count; then calm, and all must be heard.
 fn stormy(seed: u64) -> World {
     let config = CellConfig { snapshot_entries: 40, ..CellConfig::default() };
-    let knobs =
-        Knobs { delay_us: (200, 30_000), write_us: (200, 150_000), loss_per_mille: 30, config, ..Knobs::default() };
+    let rules = (seed % 2 == 1).then_some(crate::cell::state::RULES_MAX);
+    let knobs = Knobs {
+        delay_us: (200, 30_000),
+        write_us: (200, 150_000),
+        loss_per_mille: 30,
+        config,
+        rules,
+        ..Knobs::default()
+    };
     let mut world = World::new(seed, 3, 0, knobs);
     for target in 0..4 {
         world.add_client(target % 3);

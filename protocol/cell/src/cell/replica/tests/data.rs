@@ -136,6 +136,9 @@ impl Cell {
         let add = Repair::AddLearner { replaces: replaces.map(ReplicaId), evidence, candidate, grant };
         self.apply(Command::Repair(Box::new(add)));
         self.apply(host(node).support(&self.state, self.seat(node), RULES_MAX));
+        if self.state.anchor().is_some() {
+            self.apply(host(node).anchor(&self.state));
+        }
     }
 
     fn report(&mut self, by: u64, report: DataReport) {

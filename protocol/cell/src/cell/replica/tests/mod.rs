@@ -8,6 +8,7 @@ mod mending;
 mod data;
 mod draining;
 mod hostile;
+mod lying;
 mod sleeping;
 mod capturing;
 mod standing;

@@ -58,6 +58,8 @@ pub(super) struct Knobs {
     pub(super) recoverers: Recoverers,
     /// Whoever sleeps has left memory whenever something comes, and comes back for it.
     pub(super) rests: bool,
+    /// The rules that the cell is founded on, if not the first.
+    pub(super) rules: Option<u32>,
 }
 
 impl Default for Knobs {
@@ -73,6 +75,7 @@ impl Default for Knobs {
             away_us: 0,
             recoverers: Recoverers::default(),
             rests: false,
+            rules: None,
         }
     }
 }
@@ -81,7 +84,7 @@ impl Default for Knobs {
 enum Event {
     Deliver {
         to: NodeId,
-        from: NodeId,
+        from: usize,
         message: Box<Message>,
     },
     Persisted {
@@ -139,10 +142,31 @@ pub(super) struct Site {
     /// What survives a crash.
     pub(super) disk: Option<CellBoot>,
     unsynced: VecDeque<(WriteId, WriteBatch)>,
-    provides: BTreeMap<ContentHash, Blob>,
+    pub(super) withholds_audit: bool,
+    pub(super) provides: BTreeMap<ContentHash, Blob>,
     armed: Option<Instant>,
     /// Its wall clock is ahead by so much.
     pub(super) wall_ahead: Duration,
+}
+
+impl Site {
+    fn new(host: Host) -> Self {
+        Self {
+            host,
+            replica: None,
+            left: None,
+            kept: None,
+            expects: false,
+            up: true,
+            epoch: 0,
+            disk: None,
+            unsynced: VecDeque::new(),
+            withholds_audit: false,
+            provides: BTreeMap::new(),
+            armed: None,
+            wall_ahead: Duration::ZERO,
+        }
+    }
 }
 
 pub(super) struct World {
@@ -155,6 +179,7 @@ pub(super) struct World {
     pub(super) sites: Vec<Site>,
     pub(super) founding: Founding,
     pub(super) cell: CellId,
+    genesis: crate::cell::CellGenesis,
     cuts: BTreeSet<(usize, usize)>,
     /// Who was told that whose node is gone.
     missed: BTreeSet<(usize, usize)>,
@@ -207,20 +232,7 @@ impl World {
             genesis.rules = RULES_OF_CONVERGING;
         }
         genesis.round_trip = round_trip.unwrap_or(genesis.round_trip);
-        let site = |host: Host| Site {
-            host,
-            replica: None,
-            left: None,
-            kept: None,
-            expects: false,
-            up: true,
-            epoch: 0,
-            disk: None,
-            unsynced: VecDeque::new(),
-            provides: BTreeMap::new(),
-            armed: None,
-            wall_ahead: Duration::ZERO,
-        };
+        genesis.rules = knobs.rules.unwrap_or(genesis.rules);
         let mut this = Self {
             now: Instant::START,
             order: 0,
@@ -228,9 +240,10 @@ impl World {
             knobs,
             queue: BinaryHeap::new(),
             events: BTreeMap::new(),
-            sites: hosts.into_iter().map(site).collect(),
+            sites: hosts.into_iter().map(Site::new).collect(),
             founding,
             cell: genesis.cell(),
+            genesis: genesis.clone(),
             cuts: BTreeSet::new(),
             missed: BTreeSet::new(),
             sent: 0,
@@ -416,6 +429,9 @@ impl World {
             outputs.push(output);
         }
         let due = replica.poll_timeout().map(|deadline| deadline.at);
+        if let Some(aside) = replica.take_aside() {
+            self.sites[site].kept.get_or_insert(State::decode(&aside).unwrap());
+        }
         for output in outputs {
             self.trace.update(format!("{:?} {site} {output:?}", self.now).as_bytes());
             self.carry_out(site, output);
@@ -431,20 +447,38 @@ impl World {
         self.sites.iter().position(|site| site.host.node() == node)
     }
 
+    /// Of a node and its twin, the one that `site` is connected to.
+    fn facing(&self, site: usize, node: NodeId) -> Option<usize> {
+        (0..self.sites.len())
+            .find(|at| self.sites[*at].host.node() == node && !self.cuts.contains(&(site.min(*at), site.max(*at))))
+    }
+
+    /// Starts a second copy of a node from its disk. Only `peer` sees it, in place of the first.
+    pub(super) fn twin(&mut self, of: usize, peer: usize) -> usize {
+        let twin = self.sites.len();
+        let site = Site::new(fixture::hosts(of + 1).remove(of));
+        self.sites.push(Site { disk: self.sites[of].disk.clone(), up: false, ..site });
+        self.cuts.extend((0..twin).filter(|at| *at != peer).map(|at| (at, twin)));
+        self.cuts.insert((of.min(peer), of.max(peer)));
+        self.restart(twin);
+        twin
+    }
+
     fn carry_out(&mut self, site: usize, output: Output) {
         let epoch = self.sites[site].epoch;
         match output {
+            Output::Send { message: Message::Raft { message, .. }, .. }
+                if message.is_of_audit() && self.sites[site].withholds_audit => {}
             Output::Send { to, message } => {
                 self.sent += 1;
                 let far = self.site_of(to).is_some_and(|to| site.max(to) >= self.founding.voters.len());
                 let far = Duration::from_micros(if far { self.knobs.away_us } else { 0 });
                 let delay = self.us(self.knobs.delay_us) + far;
                 if !self.rng.chance(self.knobs.loss_per_mille) {
-                    let from = self.sites[site].host.node();
                     // What crosses the network is what the encoding makes of it.
                     let bytes = bocage_base::codec::encode(&message);
                     let message = bocage_base::codec::decode("message", &bytes).expect("own messages decode");
-                    self.at(delay, Event::Deliver { to, from, message: Box::new(message) });
+                    self.at(delay, Event::Deliver { to, from: site, message: Box::new(message) });
                 }
             }
             Output::Persist { write, batch } => {
@@ -459,7 +493,10 @@ impl World {
                 self.sites[site].provides.remove(&content);
             }
             Output::Fetch { from, content, size_bytes } => {
-                let bytes = self.site_of(from).and_then(|at| self.sites[at].provides.get(&content).cloned());
+                let bytes = self
+                    .facing(site, from)
+                    .or(self.site_of(from))
+                    .and_then(|at| self.sites[at].provides.get(&content).cloned());
                 assert!(bytes.as_ref().is_none_or(|bytes| bytes.len() as u64 == size_bytes));
                 self.at(Duration::from_millis(20), Event::Fetched { site, epoch, content, bytes });
             }
@@ -511,7 +548,10 @@ impl World {
         let rejoins = |host: &Host| need.role != Seeking::Instance && need.node == Some(host.node());
         let free = |(at, other): &(usize, &Site)| {
             let taken = taken.contains(&other.host.node()) && !rejoins(&other.host);
-            self.lives_with(site, *at) && !taken && lawful(&other.host)
+            self.lives_with(site, *at)
+                && !taken
+                && lawful(&other.host)
+                && !state.integrity().avoids(other.host.operator.operator_id())
         };
         let (at, Site { host, .. }) = self.sites.iter().enumerate().find(free)?;
         let role = Role::from(need.role);
@@ -565,8 +605,7 @@ impl World {
         let now = self.clock();
         let seed = Self::seed_of(at);
         let (cell, config) = (self.cell, self.knobs.config.clone());
-        let genesis = self.founding.genesis();
-        assert!(genesis.cell() == self.cell || self.sites[at].disk.is_some(), "only a usual cell is founded again");
+        let genesis = self.genesis.clone();
         let site = &mut self.sites[at];
         site.up = true;
         let me = site.host.identity();
@@ -580,21 +619,20 @@ impl World {
         self.link(at);
     }
 
-    fn deliver(&mut self, to: NodeId, from: NodeId, message: Message) {
-        let (Some(to), Some(from_site)) = (self.site_of(to), self.site_of(from)) else { return };
-        if self.cuts.contains(&(to.min(from_site), to.max(from_site))) || !self.sites[to].up {
-            return;
-        }
+    fn deliver(&mut self, to: NodeId, from: usize, message: Message) {
+        let Some(to) = self.facing(from, to).filter(|to| self.sites[*to].up) else { return };
+        let from = self.sites[from].host.node();
         let (now, seed, config, cell) = (self.clock(), Self::seed_of(to), self.knobs.config.clone(), self.cell);
         let site = &mut self.sites[to];
         if let Message::Survey { context } = message {
             let holding = site.replica.as_ref().and_then(|replica| replica.holding(now.instant));
             let report = Box::new(Report { holding, ..Report::default() });
             let message = Box::new(Message::Surveyed { request: context.request, report });
-            let (to, from) = (from, site.host.node());
+            let (to, from) = (from, to);
             return self.at(Duration::from_millis(1), Event::Deliver { to, from, message });
         }
         if let (None, Message::Raft { message, .. }) = (&site.replica, &message)
+            && !message.is_of_audit()
             && site.left != Some(ReplicaId(message.to))
             && std::mem::take(&mut site.expects)
         {

@@ -24,6 +24,11 @@ impl State {
         }
     }
 
+    pub(in crate::cell) fn has_recorded(&self, incident: &Incident) -> bool {
+        let encoded = codec::encode(incident);
+        self.history.iter().flat_map(|it| &it.events).any(|event| event.change.carries(incident.kind(), &encoded))
+    }
+
     /// A node repeats a report whose outcome it did not learn.
     pub(in crate::cell::state) fn is_repeated(&self, kind: &str, incident: &[u8]) -> bool {
         let mut recent = self.history.iter().flat_map(|it| &it.events).filter(|it| self.time.since(it.time) < REPEAT);

@@ -454,6 +454,9 @@ impl State {
         if !self.holds_data(learner) {
             return Err(no(Code::Conflict, "the learner does not hold the app's blobs and volumes yet"));
         }
+        if self.awaits_anchor(learner) {
+            return Err(no(Code::Conflict, "the learner has not shown that its state is the cell's"));
+        }
         let rules = self.rules;
         let Some(seat) = self.members.by_id.get_mut(&learner) else {
             return Err(no(Code::Conflict, format!("replica {} is not joining", learner.0)));

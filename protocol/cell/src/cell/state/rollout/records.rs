@@ -38,6 +38,9 @@ impl State {
             (Data::KEY, _) if self.rules >= RULES_OF_DATA => self.take_data_report(new.by, read(&new.value)?)?,
             (Contract::KEY, _) if self.rules >= RULES_OF_CONTRACTS => self.update_contract(read(&new.value)?)?,
             (_, None) => return self.annotate(key, expected, new),
+            (_, Some(Incident::FAULT_PROVEN)) if self.rules >= crate::cell::state::RULES_OF_INTEGRITY => {
+                return Err(no(Code::Unauthorised, "naming an operator needs a proof"));
+            }
             (_, Some(kind)) if kind.len() + new.value.len() > INCIDENT_BYTES_MAX => {
                 return Err(no(Code::Invalid, format!("an event is limited to {INCIDENT_BYTES_MAX} bytes")));
             }

@@ -101,6 +101,7 @@ fn an_evicted_voter_leaves_once_its_successor_has_the_data() {
     definite(&refusal(story.report(&leaver, evict)), Code::Conflict);
     assert_eq!(story.repair(add), Outcome::Done);
     story.apply(newcomer.support(&story.state, learner, super::RULES_MAX));
+    story.apply(newcomer.anchor(&story.state));
     definite(&refusal(story.report(&leaver, HostAction::Ready(learner))), Code::Conflict);
     definite(&refusal(story.repair(Repair::Promote { learner, leaves })), Code::Conflict);
     story.report(newcomer, HostAction::Ready(learner));

@@ -278,6 +278,7 @@ fn rules_rise_once_every_voter_supports_them_and_void_older_entries() {
 
     let late = add(&story, Some(3), down(&story, 3), &newcomer());
     story.apply(late);
+    story.apply(newcomer().anchor(&story.state));
     definite(&story.refused(promote(4, Some(3))), Code::Unsupported);
     let announced = newcomer().support(&story.state, ReplicaId(4), RULES_MAX + 1);
     story.apply(announced);
