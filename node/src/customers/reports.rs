@@ -30,7 +30,8 @@ const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// A voter's answer about one tenant.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 /// The only events that the billing hoster gets. It knows of its own suspensions and terminations.
-const MAILED: [&str; 5] = ["held", "hold_lifted", "refused", "refusal_lifted", "operator_announced"];
+const MAILED: [&str; 7] =
+    ["fault_proven", "state_set_aside", "held", "hold_lifted", "refused", "refusal_lifted", "operator_announced"];
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Question {

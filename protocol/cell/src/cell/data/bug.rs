@@ -18,6 +18,8 @@ pub enum DataBug {
     UnnoticedRollback,
     /// The losing side of a conflict is not set aside.
     DiscardedSide,
+    /// A follower takes any timestamp on its leader's word.
+    UnconfirmedLeap,
     /// A recovery ranks survivors by the cell's log alone.
     RecoveryByLog,
     /// A planned move replaces a healthy voter although another one is lost.

@@ -93,7 +93,7 @@ impl Replica {
     }
 
     /// Asks for votes in a way that gives none: whoever knows more than this replica tells it, all others drop its words.
-    fn ask_who_leads(&mut self) {
+    pub(super) fn ask_who_leads(&mut self) {
         self.asked_who_leads = self.now.instant;
         let raft = &self.raw.raft;
         let (term, index, log_term) = (raft.term, raft.raft_log.last_index(), raft.raft_log.last_term());

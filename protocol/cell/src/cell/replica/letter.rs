@@ -225,11 +225,15 @@ fn ahead(entry: &Entry, receiver: &Receiver) -> bool {
     if entry.entry_type != EntryType::EntryNormal || entry.data.is_empty() {
         return false;
     }
-    let mut decoder = Decoder::new(&entry.data);
-    let stamp = decoder.array().and_then(|_| decoder.u64()).map_or(0, |stamp| stamp);
+
     let Receiver { wall, time, .. } = *receiver;
     let now = if time > wall + STAMP_AHEAD_MAX { time } else { wall };
-    Timestamp(stamp) > now + STAMP_AHEAD_MAX
+    stamp(&entry.data) > now + STAMP_AHEAD_MAX
+}
+
+pub(super) fn stamp(entry: &[u8]) -> Timestamp {
+    let mut decoder = Decoder::new(entry);
+    Timestamp(decoder.array().and_then(|_| decoder.u64()).unwrap_or(0))
 }
 
 fn to_raft(kind: MessageType, message: RaftMessage) -> Option<Message> {

@@ -345,7 +345,7 @@ impl Replica {
         }
     }
 
-    fn receive_raft(&mut self, from: NodeId, line: u64, message: RaftMessage) {
+    fn receive_raft(&mut self, from: NodeId, line: u64, mut message: RaftMessage) {
         let stranger = match &self.state {
             Some(state) => state.line() != line || self.node_of(message.from) != Some(from),
             None => self.contacts.get(&message.from).is_some_and(|node| *node != from),
@@ -374,6 +374,9 @@ impl Replica {
         }
         if letter::shows_out(&message) && message.to == self.id.0 {
             return self.fetch(from, message);
+        }
+        if !self.hold_back_leaps(from, &mut message) {
+            return self.distrust(message.from, message.term);
         }
         let (offer, term) = (message.snapshot.clone(), message.term);
         let kept = offer.is_some().then(|| message.clone());

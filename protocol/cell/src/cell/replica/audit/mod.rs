@@ -4,6 +4,7 @@
 //! Voters send each other signed digests of their logs (`comparing`), and seal snapshots together (`checkpoints`). A
 //! voter on the losing side of a conflict sets its state aside and takes the other (`adopting`). One that has lost
 //! entries admits it (`rollback`), and one that is told to leave asks two operators first (`leaving`).
+//! So does one that is told of a leap in time (`stamps`).
 
 mod note;
 mod trail;
@@ -13,6 +14,7 @@ mod proving;
 mod adopting;
 mod rollback;
 mod leaving;
+mod stamps;
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -62,6 +64,7 @@ pub(super) struct Audit {
     opened_at: u64,
     /// It has acknowledged entries up to here, and lost them.
     lost: u64,
+    leaps: stamps::Leaps,
     has_voted: bool,
     leaving: Option<Leaving>,
     /// A snapshot of the state that it has just given up.

@@ -37,12 +37,14 @@ enum Lie {
     Removal,
     AlteredState,
     OldDisk,
+    /// It poses as leader, and says that an entry from next year is committed.
+    Leap,
     /// It signs histories that nobody has, and accuses the others.
     Slander,
 }
 
-const LIES: [Lie; 7] =
-    [Lie::Fork, Lie::UnsignedFork, Lie::Image, Lie::Removal, Lie::AlteredState, Lie::OldDisk, Lie::Slander];
+const LIES: [Lie; 8] =
+    [Lie::Fork, Lie::UnsignedFork, Lie::Image, Lie::Removal, Lie::AlteredState, Lie::OldDisk, Lie::Leap, Lie::Slander];
 
 struct Story {
     world: World,
@@ -179,6 +181,23 @@ impl Story {
         }
     }
 
+    fn leap(&mut self, to: usize) {
+        let (state, raft) = (self.world.state(to), &self.world.replica(to).raw.raft);
+        let mut entry = fixture::entry(state, report(state, &self.world.sites[self.liar].host, annotation("any", b"")));
+        entry.stamp = entry.stamp + Duration::from_hours(9_000);
+        let (index, log_term, term) = (raft.raft_log.last_index(), raft.raft_log.last_term(), raft.term + 1);
+        let entries = vec![bocage_store::store::LogEntry {
+            index: index + 1,
+            term,
+            kind: 0,
+            data: codec::encode(&entry),
+            context: codec::Blob::default(),
+        }];
+        let append =
+            RaftMessage { kind: 3, term, index, log_term, entries, commit: index + 1, ..RaftMessage::default() };
+        self.send(to, 1, RaftMessage { from: self.id(self.liar).0, to: self.id(to).0, ..append });
+    }
+
     fn slander(&mut self, victim: usize) {
         let liar = self.world.replica(self.liar);
         let mut point = liar.attestation(self.world.applied(self.liar)).unwrap();
@@ -215,6 +234,7 @@ impl Story {
                 self.world.sites[liar].disk = old;
                 self.world.restart_at(SECOND, liar);
             }
+            Lie::Leap => self.honest.into_iter().for_each(|site| self.leap(site)),
             Lie::Slander => (0..6).for_each(|round| {
                 self.slander(self.honest[round % 2]);
                 self.pass(0);
@@ -224,7 +244,7 @@ impl Story {
             Lie::Fork => Some(Fault::Forked),
             Lie::AlteredState => Some(Fault::Altered),
             Lie::OldDisk => Some(Fault::RolledBack),
-            Lie::UnsignedFork | Lie::Image | Lie::Removal | Lie::Slander => None,
+            Lie::UnsignedFork | Lie::Image | Lie::Removal | Lie::Leap | Lie::Slander => None,
         }
     }
 
@@ -256,6 +276,13 @@ impl Story {
 fn run(seed: u64, lie: Lie) -> Result<(), &'static str> {
     let mut story = Story::new(seed);
     let fault = story.tell(lie);
+    let has_leapt = |world: &World| {
+        let mut states = story.honest.iter().filter_map(|it| world.sites[*it].replica.as_ref()?.state());
+        states.any(|it| it.time() > world.clock().wall)
+    };
+    if story.world.run_until(SECOND, has_leapt).is_some() {
+        return Err("cell time has leapt");
+    }
     story.pass(10);
     story.world.stop_clients();
     story.world.knobs.loss_per_mille = 0;
@@ -286,6 +313,7 @@ fn each_missing_protection_is_caught() {
         (DataBug::UnnoticedConflict, Lie::Fork, "the honest voters differ"),
         (DataBug::UnnoticedRollback, Lie::OldDisk, "the liar is not named"),
         (DataBug::DiscardedSide, Lie::Fork, "a side is lost"),
+        (DataBug::UnconfirmedLeap, Lie::Leap, "cell time has leapt"),
     ] {
         let _planted = PlantedDataBug::new(Some(bug));
         assert!((0..5).any(|seed| run(seed, lie) == Err(violation)), "{bug:?}");
@@ -324,6 +352,41 @@ fn a_replaced_voter_keeps_its_state_only_if_no_second_operator_confirms() {
         assert!(site.left.is_some());
         assert_eq!(site.kept.as_ref().map(is_genuine), (!is_confirmed).then_some(true));
     }
+}
+
+#[test]
+fn a_follower_whose_clock_is_a_day_slow_follows_on_the_word_of_both_others() {
+    let Story { mut world, .. } = Story::new(3);
+    let slow = (world.leading() + 1) % 3;
+    for site in (0..3).filter(|site| *site != slow) {
+        world.sites[site].wall_ahead = Duration::from_hours(23);
+    }
+    world.run(5 * SECOND);
+    let index = world.applied(world.leading());
+    assert!(world.run_until(30 * SECOND, |world| world.applied(slow) >= index).is_some());
+    assert!(world.state(slow).time() > world.clock().wall + Duration::from_hours(22));
+}
+
+#[test]
+fn the_tenant_ends_a_conflict_that_the_liar_has_left_undecided() {
+    let mut story = Story::new(4);
+    let (liar, [one, other]) = (story.liar, story.honest);
+    story.world.sites[liar].withholds_audit = true;
+    story.fork(false);
+    story.pass(20);
+    let world = &mut story.world;
+    world.stop_clients();
+    for (site, rival) in [(one, other), (other, one)] {
+        let integrity = world.replica(site).description().unwrap().integrity();
+        assert_eq!((integrity.conflicts, integrity.named), (vec![world.sites[rival].host.node()], vec![]));
+        assert!(!world.replica(site).holding(world.now).unwrap().votes, "a survey finds no quorum");
+    }
+    let base = world.replica(one).holding(world.now).unwrap().base;
+    let papers = fixture::recovery(world.state(one), base, &world.founding.tenant, &[], world.clock().wall);
+    world.input(one, Input::Recover { ticket: 1, papers: Box::new(papers) });
+    world.run(20 * SECOND);
+    assert_eq!(world.carried[&1], Ok(2));
+    assert_ne!(value(world.sites[other].kept.as_ref().unwrap(), &other.to_string()), Answer::Value(None));
 }
 
 #[test]
