@@ -337,8 +337,8 @@ impl Cells {
     }
 
     /// Whether `peer` may fetch `content` as part of a line that has ended.
-    pub(crate) fn shares_kept(&self, content: ContentHash, peer: NodeId) -> bool {
-        self.kept.values().any(|kept| kept.shares(content, peer))
+    pub(crate) fn shares_kept(&self, content: ContentHash, peer: NodeId, owner: Option<crate::id::TenantId>) -> bool {
+        self.kept.values().any(|kept| owner.is_none_or(|it| it == kept.tenant()) && kept.shares(content, peer))
     }
 
     /// How many cells this node leads that others could.

@@ -551,6 +551,7 @@ impl Node {
     }
 
     fn on_cell(&mut self, cell: CellId, output: cell::Output) {
+        self.fetches.follow(&output);
         match output {
             cell::Output::Send { to, message } => self.send(to, Frame::Cell { cell, message }),
             cell::Output::Persist { write, batch } => {

@@ -1,6 +1,6 @@
 //! Bytes on their way to this node, and who waits for them.
 #![allow(clippy::option_option, reason = "it came or not; a snapshot comes with its bytes, a component stays on disk")]
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{HandOver, Node};
 use crate::{
@@ -46,6 +46,23 @@ pub(super) struct Fetches {
     under_way: BTreeMap<TransferId, (Fetcher, NodeId, ContentHash)>,
     last: TransferId,
     brought: BTreeMap<RequestId, Brought>,
+    /// The snapshots that replicas here provide, each with the nodes that it was offered to.
+    snapshots: BTreeMap<ContentHash, BTreeSet<NodeId>>,
+}
+
+impl Fetches {
+    /// Notes who may fetch a replica's snapshot.
+    pub(super) fn follow(&mut self, output: &cell::Output) {
+        if let cell::Output::Provide { content, .. } = output {
+            self.snapshots.entry(*content).or_default();
+        } else if let cell::Output::Withdraw { content } = output {
+            self.snapshots.remove(content);
+        } else if let cell::Output::Send { to, message: cell::Message::Raft { message, .. } } = output
+            && let Some(offered) = message.snapshot.as_ref().and_then(|it| self.snapshots.get_mut(&it.content))
+        {
+            offered.insert(*to);
+        }
+    }
 }
 
 impl Properties for Fetches {
@@ -67,7 +84,8 @@ impl Node {
         self.outbox.push(Output::Transfer { id, from, what: Content { hash, size_bytes_max, kind } });
     }
 
-    /// A component is served to the nodes that host an app which uses it, or that a deploy here has chosen.
+    /// A component is served to the nodes that host an app which uses it, or that a deploy here has chosen. A
+    /// snapshot is served to the nodes that it was offered to.
     pub(super) fn authorise_fetch(
         &mut self,
         request: RequestId,
@@ -82,7 +100,8 @@ impl Node {
                 .leases
                 .descriptions(None)
                 .any(|app| is_owners(&app) && app.is_readable_by(peer) && app.releases.iter().any(names))
-            || (owner.is_none() && self.cells.shares_kept(content, peer));
+            || self.cells.shares_kept(content, peer, owner);
+        let allowed = self.fetches.snapshots.get(&content).map_or(allowed, |offered| offered.contains(&peer));
         let refusal = || Refusal::definite(Code::Unauthorised, "the peer hosts no app that uses this component");
         self.reply(request, allowed.then_some(Reply::Done).ok_or_else(refusal));
     }

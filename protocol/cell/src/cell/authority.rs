@@ -132,7 +132,7 @@ impl Authority {
         length(by) + 1 < length(node)
     }
 
-    /// The delegation to this key, unless it is revoked or expired.
+    /// The delegation to this key, unless it is revoked, expired or a viewer's. See also [`Self::token`].
     #[must_use]
     pub fn delegation(&self, key: PublicKey, now: Timestamp) -> Option<&Signed<Delegation>> {
         self.delegates.get(&key).filter(|signed| signed.open().is_ok_and(|it| now < it.expires))

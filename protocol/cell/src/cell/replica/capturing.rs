@@ -124,6 +124,11 @@ impl Kept {
         self.state.is_readable_by(peer) && self.contents().any(|(named, _)| named == content)
     }
 
+    #[must_use]
+    pub fn tenant(&self) -> bocage_base::id::TenantId {
+        self.state.tenant_id()
+    }
+
     /// Answers from it, with no more than fits in a frame.
     pub fn answer(&mut self, queries: &[Query], now: Instant) -> Reached<Answered> {
         self.captured.take_if(|captured| now.since(captured.read) >= KEPT);

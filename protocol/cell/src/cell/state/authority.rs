@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use bocage_base::{id::NodeId, refusal::Code, time::Timestamp};
 use bocage_membership::identity::{Genesis, Lineage, Signed};
 
-use super::{DOMAINS_MAX, Effects, Refusal, State, no, release::is_host};
+use super::{DOMAINS_MAX, Effects, RULES_OF_INTEGRITY, Refusal, State, no, release::is_host};
 use crate::cell::{
-    AppClaim, Authority, AuthorityAction, Delegation, HostReport, Outcome, ReleaseProof, TenantAction, TenantCommand,
+    AppClaim, Authority, AuthorityAction, Delegation, HostReport, Outcome, ReleaseProof, TenantCommand, Token,
+    token::DELEGATION_BYTES_MAX,
 };
 
 /// Unexpired deploy tokens of one app.
 const DELEGATES_MAX: usize = 32;
-/// The encoding of a delegation, most of which is left for its name.
-const DELEGATION_BYTES_MAX: usize = 256;
+/// The encoding of a token with a role.
+const TOKEN_BYTES_MAX: usize = 320;
 /// The encoding of a claim: room for five voters and a read replica in each of 64 jurisdictions.
 const CLAIM_BYTES_MAX: usize = 3 << 10;
 /// The encoding of a voucher, which bindings repeat.
@@ -25,18 +26,15 @@ impl State {
     /// Checks that the tenant signed the command, or a delegate that may give it.
     pub(super) fn check_signer(&self, signed: &Signed<TenantCommand>, command: &TenantCommand) -> Result<(), Refusal> {
         let now = self.time.max(command.issued);
-        let is_delegate = self.authority.as_ref().is_some_and(|it| it.delegation(signed.key(), now).is_some());
-        if command.tenant != self.tenant || (signed.key() != self.tenant_key && !is_delegate) {
+        let token = self.authority.as_ref().and_then(|it| it.token(signed.key(), now));
+        if command.tenant != self.tenant || (signed.key() != self.tenant_key && token.is_none()) {
             return Err(no(Code::Unauthorised, "the command is not signed by this app's tenant"));
         }
-        let is_deploy = match &command.action {
-            TenantAction::Release(release) => release.policy.volumes.iter().all(|volume| volume.size_bytes > 0),
-            action => matches!(action, TenantAction::Rollback { .. }),
-        };
-        if signed.key() != self.tenant_key && !is_deploy {
-            return Err(no(Code::Unauthorised, "a deploy token can only deploy and roll back"));
+        match token.filter(|it| signed.key() != self.tenant_key && !it.may_sign(&command.action)).map(|it| it.role) {
+            Some(Some(role)) => Err(no(Code::Unauthorised, format!("the {role} role cannot make this change"))),
+            Some(None) => Err(no(Code::Unauthorised, "a deploy token can only deploy and roll back")),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     /// What is kept with a release. `None` before the first claim.
@@ -100,13 +98,14 @@ impl State {
 
     fn delegate(&mut self, signed: Signed<Delegation>) -> Result<(), Refusal> {
         let now = self.time;
-        let is_own = signed.key() == self.tenant_key && signed.envelope().payload.len() <= DELEGATION_BYTES_MAX;
-        let Some(delegation) = signed.verify().ok().filter(|it| is_own && it.cell == self.cell && now < it.expires)
-        else {
+        let bytes_max = if self.rules < RULES_OF_INTEGRITY { DELEGATION_BYTES_MAX } else { TOKEN_BYTES_MAX };
+        let is_own = signed.key() == self.tenant_key && signed.envelope().payload.len() <= bytes_max;
+        let opened = signed.verify().ok().and(Token::open(&signed)).map(|it| it.delegation);
+        let Some(delegation) = opened.filter(|it| is_own && it.cell == self.cell && now < it.expires) else {
             return Err(no(Code::Invalid, "a token needs the tenant's signature, a short name and a future expiry"));
         };
         let delegates = &mut self.claimed()?.delegates;
-        let is_live = |signed: &Signed<Delegation>| signed.open().is_ok_and(|it| now < it.expires);
+        let is_live = |signed: &Signed<Delegation>| Token::open(signed).is_some_and(|it| now < it.delegation.expires);
         if delegates.values().filter(|it| is_live(it)).count() >= DELEGATES_MAX {
             return Err(no(Code::Conflict, format!("the app has {DELEGATES_MAX} deploy tokens: revoke one first")));
         }

@@ -81,6 +81,7 @@ impl State {
             mesh: genesis.mesh,
             tenant: tenant.tenant(),
             tenant_key: key,
+            approved_disk: None,
             line: 1,
             writer: 1,
             rules: genesis.rules,

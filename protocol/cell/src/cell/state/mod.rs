@@ -28,6 +28,7 @@ mod volumes;
 mod data_reports;
 mod objections;
 mod authority;
+mod roles;
 mod billing;
 mod contract;
 mod tariffs;
@@ -197,6 +198,9 @@ pub struct State {
     /// `None` before rules 26, and until the app is deleted.
     #[n(33)]
     deletion: Option<Box<super::deletion::Deletion>>,
+    /// While a deployer's release is current: an instance's disk in the last release that was not a deployer's.
+    #[n(37)]
+    approved_disk: Option<u64>,
     /// `None` before rules 27.
     #[n(34)]
     contract: Option<Box<super::contract::Contract>>,

@@ -44,11 +44,15 @@ impl State {
         &mut self,
         index: u64,
         signed: &Signed<TenantCommand>,
-        action: TenantAction,
+        mut action: TenantAction,
         receipts: &[Signed<Receipt>],
     ) -> Result<Effects, Refusal> {
         if !(matches!(action, TenantAction::Remove) && self.purges(signed)) {
             self.not_removed()?;
+        }
+        self.check_role(signed, &action)?;
+        if let TenantAction::Release(release) = &mut action {
+            self.keep_for_deployer(signed, &mut release.policy);
         }
         self.check_bucket(&action)?;
         self.check_spending(&action)?;
@@ -60,7 +64,7 @@ impl State {
                 self.roll_out_release(signed, |it| it.release(*release, it.proof_of(signed)?, receipts))
             }
             TenantAction::Authority(action) => self.change_authority(*action),
-            TenantAction::Rollback { to } => self.roll_out_release(signed, |it| it.roll_back(to)),
+            TenantAction::Rollback { to } => self.roll_out_release(signed, |it| it.roll_back(signed, to)),
             TenantAction::Scale { min, max } => {
                 release::check_scale(min, max)?;
                 if max > 1 && self.policy.has_volumes() {
@@ -108,7 +112,7 @@ impl State {
     }
 
     /// Makes what an earlier release said current again: its workload, environment, domains and policy, its scale included.
-    fn roll_back(&mut self, to: u64) -> Result<Effects, Refusal> {
+    fn roll_back(&mut self, signed: &Signed<TenantCommand>, to: u64) -> Result<Effects, Refusal> {
         let Some(retained) = self.releases.numbered(to) else {
             let detail = format!("release {to} is not among the {} retained ones", release::RELEASES_MAX);
             return Err(no(Code::NotFound, detail));
@@ -119,6 +123,7 @@ impl State {
         let mut release = self.keeping_volumes(retained.release.clone())?;
         self.check_rolled_back_volumes(&release.policy)?;
         self.keep_retention(&mut release.policy);
+        self.keep_for_deployer(signed, &mut release.policy);
         Ok(self.make_current(release, retained.proof.clone(), Some(to)))
     }
 

@@ -69,7 +69,7 @@ impl State {
         let secrets = intent.secrets.map(|hash| self.staged(hash)).transpose()?;
         let healthy = self.if_healthy();
         let before = Release { policy: self.policy.clone(), ..self.releases.current().release.clone() };
-        let effects = change(self)?;
+        let effects = self.within_role(signed, change)?;
         self.record_signer(signed, secrets.is_some());
         if let Some(secrets) = secrets {
             self.secrets = secrets;

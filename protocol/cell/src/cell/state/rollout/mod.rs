@@ -81,6 +81,12 @@ impl State {
         Some(self.rollouts.as_ref()?.fallback.as_ref()?.revision.release)
     }
 
+    pub(super) fn forget_fallback(&mut self) {
+        if let Some(rollouts) = &mut self.rollouts {
+            rollouts.fallback = None;
+        }
+    }
+
     /// The scale that the tenant has just set outlasts a revert.
     pub(super) fn keep_scale(&mut self) {
         if let Some(fallback) = self.rollouts.as_mut().and_then(|it| it.fallback.as_mut()) {

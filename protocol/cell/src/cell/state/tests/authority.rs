@@ -14,7 +14,7 @@ use crate::cell::{
 const HOUR: Duration = Duration::from_hours(1);
 
 impl Story {
-    fn claimed() -> Self {
+    pub(super) fn claimed() -> Self {
         let mut story = Self::of(3).by_the_newest_rules();
         assert_eq!(story.tenant(story.founding.tenant.claim(&story.state)), Outcome::Done);
         story
@@ -32,13 +32,13 @@ impl Story {
         keys
     }
 
-    fn signed_by(&mut self, keys: &Keypair, action: TenantAction) -> Outcome {
+    pub(super) fn signed_by(&mut self, keys: &Keypair, action: TenantAction) -> Outcome {
         let (op, tenant, cell, issued) = (self.op(), self.state.tenant_id(), self.state.cell(), self.state.time());
         let signed = Signed::seal(keys, &TenantCommand { tenant, cell: Some(cell), op, issued, action });
         self.apply(Command::Tenant { signed, receipts: Vec::new() })
     }
 
-    fn next_release(&self) -> TenantAction {
+    pub(super) fn next_release(&self) -> TenantAction {
         let env = vec![("INDEX".into(), self.state.applied().to_string())];
         TenantAction::Release(Box::new(Release { env, ..self.founding.release.clone() }))
     }

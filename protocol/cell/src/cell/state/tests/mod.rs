@@ -14,6 +14,7 @@ mod hosting;
 mod data;
 mod bucket;
 mod authority;
+mod roles;
 mod billing;
 mod contracts;
 mod history;

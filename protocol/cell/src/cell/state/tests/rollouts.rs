@@ -186,3 +186,21 @@ fn a_repeated_report_is_one_event_and_older_rules_ignore_intents() {
     old.stages("at once");
     assert_eq!((old.state.secrets.key_generation, old.state.rollouts.is_none()), (1, true));
 }
+
+#[test]
+fn a_deployers_failure_does_not_undo_the_tenants_change() {
+    for is_resizing in [false, true] {
+        let mut story = serving();
+        story.tenant(story.founding.tenant.claim(&story.state));
+        let (deployer, mut release) = (story.role(crate::cell::TokenRole::Deployer), story.founding.release.clone());
+        if is_resizing {
+            story.rolls_out(Intent::default(), larger);
+            larger(&mut release.policy);
+        }
+        release.env.push(("BROKEN".into(), "yes".into()));
+        story.signed_by(&deployer, TenantAction::Release(Box::new(release.clone())));
+        story.fails(story.rollout());
+        assert_eq!(story.rollout().reverts.is_empty(), is_resizing);
+        assert_eq!(story.state.policy.instance, release.policy.instance);
+    }
+}
