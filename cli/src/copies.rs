@@ -16,7 +16,7 @@ pub(crate) fn state(copies: &[DataCopy], node: &str) -> Option<String> {
         ("behind" | "copying", _) => age(copy.complete_until_ms),
         ("failed", Some(problem)) => format!("failed: {problem}"),
         ("failed" | "full", _) => format!("disk {}", copy.state),
-        ("unavailable", _) => "runner not answering".into(),
+        ("unavailable", _) => "volume service not answering".into(),
         (other, _) => other.into(),
     }))
 }

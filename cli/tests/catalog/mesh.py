@@ -66,7 +66,7 @@ class Mesh:
         """The node never returns."""
         (instance,) = (it for it in self.json("status", app)["instances"] if it["state"] == "running")
         (node,) = (it for it in self.nodes if it["node_id"] == instance["node_id"])
-        for process in ("runner_pid", "pid"):
+        for process in ("runner_pid", "volumes_pid", "pid"):
             os.kill(node[process], signal.SIGKILL)
         self.nodes.remove(node)
 

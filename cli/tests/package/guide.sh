@@ -26,7 +26,7 @@ eventually() {
 
 tenant() { bocage --node 127.0.0.1:4080 "$@"; }
 app() { curl -fsSm 60 -H "Host: $(<host)" "http://127.0.0.1:8080/$1" "${@:2}"; }
-pids() { systemctl show bocage bocage-runner -p MainPID; }
+pids() { systemctl show bocage bocage-runner bocage-volumes -p MainPID; }
 restarted_often() { (($(systemctl show bocage -p NRestarts --value) > 5)); }
 
 # The expected bytes derive from the name, so that checking them depends on no other file.
@@ -97,7 +97,12 @@ upgrade() {
     [[ $(bocage runner restart 2>&1 || true) == *'not confirmed'* ]]
     [[ $(pids) == "$before" ]]
     follow upgrade 'Rolling upgrade' 's/apt install/& --yes/'
+    before=$(systemctl show bocage-volumes -p MainPID --value)
     bocage runner restart --yes
+    [[ $(ps -o user:20= "$before") == bocage-volumes ]]
+    grep -q '^CapPrm:.0*$' "/proc/$before/status"
+    bocage runner restart --volumes --yes
+    [[ ! -e /proc/$before ]]
 }
 
 outlast_a_fault() {

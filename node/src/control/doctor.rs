@@ -118,6 +118,8 @@ pub(super) struct Checkup {
     pub(super) lacks_quota: bool,
     pub(super) warnings: Vec<(&'static str, &'static str)>,
     pub(super) runner: Option<Result<bocage_container::Info, String>>,
+    /// What is wrong with it.
+    pub(super) volume_service: Option<&'static str>,
     pub(super) volume_problems: Vec<String>,
     /// Problems with mail and the sign-up page, each with its advice.
     pub(super) customers: Vec<(String, &'static str)>,
@@ -153,6 +155,10 @@ impl Checkup {
             ),
             None => {}
         }
+        if let Some(problem) = self.volume_service {
+            let advice = "start it (systemctl restart bocage-volumes), and read its log or the runner's";
+            find(true, format!("the volume service {problem}, so this node's volume replicas are offline"), advice);
+        }
         for problem in &self.volume_problems {
             find(true, format!("a volume replica is out of service: {problem}"), "check the runner's disk and log");
         }
@@ -161,7 +167,7 @@ impl Checkup {
     fn runner(&self) -> Option<String> {
         let Ok(info) = self.runner.as_ref()? else { return Some("unavailable".into()) };
         let rootless = if info.rootless { "rootless " } else { "" };
-        let volumes = if info.volumes { "with" } else { "without" };
+        let volumes = if info.volumes && self.volume_service.is_none() { "with" } else { "without" };
         Some(format!("{rootless}{} containers, {volumes} volumes", info.architecture))
     }
 }

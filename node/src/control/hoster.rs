@@ -94,12 +94,14 @@ pub(super) async fn ready(hoster: Option<Managed>, State(control): State<Shared>
 
 pub(super) async fn checkup(hoster: Option<Managed>) -> Checkup {
     let Some(hoster) = hoster else { return Checkup::default() };
+    let (runner, lacks_service) = tokio::join!(hoster.runner(), hoster.lacks_volume_service());
     Checkup {
         is_alone: matches!(hoster.expects_peers().await, Ok(false)),
         is_outsider: matches!(hoster.is_member().await, Ok(false)),
         lacks_quota: hoster.conditions().await.default_quota == Some(Quota::UNLIMITED),
         warnings: hoster.warnings.clone(),
-        runner: hoster.runner().await,
+        runner,
+        volume_service: lacks_service.then_some("does not answer"),
         volume_problems: hoster.volumes().await.into_iter().flatten().filter_map(|group| group.problem).collect(),
         ..Checkup::default()
     }

@@ -66,7 +66,7 @@ impl Gauges {
             disk_size: add(to, "disk_size_bytes", "Size of the data directory's file system"),
             disk_free: add(to, "disk_free_bytes", "Free space on the data directory's file system"),
             blobs: add(to, "blob_bytes", "Stored images and sites"),
-            runner_down: add(to, "runner_down", "1 if a configured runner does not answer"),
+            runner_down: add(to, "runner_down", "1 if a configured runner or its volume service does not answer"),
             container_memory: add(to, "container_memory_bytes", "Memory used by all containers"),
             restarting: add(to, "containers_restarting", "Containers that wait to be restarted"),
             volume_bytes: add(to, "volume_used_bytes", "Data in all volume replicas"),
@@ -140,8 +140,9 @@ impl Hoster {
     }
 
     async fn measure_runner(&self) {
-        let (gauges, (pods, groups)) = (&self.gauges, tokio::join!(self.pods(), self.volumes()));
-        set(&gauges.runner_down, pods.is_none() && self.workloads.containers.runner().is_ok());
+        let (gauges, (pods, groups, lacks_service)) =
+            (&self.gauges, tokio::join!(self.pods(), self.volumes(), self.lacks_volume_service()));
+        set(&gauges.runner_down, lacks_service || (pods.is_none() && self.workloads.containers.runner().is_ok()));
         let services = || pods.iter().flatten().flat_map(|pod| &pod.services);
         set(&gauges.container_memory, services().map(|it| it.memory_bytes).sum::<u64>());
         set(&gauges.restarting, services().filter(|it| it.state == ServiceState::Restarting).count());

@@ -182,6 +182,13 @@ impl Hoster {
         })
     }
 
+    /// Whether the runner offers volumes, but their service does not answer.
+    pub(crate) async fn lacks_volume_service(&self) -> bool {
+        let Ok(runner) = self.workloads.containers.runner() else { return false };
+        let (info, answers) = tokio::join!(self.runner(), runner.has_volume_service(ANSWER_MAX));
+        !answers && matches!(info, Some(Ok(Info { volumes: true, .. })))
+    }
+
     pub(super) async fn pods(&self) -> Option<Vec<PodStatus>> {
         timeout(ANSWER_MAX, self.workloads.containers.runner().ok()?.pods.list()).await.ok()?.ok()
     }

@@ -2,6 +2,7 @@
 use std::{
     collections::BTreeMap,
     fmt,
+    os::fd::OwnedFd,
     path::PathBuf,
     sync::{
         Arc, Mutex, Weak,
@@ -15,9 +16,9 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Epoch, Error, Result,
+    Error, Result,
     fs::Fs,
-    fuse::mount::Mount,
+    fuse::mount::{self, Mount},
     group::{Group, Session},
     replica::command::Action,
 };
@@ -36,25 +37,53 @@ pub struct Attachment {
 }
 
 struct Mounted {
-    path: PathBuf,
+    path: Option<PathBuf>,
     fs: Arc<Mutex<Fs>>,
     /// A copy, because `fs` can stay locked while there is no quorum.
     seeded: AtomicBool,
 }
 
+/// Who mounts the volumes.
+pub(crate) enum Target {
+    /// This process, in a directory.
+    Directory(PathBuf),
+    /// The runner, which has passed a FUSE device for each volume.
+    Devices(BTreeMap<String, OwnedFd>),
+}
+
+/// A group that this node writes to, before anything is mounted.
+pub(crate) struct Writer {
+    pub group: Arc<Group>,
+    pub session: Session,
+    pub trees: BTreeMap<String, u64>,
+}
+
 impl Attachment {
-    pub(crate) async fn new(group: &Arc<Group>, epoch: Epoch, id_base: u32, directory: PathBuf) -> Result<Self> {
-        let (session, trees) = group.attach(epoch).await?;
+    pub(crate) async fn new(
+        Writer { group, session, trees }: Writer,
+        id_base: u32,
+        mut target: Target,
+    ) -> Result<Self> {
         let overlay = session.overlay.clone();
         let mount_all = try_blocking::<_, Error>(move || {
             let (mut volumes, mut mounts) = (BTreeMap::new(), Vec::new());
-            for (name, volume) in trees {
-                let fs = Fs::open(overlay.clone(), volume.tree)
+            for (name, tree) in trees {
+                let fs = Fs::open(overlay.clone(), tree)
                     .map_err(|error| Error::Io(format!("cannot open volume {name:?}: {error}")))?;
-                let path = directory.join(format!("{:x}-{}", overlay.stream, volume.tree));
-                let mounted = Mounted { path, seeded: fs.is_seeded().into(), fs: Arc::new(Mutex::new(fs)) };
-                mounts.push(Mount::new(mounted.path.clone(), mounted.fs.clone(), overlay.clone(), id_base)?);
-                volumes.insert(name, mounted);
+                let (seeded, fs) = (fs.is_seeded().into(), Arc::new(Mutex::new(fs)));
+                let path = match &mut target {
+                    Target::Directory(directory) => {
+                        let path = directory.join(format!("{:x}-{tree}", overlay.stream));
+                        mounts.push(Mount::new(path.clone(), fs.clone(), overlay.clone(), id_base)?);
+                        Some(path)
+                    }
+                    Target::Devices(devices) => {
+                        let device = devices.remove(&name).ok_or_else(|| Error::no_volume(&name))?;
+                        mount::start(fs.clone(), overlay.clone(), id_base, |_| Ok(device))?;
+                        None
+                    }
+                };
+                volumes.insert(name, Mounted { path, fs, seeded });
             }
             Ok((volumes, mounts))
         });
@@ -69,13 +98,13 @@ impl Attachment {
         tokio::spawn(
             session.closed.clone().run_until_cancelled_owned(stop_unattended(session.clone(), listens.clone())),
         );
-        Ok(Self { group: Arc::downgrade(group), session, volumes, unmounted, listens })
+        Ok(Self { group: Arc::downgrade(&group), session, volumes, unmounted, listens })
     }
 
     /// The mount point of a volume that was listed at the time of the attach.
     #[must_use]
     pub fn path(&self, volume: &str) -> Option<PathBuf> {
-        self.volumes.get(volume).map(|volume| volume.path.clone())
+        self.volumes.get(volume)?.path.clone()
     }
 
     /// True until the volume is marked as seeded or imported. It may hold the files of an interrupted seeding.
@@ -101,6 +130,10 @@ impl Attachment {
     #[must_use]
     pub fn is_leased(&self) -> bool {
         self.session.overlay.is_leased()
+    }
+
+    pub(crate) fn lease_end(&self) -> Duration {
+        self.session.overlay.lease_end()
     }
 
     /// Resolves once the attachment has ended permanently, for any reason.

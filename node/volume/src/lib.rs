@@ -1,11 +1,12 @@
 //! Replicated volumes: a FUSE file system whose changes are committed by one Raft group per app.
 //!
-//! The runner opens a [`Service`] and mounts through an [`Attachment`]. The daemon configures groups and carries their
-//! traffic through a [`Client`]. `docs/design/volumes.md` explains the design and the stored formats.
+//! The [`Service`] runs in a [`Sandbox`], and the runner mounts through a [`Mounter`]. The daemon configures groups and
+//! carries their traffic through a [`Client`]. `docs/design/volumes.md` explains the design and the stored formats.
 mod types;
 mod condition;
 mod service;
 mod attachment;
+mod remote;
 mod client;
 mod calls;
 mod socket;
@@ -28,6 +29,9 @@ mod host;
 pub use attachment::Attachment;
 pub use client::{Client, Dials, Export};
 pub use condition::{Condition, ReplicaState};
+#[doc(hidden)]
+pub use remote::wire::fuzz as fuzz_mounts;
+pub use remote::{Mounter, Mounts, Sandbox};
 pub use replay::{History, Position, REPLAY_END, Replay, Source, Span};
 #[doc(hidden)]
 pub use replica::memory::{fuzz, fuzz_seeds};

@@ -235,6 +235,10 @@ impl Overlay {
         }
     }
 
+    pub(crate) fn lease_end(&self) -> Duration {
+        lock(&self.lease).unwrap_or_default()
+    }
+
     pub(crate) fn is_leased(&self) -> bool {
         lock(&self.lease).is_some_and(|end| boot_time() < end)
     }

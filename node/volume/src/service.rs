@@ -18,7 +18,9 @@ use tokio::{net::UnixListener, runtime::Handle, time::sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::{
-    Attachment, Condition, Desired, Epoch, Error, GroupId, Result, Status, aside, calls,
+    Attachment, Condition, Desired, Epoch, Error, GroupId, Result, Status, aside,
+    attachment::{Target, Writer},
+    calls,
     condition::Fault,
     fuse::mount,
     group::{Configured, Group, home::Home},
@@ -114,15 +116,8 @@ impl Service {
     pub async fn attach(&self, group: GroupId, epoch: Epoch, id_base: u32) -> Result<Attachment> {
         let shared = self.shared.clone();
         self.run(async move {
-            loop {
-                let attempt = async {
-                    Attachment::new(&shared.group(group)?, epoch, id_base, shared.directory.join("mounts")).await
-                };
-                match attempt.await {
-                    Err(Error::NotFound(_) | Error::Unavailable(_)) => sleep(RETRY_AFTER).await,
-                    result => return result,
-                }
-            }
+            let target = Target::Directory(shared.directory.join("mounts"));
+            Attachment::new(shared.become_writer(group, epoch).await?, id_base, target).await
         })
         .await
     }
@@ -144,6 +139,20 @@ impl Shared {
         let _changing = self.changing.lock().await;
         let groups = std::mem::take(&mut *lock(&self.groups));
         join_all(groups.values().map(|group| group.close())).await;
+    }
+
+    pub(crate) async fn become_writer(&self, id: GroupId, epoch: Epoch) -> Result<Writer> {
+        loop {
+            let attempt = async {
+                let group = self.group(id)?;
+                let (session, volumes) = group.attach(epoch).await?;
+                Ok(Writer { group, session, trees: volumes.into_iter().map(|(name, it)| (name, it.tree)).collect() })
+            };
+            match attempt.await {
+                Err(Error::NotFound(_) | Error::Unavailable(_)) => sleep(RETRY_AFTER).await,
+                result => return result,
+            }
+        }
     }
 
     async fn expire_copies(&self) {
@@ -283,7 +292,7 @@ fn clear_mounts(directory: &Path) -> io::Result<()> {
     fs::read_dir(directory.join("mounts"))?.try_for_each(|entry| entry.map(|entry| mount::unmount(&entry.path())))
 }
 
-fn listen(socket: &Path, gid: Option<u32>) -> io::Result<net::UnixListener> {
+pub(crate) fn listen(socket: &Path, gid: Option<u32>) -> io::Result<net::UnixListener> {
     use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
     let (_directory, path) = socket::shorten(socket)?;
     let _ = fs::remove_file(&path);

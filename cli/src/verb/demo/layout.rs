@@ -67,6 +67,7 @@ pub(super) fn lay_out(dir: &Path, count: usize, mixed_wire: bool) -> Result<Vec<
         site: plant.site.to_owned(),
         pid: 0,
         runner_pid: None,
+        volumes_pid: None,
         node_id: node.to_string(),
         control: listen.control.to_string(),
         edge: listen.edge.to_string(),

@@ -40,6 +40,8 @@ pub(crate) struct NodeRecord {
     pub(crate) pid: u32,
     /// `None` where this machine cannot run containers.
     pub(crate) runner_pid: Option<u32>,
+    #[serde(default)]
+    pub(crate) volumes_pid: Option<u32>,
     pub(crate) node_id: String,
     /// `host:port`, for `--node`.
     pub(crate) control: String,
@@ -103,6 +105,10 @@ impl NodeRecord {
         runs_in(self.pid, &self.dir)
     }
 
+    pub(super) fn living_volume_service(&self) -> Option<u32> {
+        self.volumes_pid.filter(|pid| runs_in(*pid, &self.dir.join(super::runners::DIRECTORY)))
+    }
+
     pub(super) fn living_runner(&self) -> Option<u32> {
         self.runner_pid.filter(|pid| runs_in(*pid, &self.dir.join(super::runners::DIRECTORY)))
     }
@@ -156,6 +162,7 @@ mod tests {
             edge_tls: None,
             dns: None,
             runner_pid: None,
+            volumes_pid: None,
             operator: "alder".into(),
             jurisdiction: "FR".into(),
             site: "paris".into(),

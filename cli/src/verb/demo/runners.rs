@@ -1,4 +1,4 @@
-//! The demo's runners, one for each node.
+//! The demo's runners and volume services, one of each for each node.
 
 use std::{
     fs::File,
@@ -9,6 +9,7 @@ use std::{
 };
 
 use bocage_container::Config;
+use bocage_volume::Mounter;
 use rustix::process::Signal;
 
 use super::{farm::signal_to, record::NodeRecord};
@@ -17,6 +18,8 @@ use crate::say;
 /// In each node's directory.
 pub(super) const SOCKET: &str = "runner.sock";
 pub(super) const DIRECTORY: &str = "runner";
+/// The wait for the volume services to listen.
+const START_MAX: Duration = Duration::from_secs(10);
 /// A runner that has not stopped its containers by then is killed.
 const STOP_MAX: Duration = Duration::from_secs(25);
 
@@ -30,32 +33,48 @@ pub(super) fn start(exe: &Path, nodes: &mut [NodeRecord]) -> io::Result<()> {
         return Ok(());
     }
     warnings.iter().filter(|_| rootless).for_each(say::warning);
-    if let Err(error) = File::options().read(true).write(true).open("/dev/fuse") {
+    let fuse = File::options().read(true).write(true).open("/dev/fuse");
+    let has_fuse = fuse.is_ok();
+    if let Err(error) = fuse {
         say::warning(format!(
             "this demo has no volumes: cannot open /dev/fuse ({error}). Install fuse3, or run as root"
         ));
     }
+    for node in nodes.iter_mut().filter(|node| has_fuse && !Mounter::has_service(&node.dir.join(DIRECTORY))) {
+        node.volumes_pid = command(exe, node, "volumes")?.spawn()?.id();
+    }
+    let began = Instant::now();
     for node in nodes.iter_mut().filter(|node| node.living_runner().is_none()) {
-        let log = File::options().create(true).append(true).open(node.dir.join("runner.log"))?;
-        let mut command = tokio::process::Command::new(exe);
-        command
-            .args(["runner", "--rootless", "--linger=12", "--color", "never", "--dir"])
-            .arg(node.dir.join(DIRECTORY));
-        command.arg("--socket").arg(node.dir.join(SOCKET)).env_remove("BOCAGE_NODE");
+        // A runner that finds no service starts one that stops with it.
+        while has_fuse && !Mounter::has_service(&node.dir.join(DIRECTORY)) && began.elapsed() < START_MAX {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        let mut runner = command(exe, node, "--rootless")?;
         node.runner_pid =
-            command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0).spawn()?.id();
+            runner.args(["--linger=12", "--socket"]).arg(node.dir.join(SOCKET)).process_group(0).spawn()?.id();
     }
     Ok(())
 }
 
-/// Also removes what killed runners left behind.
+fn command(exe: &Path, node: &NodeRecord, mode: &str) -> io::Result<tokio::process::Command> {
+    let log = File::options().create(true).append(true).open(node.dir.join("runner.log"))?;
+    let mut command = tokio::process::Command::new(exe);
+    command.args(["runner", mode, "--color", "never", "--dir"]).arg(node.dir.join(DIRECTORY));
+    command.env_remove("BOCAGE_NODE").stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    Ok(command)
+}
+
+/// The volume services stop last, so that containers can commit their last writes. Also removes what killed runners
+/// left behind.
 pub(super) async fn stop(nodes: &[NodeRecord]) {
-    let living = || nodes.iter().filter_map(NodeRecord::living_runner);
-    for signal in [Signal::TERM, Signal::KILL] {
-        living().for_each(|pid| signal_to(pid, signal));
-        let began = Instant::now();
-        while living().next().is_some() && began.elapsed() < STOP_MAX {
-            tokio::time::sleep(Duration::from_millis(20)).await;
+    for process in [NodeRecord::living_runner, NodeRecord::living_volume_service] {
+        let living = || nodes.iter().filter_map(process);
+        for signal in [Signal::TERM, Signal::KILL] {
+            living().for_each(|pid| signal_to(pid, signal));
+            let began = Instant::now();
+            while living().next().is_some() && began.elapsed() < STOP_MAX {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
         }
     }
     for node in nodes.iter().filter(|node| node.runner_pid.is_some()) {

@@ -1,6 +1,7 @@
-//! `bocage runner`: the privileged process that runs containers and stores volumes for a node.
+//! `bocage runner`: the privileged process that runs containers and mounts volumes for a node.
 
 mod restart;
+mod volumes;
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -21,6 +22,8 @@ use crate::{
     say,
 };
 
+const DIRECTORY: &str = "/var/lib/bocage-runner";
+
 #[derive(Debug, Args)]
 #[command(after_help = "Run it as root, and add [runner] to the node's bocage.toml. Stopping it stops its containers.")]
 #[command(args_conflicts_with_subcommands = true)]
@@ -28,7 +31,7 @@ pub(crate) struct Runner {
     #[command(subcommand)]
     action: Option<Action>,
     /// Directory for image layers, scratch space and volumes
-    #[arg(long, default_value = "/var/lib/bocage-runner")]
+    #[arg(long, default_value = DIRECTORY)]
     dir: PathBuf,
     /// Socket that the node connects to
     #[arg(long, default_value = runner::SOCKET)]
@@ -57,7 +60,7 @@ pub(crate) struct Runner {
     /// Check that this machine can run containers, and exit
     #[arg(long)]
     check: bool,
-    /// For the demo, which stops all replicas of a volume at once
+    /// Keeps the runner's own volume service running while other runners stop
     #[arg(long, hide = true, default_value = "0", value_parser = crate::quantity::seconds)]
     linger: std::time::Duration,
 }
@@ -66,6 +69,8 @@ pub(crate) struct Runner {
 enum Action {
     /// Restart the runner's service, after listing the apps that this stops or draining the node
     Restart(restart::Restart),
+    /// Run the volume service apart from the runner, so that replicas stay online while that restarts
+    Volumes(volumes::Volumes),
 }
 
 fn failed(error: impl std::fmt::Display) -> Failure {
@@ -74,8 +79,10 @@ fn failed(error: impl std::fmt::Display) -> Failure {
 
 impl Runner {
     pub(crate) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        if let Some(Action::Restart(restart)) = self.action {
-            return super::wait(restart.run(at));
+        match self.action {
+            Some(Action::Restart(restart)) => return super::wait(restart.run(at)),
+            Some(Action::Volumes(volumes)) => return volumes.run(at),
+            None => {}
         }
         let absolute = |path| std::path::absolute(path).map_err(failed);
         let mut config = Config::new(absolute(self.dir)?, absolute(self.socket)?);
@@ -101,7 +108,8 @@ impl Runner {
             let stop = async {
                 tokio::select! { _ = terminate.recv() => {}, _ = tokio::signal::ctrl_c() => {} }
             };
-            runner::serve(config, self.linger, stop).await.map(|()| ExitCode::SUCCESS).map_err(failed)
+            let service = volumes::child(&config.dir, at.globals.verbose);
+            runner::serve_isolated(config, service, self.linger, stop).await.map(|()| ExitCode::SUCCESS).map_err(failed)
         })
     }
 }

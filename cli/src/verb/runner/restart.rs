@@ -19,11 +19,13 @@ use crate::{
 };
 
 const UNIT: &str = "bocage-runner.service";
+const VOLUMES_UNIT: &str = "bocage-volumes.service";
 /// The wait for the node to reach the new runner.
 const RETURN_MAX: Duration = Duration::from_mins(2);
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("draining").args(["deadline", "as_crash"]).multiple(true).requires("drain")))]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(super) struct Restart {
     #[command(flatten)]
     folder: Folder,
@@ -32,6 +34,9 @@ pub(super) struct Restart {
     drain: bool,
     #[command(flatten)]
     how: How,
+    /// Also restart the volume service, as an upgrade requires; its replicas pause
+    #[arg(long)]
+    volumes: bool,
     /// Only list the apps that a restart affects
     #[arg(long)]
     dry_run: bool,
@@ -51,12 +56,16 @@ impl Restart {
         }
         let control = at.control_at(Target::socket(&self.folder.path()?), None);
         let mut apps: Vec<HostedApp> = control.get("/v1/node/apps").await?;
-        apps.retain(|app| app.kind == "container" && (!app.instances.is_empty() || has_volume(app)));
+        // Without that unit, the volume service is a part or a child of the runner.
+        let is_apart = systemctl(&["is-active", VOLUMES_UNIT]).is_ok();
+        let pauses = self.volumes || !is_apart;
+        apps.retain(|app| app.kind == "container" && (!app.instances.is_empty() || (pauses && has_volume(app))));
         if self.dry_run {
             at.say.result(&json!({ "apps": apps, "restarted": false }), |_| effects(&apps));
             return Ok(());
         }
-        systemctl("cat").map_err(|it| it.next("if systemd does not run the runner, restart it with its supervisor"))?;
+        systemctl(&["cat", UNIT])
+            .map_err(|it| it.next("if systemd does not run the runner, restart it with its supervisor"))?;
         at.say.step(effects(&apps).trim_end());
         let ends_drain = self.drain && control.status().await?.draining_since_ms.is_none();
         if self.drain {
@@ -67,7 +76,9 @@ impl Restart {
                 .next("add --drain to move the apps away first, or --yes to interrupt them"));
         }
         let undo = if ends_drain { "; once it runs: bocage node drain --undo" } else { "" };
-        restart(&control).await.map_err(|it| it.next(format!("read its log: journalctl -u {UNIT}{undo}")))?;
+        restart(&control, self.volumes && is_apart)
+            .await
+            .map_err(|it| it.next(format!("read its log: journalctl -u {UNIT}{undo}")))?;
         if ends_drain {
             control.put_json("/v1/drain", &None::<NewDrain>).await?;
         }
@@ -76,8 +87,8 @@ impl Restart {
     }
 }
 
-async fn restart(control: &Control) -> Result<(), Failure> {
-    systemctl("restart")?;
+async fn restart(control: &Control, with_volumes: bool) -> Result<(), Failure> {
+    systemctl(if with_volumes { &["restart", UNIT, VOLUMES_UNIT] } else { &["restart", UNIT] })?;
     let returned = async {
         while control.doctor().await?.runner.as_deref() == Some("unavailable") {
             sleep(Duration::from_millis(500)).await;
@@ -87,13 +98,13 @@ async fn restart(control: &Control) -> Result<(), Failure> {
     timeout(RETURN_MAX, returned).await.map_err(|_| failed("the node cannot reach the restarted runner"))?
 }
 
-fn systemctl(action: &str) -> Result<(), Failure> {
-    let output = Command::new("systemctl").args([action, UNIT]).output();
+fn systemctl(arguments: &[&str]) -> Result<(), Failure> {
+    let output = Command::new("systemctl").args(arguments).output();
     let output = output.map_err(|error| failed(format!("cannot run systemctl: {error}")))?;
     if output.status.success() {
         return Ok(());
     }
-    Err(failed(format!("systemctl {action} {UNIT} failed: {}", String::from_utf8_lossy(&output.stderr).trim())))
+    Err(failed(format!("systemctl {} failed: {}", arguments.join(" "), String::from_utf8_lossy(&output.stderr).trim())))
 }
 
 /// An empty volume cannot be told from none, and an unknown size counts as a volume.

@@ -2,7 +2,12 @@
 
 use std::process::Command;
 
-use super::{faults::RUNNER, hedge::Demo, nodes::eventually, succeed};
+use super::{
+    faults::{RUNNER, VOLUMES},
+    hedge::Demo,
+    nodes::eventually,
+    succeed,
+};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DiskFault {
@@ -26,7 +31,7 @@ impl Demo {
 
     /// Restarts the runners on empty disks.
     pub(crate) fn replace_disks(&self, nodes: &[usize]) {
-        self.signal("KILL", nodes, &[RUNNER]);
+        self.signal("KILL", nodes, &[VOLUMES, RUNNER]);
         for &node in nodes {
             self.remove_disk(node);
             self.sh(&format!(
@@ -34,7 +39,7 @@ impl Demo {
                 mount -o loop,errors=remount-ro,noinit_itable disk {}; rm disk",
                 self.groups(node)
             ));
-            self.restart(node, &[RUNNER]);
+            self.restart(node, &[VOLUMES, RUNNER]);
         }
         for &node in nodes {
             let socket = self.dir(node).join("runner.sock");

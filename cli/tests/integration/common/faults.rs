@@ -14,6 +14,7 @@ use super::{
 
 pub(crate) const DAEMON: &str = "pid";
 pub(crate) const RUNNER: &str = "runner_pid";
+pub(crate) const VOLUMES: &str = "volumes_pid";
 
 impl Demo {
     fn record(&self) -> Value {
@@ -41,7 +42,7 @@ impl Demo {
 
     /// Kills a machine and deletes everything but its keys and settings.
     pub(crate) fn burn(&self, node: usize) {
-        self.signal("KILL", &[node], &[DAEMON, RUNNER]);
+        self.signal("KILL", &[node], &[DAEMON, RUNNER, VOLUMES]);
         bocage_container::clean(self.dir(node).join("runner")).unwrap();
         succeed(
             Command::new("rm")
@@ -64,12 +65,17 @@ impl Demo {
         for process in processes {
             let (arguments, log) = match *process {
                 DAEMON => (format!("node run --dir {dir}"), "log"),
+                VOLUMES => (format!("runner volumes --dir {dir}/runner"), "runner.log"),
                 _ => (format!("runner --dir {dir}/runner --socket {dir}/runner.sock"), "runner.log"),
             };
             let log = File::options().append(true).open(self.dir(node).join(log)).unwrap();
             let running = Running::spawn(self.shell(&format!("exec bocage {arguments}")), log);
             record["nodes"][node][process] = running.pid().into();
             self.children.lock().unwrap().push(running);
+            if *process == VOLUMES {
+                let directory = self.dir(node).join("runner");
+                eventually("the volume service listens", || bocage_volume::Mounter::has_service(&directory));
+            }
         }
         fs::write(self.dir.join("demo.json"), record.to_string()).unwrap();
     }

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{buckets::CREATE, image};
 use crate::common::{
     Person,
-    faults::{DAEMON, RUNNER},
+    faults::{DAEMON, RUNNER, VOLUMES},
     hedge::Demo,
     nodes::{PATIENCE, within},
 };
@@ -118,8 +118,8 @@ fn volumes_come_back_alone_or_with_their_app_until_they_are_purged() {
     mesh.tries("bocage undelete notes --volume other").failed(3, &["no deleted volume"]);
 
     let cell = mesh.ask("rm notes --yes")["cell"].clone();
-    mesh.signal("TERM", &[0, 1, 2], &[DAEMON, RUNNER]);
-    mesh.indices().for_each(|node| mesh.restart(node, &[RUNNER, DAEMON]));
+    mesh.signal("TERM", &[0, 1, 2], &[DAEMON, VOLUMES, RUNNER]);
+    mesh.indices().for_each(|node| mesh.restart(node, &[VOLUMES, RUNNER, DAEMON]));
     mesh.await_output("bocage plan && echo placed", "placed");
     mesh.await_page(0, &mesh.live("bocage undelete notes --name again"), "/note", MARKER);
     mesh.sh(&format!("bocage rm {cell} --purge --yes; bocage restart again; bocage rm again --purge --yes"));

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::common::{
     disks::DiskFault,
-    faults::RUNNER,
+    faults::{RUNNER, VOLUMES},
     hedge::Demo,
     nodes::{PATIENCE, within},
 };
@@ -102,12 +102,12 @@ fn a_move_gives_way_to_the_repair_of_a_dead_voter() {
     let mesh = &ledger.mesh;
     ledger.endure("a death during a move", |writer, [leaving, dying]| {
         let spare = mesh.indices().find(|node| ![writer, leaving, dying].contains(node)).unwrap();
-        mesh.signal("STOP", &[spare], &[RUNNER]);
+        mesh.signal("STOP", &[spare], &[VOLUMES, RUNNER]);
         mesh.sh(&format!("bocage node evict ledger --reason test --dir {}", mesh.field(leaving, "dir")));
         within(PATIENCE, "a learner joins", || mesh.members("ledger", "learner") == [spare]);
         mesh.signal("KILL", &[dying], MACHINE);
         mesh.await_output("bocage status ledger", "is not responding");
-        mesh.signal("CONT", &[spare], &[RUNNER]);
+        mesh.signal("CONT", &[spare], &[VOLUMES, RUNNER]);
         mesh.await_three_copies("ledger");
         assert!(mesh.members("ledger", "voter").into_iter().eq(mesh.indices().filter(|node| *node != dying)));
     });

@@ -11,14 +11,14 @@ use std::{
 
 use super::{image, under_load};
 use crate::common::{
-    faults::{DAEMON, RUNNER},
+    faults::{DAEMON, RUNNER, VOLUMES},
     hedge::Demo,
     nodes::{PATIENCE, within},
 };
 
 pub(super) const STORES: [&str; 3] = ["delete", "wal", "postgres"];
 const FAULTS: [Fault; 4] = [Fault::Fire, Fault::Partition, Fault::Pause, Fault::Blackout];
-pub(super) const MACHINE: &[&str] = &[RUNNER, DAEMON];
+pub(super) const MACHINE: &[&str] = &[VOLUMES, RUNNER, DAEMON];
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {

@@ -19,7 +19,7 @@ use super::{
     under_load,
 };
 use crate::common::{
-    faults::{DAEMON, RUNNER},
+    faults::{DAEMON, RUNNER, VOLUMES},
     hedge::Demo,
     nodes::{PATIENCE, within},
     root,
@@ -59,7 +59,7 @@ impl<'a> Keys<'a> {
 
 fn report(mesh: &Demo, began: Instant) {
     for node in mesh.indices() {
-        let [daemon, runner] = [DAEMON, RUNNER].map(|process| {
+        let [daemon, runner, volumes] = [DAEMON, RUNNER, VOLUMES].map(|process| {
             let descriptors = fs::read_dir(format!("/proc/{}/fd", mesh.pid(node, process))).unwrap().count();
             assert!(descriptors < LEAKING_DESCRIPTORS, "a process of node {node} holds {descriptors} descriptors");
             let [kib, threads] = ["RssAnon:", "Threads:"].map(|field| mesh.process_status(node, process, field));
@@ -67,7 +67,10 @@ fn report(mesh: &Demo, began: Instant) {
         });
         let disk = mesh.tries(&format!("cd {}; du -smx --threshold=1M * | xargs", mesh.field(node, "dir"))).out;
         let minute = began.elapsed().as_secs() / 60;
-        println!("minute {minute}, node {node} | daemon {daemon} | runner {runner} | disk MiB: {}", disk.trim());
+        println!(
+            "minute {minute}, node {node} | daemon {daemon} | runner {runner} | volumes {volumes} | disk MiB: {}",
+            disk.trim()
+        );
     }
 }
 

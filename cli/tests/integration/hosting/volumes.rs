@@ -1,6 +1,6 @@
 use super::{image, under_load};
 use crate::common::{
-    faults::{DAEMON, RUNNER},
+    faults::{DAEMON, RUNNER, VOLUMES},
     hedge::Demo,
 };
 
@@ -11,7 +11,7 @@ fn manifest(image: &str, command: &str, volume: &str) -> String {
 }
 
 /// An app that serves its volume, with `/note` in it.
-fn notes(start: impl FnOnce() -> Demo) -> (Demo, String, String) {
+pub(super) fn notes(start: impl FnOnce() -> Demo) -> (Demo, String, String) {
     let busybox = image("busybox");
     let mesh = start();
     mesh.has("bocage.toml", manifest(&busybox, "httpd -f -h /www", "data"));
@@ -21,7 +21,7 @@ fn notes(start: impl FnOnce() -> Demo) -> (Demo, String, String) {
     (mesh, host, busybox)
 }
 
-fn note(mesh: &Demo, text: &str) {
+pub(super) fn note(mesh: &Demo, text: &str) {
     mesh.sh(&format!("echo {text} | bocage exec notes -- dd of=/www/note conv=fsync"));
 }
 
@@ -113,14 +113,14 @@ fn two_founders_suffice_and_a_failed_first_start_can_be_undone() {
     let set_up = "mkdir /www/db && test -n \"$READY\" && exec httpd -f -h /www";
     mesh.has("bocage.toml", manifest(&busybox, set_up, "data"));
     // Its offer still lists volumes for some seconds.
-    mesh.signal("STOP", &[2], &[RUNNER]);
+    mesh.signal("STOP", &[2], &[VOLUMES, RUNNER]);
     mesh.tries("bocage deploy").failed(7, &["half set up", "bocage volumes empty notes"]);
 
     mesh.has("bocage.toml", manifest(&busybox, &format!("READY=1; {set_up}"), "data"));
     mesh.tries("bocage deploy").failed(7, &["bocage volumes empty notes"]);
     mesh.sh("bocage volumes empty notes --yes && bocage restart notes");
     mesh.await_output("bocage exec notes cat /www/index.html", "hello");
-    mesh.signal("CONT", &[2], &[RUNNER]);
+    mesh.signal("CONT", &[2], &[VOLUMES, RUNNER]);
     mesh.await_three_copies("notes");
 }
 
@@ -131,12 +131,12 @@ fn recovery_ignores_a_survivor_without_data_and_a_lone_copy_can_be_exported() {
     let writer = mesh.host_of("notes");
     let (intact, empty) = ((writer + 1) % 3, (writer + 2) % 3);
     let through = |node, command| format!("bocage --node {} {command}", mesh.field(node, "control"));
-    mesh.signal("KILL", &[writer, intact], &[DAEMON, RUNNER]);
+    mesh.signal("KILL", &[writer, intact], &[DAEMON, VOLUMES, RUNNER]);
     mesh.replace_disks(&[empty]);
     mesh.tries(&through(empty, "recover notes --yes --accept-fork")).failed(3, &["it has no copy of the volumes"]);
 
     mesh.signal("KILL", &[empty], &[DAEMON]);
-    mesh.restart(intact, &[RUNNER, DAEMON]);
+    mesh.restart(intact, &[VOLUMES, RUNNER, DAEMON]);
     mesh.await_output(&through(intact, "volumes export notes data | tar -xO --wildcards '*note'"), "one");
     let retained = through(intact, "volumes export notes data --retained | tar -xO note");
     assert_eq!(mesh.sh(&retained), "one\n");

@@ -1,9 +1,9 @@
-//! Prepares what the runtime binds for each mount. No tenant process runs yet, so paths cannot change.
+//! Prepares what the runtime binds for each mount. No tenant process runs yet, so only paths in volumes can change.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown, fchown};
 use std::path::{Path, PathBuf};
 
 use bocage_workload::{Layer, Mount, MountOptions, MountSource};
@@ -110,8 +110,10 @@ impl MountPoint<'_> {
     fn create_directory(&self, path: &Path, mode: u32) -> io::Result<()> {
         let (uid, gid) = self.writer();
         fs::create_dir(path)?;
-        chown(path, Some(self.plan.id_base + uid), Some(self.plan.id_base + gid))?;
-        fs::set_permissions(path, Permissions::from_mode(mode))
+        // The volume service is not trusted, and could turn the name into a link to a host file.
+        let created = File::options().read(true).custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW).open(path)?;
+        fchown(&created, Some(self.plan.id_base + uid), Some(self.plan.id_base + gid))?;
+        created.set_permissions(Permissions::from_mode(mode))
     }
 
     /// Archives belong to root, but a writable mount belongs to the service's user.

@@ -102,7 +102,7 @@ fn fault(by: &Member, report: &DataReport) -> String {
         (DataState::Failed, Some(problem)) => format!("the copy at {at} has failed ({})", clause(problem)),
         (DataState::Failed, None) => format!("the copy at {at} has failed"),
         (DataState::Full, _) => format!("the disk at {at} is full"),
-        (DataState::Unavailable, _) => format!("the runner at {at} does not answer"),
+        (DataState::Unavailable, _) => format!("the volume service at {at} does not answer"),
         (DataState::Copying, _) if report.copied_permille > 0 => {
             format!("the copy at {at} is {}% rebuilt", report.copied_permille / 10)
         }

@@ -76,6 +76,14 @@ pub(crate) struct Runner {
     pub(crate) census: watch::Sender<Census>,
 }
 
+impl Runner {
+    /// Asks about a group that does not exist, so that no slow replica delays the answer.
+    pub(crate) async fn has_volume_service(&self, within: Duration) -> bool {
+        use bocage_volume::{Error, GroupId};
+        matches!(timeout(within, self.volumes.client.status(GroupId([0; 32]))).await, Ok(Err(Error::NotFound(_))))
+    }
+}
+
 pub(crate) fn needing_runner() -> Capabilities {
     Capabilities::AMD64 | Capabilities::ARM64 | Capabilities::VOLUME | Capabilities::CONTAINER_OPTIONS
 }
@@ -147,13 +155,14 @@ impl Driver for Containers {
 
     async fn missing(&self) -> Option<Missing> {
         let info = timeout(INFO_MAX, self.runner.as_ref()?.pods.features()).await.ok().and_then(Result::ok);
+        let has_volumes = info.as_ref().is_some_and(|it| it.info.volumes);
+        let serves_volumes = has_volumes && self.runner.as_ref()?.has_volume_service(INFO_MAX).await;
         let provided = info.and_then(|it| {
-            let optional =
-                Capabilities::VOLUME.when(it.info.volumes) | Capabilities::CONTAINER_OPTIONS.when(it.options);
+            let optional = Capabilities::VOLUME.when(serves_volumes) | Capabilities::CONTAINER_OPTIONS.when(it.options);
             Some(Capabilities::containers(&it.info.architecture)? | optional)
         });
         let capabilities = needing_runner().without(provided.unwrap_or(Capabilities::NONE));
-        Some(Missing { capabilities, is_down: provided.is_none() })
+        Some(Missing { capabilities, is_down: provided.is_none() || has_volumes != serves_volumes })
     }
 
     async fn run(self: Arc<Self>) {

@@ -1,6 +1,6 @@
 //! Mounts a volume and runs its threads.
 //!
-//! The threads that serve a mount have a file descriptor table of their own, which is the only one to hold
+//! The threads that serve a process's own mount have a separate file descriptor table, which is the only one to hold
 //! `/dev/fuse`. If the process is killed while another of its threads is using the mount, they exit, the device closes,
 //! and the kernel aborts that request. With a shared table, the waiting thread would keep the device open for ever.
 //!
@@ -9,7 +9,7 @@
 use std::{
     fs::{self, File},
     io,
-    os::fd::{AsRawFd, RawFd},
+    os::fd::{AsRawFd, OwnedFd, RawFd},
     path::{Path, PathBuf},
     sync::{Arc, Mutex, mpsc},
     thread,
@@ -32,19 +32,44 @@ impl Mount {
     pub(crate) fn new(path: PathBuf, fs: Arc<Mutex<Fs>>, overlay: Arc<Overlay>, id_base: u32) -> io::Result<Self> {
         fs::create_dir(&path)?;
         let mount = Self(path.clone());
-        let (ready, started) = mpsc::channel();
-        // The outer thread shares the process's table, and keeps the store alive until the inner ones have ended.
-        thread::Builder::new().name("volume-mount".into()).spawn(move || {
-            let (waiters, waiting) = mpsc::channel();
-            let handler = Handler { fs, overlay: overlay.clone(), id_base, waiters };
-            let served = thread::scope(|scope| scope.spawn(|| serve(&path, handler, waiting, &ready)).join());
-            overlay.close();
-            if let Ok(Err(error)) = served {
-                let _ = ready.send(Err(error));
-            }
+        start(fs, overlay, id_base, move |overlay| {
+            isolate(&overlay.store.descriptors())?;
+            Ok(connect(&path)?.into())
         })?;
-        started.recv().map_err(io::Error::other)?.map(|()| mount)
+        Ok(mount)
     }
+
+    /// A mount that another process serves, with the device to pass to it.
+    pub(crate) fn unserved(path: PathBuf) -> io::Result<(Self, OwnedFd)> {
+        fs::create_dir(&path)?;
+        let mount = Self(path);
+        connect(&mount.0).map(|device| (mount, device.into()))
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+/// Serves a device until its mount has gone. `device` runs on the serving thread.
+pub(crate) fn start(
+    fs: Arc<Mutex<Fs>>,
+    overlay: Arc<Overlay>,
+    id_base: u32,
+    device: impl FnOnce(&Overlay) -> io::Result<OwnedFd> + Send + 'static,
+) -> io::Result<()> {
+    let (ready, started) = mpsc::channel();
+    // The outer thread shares the process's table, and keeps the store alive until the inner ones have ended.
+    thread::Builder::new().name("volume-mount".into()).spawn(move || {
+        let (waiters, waiting) = mpsc::channel();
+        let handler = Handler { fs, overlay: overlay.clone(), id_base, waiters };
+        let served = thread::scope(|scope| scope.spawn(|| serve(device(&overlay)?, handler, waiting, &ready)).join());
+        overlay.close();
+        if let Ok(Err(error)) = served {
+            let _ = ready.send(Err(error));
+        }
+    })?;
+    started.recv().map_err(io::Error::other)?
 }
 
 impl Drop for Mount {
@@ -61,17 +86,16 @@ pub(crate) fn unmount(path: &Path) {
 }
 
 fn serve(
-    path: &Path,
+    device: OwnedFd,
     handler: Handler,
     waiting: mpsc::Receiver<Waiter>,
     ready: &mpsc::Sender<io::Result<()>>,
 ) -> io::Result<()> {
     let overlay = handler.overlay.clone();
-    isolate(&overlay.store.descriptors())?;
     let mut config = Config::default();
     // One can take a `forget` while the other waits for the space that it frees.
     config.n_threads = Some(2);
-    let session = Session::from_fd(handler, connect(path)?.into(), SessionACL::All, config)?;
+    let session = Session::from_fd(handler, device, SessionACL::All, config)?;
     thread::scope(|scope| {
         scope.spawn(|| {
             for (sequence, reply) in waiting {

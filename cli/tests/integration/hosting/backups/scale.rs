@@ -2,7 +2,7 @@ use std::time::Instant;
 
 use crate::{
     common::{
-        faults::{DAEMON, RUNNER},
+        faults::{DAEMON, VOLUMES},
         hedge::Demo,
         nodes::Process,
     },
@@ -60,9 +60,9 @@ fn benchmark_memory_from_one_to_ten_gib() {
     let node = mesh.host_of("files");
     for (gib, added) in [(1, 1), (10, 9)] {
         mesh.add_noise(&gib.to_string(), added << 10);
-        mesh.sh(&format!("echo 5 | tee /proc/{{{},{}}}/clear_refs", mesh.pid(node, DAEMON), mesh.pid(node, RUNNER)));
+        mesh.sh(&format!("echo 5 | tee /proc/{{{},{}}}/clear_refs", mesh.pid(node, DAEMON), mesh.pid(node, VOLUMES)));
         mesh.timed("backup", "bocage backups set files s3://vault/files");
-        let peaks = [DAEMON, RUNNER].map(|process| mesh.process_status(node, process, "VmHWM:") >> 10);
+        let peaks = [DAEMON, VOLUMES].map(|process| mesh.process_status(node, process, "VmHWM:") >> 10);
         let cli = mesh.timed(
             "restore",
             "/usr/bin/time -f %M -o peak bocage backups restore files --to out --path volumes/data/1 >&2; cat peak",
