@@ -37,7 +37,9 @@ impl Owned {
 
     /// Claims the app first, unless its claim is current.
     pub(crate) async fn change(&self, action: AuthorityAction) -> Result<Applied, Failure> {
-        self.claim(&self.control.app_status(self.cell).await?).await?;
+        if self.tenant.delegation.is_none() {
+            self.claim(&self.control.app_status(self.cell).await?).await?;
+        }
         self.submit(TenantAction::Authority(Box::new(action))).await
     }
 
@@ -78,7 +80,7 @@ pub(crate) fn explain_old_node(failure: Failure) -> Failure {
     if failure.code == "no-control" { too_old() } else { failure }
 }
 
-fn too_old() -> Failure {
+pub(crate) fn too_old() -> Failure {
     Failure::new(Exit::Conflict, "too-old", "this node or one of the app's voters is too old for this command")
         .next("ask the operators in `bocage status` to upgrade")
 }

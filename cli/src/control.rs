@@ -35,6 +35,7 @@ use crate::{
     failure::{Exit, Failure},
     logins,
     say::{self, Say},
+    sealed::{self, Connection},
     target::Target,
 };
 
@@ -99,6 +100,9 @@ impl Control {
     pub(crate) async fn app(&self, tenant: TenantId, app: &str) -> Result<Option<App>, Failure> {
         let mut named = self.apps(tenant, Some(app)).await?.into_iter().filter(|found| found.app == app);
         let first = named.next();
+        if let Some(cell) = first.as_ref().and_then(|it| it.cell.parse().ok()) {
+            sealed::expect_name(cell, app);
+        }
         for other in named {
             let cell = say::short(&other.cell);
             self.say.step(format!(
@@ -244,33 +248,74 @@ impl Control {
         path: &str,
         body: Bytes,
     ) -> Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>, Failure> {
+        let (path, connection) = Box::pin(sealed::route(self, path)).await?;
+        self.upgrade_on(connection, &path, body).await
+    }
+
+    pub(crate) async fn upgrade_on(
+        &self,
+        connection: Option<Connection>,
+        path: &str,
+        body: Bytes,
+    ) -> Result<reqwest::Upgraded, Failure> {
         let asked = |audience| {
             let mut asked = self.asked(Method::POST, path, body.clone(), audience);
             asked.headers.push((header::CONNECTION, HeaderValue::from_static("upgrade")));
             asked.headers.push((header::UPGRADE, HeaderValue::from_static(bocage_node::control::tunnel::PROTOCOL)));
             asked
         };
-        let upgraded = async { self.open(asked).await?.upgrade().await.map_err(|error| self.broken(error.into())) };
+        let upgraded =
+            async { self.open(connection, asked).await?.upgrade().await.map_err(|error| self.broken(error.into())) };
         upgraded.await.map_err(|failure| if is_read(&Method::POST, path) { failure.of_a_read() } else { failure })
     }
 
     /// Asks; the answer comes line by line.
     pub(crate) async fn stream(&self, path: &str) -> Result<Response<reqwest::Body>, Failure> {
-        self.open(|audience| self.asked(Method::GET, path, Bytes::new(), audience))
+        let (path, connection) = Box::pin(sealed::route(self, path)).await?;
+        self.open(connection, |audience| self.asked(Method::GET, &path, Bytes::new(), audience))
             .await
             .map(Response::from)
             .map_err(Failure::of_a_read)
     }
 
-    async fn send<'a>(&self, asked: impl Fn(Option<Audience>) -> Asked<'a>) -> Result<reqwest::Response, Broken> {
+    /// One attempt at the control node itself.
+    pub(crate) async fn get_once<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        read(&self.attempt(None, &Method::GET, path, &Bytes::new(), ANSWER_MAX).await.map_err(Failure::of_a_read)?)
+    }
+
+    async fn attempt(
+        &self,
+        connection: Option<Connection>,
+        method: &Method,
+        path: &str,
+        body: &Bytes,
+        within: Duration,
+    ) -> Result<Bytes, Failure> {
+        let asked = |audience| self.asked(method.clone(), path, body.clone(), audience);
+        let answer = connection::whole(self.send(connection, asked), within).await.map_err(|it| self.broken(it))?;
+        if answer.status().is_success() { Ok(answer.into_body()) } else { Err(problem(&answer)) }
+    }
+
+    async fn send<'a>(
+        &self,
+        connection: Option<Connection>,
+        asked: impl Fn(Option<Audience>) -> Asked<'a>,
+    ) -> Result<reqwest::Response, Broken> {
+        if let Some(connection) = connection {
+            return Box::pin(connection.send(asked(None))).await;
+        }
         match &self.target {
             Target::Https(remote) => Box::pin(remote.send(asked)).await,
             target => Box::pin(connection::open(target, asked(None))).await,
         }
     }
 
-    async fn open<'a>(&self, asked: impl Fn(Option<Audience>) -> Asked<'a>) -> Result<reqwest::Response, Failure> {
-        let answer = self.send(asked).await.map_err(|broken| self.broken(broken))?;
+    async fn open<'a>(
+        &self,
+        connection: Option<Connection>,
+        asked: impl Fn(Option<Audience>) -> Asked<'a>,
+    ) -> Result<reqwest::Response, Failure> {
+        let answer = self.send(connection, asked).await.map_err(|broken| self.broken(broken))?;
         if answer.status().is_success() || answer.status().is_informational() {
             return Ok(answer);
         }
@@ -291,12 +336,12 @@ impl Control {
         // An attempt was cut off: whatever comes of the next ones, it may have been done.
         let mut open = false;
         loop {
-            let asked = |audience| self.asked(method.clone(), path, body.clone(), audience);
-            let failure = match connection::whole(self.send(asked), within).await {
-                Ok(answer) if answer.status().is_success() => return Ok(answer.into_body()),
-                Ok(answer) => problem(&answer),
-                Err(broken) => self.broken(broken),
+            let result = match tokio::time::timeout(within, Box::pin(sealed::route(self, path))).await {
+                Ok(Ok((path, connection))) => Box::pin(self.attempt(connection, &method, &path, &body, within)).await,
+                Ok(Err(failure)) => Err(failure),
+                Err(_) => Err(self.broken(Broken::Late(within)).of_a_read()),
             };
+            let Err(failure) = result else { return result };
             let is_read = is_read(&method, path);
             let failure = if is_read { failure.of_a_read() } else { failure };
             open |= failure.exit == Exit::Indefinite && !is_read;

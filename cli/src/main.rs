@@ -52,6 +52,7 @@ mod upload;
 mod attachments;
 mod progress;
 mod hosts;
+mod sealed;
 mod mistake;
 mod quantity;
 mod folders;

@@ -6,7 +6,7 @@ use bocage_node::{
     settings::wall,
 };
 use bocage_protocol::{
-    cell::{Delegation, TenantAction, TenantCommand, rollout::Intent},
+    cell::{Delegation, TenantAction, TenantCommand, TokenRole, rollout::Intent},
     id::{CellId, OpId, SessionId, TenantId},
     identity::{Genesis, Keypair, Signed},
 };
@@ -85,6 +85,11 @@ impl Tenant {
 
     pub(crate) fn id(&self) -> TenantId {
         self.genesis.tenant()
+    }
+
+    /// `None` for the tenant's own key, and for a token without a role.
+    pub(crate) fn role(&self) -> Option<TokenRole> {
+        bocage_protocol::cell::Token::open(self.delegation.as_ref()?)?.role
     }
 
     pub(crate) fn signer(&self) -> Signer {

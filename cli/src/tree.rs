@@ -135,7 +135,7 @@ pub(crate) enum Verb {
     /// Manage an app's custom domains and their certificates
     #[command(subcommand)]
     Domains(verb::domains::Domains),
-    /// Manage an app's deploy tokens, for CI
+    /// Manage an app's tokens, for CI and team members
     #[command(subcommand)]
     Tokens(verb::tokens::Tokens),
     /// Show what your apps cost, and export or verify signed statements

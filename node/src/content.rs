@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! FOLDER/ab/abcd…     named by the hash of its bytes; there whole and durable, or not at all
+//! FOLDER/ab/….owners  the tenants that have supplied them
 //! FOLDER/new/…        being written; emptied when the store opens
 //! ```
 //!
@@ -27,6 +28,7 @@ use bocage_protocol::{
 
 use crate::{
     handle::{Ask, NodeHandle},
+    owners,
     transfer::{ContentStore, PutError},
 };
 
@@ -64,8 +66,7 @@ impl Contents {
     /// Where the bytes are, if they are.
     #[must_use]
     pub fn path(&self, content: ContentHash) -> PathBuf {
-        let name = content.to_string();
-        self.folder.join(name.get(..2).unwrap_or("00")).join(name)
+        owners::content_path(&self.folder, content)
     }
 
     /// Deletes what is not `needed` and was not used for a day. How many contents.
@@ -82,7 +83,11 @@ impl Contents {
             for file in fs::read_dir(folder.path())? {
                 let file = file?;
                 // What is being written has no hash for a name.
-                let content = file.file_name().to_str().and_then(|name| name.parse().ok());
+                let path = file.path();
+                let content = path.file_stem().and_then(|name| name.to_str()?.parse().ok());
+                // A list of owners goes with its content, unless that never arrived.
+                let content =
+                    content.filter(|it| path.extension().is_none() || (path.exists() && !self.path(*it).exists()));
                 let Some(content) = content.filter(|content| !needed.contains(content)) else { continue };
                 if now.duration_since(file.metadata()?.modified()?).is_ok_and(|unused| unused > UNUSED_MAX) {
                     self.remove(content)?;
@@ -170,10 +175,10 @@ impl ContentStore for Contents {
     }
 
     fn remove(&self, content: ContentHash) -> io::Result<()> {
-        match fs::remove_file(self.path(content)) {
+        ["", owners::EXTENSION].iter().try_for_each(|it| match fs::remove_file(self.path(content).with_extension(it)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             Ok(()) | Err(_) => Ok(()),
-        }
+        })
     }
 }
 

@@ -207,7 +207,6 @@ impl Daemon {
             ..transport::Config::default()
         };
         let mesh = Mesh::start(&config, &folder.node_key.keys, inlet.clone(), metrics.clone())?;
-        let sweeping = content::sweep_hourly(contents.clone(), node.clone());
 
         let logs = Arc::new(Logs::new());
         let guest_state = Arc::new(GuestState { node: node.clone(), metrics: metrics.clone() });
@@ -219,6 +218,8 @@ impl Daemon {
         let runtime = Arc::new(WasmRuntime::new(bounds, guest_state, logs.clone())?);
         let apps = Apps::new(me, node.clone(), folder.node_key.keys.clone());
         let host = Arc::new(Host::open(path, apps, mesh.clone(), logs.clone()).map_err(io("the blob store"))?);
+        let upkeep = (content::sweep_hourly(contents.clone(), node.clone()), host.clone().collect_proofs());
+        let sweeping = async { tokio::join!(upkeep.0, upkeep.1).0 };
         host.set_bandwidth(hosting.bandwidth);
         let (leave, leaving) = leaving::begin();
         let origins = Origins {

@@ -14,6 +14,8 @@ mod vigils;
 pub mod driver;
 pub mod tape;
 pub mod disk;
+mod owners;
+mod uploads;
 mod trees;
 pub mod transfer;
 pub mod content;

@@ -3,8 +3,9 @@
 //!
 //! On the wire, one stream each (`/bocage/content/1`): the asker sends the 32 bytes of the hash and the most it takes
 //! (eight bytes, big-endian); the other answers [`HERE`], the length (eight bytes) and the bytes, or [`NOT_HERE`], or
-//! [`TOO_LONG`]. The state machine authorises each fetch of a component. A snapshot's hash is its capability: only
-//! the cell's replicas are told it. For the root of a blob tree the answer is [`TREE`], and `bocage-blob`'s protocol follows.
+//! [`TOO_LONG`]. The bytes of a restricted component are followed by the number of its owners (one byte) and their
+//! ids. The state machine authorises each fetch. For the root of a blob tree the answer is [`TREE`], and
+//! `bocage-blob`'s protocol follows.
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, Read},
@@ -32,6 +33,7 @@ use crate::{
     effects::Contents,
     handle::{Ask, NodeHandle},
     inbox::Inlet,
+    owners::Owners,
     transport::{Incoming, Mesh, MeshStream, Purpose},
     trees::Trees,
 };
@@ -233,12 +235,20 @@ impl Inner {
     }
 
     async fn download(self: &Arc<Self>, mut stream: MeshStream, len: u64, what: Content) -> Fetched {
-        let (pieces, pipe) = pipe();
+        self.restrict_new(what.hash).await?;
+        let ((pieces, pipe), mut hasher) = (pipe(), blake3::Hasher::new());
         let this = Arc::clone(self);
         let put = self.tasks.spawn_blocking(move || this.store.put(what.hash, &mut { pipe }));
-        let received = receive(&mut stream, len, pieces).await;
+        let received = receive(&mut stream, len, pieces, &mut hasher).await;
         let kept = put.await.map_err(|_| DiskFault::Failed("the content store failed".into()))?;
         received?;
+        // The store skips bytes that it has meanwhile, so its answer does not show that this peer has them.
+        if let Some(owners) =
+            self.owners().filter(|_| what.kind == ContentKind::Component && hasher.finalize() == what.hash.0)
+            && let Ok(Ok(listed)) = in_time(read_owners(&mut stream)).await
+        {
+            owners.add(what.hash, listed).await.map_err(|error| DiskFault::Failed(error.to_string()))?;
+        }
         match kept {
             Ok(()) => self.here(what).await,
             Err(PutError::OtherBytes) => Err(TransferFault::NotThere),
@@ -285,11 +295,26 @@ impl Inner {
         self.snapshots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn authorises(&self, content: ContentHash, peer: NodeId) -> bool {
-        let Some((node, _)) = self.authority.as_ref().filter(|_| !self.snapshots().contains(&content)) else {
-            return true;
-        };
-        node.ask(Ask::within(SILENT_MAX), Command::AuthoriseFetch { content, peer }).await.is_ok()
+    fn owners(&self) -> Option<&Owners> {
+        self.authority.as_ref().map(|(_, trees)| &trees.owners)
+    }
+
+    async fn restrict_new(&self, content: ContentHash) -> Result<(), DiskFault> {
+        let Some(owners) = self.owners() else { return Ok(()) };
+        owners.restrict_new(content).await.map_err(|error| DiskFault::Failed(error.to_string()))
+    }
+
+    async fn authorises(&self, content: ContentHash, peer: NodeId, owners: Option<&[TenantId]>) -> bool {
+        let Some((node, _)) = &self.authority else { return true };
+        let ask = async |command| node.ask(Ask::within(SILENT_MAX), command).await.is_ok();
+        let is_named = ask(Command::AuthoriseFetch { content, peer }).await;
+        let Some(owners) = owners.filter(|_| is_named && !self.snapshots().contains(&content)) else { return is_named };
+        for &owner in owners {
+            if ask(Command::AuthoriseTree { root: content, peer, owner }).await {
+                return true;
+            }
+        }
+        false
     }
 
     async fn serve(self: Arc<Self>, peer: NodeId, mut stream: MeshStream) -> io::Result<()> {
@@ -316,7 +341,8 @@ impl Inner {
             });
             return Ok(());
         }
-        let opened = if self.authorises(hash, peer).await {
+        let owners = if let Some(owners) = self.owners() { owners.of(hash).await } else { None };
+        let opened = if self.authorises(hash, peer, owners.as_deref()).await {
             self.tasks.spawn_blocking(move || this.open(hash)).await??
         } else {
             None
@@ -326,6 +352,11 @@ impl Inner {
                 stream.write_u8(HERE).await?;
                 stream.write_u64(len).await?;
                 self.send(&mut stream, bytes).await?;
+                if let Some(owners) = owners {
+                    let count = u8::try_from(owners.len()).unwrap_or(u8::MAX);
+                    let list: Vec<_> = [count].into_iter().chain(owners.iter().flat_map(|it| it.0)).collect();
+                    timeout(SILENT_MAX, stream.write_all(&list)).await??;
+                }
             }
             Some(_) => stream.write_u8(TOO_LONG).await?,
             None => stream.write_u8(NOT_HERE).await?,
@@ -372,11 +403,23 @@ async fn ask(stream: &mut MeshStream, what: Content) -> Result<Option<u64>, Tran
     Ok(Some(len))
 }
 
+/// `None` if the peer's copy is not restricted.
+async fn read_owners(stream: &mut MeshStream) -> io::Result<Option<Vec<TenantId>>> {
+    let mut count = [0];
+    if stream.read(&mut count).await? == 0 {
+        return Ok(None);
+    }
+    let mut ids = vec![[0; 32]; count[0].into()];
+    stream.read_exact(ids.as_flattened_mut()).await?;
+    Ok(Some(ids.into_iter().map(TenantId).collect()))
+}
+
 /// Hands exactly `len` bytes on. Dropping `pieces` early tells the other end that they are not all.
 async fn receive(
     stream: &mut MeshStream,
     len: u64,
     pieces: mpsc::Sender<io::Result<Bytes>>,
+    hasher: &mut blake3::Hasher,
 ) -> Result<(), TransferFault> {
     let mut left = len;
     while left > 0 {
@@ -395,6 +438,7 @@ async fn receive(
             }
         };
         piece.truncate(read);
+        hasher.update(&piece);
         left -= read as u64;
         if pieces.send(Ok(piece.into())).await.is_err() {
             return Ok(()); // The disk gave up: it says why.
@@ -432,6 +476,12 @@ impl Read for Pipe {
 async fn keep(inner: std::sync::Weak<Inner>, mut changes: mpsc::UnboundedReceiver<Change>) {
     while let Some(change) = changes.recv().await {
         let Some(this) = inner.upgrade() else { return };
+        if let Change::Provide(content, _) = &change
+            && let Err(error) = this.restrict_new(*content).await
+        {
+            tracing::warn!(%error, "cannot store a snapshot");
+            continue;
+        }
         let done = tokio::task::spawn_blocking(move || match change {
             Change::Provide(content, bytes) => {
                 let kept = this.store.put(content, &mut bytes.as_ref());

@@ -19,10 +19,12 @@ use futures::TryStreamExt as _;
 
 use crate::{
     handle::{Ask, NodeHandle, TIMEOUT_MAX},
+    owners::Owners,
     transport::MeshStream,
+    uploads::Uploads,
 };
 
-/// Transfers whose progress is remembered, and uploads of components whose tenant is.
+/// Transfers whose progress is remembered.
 const REMEMBERED_MAX: usize = 1_024;
 
 pub(crate) struct Trees {
@@ -30,7 +32,8 @@ pub(crate) struct Trees {
     node: NodeHandle,
     sent: Mutex<VecDeque<Sent>>,
     fetching: Mutex<BTreeMap<ContentHash, Arc<tokio::sync::Mutex<()>>>>,
-    components: Mutex<VecDeque<(TenantId, ContentHash)>>,
+    pub(crate) uploads: Uploads,
+    pub(crate) owners: Owners,
 }
 
 struct Sent {
@@ -40,13 +43,14 @@ struct Sent {
 }
 
 impl Trees {
-    pub(crate) fn open(path: &Path, node: NodeHandle) -> io::Result<Self> {
+    pub(crate) fn open(folder: &Path, node: NodeHandle) -> io::Result<Self> {
         Ok(Self {
-            store: Store::open(path)?,
+            store: Store::open(folder.join("blobs"))?,
             node,
             sent: Mutex::default(),
             fetching: Mutex::default(),
-            components: Mutex::default(),
+            uploads: Uploads::default(),
+            owners: Owners::new(folder.join("content")),
         })
     }
 
@@ -83,18 +87,6 @@ impl Trees {
     /// How far each peer got in fetching a tree from this node.
     pub(crate) fn transfers(&self, root: ContentHash) -> Vec<Result<Progress, String>> {
         lock(&self.sent).iter().filter(|it| it.root == root).map(|it| it.state.clone()).collect()
-    }
-
-    pub(crate) fn note_component(&self, tenant: TenantId, hash: ContentHash) {
-        let mut components = lock(&self.components);
-        components.push_front((tenant, hash));
-        components.truncate(REMEMBERED_MAX);
-    }
-
-    /// Whether the tenant supplied this content, as opposed to knowing its hash.
-    pub(crate) async fn is_from(&self, tenant: TenantId, hash: ContentHash) -> bool {
-        let is_component = lock(&self.components).contains(&(tenant, hash));
-        is_component || self.manifest(hash).await.is_some_and(|tree| tree.owner().0 == tenant.0)
     }
 
     /// A release's tree, if it is the tenant's own.

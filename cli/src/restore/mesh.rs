@@ -248,7 +248,9 @@ impl Import<'_> {
     pub(super) async fn submit(&self, cell: CellId, step: usize, action: TenantAction) -> Result<(), Failure> {
         let of = format!("import {} into {cell}, step {step}", self.source.id);
         let op = OpId { session: SessionId::of(of.as_bytes()), seq: 1 };
-        self.control.submit(cell, &self.tenant.command_as(Some(cell), op, action)).await.map(drop)
+        let path = format!("/v1/cells/{cell}/commands?{}", crate::sealed::IMPORT_QUERY);
+        let command = bocage_protocol::codec::encode(&self.tenant.command_as(Some(cell), op, action));
+        self.control.post(&path, command.0, crate::control::Repeat::Safely).await.map(drop)
     }
 }
 

@@ -155,7 +155,7 @@ impl Configure {
             say::warning(format!("{name} is also a secret. To change that: bocage secrets set {} {name}", self.app));
         }
         let mut intent = Intent::default();
-        if tenant.delegation.is_none() {
+        if tenant.delegation.is_none() || tenant.role() == Some(bocage_protocol::cell::TokenRole::Operator) {
             intent.ceiling = ceiling::for_deploy(control, &new.policy, Some(&existing)).await?;
         }
         let action = TenantAction::Release(Box::new(new));

@@ -15,7 +15,7 @@ use bocage_node::control::{
 };
 use bocage_protocol::{
     capacity::Capabilities,
-    cell::{TenantAction, rollout::Intent},
+    cell::{TenantAction, TokenRole, rollout::Intent},
     id::CellId,
     placement::Policy,
 };
@@ -114,9 +114,10 @@ impl Deploy {
         if let Some(bucket) = &bucket {
             Box::pin(attach::attach(account, bucket, &mut package)).await?;
         }
-        if tenant.delegation.is_none() {
+        if tenant.delegation.is_none() || tenant.role() == Some(TokenRole::Operator) {
             intent.ceiling = ceiling::for_deploy(&control, &package.manifest.policy, existing).await?;
-        } else {
+        }
+        if tenant.delegation.is_some() {
             package.secrets.clear();
         }
         let Released { deployed, previous } = release(&control, &tenant, &package, intent)
@@ -285,7 +286,9 @@ async fn release_to(
         secrets::merge(control, tenant, cell, &there.app, package).await?;
     }
     let (min, max) = (package.manifest.policy.scale.min, package.manifest.policy.scale.max);
-    if (was_min, was_max) != (min, max) {
+    if (was_min, was_max) != (min, max) && tenant.role() == Some(TokenRole::Deployer) {
+        say::warning(format!("a deployer cannot scale, so the app keeps {was_min} to {was_max} instances"));
+    } else if (was_min, was_max) != (min, max) {
         say.step(format!("the manifest sets {min} to {max} instances (previously {was_min} to {was_max})"));
     }
     super::status::tell_of_a_move(control, cell).await;

@@ -45,8 +45,11 @@ impl Restart {
         }
         let mut intent = Intent::default();
         intent.restarts = true;
-        let Updated { applied, generation, .. } =
-            secrets::update(&control, &tenant, cell, intent, |before| secrets::decrypt(&tenant, app, before)).await?;
+        let Updated { applied, generation, .. } = if tenant.delegation.is_some() {
+            secrets::repeat(&control, &tenant, cell, intent).await?
+        } else {
+            secrets::update(&control, &tenant, cell, intent, |before| secrets::decrypt(&tenant, app, before)).await?
+        };
         let release = status.releases.iter().find(|it| it.current).map_or(0, |it| it.number);
         if !self.no_wait {
             // With volumes the old containers have stopped, and the cause may be in their files.

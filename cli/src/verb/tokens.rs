@@ -1,4 +1,4 @@
-//! `bocage tokens`: keys that can deploy one app until they expire or are revoked.
+//! `bocage tokens`: keys that can work on one app until they expire or are revoked.
 
 use std::time::Duration;
 
@@ -8,16 +8,15 @@ use bocage_node::{
     settings::wall,
 };
 use bocage_protocol::{
-    cell::{AuthorityAction, Delegation},
+    cell::{self, AuthorityAction, Delegation, TokenRole, state::RULES_OF_INTEGRITY},
     id::NodeId,
-    identity::Signed,
     quantity,
 };
 use clap::Subcommand;
 use serde_json::{Value, json};
 
 use crate::{
-    authority::Owned,
+    authority::{self, Owned},
     failure::{Exit, Failure},
     invocation::Invocation,
     logins::{self, TOKEN_PREFIX, Token},
@@ -39,6 +38,9 @@ pub(crate) enum Tokens {
         /// Validity period, such as 12h or 90d
         #[arg(long, default_value = "90d", value_name = "TIME", value_parser = quantity::duration)]
         expires: Duration,
+        /// viewer, deployer or operator [default: none, which can deploy any manifest and do nothing else]
+        #[arg(long)]
+        role: Option<TokenRole>,
     },
     /// List an app's unexpired tokens
     List {
@@ -57,43 +59,59 @@ pub(crate) enum Tokens {
 impl Tokens {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         match self {
-            Self::Create { app, name, expires } => create(at, &app, name, expires).await,
+            Self::Create { app, name, expires, role } => create(at, &app, name, expires, role).await,
             Self::Revoke { app, token } => revoke(at, &app, &token).await,
             Self::List { app } => {
                 let tokens = unexpired(&Owned::find(at, &app).await?).await?;
-                let rows = tokens.iter().map(|it| [id(it), say::printable(&it.name), say::time(it.expires.0)]);
+                let rows = tokens.iter().map(|it| {
+                    let role = it.role.map_or("-".into(), |role| role.to_string());
+                    [id(it), say::printable(&it.delegation.name), say::time(it.delegation.expires.0), role]
+                });
                 let listed: Vec<_> = tokens.iter().map(as_json).collect();
-                at.say.result(&listed, |_| say::table(["ID", "NAME", "EXPIRES"], rows));
+                at.say.result(&listed, |_| say::table(["ID", "NAME", "EXPIRES", "ROLE"], rows));
                 Ok(())
             }
         }
     }
 }
 
-async fn create(at: &Invocation, app: &str, name: String, lifetime: Duration) -> Result<(), Failure> {
+async fn create(
+    at: &Invocation,
+    app: &str,
+    name: String,
+    lifetime: Duration,
+    role: Option<TokenRole>,
+) -> Result<(), Failure> {
     if name.len() > NAME_BYTES_MAX || lifetime.is_zero() || lifetime > LIFETIME_MAX {
         let what = format!("a token needs a name of at most {NAME_BYTES_MAX} bytes and an expiry within ten years");
         return Err(Failure::new(Exit::Usage, "token", what));
     }
     let owned = Owned::find(at, app).await?;
+    if role.is_some()
+        && owned.control.app_status(owned.cell).await?.cells.iter().any(|it| it.rules < RULES_OF_INTEGRITY)
+    {
+        return Err(authority::too_old());
+    }
     let (tenant, mesh) = (&owned.tenant, owned.control.status().await?.mesh);
     let keys = KeyFile::generate(Kind::Tenant, &name, wall()).keys;
     let delegation = Delegation { cell: owned.cell, key: keys.public(), name, expires: wall() + lifetime };
+    let granted = cell::Token::new(delegation, role);
     let token = Token {
         secret: keys.secret(),
         tenant: tenant.key.signed_genesis().expect("a tenant's key file has a genesis"),
         successions: tenant.key.successions.clone(),
-        delegation: Signed::seal(&tenant.key.keys, &delegation),
+        delegation: granted.sign(&tenant.key.keys),
         login: logins::load()?.into_iter().find(|it| it.tenant == tenant.id() && it.access.mesh.to_string() == mesh),
     };
     owned.change(AuthorityAction::Delegate(token.delegation.clone())).await?;
-    let (text, mut created) = (to_text(TOKEN_PREFIX, &token), as_json(&delegation));
+    let (text, mut created) = (to_text(TOKEN_PREFIX, &token), as_json(&granted));
     created["token"] = text.as_str().into();
     at.say.result(&created, |_| format!("{text}\n"));
     at.say.step(format!(
-        "Token {} can deploy {app} until {}. It is not shown again: store it as the secret BOCAGE_TOKEN{}.",
-        id(&delegation),
-        say::time(delegation.expires.0),
+        "Token {} {} {app} until {}. It is not shown again: store it as the secret BOCAGE_TOKEN{}.",
+        id(&granted),
+        role.map_or("can deploy".into(), |role| format!("has the {role} role for")),
+        say::time(granted.delegation.expires.0),
         if token.login.is_some() { "" } else { ", and set BOCAGE_NODE" },
     ));
     Ok(())
@@ -102,27 +120,28 @@ async fn create(at: &Invocation, app: &str, name: String, lifetime: Duration) ->
 async fn revoke(at: &Invocation, app: &str, which: &str) -> Result<(), Failure> {
     let owned = Owned::find(at, app).await?;
     let mut tokens = unexpired(&owned).await?;
-    tokens.retain(|it| id(it) == which || it.name == which);
+    tokens.retain(|it| id(it) == which || it.delegation.name == which);
     let [token] = &tokens[..] else {
         let (exit, count) =
             if tokens.is_empty() { (Exit::NotFound, "no token") } else { (Exit::Usage, "several tokens") };
         return Err(Failure::new(exit, "token", format!("{app} has {count} with that id or name"))
             .next(format!("use an id from: bocage tokens list {app}")));
     };
-    owned.change(AuthorityAction::Revoke(token.key)).await?;
+    owned.change(AuthorityAction::Revoke(token.delegation.key)).await?;
     at.say.done(&as_json(token), format!("Revoked token {}.", id(token)));
     Ok(())
 }
 
-async fn unexpired(owned: &Owned) -> Result<Vec<Delegation>, Failure> {
+async fn unexpired(owned: &Owned) -> Result<Vec<cell::Token>, Failure> {
     let delegates = owned.authority().await?.into_iter().flat_map(|it| it.delegates.into_values());
-    Ok(delegates.filter_map(|signed| signed.open().ok()).filter(|it| wall() < it.expires).collect())
+    Ok(delegates.filter_map(|signed| cell::Token::open(&signed)).filter(|it| wall() < it.delegation.expires).collect())
 }
 
-fn id(token: &Delegation) -> String {
-    NodeId(token.key.0).short()
+fn id(token: &cell::Token) -> String {
+    NodeId(token.delegation.key.0).short()
 }
 
-fn as_json(token: &Delegation) -> Value {
-    json!({ "id": id(token), "name": token.name, "expires_ms": token.expires.0 })
+fn as_json(token: &cell::Token) -> Value {
+    let Delegation { name, expires, .. } = &token.delegation;
+    json!({ "id": id(token), "name": name, "expires_ms": expires.0, "role": token.role.map(|it| it.to_string()) })
 }

@@ -35,7 +35,7 @@ impl Host {
     pub(crate) fn open(folder: &Path, apps: Apps, mesh: Mesh, logs: Arc<Logs>) -> io::Result<Self> {
         let capabilities = Capabilities::default() | Capabilities::BLOBS;
         Ok(Self {
-            trees: Arc::new(Trees::open(&folder.join("blobs"), apps.node.clone())?),
+            trees: Arc::new(Trees::open(folder, apps.node.clone())?),
             conditions: watch::Sender::new(Admission { capabilities, ..Admission::default() }),
             folder: folder.to_owned(),
             tombstones: Tombstones::open(folder.join("deleted")),

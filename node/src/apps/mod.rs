@@ -6,6 +6,7 @@ mod control;
 pub(crate) mod cron;
 mod host;
 mod links;
+pub(crate) mod possession;
 mod takedowns;
 pub(crate) mod testimony;
 pub(crate) mod tombstones;

@@ -40,6 +40,7 @@ impl Backups {
         // It verifies and repairs the local copy.
         let is_whole = self.host.trees.bring(app, workload).await;
         if let Workload::Component { hash, .. } = workload {
+            let is_whole = is_whole && self.host.is_owner(app, *hash).await;
             let path = is_whole.then(|| self.contents.path(*hash)).ok_or("no reachable node has the component")?;
             return Ok(Box::pin(tokio::fs::File::open(path).await?));
         }

@@ -1,4 +1,4 @@
-//! The tenants' public endpoint, and what invited tenants and deploy tokens may ask.
+//! The tenants' public endpoint, and what invited tenants may ask.
 
 use std::sync::Arc;
 
@@ -12,9 +12,8 @@ use axum::{
 };
 use bocage_edge::Unnamed;
 use bocage_protocol::{
-    cell::{Delegation, TenantAction, TenantCommand},
+    cell::{TenantAction, TenantCommand, Token},
     codec,
-    id::TenantId,
     identity::Signed,
     refusal::Code,
 };
@@ -27,7 +26,8 @@ use super::{
     CONNECTIONS_MAX, Control, HEADERS_MAX,
     auth::{Announced, Caller, Via},
     hoster::{self, Managed},
-    routes::{self, Known, No, Shared, decode, describe, no},
+    routes::{self, Known, No, Shared, decode, no},
+    tokens,
 };
 use crate::{
     public::{Public, invites::from_text},
@@ -75,15 +75,15 @@ pub(crate) fn endpoint(control: Shared, services: &super::Services) -> Unnamed {
     })
 }
 
-/// Decides on a signed request before its body is read. Also returns whether a deploy token signed it.
-pub(super) async fn admit(control: &Control, via: Via, parts: &Parts) -> Result<(Announced, bool), Response> {
+/// Decides on a signed request before its body is read. Also returns the token that signed it.
+pub(super) async fn admit(control: &Control, via: Via, parts: &Parts) -> Result<(Announced, Option<Token>), Response> {
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
     let checked = control.door.check_via(via, control.me, parts, wall(), &control.node.keyring());
     let (announced, delegation) = checked.map_err(|refusal| match refusal.code {
         Code::Fenced => (STALE_CHALLENGE, No(refusal)).into_response(),
         _ => No(refusal).into_response(),
     })?;
-    let Caller::Tenant(tenant) = announced.caller else { return Ok((announced, false)) };
+    let Caller::Tenant(tenant) = announced.caller else { return Ok((announced, None)) };
     if let Some(public) = parts.extensions.get::<Arc<Public>>()
         && (via == Via::Endpoint || (via == Via::Port && public.setup.invited_only))
     {
@@ -95,9 +95,9 @@ pub(super) async fn admit(control: &Control, via: Via, parts: &Parts) -> Result<
         }
     }
     if let Some(delegation) = &delegation {
-        check_token(control, tenant, delegation, parts.method.as_str(), path).await.map_err(No::into_response)?;
+        tokens::check(control, tenant, delegation, parts.method.as_str(), path).await.map_err(No::into_response)?;
     }
-    Ok((announced, delegation.is_some()))
+    Ok((announced, delegation))
 }
 
 /// Turns away a blocked tenant's new code. Reading, exporting and deleting stay possible.
@@ -112,38 +112,9 @@ pub(super) fn refuse_blocked(via: Via, caller: Caller, parts: &Parts, body: &[u8
     (adds && !parts.method.is_safe()).then(|| (status, blocked).into_response())
 }
 
-async fn check_token(
-    control: &Control,
-    tenant: TenantId,
-    token: &Delegation,
-    method: &str,
-    path: &str,
-) -> Result<(), No> {
-    let app = describe(control, Known(Caller::Tenant(tenant)), token.cell).await?;
-    if app.removed.is_some() || app.authority.as_ref().is_none_or(|it| it.delegation(token.key, wall()).is_none()) {
-        return Err(no(Code::Unauthorised, "the deploy token was revoked: create another with bocage tokens create"));
-    }
-    let is_allowed = match (method, path.strip_prefix(&format!("/v1/cells/{}", token.cell))) {
-        ("GET", Some("" | "/domains" | "/release" | "/releases" | "/contents")) | ("POST", Some("/commands")) => true,
-        ("GET", Some(rest)) if rest.split('?').next() == Some("/changes") => true,
-        ("GET", None) if path == "/v1/status" || path == format!("/v1/apps?tenant={tenant}&app={}", app.app) => true,
-        _ => path.starts_with("/v1/content/") || path.starts_with("/v1/trees"),
-    };
-    if is_allowed { Ok(()) } else { Err(beyond_token(&app.app)) }
-}
-
-/// The cell checks this too, but writes to CRDT stores bypass it.
-pub(super) fn check_token_body(path: &str, body: &[u8]) -> Result<(), No> {
-    if !path.ends_with("/commands") || is_deploy(body)? { Ok(()) } else { Err(beyond_token("its app")) }
-}
-
 fn is_deploy(body: &[u8]) -> Result<bool, No> {
     let action = decode::<Signed<TenantCommand>>("tenant command", body)?.open().map(|command| command.action);
     Ok(matches!(action, Ok(TenantAction::Release(_) | TenantAction::Rollback { .. })))
-}
-
-fn beyond_token(app: &str) -> No {
-    no(Code::Unauthorised, format!("this deploy token can only deploy, roll back and show the status of {app}"))
 }
 
 /// Get the 16 bytes that requests to this public endpoint must sign. They change when the node restarts.

@@ -7,10 +7,10 @@ use std::{
 };
 
 use bocage_protocol::{
-    cell::Delegation,
+    cell::{Delegation, Token},
     codec,
     id::{NodeId, OperatorId, TenantId},
-    identity::{Endorsed, Genesis, Lineage, Party, Signed, Statement, Succession},
+    identity::{Endorsed, Genesis, Lineage, Party, PublicKey, Signed, Statement, Succession},
     record::Keyring,
     refusal::{Code, Refusal},
     time::Timestamp,
@@ -168,6 +168,13 @@ pub fn sign_within(scope: Scope, by: &KeyFile, method: &str, path: &str, body: &
     HeaderValue::from_str(&BASE64.encode(&codec::encode(&signed))).expect("base64 is a header value")
 }
 
+/// The key that a request claims to be signed with, and its token. Neither is verified.
+pub(super) fn claimed_signer(headers: &HeaderMap) -> Option<(PublicKey, Option<Token>)> {
+    let bytes = BASE64.decode(headers.get(AUTHORIZATION)?.as_bytes()).ok()?;
+    let signed: SignedRequest = codec::decode("signed request", &bytes).ok()?;
+    Some((signed.request.key(), signed.delegation.as_ref().and_then(Token::open)))
+}
+
 fn random() -> [u8; 16] {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).expect("the operating system gives randomness");
@@ -268,7 +275,7 @@ impl Door {
         parts: &Parts,
         wall: Timestamp,
         keyring: &Keyring,
-    ) -> Result<(Announced, Option<Delegation>), Refusal> {
+    ) -> Result<(Announced, Option<Token>), Refusal> {
         let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
         let (caller, request, delegation) =
             self.authenticate(&parts.headers, parts.method.as_str(), path, wall, keyring)?;
@@ -300,7 +307,7 @@ impl Door {
         path: &str,
         wall: Timestamp,
         keyring: &Keyring,
-    ) -> Result<(Caller, AddressedRequest, Option<Delegation>), Refusal> {
+    ) -> Result<(Caller, AddressedRequest, Option<Token>), Refusal> {
         let header = headers.get(AUTHORIZATION).ok_or_else(|| {
             refuse(
                 "requests over TCP must be signed with a tenant's or operator's key: run bocage login, or use the \
@@ -317,11 +324,11 @@ impl Door {
         let descent = lineage.verify().map_err(|error| refuse(&error))?;
         let delegation =
             signed.delegation.as_ref().filter(|it| party.party == Party::Tenant && it.key() == descent.key());
-        let delegation = delegation.and_then(|it| Some(it.verify().ok()?.into_inner()));
-        if delegation.as_ref().is_some_and(|it| it.expires <= wall) {
+        let delegation = delegation.and_then(|it| it.verify().ok().and(Token::open(it)));
+        if delegation.as_ref().is_some_and(|it| it.delegation.expires <= wall) {
             return Err(refuse("the deploy token has expired: create another with bocage tokens create"));
         }
-        let key = delegation.as_ref().map_or(descent.key(), |it| it.key);
+        let key = delegation.as_ref().map_or(descent.key(), |it| it.delegation.key);
         if party.key != signed.party.key() || key != signed.request.key() {
             return Err(refuse("the request is not signed by the key of the party that it names"));
         }

@@ -122,7 +122,7 @@ struct Port {
     port: u16,
 }
 
-/// Open a TCP connection to a container.
+/// Open a TCP connection to a container. With only `tls=true` in the query, open a TLS connection to the node.
 #[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/connect",
     params(("cell" = String, Path), ("node" = String, Path), ("port" = u16, Query),
         ("service" = Option<String>, Query)),

@@ -86,6 +86,7 @@ pub(super) async fn piece(
     params(("cell" = String, Path), ("content" = String, Path), ("offset" = Option<u64>, Query)),
     responses((status = 200, body = Vec<u8>), (status = 404, body = super::api::Problem)))]
 pub(super) async fn component(
+    host: Option<super::trees::Hosted>,
     State(control): State<Shared>,
     known: Known,
     Path((cell, content)): Path<(CellId, ContentHash)>,
@@ -101,6 +102,14 @@ pub(super) async fn component(
         let command =
             Command::Bring { content, size_bytes_max, from: std::iter::once(control.me).chain(from).collect() };
         let Reply::Done = ask(&control, DEPLOY_MAX, command).await? else { return Err(unexpected()) };
+    }
+    if let Some(host) = host
+        && !host.is_owner(&description, content).await
+    {
+        return Err(no(
+            Code::Unauthorised,
+            "this node has no proof that you supplied the component: deploy it again through an upgraded node",
+        ));
     }
     let contents = Arc::clone(&control.content);
     let read = tokio::task::spawn_blocking(move || read_at(&contents, content, offset)).await;

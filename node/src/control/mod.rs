@@ -4,6 +4,7 @@
 pub mod api;
 pub mod auth;
 pub mod access;
+mod tokens;
 pub mod domains;
 mod bodies;
 pub mod changes;
@@ -32,6 +33,7 @@ mod containers;
 mod traffic;
 pub mod trees;
 pub mod tunnel;
+pub mod sealed;
 pub mod volumes;
 pub mod deleted;
 pub mod deleted_volumes;
@@ -156,6 +158,7 @@ pub async fn serve(control: Arc<Control>, unix: UnixListener, tcp: TcpListener) 
 }
 
 /// The parts of a daemon that the routes for sites, containers, volumes and domains need.
+#[derive(Clone)]
 pub(crate) struct Services {
     pub(crate) workloads: Arc<Workloads>,
     pub(crate) public: Arc<Public>,
@@ -171,6 +174,7 @@ type Local = axum::Extension<Arc<Workloads>>;
 impl Services {
     fn attach(&self, router: axum::Router) -> axum::Router {
         router
+            .layer(axum::Extension(self.clone()))
             .layer(axum::Extension(self.public.host.clone()))
             .layer(axum::Extension(self.workloads.clone()))
             .layer(axum::Extension(self.public.clone()))

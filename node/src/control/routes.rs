@@ -34,6 +34,7 @@ use super::{
     domains, events, evidence, forward,
     hoster::{self, Managed},
     rollout::FullStatus,
+    sealed, tokens,
     trees::{self, Hosted},
     tunnel, volumes,
 };
@@ -150,6 +151,7 @@ fn extend_schema(api: &mut utoipa::openapi::OpenApi, full: &str, released: &str)
 /// The paths that name one of the app's nodes.
 fn on_one_node(control: &Shared) -> Router<Shared> {
     containers::routes()
+        .route_layer(middleware::from_fn_with_state(Arc::clone(control), sealed::intercept))
         .merge(super::deleted_volumes::routes())
         .merge(volumes::routes())
         .merge(super::traffic::routes())
@@ -245,19 +247,30 @@ pub(super) fn peer_router(control: Shared) -> Router {
         .route(crate::contracts::PEER_PATH, post(contracts::from_peer))
         .route(crate::history::log_copies::PEER_PATH, post(super::logs::copy))
         .route(crate::customers::reports::PEER_PATH, post(super::customers::for_peer))
+        .route(crate::apps::possession::PEER_PATH, post(trees::exchange_proofs))
         .route(evidence::PEER_PATH, get(evidence::for_peer))
         .route(crate::apps::testimony::PEER_PATH, get(super::copies::for_peer))
+        .with_state(control)
+}
+
+/// The paths within a [`sealed`] connection. Requests must be signed.
+pub(super) fn sealed_router(control: Shared) -> Router {
+    private_reads()
+        .merge(on_one_node(&control))
+        .route("/v1/cells/{cell}/commands", post(submit))
+        .route_layer(middleware::from_fn_with_state((Arc::clone(&control), Via::Peer), enter))
+        .layer(DefaultBodyLimit::disable())
         .with_state(control)
 }
 
 /// Asks the door who it is, reads the body, and passes both on. The body of somebody who is not let in is not read.
 async fn enter(State((control, via)): State<(Shared, Via)>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
-    let (announced, is_token) = if via == Via::Socket {
-        (None, false)
+    let (announced, token) = if via == Via::Socket {
+        (None, None)
     } else {
         match access::admit(&control, via, &parts).await {
-            Ok((announced, is_token)) => (Some(announced), is_token),
+            Ok((announced, token)) => (Some(announced), token),
             Err(response) => return response,
         }
     };
@@ -265,7 +278,10 @@ async fn enter(State((control, via)): State<(Shared, Via)>, request: Request, ne
         Ok(read) => read,
         Err(refusal) => return No(refusal).into_response(),
     };
-    if is_token && let Err(no) = access::check_token_body(parts.uri.path(), &body) {
+    if let Some(Err(no)) = token.map(|token| tokens::check_body(&token, parts.uri.path(), &body)) {
+        return no.into_response();
+    }
+    if let Err(no) = sealed::refuse_downgrade(&control, parts.uri.path_and_query().map_or("", |it| it.as_str())).await {
         return no.into_response();
     }
     match announced.map_or(Ok(Caller::Local), |announced| announced.with_body(&body)) {
@@ -404,7 +420,7 @@ pub(super) async fn submit(
 ) -> Said<api::Applied> {
     let signed: Signed<TenantCommand> = decode("tenant command", &body)?;
     let opened = verify(&signed)?;
-    trees::check_content(host.as_ref(), known, &opened, Some(cell)).await?;
+    trees::check_content(host.as_ref(), known, signed.key(), &opened, Some(cell)).await?;
     volumes::check_size(&control, known, &opened.action, Some(cell)).await?;
     if let TenantAction::Write(writes) = &opened.action
         && let Some(here) = hosted(&control, cell).await?
@@ -428,6 +444,9 @@ pub(super) async fn submit(
         Outcome::Done | Outcome::Group(_) => ("done", 0),
         Outcome::Refused(refusal) => return Err(No(refusal)),
     };
+    if let (Some(host), TenantAction::Release(release)) = (host, &opened.action) {
+        host.prove_possession(cell, &release.workload).await;
+    }
     Ok(Json(api::Applied { index: applied.index, outcome: outcome.to_owned(), number }))
 }
 
@@ -542,7 +561,7 @@ async fn current_release(State(control): State<Shared>, known: Known, Path(cell)
     responses((status = 204), (status = 400, body = api::Problem)))]
 async fn upload(
     host: Option<Hosted>,
-    known: Known,
+    headers: http::HeaderMap,
     State(control): State<Shared>,
     Path(hash): Path<ContentHash>,
     body: Bytes,
@@ -557,8 +576,9 @@ async fn upload(
             "this node's disk is nearly full: deploy through another node, or ask its operator to free space",
         ));
     }
-    if let (Some(host), Caller::Tenant(tenant)) = (host, known.0) {
-        host.trees.note_component(tenant, hash);
+    if let Some(host) = host {
+        host.trees.uploads.note_component(super::auth::claimed_signer(&headers).map(|it| it.0), hash);
+        host.trees.owners.restrict_new(hash).await.map_err(|error| no(Code::DiskFailed, error.to_string()))?;
     }
     let contents = Arc::clone(&control.content);
     let kept = tokio::task::spawn_blocking(move || contents.put(hash, &mut &body[..])).await;
@@ -576,7 +596,7 @@ async fn upload(
 #[utoipa::path(post, path = "/v1/apps", request_body = Vec<u8>,
     responses((status = 200, body = api::Deployed), (status = 422, body = api::Problem)))]
 async fn deploy(
-    host: Option<Hosted>,
+    hosting: Option<Hosted>,
     register: contracts::Register,
     headers: http::HeaderMap,
     known: Known,
@@ -591,7 +611,7 @@ async fn deploy(
     let successions = lineage.successions;
     tenant.verify().map_err(|error| no(Code::Unauthorised, error.to_string()))?;
     let command = verify(&release)?;
-    trees::check_content(host.as_ref(), known, &command, None).await?;
+    trees::check_content(hosting.as_ref(), known, release.key(), &command, None).await?;
     volumes::check_size(&control, known, &command.action, None).await?;
     let TenantAction::Release(wanted) = command.action else {
         return Err(no(Code::Invalid, "creating a cell requires a release"));
@@ -601,6 +621,9 @@ async fn deploy(
     let ask = Ask { op: Some(command.op), tenant: Some(command.tenant), ..Ask::within(DEPLOY_MAX) };
     let reply = control.node.ask(ask, Command::Deploy { tenant, successions, release }).await?;
     let Reply::Deployed { cell, host, .. } = reply else { return Err(unexpected()) };
+    if let Some(hosting) = hosting {
+        hosting.prove_possession(cell, &wanted.workload).await;
+    }
     Ok(Json(api::Deployed { app: wanted.app, cell: cell.to_string(), release: 1, host }))
 }
 

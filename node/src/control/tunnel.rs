@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use axum::{
     Router,
-    body::Body,
+    body::{Body, Bytes},
     extract::{FromRequestParts, Path, Request, State},
     http::{StatusCode, header, request::Parts},
     middleware::Next,
@@ -18,13 +18,15 @@ use bocage_protocol::{
     refusal::Code,
 };
 use bocage_task::bridge::Reader;
+use futures::{FutureExt as _, channel::oneshot};
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
 };
 use serde::{Deserialize, Serialize};
-use tokio::io::{self, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader, copy_bidirectional};
+use tokio::io::{self, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, copy_bidirectional};
+use tokio_util::io::StreamReader;
 
 use super::{
     HEADER_BYTES_MAX, HEADERS_MAX, Local,
@@ -103,12 +105,16 @@ async fn relay(mesh: &Mesh, peer: NodeId, mut request: Request) -> Result<Respon
 /// Answers the requests that peers relay.
 pub(super) async fn serve(router: Router, mesh: &Mesh) {
     let Some(mut incoming) = mesh.incoming(Purpose::Tunnel) else { return };
+    while let Some((_, stream)) = incoming.recv().await {
+        answer(router.clone(), with_credit(stream));
+    }
+}
+
+/// Serves one connection in the background.
+pub(super) fn answer(router: Router, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
     let mut server = hyper::server::conn::http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(HEADERS_MAX).max_buf_size(HEADER_BYTES_MAX as usize);
-    while let Some((_, stream)) = incoming.recv().await {
-        let service = TowerToHyperService::new(router.clone());
-        tokio::spawn(server.serve_connection(TokioIo::new(with_credit(stream)), service).with_upgrades());
-    }
+    tokio::spawn(server.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router)).with_upgrades());
 }
 
 /// A request's wish to become a byte stream.
@@ -145,9 +151,14 @@ impl Upgrade {
     ) -> Response {
         self.accept(|stream| async move {
             let ((mut input, mut answer), (mut near, far)) = (io::split(stream), io::duplex(BUFFER_BYTES));
+            // A stream that a relay cuts short must not look complete.
+            let (ended, end) = oneshot::channel();
+            let end = end.map(|it| it.unwrap_or_else(|_| Err(io::Error::other("the upload was interrupted"))));
+            let far = far.chain(StreamReader::new(end.into_stream()));
             // Closing with unread input would reset the connection and lose the answer.
             let read = async move {
-                let _ = io::copy_buf(&mut BufReader::with_capacity(BUFFER_BYTES, &mut input), &mut near).await;
+                let copied = io::copy_buf(&mut BufReader::with_capacity(BUFFER_BYTES, &mut input), &mut near).await;
+                let _ = ended.send(copied.map(|_| Bytes::new()));
                 drop(near);
                 io::copy(&mut input, &mut io::sink()).await
             };

@@ -22,6 +22,7 @@ mod papers;
 mod billing;
 mod history;
 mod hosting;
+mod access;
 mod world;
 mod vectors;
 
@@ -59,7 +60,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 31] = [
+pub const ALL: [Target; 32] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
@@ -87,6 +88,7 @@ pub const ALL: [Target; 31] = [
     hosting::IMAGE,
     hosting::RULES,
     hosting::RUNNER,
+    access::TARGET,
     hosting::VOLUME,
     hosting::WEB,
     load::TARGET,

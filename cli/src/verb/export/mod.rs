@@ -86,7 +86,7 @@ impl Export {
         let control = at.control(&tenant)?;
         let cell = crate::deleted::cell_of(&control, tenant.id(), &app).await?;
         let cell = match self.line {
-            Some(line) => kept(&control, cell, line).await?,
+            Some(line) => kept(&control, cell, line).await.inspect(|it| crate::sealed::expect_retained(*it))?,
             None => cell,
         };
         let (exported, _) = write(&Owned { tenant, control, cell }, &app, file, self.line.is_some()).await?;

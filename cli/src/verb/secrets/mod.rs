@@ -70,6 +70,10 @@ pub(super) async fn update(
     intent: Intent,
     mut change: impl FnMut(&Encrypted) -> Result<Values, Failure>,
 ) -> Result<Updated, Failure> {
+    if tenant.role().is_some() {
+        return Err(Failure::new(Exit::Unauthorised, "unauthorised", "a token cannot change secrets")
+            .next("use the tenant's key"));
+    }
     let mut tries = TRIES_MAX;
     loop {
         let sealed = set::sealed(control, cell).await?;
@@ -80,6 +84,21 @@ pub(super) async fn update(
             result => return result,
         }
     }
+}
+
+/// Commits the same ciphertext as the next generation, which needs no key to it.
+pub(super) async fn repeat(
+    control: &Control,
+    tenant: &Tenant,
+    cell: CellId,
+    intent: Intent,
+) -> Result<Updated, Failure> {
+    let sealed = set::sealed(control, cell).await?;
+    let before = set::before(&sealed)?;
+    let generation = before.key_generation + 1;
+    let action = TenantAction::Secrets(Encrypted { key_generation: generation, ..before });
+    let applied = control.submit(cell, &tenant.change(Some(cell), action, intent)).await?;
+    Ok(Updated { applied, holders: sealed.holders.len(), generation })
 }
 
 /// Tries the tenant's current key, then its retired ones.

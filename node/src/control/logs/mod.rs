@@ -285,5 +285,7 @@ async fn may_read(from: NodeId, asked: &Asked, control: &Control) -> bool {
     let (path, query) = asked.path.split_once('?').unwrap_or((&asked.path, ""));
     let signed_for_this = path == format!("/v1/cells/{}/logs", asked.cell)
         && (!asked.follow || query.split('&').any(|pair| pair == "follow=true"));
-    signed_for_this && caller.is_ok_and(|caller| caller.is_tenant(description.tenant))
+    signed_for_this
+        && super::sealed::refuse_downgrade(control, &asked.path).await.is_ok()
+        && caller.is_ok_and(|caller| caller.is_tenant(description.tenant))
 }
