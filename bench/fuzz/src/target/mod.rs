@@ -5,6 +5,7 @@ mod statement;
 mod genesis;
 mod state;
 mod letter;
+mod audit;
 mod node;
 mod segment;
 mod blocks;
@@ -67,6 +68,7 @@ pub const ALL: [Target; 32] = [
     genesis::TARGET,
     state::TARGET,
     letter::TARGET,
+    audit::TARGET,
     node::TARGET,
     segment::TARGET,
     blocks::TARGET,
