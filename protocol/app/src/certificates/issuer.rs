@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use bocage_base::time::{Instant, Timestamp};
 
-use super::{Advice, Certificate, Certificates, Failure, Source, Stage, are_kept_by};
+use super::{Advice, Certificate, Certificates, Failure, SealedKey, Source, Stage, are_kept_by};
 use crate::{Action, Controller, Record as _, View};
 
 /// The leader's head start on work that any member can do, and the pause between attempts.
@@ -103,6 +103,8 @@ pub enum Task {
     Fallback(Vec<String>),
     /// Ask when to renew the app's certificates. The outcome is [`Outcome::Advised`].
     Advise,
+    /// Revoke this certificate. The outcome is [`Outcome::Revoked`].
+    Revoke(SealedKey),
 }
 
 #[derive(Clone, Debug)]
@@ -118,6 +120,8 @@ pub enum Outcome {
         /// The directory of a CA that no longer knows the app's account.
         lost_account: Option<String>,
     },
+    /// With whether the CA has confirmed it.
+    Revoked(SealedKey, bool),
 }
 
 impl Controller for Issuer {
@@ -184,10 +188,17 @@ impl Issuer {
         let wants_advice = facts.acme_cas > 0
             && self.next_advice.is_none_or(|next| next <= view.now.instant)
             && stored.issued.iter().any(|it| it.source == Source::Acme);
-        match next_order(view, facts, stored) {
+        let order = next_order(view, facts, stored);
+        let revocation = stored.next_revocation().filter(|_| facts.acme_cas > 0 && order.is_err());
+        let until_revocation = revocation.map_or(WAIT_MAX, |(_, due)| due.since(view.now.wall));
+        let yielding = (Phase::Yielding { until: view.now.instant + TURN }, Action::Wait(TURN));
+        if let Some((pem, _)) = revocation.filter(|_| until_revocation.is_zero()) {
+            return if has_turn { (Phase::Working, Action::Run(Task::Revoke(pem.clone()))) } else { yielding };
+        }
+        match order {
             Err(_) if wants_advice => (Phase::Working, Action::Run(Task::Advise)),
-            Err(wait) => (Phase::Watching, Action::Wait(wait)),
-            Ok(_) if !has_turn => (Phase::Yielding { until: view.now.instant + TURN }, Action::Wait(TURN)),
+            Err(wait) => (Phase::Watching, Action::Wait(wait.min(until_revocation))),
+            Ok(_) if !has_turn => yielding,
             Ok(names) => {
                 self.names = names.iter().map(|name| (name.clone(), expiry(stored, name))).collect();
                 (Phase::Working, Action::Run(Task::Prove(names)))
@@ -241,8 +252,10 @@ impl Issuer {
                 all.record(failures.clone());
             }
             Outcome::Advised(advice, _) => _ = all.follow(advice, view.now.wall),
+            Outcome::Revoked(pem, is_done) => all.record_revocation(&pem.body, *is_done, view.now.wall),
             Outcome::Checked(_) => {}
         }
+        all.retire(&stored.issued, view.now.wall);
         match outcome {
             _ if all == *stored => pause(view, TURN),
             _ if tries < COMMIT_TRIES_MAX => {
@@ -253,7 +266,7 @@ impl Issuer {
                 let failures = useless(stored, &certificate.names, reason, view.now.wall);
                 self.commit(view, stored, Outcome::Failed { failures, lost_account: None }, 0)
             }
-            Outcome::Failed { .. } | Outcome::Checked(_) => pause(view, USELESS_PAUSE),
+            Outcome::Failed { .. } | Outcome::Checked(_) | Outcome::Revoked(..) => pause(view, USELESS_PAUSE),
             Outcome::Advised(..) => pause(view, TURN),
         }
     }

@@ -2,6 +2,7 @@
 
 mod issuer;
 mod renewal;
+mod rotation;
 mod budget;
 #[cfg(test)]
 mod tests;
@@ -16,6 +17,7 @@ pub use self::{
     budget::Budget,
     issuer::{Facts, Issuer, ORDER_AGE_MAX, Outcome, TURN, Task},
     renewal::Advice,
+    rotation::{Retired, Rollover},
 };
 use crate::{Record as _, record::record};
 
@@ -36,6 +38,9 @@ pub struct Certificates {
     /// By hostname, since its last certificate. A CA pauses a name after too many, whatever else failed in between.
     #[n(4)]
     failed_validations: Option<BTreeMap<String, u32>>,
+    /// Replaced certificates whose keys a former node knows, until they are revoked.
+    #[n(5)]
+    pub retired: Option<Vec<Retired>>,
 }
 
 record!(Certificates, "tls/1", cbor);
@@ -86,6 +91,9 @@ pub struct Account {
     pub uri: String,
     #[n(1)]
     pub secret: SealedKey,
+    /// The same account with a new key, which the CA may or may not have taken yet.
+    #[n(2)]
+    pub next: Option<SealedKey>,
 }
 
 /// An order in progress, which keeps other nodes from starting one.
@@ -224,7 +232,7 @@ impl Certificates {
 
     /// Keeps an existing account, which the tenant's CAA records may name even if this node cannot open it yet.
     pub fn add_account(&mut self, directory: &str, uri: &str, secret: SealedKey) {
-        self.accounts.entry(directory.into()).or_insert(Account { uri: uri.into(), secret });
+        self.accounts.entry(directory.into()).or_insert(Account { uri: uri.into(), secret, next: None });
     }
 
     /// Starts an order, or publishes its challenges.

@@ -250,3 +250,77 @@ fn a_budget_limits_new_names_for_a_week_whoever_ordered_them() {
         assert_eq!(failures.into_keys().collect::<Vec<_>>(), names(refused), "{name}");
     }
 }
+
+const DAY: u64 = 86_400;
+
+fn exposed(text: &str, source: Source) -> Certificate {
+    let mut certificate = certificate(text, source, 90 * DAY);
+    certificate.pem.is_exposed = true;
+    certificate
+}
+
+#[test]
+fn only_an_exposed_automatic_certificate_that_no_name_uses_is_revoked() {
+    for (name, old, second, expected) in [
+        ("replaced", exposed("a", Source::Acme), 0, Some(600)),
+        ("no node has left", certificate("a", Source::Acme, 90 * DAY), 0, None),
+        ("another name needs it", exposed("a b", Source::Acme), 0, None),
+        ("the tenant's own", exposed("a", Source::Uploaded), 0, None),
+        ("from a local CA", exposed("a", Source::Local), 0, None),
+        ("expired", exposed("a", Source::Acme), 90 * DAY, None),
+    ] {
+        let mut all = Certificates::default();
+        all.install(old.clone());
+        all.install(certificate("a", Source::Acme, 1));
+        all.retire(&[old], at(second));
+        assert_eq!(all.next_revocation().map(|it| it.1), expected.map(at), "{name}");
+    }
+}
+
+#[test]
+fn an_exposed_certificate_is_replaced_and_then_revoked_until_the_ca_confirms() {
+    let (mut world, mut issuer, old) = (World::new(), Issuer::default(), exposed("a b", Source::Acme));
+    let facts = facts().acme_cas(1);
+    edit(&mut world, |all| all.install(old.clone()));
+    world.second = 2 * DAY;
+    assert_eq!(world.settle(&mut issuer, &facts), prove("a b"));
+    issuer.finished(Outcome::Checked(BTreeMap::new()));
+    world.settle(&mut issuer, &facts);
+    issuer.finished(Outcome::Issued(certificate("a b", Source::Acme, 92 * DAY)));
+    world.settle(&mut issuer, &facts);
+    for (pause, is_done) in [(600, false), (6 * 3_600, true)] {
+        world.second += pause;
+        assert_eq!(Certificates::of(&world.app).next_revocation(), Some((&old.pem, at(world.second))));
+        assert_eq!(world.settle(&mut issuer, &facts), Action::Run(Task::Revoke(old.pem.clone())));
+        issuer.finished(Outcome::Revoked(old.pem.clone(), is_done));
+        assert_eq!(world.settle(&mut issuer, &facts), wait(2));
+    }
+    assert_eq!(Certificates::of(&world.app).retired, None);
+}
+
+#[test]
+fn constant_departures_stay_below_five_duplicates_a_week() {
+    // A CA may backdate a certificate by an hour.
+    let next = |issued: &Timestamp| {
+        Some(Certificate { not_before: *issued - Duration::from_hours(1), ..exposed("a", Source::Acme) }.renew_at())
+    };
+    assert_eq!(std::iter::successors(Some(at(0)), next).take_while(|it| *it <= at(7 * DAY)).count(), 4);
+}
+
+#[test]
+fn an_account_rolls_over_until_no_former_node_knows_its_key() {
+    let (safe, known) = (certificate("safe", Source::Acme, 1).pem, exposed("known", Source::Acme).pem);
+    let prepare = Some(Rollover::Prepare);
+    for (name, secret, next, taken, expected) in [
+        ("no node has left", &safe, None, None, None),
+        ("one has", &known, None, None, prepare),
+        ("a crash before the CA's answer", &known, Some(&safe), None, Some(Rollover::Submit(&safe))),
+        ("done", &known, Some(&safe), Some(&safe), None),
+        ("another node left meanwhile", &known, Some(&known), Some(&known), prepare),
+        ("a late answer for an earlier key", &known, Some(&safe), Some(&known), Some(Rollover::Submit(&safe))),
+    ] {
+        let mut account = Account { uri: "uri".into(), secret: secret.clone(), next: next.cloned() };
+        taken.inspect(|key| account.rolled_over(key));
+        assert_eq!(account.rollover(), expected, "{name}");
+    }
+}

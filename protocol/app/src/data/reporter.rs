@@ -16,6 +16,10 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 const MARGIN_PERCENT: u8 = 3;
 /// The stored size is reported when it has changed by this much, and by a quarter.
 const DRIFT_BYTES: u64 = 64 << 20;
+/// A bucket's measured size is reported at once when it has changed by this much, and by an eighth.
+const OBJECT_DRIFT_BYTES: u64 = 1 << 20;
+/// A smaller change waits this long after the last report, because each one starts new meters.
+const OBJECT_BYTES_EVERY: Duration = Duration::from_mins(30);
 /// The cell waits for an unreachable voter for as long as a copy would take at this rate.
 const COPY_BYTES_PER_SECOND: u64 = 10 << 20;
 /// The longest such wait. It covers a reboot.
@@ -82,6 +86,9 @@ impl Controller for DataReporter {
         let Some(mut report) = self.report(seen, known, now) else { return wait };
         report.used_percent.retain(|name, _| app.policy.volumes.iter().any(|it| it.name == *name));
         let is_due = self.sent.is_none_or(|sent| now.since(sent) >= PROGRESS_EVERY);
+        let is_size_due = self.sent.is_none_or(|sent| now.since(sent) >= OBJECT_BYTES_EVERY);
+        let measured = seen.object_bytes.filter(|_| app.bucket_retention().is_some());
+        report.object_bytes = size_to_report(known.and_then(|it| it.object_bytes), measured, is_size_due);
         if known.is_some_and(|known| !(has_changed(known, &report) || (is_due && has_drifted(known, &report)))) {
             return wait;
         }
@@ -97,6 +104,13 @@ impl Controller for DataReporter {
     }
 }
 
+fn size_to_report(known: Option<u64>, measured: Option<u64>, is_due: bool) -> Option<u64> {
+    match known.zip(measured) {
+        Some((old, new)) if !is_due && old.abs_diff(new) < OBJECT_DRIFT_BYTES.max(old / 8) => known,
+        _ => measured.or(known),
+    }
+}
+
 fn level(percent: u8) -> u8 {
     u8::from(percent >= FILLING_PERCENT) + u8::from(percent >= FULL_PERCENT)
 }
@@ -106,7 +120,7 @@ fn has_changed(old: &DataReport, new: &DataReport) -> bool {
         let role = (it.votes, it.has_leader, it.writer_leads, it.position.map(|position| position.0));
         (it.state, role, it.snapshot_problem.is_some(), it.missing_chunks > 0)
     };
-    essence(old) != essence(new) || old.used_percent != new.used_percent
+    essence(old) != essence(new) || old.used_percent != new.used_percent || old.object_bytes != new.object_bytes
 }
 
 fn has_drifted(old: &DataReport, new: &DataReport) -> bool {

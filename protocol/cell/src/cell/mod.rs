@@ -20,6 +20,7 @@ pub mod history;
 pub mod rollout;
 pub mod data;
 pub mod deletion;
+pub mod bucket;
 mod secrets;
 mod capture;
 mod recovery;

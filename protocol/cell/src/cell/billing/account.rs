@@ -226,7 +226,8 @@ impl Account {
             let Some(meter) = self.meters.get_mut(number) else { continue };
             meter.reported_ms.resize(self.voters.len(), 0);
             meter.reported_ms[seat] = *total_ms;
-            meter.accrued_ms = meter.accrued_ms.max(vouched(meter.reported_ms.clone(), self.voters.len()).unwrap_or(0));
+            let voters = if super::BillingBug::LongestTime.is_planted() { 1 } else { self.voters.len() };
+            meter.accrued_ms = meter.accrued_ms.max(vouched(meter.reported_ms.clone(), voters).unwrap_or(0));
         }
     }
 
@@ -301,7 +302,7 @@ impl Account {
 }
 
 /// The highest value that a quorum of `voters` has reached. No minority can raise it.
-fn vouched<T: Ord>(mut values: Vec<T>, voters: usize) -> Option<T> {
+pub(in crate::cell) fn vouched<T: Ord>(mut values: Vec<T>, voters: usize) -> Option<T> {
     values.sort_unstable();
     values.into_iter().nth_back(voters / 2)
 }

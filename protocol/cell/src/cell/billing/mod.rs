@@ -9,11 +9,16 @@ mod month;
 mod terms;
 mod clauses;
 mod statement;
+mod succession;
 mod account;
+mod bug;
 
+pub(super) use account::vouched;
 pub use account::{Account, Action, Meter, Reading, Suspension, Vote};
+pub use bug::{BillingBug, PlantedBillingBug};
 pub use clauses::{Clauses, Trial};
 pub use money::{Amount, charge};
 pub use month::Month;
 pub use statement::{Approval, Attestation, Attested, Item, Line, Series, Statement, StatementId, Tariff, Voter};
+pub(super) use succession::Succession;
 pub use terms::{Acceptance, BillingHoster, Invitation, Mandate, Sponsorship, Terms};

@@ -39,6 +39,9 @@ pub struct DataReport {
     pub copied_permille: u32,
     #[n(8)]
     pub stored_bytes: u64,
+    /// What a bucket's objects and snapshots take on its disk, by its own measurement. From rules 28 on.
+    #[n(20)]
+    pub object_bytes: Option<u64>,
     /// On its disk.
     #[n(9)]
     pub free_bytes: u64,

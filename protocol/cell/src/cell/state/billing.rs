@@ -5,10 +5,10 @@ use std::time::Duration;
 use bocage_base::{codec, id::NodeId, refusal::Code};
 use bocage_scheduling::placement::Policy;
 
-use super::{Effects, RULES_OF_USAGE, Refusal, State, leases, no, place};
+use super::{Effects, RULES_OF_INTEGRITY, RULES_OF_USAGE, Refusal, State, leases, no, place};
 use crate::cell::{
-    HostReport, Outcome, TenantAction,
-    billing::{Account, Action, Attested, Mandate, Series, StatementId, Suspension},
+    BindingProof, HostReport, Outcome, TenantAction,
+    billing::{Account, Action, Attested, Mandate, Series, StatementId, Succession, Suspension},
 };
 
 /// Statements of one app that can be requested in a day.
@@ -96,8 +96,26 @@ impl State {
     fn draft_if_due(&self, account: &mut Account) {
         let Some(until) = account.clock().filter(|_| !account.is_closed && account.is_due()) else { return };
         let statement = account.statement(self.tenant, self.app(), until, |_, meter| meter.accrued_ms);
-        account.draft = Some((Attested::draft(&statement), account.round));
+        let mut draft = Attested::draft(&statement);
+        if let Some(succession) = self.succession(account) {
+            draft.carry(&succession);
+        }
+        account.draft = Some((draft, account.round));
         account.is_requested = false;
+    }
+
+    /// `None` while the tenant's terms name the voters.
+    fn succession(&self, account: &Account) -> Option<Succession> {
+        let authority = self.authority.as_ref().filter(|_| self.rules >= RULES_OF_INTEGRITY)?;
+        let named = account.mandate.as_ref().and_then(|it| it.terms.open().ok()).map(|it| it.voters);
+        if named.is_some_and(|named| account.voters.iter().map(|(it, _)| it.operator_id).eq(named)) {
+            return None;
+        }
+        let proof = match (&authority.claim.open().ok()?.nodes[..], &account.voters[..]) {
+            ([_], [(only, _)]) => authority.proof_for(only.node)?,
+            _ => BindingProof { lineage: authority.lineage.clone(), claim: authority.claim.clone(), vouchers: vec![] },
+        };
+        Some(Succession { proof, handovers: self.handovers().to_vec() })
     }
 
     fn agree(&mut self, account: &mut Account, mandate: &Mandate) -> Result<(), Refusal> {
@@ -109,6 +127,13 @@ impl State {
         let before = account.mandate.as_ref().and_then(|it| it.terms.open().ok());
         if before.as_ref().is_some_and(|before| before.serial >= terms.serial && *before != terms) {
             return Err(no(Code::Conflict, "the app has newer billing terms: try again"));
+        }
+        // Such terms would make the statements of an honest sole operator look forged.
+        if self.rules >= RULES_OF_INTEGRITY
+            && account.voters.windows(2).all(|pair| pair[0].0.operator_id == pair[1].0.operator_id)
+            && terms.voters.windows(2).any(|pair| pair[0] != pair[1])
+        {
+            return Err(no(Code::Conflict, "the billing terms do not name the app's voters: try again"));
         }
         let is_transfer =
             self.contract.is_some() && hoster.is_some() && before.is_some_and(|it| it.sponsorship != terms.sponsorship);

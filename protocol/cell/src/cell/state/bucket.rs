@@ -1,9 +1,14 @@
 //! The rules for a cell that indexes a bucket. Its gateways write the index as ordinary keys.
 
 use bocage_base::refusal::Code;
+use bocage_membership::identity::PublicKey;
 
-use super::{RULES_OF_BUCKETS, Refusal, State, keys, no};
-use crate::cell::TenantAction;
+use super::{Effects, RULES_OF_BUCKETS, RULES_OF_INTEGRITY, Refusal, State, keys, no};
+use crate::cell::{
+    Outcome, TenantAction,
+    billing::{BillingBug, vouched},
+    bucket::{BUCKET_RETENTION_MAX, BucketRetention},
+};
 
 /// The store with a bucket's totals.
 pub const BUCKET_STORE: &str = "bucket";
@@ -17,6 +22,49 @@ const DRIFT_BYTES_MIN: u64 = 1 << 20;
 impl State {
     fn is_bucket(&self) -> bool {
         self.rules >= RULES_OF_BUCKETS && self.policy.is_bucket()
+    }
+
+    /// Whether it is a bucket whose replicas check the gateway.
+    pub(super) fn guards_bucket(&self) -> bool {
+        self.rules >= RULES_OF_INTEGRITY && self.policy.is_bucket()
+    }
+
+    pub(super) fn bucket_retention(&self) -> Option<BucketRetention> {
+        self.guards_bucket().then(|| self.bucket_retention.as_deref().copied().unwrap_or_default())
+    }
+
+    /// `None` if the action is something else.
+    pub(super) fn change_bucket_retention(
+        &mut self,
+        signer: PublicKey,
+        action: &TenantAction,
+    ) -> Option<Result<Effects, Refusal>> {
+        let (old, new) = (self.bucket_retention()?, BucketRetention::of(action)?);
+        Some(if signer != self.tenant_key {
+            Err(no(Code::Unauthorised, "only the tenant's own key can change a bucket's retention"))
+        } else if old.serial.checked_add(1) != Some(new.serial) {
+            Err(no(Code::Conflict, "the bucket's retention has changed meanwhile: try again"))
+        } else if new.period > BUCKET_RETENTION_MAX {
+            Err(no(Code::Invalid, "a bucket's snapshots can be kept for at most 90 days"))
+        } else {
+            // A time in the future would delete snapshots that are yet to be taken.
+            self.bucket_retention =
+                Some(Box::new(BucketRetention { purged: new.purged.max(old.purged).min(self.time), ..new }));
+            Ok(Effects::head(Outcome::Done))
+        })
+    }
+
+    /// The median of the voters' measurements, in which a voter without one stands for the present reservation.
+    /// Older rules take the gateway's figure.
+    fn object_bytes(&self) -> u64 {
+        if !self.guards_bucket() || BillingBug::GatewaySize.is_planted() {
+            let stored = self.keys.get(BUCKET_STORE, BUCKET_BYTES_KEY).and_then(|it| keys::integer(&it.value));
+            return stored.unwrap_or(0).max(0).unsigned_abs();
+        }
+        let measured = self.members.voters().map(|voter| self.reported(voter.replica)?.report.object_bytes);
+        let sizes: Vec<_> = measured.map(|size| size.unwrap_or_else(|| self.reserved_object_bytes())).collect();
+        let voters = if BillingBug::LargestSize.is_planted() { 1 } else { sizes.len() };
+        vouched(sizes, voters).unwrap_or(0)
     }
 
     /// Protects a bucket's index from commands that are meant for apps.
@@ -44,8 +92,7 @@ impl State {
         if !self.is_bucket() {
             return false;
         }
-        let stored = self.keys.get(BUCKET_STORE, BUCKET_BYTES_KEY).and_then(|it| keys::integer(&it.value));
-        let (stored, reserved) = (stored.unwrap_or(0).max(0).unsigned_abs(), self.reserved_object_bytes());
+        let (stored, reserved) = (self.object_bytes(), self.reserved_object_bytes());
         if !exactly && stored.abs_diff(reserved) < DRIFT_BYTES_MIN.max(reserved / 4) {
             return false;
         }

@@ -21,6 +21,7 @@ impl State {
         }
         (report.problem, report.snapshot_problem) = (report.problem.map(cut), report.snapshot_problem.map(cut));
         report.used_percent.retain(|name, _| self.policy.volumes.iter().any(|it| it.name == *name));
+        report.object_bytes.take_if(|_| !self.guards_bucket());
         self.record_filling(&report);
 
         let (now, data) = (self.time, self.data.get_or_insert_default());

@@ -107,6 +107,7 @@ impl State {
             history: None,
             rollouts: None,
             data: None,
+            bucket_retention: None,
             deletion: None,
             contract: None,
             charter: charter.map(Box::new),

@@ -1,5 +1,5 @@
 //! Keyed state: named stores of ordered keys, and batches that are made all or none.
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use bocage_base::{codec::Blob, refusal::Code};
 use minicbor::{Decode, Encode};
@@ -38,7 +38,7 @@ pub(super) struct Keys {
 }
 
 /// What a batch would leave at the keys that it names.
-type Staged<'a> = BTreeMap<(&'a str, &'a str), Option<Versioned>>;
+pub(super) type Staged<'a> = BTreeMap<(&'a str, &'a str), Option<Versioned>>;
 
 impl Keys {
     /// Bytes of names, keys and values, and an overhead for each key.
@@ -57,6 +57,10 @@ impl Keys {
 
     pub(super) fn rows<'a>(&'a self, store: &str) -> impl Iterator<Item = (&'a String, &'a [u8])> + use<'a> {
         self.stores.get(store).into_iter().flatten().map(|(key, it)| (key, &it.value[..]))
+    }
+
+    pub(super) fn rows_within(&self, store: &str, range: RangeInclusive<String>) -> impl Iterator<Item = &[u8]> {
+        self.stores.get(store).map(|keys| keys.range(range)).into_iter().flatten().map(|(_, it)| &it.value[..])
     }
 
     /// Up to `limit` keys of `store` that start with `prefix` and come after `after`, and whether more follow.
@@ -80,6 +84,16 @@ impl Keys {
     /// `Invalid` out of bounds or when a key to increment holds no integer; `Full` beyond [`STATE_BYTES_MAX`]. Nothing
     /// changed then, nor by [`Outcome::Conflict`].
     pub(super) fn write(&mut self, index: u64, writes: &[Write]) -> Result<Outcome, Refusal> {
+        self.write_if(index, writes, |_, _| Ok(()))
+    }
+
+    /// As [`Self::write`], if `check` accepts what the batch would leave.
+    pub(super) fn write_if(
+        &mut self,
+        index: u64,
+        writes: &[Write],
+        check: impl FnOnce(&Self, &Staged) -> Result<(), Refusal>,
+    ) -> Result<Outcome, Refusal> {
         if writes.len() > BATCH_WRITES_MAX {
             return Err(no(Code::Invalid, format!("a batch has at most {BATCH_WRITES_MAX} writes")));
         }
@@ -114,12 +128,13 @@ impl Keys {
             };
             staged.insert(at, left);
         }
+        check(self, &staged)?;
         self.commit(&staged)?;
         Ok(Outcome::Written { version: index, counters })
     }
 
     /// A key as the batch so far would leave it.
-    fn seen<'a>(&'a self, staged: &'a Staged<'a>, at: (&'a str, &'a str)) -> Option<&'a Versioned> {
+    pub(super) fn seen<'a>(&'a self, staged: &'a Staged<'a>, at: (&'a str, &'a str)) -> Option<&'a Versioned> {
         match staged.get(&at) {
             Some(left) => left.as_ref(),
             None => self.get(at.0, at.1),

@@ -22,6 +22,7 @@ mod responses;
 mod access;
 mod hosting;
 mod bucket;
+mod index_rows;
 mod object_lock;
 mod deletion;
 mod volumes;
@@ -194,6 +195,9 @@ pub struct State {
     /// `None` before rules 25, and without volumes or a bucket.
     #[n(32)]
     data: Option<Box<super::data::Data>>,
+    /// `None` until the tenant changes it.
+    #[n(36)]
+    bucket_retention: Option<Box<super::bucket::BucketRetention>>,
     /// `None` before rules 26, and until the app is deleted.
     #[n(33)]
     deletion: Option<Box<super::deletion::Deletion>>,

@@ -6,7 +6,7 @@ use bocage_base::{codec, time::Timestamp};
 use data_encoding::BASE64URL_NOPAD;
 use minicbor::Decode;
 
-use super::State;
+use super::{Keys, State};
 use crate::cell::deletion::ObjectLock;
 
 #[derive(Decode)]
@@ -29,11 +29,13 @@ struct Retention {
 impl State {
     pub(super) fn object_lock(&self) -> Option<ObjectLock> {
         let buckets = self.keys.rows("b").take_while(|_| self.policy.is_bucket());
-        buckets.filter_map(|(bucket, _)| self.last_lock_in(bucket)).max_by_key(|lock| lock.until)
+        buckets.filter_map(|(bucket, _)| self.keys.last_lock_in(bucket)).max_by_key(|lock| lock.until)
     }
+}
 
-    fn last_lock_in(&self, bucket: &str) -> Option<ObjectLock> {
-        let rows = |table| self.keys.rows(&format!("{table}{}", digest(bucket, 9)));
+impl Keys {
+    pub(super) fn last_lock_in(&self, bucket: &str) -> Option<ObjectLock> {
+        let rows = |table| self.rows(&format!("{table}{}", digest(bucket, 9)));
         let until = |Object(Attributes(retention))| retention.filter(|it| it.is_compliance).map(|it| it.until_ms);
         let newest = rows('o').filter_map(|(key, row)| Some((until(codec::decode::<Head>("row", row).ok()?.0)?, key)));
         let older = rows('v').filter_map(|(id, row)| Some((until(codec::decode("row", row).ok()?)?, id)));

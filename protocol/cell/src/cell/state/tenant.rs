@@ -50,6 +50,9 @@ impl State {
         if !(matches!(action, TenantAction::Remove) && self.purges(signed)) {
             self.not_removed()?;
         }
+        if let Some(result) = self.change_bucket_retention(signed.key(), &action) {
+            return result;
+        }
         self.check_bucket(&action)?;
         self.check_spending(&action)?;
         match action {
@@ -178,6 +181,6 @@ impl State {
             );
             return Err(no(Code::Invalid, detail));
         }
-        self.keys.write(index, writes)
+        if self.guards_bucket() { self.write_index(index, writes) } else { self.keys.write(index, writes) }
     }
 }

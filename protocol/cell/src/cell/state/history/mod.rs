@@ -162,6 +162,10 @@ impl State {
         self.history.iter().flat_map(|it| &it.events).filter(|event| event.id > after).cloned().collect()
     }
 
+    pub(super) fn handovers(&self) -> &[crate::cell::history::Handover] {
+        self.history.as_ref().map_or(&[], |it| &it.chain.handovers)
+    }
+
     pub(super) fn answer_ledger(&self) -> Answer {
         Answer::Ledger(self.history.as_ref().map(|it| Box::new((it.ledger.clone(), it.chain.handovers.clone()))))
     }

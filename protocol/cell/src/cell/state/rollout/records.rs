@@ -95,6 +95,10 @@ impl State {
         if !rollouts.observations.instances.is_empty() {
             hosting.annotations.insert(Observations::KEY.into(), annotation(codec::encode(&rollouts.observations)));
         }
+        if let Some(retention) = self.bucket_retention() {
+            let key = crate::cell::bucket::BucketRetention::KEY;
+            hosting.annotations.insert(key.into(), annotation(codec::encode(&retention)));
+        }
         if let Some(data) = self.published_data() {
             hosting.annotations.insert(Data::KEY.into(), annotation(codec::encode(&data)));
         }

@@ -1,6 +1,8 @@
 //! A bucket's reservation, bill and protection.
 
-use bocage_base::refusal::Code;
+use std::time::Duration;
+
+use bocage_base::{codec, refusal::Code, time::Timestamp};
 use bocage_membership::identity::Signed;
 use bocage_scheduling::capacity::Capabilities;
 
@@ -12,7 +14,9 @@ use super::{
 use crate::cell::{
     CellGenesis, Command, DataBatch, HostAction, HostReport, Outcome, TenantAction, Write,
     billing::{Action, Item},
-    state::{BUCKET_BYTES_KEY, BUCKET_STORE, RULES_OF_BUCKETS},
+    bucket::BucketRetention,
+    data::Data,
+    state::{BUCKET_BYTES_KEY, BUCKET_STORE, RULES_OF_BUCKETS, RULES_OF_INTEGRITY},
 };
 
 fn size(mib: u64) -> Vec<Write> {
@@ -73,4 +77,39 @@ fn a_tenant_can_neither_edit_the_index_nor_deploy_over_it() {
     let mut story = bucket(RULES_OF_BUCKETS);
     definite(&refusal(story.tenant(TenantAction::Write(size(0)))), Code::Invalid);
     definite(&refusal(story.containers(None, 3)), Code::Conflict);
+}
+
+fn annotate(story: &mut Story, voter: usize, key: &str, value: codec::Blob) {
+    let action = HostAction::Annotate { key: key.into(), expected: 0, value };
+    let report = HostReport { cell: story.state.cell(), line: 1, action };
+    story.apply(Command::Report(Signed::seal(&story.host(voter).keys, &report)));
+}
+
+#[test]
+fn the_bill_follows_the_median_of_the_voters_measurements() {
+    let mut story = bucket(RULES_OF_INTEGRITY);
+    store(&mut story, 9_000);
+    for (serial, (voter, mib, billed)) in (1..).zip([(0, 9_000, 0), (1, 100, 100), (2, 102, 102), (0, 0, 100)]) {
+        let mut data = Data::default();
+        let own = data.members.entry(story.state.replica_of(story.host(voter).node()).unwrap()).or_default();
+        (own.serial, own.report.object_bytes) = (serial, Some(mib << 20));
+        annotate(&mut story, voter, Data::KEY, codec::encode(&data));
+        assert_eq!(reserved_and_billed(&story), (billed, billed + 1));
+    }
+}
+
+#[test]
+fn only_the_tenant_changes_the_retention_and_only_in_order() {
+    let (mut story, usual) = (bucket(RULES_OF_INTEGRITY), BucketRetention::default());
+    let none = BucketRetention { period: Duration::ZERO, purged: Timestamp(u64::MAX), ..usual };
+    annotate(&mut story, 0, BucketRetention::KEY, codec::encode(&none));
+    let op = story.op();
+    story.refused(fixture::Party::tenant("other").command(&story.state, op, none.action()));
+    assert_eq!(story.state.description().bucket_retention(), Some(usual));
+
+    assert_eq!(story.tenant(none.action()), Outcome::Done);
+    let expected = BucketRetention { serial: 1, purged: story.state.time(), ..none };
+    definite(&refusal(story.tenant(usual.action())), Code::Conflict);
+    assert_eq!(story.state.description().bucket_retention(), Some(expected));
+    definite(&refusal(bucket(RULES_OF_INTEGRITY - 1).tenant(none.action())), Code::Invalid);
 }

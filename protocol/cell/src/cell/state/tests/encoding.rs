@@ -57,11 +57,11 @@ fn fields_that_a_newer_version_adds_are_passed_over() {
     let fields = decoder.array().unwrap().unwrap();
     let mut newer = Vec::new();
     let mut encoder = minicbor::Encoder::new(&mut newer);
-    encoder.array(fields + 16).unwrap();
+    encoder.array(fields + 22).unwrap();
     let mut newer = [newer, bytes[decoder.position()..].to_vec()].concat();
     let mut encoder = minicbor::Encoder::new(&mut newer);
     // The optional fields from number 21 on, which are left out while they are empty.
-    for _ in 0..14 {
+    for _ in 0..20 {
         encoder.null().unwrap();
     }
     encoder.str("unknown").unwrap().map(1).unwrap().u8(1).unwrap().bool(true).unwrap();

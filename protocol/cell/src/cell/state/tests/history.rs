@@ -55,7 +55,7 @@ fn replace_first_voter(story: &mut Story, hosts: &[Host]) {
     let evidence = Evidence::Down(hosts[1..3].iter().map(|it| it.verdict(hosts[0].node(), Liveness::Down)).collect());
     let (candidate, grant) = (hosts[3].candidate(), hosts[3].grant_to(&story.state, Role::Learn));
     repair(story, Repair::AddLearner { replaces: Some(ReplicaId(1)), evidence, candidate, grant });
-    story.apply(hosts[3].support(&story.state, ReplicaId(4), RULES_OF_EVENTS));
+    story.apply(hosts[3].support(&story.state, ReplicaId(4), story.state.rules()));
     repair(story, Repair::Promote { learner: ReplicaId(4), leaves: Some(ReplicaId(1)) });
 }
 
@@ -167,4 +167,22 @@ fn new_voters_need_a_majority_of_the_old_ones() {
     assert!(story.state.description().history().unwrap().endorsers.is_empty());
     story.tenant(story.founding.tenant.claim(&story.state));
     assert!(ledger(&story).1.is_empty());
+}
+
+#[test]
+fn a_statement_proves_that_its_signers_succeed_the_claimed_voters() {
+    let (mut story, hosts) = (Story::metered(), fixture::hosts(5));
+    story.tenant(story.founding.tenant.claim(&story.state));
+    replace_first_voter(&mut story, &hosts);
+    story.founding = Founding::of(&[3, 2, 1].map(|it| hosts[it].clone()));
+    let endorse = HostAction::Endorse(roster(hosts[1..4].iter().map(Host::node)));
+    for (endorser, is_proven) in [(1, false), (2, true)] {
+        report(&mut story, &hosts[endorser], endorse.clone());
+        let mut statement = story.statement(&[1, 1, 1]);
+        let mut signed = story.state.account().unwrap().last.clone().unwrap().1;
+        assert_eq!(signed.proves_succession(&statement), is_proven);
+        signed.attestations.remove(0);
+        statement.voters.retain(|it| signed.is_signed_by(it.node));
+        assert!(!signed.proves_succession(&statement), "one of three cannot pose as the only voter");
+    }
 }

@@ -13,6 +13,7 @@ mod draining;
 mod hosting;
 mod data;
 mod bucket;
+mod object_lock;
 mod authority;
 mod billing;
 mod contracts;
