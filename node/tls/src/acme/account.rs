@@ -58,7 +58,7 @@ impl Account {
         Ok(builder.from_parts(self.0.uri.clone(), self.key()?, acme.directory.clone()).await?)
     }
 
-    fn key(&self) -> Result<PrivatePkcs8KeyDer<'static>, AcmeError> {
+    pub(super) fn key(&self) -> Result<PrivatePkcs8KeyDer<'static>, AcmeError> {
         BASE64URL_NOPAD.decode(self.0.key.as_bytes()).map(Into::into).map_err(|_| damaged())
     }
 }

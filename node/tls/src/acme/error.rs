@@ -29,6 +29,7 @@ pub(super) enum Kind {
     Transient,
     BadNonce,
     AccountGone,
+    AlreadyRevoked,
     Rejected,
 }
 
@@ -67,7 +68,7 @@ impl AcmeError {
         let seconds = match self.kind {
             Kind::Transient | Kind::BadNonce | Kind::AccountGone => (2_u64 << earlier.min(9)).min(600),
             Kind::Rejected if earlier < 21 * 24 => (30 * 4_u64.pow(earlier.min(4))).min(3600),
-            Kind::Rejected => 24 * 3600,
+            Kind::Rejected | Kind::AlreadyRevoked => 24 * 3600,
         };
         Duration::from_secs(seconds).max(self.retry_after.unwrap_or_default())
     }
@@ -103,6 +104,7 @@ impl AcmeError {
         let lower = detail.to_ascii_lowercase();
         let kind = match code {
             "badNonce" => Kind::BadNonce,
+            "alreadyRevoked" => Kind::AlreadyRevoked,
             "accountDoesNotExist" => Kind::AccountGone,
             // RFC 8555 has no code of its own for a closed account, or for an account URL that now has another key.
             "unauthorized"

@@ -4,6 +4,7 @@
 mod account;
 mod order;
 mod renewal;
+mod rotation;
 mod transport;
 mod error;
 

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use http::header::{RETRY_AFTER, USER_AGENT};
+use http::header::{CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
 use http::response::Parts;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
@@ -51,14 +51,20 @@ impl Transport {
 
     /// Fetches a public resource, and its `Retry-After`.
     pub(super) async fn get<T: DeserializeOwned>(&self, url: &str) -> Result<(T, Option<Duration>), AcmeError> {
-        let request = self.0.get(url).header(USER_AGENT, concat!("bocage/", env!("CARGO_PKG_VERSION")));
-        let (mut parts, body) = send(url, request).await?;
+        let (mut parts, body) = checked(url, self.0.get(url)).await?;
         let wait = take_retry_after(&mut parts.headers);
-        if !parts.status.is_success() {
-            return Err(error_response(url, parts.status, &body).wait(wait));
-        }
         let unexpected = |error| AcmeError::rejected(format!("unexpected response from {url}: {error}"));
         Ok((serde_json::from_slice(&body).map_err(unexpected)?, wait))
+    }
+
+    pub(super) async fn nonce(&self, url: &str) -> Result<String, AcmeError> {
+        let headers = checked(url, self.0.head(url)).await?.0.headers;
+        let nonce = headers.get("replay-nonce").and_then(|it| it.to_str().ok()).map(Into::into);
+        nonce.ok_or_else(|| AcmeError::new(Kind::Transient, format!("the CA sent no nonce at {url}")))
+    }
+
+    pub(super) async fn post(&self, url: &str, jws: String) -> Result<(), AcmeError> {
+        checked(url, self.0.post(url).header(CONTENT_TYPE, "application/jose+json").body(jws)).await.map(drop)
     }
 
     async fn exchange(self, request: Request<BodyWrapper<Bytes>>) -> Result<BytesResponse, AcmeError> {
@@ -94,6 +100,16 @@ impl HttpClient for Transport {
         let exchange = self.clone().exchange(request);
         Box::pin(async { exchange.await.map_err(|error| Error::Other(Box::new(error))) })
     }
+}
+
+/// For the requests that do not come from instant-acme.
+async fn checked(url: &str, request: reqwest::RequestBuilder) -> Result<(Parts, Bytes), AcmeError> {
+    let (mut parts, body) =
+        send(url, request.header(USER_AGENT, concat!("bocage/", env!("CARGO_PKG_VERSION")))).await?;
+    if !parts.status.is_success() {
+        return Err(error_response(url, parts.status, &body).wait(take_retry_after(&mut parts.headers)));
+    }
+    Ok((parts, body))
 }
 
 async fn send(url: &str, request: reqwest::RequestBuilder) -> Result<(Parts, Bytes), AcmeError> {

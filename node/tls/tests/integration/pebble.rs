@@ -96,7 +96,11 @@ impl Pebble {
     }
 
     async fn root(&self) -> String {
-        let url = format!("https://{}/roots/0", self.addresses[1]);
+        self.manage("roots/0").await
+    }
+
+    async fn manage(&self, path: &str) -> String {
+        let url = format!("https://{}/{path}", self.addresses[1]);
         let arguments = ["-qsS", "--noproxy", "*", "--cacert", "root.pem", &url];
         printed(Command::new("curl").args(arguments).current_dir(&self.files)).await
     }
@@ -226,5 +230,27 @@ async fn a_shared_account_retains_no_authorisation_and_any_account_can_renew() {
         let identity = pebble.acme.submit(account, order, publish).await.unwrap();
         assert_eq!(pebble.published.lock().unwrap().len(), validations);
         first.get_or_insert(identity);
+    }
+}
+
+#[tokio::test]
+async fn a_former_holder_loses_the_account_and_the_certificate() {
+    let (pebble, names) = (Pebble::start(false).await, ["shop.mesh.test"]);
+    let old = pebble.acme.register().await.unwrap();
+    let (exposed, new) = (pebble.order(&old, &names).await.unwrap(), old.successor().unwrap());
+    // The second round is what follows a lost response.
+    for _ in 0..2 {
+        assert!(pebble.acme.roll_over(&old, &new).await.unwrap());
+        pebble.acme.revoke(&exposed).await.unwrap();
+    }
+    assert_eq!(new.uri(), old.uri(), "CAA records name the URI");
+    assert!(pebble.order(&old, &names).await.unwrap_err().is_account_gone());
+    assert!(pebble.acme.roll_over(&old, &old.successor().unwrap()).await.unwrap_err().is_account_gone());
+
+    let fresh = pebble.order(&new, &names).await.unwrap();
+    for (identity, expected) in [(exposed, "Revoked"), (fresh, "Valid")] {
+        let (_, pem) = x509_parser::pem::parse_x509_pem(identity.chain_pem().as_bytes()).unwrap();
+        let status = pebble.manage(&format!("cert-status-by-serial/{:x}", pem.parse_x509().unwrap().serial)).await;
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&status).unwrap()["Status"], expected);
     }
 }
