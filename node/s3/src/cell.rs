@@ -1,5 +1,7 @@
 //! What a bucket needs from its cell and from the transport.
 
+use std::collections::BTreeMap;
+
 use bocage_blob::{Chunk, Owner};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -56,6 +58,11 @@ pub trait Cell: Send + Sync + 'static {
 
     /// Sets or deletes the rows atomically if the first has the version `expected`, and then returns their new version.
     fn write(&self, expected: u64, rows: Vec<(Row, Option<Bytes>)>) -> BoxFuture<'_, Result<Option<u64>>>;
+
+    /// Every row at one log index, from this node's own copy. Without it, replicas take no snapshots.
+    fn capture(&self) -> BoxFuture<'_, Result<BTreeMap<Row, Bytes>>> {
+        Box::pin(async { Err(s3_error!(NotImplemented, "This cell cannot capture its index.")) })
+    }
 
     fn members(&self) -> Members;
 

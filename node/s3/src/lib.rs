@@ -28,7 +28,7 @@ pub use api::{Body, Credential, Endpoint, REGION, access_key_id, error_response,
 pub use cell::{Cell, Members, Node, Row, Value};
 pub use error::{Error, Result};
 pub use gateway::{Gateway, INDEX_BYTES_MAX, Limits};
-pub use replica::{Health, Replica};
+pub use replica::{Health, Replica, Snapshot};
 pub use s3s::path::check_bucket_name as is_bucket_name;
 pub use status::{Summary, summarise};
 pub use wire::{Backend, Call, Data, MESSAGE_BYTES_MAX, Message, Reply};
@@ -44,6 +44,7 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         policy::Policy::parse("bucket", bytes).is_ok(),
         api::form::Form::parse(bytes).key_id.is_some(),
         archive::is_record(bytes),
+        replica::is_history(bytes),
     ]
     .contains(&true)
 }

@@ -82,7 +82,7 @@ pub(crate) struct Usage {
 }
 
 /// A range of content. At depth 0 the chunk is the content, and otherwise a list of shallower extents.
-#[derive(Clone, Debug, Copy, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, Copy, Default, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Extent {
     #[cbor(n(0), with = "minicbor::bytes")]
     pub(crate) hash: [u8; 32],

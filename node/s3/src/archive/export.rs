@@ -31,6 +31,12 @@ impl Export {
         Self { _pause: replica.exports.clone(), replica }
     }
 
+    /// Reads one of the replica's own snapshots.
+    pub async fn read_snapshot(self, id: &str) -> crate::Result<Reader> {
+        let index = self.replica.index_of(id).await?;
+        Ok(self.read(index))
+    }
+
     /// Open multipart uploads are left out.
     #[must_use]
     pub fn read(self, index: Rows) -> Reader {

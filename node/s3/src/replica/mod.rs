@@ -1,6 +1,8 @@
 //! One node's copy of a bucket's chunks. It repairs, scrubs and collects by itself.
 
 mod pass;
+mod history;
+mod size;
 mod scrub;
 
 use std::{
@@ -20,6 +22,8 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
+pub use self::history::Snapshot;
+pub(crate) use self::history::is_history;
 use crate::{Cell, Data, Message, Reply, Result, error, model::Extent};
 
 /// Chunks that share one round of fsyncs.
@@ -40,6 +44,10 @@ pub struct Replica {
     puts: mpsc::Sender<Put>,
     health: Mutex<Health>,
     due: Notify,
+    dir: PathBuf,
+    history: tokio::sync::Mutex<history::History>,
+    size: Mutex<size::Size>,
+    resized: Notify,
     /// Each export holds a clone, and no chunk is deleted meanwhile.
     pub(crate) exports: Arc<()>,
 }
@@ -66,21 +74,26 @@ impl Replica {
     /// The replica works while the returned future is polled.
     pub async fn open(dir: PathBuf, cell: Arc<dyn Cell>) -> Result<(Arc<Self>, BoxFuture<'static, ()>)> {
         let (owner, progress) = (Owner(cell.id()), dir.join("scrub"));
-        let chunks = on_disk(move || ChunkSet::open(&dir, owner)).await?;
+        let (history, path) = (history::History::read(&dir).await?.into(), dir.clone());
+        let chunks = on_disk(move || ChunkSet::open(&path, owner)).await?;
         let (puts, queue) = mpsc::channel(GROUP_MAX);
         let health = Mutex::new(Health { doubts: 1, ..Health::default() });
-        let this = Arc::new(Self { cell, chunks, puts, health, due: Notify::new(), exports: Arc::default() });
+        let (due, size, resized, exports) = Default::default();
+        let this = Arc::new(Self { cell, chunks, puts, health, due, dir, history, size, resized, exports });
         Ok((
             this.clone(),
             Box::pin(async move {
-                tokio::join!(this.write(queue), this.maintain(), this.scrub(&progress));
+                tokio::join!(this.write(queue), this.maintain(), this.keep_history(), this.scrub(&progress));
             }),
         ))
     }
 
     pub async fn answer(&self, message: Message) -> Result<Reply> {
         match message {
-            Message::Put(data) => self.put(data.0).await?,
+            Message::Put(Data(data)) => {
+                self.put(data.clone()).await?;
+                self.count_received(data.len() as u64);
+            }
             Message::Get(extent) => return Ok(self.get(extent).await?.map(Data).map_or(Reply::Done, Reply::Data)),
             Message::Check { is_behind: true } => self.doubt(),
             Message::Check { is_behind: false } => self.due.notify_one(),
@@ -201,9 +214,9 @@ async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> bocage_blob::Result<T
     };
     let result = try_blocking(|| Ok::<_, Interrupted>(work())).await.map_err(error::unavailable)?;
     result.map_err(|error| match error {
-        Quota { .. } => {
-            error::quota("Your quota on the bucket's nodes is used up. Delete objects, or ask their hosters.")
-        }
+        Quota { .. } => error::quota(
+            "Your quota on the bucket's nodes is used up. Delete objects and snapshots, or ask their hosters.",
+        ),
         DiskFull { .. } => full(),
         Io { cause, .. } if cause.kind() == std::io::ErrorKind::StorageFull => full(),
         error => {

@@ -8,13 +8,16 @@ use bocage_blob::Collection;
 use bocage_task::lock;
 use futures::{StreamExt as _, stream};
 
-use super::{REPAIR, Replica};
+use super::{
+    REPAIR, Replica,
+    history::{Page, object_in},
+};
 use crate::{
     Error, Message, Reply, Result, Row,
     client::Client,
     error,
     model::{Bucket, Content, Extent, Head, Object, Root},
-    wire::Stored,
+    wire::{self, Stored},
 };
 
 /// Chunks that are looked up together.
@@ -26,6 +29,9 @@ struct Pass<'a> {
     replica: &'a Replica,
     collection: Collection,
     unchecked: Vec<Extent>,
+    /// The contents of rows, most of which the snapshots repeat.
+    visited: HashSet<Extent>,
+    marked_bytes: u64,
     lost: u64,
     /// Why a chunk that exists elsewhere is still missing here.
     unrepaired: Option<Error>,
@@ -37,16 +43,28 @@ impl Replica {
     /// Succeeds if the copy is complete and its garbage was collected.
     pub async fn pass(&self) -> Result {
         let doubts = self.health().doubts;
+        let received = lock(&self.size).received;
         let collection = self.on_disk(bocage_blob::ChunkSet::collect).await?;
-        let mut pass =
-            Pass { replica: self, collection, unchecked: Vec::new(), lost: 0, unrepaired: None, unmarked: None };
+        let mut pass = Pass {
+            replica: self,
+            collection,
+            unchecked: Vec::new(),
+            visited: HashSet::new(),
+            marked_bytes: 0,
+            lost: 0,
+            unrepaired: None,
+            unmarked: None,
+        };
         pass.visit_pins().await;
         pass.repair().await?;
         // A pinned chunk need not have reached any node yet, and its upload may be one that does not fit.
         (pass.lost, pass.unrepaired) = (0, pass.unrepaired.filter(|error| !error::is_full(error)));
+        pass.marked_bytes = 0;
         pass.visit_index().await?;
         pass.repair().await?;
         pass.report(doubts);
+        pass.visit_history().await?;
+        self.count_referenced(pass.marked_bytes, received);
         // Downloads that began during the scan may be of objects that it no longer saw.
         pass.visit_pins().await;
         let Pass { mut collection, lost, unrepaired, unmarked, .. } = pass;
@@ -104,14 +122,57 @@ impl Pass<'_> {
     async fn visit_table<T: Stored>(&mut self, index: &Client, table: Row, content: fn(T) -> Content) -> Result {
         let mut rows = index.scan(table.all(), None);
         while let Some((_, row)) = rows.next().await? {
-            self.visit(vec![content(row).extent]).await?;
+            let extent = content(row).extent;
+            if self.visited.insert(extent) {
+                self.visit(vec![extent]).await?;
+            }
         }
         Ok(())
+    }
+
+    /// A snapshot's chunk that no node has must not make the replica incomplete, or stop collection until it expires.
+    async fn visit_history(&mut self) -> Result {
+        let (lost, roots, mut pages) = (self.lost, self.replica.history.lock().await.roots(), HashSet::new());
+        for root in roots {
+            for page in self.open::<Vec<Extent>>(root).await? {
+                if !pages.insert(page) {
+                    continue;
+                }
+                for (row, value) in self.open::<Page>(page).await? {
+                    let extent = object_in(&row, &value.0).map(|it| it.content.extent);
+                    let mut pending = Vec::from_iter(extent.filter(|it| self.visited.insert(*it)));
+                    while let Some(extent) = pending.pop() {
+                        if extent.depth == 0 {
+                            self.visit(vec![extent]).await?;
+                        } else if let Some(list) = self.read(extent).await? {
+                            pending.extend(extent.children(&list).unwrap_or_default());
+                        }
+                    }
+                }
+            }
+        }
+        self.repair().await?;
+        self.lost = lost;
+        Ok(())
+    }
+
+    async fn open<T: Stored + Default>(&mut self, extent: Extent) -> Result<T> {
+        self.read(extent).await?.map_or_else(|| Ok(T::default()), |bytes| wire::decode(&bytes))
+    }
+
+    /// Marks a chunk and reads it. An error of this node's disk ends the pass, whatever the peers would answer.
+    async fn read(&mut self, extent: Extent) -> Result<Option<bytes::Bytes>> {
+        self.visit(vec![Extent { depth: 0, ..extent }]).await?;
+        match self.replica.get(extent).await? {
+            None => self.replica.cell.fetch(extent).await,
+            own => Ok(own),
+        }
     }
 
     async fn visit(&mut self, mut pending: Vec<Extent>) -> Result {
         while let Some(extent) = pending.pop() {
             self.collection.keep(&extent.chunk());
+            self.marked_bytes = self.marked_bytes.saturating_add(extent.chunk_bytes.into());
             self.unchecked.extend((extent.chunk_bytes > 0).then_some(extent));
             if extent.depth > 0 {
                 match self.replica.cell.fetch(extent).await? {

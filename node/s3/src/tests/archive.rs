@@ -7,7 +7,7 @@ use crate::archive::{Export, import};
 
 impl World {
     /// Takes the snapshot at once, and reads the chunks when it is awaited.
-    fn export(&self) -> impl Future<Output = Vec<u8>> {
+    pub(super) fn export(&self) -> impl Future<Output = Vec<u8>> {
         let export = Export::begin(self.replica(0));
         let index = lock(&self.0).rows.iter().map(|(row, value)| (row.clone(), value.bytes.clone())).collect();
         async {

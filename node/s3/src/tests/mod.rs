@@ -1,6 +1,7 @@
 //! Races and faults that a test on real daemons cannot time. Those tests are in `cli/tests`.
 
 mod archive;
+mod history;
 mod world;
 
 use std::{fs, time::Duration};

@@ -121,6 +121,10 @@ impl Cell for World {
         })
     }
 
+    fn capture(&self) -> BoxFuture<'_, Result<BTreeMap<Row, Bytes>>> {
+        self.later(|state| Ok(state.rows.iter().map(|(row, it)| (row.clone(), it.bytes.clone())).collect()))
+    }
+
     fn members(&self) -> Members {
         Members { voters: (0..3).map(|node| [node; 32]).collect(), learners: Vec::new() }
     }

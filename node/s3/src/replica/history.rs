@@ -1,0 +1,286 @@
+//! A replica's own snapshots of the index. No message from a peer takes, changes or deletes one.
+//!
+//! A snapshot is a list of pages in the chunk store. The keys decide where a page ends, so snapshots share the pages
+//! that have not changed. The file `history` lists the snapshots.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::{self, Write as _},
+    path::Path,
+    time::Duration,
+};
+
+use bocage_blob::{Chunk, ChunkSet, Owner};
+use bocage_task::blocking;
+use bytes::Bytes;
+use data_encoding::HEXLOWER;
+use minicbor::{Decode, Encode};
+use s3s::s3_error;
+use serde::{Deserialize, Serialize};
+
+use super::Replica;
+use crate::{
+    Data, Result, Row,
+    error::{self, ensure},
+    model::{self, Extent, Head, Object},
+    wire,
+};
+
+const FILE: &str = "history";
+const SNAPSHOT_EVERY_MS: u64 = 3_600_000;
+const LOOK_EVERY: Duration = Duration::from_mins(1);
+/// Snapshots of a bucket on one replica. Beyond it only the hourly ones are taken.
+const SNAPSHOTS_MAX: usize = 4_096;
+/// It keeps the list of a full index's pages within one chunk.
+const PAGE_BYTES_MIN: usize = 4 << 10;
+/// A page of a bucket's snapshot ends beyond this. No gateway writes a row that is larger.
+const SNAPSHOT_PAGE_BYTES_MAX: usize = 256 << 10;
+
+pub(super) type Page = Vec<(Row, Data)>;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Snapshot {
+    /// From the hash of its index, so it is the same on replicas that saw the same state.
+    pub id: String,
+    pub time_ms: u64,
+    /// `None` until the replica has seen the bucket change.
+    pub expires_ms: Option<u64>,
+    /// Current versions, without delete markers.
+    pub objects: u64,
+    pub bytes: u64,
+}
+
+#[derive(Clone, Default, PartialEq, Encode, Decode)]
+pub(super) struct History {
+    #[n(0)]
+    retention_ms: u64,
+    /// The last purge that was carried out.
+    #[n(1)]
+    purged_ms: u64,
+    /// When the index was last compared with the newest snapshot.
+    #[n(2)]
+    checked_ms: u64,
+    #[n(3)]
+    kept: Vec<Kept>,
+}
+
+#[derive(Clone, Default, PartialEq, Encode, Decode)]
+struct Kept {
+    #[n(0)]
+    pages: Extent,
+    #[n(1)]
+    time_ms: u64,
+    /// The retention runs from here, so a bucket that was idle for a year still has its last state.
+    #[n(2)]
+    superseded_ms: Option<u64>,
+    #[n(3)]
+    objects: u64,
+    #[n(4)]
+    bytes: u64,
+}
+
+impl Kept {
+    fn id(&self) -> String {
+        HEXLOWER.encode(&self.pages.hash[..8])
+    }
+}
+
+impl History {
+    pub(super) async fn read(dir: &Path) -> Result<Self> {
+        let (path, new) = (dir.join(FILE), || Self { checked_ms: model::now_ms(), ..Self::default() });
+        match tokio::fs::read(&path).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(new()),
+            read => Ok(Self::parse(&read.map_err(error::unavailable)?).unwrap_or_else(|| {
+                tracing::warn!("{} is damaged, so this replica's snapshots of the bucket are lost", path.display());
+                new()
+            })),
+        }
+    }
+
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        let (hash, body) = bytes.split_first_chunk::<32>()?;
+        wire::decode(body).ok().filter(|_| blake3::hash(body) == *hash)
+    }
+
+    /// The change holds in memory even if the disk is full, so that an expiry can make room.
+    async fn change(&mut self, dir: &Path, change: impl FnOnce(&mut Self)) -> Result {
+        let before = self.clone();
+        change(self);
+        if *self == before {
+            return Ok(());
+        }
+        let (dir, body) = (dir.to_owned(), wire::encode(self));
+        let write = move || {
+            let (path, temporary) = (dir.join(FILE), dir.join(FILE).with_extension("new"));
+            let mut file = File::create(&temporary)?;
+            file.write_all(&[blake3::hash(&body).as_bytes(), &body[..]].concat())?;
+            file.sync_all()?;
+            fs::rename(temporary, path)?;
+            File::open(dir)?.sync_all()
+        };
+        blocking(write)
+            .await
+            .map_err(|error| error::unavailable(format!("Cannot store the list of snapshots: {error}")))
+    }
+
+    fn supersede(&mut self, now_ms: u64) {
+        self.kept.iter_mut().for_each(|it| _ = it.superseded_ms.get_or_insert(now_ms));
+    }
+
+    fn expire(&mut self, now_ms: u64) {
+        let period = self.retention_ms;
+        self.kept.retain(|it| period > 0 && it.superseded_ms.is_none_or(|at| now_ms < at.saturating_add(period)));
+    }
+
+    pub(super) fn roots(&self) -> Vec<Extent> {
+        self.kept.iter().map(|it| it.pages).collect()
+    }
+}
+
+impl Replica {
+    /// Applies the tenant's retention, and deletes the snapshots from before `purged_ms`. It starts at zero.
+    pub async fn set_retention(&self, retention: Duration, purged_ms: u64) -> Result {
+        self.prune(|history| {
+            history.retention_ms = u64::try_from(retention.as_millis()).unwrap_or(u64::MAX);
+            if std::mem::replace(&mut history.purged_ms, purged_ms) != purged_ms {
+                history.kept.retain(|it| it.time_ms > purged_ms);
+            }
+            history.expire(model::now_ms());
+        })
+        .await
+    }
+
+    /// Oldest first.
+    pub async fn snapshots(&self) -> Vec<Snapshot> {
+        let history = self.history.lock().await;
+        let shown = |it: &Kept| Snapshot {
+            id: it.id(),
+            time_ms: it.time_ms,
+            expires_ms: it.superseded_ms.map(|at| at.saturating_add(history.retention_ms)),
+            objects: it.objects,
+            bytes: it.bytes,
+        };
+        history.kept.iter().map(shown).collect()
+    }
+
+    /// Takes one for the tenant, unless the bucket is empty or equals the newest.
+    pub async fn take_snapshot(&self) -> Result {
+        let History { retention_ms, kept, .. } = self.history.lock().await.clone();
+        ensure!(retention_ms > 0, InvalidRequest, "The bucket keeps no snapshots.");
+        ensure!(kept.len() < SNAPSHOTS_MAX, InvalidRequest, "The bucket has {SNAPSHOTS_MAX} snapshots already.");
+        self.snapshot_at(model::now_ms()).await
+    }
+
+    /// For a node that has left the bucket: whether it still has a snapshot within the retention.
+    pub async fn outlasts_departure(&self) -> bool {
+        let _ = self.prune(|history| history.supersede(model::now_ms())).await;
+        let _ = self.prune(|history| history.expire(model::now_ms())).await;
+        !self.history.lock().await.kept.is_empty()
+    }
+
+    pub(super) async fn keep_history(&self) {
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            if let Err(error) = self.follow_clock(model::now_ms()).await {
+                tracing::warn!(%error, "cannot take a snapshot of a bucket");
+            }
+        }
+    }
+
+    pub(crate) async fn follow_clock(&self, now_ms: u64) -> Result {
+        self.prune(|history| history.expire(now_ms)).await?;
+        let History { retention_ms, checked_ms, .. } = *self.history.lock().await;
+        if retention_ms > 0 && checked_ms.abs_diff(now_ms) >= SNAPSHOT_EVERY_MS {
+            self.snapshot_at(now_ms).await?;
+        }
+        Ok(())
+    }
+
+    async fn prune(&self, change: impl FnOnce(&mut History)) -> Result {
+        let mut history = self.history.lock().await;
+        let before = history.kept.len();
+        let result = history.change(&self.dir, change).await;
+        if history.kept.len() < before {
+            self.due.notify_one();
+        }
+        result
+    }
+
+    /// It holds the lock from before the capture, so a pass either sees the snapshot or has scanned an earlier index.
+    async fn snapshot_at(&self, now_ms: u64) -> Result {
+        let mut history = self.history.lock().await;
+        let (rows, owner) = (self.cell.capture().await?, Owner(self.cell.id()));
+        let new = blocking(move || paginate(owner, rows, now_ms)).await;
+        let current = history.kept.last().filter(|it| it.superseded_ms.is_none()).map(|it| it.pages);
+        history.checked_ms = now_ms;
+        if current == new.as_ref().map(|(kept, _)| kept.pages) {
+            return Ok(());
+        }
+        history.change(&self.dir, |it| it.supersede(now_ms)).await?;
+        if let Some((kept, pages)) = new {
+            self.on_disk(move |chunks: &ChunkSet| chunks.put(&pages)).await?;
+            history.change(&self.dir, |it| it.kept.push(kept)).await?;
+            // The pass fetches any of its chunks that the gateway has not sent here.
+            self.due.notify_one();
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn index_of(&self, snapshot: &str) -> Result<BTreeMap<Row, Bytes>> {
+        let root = self.history.lock().await.kept.iter().find(|it| it.id() == snapshot).map(|it| it.pages);
+        let root = root.ok_or_else(|| s3_error!(NoSuchVersion, "This node has no such snapshot."))?;
+        let mut rows = BTreeMap::new();
+        for page in wire::decode::<Vec<Extent>>(&self.load(root).await?)? {
+            rows.extend(wire::decode::<Page>(&self.load(page).await?)?.into_iter().map(|(row, it)| (row, it.0)));
+        }
+        Ok(rows)
+    }
+}
+
+/// The version in a row, if it is a head or an older version.
+pub(super) fn object_in(row: &Row, value: &[u8]) -> Option<Object> {
+    match row.table.as_bytes().first()? {
+        b'o' => wire::decode(value).ok().map(|head: Head| head.object),
+        b'v' => wire::decode(value).ok(),
+        _ => None,
+    }
+}
+
+/// A snapshot and its chunks, or `None` without any version. Totals and open uploads are left out.
+fn paginate(owner: Owner, rows: BTreeMap<Row, Bytes>, time_ms: u64) -> Option<(Kept, Vec<Bytes>)> {
+    let (mut kept, mut is_empty, settings) = (Kept { time_ms, ..Kept::default() }, true, Row::bucket("").table);
+    let (mut chunks, mut page, mut bytes) = (Vec::new(), Page::new(), 0);
+    for (row, value) in rows.into_iter().filter(|(_, value)| value.len() <= SNAPSHOT_PAGE_BYTES_MAX) {
+        match object_in(&row, &value) {
+            Some(object) if row.table.starts_with('o') => {
+                kept.objects += u64::from(!object.is_marker);
+                (kept.bytes, is_empty) = (kept.bytes.saturating_add(object.content.extent.size), false);
+            }
+            None if row.table != settings => continue,
+            _ => {}
+        }
+        bytes += row.table.len() + row.key.len() + value.len();
+        let is_boundary = bytes >= PAGE_BYTES_MIN && blake3::hash(row.key.as_bytes()).as_bytes()[0] < 4;
+        page.push((row, Data(value)));
+        if is_boundary || bytes >= SNAPSHOT_PAGE_BYTES_MAX {
+            chunks.push(wire::encode(&std::mem::take(&mut page)));
+            bytes = 0;
+        }
+    }
+    chunks.push(wire::encode(&page));
+    let extent = |data: &Bytes| {
+        let Chunk { hash, size } = Chunk::of(owner, data);
+        Extent { hash: hash.0, chunk_bytes: size, size: size.into(), depth: 0 }
+    };
+    let list = wire::encode(&chunks.iter().map(extent).collect::<Vec<_>>());
+    kept.pages = extent(&list);
+    chunks.push(list);
+    (!is_empty).then_some((kept, chunks))
+}
+
+pub(crate) fn is_history(bytes: &[u8]) -> bool {
+    let page = wire::decode::<Page>(bytes).map(|page| page.into_iter().map(|(row, it)| (row, it.0)).collect());
+    History::parse(bytes).is_some() || page.is_ok_and(|rows| paginate(Owner([0; 32]), rows, 0).is_some())
+}
