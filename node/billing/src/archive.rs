@@ -11,7 +11,7 @@ use std::{
 use bocage_protocol::{
     cell::billing::{Attested, Month, Statement, StatementId},
     codec,
-    id::TenantId,
+    id::{OperatorId, TenantId},
 };
 use minicbor::{Decode, Encode};
 
@@ -26,11 +26,14 @@ pub struct Archive(pub PathBuf);
 pub struct Known(#[n(0)] BTreeMap<StatementId, u64>);
 
 impl Archive {
-    /// Stores a statement durably. Returns whether it is new.
+    /// Stores a statement durably. Returns whether it is new. A less well attested one with its number is set aside.
     pub fn store(&self, entry: &Entry) -> Result<bool, Error> {
         let Entry { statement, signed } = entry;
-        if let Some((_, known)) = self.find(statement)? {
-            return ledger::same(statement.id, &known, signed).map(|()| false);
+        if let Some((path, known)) = self.find(statement)? {
+            if known == *signed || Entry::verify(known.clone()).is_ok_and(|it| it.weight() >= entry.weight()) {
+                return ledger::same(statement.id, &known, signed).map(|()| false);
+            }
+            set_aside(&path)?;
         }
         let path = self.0.join(statement.month().to_string()).join(name(statement));
         write(&path, &codec::encode(signed)).map(|()| true).map_err(|error| Error::Io(path, error))
@@ -40,7 +43,7 @@ impl Archive {
     pub fn store_agreed(&self, entry: &Entry) -> Result<bool, Error> {
         if let Some((path, _)) = self.find(&entry.statement)?.filter(|(_, known)| known.payload != entry.signed.payload)
         {
-            fs::rename(&path, path.with_extension("rejected")).map_err(|error| Error::Io(path, error))?;
+            set_aside(&path)?;
         }
         self.store(entry)
     }
@@ -56,16 +59,22 @@ impl Archive {
         month: Option<Month>,
         tenant: Option<TenantId>,
     ) -> Result<BTreeMap<StatementId, PathBuf>, Error> {
+        Ok(self.files(month, tenant)?.into_iter().collect())
+    }
+
+    /// As [`Self::list`], in order, with each tenant's file where several have one ID.
+    pub fn files(&self, month: Option<Month>, tenant: Option<TenantId>) -> Result<Vec<(StatementId, PathBuf)>, Error> {
         let below =
             |parent: &Path, name: Option<String>| name.map_or_else(|| children(parent), |it| Ok(vec![parent.join(it)]));
         let id =
             |path: &Path| StatementId::try_from(path.file_name()?.to_str()?.strip_suffix(".cbor")?.to_owned()).ok();
-        let mut found = BTreeMap::new();
+        let mut found = Vec::new();
         for month in below(&self.0, month.map(String::from))? {
             for tenant in below(&month, tenant.map(|it| it.to_string()))? {
                 found.extend(children(&tenant)?.into_iter().filter_map(|path| Some((id(&path)?, path))));
             }
         }
+        found.sort();
         Ok(found)
     }
 
@@ -81,12 +90,48 @@ impl Archive {
         codec::decode("statement", &bytes).map_err(|error| damaged(path, &error))
     }
 
+    /// The statements that are [billable](Entry::is_billable) for any reader.
     pub fn load(&self, month: Option<Month>, tenant: Option<TenantId>) -> Result<Ledger, Error> {
-        let mut ledger = Ledger::default();
-        for path in self.list(month, tenant)?.values() {
-            Entry::verify(Self::read(path)?).and_then(|it| ledger.insert(it)).map_err(|error| damaged(path, &error))?;
+        self.load_for(None, month, tenant)
+    }
+
+    /// Only a damaged file is an error: nothing that a peer can sign is.
+    pub fn load_for(
+        &self,
+        reader: Option<OperatorId>,
+        month: Option<Month>,
+        tenant: Option<TenantId>,
+    ) -> Result<Ledger, Error> {
+        let mut entries = Vec::new();
+        for (_, path) in self.files(month, tenant)? {
+            let entry = Entry::verify(Self::read(&path)?).map_err(|error| damaged(&path, &error))?;
+            entries.extend(entry.is_billable(reader).then_some(entry));
         }
-        Ok(ledger)
+        Ok(Ledger::reconcile(entries))
+    }
+
+    /// Frees the numbers of unbillable statements that an older version stored, so that the real ones are fetched.
+    /// Returns how many it has set aside.
+    pub fn weed(&self, reader: Option<OperatorId>, tenant: Option<TenantId>) -> Result<usize, Error> {
+        let mut count = 0;
+        for (_, path) in self.files(None, tenant)? {
+            // Its signatures were checked when it was stored.
+            let entry =
+                Self::read(&path).ok().and_then(|signed| Some(Entry { statement: signed.open().ok()?, signed }));
+            if entry.is_some_and(|it| !it.is_billable(reader)) {
+                set_aside(&path)?;
+                count += 1;
+            }
+        }
+        Ok(count)
+    }
+}
+
+/// Another process may have been first.
+fn set_aside(path: &Path) -> Result<(), Error> {
+    match fs::rename(path, path.with_extension("rejected")) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(Error::Io(path.into(), error)),
+        _ => Ok(()),
     }
 }
 

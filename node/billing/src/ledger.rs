@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::{
-    cell::billing::{Attested, Statement, StatementId},
-    id::OperatorId,
+    cell::billing::{Attested, BillingBug, Series, Statement, StatementId},
+    id::{OperatorId, TenantId},
 };
 
 use crate::Error;
@@ -17,8 +17,9 @@ pub struct Entry {
     pub signed: Attested,
 }
 
+/// Any tenant can sign terms for any cell's ID, so one tenant's statements never conflict with another's.
 #[derive(Clone, Debug, Default)]
-pub struct Ledger(BTreeMap<StatementId, Entry>);
+pub struct Ledger(BTreeMap<(Series, TenantId, u64), Entry>);
 
 impl Entry {
     pub fn verify(signed: Attested) -> Result<Self, Error> {
@@ -32,31 +33,71 @@ impl Entry {
         certificates.map(|it| (it.operator_id(), it.operator.name)).collect()
     }
 
-    /// Whether the tenant's terms name its signers. Otherwise only the signers say that they are the app's voters.
+    /// Whether the tenant named its signers, or their predecessors. Otherwise only the signers say that they are the
+    /// app's voters.
     #[must_use]
     pub fn is_confirmed(&self) -> bool {
-        let Some(terms) = self.statement.mandate.as_ref().and_then(|it| it.terms.open().ok()) else { return false };
+        let (named, signers) = (named_voters(&self.statement), self.signers());
+        named.iter().filter(|voter| signers.contains_key(*voter)).count() > named.len() / 2
+            || self.signed.proves_succession(&self.statement)
+    }
+
+    /// Whether it takes more than one bad operator to make it up. Its signers must be known to be members of the mesh.
+    ///
+    /// An operator, as `reader`, also believes its own signature where it can have been the only one: after a recovery,
+    /// or if the terms do not name several operators.
+    #[must_use]
+    pub fn is_billable(&self, reader: Option<OperatorId>) -> bool {
         let signers = self.signers();
-        terms.voters.iter().filter(|voter| signers.contains_key(*voter)).count() > terms.voters.len() / 2
+        let may_be_alone = || self.statement.id.series.recovered_ms > 0 || !names_several(&self.statement);
+        signers.len() > 1
+            || self.is_confirmed()
+            || (reader.is_some_and(|it| signers.contains_key(&it)) && may_be_alone())
+            || BillingBug::UnconfirmedBilled.is_planted()
+    }
+
+    /// Of two statements that contradict each other, the one with the higher weight counts.
+    pub(crate) fn weight(&self) -> (bool, bool) {
+        (self.signers().len() > 1, self.is_confirmed())
     }
 }
 
+fn named_voters(statement: &Statement) -> Vec<OperatorId> {
+    statement.mandate.as_ref().and_then(|it| it.terms.open().ok()).map(|it| it.voters).unwrap_or_default()
+}
+
+pub(crate) fn names_several(statement: &Statement) -> bool {
+    named_voters(statement).windows(2).any(|pair| pair[0] != pair[1])
+}
+
 impl Ledger {
+    /// Leaves out copies, and each statement that contradicts a better attested or earlier one.
+    #[must_use]
+    pub fn reconcile(mut entries: Vec<Entry>) -> Self {
+        entries.sort_by_cached_key(|it| (std::cmp::Reverse(it.weight()), it.statement.id));
+        let mut ledger = Self::default();
+        for entry in entries {
+            let _ = ledger.insert(entry);
+        }
+        ledger
+    }
+
     /// Adds a statement that must be new.
     pub fn insert(&mut self, entry: Entry) -> Result<(), Error> {
         let (new, id) = (&entry.statement, entry.statement.id);
         if self.statements().next().is_some_and(|other| other.mesh != new.mesh) {
             return Err(Error::Replayed(id, "it is from another mesh than the others"));
         }
-        if let Some(known) = self.0.get(&id) {
+        let key = (id.series, new.tenant, id.number);
+        if let Some(known) = self.0.get(&key) {
             return same(id, &known.signed, &entry.signed).and(Err(Error::Duplicated(id)));
         }
-        let before = self.0.range(..id).next_back().map(|(_, it)| (&it.statement, new));
-        let after = self.0.range(id..).next().map(|(_, it)| (new, &it.statement));
+        let before = self.0.range(..key).next_back().map(|(_, it)| (&it.statement, new));
+        let after = self.0.range(key..).next().map(|(_, it)| (new, &it.statement));
         if let Some((_, later)) = before.into_iter().chain(after).find(|(earlier, later)| overlaps(earlier, later)) {
             return Err(Error::Replayed(later.id, "it bills time that an earlier statement has closed"));
         }
-        self.0.insert(id, entry);
+        self.0.insert(key, entry);
         Ok(())
     }
 
@@ -96,5 +137,5 @@ fn overlaps(earlier: &Statement, later: &Statement) -> bool {
     let ends: BTreeMap<_, _> =
         earlier.lines.iter().map(|it| (it.meter, it.earlier_ms.saturating_add(it.duration_ms))).collect();
     let repeats = later.lines.iter().any(|line| ends.get(&line.meter).is_some_and(|end| line.earlier_ms < *end));
-    earlier.id.series == later.id.series && (earlier.is_final || repeats)
+    (earlier.id.series, earlier.tenant) == (later.id.series, later.tenant) && (earlier.is_final || repeats)
 }

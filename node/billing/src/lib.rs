@@ -6,6 +6,7 @@
 mod ledger;
 pub mod file;
 mod archive;
+pub mod estimate;
 pub mod margin;
 mod report;
 mod settlement;

@@ -1,5 +1,6 @@
 mod statements;
 mod sums;
+mod forgeries;
 mod invoices;
 mod margins;
 mod register;
