@@ -235,6 +235,7 @@ impl Daemon {
         let contracts = Arc::new(
             crate::contracts::Contracts::open(public.clone(), billing.clone()).map_err(io("the billing directory"))?,
         );
+        billing.invites.get_or_init(|| Arc::<crate::contracts::Contracts>::downgrade(&contracts));
         let customers = CustomerService::open(
             &hosting,
             edge_addr.port(),
@@ -287,7 +288,8 @@ impl Daemon {
         conditions.capabilities = conditions.capabilities.without(needing_runner());
         let _ = node.ask(Ask::within(Duration::from_secs(5)), Command::Admit(Box::new(conditions))).await;
         let entry = entry.denying(host.denylist.clone());
-        let entry = entry.with_portal(customers.portal());
+        let s3_endpoint = crate::public::s3::Endpoint::new(&public);
+        let entry = entry.with_portal(customers.portal()).with_portal(Some(s3_endpoint.clone()));
         let entry = entry.trusting(hosting.edge.trusted_proxies).with_frontend(public.clone());
         let entry = workloads.buckets.serve_at(entry.with_metrics(&mut registry), &settings.mesh.zone);
         workloads.containers.serve_hairpins_at(&entry, leaving.clone());
@@ -333,6 +335,7 @@ impl Daemon {
         });
         let mut tasks = vec![
             tokio::spawn(public.run()),
+            tokio::spawn(s3_endpoint.run()),
             tokio::spawn(hoster.run()),
             tokio::spawn(billing.run()),
             tokio::spawn(contracts.run()),

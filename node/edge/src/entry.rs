@@ -52,7 +52,7 @@ pub struct Entry {
     trusted: Vec<TrustedProxy>,
     pub(super) denylist: tokio::sync::watch::Sender<crate::Denylist>,
     pub(super) frontend: Option<Arc<dyn Frontend>>,
-    portal: Option<Arc<dyn Portal>>,
+    portals: Vec<Arc<dyn Portal>>,
     storage: Option<Box<dyn Storage>>,
     metrics: Option<Metrics>,
 }
@@ -83,7 +83,7 @@ impl Entry {
             trusted: Vec::new(),
             denylist: tokio::sync::watch::Sender::default(),
             frontend: None,
-            portal: None,
+            portals: Vec::new(),
             storage: None,
             metrics: None,
         }
@@ -119,12 +119,13 @@ impl Entry {
 
     /// Lets the daemon answer for a hostname of its own.
     #[must_use]
-    pub fn with_portal(self, portal: Option<Arc<dyn Portal>>) -> Self {
-        Self { portal, ..self }
+    pub fn with_portal(mut self, portal: Option<Arc<dyn Portal>>) -> Self {
+        self.portals.extend(portal);
+        self
     }
 
     pub(super) fn portal_at(&self, host: &str) -> Option<&dyn Portal> {
-        self.portal.as_deref().filter(|portal| portal.hostname() == host)
+        self.portals.iter().map(Arc::as_ref).find(|portal| portal.hostname() == host)
     }
 
     /// Enables S3 at the edge's own address.
@@ -170,7 +171,7 @@ impl Entry {
             return refusal;
         }
         let request = Request::from_parts(parts, body);
-        if let Some(portal) = self.portal_at(&host) {
+        if let Some(portal) = self.portal_at(&host).filter(|portal| portal.takes(&request)) {
             return portal.answer(request).await;
         }
         let directed = match self.storage.as_deref().filter(|_| is_s3 || self.node.table().route(&host).is_none()) {

@@ -13,6 +13,11 @@ pub trait Portal: Send + Sync {
 
     fn identity(&self) -> Option<Identity>;
 
+    /// A request that it does not take is routed as usual.
+    fn takes(&self, _: &Request<Body>) -> bool {
+        true
+    }
+
     /// The URI has the client's scheme, and `X-Real-IP` its address, as for an app.
     fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>>;
 }

@@ -7,7 +7,6 @@ use bocage_protocol::{
     command::{Command, Reply},
     id::CellId,
 };
-use bocage_s3::Row;
 use bocage_task::{
     blocking,
     bridge::{self, Reader},
@@ -64,10 +63,8 @@ impl Backups {
 
     pub(crate) async fn objects(&self, app: &Description) -> Result<Reader, BoxError> {
         let export = self.workloads.buckets.export(app.cell).ok_or("this node has no copy of the bucket")?;
-        let rows = self.capture(app).await?.stores.into_iter().flat_map(|CapturedStore { name, keys }| {
-            keys.into_iter().map(move |(key, value)| (Row { table: name.clone(), key }, value.0))
-        });
-        Ok(export.read(blocking(|| rows.collect()).await))
+        let capture = self.capture(app).await?;
+        Ok(export.read(blocking(|| crate::workloads::bucket::rows_of(capture)).await))
     }
 
     /// It has every write that was acknowledged before the call.

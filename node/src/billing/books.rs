@@ -25,7 +25,7 @@ use http::Request;
 use minicbor::{Decode, Encode};
 use tokio::time::timeout;
 
-use super::{Billing, on_disk, unexpected};
+use super::{Billing, estimates::Gathered, on_disk, unexpected};
 
 /// Served only to the mesh's nodes.
 pub(crate) const PEER_PATH: &str = "/v1/peer/billing";
@@ -77,40 +77,23 @@ pub(crate) enum Call {
     Earnings(#[n(0)] Signed<NodeCertificate>, #[n(1)] Query),
 }
 
-impl Page {
-    fn merge(&mut self, other: Self) {
-        self.statements.extend(other.statements);
-        self.statements.sort_by(|a, b| a.payload.cmp(&b.payload));
-        self.statements.dedup();
-        self.has_more |= other.has_more;
-        self.problems.extend(other.problems);
-        // A voter that was down has an older statement, or has counted less.
-        let rank = |it: &Estimate| {
-            (it.statement.id, it.statement.lines.iter().map(|line| u128::from(line.duration_ms)).sum::<u128>())
-        };
-        for (cell, estimate) in other.estimates {
-            if self.estimates.get(&cell).is_none_or(|known| rank(known) < rank(&estimate)) {
-                self.estimates.insert(cell, estimate);
-            }
-        }
-    }
-}
-
 impl Billing {
     /// `signed` is the tenant's own request, which each peer checks for itself.
     pub(crate) async fn bill(&self, tenant: TenantId, query: &Query, signed: &Request<Bytes>) -> Result<Page, Refusal> {
-        let mut page = self.local(query, None).await?;
-        let asked = self.peers().await?;
-        self.ask_all(asked.clone(), signed, &mut page).await;
+        let mut all = Gathered::new(self.host.apps.me, self.operator);
+        all.add(self.operator, self.local(query, None).await?);
+        self.ask_peers(signed, &mut all).await?;
         let Reply::Apps(mut apps) = self.host.apps.ask(Command::Apps { tenant, app: query.app.clone() }).await? else {
             return Err(unexpected());
         };
-        apps.retain(|app| !page.estimates.contains_key(&app.cell));
         // Reading a cell links this node to its leader.
-        let cells: Vec<_> = apps.iter().map(|app| app.cell).collect();
+        let cells: Vec<_> = apps.iter().map(|app| app.cell).filter(|cell| !all.has_estimate(*cell)).collect();
         let found = stream::iter(cells).map(|cell| self.host.apps.current(cell)).buffer_unordered(ASKED_AT_ONCE);
         let found: Vec<_> = found.take_until(tokio::time::sleep(ANSWER_MAX)).collect().await;
-        self.ask_all(&self.peers().await? - &asked, signed, &mut page).await;
+        self.ask_peers(signed, &mut all).await?;
+        self.ask_voters(signed, &mut all).await;
+        let mut page = all.finish();
+        page.estimates.retain(|_, it| it.statement.tenant == tenant);
         apps.retain(|app| found.iter().flatten().all(|it| it.cell != app.cell || it.removed.is_none()));
         for app in apps.iter().filter(|app| !page.estimates.contains_key(&app.cell)) {
             page.problems.insert(
@@ -118,7 +101,8 @@ impl Billing {
                 format!("{} has no estimate: its voters are unreachable or too old to meter it", app.app),
             );
         }
-        page.statements = self.admit(page.statements).await?.into_iter().map(|entry| entry.signed).collect();
+        let own = self.admit(page.statements).await?.into_iter().filter(|it| it.statement.tenant == tenant);
+        page.statements = own.map(|entry| entry.signed).collect();
         Ok(page)
     }
 
@@ -127,10 +111,20 @@ impl Billing {
         let (archive, month, tenant) = (self.archive.clone(), query.month, query.tenant);
         let known = on_disk(move || archive.known(month, tenant)).await?;
         let call = Call::Earnings(self.certificate.clone(), Query { known, ..query.clone() });
-        let mut page = Page::default();
-        self.ask_all(self.peers().await?, &call.request(), &mut page).await;
-        self.store(self.admit(std::mem::take(&mut page.statements)).await?).await?;
-        page.merge(self.local(query, Some(self.operator)).await?);
+        let mut all = Gathered::new(self.host.apps.me, self.operator);
+        self.ask_peers(&call.request(), &mut all).await?;
+        self.store(self.admit(std::mem::take(&mut all.page.statements)).await?).await?;
+        let mut own = self.local(query, Some(self.operator)).await?;
+        let statements = std::mem::take(&mut own.statements);
+        all.add(self.operator, own);
+        self.ask_voters(&call.request(), &mut all).await;
+        let mut page = Page { statements, ..all.finish() };
+        for (cell, estimate) in std::mem::take(&mut page.estimates) {
+            let is_wanted = estimate.statement.parties().any(|(_, operator, _)| operator == self.operator);
+            if is_wanted && !self.is_disowned(&estimate.statement).await {
+                page.estimates.insert(cell, estimate);
+            }
+        }
         Ok(page)
     }
 
@@ -156,7 +150,7 @@ impl Billing {
         };
         let archive = self.archive.clone();
         on_disk(move || {
-            let ledger = archive.load(month, tenant)?;
+            let ledger = archive.load_for(Some(operator), month, tenant)?;
             ledger.statements().for_each(|it| query.known.insert(it.id));
             let mut open: Vec<_> = estimates.into_values().map(|it| it.statement).collect();
             open.retain(|it| {
@@ -201,13 +195,16 @@ impl Billing {
         let (archive, query) = (self.archive.clone(), query.clone());
         on_disk(move || {
             let (mut page, mut bytes) = (Page { estimates, problems, ..Page::default() }, 0);
-            for (_, path) in
-                archive.list(query.month, query.tenant)?.into_iter().filter(|(id, _)| !query.known.contains(*id))
-            {
-                let signed = Archive::read(&path)?;
-                if signed.open().is_ok_and(|it| is_visible(&it)) {
-                    bytes += signed.payload.len();
-                    page.statements.push(signed);
+            let mut files = archive.files(query.month, query.tenant)?;
+            files.retain(|(id, _)| !query.known.contains(*id));
+            // The caller asks by ID, so one page has every tenant's statement with that ID.
+            for same in files.chunk_by(|a, b| a.0 == b.0) {
+                for (_, path) in same {
+                    let signed = Archive::read(path)?;
+                    if signed.open().is_ok_and(|it| is_visible(&it)) {
+                        bytes += signed.payload.len();
+                        page.statements.push(signed);
+                    }
                 }
                 if bytes >= PAGE_BYTES_MAX {
                     return Ok(Page { has_more: true, ..page });
@@ -226,16 +223,29 @@ impl Billing {
         Some((cell, format!("{} cannot sign a statement now: {}", app.app, refusal.detail)))
     }
 
-    async fn peers(&self) -> Result<BTreeSet<NodeId>, Refusal> {
+    /// Asks the linked nodes that have not been asked yet.
+    async fn ask_peers(&self, request: &Request<Bytes>, all: &mut Gathered) -> Result<(), Refusal> {
         let Reply::Status(status) = self.host.apps.ask(Command::Status).await? else { return Err(unexpected()) };
-        Ok(status.peers.iter().map(|peer| peer.node).collect())
+        self.ask_all(status.peers.iter().map(|peer| peer.node).collect(), request, all).await;
+        Ok(())
     }
 
-    async fn ask_all(&self, peers: BTreeSet<NodeId>, request: &Request<Bytes>, page: &mut Page) {
-        let mut answers =
-            stream::iter(peers).map(|peer| self.send(peer, request.clone())).buffer_unordered(ASKED_AT_ONCE);
+    async fn ask_voters(&self, request: &Request<Bytes>, all: &mut Gathered) {
+        let voters = all.wanted();
+        join_all(voters.clone().into_iter().map(|node| self.host.link_to(node))).await;
+        self.ask_all(voters, request, all).await;
+    }
+
+    async fn ask_all(&self, mut peers: BTreeSet<NodeId>, request: &Request<Bytes>, all: &mut Gathered) {
+        peers.retain(|peer| all.asked.insert(*peer));
+        let ask = |peer| async move {
+            Some((self.host.mesh.member_operator(peer)?, self.send(peer, request.clone()).await?))
+        };
+        let mut answers = stream::iter(peers).map(ask).buffer_unordered(ASKED_AT_ONCE);
         while let Some(answer) = answers.next().await {
-            page.merge(answer.unwrap_or_default());
+            if let Some((operator, page)) = answer {
+                all.add(operator, page);
+            }
         }
     }
 

@@ -68,11 +68,21 @@ impl Billing {
 
     async fn post(&self, signed: Attested) -> Result<(), Refusal> {
         let entry = on_disk(move || Entry::verify(signed)).await?;
+        // A lease holder has only one voter's word for what the cell has committed.
+        let is_own = entry.signed.is_signed_by(self.host.apps.me);
+        let is_valid = is_own || !self.admit(vec![entry.signed.clone()]).await?.is_empty();
+        if !is_valid || self.is_disowned(&entry.statement).await {
+            return Ok(());
+        }
         let (id, recipients) = (entry.statement.id, recipients(&entry.statement, self.host.apps.me));
         let (archive, path) = (self.archive.clone(), self.outgoing(id));
         on_disk(move || {
             durable::write(&path, codec::encode(&entry.signed).0).map_err(|error| Error::Io(path, error))?;
-            archive.store_agreed(&entry)
+            match archive.store(&entry) {
+                Err(Error::Replayed(..)) if is_own || entry.signers().len() > 1 => archive.store_agreed(&entry),
+                Err(Error::Replayed(..)) => Ok(false),
+                result => result,
+            }
         })
         .await?;
         self.outbox.lock().await.insert(id, recipients);

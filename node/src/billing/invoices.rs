@@ -12,7 +12,7 @@ use crate::settings::{Hosting, wall};
 impl Billing {
     pub(crate) async fn issue(self: Arc<Self>, request: InvoiceRequest) -> Result<Invoice, Refusal> {
         self.with_register(move |this, all| {
-            let ledger = this.archive.load(None, request.tenant()).map_err(refusal)?;
+            let ledger = this.archive.load_for(Some(this.operator), None, request.tenant()).map_err(refusal)?;
             let issued = Invoice::issue(&request, this.operator, this.business()?, &ledger, all, wall());
             this.record(issued.map_err(refusal)?.ok_or_else(|| nothing_left(&request, all))?, request.order.draft)
         })

@@ -4,6 +4,7 @@
 //! numbers invoices.
 
 mod books;
+mod estimates;
 mod delivery;
 mod invoices;
 mod standing;
@@ -13,7 +14,7 @@ use std::{
     fs, io,
     os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 
@@ -21,15 +22,16 @@ use bocage_billing::{Archive, Entry, Error};
 use bocage_protocol::{
     cell::{
         HostAction,
-        billing::{Action, Attested, StatementId},
+        billing::{Action, Attested, Mandate, Sponsorship, Statement, StatementId},
     },
     command::{Command, Reply},
-    id::{CellId, MeshId, OperatorId},
+    id::{CellId, MeshId, OperatorId, TenantId},
     identity::{NodeCertificate, Signed},
     metering::{Order, Schedule},
     refusal::{Code, Refusal},
 };
 use bocage_task::blocking;
+use futures::future::BoxFuture;
 use tokio::{
     sync::{Mutex, Notify},
     time::sleep,
@@ -45,14 +47,21 @@ pub use self::{
 
 const RETRY: Duration = Duration::from_secs(2);
 
+/// Knows which tenant each invite belongs to.
+pub(crate) trait Invites: Send + Sync {
+    /// Whether the invite's issuer denies that it is this tenant's.
+    fn disowns<'a>(&'a self, sponsorship: &'a Sponsorship, tenant: TenantId) -> BoxFuture<'a, bool>;
+}
+
 pub(crate) struct Billing {
+    pub(crate) invites: OnceLock<Weak<dyn Invites>>,
     host: Arc<Host>,
-    mesh: MeshId,
+    pub(crate) mesh: MeshId,
     pub(crate) operator: OperatorId,
     /// Tells peers whose node this is.
     certificate: Signed<NodeCertificate>,
     directory: PathBuf,
-    archive: Archive,
+    pub(crate) archive: Archive,
     outbox: Mutex<BTreeMap<StatementId, delivery::Recipients>>,
     outbox_grew: Notify,
     /// Held while the register of invoices is in use.
@@ -68,6 +77,7 @@ impl Billing {
         Ok(Self {
             outbox: Mutex::new(delivery::pending(&directory, host.apps.me)?),
             host,
+            invites: OnceLock::new(),
             mesh: folder.mesh,
             operator: folder.identity.certificate().operator_id(),
             certificate: folder.identity.signed_certificate().clone(),
@@ -84,7 +94,24 @@ impl Billing {
             sleep(RETRY).await;
         }
         let stored = Mutex::default();
-        tokio::join!(self.host.apps.reconcile(|cell| self.collect(cell, &stored)), self.deliver());
+        tokio::join!(self.host.apps.reconcile(|cell| self.collect(cell, &stored)), self.deliver(), self.weed());
+    }
+
+    async fn weed(&self) {
+        let (archive, operator) = (self.archive.clone(), self.operator);
+        match on_disk(move || archive.weed(Some(operator), None)).await {
+            Ok(0) => {}
+            Ok(count) => tracing::warn!(count, "renamed statements that only one operator vouches for to *.rejected"),
+            Err(error) => tracing::warn!(%error, "cannot check the stored statements"),
+        }
+    }
+
+    /// Whether it names this node's operator as billing hoster, with an invite that is not its tenant's.
+    async fn is_disowned(&self, statement: &Statement) -> bool {
+        let is_named = statement.billing_hoster.as_ref().is_some_and(|it| it.operator_id == self.operator);
+        let sponsorship = statement.mandate.as_ref().filter(|_| is_named).and_then(Mandate::sponsorship);
+        let Some((invites, it)) = self.invites.get().and_then(Weak::upgrade).zip(sponsorship) else { return false };
+        invites.disowns(&it, statement.tenant).await
     }
 
     /// Reports to a cell that need not be on this node.
@@ -99,13 +126,17 @@ impl Billing {
         self.host.apps.ask(Command::Meter(order)).await
     }
 
-    /// The valid statements among a peer's. Their signers must be, or have been, members of this mesh.
+    /// The billable statements among a peer's. Their signers must be, or have been, members of this mesh.
     async fn admit(&self, statements: Vec<Attested>) -> Result<Vec<Entry>, Refusal> {
         let Reply::Roll(roll) = self.host.apps.ask(Command::Roll).await? else { return Err(unexpected()) };
         let (mesh, members) =
             (self.mesh, roll.members.iter().map(|it| it.operator.operator()).collect::<BTreeSet<_>>());
+        let reader = Some(self.operator);
         let check = move |signed| {
             let entry = Entry::verify(signed)?;
+            if !entry.is_billable(reader) {
+                return Err(Error::Invalid(format!("only one operator vouches for {}", entry.statement.id)));
+            }
             // A mesh without a known founding admits everybody.
             let by_members = members.is_empty() || entry.signers().keys().all(|signer| members.contains(signer));
             if by_members && entry.statement.mesh == mesh {
@@ -121,8 +152,14 @@ impl Billing {
     }
 
     /// Stores those in which this node's operator is a party.
-    async fn store(&self, mut entries: Vec<Entry>) -> Result<(), Refusal> {
-        entries.retain(|it| it.statement.parties().any(|(_, operator, _)| operator == self.operator));
+    async fn store(&self, mut offered: Vec<Entry>) -> Result<(), Refusal> {
+        offered.retain(|it| it.statement.parties().any(|(_, operator, _)| operator == self.operator));
+        let mut entries = Vec::new();
+        for entry in offered {
+            if !self.is_disowned(&entry.statement).await {
+                entries.push(entry);
+            }
+        }
         let archive = self.archive.clone();
         on_disk(move || {
             for entry in &entries {

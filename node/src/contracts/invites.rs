@@ -3,8 +3,9 @@
 use std::{path::PathBuf, time::Duration};
 
 use bocage_protocol::{
-    cell::billing::{Clauses, Trial},
+    cell::billing::{Clauses, Invitation, Trial},
     id::{ContentHash, TenantId},
+    identity::Signed,
     refusal::{Code, Refusal},
 };
 use serde::{Deserialize, Serialize};
@@ -69,6 +70,24 @@ impl Contracts {
 
     pub(crate) async fn tenant_of(&self, invite: ContentHash) -> Result<Option<TenantId>, Refusal> {
         Ok(self.with_use(self.entry(invite).await?).await?.tenant_id)
+    }
+
+    /// The invite that carries this invitation.
+    pub(super) async fn registered(&self, invitation: &Signed<Invitation>) -> Result<Option<Pass>, Refusal> {
+        let directory = self.host.folder.join(DIRECTORY);
+        let all: Vec<Entry> = on_disk(move || read_all(&directory)).await?;
+        let mut passes = all.iter().filter_map(|it| from_text("", &it.pass));
+        Ok(passes.find(|pass| self.public.invitation_in(pass).is_some_and(|it| it.hash() == invitation.hash())))
+    }
+
+    /// Returns the invite's user, which is `tenant` if it was still open.
+    pub(super) async fn claim(&self, invite: &Pass, tenant: TenantId) -> Result<TenantId, Refusal> {
+        self.public.fetch_uses(&[invite.id()]).await;
+        match self.with_use(self.entry(invite.id()).await?).await? {
+            IssuedInvite { withdrawn: true, .. } => Ok(WITHDRAWN),
+            IssuedInvite { tenant_id: Some(user), .. } => Ok(user),
+            _ => Ok(self.public.use_up(invite, tenant).await?.unwrap_or(tenant)),
+        }
     }
 
     /// Oldest first.

@@ -5,6 +5,7 @@
 //! apps against a contract, and `whois` finds who answers for a hostname.
 
 mod invites;
+mod sponsors;
 mod orders;
 mod delivery;
 mod refusals;
@@ -70,7 +71,7 @@ pub(crate) struct Contracts {
 impl Contracts {
     pub(crate) fn open(public: Arc<Public>, billing: Arc<Billing>) -> io::Result<Self> {
         let (host, (used, has_read_invites, orders, delivered, members)) = (public.host.clone(), Default::default());
-        for directory in [invites::DIRECTORY, orders::DIRECTORY] {
+        for directory in [invites::DIRECTORY, sponsors::DIRECTORY, orders::DIRECTORY] {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(host.folder.join(directory))?;
         }
         Ok(Self { host, public, billing, used, has_read_invites, orders, delivered, members })

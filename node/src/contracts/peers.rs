@@ -7,6 +7,7 @@ use bocage_protocol::{
     app::Record as _,
     cell::{
         Description,
+        billing::Sponsorship,
         contract::{Directive, Takedown, Update},
     },
     codec,
@@ -49,6 +50,9 @@ pub(crate) enum Call {
     /// Answered with the hoster's legal name and email address.
     #[n(4)]
     Contact,
+    /// To the invite's issuer. Answered with whether the invite is that tenant's.
+    #[n(5)]
+    Sponsors(#[n(0)] Box<Sponsorship>, #[n(1)] TenantId),
 }
 
 /// The node has stored the directive in each case.
@@ -91,6 +95,7 @@ impl Contracts {
                 codec::encode(&self.orders().await?.get(&tenant).map(|it| it.directive(&self.host.apps.keys)))
             }
             Call::Parties(cell) => codec::encode(&self.parties(&*self.hosted(cell).await?)),
+            Call::Sponsors(sponsorship, tenant) => codec::encode(&self.sponsors(*sponsorship, tenant).await?),
             Call::Contact => codec::encode(&self.own_contact().await),
         };
         Ok(answer.0)

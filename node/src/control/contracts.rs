@@ -188,6 +188,13 @@ pub(super) async fn check_new_app(
 
 /// Keeps an existing app from being moved into a trial that it exceeds. A new app's first terms always pass.
 pub(super) async fn check_terms(register: Register, cell: CellId, mandate: &Mandate) -> Result<(), No> {
+    if let Some((contracts, sponsorship)) = register.as_ref().zip(mandate.sponsorship())
+        && crate::billing::Invites::disowns(&*contracts.0, &sponsorship, mandate.tenant.genesis.tenant()).await
+    {
+        let detail = "the billing hoster's invite was withdrawn, has expired or is another tenant's: ask for a new \
+                      one, then run bocage login INVITE";
+        return Err(no(Code::Unauthorised, detail));
+    }
     let sponsorship = mandate.terms.open().ok().filter(|it| it.serial > 1).and_then(|it| it.sponsorship);
     if let Some((contracts, sponsorship)) = register.zip(sponsorship.filter(|it| it.clauses().trial.is_some()))
         && let Some(app) = contracts.public.host.apps.current(cell).await

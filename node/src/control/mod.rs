@@ -17,6 +17,7 @@ mod parts;
 mod billing;
 mod contracts;
 mod buckets;
+mod bucket_snapshots;
 mod customers;
 mod forward;
 mod hoster;

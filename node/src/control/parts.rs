@@ -64,7 +64,7 @@ struct Which {
     only: Option<String>,
 }
 
-fn admit() -> Result<SemaphorePermit<'static>, No> {
+pub(super) fn admit() -> Result<SemaphorePermit<'static>, No> {
     TRANSFERS.try_acquire().map_err(|_| no(Code::Full, "the node is serving too many exports: try again"))
 }
 

@@ -122,6 +122,7 @@ fn openapi() -> utoipa::openapi::OpenApi {
         containers::Api::openapi(),
         volumes::Api::openapi(),
         super::buckets::Api::openapi(),
+        super::bucket_snapshots::Api::openapi(),
         super::rollout::Api::openapi(),
         super::traffic::Api::openapi(),
         super::backups::Api::openapi(),
@@ -154,6 +155,7 @@ fn on_one_node(control: &Shared) -> Router<Shared> {
         .merge(volumes::routes())
         .merge(super::traffic::routes())
         .merge(super::parts::routes())
+        .merge(super::bucket_snapshots::member_routes())
         .route_layer(middleware::from_fn_with_state(Arc::clone(control), tunnel::to_node))
 }
 
@@ -189,6 +191,8 @@ pub(super) fn guarded(control: &Shared, via: Via) -> Router<Shared> {
         .merge(super::deleted::routes())
         .merge(hoster::routes())
         .merge(billing::routes())
+        .merge(super::buckets::node_routes())
+        .merge(super::bucket_snapshots::routes())
         .merge(contracts::routes())
         .merge(super::sovereignty::routes())
         .merge(super::customers::routes())

@@ -1,9 +1,8 @@
 //! Connects `bocage-customers` to the daemon. See `docs/operators/customers.md`.
 //!
 //! `provider` gives it settings, contracts and usage, and `reports` the state of apps on other nodes. `portal` serves
-//! its pages at the edge, with a `certificate`.
+//! its pages at the edge.
 
-mod certificate;
 mod portal;
 mod provider;
 pub(crate) mod reports;
@@ -18,7 +17,12 @@ use self::{
     portal::{Address, Portal},
     provider::Node,
 };
-use crate::{billing::Billing, contracts::Contracts, public::Public, settings::Hosting};
+use crate::{
+    billing::Billing,
+    contracts::Contracts,
+    public::{Public, own_certificate},
+    settings::Hosting,
+};
 
 const MEASURE_EVERY: Duration = Duration::from_secs(10);
 
@@ -34,7 +38,7 @@ pub(crate) fn check(folder: &Path, settings: &Hosting) -> Result<(), String> {
     settings.customers.check(settings.mail.as_ref(), &settings.billing)?;
     settings.mail.iter().try_for_each(|mail| mail.check(folder))?;
     if let Some((address, file)) = Address::of(settings, 0)?.zip(settings.customers.certificate.as_ref()) {
-        certificate::read(&folder.join(file), &address.hostname)
+        own_certificate::read(&folder.join(file), &address.hostname)
             .map_err(|why| format!("customers.certificate: {why}"))?;
     }
     Ok(())
@@ -56,7 +60,7 @@ impl CustomerService {
         let customers = Arc::new(Customers::open(&directory, node).map_err(|refusal| refusal.detail)?);
         let portal = address.map(|address| {
             let own = settings.customers.certificate.clone();
-            let certificate = certificate::Certificate::new(public, address.hostname.clone(), own);
+            let certificate = own_certificate::Certificate::new(public, address.hostname.clone(), own, "customers");
             Arc::new(Portal { address, certificate, router: customers.clone().public_router() })
         });
         let (mail_waiting, mail_failing) = (Gauge::default(), Gauge::default());

@@ -14,8 +14,7 @@ use http_body_util::BodyExt as _;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 
-use super::certificate::Certificate;
-use crate::settings::Hosting;
+use crate::{public::own_certificate::Certificate, settings::Hosting};
 
 /// The time to read and answer a request.
 const ANSWER_MAX: Duration = Duration::from_mins(1);

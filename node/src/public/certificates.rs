@@ -71,7 +71,11 @@ pub(super) fn share(all: &mut Certificates, keys: &Keypair, holders: &Holders) {
         sealed.wraps.keys().any(|node| holders.contains_key(node))
     };
     all.issued.retain_mut(|certificate| share(&mut certificate.pem));
-    all.accounts.retain(|_, account| share(&mut account.secret));
+    all.accounts.retain(|_, account| {
+        account.next.take_if(|next| !share(next));
+        share(&mut account.secret)
+    });
+    all.retired.iter_mut().for_each(|retired| retired.retain_mut(|it| share(&mut it.pem)));
 }
 
 /// Wraps the key for exactly these nodes, if this one can open it.

@@ -20,6 +20,7 @@ use super::{
     Public,
     certificates::{holders, identity, share},
 };
+use crate::settings::wall;
 
 /// Attempts at a change that conflicts with other nodes' changes.
 const UPDATE_TRIES_MAX: usize = 8;
@@ -103,6 +104,7 @@ impl Public {
         let before = Certificates::read(app)?;
         let mut after = before.clone();
         after.retain(|name| self.setup.is_in_zone(name) || app.domains.contains(name));
+        after.retire(&before.issued, wall());
         share(&mut after, &apps.keys, &holders(app));
         (after != before).then(|| after.replacing(app).action())
     }
@@ -122,6 +124,7 @@ impl Public {
             let Some(app) = self.host.apps.current(cell).await else { break };
             let mut certificates = Certificates::of(&app);
             change(&mut certificates, &app);
+            certificates.retire(&Certificates::of(&app).issued, wall());
             if certificates == Certificates::of(&app) {
                 return Ok(());
             }

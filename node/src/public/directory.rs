@@ -3,13 +3,13 @@
 use std::{net::IpAddr, time::Duration};
 
 use bocage_dns::{BoxFuture, Directory, Lookup};
-use bocage_protocol::{command::Command, placement::Policy, refusal::Code, route::AppRoute};
+use bocage_protocol::{command::Command, id::NodeId, placement::Policy, refusal::Code, route::AppRoute};
 
 use super::{
     Public,
     survey::{HEALTH_AGE_MAX, Report},
 };
-use crate::handle::Ask;
+use crate::{handle::Ask, workloads::bucket::node_of_endpoint};
 
 /// The wait for an unknown hostname's route. Resolvers soon give up, and their retry finds it.
 const RESOLVE_MAX: Duration = Duration::from_millis(700);
@@ -22,6 +22,9 @@ impl Directory for Public {
     fn lookup(&self, name: &str, _: IpAddr) -> BoxFuture<'_, Lookup> {
         let name = name.to_owned();
         Box::pin(async move {
+            if let Some(node) = node_of_endpoint(&name, &self.setup.zone.name) {
+                return self.addresses_of_node(node).await;
+            }
             match name.strip_suffix(&self.setup.zone.name).map(|labels| labels.matches('.').count()) {
                 // The apex and tenants' labels are the parents of apps' names.
                 Some(0 | 1) => Lookup::Addresses(Vec::new()),
@@ -46,6 +49,19 @@ impl Public {
             return Lookup::Unavailable;
         }
         let addresses = self.edges_of(&route).await;
+        if addresses.is_empty() { Lookup::Unavailable } else { Lookup::Addresses(addresses) }
+    }
+
+    async fn addresses_of_node(&self, node: NodeId) -> Lookup {
+        let is_up = || node == self.host.apps.me || self.host.mesh.is_up(node);
+        // Anyone can ask for made-up names, so only one at a time is dialled.
+        if !is_up()
+            && let Ok(_turn) = self.dialling.try_lock()
+        {
+            self.host.link_to(node).await;
+        }
+        let reports = if is_up() { self.survey_node(node).await } else { [].into() };
+        let addresses = best(reports.iter().map(|(_, report)| report));
         if addresses.is_empty() { Lookup::Unavailable } else { Lookup::Addresses(addresses) }
     }
 

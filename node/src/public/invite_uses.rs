@@ -23,7 +23,7 @@ const ASKED_MAX: usize = 512;
 
 impl Public {
     /// Uses an invite up at its issuer, here and at the other reachable endpoints. Returns another user, if it had one.
-    pub(super) async fn use_up(&self, invite: &Pass, tenant: TenantId) -> Result<Option<TenantId>, Refusal> {
+    pub(crate) async fn use_up(&self, invite: &Pass, tenant: TenantId) -> Result<Option<TenantId>, Refusal> {
         self.check_invite(invite).await?;
         let (issuer, call) = (invite.issuer(), Call::Redeem(invite.clone(), tenant));
         self.fetch_uses(&[invite.id()]).await;

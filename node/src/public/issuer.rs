@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use super::{
     Ca, Public, Sealed,
     accounts::AcmeCa,
-    certificates::{holders, identity, seal, stamp, unseal},
+    certificates::{holders, identity, seal, stamp},
     ownership::recheck_after,
 };
 use crate::{apps::Executor, settings::wall};
@@ -41,6 +41,7 @@ impl Executor<Issuer> for Public {
         let _turn = self.orders.acquire().await;
         let (names, ca) = match task {
             Task::Prove(names) => return self.prove_all(app, &names).await,
+            Task::Revoke(pem) => return Box::pin(self.revoke(app, pem)).await,
             Task::Order(names) => (names, 0),
             Task::Fallback(names) => (names, 1),
             _ => unreachable!("the daemon executes every task"),
@@ -148,8 +149,11 @@ impl Public {
         let publish = |challenges| self.publish(cell, challenges);
         let mut order = Order::new(names);
         order.replaces = old.as_ref();
-        if let Some(secret) = stored.accounts.get(&acme.directory).and_then(|it| unseal(&it.secret, keys)) {
-            let account = String::from_utf8_lossy(&secret).parse()?;
+        for other in self.setup.acme_cas().iter().filter(|it| it.acme.directory != acme.directory) {
+            // An account that is seldom used needs its new key too, but must not hold this order up.
+            let _ = timeout(ADVICE_TIME_MAX, Box::pin(self.account(&other.acme, cell, stored))).await;
+        }
+        if let Some(account) = Box::pin(self.account(acme, cell, stored)).await? {
             return acme.submit(&account, order, publish).await;
         }
         // A tenant's CAA records can only name an account that moves with the app.

@@ -10,6 +10,9 @@ pub(crate) mod certificates;
 mod custody;
 mod budgets;
 mod issuer;
+mod rotation;
+pub(crate) mod own_certificate;
+pub(crate) mod s3;
 mod survey;
 mod directory;
 mod ownership;
@@ -19,7 +22,7 @@ mod invite_uses;
 use std::{
     collections::BTreeMap,
     net::IpAddr,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock, Weak},
     time::Duration,
 };
 
@@ -42,6 +45,7 @@ use crate::{apps::Host, leaving::Leaving};
 pub(crate) use accounts::AcmeCa;
 pub use certificates::Sealed;
 pub use ownership::proof_token;
+pub use s3::S3Endpoint;
 pub(crate) use setup::{Ca, Setup};
 
 /// Names in `public.addresses` are resolved again after this, for dynamic DNS.
@@ -58,6 +62,9 @@ pub(crate) struct Public {
     addresses: Mutex<BTreeMap<String, Vec<IpAddr>>>,
     held: Mutex<BTreeMap<CellId, Arc<custody::Held>>>,
     surveys: survey::Surveys,
+    s3: OnceLock<Weak<s3::Endpoint>>,
+    /// Held while a DNS query has this node dial another.
+    dialling: tokio::sync::Mutex<()>,
     /// Wakes `ownership`.
     claims_changed: Notify,
     orders: Semaphore,
@@ -87,6 +94,8 @@ impl Public {
             addresses: Mutex::default(),
             held: Mutex::default(),
             surveys: survey::Surveys::default(),
+            s3: OnceLock::new(),
+            dialling: tokio::sync::Mutex::default(),
             claims_changed: Notify::new(),
             orders: Semaphore::new(ORDERS_MAX),
             enquiries: Semaphore::new(ORDERS_MAX),

@@ -1,4 +1,4 @@
-//! The certificate of the sign-up page: the hoster's own file, or one that this node orders and renews.
+//! The certificate of one of this node's own hostnames: the hoster's own file, or one that this node orders and renews.
 
 use std::{
     fs,
@@ -11,17 +11,16 @@ use bocage_protocol::id::ContentHash;
 use bocage_task::{blocking, lock};
 use bocage_tls::{AcmeError, Challenge, Identity};
 
-use crate::{
-    durable,
-    public::{AcmeCa, Ca, Public},
-};
+use super::{AcmeCa, Ca, Public, accounts::persist};
 
 const CHECK_EVERY: Duration = Duration::from_mins(1);
 
-pub(super) struct Certificate {
+pub(crate) struct Certificate {
     public: Arc<Public>,
     hostname: String,
     own_file: Option<PathBuf>,
+    /// Where an ordered one is stored, in the node's directory.
+    directory: &'static str,
     state: Mutex<State>,
 }
 
@@ -32,26 +31,31 @@ struct State {
     error: Option<String>,
 }
 
-pub(super) fn read(path: &Path, hostname: &str) -> Result<Identity, String> {
+pub(crate) fn read(path: &Path, hostname: &str) -> Result<Identity, String> {
     let pem = fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     let identity = Identity::from_pem(&pem, &pem).map_err(|error| format!("{}: {error}", path.display()))?;
     Some(identity).filter(|it| it.covers(hostname)).ok_or_else(|| format!("{} is not for {hostname}", path.display()))
 }
 
 impl Certificate {
-    pub(super) fn new(public: Arc<Public>, hostname: String, own_file: Option<PathBuf>) -> Self {
-        Self { public, hostname, own_file, state: Mutex::default() }
+    pub(crate) fn new(
+        public: Arc<Public>,
+        hostname: String,
+        own_file: Option<PathBuf>,
+        directory: &'static str,
+    ) -> Self {
+        Self { public, hostname, own_file, directory, state: Mutex::default() }
     }
 
-    pub(super) fn identity(&self) -> Option<Identity> {
+    pub(crate) fn identity(&self) -> Option<Identity> {
         lock(&self.state).identity.clone()
     }
 
-    pub(super) fn challenge(&self, token: &str) -> Option<String> {
+    pub(crate) fn challenge(&self, token: &str) -> Option<String> {
         lock(&self.state).challenges.iter().find(|it| it.token == token).map(|it| it.response.clone())
     }
 
-    pub(super) fn problem(&self) -> Option<(String, &'static str)> {
+    pub(crate) fn problem(&self) -> Option<(String, &'static str)> {
         let what =
             format!("the certificate for {} is not current: {}", self.hostname, lock(&self.state).error.as_ref()?);
         let advice = match self.own_file {
@@ -62,12 +66,12 @@ impl Certificate {
     }
 
     /// Never ends.
-    pub(super) async fn maintain(&self) {
+    pub(crate) async fn maintain(&self) {
         let mut failures = 0;
         loop {
             let (error, pause) = Box::pin(self.refresh(failures + 1)).await.err().unzip();
             failures = error.as_ref().map_or(0, |error| {
-                tracing::warn!(error, hostname = self.hostname, "cannot renew the sign-up page's certificate");
+                tracing::warn!(error, hostname = self.hostname, "cannot renew this node's certificate");
                 failures + 1
             });
             lock(&self.state).error = error;
@@ -100,7 +104,7 @@ impl Certificate {
     /// The file is named after the first CA, so that a test CA's certificate does not outlive the setting.
     async fn obtain(&self, cas: &[AcmeCa], attempt: u32) -> Result<Identity, (String, Duration)> {
         let name = ContentHash::of(cas[0].acme.directory.as_bytes()).short();
-        let path = self.public.host.folder.join(format!("customers/certificate-{name}.pem"));
+        let path = self.public.host.folder.join(format!("{}/certificate-{name}.pem", self.directory));
         if self.identity().is_none()
             && let Some(stored) = self.load(path.clone()).await.ok().filter(|it| it.renew_at() > SystemTime::now())
         {
@@ -111,8 +115,8 @@ impl Certificate {
         let identity = ordered.map_err(|error| (error.to_string(), error.retry_delay(attempt)))?;
         // The directory is private.
         let pem = [identity.chain_pem(), identity.key_pem()].concat();
-        if let Err(error) = blocking(move || durable::write(&path, pem)).await {
-            tracing::warn!(%error, "cannot store the sign-up page's certificate, so a restart orders another");
+        if let Err(error) = blocking(move || persist(&path, pem.as_bytes())).await {
+            tracing::warn!(%error, "cannot store this node's certificate, so a restart orders another");
         }
         Ok(identity)
     }

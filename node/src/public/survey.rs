@@ -48,6 +48,9 @@ pub(super) enum Call {
     /// Answered with the tenant that used each of these invites, if any.
     #[n(2)]
     Uses(#[n(0)] Vec<ContentHash>),
+    /// Answered with its [`S3Endpoint`](super::S3Endpoint).
+    #[n(3)]
+    OpenS3,
 }
 
 /// What a node tells any member about itself and one app. None of it is secret.
@@ -83,6 +86,11 @@ impl Public {
     pub(super) async fn survey_app(&self, route: &AppRoute, age_max: Duration) -> Reports {
         let instances = route.targets.iter().take(ASKED_MAX).map(|target| target.node);
         self.survey(Some(route.cell), instances.chain(route.voters.iter().copied()).collect(), age_max).await
+    }
+
+    /// It is remembered under the node's id, which no cell has.
+    pub(super) async fn survey_node(&self, node: NodeId) -> Reports {
+        self.survey(Some(CellId(node.0)), vec![node], HEALTH_AGE_MAX).await
     }
 
     /// This node and its nearest peers, with their jurisdictions.
@@ -185,6 +193,7 @@ impl Frontend for Public {
                     self.check_invite(&invite).await.ok()?;
                     codec::encode(&self.record_use(invite.id(), tenant).await.ok()?).0
                 }
+                Call::OpenS3 => codec::encode(&self.open_s3_endpoint(self.host.apps.me).await?).0,
                 Call::Uses(invites) => codec::encode(&self.users_of(invites).await).0,
             })
         })

@@ -26,6 +26,7 @@ mod measures;
 mod members;
 mod mesh;
 mod mixed;
+mod overcharging;
 #[cfg(any(debug_assertions, feature = "planted"))]
 mod planted;
 mod policies;

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 use bocage_billing::{Entry, Ledger, Report, Selection, Settlement, file, fixture};
 use bocage_protocol::{
     cell::{
-        billing::Month,
+        billing::{Attested, Month},
         fixture::{FOUNDED, hosts},
     },
     codec,
@@ -21,6 +21,9 @@ static SIGNED: LazyLock<Ledger> = LazyLock::new(|| {
 });
 
 fn run(bytes: &[u8]) {
+    let statement = SIGNED.statements().next().expect("there are two");
+    let unsigned = Attested { payload: bytes.to_vec().into(), ..Attested::draft(statement) };
+    assert!(!unsigned.proves_succession(statement));
     let mut ledger = file::parse(bytes).unwrap_or_default();
     if let Some(entry) = codec::decode("statement", bytes).ok().and_then(|signed| Entry::verify(signed).ok()) {
         ledger.insert(entry).expect("it is the only one");

@@ -4,6 +4,7 @@ mod record;
 mod statement;
 mod genesis;
 mod state;
+mod index;
 mod letter;
 mod node;
 mod segment;
@@ -59,12 +60,13 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 31] = [
+pub const ALL: [Target; 32] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
     genesis::TARGET,
     state::TARGET,
+    index::TARGET,
     letter::TARGET,
     node::TARGET,
     segment::TARGET,

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bocage_billing::{Archive, Entry, Ledger};
+use bocage_billing::{Archive, Entry, Error, Ledger};
 use bocage_node::{
     billing::{Page, Query},
     control::roll::Roll,
@@ -13,7 +13,7 @@ use bocage_node::{
 use bocage_protocol::{
     cell::billing::{Month, Statement, StatementId},
     codec,
-    id::{CellId, MeshId, TenantId},
+    id::{CellId, MeshId, OperatorId, TenantId},
     metering::Estimate,
 };
 
@@ -38,6 +38,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 pub(crate) struct Books {
     pub(super) control: Control,
     query: Query,
+    /// `None` for a tenant.
+    operator: Option<OperatorId>,
     /// A tenant's own copies. An operator's are on its node.
     pub(super) archive: Option<Archive>,
     /// The statements that were not in `archive`.
@@ -50,6 +52,7 @@ impl Books {
     pub(super) async fn of_tenant(control: Control, tenant: TenantId, app: Option<String>) -> Result<Self, Failure> {
         let mesh: MeshId = parse_id(&control.status().await?.mesh)?;
         let archive = Archive(folders::statements()?.join(mesh.to_string()));
+        super::warn_of_left_out(archive.weed(None, Some(tenant))?);
         let query = Query { tenant: Some(tenant), app, known: archive.known(None, Some(tenant))?, ..Query::default() };
         Self::open(control, query, Some(archive)).await
     }
@@ -59,7 +62,9 @@ impl Books {
     }
 
     async fn open(control: Control, query: Query, archive: Option<Archive>) -> Result<Self, Failure> {
+        let operator = if archive.is_none() { Some(parse_id(&control.status().await?.operator_id)?) } else { None };
         let mut books = Self {
+            operator,
             control,
             query,
             archive,
@@ -76,23 +81,36 @@ impl Books {
             let answer = self.control.post(path, codec::encode(&self.query).0, Repeat::Safely).await;
             let page: Page = control::decode(&answer.map_err(explain_old_node)?)?;
             self.query.sign.clear();
-            let before = self.fetched.entries().len();
-            page.statements.into_iter().try_for_each(|signed| self.keep(Entry::verify(signed)?))?;
+            let entries = page.statements.into_iter().map(Entry::verify).collect::<Result<Vec<_>, _>>()?;
+            let has_new = self.keep(entries)?;
             self.problems.extend(page.problems);
             self.estimates = page.estimates;
             self.estimates.retain(|_, it| !self.query.known.contains(it.statement.id));
-            if !page.has_more || self.fetched.entries().len() == before {
+            if !page.has_more || !has_new {
                 return Ok(());
             }
         }
     }
 
-    fn keep(&mut self, entry: Entry) -> Result<(), bocage_billing::Error> {
-        self.query.known.insert(entry.statement.id);
-        if let Some(archive) = &self.archive {
-            archive.store(&entry)?;
+    /// Returns whether any was new. A node of release 0.2.0 also sends statements that are not billable.
+    fn keep(&mut self, entries: Vec<Entry>) -> Result<bool, Error> {
+        let has_new = entries.iter().any(|it| !self.query.known.contains(it.statement.id));
+        let mut left_out = 0;
+        for entry in entries {
+            self.query.known.insert(entry.statement.id);
+            if !entry.is_billable(self.operator) {
+                left_out += 1;
+                continue;
+            }
+            match self.archive.as_ref().map(|archive| archive.store(&entry)) {
+                Some(Err(Error::Replayed(..))) => left_out += 1,
+                Some(Err(error)) => return Err(error),
+                _ if self.fetched.merge(entry.clone()).is_ok() => {}
+                _ => self.fetched = Ledger::reconcile(self.fetched.entries().cloned().chain([entry]).collect()),
+            }
         }
-        self.fetched.merge(entry)
+        super::warn_of_left_out(left_out);
+        Ok(has_new)
     }
 
     /// Has these apps sign for their use until now.

@@ -57,13 +57,20 @@ fn read<T>(path: &Path, parse: impl FnOnce(&[u8]) -> Result<T, Error>) -> Result
 
 fn read_statements(
     paths: &[PathBuf],
-    add: fn(&mut Ledger, bocage_billing::Entry) -> Result<(), Error>,
+    mut add: impl FnMut(&mut Ledger, bocage_billing::Entry) -> Result<(), Error>,
 ) -> Result<Ledger, Failure> {
     let mut ledger = Ledger::default();
     for path in paths {
         read(path, |bytes| file::parse(bytes)?.entries().try_for_each(|entry| add(&mut ledger, entry.clone())))?;
     }
     Ok(ledger)
+}
+
+fn warn_of_left_out(count: usize) {
+    if count > 0 {
+        let statements = say::counted(count, "unconfirmed statement");
+        say::warning(format!("left out {statements}, whose signers may not be the app's voters"));
+    }
 }
 
 fn warn_of_unconfirmed(ledger: &Ledger) {

@@ -1,8 +1,8 @@
 //! `bocage settle`: what hosters owe each other for a month.
 
-use std::path::PathBuf;
+use std::{collections::BTreeSet, path::PathBuf};
 
-use bocage_billing::{Ledger, Settlement, text::plain};
+use bocage_billing::{Settlement, text::plain};
 use bocage_node::settings::wall;
 use bocage_protocol::{
     cell::billing::{Amount, Month},
@@ -40,6 +40,9 @@ pub(crate) struct Settle {
     /// Include only amounts in this currency
     #[arg(long, value_name = "CODE", value_parser = quantity::currency)]
     currency: Option<Currency>,
+    /// Also count the files' statements whose voters the tenant has not confirmed
+    #[arg(long, requires = "files")]
+    allow_unconfirmed: bool,
     #[command(flatten)]
     whose: Whose,
 }
@@ -53,7 +56,17 @@ impl Settle {
                 .await?
                 .fetched
         } else {
-            super::read_statements(&self.files, Ledger::merge)?
+            // Without a node, nothing shows that two signers are two members of the mesh.
+            let mut left_out = BTreeSet::new();
+            let ledger = super::read_statements(&self.files, |ledger, entry| {
+                if self.allow_unconfirmed || entry.is_confirmed() {
+                    return ledger.merge(entry);
+                }
+                left_out.insert(entry.statement.id);
+                Ok(())
+            })?;
+            super::warn_of_left_out(left_out.len());
+            ledger
         };
         let settlement = Settlement::new(&ledger, self.period, &previous, self.currency)?;
         ledger.retain(|it| settlement.statements.contains(&it.id));

@@ -10,7 +10,7 @@ use bocage_protocol::id::NodeId;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use super::{Account, create::Settings, storage::Storage};
+use super::{Account, create::Settings, endpoint, storage::Storage};
 use crate::{
     failure::{Exit, Failure},
     say::{self, Say},
@@ -119,7 +119,11 @@ impl Create {
         pool.change_keys(|keys| drop(keys.keys.insert(id.clone(), key.clone()))).await?;
         link(&pool, &account.all().await?).await?;
         let (edge, is_here) = (deploy::edge_of(control).await?, named.iter().any(|node| here.contains(node)));
-        show(control.say, is_here.then(|| format!("http://{edge}")), None, &id, &secret);
+        let secure = endpoint::secure(control, named).await;
+        // A demo's hostnames resolve only in browsers and curl, and few clients trust its CA.
+        let public = secure.iter().find(|url| !url.contains(".localhost")).cloned();
+        let endpoint = public.or(is_here.then(|| format!("http://{edge}")));
+        show_all(control.say, endpoint.as_deref(), &secure, None, &id, &secret);
         let named: Vec<_> = named.iter().map(|node| format!("node {}", node.short())).collect();
         control
             .say
@@ -225,17 +229,26 @@ async fn list(account: Account<'_>, bucket: Option<&str>) -> Result<(), Failure>
 
 /// As text, the output is an environment file.
 pub(super) fn show(say: Say, endpoint: impl Into<Option<String>>, bucket: Option<&str>, id: &str, secret: &str) {
-    let endpoint = endpoint.into();
+    show_all(say, endpoint.into().as_deref(), &[], bucket, id, secret);
+}
+
+fn show_all(say: Say, endpoint: Option<&str>, secure: &[String], bucket: Option<&str>, id: &str, secret: &str) {
     let fields = [
-        ("endpoint", "AWS_ENDPOINT_URL", endpoint.as_deref()),
+        ("endpoint", "AWS_ENDPOINT_URL", endpoint),
         ("region", "AWS_REGION", Some(bocage_s3::REGION)),
         ("bucket", "BUCKET_NAME", bucket),
         ("access_key_id", "AWS_ACCESS_KEY_ID", Some(id)),
         ("secret_access_key", "AWS_SECRET_ACCESS_KEY", Some(secret)),
     ];
-    let json: Value = fields.iter().map(|(name, _, value)| (*name, *value)).collect();
+    let mut json: Value = fields.iter().map(|(name, _, value)| (*name, *value)).collect();
+    if bucket.is_none() {
+        json["https_endpoints"] = json!(secure);
+    }
     say.result(&json, |_| {
         fields.iter().filter_map(|(_, name, value)| value.map(|it| format!("{name}={it}\n"))).collect()
     });
+    for other in secure.iter().filter(|it| Some(it.as_str()) != endpoint) {
+        say.step(format!("It also works at {other}"));
+    }
     say.step("Store the secret now: it is not shown again.");
 }

@@ -2,8 +2,11 @@
 
 pub(crate) mod attach;
 mod create;
+mod endpoint;
 mod keys;
 mod restore;
+mod retention;
+mod snapshots;
 mod status;
 mod storage;
 
@@ -32,6 +35,20 @@ pub(crate) enum Bucket {
     /// Create, list and revoke access keys
     #[command(subcommand)]
     Keys(keys::Keys),
+    /// List the snapshots that a bucket's replicas keep
+    Snapshots {
+        /// The bucket's name
+        name: String,
+    },
+    /// Have each replica take a snapshot now
+    Snapshot {
+        /// The bucket's name
+        name: String,
+    },
+    /// Copy a snapshot into a new bucket
+    Restore(snapshots::Restore),
+    /// Show or set how long snapshots are kept, or delete them
+    Retention(retention::Retention),
     /// Delete a bucket with all its objects, keeping them for 7 days
     Rm {
         /// The bucket's name
@@ -56,6 +73,10 @@ impl Bucket {
             Self::List => status::list(account).await,
             Self::Status { name } => status::show(account, &name).await,
             Self::Keys(keys) => Box::pin(keys.run(account)).await,
+            Self::Snapshots { name } => snapshots::list(account, &name).await,
+            Self::Snapshot { name } => snapshots::take(account, &name).await,
+            Self::Restore(restore) => Box::pin(restore.run(account)).await,
+            Self::Retention(retention) => Box::pin(retention.run(account)).await,
             Self::Rm { name, yes, purge } => match account.bucket(&name).await {
                 Ok(storage) if storage.app != name => {
                     Err(Failure::new(Exit::Usage, "bucket", format!("{name} was made with CreateBucket"))

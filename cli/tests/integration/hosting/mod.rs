@@ -2,6 +2,8 @@
 
 mod backups;
 mod buckets;
+mod bucket_history;
+mod forged_bills;
 mod compose;
 mod containers;
 mod deleting;

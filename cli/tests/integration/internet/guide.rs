@@ -51,12 +51,12 @@ pub(super) fn start_node(hoster: &mut Hoster, command: &str, jurisdiction: &str,
     eventually("the node is ready", || hoster.tries("curl -sf 127.0.0.1:4080/readyz").code == 0);
 }
 
-fn write_site(machine: &Hoster, page: &str, settings: &str) {
+pub(super) fn write_site(machine: &Hoster, page: &str, settings: &str) {
     machine.person.has("www/index.html", page);
     machine.person.has("bocage.toml", format!("app = 'shop'\nsite.path = 'www'\n{settings}"));
 }
 
-fn dig(laptop: &Hoster, server: &Hoster, name: &str) -> BTreeSet<String> {
+pub(super) fn dig(laptop: &Hoster, server: &Hoster, name: &str) -> BTreeSet<String> {
     laptop.tries(&format!("dig +short +tries=1 @{} {name}", server.host().ip)).out.lines().map(Into::into).collect()
 }
 
@@ -75,7 +75,7 @@ fn await_page<'a>(laptop: &Hoster, edges: impl IntoIterator<Item = &'a Hoster>, 
     }
 }
 
-fn await_domain(laptop: &Hoster, name: &str, is_reached: impl Fn(&Value) -> bool) -> Value {
+pub(super) fn await_domain(laptop: &Hoster, name: &str, is_reached: impl Fn(&Value) -> bool) -> Value {
     let began = Instant::now();
     loop {
         let state = domain(&laptop.json("status shop"), name);

@@ -5,6 +5,7 @@ mod endpoint;
 mod workflows;
 mod guide;
 mod limits;
+mod slow;
 
 use serde_json::Value;
 

@@ -1,6 +1,7 @@
 //! A bucket's index is its cell's key-value state.
 
 use std::{
+    collections::BTreeMap,
     sync::{
         Arc, Weak,
         atomic::{AtomicU64, Ordering},
@@ -9,13 +10,15 @@ use std::{
 };
 
 use bocage_protocol::{
-    cell::{Answer, Answered, Barrier, Description, Outcome, Query, Write},
+    cell::{Answer, Answered, Barrier, Capture, CapturedStore, Description, Outcome, Query, Write},
     command::{Command, Reply},
     id::{CellId, InstanceId, NodeId, OpId, SessionId, TenantId},
 };
 use bocage_s3::{Members, Message, Node, Result, Row, Value, error::unavailable};
+use bocage_task::blocking;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use tokio::time::{Instant, sleep};
 
 use super::{Buckets, peers::Request};
 use crate::handle::Ask;
@@ -29,12 +32,27 @@ pub(super) struct Cell {
     tenant: TenantId,
     /// A gateway's instance and generation.
     lease: Option<(InstanceId, u64)>,
+    /// It serves a replica, which takes no rows from other nodes.
+    is_replica: bool,
     session: SessionId,
     writes: AtomicU64,
 }
 
 impl Cell {
     pub(super) fn new(buckets: &Arc<Buckets>, app: &Description, lease: Option<(InstanceId, u64)>) -> Arc<Self> {
+        Self::open(buckets, app, lease, false)
+    }
+
+    pub(super) fn of_replica(buckets: &Arc<Buckets>, app: &Description) -> Arc<Self> {
+        Self::open(buckets, app, None, true)
+    }
+
+    fn open(
+        buckets: &Arc<Buckets>,
+        app: &Description,
+        lease: Option<(InstanceId, u64)>,
+        is_replica: bool,
+    ) -> Arc<Self> {
         let mut session = SessionId([0; 16]);
         getrandom::fill(&mut session.0).expect("the operating system gives randomness");
         Arc::new(Self {
@@ -42,6 +60,7 @@ impl Cell {
             id: app.cell,
             tenant: app.tenant,
             lease,
+            is_replica,
             session,
             writes: 1.into(),
         })
@@ -57,12 +76,39 @@ impl Cell {
     }
 
     async fn read(&self, seen: Option<u64>, queries: Vec<Query>) -> Result<Answered> {
-        let (count, barrier) = (queries.len(), seen.map_or(Barrier::Linear, Barrier::AtLeast));
+        if !self.is_replica {
+            return self.read_at(seen.map_or(Barrier::Linear, Barrier::AtLeast), queries).await;
+        }
+        let seen = match seen {
+            Some(seen) => seen,
+            None => self.read_at(Barrier::Linear, queries.clone()).await?.index,
+        };
+        // A voter answers this barrier itself. With a higher one, a voter that lags would ask another.
+        let began = Instant::now();
+        while began.elapsed() < INDEX_ANSWER_MAX {
+            let answered = self.read_at(Barrier::AtLeast(0), queries.clone()).await?;
+            if answered.index >= seen {
+                return Ok(answered);
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
+        Err(unavailable("This node's copy of the index is behind."))
+    }
+
+    async fn read_at(&self, barrier: Barrier, queries: Vec<Query>) -> Result<Answered> {
+        let count = queries.len();
         match self.ask(None, Command::Read { cell: self.id, barrier, queries }).await? {
             Reply::Answered(answered) if answered.answers.len() == count => Ok(answered),
             _ => Err(unexpected()),
         }
     }
+}
+
+pub(crate) fn rows_of(capture: Capture) -> BTreeMap<Row, Bytes> {
+    let rows = capture.stores.into_iter().flat_map(|CapturedStore { name, keys }| {
+        keys.into_iter().map(move |(key, value)| (Row { table: name.clone(), key }, value.0))
+    });
+    rows.collect()
 }
 
 fn unexpected() -> bocage_s3::Error {
@@ -124,6 +170,23 @@ impl bocage_s3::Cell for Cell {
                 Outcome::Refused(refusal) => Err(unavailable(refusal)),
                 Outcome::Released(_) | Outcome::Done | Outcome::Group(_) => Err(unexpected()),
             }
+        })
+    }
+
+    fn capture(&self) -> BoxFuture<'_, Result<BTreeMap<Row, Bytes>>> {
+        let read = move |query| async move { self.read(Some(0), vec![query]).await.map(|mut it| it.answers.pop()) };
+        Box::pin(async move {
+            let busy = || unavailable("An export has displaced the copy of the index. Try again.");
+            let Some(Answer::Captured(Some((content, _)))) = read(Query::Capture).await? else { return Err(busy()) };
+            let mut bytes = Vec::new();
+            loop {
+                match read(Query::Piece { content, offset: bytes.len() as u64 }).await? {
+                    Some(Answer::Piece(Some(piece))) if piece.is_empty() => break,
+                    Some(Answer::Piece(Some(piece))) => bytes.extend_from_slice(&piece),
+                    _ => return Err(busy()),
+                }
+            }
+            blocking(move || Capture::decode(&bytes).map(rows_of).map_err(unavailable)).await
         })
     }
 

@@ -43,6 +43,10 @@ use crate::{
 };
 
 pub use self::status::{ReplicaStatus, Status};
+pub(crate) use self::{
+    cell::rows_of,
+    routing::{endpoint_of, node_of_endpoint},
+};
 
 /// The app whose cell has a tenant's tenant-wide keys and the buckets they create. It is too short for a bucket's name.
 pub const POOL: &str = "s3";
@@ -57,6 +61,8 @@ pub(crate) struct Buckets {
     /// The buckets of which this node is a member or lease holder.
     apps: Mutex<BTreeMap<CellId, Arc<Description>>>,
     replicas: Mutex<BTreeMap<CellId, replicas::Held>>,
+    /// The replicas of buckets that this node has left, which only serve their snapshots.
+    former: Mutex<BTreeMap<CellId, Arc<bocage_s3::Replica>>>,
     gateways: Mutex<BTreeMap<CellId, Weak<Instance>>>,
     peers: PeerClient,
     /// Set once the edge exists, with the mesh's zone.
@@ -66,8 +72,17 @@ pub(crate) struct Buckets {
 impl Buckets {
     pub(super) fn new(host: Arc<Host>, instances: Arc<Instances>) -> Self {
         host.provide(Capabilities::BUCKET | Capabilities::BUCKET_ACCESS);
-        let (apps, replicas, gateways, edge) = Default::default();
-        Self { peers: PeerClient::new(peers::Lane(host.mesh.clone())), host, instances, apps, replicas, gateways, edge }
+        let (apps, replicas, former, gateways, edge) = Default::default();
+        Self {
+            peers: PeerClient::new(peers::Lane(host.mesh.clone())),
+            host,
+            instances,
+            apps,
+            replicas,
+            former,
+            gateways,
+            edge,
+        }
     }
 
     /// Makes the edge an S3 endpoint, for clients and for this node's apps.

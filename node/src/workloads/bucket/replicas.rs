@@ -13,7 +13,7 @@ use bocage_protocol::{
     cell::Description,
     id::{CellId, ReplicaId},
 };
-use bocage_s3::{Health, Replica};
+use bocage_s3::{Cell as _, Health, Replica, Row, error::no_bucket};
 use bocage_task::lock;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -62,6 +62,18 @@ impl Buckets {
         lock(&self.replicas).get(&cell).map(|held| held.replica.clone())
     }
 
+    /// This node's replica, also after it has left the bucket.
+    pub(crate) fn keeper(&self, cell: CellId) -> Option<Arc<Replica>> {
+        self.replica(cell).or_else(|| lock(&self.former).get(&cell).cloned())
+    }
+
+    /// Takes a snapshot with every write that was acknowledged before the call.
+    pub(crate) async fn take_snapshot(self: &Arc<Self>, app: &Description) -> bocage_s3::Result {
+        let (replica, cell) = (self.replica(app.cell).ok_or_else(no_bucket)?, Cell::of_replica(self, app));
+        cell.get(None, vec![Row::billed()]).await?;
+        replica.take_snapshot().await
+    }
+
     pub(crate) fn health(&self, cell: CellId) -> Option<Health> {
         self.replica(cell).map(|replica| replica.health())
     }
@@ -90,6 +102,11 @@ impl Buckets {
                 if let Err(error) = self.keep_replica(&app).await {
                     tracing::warn!(%cell, %error, "cannot open a bucket's chunks");
                 }
+                if let Some((replica, it)) = self.replica(cell).zip(app.bucket_retention())
+                    && let Err(error) = replica.set_retention(it.period, it.purged.0).await
+                {
+                    tracing::warn!(%cell, %error, "cannot store a bucket's retention");
+                }
                 let _ = self.host.record_witnesses(&app).await;
                 return Some(AGAIN);
             }
@@ -97,7 +114,8 @@ impl Buckets {
             lock(&self.apps).remove(&cell);
             lock(&self.gateways).retain(|_, instance| instance.strong_count() > 0);
         }
-        lock(&self.replicas).remove(&cell);
+        let held = lock(&self.replicas).remove(&cell);
+        lock(&self.former).extend(held.map(|held| (cell, held.replica)));
         if !self.bucket_path(cell).exists() {
             return None;
         }
@@ -110,6 +128,7 @@ impl Buckets {
 
     pub(crate) async fn erase(&self, cell: CellId) -> io::Result<()> {
         lock(&self.replicas).remove(&cell);
+        lock(&self.former).remove(&cell);
         let path = self.bucket_path(cell);
         if path.try_exists()? {
             tokio::fs::remove_dir_all(path).await?;
@@ -119,12 +138,22 @@ impl Buckets {
     }
 
     /// Data is never deleted because its bucket is unreachable.
-    async fn has_left(&self, cell: CellId, departures: &Departures) -> bool {
+    async fn has_left(self: &Arc<Self>, cell: CellId, departures: &Departures) -> bool {
         let Some(app) = self.host.apps.current(cell).await else { return self.host.is_erased_elsewhere(cell).await };
+        // Its successor has none of its snapshots, so pushing an honest replica out must not delete them.
+        if self.keeper(cell).is_none()
+            && let Ok((replica, _)) = Replica::open(self.bucket_path(cell), Cell::of_replica(self, &app)).await
+        {
+            lock(&self.former).insert(cell, replica);
+        }
+        let has_snapshots = match self.keeper(cell) {
+            Some(replica) => replica.outlasts_departure().await,
+            None => false,
+        };
         match self.host.departure(&app).await {
             Departure::Removed => true,
             Departure::Replaced { .. } => {
-                lock(departures).entry(cell).or_insert_with(Instant::now).elapsed() > FORMER_MAX
+                lock(departures).entry(cell).or_insert_with(Instant::now).elapsed() > FORMER_MAX && !has_snapshots
             }
             _ => false,
         }
@@ -139,7 +168,16 @@ impl Buckets {
             }
             return Ok(());
         }
-        let (replica, work) = Replica::open(self.bucket_path(app.cell), Cell::new(self, app, None)).await?;
+        lock(&self.former).remove(&app.cell);
+        let (replica, work) = Replica::open(self.bucket_path(app.cell), Cell::of_replica(self, app)).await?;
+        let (host, measured, cell) = (self.host.clone(), replica.clone(), app.cell);
+        let reports = async move {
+            loop {
+                measured.resized().await;
+                host.apps.changed(Some(cell));
+            }
+        };
+        let work = async { _ = tokio::join!(work, reports) };
         replica.set_limit(room);
         lock(&self.replicas)
             .insert(app.cell, Held { replica, roles, _work: AbortOnDropHandle::new(tokio::spawn(work)) });

@@ -43,6 +43,7 @@ impl Buckets {
         report.problem = free_bytes.as_ref().err().map(|error| error.kind().to_string());
         (report.votes, report.free_bytes) = (member.votes, free_bytes.unwrap_or(0));
         (report.stored_bytes, report.missing_chunks) = (health.stored_bytes, health.missing_chunks);
+        report.object_bytes = self.replica(app.cell).and_then(|it| it.object_bytes());
         Some(report)
     }
 }

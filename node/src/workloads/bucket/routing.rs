@@ -34,6 +34,7 @@ impl Storage for Router {
         Box::pin(async move {
             let (buckets, zone) = (&self.0, self.0.zone());
             let is_bare = address_in(name).is_some()
+                || node_of_endpoint(name, zone).is_some()
                 || name == DEMO_ZONE
                 || below(name, DEMO_ZONE).is_some_and(|it| !it.contains('.'));
             let request = if is_bare { bocage_s3::peek_form(request).await } else { request };
@@ -90,6 +91,15 @@ pub(super) fn below<'a>(name: &'a str, parent: &str) -> Option<&'a str> {
     name.strip_suffix(parent)?.strip_suffix('.')
 }
 
+/// A node's own hostname for tenant-wide keys. It has one label, so it is no app's.
+pub(crate) fn endpoint_of(node: NodeId, zone: &str) -> String {
+    format!("s3-{node}.{zone}")
+}
+
+pub(crate) fn node_of_endpoint(name: &str, zone: &str) -> Option<NodeId> {
+    below(name, zone)?.strip_prefix("s3-")?.parse().ok()
+}
+
 fn first_segment(request: &Request<Body>) -> &str {
     request.uri().path().split('/').nth(1).unwrap_or_default()
 }
@@ -104,6 +114,7 @@ pub(super) fn virtual_bucket(request: &Request<Body>, zone: &str, app: Option<&D
         [_, _] => own.filter(|own| {
             request.method().is_safe() && access_key_id(request).is_none() && first_segment(request) != *own
         }),
+        _ if node_of_endpoint(&name, zone).is_some() => None,
         _ if app.is_some_and(|app| app.domains.contains(&name)) => own,
         _ => below(&name, BUCKET_HOST).or(below(&name, DEMO_ZONE)),
     };

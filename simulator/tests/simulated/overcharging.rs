@@ -1,0 +1,245 @@
+//! The voter that runs a bucket's gateway inflates the bill in every way that it has, while a node restarts.
+
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use bocage_billing::{Entry, Ledger};
+use bocage_protocol::{
+    app::{Action as Step, Controller as _, View, data::DataReporter},
+    capacity::{Admission, Capabilities},
+    cell::{
+        self, Description, HostAction, HostReport, LeaseInfo, TenantAction,
+        billing::{Account, Action, Attested, Reading, Statement, Terms, Vote},
+        data::{DataReport, DataState},
+        fixture::{self, Party},
+        state::{BUCKET_BYTES_KEY, BUCKET_STORE},
+    },
+    command::{Command, Reply},
+    config::Config,
+    context::Context,
+    id::{OperatorId, RequestId},
+    identity::NodeIdentity,
+    io::{Input, Output},
+    machine::{Deadline, Machine},
+    metering::{Order, Schedule},
+    node::Node,
+    random::Seed,
+    store::Boot,
+    time::{Instant, Now},
+};
+use bocage_simulator::{Cores, Daemon, Options, run_with};
+
+use crate::common::{fault, parsed};
+
+const SCHEDULE: Schedule = Schedule { round: Duration::from_secs(10), period: Duration::from_secs(20) };
+const RUN_S: u64 = 90;
+const TRUE_BYTES: u64 = 100 << 20;
+/// The requests above this are the test's own.
+const OWN: u64 = 1 << 63;
+
+thread_local! {
+    /// All statements that reach the tenant, and whether the cell committed each.
+    static SENT: RefCell<Vec<(Attested, bool)>> = RefCell::default();
+}
+
+/// A node with the daemon's part in billing a bucket.
+struct Voter {
+    node: Node,
+    identity: NodeIdentity,
+    reporter: DataReporter,
+    outputs: VecDeque<Output>,
+    requests: u64,
+    next_look: Instant,
+    stored: Option<Attested>,
+}
+
+impl Voter {
+    fn drain(&mut self, now: Now, mut commands: Vec<Command>) {
+        if self.next_look <= now.instant {
+            self.next_look = now.instant + Duration::from_secs(2);
+            commands.push(Command::Cells(None));
+        }
+        loop {
+            while let Some(output) = self.node.poll_output() {
+                match output {
+                    Output::Reply { request, result: Ok(Reply::Cells(apps)) } if request.0 > OWN => {
+                        commands.extend(apps.iter().filter_map(|app| self.look(app, now)).flatten());
+                    }
+                    Output::Reply { request, .. } if request.0 > OWN => {}
+                    other => self.outputs.push_back(other),
+                }
+            }
+            let Some(command) = commands.pop().map(Box::new) else { return };
+            self.requests += 1;
+            let context = Context::until(RequestId(OWN + self.requests), now.instant + Duration::from_secs(2));
+            self.node.handle_input(now, Input::Command { context, command });
+        }
+    }
+
+    fn look(&mut self, app: &Description, now: Now) -> Option<Vec<Command>> {
+        let (account, me) = (app.account().filter(|_| app.policy.is_bucket())?, self.identity.node());
+        let lease = app.leases.iter().find(|it| it.node == me && it.instance.number == 1);
+        let mut commands = lease.map(|lease| self.lie(app, account, lease, now)).unwrap_or_default();
+        if account.mandate.is_none() {
+            let voters = account.voters.iter().map(|(it, _)| it.operator_id).collect();
+            let terms = Terms { cell: app.cell, serial: 1, voters, budget: None, sponsorship: None };
+            commands.push(self.report(app, HostAction::Billing(Action::Agree(tenant().mandate(&terms)).into())));
+        }
+        let mut seen = DataReport::default();
+        (seen.state, seen.votes) = (DataState::Current, true);
+        seen.object_bytes = Some(if lease.is_some() { TRUE_BYTES * 5 } else { TRUE_BYTES });
+        if let Step::Write(write) = self.reporter.step(&View::new(app, me, now, true), &Some(seen)) {
+            commands.push(self.report(app, write.action()));
+        }
+        if let Some((id, signed)) = account.last.clone().filter(|it| self.stored.as_ref() != Some(&it.1)) {
+            SENT.with_borrow_mut(|sent| sent.push((self.stored.insert(signed).clone(), true)));
+            commands.push(Command::Meter(Order::Stored(id)));
+        }
+        Some(commands)
+    }
+
+    /// Forges the next statement, and overstates the bucket's size and every meter's time.
+    fn lie(&self, app: &Description, account: &Account, lease: &LeaseInfo, now: Now) -> Vec<Command> {
+        const WEEK_MS: u64 = 7 * 86_400_000;
+        let mut forged = account.statement(app.tenant, &app.app, now.wall, |_, _| WEEK_MS);
+        forged.voters.retain(|it| it.node == lease.node);
+        forged.is_final = self.requests.is_multiple_of(2);
+        let draft = Attested::draft(&forged);
+        let signed = Attested { attestations: vec![draft.attest(&self.identity)], ..draft };
+        SENT.with_borrow_mut(|sent| sent.push((signed, false)));
+
+        let vote = Vote { round: account.round + 1, wall: now.wall, is_due: true };
+        let reading = Reading { vote, totals_ms: account.meters.keys().map(|meter| (*meter, WEEK_MS)).collect() };
+        let batch = cell::DataBatch {
+            cell: app.cell,
+            line: app.line,
+            writer: app.writer,
+            instance: lease.instance,
+            generation: lease.generation,
+            op: fixture::op("gateway", now.wall.0),
+            writes: vec![fixture::set(BUCKET_STORE, BUCKET_BYTES_KEY, &(TRUE_BYTES * 3).to_string())],
+        };
+        let write = Command::Submit { cell: app.cell, command: cell::Command::Data(self.identity.seal(&batch)).into() };
+        vec![write, self.report(app, HostAction::Billing(Action::Read(reading).into()))]
+    }
+
+    fn report(&self, app: &Description, action: HostAction) -> Command {
+        let report = self.identity.seal(&HostReport { cell: app.cell, line: app.line, action });
+        Command::Submit { cell: app.cell, command: cell::Command::Report(report).into() }
+    }
+}
+
+fn tenant() -> Party {
+    Party::tenant("victim")
+}
+
+/// Scenarios have no buckets, so one is deployed beside the scenario's app, with the same content.
+fn deploy_bucket(input: &Input, now: Now) -> Option<Command> {
+    let Input::Command { command, .. } = input else { return None };
+    let Command::Deploy { release, .. } = &**command else { return None };
+    let TenantAction::Release(mut release) = release.open().ok()?.action else { return None };
+    release.policy.needs = Some(Capabilities::COMPONENT | Capabilities::BUCKET);
+    let release = tenant().sign(None, fixture::op("deploy", 1), now.wall, TenantAction::Release(release));
+    Some(Command::Deploy { tenant: tenant().signed_genesis(), successions: Vec::new(), release })
+}
+
+impl Daemon for Voter {
+    fn open(config: Config, seed: Seed, boot: Boot, now: Now) -> Self {
+        let (identity, (reporter, outputs, requests, stored)) = (config.identity.clone(), Default::default());
+        let node = Node::open(config, seed, boot, now);
+        let mut this = Self { node, identity, reporter, outputs, requests, next_look: now.instant, stored };
+        let offer = Admission { capabilities: Capabilities::COMPONENT | Capabilities::BUCKET, ..Admission::default() };
+        this.drain(now, vec![Command::Meter(Order::Start(SCHEDULE)), Command::Admit(offer.into())]);
+        this
+    }
+}
+
+impl Machine for Voter {
+    type Input = Input;
+    type Output = Output;
+
+    fn handle_input(&mut self, now: Now, input: Input) {
+        let bucket = deploy_bucket(&input, now);
+        self.node.handle_input(now, input);
+        self.drain(now, Vec::from_iter(bucket));
+    }
+
+    fn handle_timeout(&mut self, now: Now) {
+        self.node.handle_timeout(now);
+        self.drain(now, Vec::new());
+    }
+
+    fn poll_output(&mut self) -> Option<Output> {
+        self.outputs.pop_front()
+    }
+
+    fn poll_timeout(&self) -> Option<Deadline> {
+        let own = Deadline { at: self.next_look, reason: "the daemon looks at its cells" };
+        Some(self.node.poll_timeout().filter(|it| it.at < own.at).unwrap_or(own))
+    }
+}
+
+/// The way in which the tenant is overcharged, if any.
+fn overcharge(seed: u64) -> Option<&'static str> {
+    let restart = fault(10 + seed % 31, 1 + seed % 7, "crash", &format!("who = {{ node = {} }}", seed % 3));
+    let scenario = parsed(&format!(
+        "name = 'overcharging'\nduration_s = {}\nsettle_s = 40\nworkload = {{ clients = 0 }}\n\
+         population = [{{ jurisdiction = 'FR', operators = 3 }}]\napp = [{{ name = 'shop' }}]\n{restart}",
+        RUN_S - 40
+    ));
+    let (report, _) = run_with::<Voter>(&scenario, seed, &Options { cores: Cores::One, ..Options::default() });
+    assert_eq!(report.violations, [], "seed {seed}");
+    let sent: Vec<_> = SENT.take().into_iter().map(|(it, is_real)| (Entry::verify(it).unwrap(), is_real)).collect();
+    assert!(sent.iter().any(|it| !it.1), "seed {seed}: nothing was forged");
+    let real: BTreeMap<_, _> = sent.iter().filter(|it| it.1).map(|(it, _)| (it.statement.id, &it.statement)).collect();
+    let bill = Ledger::reconcile(sent.iter().map(|it| it.0.clone()).filter(|it| it.is_billable(None)).collect());
+    if bill.statements().ne(real.into_values()) {
+        return Some("statements");
+    }
+    let lines = || bill.statements().flat_map(|it: &Statement| &it.lines);
+    let sizes = lines().filter(|it| it.tariff.item == "storage").map(|it| it.tariff.resources.disk_bytes);
+    let largest = sizes.max().unwrap_or(0);
+    assert!(largest >= TRUE_BYTES, "seed {seed}: the objects are not billed");
+    let mut times = BTreeMap::<(_, OperatorId, &str), u64>::new();
+    for statement in bill.statements() {
+        for it in &statement.lines {
+            *times.entry((statement.id.series, it.tariff.operator_id, &it.tariff.item)).or_default() += it.duration_ms;
+        }
+    }
+    // The release and the index add a mebibyte.
+    let is_too_long = times.into_values().any(|ms| ms > RUN_S * 1_000);
+    (largest > TRUE_BYTES + (1 << 20)).then_some("size").or(is_too_long.then_some("time"))
+}
+
+#[test]
+fn one_voter_cannot_overcharge() {
+    assert_eq!([1, 2, 3].map(overcharge), [None; 3]);
+}
+
+#[test]
+#[cfg(any(debug_assertions, feature = "planted"))]
+fn each_missing_protection_is_found() {
+    use bocage_protocol::cell::billing::{BillingBug, PlantedBillingBug};
+    for (bug, expected) in [
+        (BillingBug::UnconfirmedBilled, "statements"),
+        (BillingBug::GatewaySize, "size"),
+        (BillingBug::LargestSize, "size"),
+        (BillingBug::LongestTime, "time"),
+    ] {
+        let _planted = PlantedBillingBug::new(Some(bug));
+        assert_eq!((1..=3).find_map(overcharge), Some(expected), "{bug:?}");
+    }
+}
+
+mod slow {
+    #[test]
+    #[ignore = "takes minutes"]
+    fn one_voter_cannot_overcharge_in_five_hundred_seeds() {
+        for seed in 1..=500 {
+            assert_eq!(super::overcharge(seed), None, "seed {seed}");
+        }
+    }
+}
