@@ -4,6 +4,7 @@ mod record;
 mod statement;
 mod genesis;
 mod state;
+mod index;
 mod letter;
 mod audit;
 mod node;
@@ -67,6 +68,7 @@ pub const ALL: [Target; 32] = [
     statement::TARGET,
     genesis::TARGET,
     state::TARGET,
+    index::TARGET,
     letter::TARGET,
     audit::TARGET,
     node::TARGET,

@@ -23,6 +23,7 @@ pub mod data;
 pub mod deletion;
 pub mod integrity;
 mod header;
+pub mod bucket;
 mod secrets;
 mod capture;
 mod recovery;

@@ -108,6 +108,7 @@ impl State {
             history: None,
             rollouts: None,
             data: None,
+            bucket_retention: None,
             deletion: None,
             contract: None,
             guard: None,

@@ -54,6 +54,9 @@ impl State {
         if let TenantAction::Release(release) = &mut action {
             self.keep_for_deployer(signed, &mut release.policy);
         }
+        if let Some(result) = self.change_bucket_retention(signed.key(), &action) {
+            return result;
+        }
         self.check_bucket(&action)?;
         self.check_spending(&action)?;
         match action {
@@ -183,6 +186,6 @@ impl State {
             );
             return Err(no(Code::Invalid, detail));
         }
-        self.keys.write(index, writes)
+        if self.guards_bucket() { self.write_index(index, writes) } else { self.keys.write(index, writes) }
     }
 }
