@@ -7,7 +7,6 @@ use bocage_protocol::{
     command::{Command, Reply},
     id::CellId,
 };
-use bocage_s3::Row;
 use bocage_task::{
     blocking,
     bridge::{self, Reader},
@@ -40,6 +39,7 @@ impl Backups {
         // It verifies and repairs the local copy.
         let is_whole = self.host.trees.bring(app, workload).await;
         if let Workload::Component { hash, .. } = workload {
+            let is_whole = is_whole && self.host.is_owner(app, *hash).await;
             let path = is_whole.then(|| self.contents.path(*hash)).ok_or("no reachable node has the component")?;
             return Ok(Box::pin(tokio::fs::File::open(path).await?));
         }
@@ -64,10 +64,8 @@ impl Backups {
 
     pub(crate) async fn objects(&self, app: &Description) -> Result<Reader, BoxError> {
         let export = self.workloads.buckets.export(app.cell).ok_or("this node has no copy of the bucket")?;
-        let rows = self.capture(app).await?.stores.into_iter().flat_map(|CapturedStore { name, keys }| {
-            keys.into_iter().map(move |(key, value)| (Row { table: name.clone(), key }, value.0))
-        });
-        Ok(export.read(blocking(|| rows.collect()).await))
+        let capture = self.capture(app).await?;
+        Ok(export.read(blocking(|| crate::workloads::bucket::rows_of(capture)).await))
     }
 
     /// It has every write that was acknowledged before the call.

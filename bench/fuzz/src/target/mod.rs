@@ -4,6 +4,7 @@ mod record;
 mod statement;
 mod genesis;
 mod state;
+mod index;
 mod letter;
 mod audit;
 mod node;
@@ -23,6 +24,7 @@ mod papers;
 mod billing;
 mod history;
 mod hosting;
+mod access;
 mod world;
 mod vectors;
 
@@ -66,6 +68,7 @@ pub const ALL: [Target; 32] = [
     statement::TARGET,
     genesis::TARGET,
     state::TARGET,
+    index::TARGET,
     letter::TARGET,
     audit::TARGET,
     node::TARGET,
@@ -89,6 +92,7 @@ pub const ALL: [Target; 32] = [
     hosting::IMAGE,
     hosting::RULES,
     hosting::RUNNER,
+    access::TARGET,
     hosting::VOLUME,
     hosting::WEB,
     load::TARGET,

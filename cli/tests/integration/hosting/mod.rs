@@ -2,6 +2,8 @@
 
 mod backups;
 mod buckets;
+mod bucket_history;
+mod forged_bills;
 mod compose;
 mod containers;
 mod deleting;
@@ -12,12 +14,15 @@ mod fire;
 mod health;
 mod heavy;
 mod own_url;
+mod relays;
 mod rescue;
+mod roles;
 mod contracts;
 mod rollouts;
 mod settings;
 mod configure;
 mod secret_files;
+mod sandbox;
 mod sites;
 mod soak;
 mod tls;

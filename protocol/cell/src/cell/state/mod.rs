@@ -23,12 +23,14 @@ mod access;
 mod hosting;
 mod integrity;
 mod bucket;
+mod index_rows;
 mod object_lock;
 mod deletion;
 mod volumes;
 mod data_reports;
 mod objections;
 mod authority;
+mod roles;
 mod billing;
 mod contract;
 mod tariffs;
@@ -197,9 +199,15 @@ pub struct State {
     /// `None` before rules 25, and without volumes or a bucket.
     #[n(32)]
     data: Option<Box<super::data::Data>>,
+    /// `None` until the tenant changes it.
+    #[n(36)]
+    bucket_retention: Option<Box<super::bucket::BucketRetention>>,
     /// `None` before rules 26, and until the app is deleted.
     #[n(33)]
     deletion: Option<Box<super::deletion::Deletion>>,
+    /// While a deployer's release is current: an instance's disk in the last release that was not a deployer's.
+    #[n(37)]
+    approved_disk: Option<u64>,
     /// `None` before rules 27.
     #[n(34)]
     contract: Option<Box<super::contract::Contract>>,
