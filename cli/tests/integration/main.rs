@@ -6,6 +6,7 @@ mod converging;
 mod dashboard;
 mod demo;
 mod disks;
+mod forks;
 mod doubles;
 mod drain;
 mod electors;

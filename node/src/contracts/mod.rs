@@ -100,7 +100,7 @@ impl Contracts {
         }
     }
 
-    async fn members(&self) -> Result<Members, Refusal> {
+    pub(crate) async fn members(&self) -> Result<Members, Refusal> {
         let Reply::Roll(roll) = self.host.apps.ask(Command::Roll).await? else { return Err(unexpected()) };
         let members = roll.members.into_iter().filter(|it| it.excluded.is_none_or(|from| from > wall()));
         Ok(members.map(|it| (it.operator.operator(), it.operator.name, it.since)).collect())

@@ -9,7 +9,6 @@ use bocage_customers::{
 };
 use bocage_protocol::{
     cell::billing::{Month, Trial},
-    command::{Command, Reply},
     id::{CellId, ContentHash, OperatorId, TenantId},
     refusal::{Code, Refusal},
     resources::Currency,
@@ -52,11 +51,7 @@ impl Provider for Node {
     }
 
     async fn operators(&self) -> Result<Vec<(String, OperatorId, Timestamp)>, Refusal> {
-        let Reply::Roll(roll) = self.host.apps.ask(Command::Roll).await? else {
-            return Err(Refusal::definite(Code::Unsupported, "unexpected response type from the node: this is a bug"));
-        };
-        let members = roll.members.iter().filter(|it| it.excluded.is_none());
-        Ok(members.map(|it| (it.operator.name.clone(), it.operator.operator(), it.since)).collect())
+        Ok(self.contracts.members().await?.into_iter().map(|(id, name, since)| (name, id, since)).collect())
     }
 
     async fn invite(&self, lifetime: Duration, trial: Option<Trial>) -> Result<(ContentHash, String), Refusal> {
