@@ -4,6 +4,7 @@
 pub mod api;
 pub mod auth;
 pub mod access;
+mod tokens;
 pub mod domains;
 mod bodies;
 pub mod changes;
@@ -17,6 +18,7 @@ mod parts;
 mod billing;
 mod contracts;
 mod buckets;
+mod bucket_snapshots;
 mod customers;
 mod forward;
 mod hoster;
@@ -32,6 +34,7 @@ mod containers;
 mod traffic;
 pub mod trees;
 pub mod tunnel;
+pub mod sealed;
 pub mod volumes;
 pub mod deleted;
 pub mod deleted_volumes;
@@ -156,6 +159,7 @@ pub async fn serve(control: Arc<Control>, unix: UnixListener, tcp: TcpListener) 
 }
 
 /// The parts of a daemon that the routes for sites, containers, volumes and domains need.
+#[derive(Clone)]
 pub(crate) struct Services {
     pub(crate) workloads: Arc<Workloads>,
     pub(crate) public: Arc<Public>,
@@ -171,6 +175,7 @@ type Local = axum::Extension<Arc<Workloads>>;
 impl Services {
     fn attach(&self, router: axum::Router) -> axum::Router {
         router
+            .layer(axum::Extension(self.clone()))
             .layer(axum::Extension(self.public.host.clone()))
             .layer(axum::Extension(self.workloads.clone()))
             .layer(axum::Extension(self.public.clone()))

@@ -4,7 +4,9 @@ mod record;
 mod statement;
 mod genesis;
 mod state;
+mod index;
 mod letter;
+mod audit;
 mod node;
 mod segment;
 mod blocks;
@@ -22,6 +24,7 @@ mod papers;
 mod billing;
 mod history;
 mod hosting;
+mod access;
 mod world;
 mod vectors;
 
@@ -59,13 +62,15 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 31] = [
+pub const ALL: [Target; 32] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
     genesis::TARGET,
     state::TARGET,
+    index::TARGET,
     letter::TARGET,
+    audit::TARGET,
     node::TARGET,
     segment::TARGET,
     blocks::TARGET,
@@ -87,6 +92,7 @@ pub const ALL: [Target; 31] = [
     hosting::IMAGE,
     hosting::RULES,
     hosting::RUNNER,
+    access::TARGET,
     hosting::VOLUME,
     hosting::WEB,
     load::TARGET,

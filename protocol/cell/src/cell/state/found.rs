@@ -81,6 +81,7 @@ impl State {
             mesh: genesis.mesh,
             tenant: tenant.tenant(),
             tenant_key: key,
+            approved_disk: None,
             line: 1,
             writer: 1,
             rules: genesis.rules,
@@ -107,8 +108,10 @@ impl State {
             history: None,
             rollouts: None,
             data: None,
+            bucket_retention: None,
             deletion: None,
             contract: None,
+            guard: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
         };
@@ -117,6 +120,7 @@ impl State {
         state.record_creation();
 
         state.begin_first_rollout(&genesis.release)?;
+        state.follow_guard(true);
         Ok(state)
     }
 }
