@@ -62,7 +62,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 32] = [
+pub const ALL: [Target; 34] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
