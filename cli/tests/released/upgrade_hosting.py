@@ -95,8 +95,24 @@ class HostingTrial(Trial):
 
     def upgrade(self, node: Node) -> None:
         super().upgrade(node)
+        for through in self.nodes:
+            for command in (["exec", "notes", "true"], ["logs", "notes"]):
+                self.soon(self.through, through, command)
         self.publish()
         self.ticks()
+
+    def through(self, node: Node, command: list[str]) -> None:
+        """The new CLI, with any mix of old and new relays and destinations."""
+        line = [self.new, "--node", node["control"], *command]
+        done = subprocess.run(line, env=self.env, capture_output=True, timeout=120, check=False)
+        need(done.returncode == 0, f"{command} fails through {node['operator']}: {done.stderr!r}")
+
+    def has_no_conflicts(self) -> None:
+        """Voters compare hashes of their whole state, which shows any difference that the old build has left."""
+        for app in self.hosts:
+            events = self.cli(self.new, "events", app, "--output", "json")
+            for kind in ("fault_proven", "state_set_aside", "conflict", "diverge"):
+                need(kind not in events, f"{app} has an event with {kind}: {events}")
 
     def ticks(self) -> dict[int, int]:
         """How often each job has run. An excess is not retried, because a skipped tick could hide it later."""
@@ -156,6 +172,7 @@ class HostingTrial(Trial):
         for binary in (self.new, self.old):
             self.fail_a_deploy(binary)
         self.whole(self.new)
+        self.has_no_conflicts()
         return (
             f"{result}, {self.pages} site releases, {self.files} files, {self.objects} objects, "
             f"{sum(self.ticks().values())} ticks, state machine version {self.rules('ticker')}"

@@ -35,7 +35,7 @@ fn each_role_runs_its_commands_and_no_others() {
         ],
         &["deploy", "rollback notes", "restart notes"],
         &[
-            "exec notes printenv KEY",
+            "exec notes -- sh -c 'test $KEY = x'",
             "kv set notes a b",
             "kv get notes a",
             "scale notes --min 1 --max 1",

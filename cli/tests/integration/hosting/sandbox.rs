@@ -1,9 +1,12 @@
 //! The volume service as a process of its own.
 
+use std::os::unix::net::UnixStream;
+
 use super::volumes::{note, notes};
 use crate::common::{
     faults::{RUNNER, VOLUMES},
     hedge::Demo,
+    nodes::eventually,
 };
 
 fn assert_confined(mesh: &Demo, pid: &str) {
@@ -26,6 +29,7 @@ fn replicas_are_unprivileged_and_outlast_their_runners() {
     note(mesh, "two");
     for node in others {
         mesh.restart(node, &[RUNNER]);
+        eventually("the runner listens", || UnixStream::connect(mesh.dir(node).join("runner.sock")).is_ok());
     }
 
     // As before an upgrade: root owns the files, and only the runner is started.
