@@ -1,5 +1,7 @@
 //! Who may ask. Over the node's own unix socket: whoever can open it, as the file's permissions say. Over TCP: whoever
 //! signs the request with a tenant's or the operator's key, once, now.
+pub(super) mod detached;
+
 use std::{
     collections::{BTreeSet, VecDeque},
     sync::{Mutex, PoisonError},

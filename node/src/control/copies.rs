@@ -3,6 +3,7 @@
 use axum::{body::Bytes, extract::Path};
 use bocage_protocol::{
     app::data::{self, Survivor, Testimony},
+    attestation::Fault,
     cell::{Member, Recovery, data::DataReport},
     codec,
     id::{CellId, NodeId},
@@ -84,17 +85,27 @@ impl FullSurvey {
         let nodes: Vec<_> = usable.map(|(node, it)| (*node, it.votes)).collect();
         let answers = join_all(nodes.into_iter().map(ask)).await;
         let mut survivors: Vec<_> = answers.iter().map(|it| Survivor::new(it.0, it.1, it.2.as_ref())).collect();
+        let suspects = suspects(local, found.cell).await;
         if survivors.iter().any(|it| it.report.is_some()) {
             data::rank(&mut survivors);
+            survivors.sort_by_key(|it| (it.objection().is_some(), suspects.contains(&it.node)));
             prefer(&mut found, &survivors);
         }
         let epoch = answers.iter().filter_map(|it| Some(it.2.as_ref()?.epoch)).max();
+        let trusted: Vec<_> = survivors.iter().filter(|it| !suspects.contains(&it.node)).cloned().collect();
         Self {
             survey: Survey::of(found, app),
             copies: survivors.iter().filter_map(|it| Some(DataCopy::of(it.node, it.report.as_ref()?))).collect(),
-            lost_volume_epoch: epoch.filter(|_| data::has_lost_quorum(&survivors)),
+            lost_volume_epoch: epoch.filter(|_| data::has_lost_quorum(&survivors) || data::has_lost_quorum(&trusted)),
         }
     }
+}
+
+/// The nodes that are proven to have forked or altered the app's data. Their reports may be false too.
+async fn suspects(local: Option<&Workloads>, cell: CellId) -> Vec<NodeId> {
+    let Some(local) = local else { return Vec::new() };
+    let named = local.host.apps.get(cell).await.map(|app| app.integrity().named).unwrap_or_default();
+    named.iter().filter(|it| it.fault != Fault::RolledBack).map(|it| it.at.node).collect()
 }
 
 /// `ranked` is not empty.

@@ -5,7 +5,10 @@ use axum::{
     extract::Query,
     routing::{get, post},
 };
-use bocage_protocol::{cell::REMOVAL_GRACE, time::Timestamp};
+use bocage_protocol::{
+    cell::{REMOVAL_GRACE, history::Incident},
+    time::Timestamp,
+};
 use serde::{Deserialize, Serialize};
 use utoipa::{OpenApi, ToSchema};
 
@@ -14,7 +17,9 @@ use super::{
     routes::{Said, Shared},
     tunnel::App,
     volumes::{Snapshot, replica},
+    warrant::Warrant,
 };
+use crate::history::record_incident;
 
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
@@ -62,15 +67,25 @@ async fn deleted_volumes(local: Local, app: App) -> Said<Vec<DeletedVolume>> {
 #[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/volumes/undelete",
     params(("cell" = String, Path), ("node" = String, Path), ("volume" = String, Query), ("into" = Option<String>, Query)),
     responses((status = 200, body = Snapshot)))]
-async fn undelete_volume(local: Local, app: App, Query(Which { volume, into }): Query<Which>) -> Said<Snapshot> {
-    let (client, group) = replica(&local, &app)?;
-    Ok(Json(client.undelete_volume(group, &volume, into.as_ref().unwrap_or(&volume)).await?.into()))
+async fn undelete_volume(
+    local: Local,
+    app: App,
+    Query(Which { volume, into }): Query<Which>,
+    warrant: Warrant,
+) -> Said<Snapshot> {
+    let (client, group) = warrant.present(&local, &app).await?;
+    let before = client.undelete_volume(group, &volume, into.as_ref().unwrap_or(&volume)).await?;
+    let incident = Incident::VolumeLoaded { volume: into.or(Some(volume)), from_trash: true, previous: before.id };
+    record_incident(&local.host, &app, incident).await;
+    Ok(Json(before.into()))
 }
 
 /// Erase the volumes of this name that are deleted, or that a release has removed.
 #[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/volumes/purge",
     params(("cell" = String, Path), ("node" = String, Path), ("volume" = String, Query)), responses((status = 200)))]
-async fn purge_volume(local: Local, app: App, Query(which): Query<Which>) -> Said<()> {
-    let (client, group) = replica(&local, &app)?;
-    Ok(Json(client.purge_volume(group, &which.volume).await?))
+async fn purge_volume(local: Local, app: App, Query(which): Query<Which>, warrant: Warrant) -> Said<()> {
+    let (client, group) = warrant.present(&local, &app).await?;
+    client.purge_volume(group, &which.volume).await?;
+    record_incident(&local.host, &app, Incident::VolumeDeleted { volume: which.volume, purged: true }).await;
+    Ok(Json(()))
 }

@@ -38,6 +38,7 @@ pub mod sealed;
 pub mod volumes;
 pub mod deleted;
 pub mod deleted_volumes;
+pub(crate) mod warrant;
 
 use std::{
     fs::File,

@@ -29,7 +29,8 @@ use super::{
     routes::{self, Known, No, Said, Shared, no},
     trees::Hosted,
     tunnel::{App, Upgrade},
-    volumes::{Snapshot, replica},
+    volumes::Snapshot,
+    warrant::Warrant,
 };
 use crate::{
     backups::{
@@ -104,14 +105,22 @@ async fn read_part(
     params(("cell" = String, Path), ("node" = String, Path), ("at_ms" = Option<u64>, Query),
         ("time_ms" = Option<u64>, Query), ("only" = Option<String>, Query)),
     responses((status = 101)))]
-async fn load_volumes(local: Local, app: App, upgrade: Upgrade, Query(which): Query<Which>) -> Result<Response, No> {
-    let (client, group) = replica(&local, &app)?;
+async fn load_volumes(
+    local: Local,
+    app: App,
+    upgrade: Upgrade,
+    Query(which): Query<Which>,
+    warrant: Warrant,
+) -> Result<Response, No> {
+    let (client, group) = warrant.present(&local, &app).await?;
     Ok(upgrade.receive(move |replay| async move {
         let before = client.load(group, replay, which.at_ms, which.only.as_deref()).await?;
-        if let Some(time) = which.time_ms.map(Timestamp) {
-            record_incident(&local.host, &app, Incident::RestoredTo { time, volume: which.only, previous: before.id })
-                .await;
-        }
+        let (volume, previous) = (which.only, before.id);
+        let incident = match which.time_ms.map(Timestamp) {
+            Some(time) => Incident::RestoredTo { time, volume, previous },
+            None => Incident::VolumeLoaded { volume, from_trash: false, previous },
+        };
+        record_incident(&local.host, &app, incident).await;
         Ok(Snapshot::from(before))
     }))
 }

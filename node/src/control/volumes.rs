@@ -2,7 +2,7 @@
 
 use axum::{
     Json, Router,
-    body::{Body, Bytes},
+    body::Body,
     extract::{Path, Query},
     response::Response,
     routing::{get, post},
@@ -27,11 +27,17 @@ use super::{
     copies::{DataCopy, FullSurvey},
     routes::{Known, No, Said, Shared, describe, must_be_tenant, no},
     tunnel::{App, Upgrade},
+    warrant::Warrant,
 };
 use crate::history::{health::View, record_incident};
 
+#[doc(hidden)]
+pub use super::warrant::fuzz_warrant;
+
 /// A response header: the exported copy has every write that was acknowledged before this time.
 pub const COMPLETE_UNTIL: &str = "bocage-complete-until";
+/// A response header: the number of the exported snapshot. An older node ignores the request for one.
+pub const SNAPSHOT: &str = "bocage-snapshot";
 
 /// An app's volumes, as one replica sees them.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -58,6 +64,12 @@ pub struct FullVolumes {
     pub copies: Vec<DataCopy>,
     #[serde(default)]
     pub history: Option<VolumeHistory>,
+    /// Snapshots that the answering replica keeps, although the group no longer lists them.
+    #[serde(default)]
+    pub retained: Vec<Snapshot>,
+    /// The replicas check each other, which they do once all of them are upgraded.
+    #[serde(default)]
+    pub guarded: bool,
 }
 
 /// The times to which the answering replica can restore.
@@ -201,25 +213,43 @@ async fn list_volumes(local: Local, app: App) -> Said<FullVolumes> {
         .await
         .ok()
         .and_then(|it| Some(VolumeHistory { from_ms: it.from_ms?, until_ms: it.until_ms? }));
-    Ok(Json(FullVolumes { seen, copy, copies, history }))
+    let retained = client.retained(group).await.into_iter().flatten().map(Snapshot::from).collect();
+    let guarded = client.condition(group).await.is_ok_and(|it| it.is_guarded());
+    Ok(Json(FullVolumes { seen, copy, copies, history, retained, guarded }))
 }
 
 /// Apply the `VolumeAction` in the JSON body. Returns the snapshot that it took, if any.
 #[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/volumes",
     params(("cell" = String, Path), ("node" = String, Path)),
     responses((status = 200, body = Option<Snapshot>)))]
-async fn change_volumes(local: Local, app: App, body: Bytes) -> Said<Option<Snapshot>> {
+async fn change_volumes(local: Local, app: App, warrant: Warrant) -> Said<Option<Snapshot>> {
     let (client, group) = replica(&local, &app)?;
-    let taken = match serde_json::from_slice(&body).map_err(|error| no(Code::Invalid, error.to_string()))? {
+    let taken = match serde_json::from_slice(&warrant.body).map_err(|error| no(Code::Invalid, error.to_string()))? {
         VolumeAction::Snapshot => Some(client.snapshot(group).await?),
         VolumeAction::Restore { snapshot, volume } => {
+            warrant.present(&local, &app).await?;
             // A client that hangs up drops this future, which cancels the restore.
             let before = client.restore(group, snapshot, volume.as_deref()).await?;
             record_incident(&local.host, &app, Incident::Restored { snapshot, volume, previous: before.id }).await;
             Some(before)
         }
-        VolumeAction::DeleteSnapshot { snapshot } => client.delete_snapshot(group, snapshot).await.map(|()| None)?,
-        VolumeAction::Delete { volume } => client.delete_volume(group, &volume).await.map(|()| None)?,
+        VolumeAction::DeleteSnapshot { snapshot } => {
+            let is_retained = client.retained(group).await.is_ok_and(|all| all.iter().any(|it| it.id == snapshot));
+            warrant.present(&local, &app).await?;
+            match client.delete_snapshot(group, snapshot).await {
+                // The order alone deletes one that the group does not list.
+                Err(Error::NotFound(_)) if is_retained => {}
+                result => result?,
+            }
+            record_incident(&local.host, &app, Incident::SnapshotDeleted { snapshot }).await;
+            None
+        }
+        VolumeAction::Delete { volume } => {
+            warrant.present(&local, &app).await?;
+            client.delete_volume(group, &volume).await?;
+            record_incident(&local.host, &app, Incident::VolumeDeleted { volume, purged: false }).await;
+            None
+        }
     };
     Ok(Json(taken.map(Snapshot::from)))
 }
@@ -250,7 +280,7 @@ async fn export_volume(local: Local, app: App, Query(which): Query<Which>) -> Re
 
 /// Download a volume from the copy on the node that receives the request, even if that node has left the app.
 #[utoipa::path(get, path = "/v1/cells/{cell}/retained",
-    params(("cell" = String, Path), ("volume" = String, Query)),
+    params(("cell" = String, Path), ("volume" = String, Query), ("snapshot" = Option<u64>, Query)),
     responses((status = 200, body = Vec<u8>,
         headers(("bocage-complete-until" = u64, description = "Milliseconds since the Unix epoch")))))]
 pub(super) async fn export_retained(
@@ -264,9 +294,14 @@ pub(super) async fn export_retained(
     let absent = || no(Code::NotFound, "this node has no copy of the app's volumes: choose another with --node");
     must_be_tenant(known, volumes.tenant_of(cell).await.ok_or_else(absent)?)?;
     let current_at = volumes.complete_until(cell).await?;
-    let archive = volumes.client.export_local(group, &which.volume).await?;
+    let archive = match which.snapshot {
+        None => volumes.client.export_local(group, &which.volume).await?,
+        snapshot => volumes.client.export(group, &which.volume, snapshot).await?,
+    };
     let mut response = Response::new(Body::from_stream(ReaderStream::with_capacity(archive, 64 << 10)));
-    if let Some(seconds) = current_at {
+    if let Some(id) = which.snapshot {
+        response.headers_mut().insert(SNAPSHOT, id.into());
+    } else if let Some(seconds) = current_at {
         response.headers_mut().insert(COMPLETE_UNTIL, seconds.saturating_mul(1_000).into());
     }
     Ok(response)
@@ -276,8 +311,13 @@ pub(super) async fn export_retained(
 #[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/volumes/empty",
     params(("cell" = String, Path), ("node" = String, Path), ("volume" = String, Query)),
     responses((status = 200, body = Snapshot)))]
-async fn empty_volume(local: Local, app: App, Query(Which { volume, .. }): Query<Which>) -> Said<Snapshot> {
-    let (client, group) = replica(&local, &app)?;
+async fn empty_volume(
+    local: Local,
+    app: App,
+    Query(Which { volume, .. }): Query<Which>,
+    warrant: Warrant,
+) -> Said<Snapshot> {
+    let (client, group) = warrant.present(&local, &app).await?;
     let before = client.empty(group, &volume).await?;
     record_incident(&local.host, &app, Incident::VolumeEmptied { volume, previous: before.id }).await;
     Ok(Json(before.into()))
@@ -288,8 +328,14 @@ async fn empty_volume(local: Local, app: App, Query(Which { volume, .. }): Query
 #[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/volumes/import",
     params(("cell" = String, Path), ("node" = String, Path), ("volume" = String, Query)),
     responses((status = 101)))]
-async fn import_volume(local: Local, app: App, upgrade: Upgrade, Query(which): Query<Which>) -> Result<Response, No> {
-    let (client, group) = replica(&local, &app)?;
+async fn import_volume(
+    local: Local,
+    app: App,
+    upgrade: Upgrade,
+    Query(which): Query<Which>,
+    warrant: Warrant,
+) -> Result<Response, No> {
+    let (client, group) = warrant.present(&local, &app).await?;
     Ok(upgrade.receive(move |archive| async move {
         let before = client.import(group, &which.volume, archive).await?;
         record_incident(&local.host, &app, Incident::VolumeImported { volume: which.volume, previous: before.id })
@@ -308,8 +354,13 @@ struct When {
 #[utoipa::path(post, path = "/v1/cells/{cell}/nodes/{node}/volumes/rewind",
     params(("cell" = String, Path), ("node" = String, Path), ("at_ms" = u64, Query), ("volume" = Option<String>, Query)),
     responses((status = 200, body = Snapshot)))]
-async fn rewind_volumes(local: Local, app: App, Query(When { at_ms, volume }): Query<When>) -> Said<Snapshot> {
-    let (client, group) = replica(&local, &app)?;
+async fn rewind_volumes(
+    local: Local,
+    app: App,
+    Query(When { at_ms, volume }): Query<When>,
+    warrant: Warrant,
+) -> Said<Snapshot> {
+    let (client, group) = warrant.present(&local, &app).await?;
     let before = client.restore_at(group, at_ms, volume.as_deref()).await?;
     record_incident(&local.host, &app, Incident::RestoredTo { time: Timestamp(at_ms), volume, previous: before.id })
         .await;

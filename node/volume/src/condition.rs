@@ -4,7 +4,7 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
-use crate::VolumeStatus;
+use crate::{VolumeStatus, replica::version};
 
 /// What a replica knows about its own copy. It is available without a quorum, and while the disk fails or hangs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +35,14 @@ pub struct Condition {
     pub snapshot_problem: Option<String>,
     /// The version of the group's log. A runner that lacks this call cannot join a group above version 1.
     pub log_version: u64,
+}
+
+impl Condition {
+    /// Whether the group's log needs orders and seals.
+    #[must_use]
+    pub const fn is_guarded(&self) -> bool {
+        self.log_version >= version::FOURTH
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,4 +1,5 @@
-//! The signature of a request to the control API, as its header carries it (base64 of these bytes).
+//! The signature of a request to the control API, as its header carries it (base64 of these bytes), and as a
+//! warrant that one volume replica passes to another.
 use std::sync::OnceLock;
 
 use bocage_node::{
@@ -7,6 +8,8 @@ use bocage_node::{
 };
 use bocage_protocol::{
     cell::fixture::{FOUNDED, Party},
+    codec::{self, Blob},
+    id::{CellId, NodeId},
     identity,
     record::Keyring,
 };
@@ -29,6 +32,7 @@ const PATH: &str = "/v1/apps";
 fn run(bytes: &[u8]) {
     static DOOR: OnceLock<Door> = OnceLock::new();
     let door = DOOR.get_or_init(|| Door::new(Party::operator("operator 1").genesis.operator()));
+    bocage_node::control::volumes::fuzz_warrant(bytes);
     let text = BASE64.encode(bytes);
     let Ok(value) = HeaderValue::from_str(&text) else { return };
     let headers = HeaderMap::from_iter([(AUTHORIZATION, value)]);
@@ -57,7 +61,13 @@ fn seeds() -> Vec<(String, Vec<u8>)> {
         let value = auth::sign(&key_file(party), "POST", PATH, b"body", FOUNDED);
         BASE64.decode(value.as_bytes()).expect("a signed request is base64")
     };
+    let (path, body) = (
+        format!("/v1/cells/{}/nodes/{}/volumes", CellId([1; 32]), NodeId([2; 32])),
+        br#"{"action":"delete","volume":"a"}"#,
+    );
+    let signature = auth::sign(&key_file(&Party::tenant("tess")), "POST", &path, body, FOUNDED);
     vec![
+        ("warrant".into(), codec::encode(&(signature.to_str().ok(), path, Blob::from(body.to_vec()))).to_vec()),
         ("tenant".into(), header(&Party::tenant("tess"))),
         ("operator".into(), header(&Party::operator("operator 1"))),
         ("other-operator".into(), header(&Party::operator("operator 2"))),

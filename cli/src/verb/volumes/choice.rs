@@ -67,7 +67,10 @@ pub(crate) async fn choose(
                 current.filter_map(|(_, state)| state.history).map(|it| it.from_ms).min(),
             ));
         }
-        stale.retain(|(_, state)| !state.seen.volumes.is_empty() && state.copy.is_some());
+        stale.retain(|(_, state)| {
+            (!state.seen.volumes.is_empty() && state.copy.is_some())
+                || (matches!(wanted, Wanted::Named(_)) && !state.retained.is_empty())
+        });
         let newest = stale
             .into_iter()
             .max_by_key(|(_, state)| state.copy.as_ref().map(|it| (it.position, it.complete_until_ms)));

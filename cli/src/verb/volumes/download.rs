@@ -5,7 +5,7 @@ use std::{
     path::Path,
 };
 
-use bocage_node::control::volumes::COMPLETE_UNTIL;
+use bocage_node::control::volumes::{COMPLETE_UNTIL, SNAPSHOT};
 use bocage_protocol::id::CellId;
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
@@ -43,10 +43,22 @@ pub(super) async fn save(
 }
 
 /// From the node that the CLI is connected to. No member of the app needs to be reachable.
-pub(super) async fn retained(control: &Control, cell: CellId, name: &str, to: impl Write) -> Result<(), Failure> {
-    let response = control.stream(&format!("/v1/cells/{cell}/retained?volume={}", encode(name))).await?;
+pub(super) async fn retained(
+    control: &Control,
+    cell: CellId,
+    name: &str,
+    snapshot: Option<u64>,
+    to: impl Write,
+) -> Result<(), Failure> {
+    let which = snapshot.map(|id| format!("&snapshot={id}")).unwrap_or_default();
+    let response = control.stream(&format!("/v1/cells/{cell}/retained?volume={}{which}", encode(name))).await?;
     let complete_until = response.headers().get(COMPLETE_UNTIL).and_then(|it| it.to_str().ok()?.parse().ok());
-    say::warning(format!("this node's copy is {}", copies::age(complete_until)));
+    if snapshot.is_none() {
+        say::warning(format!("this node's copy is {}", copies::age(complete_until)));
+    } else if !response.headers().contains_key(SNAPSHOT) {
+        return Err(Failure::new(Exit::Failed, "unsupported", "this node is too old to export a retained snapshot")
+            .next("leave out --snapshot, or use --replica"));
+    }
     receive(control, name, 0, response.into_body(), to).await
 }
 

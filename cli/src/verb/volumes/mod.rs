@@ -34,7 +34,13 @@ pub(crate) use restore::{past, replaced};
 #[derive(Debug, Subcommand)]
 pub(crate) enum Volumes {
     /// List an app's volumes, their replicas and their snapshots
-    List(Whose),
+    List {
+        #[command(flatten)]
+        of: Whose,
+        /// Show what the replica at this operator or node holds
+        #[arg(long, value_name = "OPERATOR")]
+        replica: Option<String>,
+    },
     /// Enlarge a volume without a restart
     Extend {
         #[command(flatten)]
@@ -61,13 +67,13 @@ pub(crate) enum Volumes {
         #[arg(long, value_name = "N")]
         snapshot: Option<u64>,
         /// Export the contents at this time, within the app's restore.window
-        #[arg(long, value_name = "TIME", conflicts_with_all = ["snapshot", "retained", "replica"])]
+        #[arg(long, value_name = "TIME", conflicts_with_all = ["snapshot", "retained"])]
         at: Option<Since>,
         /// Read the copy at this operator or node, even if it is out of date
         #[arg(long, value_name = "OPERATOR")]
         replica: Option<String>,
         /// Read the copy on the node given by --node, which may have left the app in a recovery
-        #[arg(long, conflicts_with_all = ["snapshot", "replica"])]
+        #[arg(long, conflicts_with = "replica")]
         retained: bool,
     },
     /// Replace a volume with a tar archive, and restart the app
@@ -100,6 +106,9 @@ pub(crate) enum Volumes {
         /// Erase the volume now instead of in 7 days, even if it is already deleted
         #[arg(long, conflicts_with = "snapshot")]
         purge: bool,
+        /// Go through the replica at this operator or node, which retains the snapshot
+        #[arg(long, value_name = "OPERATOR", conflicts_with = "volume")]
+        replica: Option<String>,
     },
 }
 
@@ -136,21 +145,24 @@ impl Confirmed {
 impl Volumes {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let app = match &self {
-            Self::List(of) | Self::Snapshot(of) | Self::Extend { of, .. } | Self::Export { of, .. } => &of.app,
+            Self::List { of, .. } | Self::Snapshot(of) | Self::Extend { of, .. } | Self::Export { of, .. } => &of.app,
             Self::Restore(restore) => return Box::pin(restore.run(at)).await,
             Self::Import { of, .. } | Self::Empty { of, .. } | Self::Rm { of, .. } => &of.app,
         };
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
-        if let Self::Export { volume, file, retained: true, .. } = &self {
+        if let Self::Export { volume, file, snapshot, retained: true, .. } = &self {
             // An app without any reachable member can be named by its cell.
             let cell = control.cell_of(tenant.id(), app).await.or_else(|failure| app.parse().or(Err(failure)))?;
-            return download::save(file, async |to| download::retained(&control, cell, volume, to).await).await;
+            return download::save(file, async |to| download::retained(&control, cell, volume, *snapshot, to).await)
+                .await;
         }
         let wanted = match &self {
-            Self::Export { replica: Some(name), .. } => Wanted::Named(name),
+            Self::List { replica: Some(name), .. }
+            | Self::Rm { replica: Some(name), .. }
+            | Self::Export { replica: Some(name), .. } => Wanted::Named(name),
             Self::Export { at: Some(time), .. } => Wanted::Covering(past(*time)?),
-            Self::List(_) | Self::Export { .. } => Wanted::Readable,
+            Self::List { .. } | Self::Export { .. } => Wanted::Readable,
             _ => Wanted::Current,
         };
         let replica = Replica::find(&control, control.cell_of(tenant.id(), app).await?, wanted).await?;
@@ -158,7 +170,7 @@ impl Volumes {
             at.say.done(&json!({ "previous": before }), replaced(app, &before));
         };
         match &self {
-            Self::List(_) => replica.list().await,
+            Self::List { .. } => replica.list().await,
             Self::Extend { volume, size: quantity::Bytes(size), .. } => {
                 replica.extend(&tenant, volume, *size).await?;
                 at.say.done(
@@ -216,7 +228,7 @@ impl Volumes {
     }
 }
 
-fn shown(api::FullVolumes { seen: state, copies, history, .. }: &api::FullVolumes) -> String {
+fn shown(api::FullVolumes { seen: state, copies, history, retained, .. }: &api::FullVolumes) -> String {
     let volumes =
         state.volumes.iter().map(|it| [it.name.clone(), say::in_bytes(it.size_bytes), say::in_bytes(it.used_bytes)]);
     let replicas = state.replicas.iter().map(|it| {
@@ -233,8 +245,9 @@ fn shown(api::FullVolumes { seen: state, copies, history, .. }: &api::FullVolume
     let mut text = say::table(["VOLUME", "SIZE", "USED"], volumes)
         + "\n"
         + &say::table(["REPLICA", "OPERATOR", "NODE", "STATE"], replicas);
-    if !state.snapshots.is_empty() {
-        let rows = state.snapshots.iter().map(|it| {
+    let tables = [("SNAPSHOT", &state.snapshots), ("RETAINED SNAPSHOT", retained)];
+    for (title, snapshots) in tables.into_iter().filter(|it| !it.1.is_empty()) {
+        let rows = snapshots.iter().map(|it| {
             [
                 it.id.to_string(),
                 say::time(it.taken_ms),
@@ -242,7 +255,7 @@ fn shown(api::FullVolumes { seen: state, copies, history, .. }: &api::FullVolume
                 if it.automatic { "automatic" } else { "manual" }.into(),
             ]
         });
-        let _ = write!(text, "\n{}", say::table(["SNAPSHOT", "TAKEN", "SIZE", "KIND"], rows));
+        let _ = write!(text, "\n{}", say::table([title, "TAKEN", "SIZE", "KIND"], rows));
     }
     if let Some(history) = history {
         let _ = writeln!(

@@ -34,6 +34,9 @@ pub(crate) struct Restore {
     /// Restore only this volume
     #[arg(long)]
     volume: Option<String>,
+    /// Take the data from the replica at this operator or node
+    #[arg(long, value_name = "OPERATOR", conflicts_with = "name")]
+    replica: Option<String>,
     /// With --at: leave the app as it is, and create this one from its current release
     #[arg(long, value_name = "APP", conflicts_with_all = ["snapshot", "volume"])]
     name: Option<String>,
@@ -52,7 +55,8 @@ impl Restore {
             at.say.result(&live, |live| format!("{}\n", live.url));
             return Ok(());
         }
-        let replica = Replica::find(&control, cell, time.map_or(Wanted::Current, Wanted::Covering)).await?;
+        let wanted = self.replica.as_deref().map(Wanted::Named).or(time.map(Wanted::Covering));
+        let replica = Replica::find(&control, cell, wanted.unwrap_or(Wanted::Current)).await?;
         let before = if let Some(time) = time {
             self.of.confirm(&format!("replaces the data of {app} with that of {}", say::time_with_zone(time)))?;
             at.say.step(format!("restoring {app} as it was at {}", say::time_with_zone(time)));

@@ -91,6 +91,14 @@ impl Demo {
 
     /// Waits until the app's cell and volumes each have three voters that are up to date.
     pub(crate) fn await_three_copies(&self, app: &str) {
+        self.await_repair(app);
+        let events = self.sh(&format!("bocage events {app}"));
+        let alarms = ["of the volumes, and is to be replaced", "of the volumes differ"];
+        assert!(!alarms.iter().any(|it| events.contains(it)), "honest replicas disagree: {events}");
+    }
+
+    /// The same for an app whose replicas may have disagreed.
+    pub(crate) fn await_repair(&self, app: &str) {
         let are_three = |replicas: &Value, is_current: fn(&Value) -> bool| {
             replicas
                 .as_array()

@@ -26,6 +26,7 @@ mod sandbox;
 mod sites;
 mod soak;
 mod tls;
+mod volume_faults;
 mod volumes;
 
 use std::{

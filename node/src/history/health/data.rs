@@ -44,10 +44,14 @@ impl View<'_> {
     pub(super) fn lost_volume_quorum(&self) -> Option<String> {
         let (app, voters) = (&self.app.app, || self.reports().filter(|(by, _)| by.votes));
         let is_new = self.app.rollout().is_some_and(|it| it.is_first) && !voters().any(|(_, it)| it.state.is_broken());
+        let is_named = |operator| self.app.integrity().avoids(operator);
+        let leaderless = voters().filter(|(_, it)| !it.has_leader).count() > self.app.voters().count() / 2;
         if !self.app.policy.has_volumes()
             || is_new
             || voters().count() < self.reachable_voters()
-            || self.reports().any(|(by, it)| it.has_leader || self.data.base == Some(by.node))
+            || self.reports().any(|(by, it)| {
+                (it.has_leader && !(leaderless && is_named(by.operator))) || self.data.base == Some(by.node)
+            })
         {
             return None;
         }

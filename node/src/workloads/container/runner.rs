@@ -32,7 +32,7 @@ pub(super) struct VolumeKey {
 }
 
 /// Once all voters know of rescue sessions, each lease number is followed by this many epochs for them.
-const EPOCHS_PER_LEASE: u64 = 1 << 32;
+pub(super) const EPOCHS_PER_LEASE: u64 = 1 << 32;
 
 impl VolumeKey {
     pub(super) fn of_lease(app: &Description, number: u64) -> Self {

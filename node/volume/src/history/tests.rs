@@ -126,6 +126,20 @@ fn a_wild_clock_misplaces_only_its_own_writes() {
 }
 
 #[test]
+fn marks_that_are_set_back_hide_no_time_that_had_passed() {
+    for (version, expected) in [(version::THIRD, 4), (version::FOURTH, 2)] {
+        let (mut rig, then) = (Rig::new(), NOW - 20 * YEAR);
+        rig.apply(&Command::Raise(version), then);
+        rig.files.1.clear();
+        rig.settle(RETRY_MS, u64::MAX);
+        for (value, offset) in [(2, 100), (3, 100_000), (4, 50)] {
+            rig.write(value, then + offset);
+        }
+        assert_eq!(last_value(&rig.files.1.past(then + 200, NOW).unwrap()().unwrap()), Ok(expected));
+    }
+}
+
+#[test]
 fn the_oldest_part_expires_but_not_under_a_reader() {
     let mut rig = Rig::new();
     for value in 2..=5 {

@@ -1,6 +1,7 @@
 //! Tells the runner's volume service what each app's cell has committed, and carries its traffic.
 
 pub(super) mod report;
+mod guard;
 mod streams;
 
 use std::{fs, path::PathBuf, sync::Arc, time::Duration};
@@ -56,7 +57,7 @@ impl Volumes {
                 Some(AGAIN)
             })
         });
-        tokio::join!(follow, self.dial(), self.accept(), self.keep_links());
+        tokio::join!(follow, self.dial(), self.accept(), self.keep_links(), self.follow_notices());
     }
 
     async fn recorded(&self, cell: CellId) -> Option<Record> {
@@ -116,7 +117,7 @@ impl Volumes {
             tenant: Some(app.tenant),
             left_in: 0,
         };
-        self.client.configure(GroupId(cell.0), Desired { may_found, ..self.desired(&app, &new) }).await?;
+        self.configure_replica(&app, Desired { may_found, ..self.desired(&app, &new) }, false).await?;
         if record.is_none_or(|old| old.line != new.line || old.left.is_some() || old.tenant.is_none()) {
             self.record(cell, &new).await?;
         }
@@ -168,7 +169,7 @@ impl Volumes {
         if record.left.is_none() {
             self.record(cell, &Record { left: Some(wall()), left_in: app.volume_epoch(), ..record }).await?;
         }
-        if is_same_epoch && let Err(error) = self.client.configure(GroupId(cell.0), desired).await {
+        if is_same_epoch && let Err(error) = self.configure_replica(&app, desired, true).await {
             tracing::debug!(%cell, %error, "cannot tell a replica that it has been replaced");
         }
         Ok(Some(away_for.clamp(AGAIN, Duration::from_hours(1))))

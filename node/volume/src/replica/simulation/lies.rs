@@ -405,6 +405,20 @@ fn a_replica_that_missed_a_deletion_has_the_warrant_checked_later() -> Verdict {
 }
 
 #[test]
+fn an_image_that_only_one_operator_has_waits_for_a_recovery() -> Verdict {
+    let mut world = World::new(0, 3).guarded().written_by(0);
+    world.isolate(2);
+    world.run(5 * SECOND)?;
+    world.checkpoint(0);
+    world.crash(1);
+    world.cuts.clear();
+    world.run(70 * SECOND)?;
+    assert_eq!((world.images, [0, 2].map(|index| world.replica(index).unwrap().has_leader())), (0, [false; 2]));
+    world.recover_from(0)?;
+    world.converge()
+}
+
+#[test]
 fn an_idle_group_sends_what_it_did_before() -> Verdict {
     let sent = |mut world: World| {
         world.attach(0);

@@ -1,0 +1,164 @@
+//! One operator of an app with volumes misuses its socket or its disk.
+#[path = "../../../../node/volume/tests/mounted/tamper.rs"]
+mod tamper;
+
+use std::path::PathBuf;
+
+use bocage_node::{
+    control::auth,
+    keyfile::{KeyFile, Kind},
+    settings::wall,
+};
+
+use super::volumes::{note, notes};
+use crate::common::{faults::VOLUMES, hedge::Demo, nodes::eventually};
+
+/// Also returns the app's hostname, and a node that has a replica but does not run the app.
+fn guarded(nodes: usize) -> (Demo, String, usize) {
+    let (mesh, host, _) = notes(|| Demo::isolated(nodes));
+    mesh.await_three_copies("notes");
+    eventually("the replicas check each other", || mesh.json("volumes list notes")["guarded"] == true);
+    let standby = mesh.indices().find(|node| *node != mesh.host_of("notes") && has_replica(&mesh, *node)).unwrap();
+    (mesh, host, standby)
+}
+
+fn has_replica(mesh: &Demo, node: usize) -> bool {
+    mesh.json("volumes list notes")["replicas"].to_string().contains(mesh.field(node, "node_id"))
+}
+
+fn groups(mesh: &Demo, node: usize) -> String {
+    format!("{}/runner/volumes/groups", mesh.field(node, "dir"))
+}
+
+fn while_stopped(mesh: &Demo, node: usize, work: impl FnOnce()) {
+    mesh.signal("KILL", &[node], &[VOLUMES]);
+    work();
+    mesh.restart(node, &[VOLUMES]);
+}
+
+fn note_at(mesh: &Demo, node: usize) -> String {
+    format!("bocage volumes export notes data --replica {} | tar -xO note", mesh.field(node, "operator"))
+}
+
+fn await_named(mesh: &Demo, node: usize, fault: &str) {
+    mesh.await_output("bocage events notes", "has the proof");
+    mesh.await_output("rm -f proof.json; bocage evidence notes --out proof.json", "Proven faults");
+    let evidence = mesh.json("evidence verify proof.json");
+    let [only] = &evidence["faults"].as_array().unwrap()[..] else { panic!("{evidence}") };
+    assert!([fault, "volumes", mesh.field(node, "node_id")].iter().all(|it| only.to_string().contains(it)), "{only}");
+}
+
+/// Returns when the old disk is back.
+fn restore_old_disk(mesh: &Demo, node: usize) {
+    let groups = groups(mesh, node);
+    while_stopped(mesh, node, || drop(mesh.sh(&format!("cp -a {groups} old"))));
+    note(mesh, "two");
+    mesh.await_output(&note_at(mesh, node), "two");
+    // It signs the root of each snapshot.
+    mesh.sh("bocage volumes snapshot notes");
+    mesh.await_output(&format!("bocage volumes list notes --replica {}", mesh.field(node, "operator")), "manual");
+    mesh.await_three_copies("notes");
+    while_stopped(mesh, node, || drop(mesh.sh(&format!("rm -r --one-file-system {groups}; mv old {groups}"))));
+}
+
+#[test]
+fn an_operator_that_restores_an_old_disk_is_named_and_its_socket_deletes_nothing() {
+    let (mesh, host, node) = &guarded(3);
+    restore_old_disk(mesh, *node);
+    await_named(mesh, *node, "rolled_back");
+    mesh.await_output(&note_at(mesh, *node), "two");
+    mesh.await_page(0, host, "/note", "two");
+
+    let (socket, status) = (format!("{}/control.sock", mesh.field(*node, "dir")), mesh.json("status notes"));
+    let cell = status["cells"][0]["cell"].as_str().unwrap();
+    let volumes = format!("/v1/cells/{cell}/nodes/{}/volumes", mesh.field(*node, "node_id"));
+    let post = |path: &str, body: &str, signature: &str, expected: &str| {
+        let request = format!("-H '{}:{signature}' -d '{body}' 'http://localhost{volumes}{path}'", auth::AUTHORIZATION);
+        let answer = mesh.sh(&format!("curl -s --unix-socket {socket} {request}"));
+        assert!(answer.contains(expected), "{answer}");
+    };
+    let [delete, restore] = ["delete_snapshot", "restore"].map(|it| format!(r#"{{"action":"{it}","snapshot":1}}"#));
+    for path in ["", "/empty?volume=data", "/purge?volume=data", "/rewind?at_ms=1", "/undelete?volume=data"] {
+        post(path, &delete, "", "needs the tenant's signature");
+    }
+    let keys = [
+        KeyFile::load_any(&mesh.path("config/bocage/tenant.key")).unwrap(),
+        KeyFile::generate(Kind::Tenant, "stranger", wall()),
+    ];
+    let [own, foreign] = keys.map(|key| auth::sign(&key, "POST", &volumes, restore.as_bytes(), wall()));
+    for (body, signature, expected) in [
+        (&restore, &foreign, "has not signed"),
+        (&delete, &own, "does not match"),
+        (&restore, &own, "taken_ms"),
+        (&restore, &own, "need a new request"),
+    ] {
+        post("", body, signature.to_str().unwrap(), expected);
+    }
+    mesh.sh(&format!("bocage --node {socket} volumes rm notes --snapshot 1 --yes"));
+    mesh.await_output("bocage events notes", "Deleted snapshot 1.");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow"]
+    fn an_operator_that_alters_blocks_and_their_checksums_is_named_and_its_copy_repaired() {
+        let (mesh, host, node) = &guarded(3);
+        mesh.sh("bocage volumes snapshot notes");
+        let generation = PathBuf::from(mesh.sh(&format!("ls -d {}/*/replica-*", groups(mesh, *node))).trim());
+        eventually("a checkpoint has the note", || tamper::is_indexed(&generation, b"one\n"));
+        while_stopped(mesh, *node, || tamper::alter_block(&generation, b"one\n", b"lie\n"));
+        mesh.await_output(&note_at(mesh, *node), "lie");
+        // It fails if it goes through the altered copy.
+        mesh.tries("bocage volumes snapshot notes");
+        await_named(mesh, *node, "altered");
+        mesh.await_output(&note_at(mesh, *node), "one");
+        mesh.await_repair("notes");
+        mesh.await_page(0, host, "/note", "one");
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn a_named_operator_is_replaced_if_there_is_another() {
+        let (mesh, host, node) = &guarded(4);
+        restore_old_disk(mesh, *node);
+        await_named(mesh, *node, "rolled_back");
+        eventually("it has left", || !has_replica(mesh, *node));
+        mesh.await_repair("notes");
+        mesh.await_page(0, host, "/note", "two");
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn a_snapshot_that_the_group_has_lost_is_restored_through_a_replica_that_retains_it() {
+        let (mesh, host, behind) = &guarded(3);
+        let others = [(behind + 1) % 3, (behind + 2) % 3];
+        while_stopped(mesh, *behind, || {
+            note(mesh, "two");
+            mesh.sh("bocage volumes snapshot notes");
+            mesh.signal("KILL", &others, &[VOLUMES]);
+        });
+        mesh.await_output("bocage status notes", "The volumes have no quorum");
+        mesh.sh("bocage recover notes --yes --accept-fork");
+        for node in others {
+            mesh.restart(node, &[VOLUMES]);
+        }
+        mesh.await_page(*behind, host, "/note", "one");
+        mesh.await_three_copies("notes");
+        let at = format!("--replica {}", mesh.field(others[0], "operator"));
+        mesh.await_output(&format!("bocage volumes list notes {at}"), "RETAINED SNAPSHOT");
+        let id = &mesh.json(&format!("volumes list notes {at}"))["retained"][0]["id"];
+        for from in [&at, &format!("--retained --node {}", mesh.field(others[0], "control"))] {
+            assert_eq!(
+                mesh.sh(&format!("bocage volumes export notes data --snapshot {id} {from} | tar -xO note")),
+                "two\n"
+            );
+        }
+        mesh.sh(&format!(
+            "bocage volumes restore notes {id} {at} --yes; bocage volumes rm notes --snapshot {id} {at} --yes"
+        ));
+        mesh.await_page(*behind, host, "/note", "two");
+        assert!(!mesh.sh(&format!("bocage volumes list notes {at}")).contains("RETAINED"));
+    }
+}
