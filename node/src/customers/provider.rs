@@ -51,7 +51,7 @@ impl Provider for Node {
     }
 
     async fn operators(&self) -> Result<Vec<(String, OperatorId, Timestamp)>, Refusal> {
-        Ok(self.contracts.members().await?.into_iter().map(|(id, name, since)| (name, id, since)).collect())
+        Ok(self.contracts.members().await?.iter().map(|(id, name, since)| (name.clone(), *id, *since)).collect())
     }
 
     async fn invite(&self, lifetime: Duration, trial: Option<Trial>) -> Result<(ContentHash, String), Refusal> {
