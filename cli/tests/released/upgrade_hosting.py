@@ -110,7 +110,7 @@ class HostingTrial(Trial):
     def has_no_conflicts(self) -> None:
         """Voters compare hashes of their whole state, which shows any difference that the old build has left."""
         for app in self.hosts:
-            events = self.cli(self.new, "events", app, "--output", "json")
+            events = self.cli(self.new, "events", app, "--output", "json").decode()
             for kind in ("fault_proven", "state_set_aside", "conflict", "diverge"):
                 need(kind not in events, f"{app} has an event with {kind}: {events}")
 
