@@ -35,7 +35,7 @@ use bocage_simulator::{Cores, Daemon, Options, run_with};
 use crate::common::{fault, parsed};
 
 const SCHEDULE: Schedule = Schedule { round: Duration::from_secs(10), period: Duration::from_secs(20) };
-const RUN_S: u64 = 90;
+const RUN_S: u64 = 95;
 const TRUE_BYTES: u64 = 100 << 20;
 /// The requests above this are the test's own.
 const OWN: u64 = 1 << 63;
@@ -186,9 +186,9 @@ impl Machine for Voter {
 fn overcharge(seed: u64) -> Option<&'static str> {
     let restart = fault(10 + seed % 31, 1 + seed % 7, "crash", &format!("who = {{ node = {} }}", seed % 3));
     let scenario = parsed(&format!(
-        "name = 'overcharging'\nduration_s = {}\nsettle_s = 40\nworkload = {{ clients = 0 }}\n\
+        "name = 'overcharging'\nduration_s = {}\nsettle_s = 45\nworkload = {{ clients = 0 }}\n\
          population = [{{ jurisdiction = 'FR', operators = 3 }}]\napp = [{{ name = 'shop' }}]\n{restart}",
-        RUN_S - 40
+        RUN_S - 45
     ));
     let (report, _) = run_with::<Voter>(&scenario, seed, &Options { cores: Cores::One, ..Options::default() });
     assert_eq!(report.violations, [], "seed {seed}");

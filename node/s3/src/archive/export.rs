@@ -125,7 +125,7 @@ impl Read for Chunks<'_> {
     }
 }
 
-fn scan<T: Stored>(index: &Rows, prefix: Row) -> impl Iterator<Item = io::Result<(&str, T)>> {
+pub(crate) fn scan<T: Stored>(index: &Rows, prefix: Row) -> impl Iterator<Item = io::Result<(&str, T)>> {
     let rows = index.range(prefix.clone()..);
     let rows = rows.take_while(move |(row, _)| row.table == prefix.table && row.key.starts_with(&prefix.key));
     rows.map(|(row, value)| Ok((&row.key[..], wire::decode(value).map_err(to_io)?)))

@@ -19,7 +19,7 @@ use minicbor::{Decode, Encode};
 use s3s::s3_error;
 use serde::{Deserialize, Serialize};
 
-use super::Replica;
+use super::{Replica, locks::Locks};
 use crate::{
     Data, Result, Row,
     error::{self, ensure},
@@ -79,9 +79,16 @@ struct Kept {
     objects: u64,
     #[n(4)]
     bytes: u64,
+    /// The end of its last compliance lock. Once it is superseded, only locks that were broken count.
+    #[n(5)]
+    locked_ms: u64,
 }
 
 impl Kept {
+    fn expires_ms(&self, retention_ms: u64) -> Option<u64> {
+        self.superseded_ms.map(|at| at.saturating_add(retention_ms).max(self.locked_ms))
+    }
+
     fn id(&self) -> String {
         HEXLOWER.encode(&self.pages.hash[..8])
     }
@@ -125,13 +132,15 @@ impl History {
             .map_err(|error| error::unavailable(format!("Cannot store the list of snapshots: {error}")))
     }
 
-    fn supersede(&mut self, now_ms: u64) {
-        self.kept.iter_mut().for_each(|it| _ = it.superseded_ms.get_or_insert(now_ms));
+    fn supersede(&mut self, now_ms: u64, locked_ms: u64) {
+        for it in self.kept.iter_mut().filter(|it| it.superseded_ms.is_none()) {
+            (it.superseded_ms, it.locked_ms) = (Some(now_ms), locked_ms);
+        }
     }
 
     fn expire(&mut self, now_ms: u64) {
         let period = self.retention_ms;
-        self.kept.retain(|it| period > 0 && it.superseded_ms.is_none_or(|at| now_ms < at.saturating_add(period)));
+        self.kept.retain(|it| period > 0 && it.expires_ms(period).is_none_or(|at| now_ms < at));
     }
 
     pub(super) fn roots(&self) -> Vec<Extent> {
@@ -158,7 +167,7 @@ impl Replica {
         let shown = |it: &Kept| Snapshot {
             id: it.id(),
             time_ms: it.time_ms,
-            expires_ms: it.superseded_ms.map(|at| at.saturating_add(history.retention_ms)),
+            expires_ms: it.expires_ms(history.retention_ms),
             objects: it.objects,
             bytes: it.bytes,
         };
@@ -175,7 +184,7 @@ impl Replica {
 
     /// For a node that has left the bucket: whether it still has a snapshot within the retention.
     pub async fn outlasts_departure(&self) -> bool {
-        let _ = self.prune(|history| history.supersede(model::now_ms())).await;
+        let _ = self.prune(|history| history.supersede(model::now_ms(), 0)).await;
         let _ = self.prune(|history| history.expire(model::now_ms())).await;
         !self.history.lock().await.kept.is_empty()
     }
@@ -212,16 +221,23 @@ impl Replica {
     async fn snapshot_at(&self, now_ms: u64) -> Result {
         let mut history = self.history.lock().await;
         let (rows, owner) = (self.cell.capture().await?, Owner(self.cell.id()));
-        let new = blocking(move || paginate(owner, rows, now_ms)).await;
-        let current = history.kept.last().filter(|it| it.superseded_ms.is_none()).map(|it| it.pages);
+        let (locks, new) = blocking(move || (Locks::of(&rows, now_ms), paginate(owner, rows, now_ms))).await;
+        let current = history.kept.last().filter(|it| it.superseded_ms.is_none()).cloned();
         history.checked_ms = now_ms;
-        if current == new.as_ref().map(|(kept, _)| kept.pages) {
+        if current.as_ref().map(|it| it.pages) == new.as_ref().map(|(kept, _)| kept.pages) {
             return Ok(());
         }
-        history.change(&self.dir, |it| it.supersede(now_ms)).await?;
+        let (locked_ms, mut broken_ms) = (locks.last_end_ms(), 0);
+        // A snapshot that cannot be read is not worth holding, and must not prevent the next.
+        if let Some(old) = current.filter(|it| it.locked_ms > now_ms)
+            && let Ok(rows) = self.rows_of(old.pages).await
+        {
+            broken_ms = blocking(move || Locks::of(&rows, now_ms).broken_in(&locks).last_end_ms()).await;
+        }
+        history.change(&self.dir, |it| it.supersede(now_ms, broken_ms)).await?;
         if let Some((kept, pages)) = new {
             self.on_disk(move |chunks: &ChunkSet| chunks.put(&pages)).await?;
-            history.change(&self.dir, |it| it.kept.push(kept)).await?;
+            history.change(&self.dir, |it| it.kept.push(Kept { locked_ms, ..kept })).await?;
             // The pass fetches any of its chunks that the gateway has not sent here.
             self.due.notify_one();
         }
@@ -230,7 +246,10 @@ impl Replica {
 
     pub(crate) async fn index_of(&self, snapshot: &str) -> Result<BTreeMap<Row, Bytes>> {
         let root = self.history.lock().await.kept.iter().find(|it| it.id() == snapshot).map(|it| it.pages);
-        let root = root.ok_or_else(|| s3_error!(NoSuchVersion, "This node has no such snapshot."))?;
+        self.rows_of(root.ok_or_else(|| s3_error!(NoSuchVersion, "This node has no such snapshot."))?).await
+    }
+
+    async fn rows_of(&self, root: Extent) -> Result<BTreeMap<Row, Bytes>> {
         let mut rows = BTreeMap::new();
         for page in wire::decode::<Vec<Extent>>(&self.load(root).await?)? {
             rows.extend(wire::decode::<Page>(&self.load(page).await?)?.into_iter().map(|(row, it)| (row, it.0)));

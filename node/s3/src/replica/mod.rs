@@ -2,6 +2,7 @@
 
 mod pass;
 mod history;
+mod locks;
 mod size;
 mod scrub;
 

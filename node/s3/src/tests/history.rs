@@ -78,3 +78,23 @@ async fn neither_stray_chunks_nor_invented_rows_raise_the_measured_size() {
     world.collect().await;
     assert!((1_000..=3_000).contains(&replica.object_bytes().unwrap()), "{:?}", replica.object_bytes());
 }
+
+#[tokio::test]
+async fn the_last_snapshot_of_a_vanished_version_is_kept_until_its_lock_ends() {
+    let ((world, _dir), start) = (World::start().await, model::now_ms());
+    let (replica, client, day) = (world.replica(0), world.client(0), |days: u64| start + days * DAY_MS);
+    replica.set_retention(WEEK, 0).await.unwrap();
+    world.client(0).put("a", data(0, 10)).await.unwrap();
+    client.configure(Setting::Versioning(true)).await;
+    let document = Data("<ObjectLockConfiguration></ObjectLockConfiguration>".into());
+    client.configure(Setting::Document(Document::Lock, Some(document))).await;
+    let retention = Some(model::Retention { until_ms: day(100), is_compliance: true });
+    let change = Change::Retention { retention, bypass: false };
+    client.mutate(Mutation::Change { key: "a".into(), version: Version::Current, change }).await.unwrap();
+    replica.follow_clock(day(1)).await.unwrap();
+    client.delete("a", Version::Current).await;
+    replica.follow_clock(day(2)).await.unwrap();
+    lock(&world.0).rows.remove(&Row::head("bucket", "a"));
+    replica.follow_clock(day(3)).await.unwrap();
+    assert!(replica.snapshots().await.iter().map(|it| it.expires_ms).eq([Some(day(9)), Some(day(100))]));
+}
