@@ -20,6 +20,18 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
     let which = |volume: &Option<String>| volume.as_ref().map_or("all volumes".into(), |name| format!("volume {name}"));
     let (level, message) = match incident {
         Incident::RolloutFailed { failed, restored, error } => (ERROR, rollout(*failed, *restored, clause(error))),
+        Incident::FaultProven(named) => {
+            let (who, what) = (place(&named.at), super::evidence::fault_clause(named.log, named.fault));
+            (ERROR, format!("Operator {who} {what}, and is to be replaced. `bocage evidence` has the proof."))
+        }
+        Incident::SetAside { epoch, .. } => {
+            let advice =
+                format!("It may hold lost writes, and is kept for seven days: `bocage export APP --line {epoch}`");
+            (
+                ERROR,
+                format!("The app's state at {} conflicted with the others', and was replaced. {advice}.", place(by)),
+            )
+        }
         Incident::Restarted => (INFO, "A restart was requested.".into()),
         Incident::RateRose { from, to, currency } => {
             let [from, to] =
@@ -45,6 +57,17 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
         }
         Incident::VolumeEmptied { volume, previous } => {
             (WARNING, format!("Emptied volume {volume}. {}", undo(previous)))
+        }
+        Incident::SnapshotDeleted { snapshot } => (INFO, format!("Deleted snapshot {snapshot}.")),
+        Incident::VolumeDeleted { volume, purged } => {
+            (WARNING, format!("{} volume {volume}.", if *purged { "Purged" } else { "Deleted" }))
+        }
+        Incident::VolumeLoaded { volume, from_trash, previous } => {
+            let source = if *from_trash { "a deleted volume" } else { "a backup or another app" };
+            (WARNING, format!("Filled {} from {source}. {}", which(volume), undo(previous)))
+        }
+        Incident::VolumesDiverged => {
+            (ERROR, "The replicas of the volumes differ. Check the data: each replica keeps its own snapshots.".into())
         }
         Incident::VolumeFilling { volume, percent: FULL_PERCENT.. } => (ERROR, format!("Volume {volume} is full.")),
         Incident::VolumeFilling { volume, percent } => (WARNING, format!("Volume {volume} is {percent}% full.")),

@@ -18,12 +18,15 @@ use tokio::{net::UnixListener, runtime::Handle, time::sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::{
-    Attachment, Condition, Desired, Epoch, Error, GroupId, Result, Status, aside, calls,
+    Attachment, Condition, Desired, Epoch, Error, GroupId, Guard, Result, Status, aside,
+    attachment::{Target, Writer},
+    calls,
     condition::Fault,
     fuse::mount,
     group::{Configured, Group, home::Home},
     host::{free_bytes, sync_directory, unix_seconds},
     links::Links,
+    notices::Notices,
     replica::command::Plan,
     socket,
     space::Space,
@@ -47,6 +50,7 @@ pub(crate) struct Shared {
     pub runtime: Handle,
     pub links: Arc<Links>,
     pub space: Arc<Space>,
+    pub notices: Notices,
     pub stop: CancellationToken,
     groups: Mutex<BTreeMap<GroupId, Arc<Group>>>,
     /// The groups that could not be created or loaded.
@@ -75,6 +79,7 @@ impl Service {
             runtime: runtime.handle().clone(),
             links: Arc::new(Links::new(runtime.handle().clone())),
             stop: stop.clone(),
+            notices: Notices::default(),
             groups: Mutex::default(),
             unopened: Mutex::default(),
             changing: ().into(),
@@ -114,15 +119,8 @@ impl Service {
     pub async fn attach(&self, group: GroupId, epoch: Epoch, id_base: u32) -> Result<Attachment> {
         let shared = self.shared.clone();
         self.run(async move {
-            loop {
-                let attempt = async {
-                    Attachment::new(&shared.group(group)?, epoch, id_base, shared.directory.join("mounts")).await
-                };
-                match attempt.await {
-                    Err(Error::NotFound(_) | Error::Unavailable(_)) => sleep(RETRY_AFTER).await,
-                    result => return result,
-                }
-            }
+            let target = Target::Directory(shared.directory.join("mounts"));
+            Attachment::new(shared.become_writer(group, epoch).await?, id_base, target).await
         })
         .await
     }
@@ -144,6 +142,20 @@ impl Shared {
         let _changing = self.changing.lock().await;
         let groups = std::mem::take(&mut *lock(&self.groups));
         join_all(groups.values().map(|group| group.close())).await;
+    }
+
+    pub(crate) async fn become_writer(&self, id: GroupId, epoch: Epoch) -> Result<Writer> {
+        loop {
+            let attempt = async {
+                let group = self.group(id)?;
+                let (session, volumes) = group.attach(epoch).await?;
+                Ok(Writer { group, session, trees: volumes.into_iter().map(|(name, it)| (name, it.tree)).collect() })
+            };
+            match attempt.await {
+                Err(Error::NotFound(_) | Error::Unavailable(_)) => sleep(RETRY_AFTER).await,
+                result => return result,
+            }
+        }
     }
 
     async fn expire_copies(&self) {
@@ -203,15 +215,24 @@ impl Shared {
     }
 
     pub(crate) async fn configure(self: &Arc<Self>, id: GroupId, desired: Desired) -> Result<()> {
-        let (plan, Desired { me, mut may_found, .. }) = (Plan::of(&desired)?, desired);
+        self.configure_guarded(id, desired, None).await
+    }
+
+    pub(crate) async fn configure_guarded(
+        self: &Arc<Self>,
+        id: GroupId,
+        desired: Desired,
+        guard: Option<Guard>,
+    ) -> Result<()> {
+        let (plan, Desired { me, mut may_found, .. }) = (Plan::of(&desired, guard.as_ref())?, desired);
         loop {
             let changing = self.changing.lock().await;
             let group = match self.group(id) {
                 Err(Error::NotFound(_)) if plan.wants(me) || may_found => {
-                    let (shared, plan) = (self.clone(), plan.clone());
+                    let (shared, plan, guard) = (self.clone(), plan.clone(), guard.clone());
                     try_blocking::<_, Error>(move || {
                         let home = create_directories(&shared.directory)
-                            .and_then(|()| Home::open(shared.path(id), me, plan, may_found));
+                            .and_then(|()| Home::open(shared.path(id), me, plan, guard, may_found));
                         Ok(shared.start(id, home)?)
                     })
                     .await?
@@ -220,7 +241,7 @@ impl Shared {
                 group => group?,
             };
             drop(changing);
-            let outcome = group.configure(me, plan.clone()).await?;
+            let outcome = group.configure(me, plan.clone(), guard.clone()).await?;
             if outcome == Configured::Done {
                 return Ok(());
             }
@@ -283,7 +304,7 @@ fn clear_mounts(directory: &Path) -> io::Result<()> {
     fs::read_dir(directory.join("mounts"))?.try_for_each(|entry| entry.map(|entry| mount::unmount(&entry.path())))
 }
 
-fn listen(socket: &Path, gid: Option<u32>) -> io::Result<net::UnixListener> {
+pub(crate) fn listen(socket: &Path, gid: Option<u32>) -> io::Result<net::UnixListener> {
     use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
     let (_directory, path) = socket::shorten(socket)?;
     let _ = fs::remove_file(&path);

@@ -6,6 +6,7 @@ mod genesis;
 mod state;
 mod index;
 mod letter;
+mod audit;
 mod node;
 mod segment;
 mod blocks;
@@ -23,6 +24,7 @@ mod papers;
 mod billing;
 mod history;
 mod hosting;
+mod access;
 mod world;
 mod vectors;
 
@@ -60,7 +62,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 32] = [
+pub const ALL: [Target; 34] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
@@ -68,6 +70,7 @@ pub const ALL: [Target; 32] = [
     state::TARGET,
     index::TARGET,
     letter::TARGET,
+    audit::TARGET,
     node::TARGET,
     segment::TARGET,
     blocks::TARGET,
@@ -89,6 +92,7 @@ pub const ALL: [Target; 32] = [
     hosting::IMAGE,
     hosting::RULES,
     hosting::RUNNER,
+    access::TARGET,
     hosting::VOLUME,
     hosting::WEB,
     load::TARGET,

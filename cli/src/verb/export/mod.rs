@@ -51,7 +51,7 @@ pub(crate) struct Export {
     /// Output file [default: APP.bundle.tar]
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Export the state retained from this earlier recovery epoch, including writes that the recovery lost
+    /// Export the state retained from this recovery epoch, with the writes that a recovery or a conflict lost
     #[arg(long, value_name = "N")]
     line: Option<u64>,
 }
@@ -86,7 +86,7 @@ impl Export {
         let control = at.control(&tenant)?;
         let cell = crate::deleted::cell_of(&control, tenant.id(), &app).await?;
         let cell = match self.line {
-            Some(line) => kept(&control, cell, line).await?,
+            Some(line) => kept(&control, cell, line).await.inspect(|it| crate::sealed::expect_retained(*it))?,
             None => cell,
         };
         let (exported, _) = write(&Owned { tenant, control, cell }, &app, file, self.line.is_some()).await?;

@@ -81,6 +81,7 @@ impl State {
             mesh: genesis.mesh,
             tenant: tenant.tenant(),
             tenant_key: key,
+            approved_disk: None,
             line: 1,
             writer: 1,
             rules: genesis.rules,
@@ -110,6 +111,7 @@ impl State {
             bucket_retention: None,
             deletion: None,
             contract: None,
+            guard: None,
             charter: charter.map(Box::new),
             tenant_lineage: genesis.successions.is_some().then(|| genesis.lineage()).flatten(),
         };
@@ -118,6 +120,7 @@ impl State {
         state.record_creation();
 
         state.begin_first_rollout(&genesis.release)?;
+        state.follow_guard(true);
         Ok(state)
     }
 }

@@ -15,6 +15,7 @@ mod data;
 mod bucket;
 mod object_lock;
 mod authority;
+mod roles;
 mod billing;
 mod contracts;
 mod history;
