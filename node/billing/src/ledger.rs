@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bocage_protocol::{
-    cell::billing::{Attested, BillingBug, Series, Statement, StatementId},
+    cell::{
+        billing::{Attested, Series, Statement, StatementId},
+        data::DataBug,
+    },
     id::{OperatorId, TenantId},
 };
 
@@ -53,7 +56,7 @@ impl Entry {
         signers.len() > 1
             || self.is_confirmed()
             || (reader.is_some_and(|it| signers.contains_key(&it)) && may_be_alone())
-            || BillingBug::UnconfirmedBilled.is_planted()
+            || DataBug::UnconfirmedBilled.is_planted()
     }
 
     /// Of two statements that contradict each other, the one with the higher weight counts.

@@ -33,8 +33,8 @@ pub(super) fn member_routes() -> Router<Shared> {
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
-        .route("/v1/cells/{cell}/objects/snapshots", get(kept_snapshots))
-        .route("/v1/cells/{cell}/objects/snapshots/{id}", get(read_kept_snapshot))
+        .route("/v1/kept/{cell}/objects/snapshots", get(kept_snapshots))
+        .route("/v1/kept/{cell}/objects/snapshots/{id}", get(read_kept_snapshot))
 }
 
 /// List a member's snapshots of the bucket, oldest first.
@@ -65,7 +65,7 @@ async fn read_bucket_snapshot(
 }
 
 /// List this node's own snapshots of the bucket, which it may have left.
-#[utoipa::path(get, path = "/v1/cells/{cell}/objects/snapshots", params(("cell" = String, Path)),
+#[utoipa::path(get, path = "/v1/kept/{cell}/objects/snapshots", params(("cell" = String, Path)),
     responses((status = 200, body = Vec<Object>)))]
 async fn kept_snapshots(
     local: Local,
@@ -78,7 +78,7 @@ async fn kept_snapshots(
 }
 
 /// Download one of this node's own snapshots of the bucket.
-#[utoipa::path(get, path = "/v1/cells/{cell}/objects/snapshots/{id}",
+#[utoipa::path(get, path = "/v1/kept/{cell}/objects/snapshots/{id}",
     params(("cell" = String, Path), ("id" = String, Path)), responses((status = 200, body = Vec<u8>)))]
 async fn read_kept_snapshot(
     local: Local,

@@ -91,7 +91,7 @@ async fn gather(control: &Control, cell: CellId, takes: bool) -> Result<Vec<Held
     let count = nodes.len();
     // It may be a former member.
     if !takes && nodes.iter().all(|it| *it.0 != here.node_id) {
-        nodes.push((&here.node_id, &here.operator, format!("/v1/cells/{cell}")));
+        nodes.push((&here.node_id, &here.operator, format!("/v1/kept/{cell}")));
     }
     let answers = join_all(nodes.iter().map(|(_, _, prefix)| ask(control, prefix, takes))).await;
     let (mut all, mut failures) = (Vec::new(), Vec::new());

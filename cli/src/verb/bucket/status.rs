@@ -67,7 +67,11 @@ pub(super) async fn show(account: Account<'_>, name: &str) -> Result<(), Failure
         Failure::new(Exit::NotFound, "not-found", format!("you have no bucket {name:?}"))
             .next("see: bocage bucket list")
     };
-    account.control.say.result(&found.ok_or_else(missing)?, Shown::text);
+    let found = found.ok_or_else(missing)?;
+    account.control.say.result(&found, Shown::text);
+    for (at, problem) in found.replicas.iter().filter_map(|it| Some((&it.operator, it.snapshot_problem.as_ref()?))) {
+        say::warning(say::printable(&format!("the copy at {at}: {problem}")));
+    }
     Ok(())
 }
 

@@ -8,6 +8,7 @@ use std::{
     fs::{self, File},
     io::{self, Write as _},
     path::Path,
+    sync::atomic::Ordering::Relaxed,
     time::Duration,
 };
 
@@ -27,7 +28,8 @@ use crate::{
     wire,
 };
 
-const FILE: &str = "history";
+/// The list is stored twice, because no peer could repair it.
+const FILES: [&str; 2] = ["history", "history.copy"];
 const SNAPSHOT_EVERY_MS: u64 = 3_600_000;
 const LOOK_EVERY: Duration = Duration::from_mins(1);
 /// Snapshots of a bucket on one replica. Beyond it only the hourly ones are taken.
@@ -64,6 +66,12 @@ pub(super) struct History {
     checked_ms: u64,
     #[n(3)]
     kept: Vec<Kept>,
+    /// When both files were found damaged.
+    #[n(4)]
+    lost_ms: Option<u64>,
+    /// The root row before the last scheduled capture, and the time of that.
+    #[cbor(skip)]
+    captured: (Option<Bytes>, u64),
 }
 
 #[derive(Clone, Default, PartialEq, Encode, Decode)]
@@ -96,14 +104,19 @@ impl Kept {
 
 impl History {
     pub(super) async fn read(dir: &Path) -> Result<Self> {
-        let (path, new) = (dir.join(FILE), || Self { checked_ms: model::now_ms(), ..Self::default() });
-        match tokio::fs::read(&path).await {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(new()),
-            read => Ok(Self::parse(&read.map_err(error::unavailable)?).unwrap_or_else(|| {
-                tracing::warn!("{} is damaged, so this replica's snapshots of the bucket are lost", path.display());
-                new()
-            })),
+        let (checked_ms, mut lost_ms) = (model::now_ms(), None);
+        for path in FILES.map(|name| dir.join(name)) {
+            let bytes = match tokio::fs::read(&path).await {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                read => read.map_err(error::unavailable)?,
+            };
+            if let Some(history) = Self::parse(&bytes) {
+                return Ok(history);
+            }
+            tracing::warn!("{} is damaged", path.display());
+            lost_ms = Some(checked_ms);
         }
+        Ok(Self { checked_ms, lost_ms, ..Self::default() })
     }
 
     fn parse(bytes: &[u8]) -> Option<Self> {
@@ -120,11 +133,13 @@ impl History {
         }
         let (dir, body) = (dir.to_owned(), wire::encode(self));
         let write = move || {
-            let (path, temporary) = (dir.join(FILE), dir.join(FILE).with_extension("new"));
-            let mut file = File::create(&temporary)?;
-            file.write_all(&[blake3::hash(&body).as_bytes(), &body[..]].concat())?;
-            file.sync_all()?;
-            fs::rename(temporary, path)?;
+            for path in FILES.map(|name| dir.join(name)) {
+                let temporary = path.with_extension("new");
+                let mut file = File::create(&temporary)?;
+                file.write_all(&[blake3::hash(&body).as_bytes(), &body[..]].concat())?;
+                file.sync_all()?;
+                fs::rename(temporary, path)?;
+            }
             File::open(dir)?.sync_all()
         };
         blocking(write)
@@ -140,6 +155,7 @@ impl History {
 
     fn expire(&mut self, now_ms: u64) {
         let period = self.retention_ms;
+        self.lost_ms.take_if(|at| period > 0 && at.saturating_add(period) <= now_ms);
         self.kept.retain(|it| period > 0 && it.expires_ms(period).is_none_or(|at| now_ms < at));
     }
 
@@ -159,6 +175,11 @@ impl Replica {
             history.expire(model::now_ms());
         })
         .await
+    }
+
+    /// Whether a damaged disk has cost it its snapshots within the last retention period.
+    pub fn has_lost_snapshots(&self) -> bool {
+        self.has_lost_snapshots.load(Relaxed)
     }
 
     /// Oldest first.
@@ -202,7 +223,14 @@ impl Replica {
         self.prune(|history| history.expire(now_ms)).await?;
         let History { retention_ms, checked_ms, .. } = *self.history.lock().await;
         if retention_ms > 0 && checked_ms.abs_diff(now_ms) >= SNAPSHOT_EVERY_MS {
-            self.snapshot_at(now_ms).await?;
+            // A capture keeps the cell awake. A change that the root row does not show waits for the daily one.
+            let root = self.cell.get(Some(0), vec![Row::root()]).await?.1.pop().flatten().map(|it| it.bytes);
+            let (known, captured_ms) = self.history.lock().await.captured.clone();
+            if known != root || captured_ms.abs_diff(now_ms) >= model::DAY_MS {
+                self.snapshot_at(now_ms).await?;
+                self.history.lock().await.captured = (root, now_ms);
+            }
+            self.history.lock().await.checked_ms = now_ms;
         }
         Ok(())
     }
@@ -211,7 +239,10 @@ impl Replica {
         let mut history = self.history.lock().await;
         let before = history.kept.len();
         let result = history.change(&self.dir, change).await;
+        self.has_lost_snapshots.store(history.lost_ms.is_some() && history.retention_ms > 0, Relaxed);
         if history.kept.len() < before {
+            // The newest may be among them.
+            history.captured.1 = 0;
             self.due.notify_one();
         }
         result

@@ -8,7 +8,7 @@ mod scrub;
 
 use std::{
     path::PathBuf,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -49,6 +49,7 @@ pub struct Replica {
     history: tokio::sync::Mutex<history::History>,
     size: Mutex<size::Size>,
     resized: Notify,
+    has_lost_snapshots: AtomicBool,
     /// Each export holds a clone, and no chunk is deleted meanwhile.
     pub(crate) exports: Arc<()>,
 }
@@ -79,8 +80,20 @@ impl Replica {
         let chunks = on_disk(move || ChunkSet::open(&path, owner)).await?;
         let (puts, queue) = mpsc::channel(GROUP_MAX);
         let health = Mutex::new(Health { doubts: 1, ..Health::default() });
-        let (due, size, resized, exports) = Default::default();
-        let this = Arc::new(Self { cell, chunks, puts, health, due, dir, history, size, resized, exports });
+        let (due, size, resized, has_lost_snapshots, exports) = Default::default();
+        let this = Arc::new(Self {
+            cell,
+            chunks,
+            puts,
+            health,
+            due,
+            dir,
+            history,
+            size,
+            resized,
+            has_lost_snapshots,
+            exports,
+        });
         Ok((
             this.clone(),
             Box::pin(async move {

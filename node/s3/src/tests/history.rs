@@ -57,12 +57,21 @@ async fn snapshots_outlast_a_restart_and_a_departure_but_not_a_purge() {
     replica.set_retention(WEEK, 0).await.unwrap();
     replica.take_snapshot().await.unwrap();
     drop(replica);
+    fs::write(own.path().join("history"), "?").unwrap();
 
     let replica = open().await;
     assert!(replica.outlasts_departure().await);
     assert!(archive(replica.clone()).await == world.export().await);
     replica.set_retention(WEEK, model::now_ms()).await.unwrap();
-    assert!(!replica.outlasts_departure().await);
+    assert!(!replica.outlasts_departure().await && !replica.has_lost_snapshots());
+    drop(replica);
+
+    for name in ["history", "history.copy"] {
+        fs::write(own.path().join(name), "?").unwrap();
+    }
+    let replica = open().await;
+    replica.set_retention(WEEK, 0).await.unwrap();
+    assert!(replica.has_lost_snapshots());
 }
 
 #[tokio::test]

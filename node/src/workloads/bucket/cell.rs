@@ -29,7 +29,7 @@ const INDEX_ANSWER_MAX: Duration = Duration::from_secs(20);
 pub(super) struct Cell {
     buckets: Weak<Buckets>,
     id: CellId,
-    tenant: TenantId,
+    tenant: Option<TenantId>,
     /// A gateway's instance and generation.
     lease: Option<(InstanceId, u64)>,
     /// It serves a replica, which takes no rows from other nodes.
@@ -40,30 +40,28 @@ pub(super) struct Cell {
 
 impl Cell {
     pub(super) fn new(buckets: &Arc<Buckets>, app: &Description, lease: Option<(InstanceId, u64)>) -> Arc<Self> {
-        Self::open(buckets, app, lease, false)
+        Self::open(buckets, app.cell, Some(app.tenant), lease, false)
     }
 
     pub(super) fn of_replica(buckets: &Arc<Buckets>, app: &Description) -> Arc<Self> {
-        Self::open(buckets, app, None, true)
+        Self::open(buckets, app.cell, Some(app.tenant), None, true)
+    }
+
+    /// It needs no description, which a former member may be unable to get.
+    pub(super) fn of_former(buckets: &Arc<Buckets>, cell: CellId) -> Arc<Self> {
+        Self::open(buckets, cell, None, None, true)
     }
 
     fn open(
         buckets: &Arc<Buckets>,
-        app: &Description,
+        id: CellId,
+        tenant: Option<TenantId>,
         lease: Option<(InstanceId, u64)>,
         is_replica: bool,
     ) -> Arc<Self> {
         let mut session = SessionId([0; 16]);
         getrandom::fill(&mut session.0).expect("the operating system gives randomness");
-        Arc::new(Self {
-            buckets: Arc::downgrade(buckets),
-            id: app.cell,
-            tenant: app.tenant,
-            lease,
-            is_replica,
-            session,
-            writes: 1.into(),
-        })
+        Arc::new(Self { buckets: Arc::downgrade(buckets), id, tenant, lease, is_replica, session, writes: 1.into() })
     }
 
     fn buckets(&self) -> Result<Arc<Buckets>> {
@@ -71,7 +69,7 @@ impl Cell {
     }
 
     async fn ask(&self, op: Option<OpId>, command: Command) -> Result<Reply> {
-        let ask = Ask { op, tenant: Some(self.tenant), ..Ask::within(INDEX_ANSWER_MAX) };
+        let ask = Ask { op, tenant: self.tenant, ..Ask::within(INDEX_ANSWER_MAX) };
         self.buckets()?.host.apps.node.ask(ask, command).await.map_err(unavailable)
     }
 

@@ -139,13 +139,13 @@ impl Buckets {
 
     /// Data is never deleted because its bucket is unreachable.
     async fn has_left(self: &Arc<Self>, cell: CellId, departures: &Departures) -> bool {
-        let Some(app) = self.host.apps.current(cell).await else { return self.host.is_erased_elsewhere(cell).await };
         // Its successor has none of its snapshots, so pushing an honest replica out must not delete them.
         if self.keeper(cell).is_none()
-            && let Ok((replica, _)) = Replica::open(self.bucket_path(cell), Cell::of_replica(self, &app)).await
+            && let Ok((replica, _)) = Replica::open(self.bucket_path(cell), Cell::of_former(self, cell)).await
         {
             lock(&self.former).insert(cell, replica);
         }
+        let Some(app) = self.host.apps.current(cell).await else { return self.host.is_erased_elsewhere(cell).await };
         let has_snapshots = match self.keeper(cell) {
             Some(replica) => replica.outlasts_departure().await,
             None => false,

@@ -44,6 +44,8 @@ impl Buckets {
         (report.votes, report.free_bytes) = (member.votes, free_bytes.unwrap_or(0));
         (report.stored_bytes, report.missing_chunks) = (health.stored_bytes, health.missing_chunks);
         report.object_bytes = self.replica(app.cell).and_then(|it| it.object_bytes());
+        let has_lost = self.replica(app.cell).is_some_and(|it| it.has_lost_snapshots());
+        report.snapshot_problem = has_lost.then(|| "a damaged disk has lost its earlier snapshots".into());
         Some(report)
     }
 }

@@ -44,6 +44,8 @@ pub struct ReplicaStatus {
     pub missing_chunks: u64,
     /// Chunks repaired since the node started.
     pub repaired_chunks: u64,
+    /// What is wrong with its snapshots.
+    pub snapshot_problem: Option<String>,
 }
 
 impl Buckets {
@@ -87,6 +89,7 @@ impl Buckets {
             stored_bytes,
             missing_chunks,
             repaired_chunks,
+            snapshot_problem: app.data().and_then(|data| data.of(member.replica)?.snapshot_problem.clone()),
         }
     }
 }

@@ -12,7 +12,7 @@ use minicbor::{Decode, Encode};
 use super::{
     Amount, Attestation, Attested, BillingHoster, Line, Mandate, Month, Statement, StatementId, Tariff, Voter,
 };
-use crate::cell::Description;
+use crate::cell::{Description, data::DataBug};
 
 /// Stopped meters of one app. Beyond it a statement is due, which drops them.
 const STOPPED_METERS_MAX: usize = 128;
@@ -226,7 +226,7 @@ impl Account {
             let Some(meter) = self.meters.get_mut(number) else { continue };
             meter.reported_ms.resize(self.voters.len(), 0);
             meter.reported_ms[seat] = *total_ms;
-            let voters = if super::BillingBug::LongestTime.is_planted() { 1 } else { self.voters.len() };
+            let voters = if DataBug::LongestTime.is_planted() { 1 } else { self.voters.len() };
             meter.accrued_ms = meter.accrued_ms.max(vouched(meter.reported_ms.clone(), voters).unwrap_or(0));
         }
     }

@@ -11,11 +11,9 @@ mod clauses;
 mod statement;
 mod succession;
 mod account;
-mod bug;
 
 pub(super) use account::vouched;
 pub use account::{Account, Action, Meter, Reading, Suspension, Vote};
-pub use bug::{BillingBug, PlantedBillingBug};
 pub use clauses::{Clauses, Trial};
 pub use money::{Amount, charge};
 pub use month::Month;

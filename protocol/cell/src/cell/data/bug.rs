@@ -24,6 +24,14 @@ pub enum DataBug {
     RecoveryByLog,
     /// A planned move replaces a healthy voter although another one is lost.
     HeedlessMove,
+    /// A statement is billed on its signers' word that they are the voters.
+    UnconfirmedBilled,
+    /// A bucket is billed by the size that its gateway writes.
+    GatewaySize,
+    /// A bucket is billed by the largest size that a voter reports.
+    LargestSize,
+    /// A meter accrues the longest time that a voter reports.
+    LongestTime,
 }
 
 thread_local! {

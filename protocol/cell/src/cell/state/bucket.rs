@@ -6,8 +6,9 @@ use bocage_membership::identity::PublicKey;
 use super::{Effects, RULES_OF_BUCKETS, RULES_OF_INTEGRITY, Refusal, State, keys, no};
 use crate::cell::{
     Outcome, TenantAction,
-    billing::{BillingBug, vouched},
+    billing::vouched,
     bucket::{BUCKET_RETENTION_MAX, BucketRetention},
+    data::DataBug,
 };
 
 /// The store with a bucket's totals.
@@ -57,13 +58,13 @@ impl State {
     /// The median of the voters' measurements, in which a voter without one stands for the present reservation.
     /// Older rules take the gateway's figure.
     fn object_bytes(&self) -> u64 {
-        if !self.guards_bucket() || BillingBug::GatewaySize.is_planted() {
+        if !self.guards_bucket() || DataBug::GatewaySize.is_planted() {
             let stored = self.keys.get(BUCKET_STORE, BUCKET_BYTES_KEY).and_then(|it| keys::integer(&it.value));
             return stored.unwrap_or(0).max(0).unsigned_abs();
         }
         let measured = self.members.voters().map(|voter| self.reported(voter.replica)?.report.object_bytes);
         let sizes: Vec<_> = measured.map(|size| size.unwrap_or_else(|| self.reserved_object_bytes())).collect();
-        let voters = if BillingBug::LargestSize.is_planted() { 1 } else { sizes.len() };
+        let voters = if DataBug::LargestSize.is_planted() { 1 } else { sizes.len() };
         vouched(sizes, voters).unwrap_or(0)
     }
 

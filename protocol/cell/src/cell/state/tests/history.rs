@@ -56,6 +56,9 @@ fn replace_first_voter(story: &mut Story, hosts: &[Host]) {
     let (candidate, grant) = (hosts[3].candidate(), hosts[3].grant_to(&story.state, Role::Learn));
     repair(story, Repair::AddLearner { replaces: Some(ReplicaId(1)), evidence, candidate, grant });
     story.apply(hosts[3].support(&story.state, ReplicaId(4), story.state.rules()));
+    if story.state.rules() > RULES_OF_EVENTS {
+        story.apply(hosts[3].anchor(&story.state));
+    }
     repair(story, Repair::Promote { learner: ReplicaId(4), leaves: Some(ReplicaId(1)) });
 }
 
