@@ -410,6 +410,6 @@ mod slow {
     #[test]
     #[ignore = "takes minutes"]
     fn two_honest_voters_survive_each_lie_over_500_seeds() {
-        super::survives(std::env::var("N").map_or(500, |it| it.parse().unwrap()));
+        super::survives(500);
     }
 }
