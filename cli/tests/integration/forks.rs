@@ -9,7 +9,7 @@ fn an_old_disk_forks_an_app_and_its_operator_is_named_and_both_sides_are_kept() 
     let at = |node, line: &str| format!("bocage --node {} {line}", demo.field(node, "control"));
     // The voters sign a write within a second or two.
     let write = |node, key: &str| {
-        demo.await_output(&at(node, &format!("kv set guestbook {key} x && sleep 5 && echo done")), "done")
+        demo.await_output(&at(node, &format!("kv set guestbook {key} x && sleep 5 && echo done")), "done");
     };
     let disk = demo.dir(faulty).join("disk").display().to_string();
     demo.signal("KILL", &[second, faulty], &[DAEMON]);

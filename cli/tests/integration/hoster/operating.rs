@@ -19,6 +19,7 @@ fn files_that_root_writes_in_a_nodes_directory_belong_to_its_user() {
         hoster.sh(&format!("key={keys}/operator.key; {command}"));
         assert_eq!(hoster.sh(&format!("find {keys} {dir}/bocage.toml ! -uid 65534")), "", "{command}");
     }
+    assert!(hoster.sh(&format!("sed -n 2p {keys}/operator.key.age")).trim().ends_with(" 18"), "the cost of scrypt");
 }
 
 #[test]
