@@ -114,7 +114,7 @@ impl Control {
         self.integrity.as_ref().and_then(|it| it.operators.get(&node).copied()).unwrap_or(node.0.into())
     }
 
-    /// Whether these nodes may decide: two operators, or a majority of the desired voters.
+    /// Whether these nodes may decide: two operators, a majority of the desired voters, or the only voter.
     pub(super) fn are_enough(&self, mut nodes: BTreeSet<Node>) -> bool {
         let plan = self.plan.as_ref();
         nodes.retain(|node| plan.is_some_and(|plan| plan.wants(*node)) || self.member_at(*node).is_some());
@@ -123,6 +123,7 @@ impl Control {
         }
         nodes.iter().map(|node| self.operator_of(*node)).collect::<BTreeSet<_>>().len() > 1
             || plan.is_some_and(|plan| plan.is_majority(&nodes))
+            || (self.voters().count() == 1 && self.voters().all(|id| nodes.contains(&self.members[&id].node)))
     }
 
     /// The command to apply, if the entry has the seals that it needs.
@@ -218,7 +219,10 @@ impl Control {
             _ if !self.is_guarded() || planted!(AnyChange) => true,
             Change::Add(_, node) => self.plan.as_ref().is_some_and(|plan| plan.wants(node)),
             Change::Promote(id) => should_vote(id),
-            Change::Demote(id) => self.plan.is_some() && (!should_vote(id) || self.voters().count() > 2),
+            Change::Demote(id) => self
+                .plan
+                .as_ref()
+                .is_some_and(|plan| self.voters().count() > 2 || (plan.voters.len() == 1 && !should_vote(id))),
             Change::Remove(_) => true,
         }
     }

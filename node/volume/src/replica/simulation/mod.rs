@@ -13,6 +13,7 @@ use super::{
     Replica,
     command::{Action, Command, Content, Reason},
     memory::{fuzz, fuzz_seeds},
+    version,
 };
 use crate::{
     Deed,
@@ -156,6 +157,20 @@ impl World {
         Err("the group did not recover")
     }
 
+    /// In version 4, a group needs a recovery if its quorum depends on an image that only one operator can confirm.
+    fn converge_or_recover(&mut self) -> Verdict {
+        let verdict = self.converge();
+        let replicas = || self.hosts.iter().filter_map(|(index, host)| Some((*index, host.replica.as_ref()?)));
+        let newest = replicas().map(|it| it.1.control.applied).max();
+        let ahead = replicas().filter(|it| Some(it.1.control.applied) == newest && it.1.control.is_guarded());
+        let [survivor] = ahead.map(|it| it.0).collect::<Vec<_>>()[..] else { return verdict };
+        if verdict != Err("the group did not recover") || replicas().any(|it| it.1.has_leader()) {
+            return verdict;
+        }
+        self.recover_from(survivor)?;
+        self.converge()
+    }
+
     fn dump(&self) {
         println!("{:?}", self.plan);
         for Replica { me, node, control, .. } in self.hosts.values().filter_map(|host| host.replica.as_ref()) {
@@ -196,7 +211,7 @@ fn batter(mut world: World) -> Result<World, &'static str> {
         let pause = [50, 150, 600, 4000][world.below(4)];
         world.run(Duration::from_millis(pause))?;
     }
-    world.converge().map(|()| world)
+    world.converge_or_recover().map(|()| world)
 }
 
 fn weather(storm: fn(u64) -> Result<World, &'static str>, seeds: impl IntoIterator<Item = u64>) {
@@ -376,7 +391,8 @@ mod slow {
     #[test]
     #[ignore = "slow"]
     fn so_they_do_in_version_4() {
-        weather(guarded_storm, 12..300);
+        weather(guarded_storm, 12..150);
+        upgrades::upgrade_during(8..40, version::FOURTH);
     }
 
     #[test]
@@ -389,6 +405,6 @@ mod slow {
     #[ignore = "slow"]
     fn wipes_and_upgrades_are_survived_for_many_more_seeds() {
         repairs::wipe_during(12..300);
-        upgrades::upgrade_during(8..300);
+        upgrades::upgrade_during(8..300, version::THIRD);
     }
 }

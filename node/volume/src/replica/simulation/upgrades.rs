@@ -80,9 +80,11 @@ fn a_dead_member_delays_the_raise_and_must_be_upgraded_to_return() -> Verdict {
     world.converge()
 }
 
-pub(super) fn upgrade_during(seeds: std::ops::Range<u64>) {
+pub(super) fn upgrade_during(seeds: std::ops::Range<u64>, last: u64) {
     for seed in seeds {
         let mut world = World::mixed(seed, 0..NODES);
+        world.daemons.are_guarding = last == version::FOURTH;
+        world.heal();
         world.lossy = true;
         for _ in 0..40 {
             world.disturb();
@@ -91,18 +93,19 @@ pub(super) fn upgrade_during(seeds: std::ops::Range<u64>) {
             assert_eq!(world.run(Duration::from_millis(pause)), Ok(()), "seed {seed}");
         }
         (0..NODES).for_each(|index| world.upgrade(index));
-        assert_eq!((world.converge(), world.version()), (Ok(()), version::LATEST), "seed {seed}");
+        assert_eq!((world.converge_or_recover(), world.version()), (Ok(()), last), "seed {seed}");
     }
 }
 
 #[test]
 fn acknowledged_writes_survive_upgrades_during_faults() {
-    upgrade_during(0..8);
+    upgrade_during(0..8, version::THIRD);
+    upgrade_during(0..8, version::FOURTH);
 }
 
 #[test]
 fn a_former_member_does_not_hold_the_version_back() {
-    upgrade_during(177..178);
+    upgrade_during(177..178, version::THIRD);
 }
 
 #[test]
