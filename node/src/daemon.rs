@@ -341,6 +341,7 @@ impl Daemon {
             tokio::spawn(billing.run()),
             tokio::spawn(contracts.run()),
             tokio::spawn(crate::history::run(workloads.clone(), outbound)),
+            tokio::spawn(control::volume_notices::run(workloads.clone())),
             tokio::spawn(backups.run()),
             tokio::spawn(customers.run()),
             tokio::spawn(edge::serve(edge_port, edge_kept, entry, leaving)),

@@ -38,7 +38,8 @@ pub mod sealed;
 pub mod volumes;
 pub mod deleted;
 pub mod deleted_volumes;
-pub(crate) mod warrant;
+mod warrant;
+pub(crate) mod volume_notices;
 
 use std::{
     fs::File,

@@ -1,23 +1,9 @@
-//! Gives a replica this daemon's own view of its app, and acts on what the replica finds.
+//! Gives a replica this daemon's own view of its app.
 
-use std::{sync::Arc, time::Duration};
+use bocage_protocol::cell::{Description, Member};
+use bocage_volume::{Desired, Error, GroupId, Guard, Node};
 
-use bocage_protocol::{
-    attestation::Proof,
-    cell::{Description, HostAction, Member, history::Incident, state::RULES_OF_INTEGRITY},
-    codec,
-    id::CellId,
-};
-use bocage_volume::{Desired, Error, GroupId, Guard, Node, Notice};
-use tokio::{sync::Semaphore, time::sleep};
-
-use super::{super::runner::EPOCHS_PER_LEASE, AGAIN, Volumes};
-use crate::{apps::Host, control::warrant::Warrant, history::record_incident, runtime::BoxError};
-
-/// Proofs and events that are being submitted. Every replica that sees a fault reports it.
-const REPORTS_MAX: usize = 256;
-/// The pause between two attempts to commit a proof doubles up to this.
-const PAUSE_MAX: Duration = Duration::from_mins(10);
+use super::{super::runner::EPOCHS_PER_LEASE, Volumes};
 
 impl Volumes {
     pub(super) async fn configure_replica(
@@ -59,54 +45,5 @@ impl Volumes {
             guard.writers.extend(app.voters().map(|node| (Node(node.0), rescues.clone())));
         }
         guard
-    }
-
-    pub(super) async fn follow_notices(&self) {
-        let reports = Arc::new(Semaphore::new(REPORTS_MAX));
-        loop {
-            match self.client.notice().await {
-                Ok((group, Notice::Warrant(warrant))) => {
-                    if let Err(error) = self.check_warrant(group, &warrant).await {
-                        tracing::debug!(?group, %error, "cannot accept a peer's request to change volumes");
-                    }
-                }
-                Ok((group, notice)) => {
-                    let (host, Ok(place)) = (self.host.clone(), reports.clone().try_acquire_owned()) else { continue };
-                    tokio::spawn(async move {
-                        report(&host, CellId(group.0), notice).await;
-                        drop(place);
-                    });
-                }
-                Err(_) => sleep(AGAIN).await,
-            }
-        }
-    }
-
-    async fn check_warrant(&self, group: GroupId, warrant: &[u8]) -> Result<(), BoxError> {
-        let app = self.host.apps.get(CellId(group.0)).await.ok_or("this node has left the app")?;
-        let order = codec::decode::<Warrant>("warrant", warrant)?.verify(&app, &self.host.apps.node.keyring())?;
-        // One replica with a hanging disk must not hold up the others.
-        Ok(tokio::time::timeout(AGAIN, self.client.authorise(group, order)).await??)
-    }
-}
-
-/// A proof that the cell does not take becomes an event that names nobody.
-async fn report(host: &Arc<Host>, cell: CellId, notice: Notice) {
-    let mut pause = AGAIN;
-    while let Some(app) = host.apps.get(cell).await {
-        let proof = match &notice {
-            Notice::Proof(proof) if pause < PAUSE_MAX && app.rules >= RULES_OF_INTEGRITY => proof.clone(),
-            _ => return record_incident(host, &app, Incident::VolumesDiverged).await,
-        };
-        match host
-            .apps
-            .report(&app, HostAction::Annotate { key: Proof::KEY.into(), expected: 0, value: proof.into() })
-            .await
-        {
-            Ok(()) => return,
-            Err(error) => tracing::warn!(%cell, %error, "cannot commit the proof of a volume replica's fault"),
-        }
-        sleep(pause).await;
-        pause *= 2;
     }
 }

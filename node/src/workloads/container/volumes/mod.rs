@@ -57,7 +57,7 @@ impl Volumes {
                 Some(AGAIN)
             })
         });
-        tokio::join!(follow, self.dial(), self.accept(), self.keep_links(), self.follow_notices());
+        tokio::join!(follow, self.dial(), self.accept(), self.keep_links());
     }
 
     async fn recorded(&self, cell: CellId) -> Option<Record> {
