@@ -12,6 +12,9 @@ use bocage_protocol::{
 
 use crate::Error;
 
+/// The largest total that one operator's signature vouches for. As its own tenant, it could overflow others' sums.
+const LONE_MICROS_MAX: u128 = 100_000_000 * 1_000_000;
+
 /// A verified statement.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -52,6 +55,10 @@ impl Entry {
     #[must_use]
     pub fn is_billable(&self, reader: Option<OperatorId>) -> bool {
         let signers = self.signers();
+        let total: u128 = self.statement.lines.iter().map(|it| u128::from(it.amount_micros)).sum();
+        if signers.len() == 1 && total > LONE_MICROS_MAX {
+            return false;
+        }
         let may_be_alone = || self.statement.id.series.recovered_ms > 0 || !names_several(&self.statement);
         signers.len() > 1
             || self.is_confirmed()

@@ -23,11 +23,15 @@ fn one_operators_word_counts_only_where_the_tenant_chose_it() {
     let hosts = hosts(4);
     let [three, one] = [3, 1].map(|voters| statement("shop", 0, &hosts[..voters], None));
     let bare = Statement { mandate: None, ..three.clone() };
+    let mut huge = one.clone();
+    huge.lines[0].tariff.price_per_hour_micro = 1 << 55;
+    huge.lines[0].amount_micros = huge.lines[0].tariff.amount(0, huge.lines[0].duration_ms);
     for (name, signers, statement, expected) in [
         ("a quorum", 0..2, &three, [true, true]),
         ("a quorum with a replacement", 2..4, &three, [true, true]),
         ("a quorum without terms", 0..2, &bare, [true, true]),
         ("the only voter", 0..1, &one, [true, true]),
+        ("the only voter, for billions", 0..1, &huge, [false, false]),
         ("one of three", 0..1, &three, [false, false]),
         ("a stranger in the only voter's place", 3..4, &one, [false, true]),
         ("one without terms", 0..1, &bare, [false, true]),
