@@ -146,10 +146,15 @@ impl Group {
         }
     }
 
+    /// On a slow link or disk the barrier waits behind the new contents, so any progress also shows a quorum.
     async fn quorum_lost(&self) -> Error {
+        let applied = || self.with(|running| running.replica.control().applied);
         loop {
             sleep(REQUEST_MAX).await;
-            if let Err(error) = self.request(Action::Barrier).await {
+            let before = applied().await.ok();
+            if let Err(error) = self.request(Action::Barrier).await
+                && applied().await.ok() <= before
+            {
                 return error;
             }
         }
