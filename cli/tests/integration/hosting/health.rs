@@ -37,9 +37,10 @@ fn every_view_agrees_on_a_hung_and_a_dead_service() {
     let (mesh, host) = &shop();
     let (node, visit) = (mesh.host_of("shop"), |edge| drop(mesh.request(edge, host, "GET /", 3)));
     under_load(1, visit, || {
-        mesh.sh("bocage exec shop -- killall -STOP httpd");
+        // killall fails if one of the server's children has just exited.
+        mesh.sh("bocage exec shop -- sh -c 'killall -STOP httpd || pidof httpd'");
         await_status(mesh, "degraded", "requests have failed");
-        mesh.sh("bocage exec shop -- killall -CONT httpd");
+        mesh.sh("bocage exec shop -- sh -c 'killall -CONT httpd || pidof httpd'");
         mesh.signal("STOP", &[node], &[RUNNER]);
         await_status(mesh, "down", "runner is not responding");
         mesh.signal("CONT", &[node], &[RUNNER]);

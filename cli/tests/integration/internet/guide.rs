@@ -125,6 +125,8 @@ fn a_custom_domain_serves_https_through_the_loss_of_a_hoster_and_the_ca() {
     publish("txt", json!({"host": format!("{}.", text(&txt["name"])), "value": txt["value"]}));
     publish("cname", json!({"host": format!("{INTERNATIONAL}."), "target": added["records"][0]["value"]}));
     laptop.sh("bocage domains add shop Bücher.example.test && bocage domains check shop");
+    // If the rival's edge has yet to see the proof, the first validation fails and is repeated a minute later.
+    await_domain(&laptop, DOMAIN, |it| !it["certificate"].is_null());
     for name in [DOMAIN, INTERNATIONAL] {
         await_page(&laptop, hosters.iter().chain([&outsider]), name, "one");
     }
