@@ -149,6 +149,8 @@ fn the_last_two_voters_go_on_though_one_holds_entries_that_it_stamped_an_hour_ah
     world.run(Duration::from_secs(40));
     let fast = world.leading();
     world.crash_at(Duration::ZERO, (fast + 1) % 3);
+    let node = world.sites[(fast + 1) % 3].host.node();
+    world.input((fast + 2) % 3, Input::Link { node, up: false });
     world.add_client(fast);
     world.sites[fast].wall_ahead = Duration::from_hours(1);
     world.run(Duration::from_secs(3));
