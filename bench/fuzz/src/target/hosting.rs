@@ -24,8 +24,10 @@ pub(super) const RULES: Target =
     target("rules", "a site's _redirects and _headers", bocage_site::fuzz_rules, rules_seeds);
 pub(super) const RUNNER: Target =
     target("runner", "app descriptions, user files and exec frames", runner, runner_seeds);
-pub(super) const VOLUME: Target =
-    target("volume", "volume messages, log entries and snapshots", bocage_volume::fuzz, volume_seeds);
+pub(super) const VOLUME: Target = Target {
+    bytes_max: 32 << 10,
+    ..target("volume", "volume messages, log entries and snapshots", bocage_volume::fuzz, volume_seeds)
+};
 pub(super) const WEB: Target =
     target("web", "a site's request headers, hostnames, addresses, invites and PEM files", web, web_seeds);
 
