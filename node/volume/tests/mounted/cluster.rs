@@ -94,7 +94,7 @@ impl Cluster {
             services: BTreeMap::new(),
             network: Arc::new(Mutex::new(Network { delay, ..Network::default() })),
             desired: Desired {
-                me: Node([0; 32]),
+                me: node(0),
                 revision: 1,
                 recovery: 0,
                 founders: nodes(0..founders),
