@@ -6,7 +6,11 @@ use std::{
 };
 
 use bocage_node::control::rollout::Contents;
-use bocage_protocol::{cell::Release, placement::Policy};
+use bocage_protocol::{
+    cell::Release,
+    network::{NETWORK_VARIABLE, Network, Route},
+    placement::Policy,
+};
 use bocage_workload::{MountSource, Service};
 use serde::Serialize;
 
@@ -118,7 +122,13 @@ impl Settings {
             let value = format!("{} with {} snapshots", say::in_bytes(volume.size_bytes), volume.snapshots);
             all.show(&format!("volumes.{}", volume.name), value);
         }
-        for (name, value) in env {
+        let network = Network::of(env);
+        let route = |it: &Route| format!("{}{}/ to {}", it.host.as_deref().unwrap_or_default(), it.path, it.to);
+        all.show("allow_from", list(&network.allow_from));
+        all.show("near", list(&network.near));
+        network.routes.iter().for_each(|it| all.hide(&format!("route {}", route(it)), it));
+        network.tcp.iter().for_each(|it| all.hide(&format!("public TCP to {}", it.to), it));
+        for (name, value) in env.iter().filter(|(name, _)| name != NETWORK_VARIABLE) {
             all.hide(&format!("env.{name}"), value);
         }
         all

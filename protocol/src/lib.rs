@@ -15,7 +15,7 @@ pub use bocage_base::{
     resources, ties, time, wire,
 };
 use bocage_base::{flat, kept, status};
-pub use bocage_cell::{caller, cell, manifest, quantity, text};
+pub use bocage_cell::{caller, cell, manifest, network, quantity, text};
 pub use bocage_membership::{attestation, charter, claims, identity, membership, record, vigil};
 pub use bocage_scheduling::{capacity, placement, policies, shares};
 pub use bocage_store::store;

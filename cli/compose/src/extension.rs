@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Manifest keys for which a single value stands for a list of one.
-const LISTS: [&str; 4] = ["place.home", "place.away", "domains.names", "recovery.operators"];
+const LISTS: [&str; 5] = ["place.home", "place.away", "domains.names", "recovery.operators", "tcp.allow"];
 
 impl Translator<'_> {
     pub(crate) fn extension(&mut self) {
@@ -55,6 +55,10 @@ impl Translator<'_> {
             "start_timeout" => self.project.app.start_timeout_ms = node.millis()?,
             "home" | "away" | "voters" | "max_price" | "allow_degraded" => self.set("place", key, node)?,
             "domains" if !node.is_map() => self.set(key, "names", node)?,
+            "routes" | "tcp" | "allow_from" => {
+                let entries = node.items().iter().map(|it| self.toml(key, it)).collect::<Result<_>>()?;
+                self.project.settings.insert(key.into(), toml::Value::Array(entries));
+            }
             "place" => node.map()?.iter().try_for_each(|(key, node)| self.set("place", key, node))?,
             _ => {
                 let value = self.toml(key, node)?;
@@ -116,7 +120,14 @@ impl Translator<'_> {
             Value::Text(text) if is_list => text.split(',').map(str::trim).collect::<Vec<_>>().into(),
             Value::List(_) if is_list => node.strings()?.into(),
             Value::Text(text) if path.starts_with("env.") || path.starts_with("cron.") => text.as_str().into(),
-            Value::Text(_) if matches!(path, "place.allow_degraded" | "http.retry_keyed") => node.boolean()?.into(),
+            Value::Text(_)
+                if matches!(
+                    path,
+                    "place.allow_degraded" | "http.retry_keyed" | "routes.strip_prefix" | "routes.http2"
+                ) =>
+            {
+                node.boolean()?.into()
+            }
             Value::Text(text) => match (text.to_lowercase().parse::<bool>(), text.parse::<i64>()) {
                 (Ok(boolean), _) => boolean.into(),
                 (_, Ok(number)) if number.to_string() == *text => number.into(),

@@ -108,7 +108,9 @@ impl Project {
                 (old.policy.voters, old.policy.allow_degraded, old.env, old.domains);
         }
         (*manifest, *draft) = (found.manifest, new);
-        draft.reserve(&mut manifest.policy)
+        draft.reserve(&mut manifest.policy)?;
+        super::network::reserve(manifest);
+        Ok(())
     }
 
     /// Gives `${BOCAGE_URL}` the ports of the node that this deploy goes through.

@@ -67,7 +67,7 @@ impl Project {
 
 fn keep_settings(manifest: &mut Manifest, old: &Release, is_same_kind: bool) {
     let mut policy = Policy { needs: manifest.policy.needs, ..old.policy.clone() };
-    for kept in [Capabilities::BUCKET_ACCESS, Capabilities::VOLUME] {
+    for kept in [Capabilities::BUCKET_ACCESS, Capabilities::VOLUME, Capabilities::NETWORK, Capabilities::PUBLIC_TCP] {
         if old.policy.instance_needs().contains(kept) {
             policy.needs = Some(policy.needs.unwrap_or(Capabilities::COMPONENT) | kept);
         }

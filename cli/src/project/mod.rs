@@ -5,6 +5,7 @@ mod containers;
 mod inherit;
 mod jobs;
 mod naming;
+mod network;
 mod single;
 pub(crate) mod source;
 
@@ -97,6 +98,7 @@ impl Package {
     }
 
     fn of(mut manifest: Manifest, content: Content) -> Self {
+        network::reserve(&mut manifest);
         if let Content::Site(local) | Content::Containers(local) = &content {
             let replica = &mut manifest.policy.replica;
             replica.disk_bytes = replica.disk_bytes.saturating_add(room_for(local.tree().size_bytes()));
@@ -155,10 +157,13 @@ impl What {
             container.port = self.port.or(container.port);
             let draft = draft.map_or_else(|| single::draft(&found, container), Ok)?;
             draft.reserve(&mut found.manifest.policy)?;
+            network::check_services(&found.manifest, &draft.app)?;
+            network::reserve(&mut found.manifest);
             return Ok(Parts::Containers(found.manifest, draft));
         }
         if matches!(found.manifest.source, Source::Site { .. }) {
             found.manifest.policy.needs = Some(Capabilities::BLOBS | Capabilities::SITE);
+            network::reserve(&mut found.manifest);
             return Ok(Parts::Site(found));
         }
         found.package().map(Parts::Component).map_err(|failure| match failure.exit {

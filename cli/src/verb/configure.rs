@@ -7,6 +7,7 @@ use bocage_protocol::{
     app::Kind,
     cell::{Release, TenantAction, rollout::Intent},
     manifest::Manifest,
+    network::NETWORK_VARIABLE,
     placement::Policy,
 };
 use clap::Args;
@@ -181,7 +182,7 @@ impl Settings {
             home: texts(&policy.home),
             away: texts(&policy.away),
             max_price: policy.max_price.map(|it| it.to_string()),
-            env: env.iter().cloned().collect(),
+            env: env.iter().filter(|(name, _)| name != NETWORK_VARIABLE).cloned().collect(),
         }
     }
 

@@ -5,4 +5,5 @@ pub mod cell;
 pub mod caller;
 pub mod text;
 pub mod quantity;
+pub mod network;
 pub mod manifest;

@@ -8,6 +8,7 @@ use toml::Spanned;
 
 use super::{
     container,
+    network::{CallerSection, Entry, List, RouteSection, TcpSection},
     quantity::{Bytes, Cores, EnvValue, MonthlyPrice, Written},
 };
 use crate::quantity::Region;
@@ -44,6 +45,10 @@ pub(super) struct Document {
     pub(super) checks: Option<Vec<Spanned<container::CheckSection>>>,
     pub(super) volumes: Option<BTreeMap<String, Spanned<container::VolumeSection>>>,
     pub(super) restore: Option<super::restore::Section>,
+    pub(super) routes: List<RouteSection>,
+    pub(super) tcp: List<Entry<TcpSection>>,
+    pub(super) allow_from: List<Entry<CallerSection>>,
+    pub(super) near: Option<Spanned<String>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -69,6 +74,7 @@ pub(super) struct Place {
     pub(super) voters: Option<Count>,
     pub(super) max_price: Option<Written<MonthlyPrice>>,
     pub(super) allow_degraded: Option<bool>,
+    pub(super) near: Option<Spanned<String>>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -50,7 +50,10 @@ impl ManifestError {
             if let Some((wrong, right)) = span.as_ref().and_then(|span| mistyped_header(text, span.start)) {
                 (format!("{wrong} is not a valid header"), Some(format!("write {right}")))
             } else if let Some(key) = unknown_field(message, &ticked) {
-                (format!("unknown key \"{key}\""), Some(nearest(key, &ticked[1..])))
+                let is_misplaced = ["routes", "tcp", "allow_from", "near"].contains(&key);
+                let help =
+                    if is_misplaced { "move it above the first [section]".into() } else { nearest(key, &ticked[1..]) };
+                (format!("unknown key \"{key}\""), Some(help))
             } else if let (true, Some(key)) = (message.starts_with("missing field"), ticked.first()) {
                 (format!("the key \"{key}\" is missing"), None)
             } else if message.starts_with("duplicate key") {

@@ -21,6 +21,7 @@ mod cron;
 mod events;
 mod restore;
 mod bucket;
+mod network;
 mod regions;
 mod require;
 mod warnings;
@@ -180,7 +181,9 @@ impl Check<'_> {
         let domains = self.domains(document)?;
         let stores = document.state.iter().flatten().map(|(name, _)| name);
         let strong = stores.filter(|name| !policy.converges(name)).cloned().collect();
-        Ok(Manifest { app, source, env, policy, domains, strong })
+        let mut manifest = Manifest { app, source, env, policy, domains, strong };
+        self.network(document, &mut manifest)?;
+        Ok(manifest)
     }
 
     fn app(&self, document: &Document) -> Result<String, ManifestError> {

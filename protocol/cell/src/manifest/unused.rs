@@ -26,7 +26,11 @@ impl Check<'_> {
             (!has_stores, "state", "only components use stores"),
             (has_away && has_stores && policy.cut.away == AwayInCut::Stop, "cut.stale_for_max", "cut.away is \"stop\""),
             (document.site.is_some(), "env http.retry_keyed", "a static site runs no code"),
-            (is_private, "container.http2 http domains", "the container is not public"),
+            (
+                is_private && document.routes.is_none() && document.tcp.is_none(),
+                "container.http2 http domains",
+                "the container is not public",
+            ),
             (
                 is_private && document.checks.is_none(),
                 "container.port container.internal_port",

@@ -35,8 +35,12 @@ impl Capabilities {
     pub const BUCKET_ACCESS: Self = Self(1 << 10);
     /// Applies a container release's options, such as seeded volumes and generated secrets.
     pub const CONTAINER_OPTIONS: Self = Self(1 << 11);
+    /// Applies routes, and connects a tenant's apps to each other.
+    pub const NETWORK: Self = Self(1 << 12);
+    /// Its operator allows public TCP ports.
+    pub const PUBLIC_TCP: Self = Self(1 << 13);
 
-    const NAMES: [(Self, &str); 12] = [
+    const NAMES: [(Self, &str); 14] = [
         (Self::COMPONENT, "components"),
         (Self::OUTBOUND, "outbound access"),
         (Self::BLOBS, "blob storage"),
@@ -49,6 +53,8 @@ impl Capabilities {
         (Self::BUCKET, "buckets"),
         (Self::BUCKET_ACCESS, "attached buckets"),
         (Self::CONTAINER_OPTIONS, "compose features newer than 0.2.0"),
+        (Self::NETWORK, "routes and the private network"),
+        (Self::PUBLIC_TCP, "public TCP ports"),
     ];
 
     /// Containers of an architecture, as OCI names it.
