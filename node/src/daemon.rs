@@ -352,6 +352,7 @@ impl Daemon {
             tokio::spawn(renew_certificate(node.clone(), path.to_owned())),
             tokio::spawn(sweeping),
             tokio::spawn(eraser.run()),
+            tokio::spawn(workloads.connections.clone().run()),
         ];
         tasks.extend(https.into_iter().chain(dns));
         Ok(Self { node, id: me, edge: edge_addr, control: control_addr, driver, mesh, runtime, leave, left, tasks })

@@ -34,6 +34,7 @@ pub mod ports;
 pub mod traffic;
 mod apps;
 mod instances;
+mod network;
 mod workloads;
 pub mod hosting;
 

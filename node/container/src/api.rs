@@ -23,6 +23,9 @@ pub struct Features {
     /// It applies all of a [`PodSpec`].
     #[serde(default)]
     pub options: bool,
+    /// It hands over connections to other apps.
+    #[serde(default)]
+    pub network: bool,
 }
 
 /// A [`Launch`] with what only newer runners apply.
@@ -40,6 +43,8 @@ pub struct PodSpec {
     pub hostnames: Vec<String>,
     /// The ports in its URLs.
     pub edge_ports: std::collections::BTreeSet<u16>,
+    /// Lowercase names that lead to services of other apps.
+    pub links: std::collections::BTreeMap<String, crate::PrivateName>,
 }
 
 impl From<Launch> for PodSpec {

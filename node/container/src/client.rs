@@ -182,11 +182,27 @@ impl Client {
         self.call(Request::SetHostnames { pod: pod.into(), hostnames }).await
     }
 
+    /// As [`Self::connect`], but never follows one of [`PodSpec::links`].
+    pub async fn connect_own(&self, pod: &str, service: Option<&str>, port: u16) -> Result<TcpStream> {
+        self.socket(Request::ConnectOwn { pod: pod.into(), service: service.map(Into::into), port }).await
+    }
+
+    /// Waits for the pod's next connection to another app, with its name and port. `None`: the runner is too old.
+    pub async fn accept_private(&self, pod: &str) -> Result<Option<(TcpStream, (crate::PrivateName, u16))>> {
+        match self.addressed_socket(Request::AcceptPrivate { pod: pod.into() }).await {
+            Err(error) if error.message.starts_with(wire::UNKNOWN_REQUEST) => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
     async fn socket(&self, request: Request) -> Result<TcpStream> {
-        let stream = self.open(request).await?;
-        let ((), mut fds) = self.reply(&stream).await?;
+        self.addressed_socket(request).await.map(|(socket, ())| socket)
+    }
+
+    async fn addressed_socket<T: DeserializeOwned>(&self, request: Request) -> Result<(TcpStream, T)> {
+        let (to, mut fds) = self.reply(&self.open(request).await?).await?;
         let socket = fds.pop().ok_or_else(|| Error::host("cannot receive a socket: too many open files"))?;
-        TcpStream::from_std(socket.into()).or_cannot("register a socket")
+        Ok((TcpStream::from_std(socket.into()).or_cannot("register a socket")?, to))
     }
 
     /// The backlog, then live lines until the pod or the runner is gone. Waits a few seconds for the pod to appear.
@@ -245,7 +261,7 @@ impl Client {
 }
 
 fn may_fall_back(spec: &PodSpec, error: &Error) -> bool {
-    error.message.starts_with(wire::UNKNOWN_REQUEST) && !spec.options.are_required()
+    error.message.starts_with(wire::UNKNOWN_REQUEST) && !spec.options.are_required() && spec.links.is_empty()
 }
 
 #[cfg(test)]

@@ -30,5 +30,6 @@ pub use host::directory::clean;
 pub use host::privilege::enter;
 pub use host::probe::{Report, probe};
 pub use net::buckets::{BUCKET_HOST, has_bucket};
+pub use net::private::PrivateName;
 pub use server::serve;
 pub use volumes::{Attached, Volumes};

@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     fs::{self, Permissions},
     io,
+    os::fd::OwnedFd,
     os::unix::fs::{FileTypeExt, PermissionsExt, chown},
     sync::{
         Arc,
@@ -30,7 +31,7 @@ use crate::{
     layers::Layers,
     net::buckets::Backlog,
     pod::{
-        Pod, Purpose, admission, lifecycle,
+        Pod, Purpose, Sandbox, admission, lifecycle,
         session::{self, Session},
     },
     wire::{self, Request, ShortPath, UNKNOWN_REQUEST},
@@ -120,10 +121,10 @@ async fn while_connected<T>(client: &UnixStream, future: impl Future<Output = T>
 
 async fn pass_socket(
     client: &UnixStream,
-    socket: impl Future<Output = Result<std::os::fd::OwnedFd>>,
+    socket: impl Future<Output = Result<(OwnedFd, impl Serialize)>>,
 ) -> io::Result<()> {
     match while_connected(client, socket).await? {
-        Ok(socket) => wire::send(client, &Result::<()>::Ok(()), &[socket]).await,
+        Ok((socket, to)) => wire::send(client, &Result::<_>::Ok(to), &[socket]).await,
         Err(error) => refuse(client, error).await,
     }
 }
@@ -165,7 +166,9 @@ impl Runner {
             }
         };
         match request {
-            Request::Info => reply(&client, Ok(Features { info: self.info().await, options: true })).await,
+            Request::Info => {
+                reply(&client, Ok(Features { info: self.info().await, options: true, network: true })).await
+            }
             Request::MissingLayers { owner, digests } => {
                 reply(&client, self.on_thread(move |it| Ok(it.layers.missing(&owner, digests))).await).await
             }
@@ -191,8 +194,17 @@ impl Runner {
                 reply(&client, self.on_thread(list).await).await
             }
             Request::Connect { pod, service, port } => {
-                pass_socket(&client, self.connect(&pod, service.as_deref(), port)).await
+                pass_socket(
+                    &client,
+                    self.connect(&pod, async move |it| it.connect_or_call(service.as_deref(), port).await),
+                )
+                .await
             }
+            Request::ConnectOwn { pod, service, port } => {
+                pass_socket(&client, self.connect(&pod, async move |it| it.connect(service.as_deref(), port).await))
+                    .await
+            }
+            Request::AcceptPrivate { pod } => pass_socket(&client, self.accept(&pod, |it| &it.private.backlog)).await,
             Request::Accept { pod } => pass_socket(&client, self.accept(&pod, |it| &it.buckets)).await,
             Request::AcceptHairpin { pod } => pass_socket(&client, self.accept(&pod, |it| &it.hairpin.backlog)).await,
             Request::SetHostnames { pod, hostnames } => {
@@ -300,14 +312,18 @@ impl Runner {
         reply(client, Ok(())).await
     }
 
-    async fn accept(&self, name: &str, backlog: fn(&Pod) -> &Backlog) -> Result<std::os::fd::OwnedFd> {
+    async fn accept<T>(&self, name: &str, backlog: fn(&Pod) -> &Backlog<T>) -> Result<(OwnedFd, T)> {
         let pod = self.find(name)?;
         pod.disconnect.run_until_cancelled(backlog(&pod).accept()).await.ok_or_else(|| pod.stopped())?
     }
 
-    async fn connect(&self, name: &str, service: Option<&str>, port: u16) -> Result<std::os::fd::OwnedFd> {
+    async fn connect(
+        &self,
+        name: &str,
+        dial: impl AsyncFnOnce(Arc<Sandbox>) -> Result<OwnedFd>,
+    ) -> Result<(OwnedFd, ())> {
         let pod = self.find(name)?;
-        pod.disconnect.run_until_cancelled(pod.sandbox()?.connect(service, port)).await.ok_or_else(|| pod.stopped())?
+        Ok((pod.disconnect.run_until_cancelled(dial(pod.sandbox()?)).await.ok_or_else(|| pod.stopped())??, ()))
     }
 
     async fn logs(&self, name: &str, client: &UnixStream) -> io::Result<()> {

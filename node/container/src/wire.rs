@@ -50,6 +50,8 @@ pub(crate) enum Request {
     Connect { pod: String, service: Option<String>, port: u16 },
     Accept { pod: String },
     AcceptHairpin { pod: String },
+    AcceptPrivate { pod: String },
+    ConnectOwn { pod: String, service: Option<String>, port: u16 },
     SetHostnames { pod: String, hostnames: Vec<String> },
     ScratchUse { pod: String },
     Meter { pod: String, bytes_per_second: Option<u64> },

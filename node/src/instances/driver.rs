@@ -16,6 +16,7 @@ use bocage_protocol::{
     id::InstanceId,
     identity::Keypair,
     io::Start,
+    network::Endpoint,
     placement::Job,
 };
 use futures::future::BoxFuture;
@@ -104,6 +105,11 @@ pub(crate) trait Running: Any + Send + Sync {
 
     /// What keeps it from serving properly. It is called every second, and must not block.
     fn trouble(&self) -> Option<Trouble> {
+        None
+    }
+
+    /// Connects to one of its ports, or says why it cannot. `None`: its kind has no ports.
+    async fn connect(&self, _to: &Endpoint) -> Option<Result<tokio::net::TcpStream, String>> {
         None
     }
 

@@ -125,7 +125,7 @@ impl Instances {
         running.downcast().ok()
     }
 
-    async fn running(&self, instance: InstanceId) -> Option<Arc<dyn Running>> {
+    pub(crate) async fn running(&self, instance: InstanceId) -> Option<Arc<dyn Running>> {
         let mut serving = lock(&self.slots).get(&instance)?.serving.clone();
         serving.wait_for(|it| !matches!(it, Serving::Held)).await.ok()?.running()
     }

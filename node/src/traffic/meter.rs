@@ -48,7 +48,7 @@ impl Transfer {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Direction {
+pub(crate) enum Direction {
     Received,
     Sent,
 }
@@ -159,7 +159,7 @@ impl Meter {
     }
 
     /// Waits until the bytes may pass, and counts them.
-    pub(super) async fn pass(&self, direction: Direction, bytes: usize) {
+    pub(crate) async fn pass(&self, direction: Direction, bytes: usize) {
         let was_delayed = self.paces[direction as usize].pass(bytes).await;
         self.count(direction, bytes, was_delayed);
     }

@@ -20,7 +20,10 @@ use utoipa::ToSchema;
 
 use crate::{runtime::RunError, settings::wall};
 
-pub(crate) use self::{exchange::Exchange, meter::Meters};
+pub(crate) use self::{
+    exchange::Exchange,
+    meter::{Direction, Meter, Meters},
+};
 pub use self::{
     meter::{Transfer, TransferHistory},
     visit::{VISITS_PAGE_MAX, Visit},

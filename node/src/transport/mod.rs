@@ -203,6 +203,7 @@ struct IncomingReceivers {
     volume: Option<mpsc::Receiver<Incoming>>,
     tunnel: Option<mpsc::Receiver<Incoming>>,
     bucket: Option<mpsc::Receiver<Incoming>>,
+    session: Option<mpsc::Receiver<Incoming>>,
 }
 
 /// The transport has more dials and hangups to do than it may.
@@ -224,6 +225,7 @@ impl Mesh {
         let (volume_sender, volume) = mpsc::channel(INCOMING_MAX);
         let (tunnel_sender, tunnel) = mpsc::channel(INCOMING_MAX);
         let (bucket_sender, bucket) = mpsc::channel(INCOMING_MAX);
+        let (session_sender, session) = mpsc::channel(INCOMING_MAX);
         let shared = Arc::new(Shared {
             node: keys.node(),
             links: Links::default(),
@@ -238,6 +240,7 @@ impl Mesh {
                 volume: Some(volume),
                 tunnel: Some(tunnel),
                 bucket: Some(bucket),
+                session: Some(session),
             }),
             listening: Mutex::default(),
             relay: config.relay.map(relay::Relay::new),
@@ -253,6 +256,7 @@ impl Mesh {
             volume: volume_sender,
             tunnel: tunnel_sender,
             bucket: bucket_sender,
+            session: session_sender,
         };
         // A thread of its own: no guest, however busy, delays a heartbeat, and what arrives at an idle node wakes one thread,
         // where a pool of them would wake a second one to look for more.
@@ -348,10 +352,23 @@ impl Mesh {
     /// # Errors
     /// When there is no link, or it opens no stream.
     pub async fn open(&self, peer: NodeId, purpose: Purpose) -> Result<MeshStream, OpenError> {
+        self.open_kind(peer, Kind::For(purpose)).await
+    }
+
+    /// Opens a stream for TCP connections to apps.
+    pub(crate) async fn open_session(&self, peer: NodeId) -> Result<MeshStream, OpenError> {
+        self.open_kind(peer, Kind::Session).await
+    }
+
+    pub(crate) fn incoming_sessions(&self) -> Option<mpsc::Receiver<Incoming>> {
+        bocage_task::lock(&self.0.incoming).session.take()
+    }
+
+    async fn open_kind(&self, peer: NodeId, kind: Kind) -> Result<MeshStream, OpenError> {
         let link = self.0.links.of(peer).ok_or(OpenError::NoLink(peer))?;
         let primary = link.primary();
         let held = primary.hold();
-        let opened = link.closed.run_until_cancelled(primary.open(Kind::For(purpose))).await;
+        let opened = link.closed.run_until_cancelled(primary.open(kind)).await;
         let stream = opened.ok_or(OpenError::NoLink(peer))?.map_err(|error| OpenError::Link(peer, error))?;
         Ok(MeshStream::new(stream, &link, held, None))
     }

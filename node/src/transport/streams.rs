@@ -45,6 +45,8 @@ pub(super) enum Kind {
     Pulse,
     /// For others in this crate.
     For(Purpose),
+    /// A session that carries TCP connections to apps.
+    Session,
     /// A peer asks this node to relay: taken in only where that is offered. libp2p's name, for its client asks.
     Hop,
     /// This node tells a peer that somebody wants a circuit to it. libp2p's name, for its client answers.
@@ -52,7 +54,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
         Self::Frames(Urgency::Control),
         Self::Frames(Urgency::Request),
         Self::Frames(Urgency::Bulk),
@@ -64,6 +66,7 @@ impl Kind {
         Self::For(Purpose::Volume),
         Self::For(Purpose::Tunnel),
         Self::For(Purpose::Bucket),
+        Self::Session,
     ];
 
     /// What peers may open.
@@ -84,6 +87,7 @@ impl Kind {
             Self::For(Purpose::Volume) => "/bocage/volume/1",
             Self::For(Purpose::Tunnel) => "/bocage/tunnel/1",
             Self::For(Purpose::Bucket) => "/bocage/bucket/1",
+            Self::Session => "/bocage/tcp/1",
             Self::Hop => "/libp2p/circuit/relay/0.2.0/hop",
             Self::Stop => "/libp2p/circuit/relay/0.2.0/stop",
         })

@@ -95,6 +95,7 @@ pub(super) struct IncomingSenders {
     pub(super) volume: mpsc::Sender<IncomingStream>,
     pub(super) tunnel: mpsc::Sender<IncomingStream>,
     pub(super) bucket: mpsc::Sender<IncomingStream>,
+    pub(super) session: mpsc::Sender<IncomingStream>,
 }
 
 /// The swarm and what belongs to it.
@@ -586,7 +587,7 @@ impl Task {
         }
         let share = match kind {
             Kind::Frames(_) | Kind::Pulse => &link.readers,
-            Kind::For(_) | Kind::Hop | Kind::Stop => &link.streams,
+            Kind::For(_) | Kind::Session | Kind::Hop | Kind::Stop => &link.streams,
         };
         let Ok(share) = Arc::clone(share).try_acquire_owned() else {
             return self.shared.metrics.refuse(Refused::Stream);
@@ -602,15 +603,19 @@ impl Task {
             }
             Kind::Hop => self.relay(link, stream, share),
             Kind::Stop => unreachable!("libp2p's client takes these"),
-            Kind::For(purpose) => {
-                let sender = match purpose {
-                    Purpose::Http => &self.incoming.http,
-                    Purpose::Content => &self.incoming.content,
-                    Purpose::Logs => &self.incoming.logs,
-                    Purpose::Control => &self.incoming.control,
-                    Purpose::Volume => &self.incoming.volume,
-                    Purpose::Tunnel => &self.incoming.tunnel,
-                    Purpose::Bucket => &self.incoming.bucket,
+            Kind::For(_) | Kind::Session => {
+                let sender = if let Kind::For(purpose) = kind {
+                    match purpose {
+                        Purpose::Http => &self.incoming.http,
+                        Purpose::Content => &self.incoming.content,
+                        Purpose::Logs => &self.incoming.logs,
+                        Purpose::Control => &self.incoming.control,
+                        Purpose::Volume => &self.incoming.volume,
+                        Purpose::Tunnel => &self.incoming.tunnel,
+                        Purpose::Bucket => &self.incoming.bucket,
+                    }
+                } else {
+                    &self.incoming.session
                 };
                 let Some(opener) = self.swarm.behaviour().streams.opener(connection) else { return };
                 let stream = MeshStream::new(stream, &link, opener.hold(), Some(share));

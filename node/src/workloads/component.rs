@@ -22,6 +22,7 @@ use crate::{
     content::Contents,
     inbox::Inlet,
     instances::driver::{Driver, Failed, Prepared, Running, Served, open_secrets},
+    network::{Connections, private::Client},
     runtime::{Body, RequestContext, Runtime as _, Source, WasmRuntime},
 };
 
@@ -138,4 +139,19 @@ impl Drop for Loaded {
             None => {}
         }
     }
+}
+
+/// Connects components to their tenant's apps.
+pub(super) fn private_network(connections: &Arc<Connections>) -> bocage_wasm::PrivateNetwork {
+    let connections = Arc::downgrade(connections);
+    Box::new(move |instance, host, port| {
+        let (name, connections) = (bocage_container::PrivateName::parse(host)?, connections.upgrade()?);
+        let (guest, stream) = tokio::io::duplex(64 << 10);
+        tokio::spawn(async move {
+            if let Some(client) = Client::new(connections, instance).await {
+                client.connect(stream, name, port).await;
+            }
+        });
+        Some(guest)
+    })
 }

@@ -27,6 +27,7 @@ use crate::{
         Instances,
         driver::{Driver, Drivers},
     },
+    network::Connections,
     runtime::WasmRuntime,
     settings::Hosting,
 };
@@ -38,6 +39,7 @@ pub(crate) struct Workloads {
     pub(crate) drivers: Arc<Drivers>,
     pub(crate) containers: Arc<Containers>,
     pub(crate) buckets: Arc<Buckets>,
+    pub(crate) connections: Arc<Connections>,
 }
 
 impl Workloads {
@@ -52,7 +54,16 @@ impl Workloads {
         host.provide(Capabilities::WASI_0_3.when(settings.wasm.wasi_0_3));
         let instances = Arc::new(Instances::new(host.clone()));
         let buckets = Arc::new(Buckets::new(host.clone(), instances.clone()));
-        let containers = Arc::new(Containers::new(host.clone(), instances.clone(), buckets.clone(), settings, origins));
+        let connections = Arc::new(Connections::new(host.clone(), instances.clone(), origins.zone.clone()));
+        wasm.set_private_network(component::private_network(&connections));
+        let containers = Arc::new(Containers::new(
+            host.clone(),
+            instances.clone(),
+            buckets.clone(),
+            connections.clone(),
+            settings,
+            origins,
+        ));
         wasm.set_internal(buckets.for_components());
         let drivers: [(Kind, Arc<dyn Driver>); _] = [
             (Kind::Component, Arc::new(Components::new(host.clone(), wasm, contents, inlet))),
@@ -60,7 +71,7 @@ impl Workloads {
             (Kind::Container, containers.clone()),
             (Kind::Bucket, buckets.clone()),
         ];
-        Self { host, instances, drivers: Arc::new(drivers.into()), containers, buckets }
+        Self { host, instances, drivers: Arc::new(drivers.into()), containers, buckets, connections }
     }
 
     /// The state of this node's copy of the app's volumes or objects.

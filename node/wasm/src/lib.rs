@@ -56,7 +56,8 @@ pub use compiler::{Compiler, compile};
 pub use config::WasmConfig;
 pub use imports::{Needs, check};
 pub use outbound::{
-    Addresses, Connecting, Internal, Network, OUTBOUND_MAX, OUTBOUND_PER_INSTANCE_MAX, OwnAddress, SystemNetwork,
+    Addresses, Connecting, Internal, Network, OUTBOUND_MAX, OUTBOUND_PER_INSTANCE_MAX, OwnAddress, PrivateNetwork,
+    SystemNetwork,
 };
 pub use request::{BodyFault, GuestBody};
 pub use swaps::swaps;

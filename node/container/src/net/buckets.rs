@@ -18,22 +18,27 @@ pub(super) const ADDRESS: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(10, 90,
 /// A connection to a bucket waits this long for a daemon that is restarting.
 const HAND_OVER_MAX: Duration = Duration::from_secs(30);
 
-pub(crate) struct Backlog {
-    sender: mpsc::Sender<TcpStream>,
-    receiver: Mutex<mpsc::Receiver<TcpStream>>,
+/// Connections for the daemon, each with what it must know of their destination.
+pub(crate) struct Backlog<T = ()> {
+    sender: mpsc::Sender<(TcpStream, T)>,
+    receiver: Mutex<mpsc::Receiver<(TcpStream, T)>>,
 }
 
-impl Default for Backlog {
+impl<T> Default for Backlog<T> {
     fn default() -> Self {
         let (sender, receiver) = mpsc::channel(1);
         Self { sender, receiver: receiver.into() }
     }
 }
 
-impl Backlog {
-    pub(crate) async fn accept(&self) -> Result<OwnedFd> {
-        let stream = self.receiver.lock().await.recv().await.expect("the backlog holds a sender");
-        Ok(stream.into_std().or_cannot("pass on a connection")?.into())
+impl<T> Backlog<T> {
+    pub(super) async fn offer(&self, stream: TcpStream, to: T) -> bool {
+        self.sender.send_timeout((stream, to), HAND_OVER_MAX).await.is_ok()
+    }
+
+    pub(crate) async fn accept(&self) -> Result<(OwnedFd, T)> {
+        let (stream, to) = self.receiver.lock().await.recv().await.expect("the backlog holds a sender");
+        Ok((stream.into_std().or_cannot("pass on a connection")?.into(), to))
     }
 }
 
@@ -50,9 +55,9 @@ impl Sandbox {
     }
 
     /// Relayed, so that it stops with the pod and pauses with its lease.
-    pub(super) async fn relay_to_daemon(&self, backlog: &Backlog, inside: TcpStream) {
+    pub(super) async fn relay_to_daemon<T>(&self, backlog: &Backlog<T>, inside: TcpStream, to: T) {
         if let Ok((outer, inner)) = self.pair().await
-            && backlog.sender.send_timeout(outer, HAND_OVER_MAX).await.is_ok()
+            && backlog.offer(outer, to).await
         {
             self.lease.relay(inside, inner, None).await;
         }

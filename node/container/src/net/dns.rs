@@ -129,7 +129,11 @@ impl Gateway {
             let named = peers.filter(|(_, peer)| names(peer).any(|it| it.eq_ignore_ascii_case(name)));
             let ips = named.map(|(ip, _)| ip).chain((name == "localhost").then_some(Ipv4Addr::LOCALHOST));
             let is_private = !name.contains('.') || PRIVATE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
-            (ips.chain(self.sandbox.resolve_bucket(name)).map(|ip| RData::A(A(ip))).collect(), is_private)
+            let mut ips: Vec<_> = ips.chain(self.sandbox.resolve_bucket(name)).collect();
+            if ips.is_empty() {
+                ips.extend(self.sandbox.resolve_private(service, name));
+            }
+            (ips.into_iter().map(|ip| RData::A(A(ip))).collect(), is_private)
         };
         if found.is_empty() {
             return is_private.then_some(Err(ResponseCode::NXDomain));

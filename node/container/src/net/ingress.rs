@@ -42,6 +42,16 @@ impl Sandbox {
         Ok(stream.into_std().or_cannot("pass on a connection")?.into())
     }
 
+    /// The same, but a link leads to a service of another app, as it does for the pod itself.
+    pub(crate) async fn connect_or_call(self: &Arc<Self>, service: Option<&str>, port: u16) -> Result<OwnedFd> {
+        let Some(name) = service.and_then(|it| self.pod.private.link(it)) else {
+            return self.connect(service, port).await;
+        };
+        let (outer, inner) = self.pair().await.or_cannot("relay a connection")?;
+        self.pod.private.backlog.offer(inner, (name, port)).await;
+        Ok(outer.into_std().or_cannot("pass on a connection")?.into())
+    }
+
     /// Connects directly, whatever the lease.
     pub(crate) async fn dial(&self, service: usize, port: u16) -> Result<TcpStream> {
         let connecting = self.socket().await?.connect((address(self.plan.network_of(service)), port).into());

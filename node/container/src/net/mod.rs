@@ -6,6 +6,7 @@ pub(crate) mod outbound;
 mod policy;
 pub(crate) mod buckets;
 pub(crate) mod hairpin;
+pub(crate) mod private;
 mod dns;
 pub(crate) mod lease;
 pub(crate) mod meter;

@@ -109,10 +109,13 @@ impl Gateway {
         }
         reset_on_close(&inside, true);
         if target == buckets::ADDRESS && buckets::has_bucket(&self.sandbox.plan.launch.env) {
-            return self.sandbox.relay_to_daemon(&self.sandbox.pod.buckets, inside).await;
+            return self.sandbox.relay_to_daemon(&self.sandbox.pod.buckets, inside, ()).await;
         }
         if self.sandbox.is_hairpin(service, target) {
-            return self.sandbox.relay_to_daemon(&self.sandbox.pod.hairpin.backlog, inside).await;
+            return self.sandbox.relay_to_daemon(&self.sandbox.pod.hairpin.backlog, inside, ()).await;
+        }
+        if let Some(name) = self.sandbox.private_name(service, (*target.ip()).into()) {
+            return self.sandbox.call(inside, name, target.port()).await;
         }
         if let Err(reason) = self.policy.check(&self.sandbox.plan.services()[service], target) {
             return self.report(service, &format!("outbound connection to {target} refused: {reason}"));

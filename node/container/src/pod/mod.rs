@@ -20,7 +20,7 @@ use crate::{
     Error, ErrorKind, PodSpec, PodStatus, Result, ServiceState, ServiceStatus,
     api::{OutOfMemory, PodReport},
     holder::{Plan, handle::Holder},
-    net::{buckets::Backlog, hairpin::Hairpin, ingress::Ingress, lease::Lease, meter::Meter},
+    net::{buckets::Backlog, hairpin::Hairpin, ingress::Ingress, lease::Lease, meter::Meter, private::Private},
     redact::Redactor,
 };
 
@@ -46,6 +46,7 @@ pub(crate) struct Pod {
     pub(crate) log: log::Log,
     pub(crate) buckets: Backlog,
     pub(crate) hairpin: Hairpin,
+    pub(crate) private: Private,
     pub(crate) meter: Meter,
     redactor: Redactor,
     state: watch::Sender<State>,
@@ -112,6 +113,7 @@ impl Pod {
             sandbox: OnceLock::new(),
             buckets: Backlog::default(),
             hairpin: Hairpin::new(spec),
+            private: Private::new(spec),
             meter: Meter::default(),
             redactor: Redactor::new(&spec.redacted),
             stop: kill.child_token(),
@@ -212,7 +214,9 @@ impl Pod {
 
 impl Sandbox {
     pub(crate) fn index_of(&self, name: &str) -> Result<usize> {
-        let index = self.plan.services().iter().position(|service| service.name == name);
+        let names = || self.plan.services().iter().map(|service| &service.name);
+        // A name from DNS has lost its case.
+        let index = names().position(|it| it == name).or_else(|| names().position(|it| it.eq_ignore_ascii_case(name)));
         index.ok_or_else(|| self.choose_service(&format!("the app has no service {name:?}")))
     }
 

@@ -20,6 +20,7 @@ use tokio::time::sleep;
 use super::{
     Containers, images,
     pod::{Label, Pod},
+    private::{lasting, links},
     rescue,
     runner::VolumeKey,
     values::{self, lacks_secret, restrict},
@@ -43,13 +44,14 @@ pub(super) struct Release {
 ///
 /// A pod that uses its URL appends a hash of that.
 pub(super) fn pod_name(start: &Start) -> String {
-    let given = ContentHash::of(&codec::encode(&(&start.workload, &start.env, start.secrets.word()))).to_string();
+    let given =
+        ContentHash::of(&codec::encode(&(&start.workload, lasting(&start.env), start.secrets.word()))).to_string();
     format!("{}-{}-{}", start.instance.cell, start.instance.number, &given[..16])
 }
 
 /// The same without the secrets' generation, which a revert raises. The pod that never stopped serving then stays.
 pub(super) fn contents(start: &Start) -> ContentHash {
-    ContentHash::of(&codec::encode(&(&start.workload, &start.env, start.secrets.word().1)))
+    ContentHash::of(&codec::encode(&(&start.workload, lasting(&start.env), start.secrets.word().1)))
 }
 
 impl Release {
@@ -76,7 +78,7 @@ impl Release {
                 text: text.into(),
             });
         }
-        let inputs = Some(ContentHash::of(&codec::encode(&(&start.workload, &start.env, &secrets))));
+        let inputs = Some(ContentHash::of(&codec::encode(&(&start.workload, lasting(&start.env), &secrets))));
         let has_served = has_served(app, start)
             || containers
                 .pods(start.instance)
@@ -101,7 +103,7 @@ impl Release {
             label: serde_json::to_string(&label).map_err(Failed::host)?,
             owner: app.tenant.to_string(),
             app: description,
-            env: start.env.clone(),
+            env: lasting(&start.env),
             secrets,
             run_release_command: false,
             volumes: app.policy.has_volumes().then(|| VolumeKey::of_lease(app, number).encode()),
@@ -109,6 +111,7 @@ impl Release {
         let url = origins.url(app, edge);
         let mut spec = values::resolve(launch, options, &url).map_err(|invalid| Failed::app(invalid.0))?;
         spec.has_served = has_served;
+        spec.links = links(&start.env);
         if label.ingress.is_some() {
             let edges = spec.options.edge.iter().chain([&origins.edge]);
             spec.edge_ports = edges.flat_map(|it| it.https_port.into_iter().chain([it.http_port])).collect();

@@ -9,6 +9,7 @@ pub(crate) mod images;
 mod values;
 pub(crate) mod origin;
 mod hairpin;
+mod private;
 mod traffic;
 mod census;
 pub(crate) mod rescue;
@@ -51,6 +52,7 @@ use crate::{
         driver::{Driver, Failed, Missing, Prepared, Running},
     },
     leaving::Leaving,
+    network::Connections,
     runtime::BoxError,
     settings::Hosting,
 };
@@ -63,6 +65,7 @@ pub(crate) struct Containers {
     host: Arc<Host>,
     instances: Arc<Instances>,
     buckets: Arc<Buckets>,
+    connections: Arc<Connections>,
     runner: Option<Runner>,
     origins: Origins,
     edge: OnceLock<(Weak<bocage_edge::Entry>, Leaving)>,
@@ -157,11 +160,13 @@ impl Driver for Containers {
         let info = timeout(INFO_MAX, self.runner.as_ref()?.pods.features()).await.ok().and_then(Result::ok);
         let has_volumes = info.as_ref().is_some_and(|it| it.info.volumes);
         let serves_volumes = has_volumes && self.runner.as_ref()?.has_volume_service(INFO_MAX).await;
+        let is_outdated = info.as_ref().is_some_and(|it| !it.network);
         let provided = info.and_then(|it| {
             let optional = Capabilities::VOLUME.when(serves_volumes) | Capabilities::CONTAINER_OPTIONS.when(it.options);
             Some(Capabilities::containers(&it.info.architecture)? | optional)
         });
-        let capabilities = needing_runner().without(provided.unwrap_or(Capabilities::NONE));
+        let capabilities =
+            needing_runner().without(provided.unwrap_or(Capabilities::NONE)) | Capabilities::NETWORK.when(is_outdated);
         Some(Missing { capabilities, is_down: provided.is_none() || has_volumes != serves_volumes })
     }
 
@@ -182,6 +187,7 @@ impl Containers {
         host: Arc<Host>,
         instances: Arc<Instances>,
         buckets: Arc<Buckets>,
+        connections: Arc<Connections>,
         settings: &Hosting,
         origins: Origins,
     ) -> Self {
@@ -192,7 +198,7 @@ impl Containers {
             census: watch::Sender::new(Census::new()),
         });
         host.provide(needing_runner().when(runner.is_some()));
-        Self { host, instances, buckets, runner, origins, edge: OnceLock::new() }
+        Self { host, instances, buckets, connections, runner, origins, edge: OnceLock::new() }
     }
 
     pub(crate) fn runner(&self) -> Result<&Runner, &'static str> {

@@ -105,6 +105,12 @@ impl Pod {
             census: runner.census.subscribe(),
         });
         tokio::spawn(pod.clone().copy_logs(containers.host.logs.clone()));
+        tokio::spawn(super::private::serve(
+            containers.connections.clone(),
+            pod.client.clone(),
+            pod.label.instance(),
+            Arc::downgrade(&pod),
+        ));
         let meters = containers.host.meters.clone();
         tokio::spawn(super::traffic::follow(meters, pod.client.clone(), pod.label.cell, Arc::downgrade(&pod)));
         if pod.upstream.is_some() {
@@ -161,6 +167,10 @@ impl Running for Pod {
 
     fn trouble(&self) -> Option<Trouble> {
         self.census.borrow().trouble(&self.name, self.created, self.label.ingress.as_ref().map(|it| &it.service[..]))
+    }
+
+    async fn connect(&self, to: &bocage_protocol::network::Endpoint) -> Option<Result<tokio::net::TcpStream, String>> {
+        Some(super::private::connect(&self.client, &self.name, to).await)
     }
 
     async fn execute(&self, job: &Job, output: &mut Output<'_>) -> Result<(), BoxError> {

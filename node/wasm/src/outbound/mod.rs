@@ -36,7 +36,7 @@ use wasmtime_wasi_http::{DEFAULT_FORBIDDEN_HEADERS, Error as HttpError, RequestO
 use self::{budget::Budget, idle::Idle, refused::Refused};
 use super::app::App;
 
-pub use internal::Internal;
+pub use internal::{Internal, PrivateNetwork};
 pub use network::{Addresses, Connecting, Network, OwnAddress, SystemNetwork};
 
 /// Requests that guests of all apps have under way at once; one more fails with `connection-limit-reached`.
@@ -60,6 +60,7 @@ const BODY_CHUNK_BYTES_MAX: usize = 64 << 10;
 pub(super) struct Gate {
     network: Arc<dyn Network>,
     internal: OnceLock<Box<dyn Internal>>,
+    private: OnceLock<PrivateNetwork>,
     tls: TlsConnector,
     room: Arc<Semaphore>,
 }
@@ -102,6 +103,7 @@ impl Gate {
         Self {
             network,
             internal: OnceLock::new(),
+            private: OnceLock::new(),
             tls: Arc::new(config).into(),
             room: Arc::new(Semaphore::new(OUTBOUND_MAX)),
         }
@@ -244,7 +246,9 @@ async fn judged(
     let leave = &app.outbound;
     let is_plain = (target.scheme, target.port) == (Scheme::Http, 80);
     let internal = gate.internal.get().filter(|it| is_plain && it.serves(&app.env, &target.host));
+    let private = gate.private.get().filter(|_| target.scheme == Scheme::Http && target.host.ends_with(".internal"));
     if internal.is_none()
+        && private.is_none()
         && !leave.allowed.iter().any(|allowed| allowed.covers(target.scheme, &target.host, target.port))
     {
         return Err(Refused::NotAllowed);
@@ -265,6 +269,9 @@ async fn judged(
         sender
     } else if let Some(internal) = internal {
         exchange::handshake(Box::new(internal.connect(app.tenant))).await?
+    } else if let Some(connect) = private {
+        exchange::handshake(Box::new(connect(app.instance, &target.host, target.port).ok_or(Refused::NotAllowed)?))
+            .await?
     } else {
         let reach = async { exchange::handshake(gate.secure(target, gate.connect(leave, target).await?).await?).await };
         timeout(connect_max, reach).await.map_err(|_| Refused::TooSlow("be reached"))??

@@ -1,0 +1,55 @@
+//! Checks that a node really runs the instance that it connects for.
+
+use std::{sync::Arc, time::Duration};
+
+use bocage_protocol::id::{InstanceId, NodeId};
+use tokio::{sync::watch, time::timeout};
+
+use super::{Connections, Declined};
+
+/// The wait for the caller's cell, before the last known state decides.
+const LEASE_CHECK_MAX: Duration = Duration::from_secs(2);
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Claim {
+    /// The caller's hostname, which the target builds with its own tenant's id.
+    pub(super) host: String,
+    pub(super) instance: InstanceId,
+    pub(super) node: NodeId,
+}
+
+pub(super) struct Leased(watch::Receiver<Option<bool>>);
+
+impl Leased {
+    pub(super) async fn until_fenced(mut self) {
+        let _ = self.0.wait_for(|holds| *holds == Some(false)).await;
+    }
+}
+
+impl Connections {
+    pub(super) async fn check_lease(self: &Arc<Self>, claim: Claim) -> Result<Leased, Declined> {
+        let this = self.clone();
+        let mut verdict = self.callers.follow(claim.clone(), move |last| this.clone().holds(claim.clone(), last));
+        let holds = verdict.wait_for(Option::is_some).await.ok().and_then(|it| *it);
+        match holds {
+            Some(true) => Ok(Leased(verdict)),
+            Some(false) => Err(Declined::Denied("the calling instance has no lease".into())),
+            None => Err(Declined::Unavailable("its node cannot confirm the calling instance's lease".into())),
+        }
+    }
+
+    /// Without a quorum of the caller's cell the last known state decides, so that a partition stops no app.
+    async fn holds(self: Arc<Self>, claim: Claim, last: Option<bool>) -> Option<bool> {
+        let Some(route) = self.find(&claim.host).await else { return last.map(|_| false) };
+        if route.cell != claim.instance.cell {
+            // The app may have been created again, and this node's route may be the older one.
+            let _ = self.resolve(&claim.host, LEASE_CHECK_MAX).await;
+            return last.map(|_| false);
+        }
+        let claimed = (claim.instance, claim.node);
+        match timeout(LEASE_CHECK_MAX, self.host.apps.current(route.cell)).await {
+            Ok(Some(app)) => Some(app.leases.iter().any(|it| (it.instance, it.node) == claimed)),
+            _ => last.or(route.targets.iter().any(|it| (it.instance, it.node) == claimed).then_some(true)),
+        }
+    }
+}

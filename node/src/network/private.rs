@@ -1,0 +1,120 @@
+//! Connections between a tenant's apps. The target's node decides, from the target's own signed release.
+
+use std::{
+    sync::{Arc, Mutex},
+    time::{Duration, Instant},
+};
+
+use bocage_container::PrivateName;
+use bocage_edge::PeerStream;
+use bocage_protocol::{
+    birth::host_of,
+    cell::Description,
+    id::{CellId, InstanceId, TenantId},
+    network::{Endpoint, Network},
+};
+use bocage_task::lock;
+use serde::{Deserialize, Serialize};
+
+use super::{Connections, Declined, Purpose, callers::Claim, pump::pump, sessions::Incoming};
+use crate::{
+    runtime::{LogLine, LogSink as _, Stream},
+    settings::wall,
+};
+
+/// A private connection without a byte for this long is reset.
+const IDLE_MAX: Duration = Duration::from_hours(24);
+/// A failure that repeats is logged this often.
+const LOG_EVERY: Duration = Duration::from_secs(5);
+/// Different failures of one instance that are logged within that time.
+const LOGGED_MAX: usize = 16;
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Call {
+    /// The caller's, like `cell` and `number`.
+    app: String,
+    cell: CellId,
+    number: u64,
+    to: Endpoint,
+}
+
+/// An instance on this node, as a client of its tenant's apps.
+pub(crate) struct Client {
+    connections: Arc<Connections>,
+    tenant: TenantId,
+    app: String,
+    instance: InstanceId,
+    release: u64,
+    logged: Mutex<Vec<(Instant, String)>>,
+}
+
+impl Client {
+    pub(crate) async fn new(connections: Arc<Connections>, instance: InstanceId) -> Option<Arc<Self>> {
+        let app = connections.host.apps.get(instance.cell).await?;
+        let (tenant, release, logged) = (app.tenant, app.current, Mutex::default());
+        Some(Arc::new(Self { connections, tenant, app: app.app.clone(), instance, release, logged }))
+    }
+
+    /// Returns when the connection has ended. A failure to open it goes to the caller's log.
+    pub(crate) async fn connect(self: Arc<Self>, socket: impl PeerStream, name: PrivateName, port: u16) {
+        let (connections, InstanceId { cell, number }) = (&self.connections, self.instance);
+        let call = Call { app: self.app.clone(), cell, number, to: Endpoint::new(name.service.clone(), port) };
+        let host = host_of(&name.app, self.tenant, &connections.zone);
+        match connections.open(&host, cell, Purpose::Private(call)).await {
+            Ok(opened) => {
+                let meter = (!opened.target.local).then(|| connections.host.meters.of(cell));
+                connections.carry(socket, opened, meter.as_deref(), IDLE_MAX).await;
+            }
+            Err(declined) => self.log(format!("bocage: connection to {name}:{port} failed: {declined}")),
+        }
+    }
+
+    fn log(&self, text: String) {
+        let mut logged = lock(&self.logged);
+        logged.retain(|(at, _)| at.elapsed() < LOG_EVERY);
+        if logged.len() < LOGGED_MAX && logged.iter().all(|(_, known)| *known != text) {
+            logged.push((Instant::now(), text.clone()));
+            let Self { instance, release, .. } = *self;
+            self.connections.host.logs.line(LogLine {
+                at: wall(),
+                instance,
+                release,
+                stream: Stream::Stderr,
+                text: text.into(),
+            });
+        }
+    }
+}
+
+impl Connections {
+    pub(super) async fn accept_private(
+        self: &Arc<Self>,
+        app: &Description,
+        instance: InstanceId,
+        call: &Call,
+        incoming: Incoming,
+    ) {
+        let admitted = |network: &Network| {
+            if call.app == app.app { vec![call.to.clone()] } else { network.admits(&call.app, &call.to) }
+        };
+        let (ports, node) = (admitted(&Network::of(&app.env)), incoming.peer);
+        if ports.is_empty() {
+            let reason = format!("{} does not allow it: add {} to its allow_from, and deploy it", app.app, call.app);
+            return incoming.decline(&Declined::Denied(reason));
+        }
+        let caller = InstanceId { cell: call.cell, number: call.number };
+        let claim = Claim { host: host_of(&call.app, app.tenant, &self.zone), instance: caller, node };
+        let admission = async { Ok((self.check_lease(claim).await?, self.connect(instance, &ports).await?)) };
+        let Some((channel, (leased, (socket, _in_use)))) = incoming.accept_if(admission).await else { return };
+        let meter = (node != self.host.apps.me).then(|| self.host.meters.of(app.cell));
+        let is_allowed = |network: &Network| {
+            let now = admitted(network);
+            now.contains(&call.to) || ports.iter().all(|port| now.contains(port))
+        };
+        tokio::select! {
+            () = pump(socket, channel, meter.as_deref(), IDLE_MAX) => {}
+            () = leased.until_fenced() => {}
+            () = self.until_revoked(app, instance, is_allowed) => {}
+        }
+    }
+}
