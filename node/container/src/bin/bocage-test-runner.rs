@@ -26,7 +26,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     config.allow_rootless = true;
     config.resolvers = vec!["127.0.0.1:5300".parse()?];
     config.outbound.enabled = option != "offline";
-    config.outbound.denied_networks = vec!["11.9.0.0/16".parse()?];
+    config.outbound.denied_networks = vec!["11.9.0.0/16".parse()?, "2b00:9::/32".parse()?];
     bocage_container::enter(&config)?;
     tokio::runtime::Runtime::new()?.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;

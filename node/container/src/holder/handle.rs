@@ -69,6 +69,11 @@ impl Holder {
         exactly(self.call::<()>(Call::Listeners { service }).await?.2)
     }
 
+    /// Gives a service an IPv6 route, and returns the listener that its connections are redirected to.
+    pub(crate) async fn link_ipv6(&self, service: usize) -> Result<[OwnedFd; 1]> {
+        exactly(self.call::<()>(Call::LinkIpv6 { service }).await?.2)
+    }
+
     /// Unconnected TCP sockets in the gateway's namespace.
     pub(crate) async fn sockets(&self) -> Result<[OwnedFd; wire::FDS_MAX]> {
         exactly(self.call::<()>(Call::Sockets).await?.2)

@@ -60,6 +60,9 @@ enum Call {
     Listeners {
         service: usize,
     },
+    LinkIpv6 {
+        service: usize,
+    },
     Sockets,
     ScratchUse,
     ListenOnLoopback {
@@ -155,6 +158,7 @@ fn answer(plan: &Plan, caller: &UnixStream) -> io::Result<()> {
         Call::ListenOnLoopback { service, port } => {
             reply(caller, network::listen_on_loopback(service, port).or_cannot("listen in the pod"))
         }
+        Call::LinkIpv6 { service } => reply(caller, network::link_ipv6(service)),
         Call::Sockets => reply(caller, network::sockets().or_cannot("create sockets in the pod")),
         Call::Listening { service } => {
             wire::send_blocking(caller, &network::listening(plan.network_of(service)).or_cannot("list open ports"), &[])

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -60,6 +60,36 @@ pub(super) fn link(plan: &Plan) -> Result<()> {
         ip(&format!("address add {own}/30 dev eth0\nlink set eth0 up\nroute add default via {gateway}\n"))?;
     }
     Ok(())
+}
+
+/// The gateway forwards no IPv6, so it serves only outbound TCP. From unique local addresses, clients prefer IPv4.
+pub(super) fn link_ipv6(service: usize) -> Result<Vec<OwnedFd>> {
+    let [gateway, own] = [1, 2].map(|host| Ipv6Addr::from_bits(0xfd89 << 112 | (service as u128) << 64 | host));
+    let enable = |device: &str, address| {
+        // No link-local address, which the redirect might choose, and no routes from the other side.
+        for (name, value) in [("addr_gen_mode", "1"), ("accept_ra", "0"), ("disable_ipv6", "0")] {
+            sysctl(&format!("ipv6/conf/{device}/{name}"), value)?;
+        }
+        ip(&format!("address add {address}/64 dev {device} nodad\n"))
+    };
+    let rules = format!(
+        "table ip6 pod {{
+            chain outbound {{
+                type nat hook prerouting priority -100
+                iifname s{service} meta l4proto tcp redirect to :{OUTBOUND_PORT}
+            }}
+        }}\n"
+    );
+    child::run(child::tool("nft").args(["-f", "-"]), &rules)?;
+    enable(&format!("s{service}"), gateway)?;
+    // The kernel may still treat the address as tentative.
+    sysctl("ipv6/ip_nonlocal_bind", "1")?;
+    let listener = TcpListener::bind((gateway, OUTBOUND_PORT)).or_cannot("listen in the pod")?;
+    listener.set_nonblocking(true).or_cannot("listen in the pod")?;
+    enter(service).or_cannot("enter a service's network")?;
+    enable("eth0", own)?;
+    ip(&format!("route add default via {gateway}\n"))?;
+    Ok(vec![listener.into()])
 }
 
 pub(super) fn filter(plan: &Plan) -> Result<()> {

@@ -1,7 +1,7 @@
 //! A pod's resolver. It answers service names itself, and forwards public names to the host's resolvers.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use bocage_base::outbound::forbidden;
@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use super::outbound::Gateway;
 use super::topology::{hostname, names, neighbours};
-use super::{hairpin, policy};
+use super::{hairpin, routes};
 
 /// Per resolver, so that a second one is tried within the 5 s that clients wait.
 const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(3);
@@ -81,19 +81,19 @@ impl Gateway {
             return Err(ResponseCode::NXDomain);
         }
         let mut records = match query.query_type {
-            // Pods have no IPv6 route.
-            RecordType::AAAA => Vec::new(),
+            RecordType::AAAA if !self.has_ipv6[service] => Vec::new(),
             RecordType::AXFR | RecordType::IXFR | RecordType::ANY => return Err(ResponseCode::NotImp),
             _ => self.forward(query).await?,
         };
         records.retain(|record| {
-            let RData::A(A(ip)) = record.data else { return true };
-            if let Some(kind) = forbidden(ip.into()) {
+            let Some(ip) = record.data.ip_addr() else { return true };
+            if let Some(kind) = forbidden(ip) {
                 self.report(service, &format!("DNS answer for {name} dropped: it is {kind}"));
                 return false;
             }
             self.policy.learn(&name, ip);
-            true
+            // The app cannot fall back to the other family, since its `connect` succeeds.
+            !self.has_ipv6[service] || routes::source_for(ip).is_ok()
         });
         Ok(records)
     }
@@ -107,10 +107,8 @@ impl Gateway {
             && self.policy.check_name(&self.sandbox.plan.services()[service], name).is_ok()
             && let Ok(Ok(records)) = timeout(UPSTREAM_TIMEOUT, self.forward(query)).await
         {
-            let ips = records.iter().filter_map(|it| if let RData::A(A(ip)) = it.data { Some(ip) } else { None });
-            let is_remote = |ip: Ipv4Addr| {
-                forbidden(ip.into()).is_none() && policy::is_local(SocketAddrV4::new(ip, 443)).is_ok_and(|it| !it)
-            };
+            let ips = records.iter().filter_map(|it| it.data.ip_addr());
+            let is_remote = |ip| forbidden(ip).is_none() && routes::is_local(ip).is_ok_and(|it| !it);
             if ips.clone().next().is_some() && ips.clone().all(is_remote) {
                 ips.for_each(|ip| self.policy.learn(name, ip));
                 return records;

@@ -2,7 +2,7 @@
 //! which serves only that app on them.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Mutex;
 
 use bocage_task::lock;
@@ -49,8 +49,8 @@ impl Sandbox {
         &self.pod.hairpin.loopback_ports - &self.plan.declared_ports(service)
     }
 
-    pub(super) fn is_hairpin(&self, service: usize, target: SocketAddrV4) -> bool {
-        (*target.ip() == ADDRESS || target.ip().is_loopback())
+    pub(super) fn is_hairpin(&self, service: usize, target: SocketAddr) -> bool {
+        (target.ip() == ADDRESS || target.ip().is_loopback())
             && !self.plan.services()[service].internal
             && !lock(&self.pod.hairpin.hostnames).is_empty()
     }

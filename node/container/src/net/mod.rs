@@ -4,6 +4,7 @@ pub(crate) mod topology;
 pub(crate) mod ingress;
 pub(crate) mod outbound;
 mod policy;
+mod routes;
 pub(crate) mod buckets;
 pub(crate) mod hairpin;
 pub(crate) mod private;

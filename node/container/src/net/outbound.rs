@@ -1,7 +1,7 @@
 //! Accepts a pod's redirected connections and DNS queries, and repeats the allowed ones from the host.
 
 use std::io;
-use std::net::{SocketAddr, SocketAddrV4};
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,13 +30,20 @@ pub(super) struct Gateway {
     pub(super) sandbox: Arc<Sandbox>,
     pub(super) policy: Policy,
     pub(super) resolvers: Vec<SocketAddr>,
+    /// By service.
+    pub(super) has_ipv6: Vec<bool>,
     connections: Arc<Semaphore>,
     queries: Arc<Semaphore>,
 }
 
 /// Serves until the pod is gone.
 pub(crate) async fn start(sandbox: &Arc<Sandbox>, config: &Config) -> Result<()> {
+    let mut ipv6 = Vec::new();
+    for service in 0..sandbox.plan.services().len() {
+        ipv6.push(link_ipv6(sandbox, config, service).await);
+    }
     let gateway = Arc::new(Gateway {
+        has_ipv6: ipv6.iter().map(Option::is_some).collect(),
         sandbox: sandbox.clone(),
         policy: Policy::new(&config.outbound, sandbox.plan.launch.app.outbound.as_deref())?,
         resolvers: config.resolvers.clone(),
@@ -45,7 +52,10 @@ pub(crate) async fn start(sandbox: &Arc<Sandbox>, config: &Config) -> Result<()>
     });
     let tcp = |fd: OwnedFd| TcpListener::from_std(fd.into()).or_cannot("register a socket");
     let udp = |fd: OwnedFd| UdpSocket::from_std(fd.into()).map(Arc::new).or_cannot("register a socket");
-    for service in 0..sandbox.plan.services().len() {
+    for (service, ipv6) in ipv6.into_iter().enumerate() {
+        if let Some(listener) = ipv6 {
+            sandbox.pod.spawn(gateway.clone().accept(service, tcp(listener)?));
+        }
         let [redirected_tcp, redirected_udp, resolver_tcp, resolver_udp] = sandbox.holder.listeners(service).await?;
         for (listener, socket) in [(redirected_tcp, redirected_udp), (resolver_tcp, resolver_udp)] {
             sandbox.pod.spawn(gateway.clone().accept(service, tcp(listener)?));
@@ -57,6 +67,15 @@ pub(crate) async fn start(sandbox: &Arc<Sandbox>, config: &Config) -> Result<()>
         }
     }
     Ok(())
+}
+
+/// A service has an IPv6 route only if it leads somewhere, because its `connect` always succeeds and so hides a failure.
+async fn link_ipv6(sandbox: &Sandbox, config: &Config, service: usize) -> Option<OwnedFd> {
+    if !config.outbound.enabled || sandbox.plan.services()[service].internal || !super::routes::has_ipv6() {
+        return None;
+    }
+    let report = |error| sandbox.pod.log.output(service, true, format!("bocage: there is no outbound IPv6: {error}"));
+    sandbox.holder.link_ipv6(service).await.map(|[listener]| listener).map_err(report).ok()
 }
 
 async fn pace(turn: usize) {
@@ -101,20 +120,21 @@ impl Gateway {
 
     async fn serve(&self, service: usize, inside: TcpStream) {
         let socket = SockRef::from(&inside);
-        let target = socket.original_dst_v4().or_else(|_| socket.local_addr());
-        let Some(target) = target.ok().and_then(|it| it.as_socket_ipv4()) else { return };
+        let Ok(local) = inside.local_addr() else { return };
+        let original = if local.is_ipv4() { socket.original_dst_v4() } else { socket.original_dst_v6() };
+        let target = original.ok().and_then(|it| it.as_socket()).unwrap_or(local);
         if target.port() == 53 {
             let _ = self.answer_stream(service, inside).await;
             return;
         }
         reset_on_close(&inside, true);
-        if target == buckets::ADDRESS && buckets::has_bucket(&self.sandbox.plan.launch.env) {
+        if target == buckets::ADDRESS.into() && buckets::has_bucket(&self.sandbox.plan.launch.env) {
             return self.sandbox.relay_to_daemon(&self.sandbox.pod.buckets, inside, ()).await;
         }
         if self.sandbox.is_hairpin(service, target) {
             return self.sandbox.relay_to_daemon(&self.sandbox.pod.hairpin.backlog, inside, ()).await;
         }
-        if let Some(name) = self.sandbox.private_name(service, (*target.ip()).into()) {
+        if let Some(name) = self.sandbox.private_name(service, target.ip()) {
             return self.sandbox.call(inside, name, target.port()).await;
         }
         if let Err(reason) = self.policy.check(&self.sandbox.plan.services()[service], target) {
@@ -133,7 +153,7 @@ impl Gateway {
     }
 }
 
-async fn connect(target: SocketAddrV4, inside: &TcpStream) -> io::Result<TcpStream> {
+async fn connect(target: SocketAddr, inside: &TcpStream) -> io::Result<TcpStream> {
     let outside = timeout(CONNECT_TIMEOUT, TcpStream::connect(target)).await??;
     // The app's own keepalives end at the gateway.
     let keepalive = TcpKeepalive::new().with_time(Duration::from_mins(1)).with_interval(Duration::from_secs(10));

@@ -2,16 +2,16 @@
 
 use std::{
     collections::VecDeque,
-    io,
-    net::{IpAddr, Ipv4Addr, SocketAddrV4, UdpSocket},
+    net::{IpAddr, SocketAddr},
     sync::Mutex,
 };
 
-use bocage_base::outbound::{forbidden, too_near};
+use bocage_base::outbound::forbidden;
 use bocage_task::lock;
 use bocage_workload::Service;
 
-use crate::{Error, Outbound, Result, host};
+use super::routes::{covers, is_local};
+use crate::{Error, Outbound, Result};
 
 /// Addresses that listed names have resolved to. The least recently resolved is forgotten first.
 const RESOLVED_MAX: usize = 4_096;
@@ -22,7 +22,7 @@ pub(super) struct Policy {
     /// `None` allows any public address.
     rules: Option<Vec<Rule>>,
     /// With the port of the rule that listed the name. They outlast the TTL, because apps cache longer.
-    resolved: Mutex<VecDeque<(Ipv4Addr, Option<u16>)>>,
+    resolved: Mutex<VecDeque<(IpAddr, Option<u16>)>>,
 }
 
 struct Rule {
@@ -32,7 +32,13 @@ struct Rule {
 
 impl Rule {
     fn new(text: &str) -> Result<Self> {
-        let invalid = |_| Error::app(format!("invalid outbound host {text:?}\nUse a name or IPv4 address, and :PORT."));
+        if let Ok(address) = text.trim().parse::<SocketAddr>() {
+            return Ok(Self { host: address.ip().to_string(), port: Some(address.port()) });
+        }
+        if let Ok(ip) = text.trim().parse::<IpAddr>() {
+            return Ok(Self { host: ip.to_string(), port: None });
+        }
+        let invalid = |_| Error::app(format!("invalid outbound host {text:?}\nUse a name or an address, and :PORT."));
         let (host, port) = text.trim().split_once(':').map_or((text.trim(), None), |it| (it.0, Some(it.1)));
         let port = port.map(str::parse).transpose().map_err(invalid)?;
         Ok(Self { host: host.trim_end_matches('.').to_ascii_lowercase(), port })
@@ -60,7 +66,7 @@ impl Policy {
         deny_if(self.rules.as_ref().is_some_and(|rules| !rules.iter().any(|rule| rule.covers(name))), UNLISTED)
     }
 
-    pub(super) fn learn(&self, name: &str, address: Ipv4Addr) {
+    pub(super) fn learn(&self, name: &str, address: IpAddr) {
         let mut resolved = lock(&self.resolved);
         for rule in self.rules.iter().flatten().filter(|rule| rule.covers(name)) {
             resolved.retain(|known| *known != (address, rule.port));
@@ -69,24 +75,23 @@ impl Policy {
         resolved.truncate(RESOLVED_MAX);
     }
 
-    pub(super) fn check(&self, service: &Service, target: SocketAddrV4) -> Result<(), String> {
-        let ip = IpAddr::V4(*target.ip());
+    pub(super) fn check(&self, service: &Service, target: SocketAddr) -> Result<(), String> {
+        let ip = target.ip().to_canonical();
         self.check_service(service)?;
         if let Some(kind) = forbidden(ip) {
             return Err(format!("it is {kind}"));
         }
         deny_if(self.operator.denied_ports.contains(&target.port()), "this node's operator blocks that port")?;
-        let denied = self.operator.denied_networks.iter().any(|network| network.contains(&ip));
+        let denied = self.operator.denied_networks.iter().any(|network| covers(*network, ip));
         deny_if(denied, "this node's operator blocks that network")?;
         deny_if(!self.lists(target), UNLISTED)?;
-        let local = is_local(target).map_err(|error| format!("the node cannot route to it: {error}"))?;
+        let local = is_local(ip).map_err(|error| format!("the node cannot route to it: {error}"))?;
         Ok(deny_if(local, "it is the node itself or on the node's own network")?)
     }
 
-    fn lists(&self, target: SocketAddrV4) -> bool {
+    fn lists(&self, target: SocketAddr) -> bool {
         let Some(rules) = &self.rules else { return true };
-        let fits =
-            |(ip, port): (Ipv4Addr, Option<u16>)| ip == *target.ip() && port.is_none_or(|it| it == target.port());
+        let fits = |(ip, port): (IpAddr, Option<u16>)| ip == target.ip() && port.is_none_or(|it| it == target.port());
         rules.iter().filter_map(|rule| Some((rule.host.parse().ok()?, rule.port))).any(fits)
             || lock(&self.resolved).iter().copied().any(fits)
     }
@@ -94,30 +99,6 @@ impl Policy {
 
 fn deny_if(denied: bool, reason: &'static str) -> Result<(), &'static str> {
     if denied { Err(reason) } else { Ok(()) }
-}
-
-/// Read for each connection, since addresses and routes change.
-pub(super) fn is_local(target: SocketAddrV4) -> io::Result<bool> {
-    // Connecting a UDP socket sends nothing, and shows the source address that the kernel would use.
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
-    socket.connect(target)?;
-    let ip = *target.ip();
-    let assigned = nix::ifaddrs::getifaddrs()?
-        .filter_map(|it| Some((it.address?.as_sockaddr_in()?.ip(), it.netmask?.as_sockaddr_in()?.ip())));
-    let routes = host::read("/proc/self/net/route");
-    let mut networks = assigned.chain(routes.lines().filter_map(on_link));
-    Ok(too_near(socket.local_addr()?.ip(), ip.into()).is_some() || networks.any(|(net, mask)| net & mask == ip & mask))
-}
-
-/// The network and mask that a route shows to be on-link: its router, or without one its destination.
-fn on_link(route: &str) -> Option<(Ipv4Addr, Ipv4Addr)> {
-    let field = |at| Some(Ipv4Addr::from(u32::from_str_radix(route.split('\t').nth(at)?, 16).ok()?.to_ne_bytes()));
-    let (network, router, mask) = (field(1)?, field(2)?, field(7)?);
-    if !router.is_unspecified() {
-        return Some((router, Ipv4Addr::BROADCAST));
-    }
-    // A route wider than /8 is a tunnel's way to the internet.
-    (mask.octets()[0] == 255).then_some((network, mask))
 }
 
 #[cfg(test)]
