@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use bocage_node::control::rollout::FullStatus;
 use bocage_protocol::{
     app::Kind,
+    capacity::Capabilities,
     cell::{Release, TenantAction, rollout::Intent},
     manifest::Manifest,
-    network::NETWORK_VARIABLE,
+    network::{NETWORK_VARIABLE, Network},
     placement::Policy,
 };
 use clap::Args;
@@ -48,6 +49,9 @@ pub(crate) struct Configure {
     /// Remove a variable
     #[arg(long, value_name = "NAME")]
     unset: Vec<String>,
+    /// Your apps that may connect to APP.internal, such as shop,worker, or `none`
+    #[arg(long, value_name = "APPS", value_delimiter = ',')]
+    allow_from: Vec<String>,
     /// Allow the app and its data to move to other countries
     #[arg(long = "move")]
     may_move: bool,
@@ -66,13 +70,15 @@ struct Settings {
     /// Per month.
     max_price: Option<String>,
     env: BTreeMap<String, String>,
+    allow_from: Vec<String>,
 }
 
 impl Configure {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let owned = Owned::find(at, &self.app).await?;
         let old = owned.control.current_release(owned.cell).await?;
-        let new = Release { policy: self.policy(&old.policy)?, env: self.variables(&old)?, ..old.clone() };
+        let mut new = Release { policy: self.policy(&old.policy)?, env: self.variables(&old)?, ..old.clone() };
+        self.set_callers(&mut new)?;
         let (settings, changes) = (Settings::of(&new), difference::of_releases(&old, &new));
         if !changes.is_empty() {
             if changes.iter().any(|it| matches!(&*it.setting, "place.home" | "place.away")) && !self.may_move {
@@ -115,6 +121,26 @@ impl Configure {
             }
         }
         Ok(new)
+    }
+
+    fn set_callers(&self, release: &mut Release) -> Result<(), Failure> {
+        let names = match &self.allow_from[..] {
+            [] => return Ok(()),
+            [word] if word.eq_ignore_ascii_case("none") => Vec::new(),
+            names => names.to_vec(),
+        };
+        let mut network = Network::read(&release.env).map_err(|why| invalid(why).next("upgrade this CLI"))?;
+        if release.policy.is_bucket() {
+            return Err(invalid("a bucket is not on the private network").next("attach it with [bucket]"));
+        }
+        if network.group.is_some() {
+            return Err(invalid("the app's own parts depend on its allow_from").next("change it in the compose file"));
+        }
+        let needs = release.policy.needs.unwrap_or(Capabilities::COMPONENT).without(network.needs());
+        network.allow_from = Network::of(&setting("allow_from", &names.into())?.env).allow_from;
+        network.store(&mut release.env);
+        release.policy.needs = Some(needs | network.needs());
+        Ok(())
     }
 
     fn variables(&self, old: &Release) -> Result<Vec<(String, String)>, Failure> {
@@ -182,6 +208,7 @@ impl Settings {
             home: texts(&policy.home),
             away: texts(&policy.away),
             max_price: policy.max_price.map(|it| it.to_string()),
+            allow_from: texts(&Network::of(env).allow_from),
             env: env.iter().filter(|(name, _)| name != NETWORK_VARIABLE).cloned().collect(),
         }
     }
@@ -192,6 +219,7 @@ impl Settings {
             ["place.home".into(), list(&self.home, "any")],
             ["place.away".into(), list(&self.away, "none")],
             ["place.max_price".into(), self.max_price.as_ref().map_or("none".into(), |it| format!("{it}/month"))],
+            ["allow_from".into(), list(&self.allow_from, "none")],
         ];
         let env = self.env.iter().map(|(name, value)| [say::printable(&format!("env.{name}")), say::printable(value)]);
         say::table(["SETTING", "VALUE"], place.into_iter().chain(env))
@@ -200,7 +228,11 @@ impl Settings {
 
 /// Reads flags as a manifest's section, so that both accept the same values.
 fn section(name: &str, keys: BTreeMap<&str, impl Into<toml::Value>>) -> Result<Manifest, Failure> {
-    let text = format!("app = 'a'\ncomponent.path = 'a'\n{name} = {}", toml::Value::from(keys));
+    setting(name, &keys.into())
+}
+
+fn setting(name: &str, value: &toml::Value) -> Result<Manifest, Failure> {
+    let text = format!("app = 'a'\ncomponent.path = 'a'\n{name} = {value}");
     let parsed =
         Manifest::parse_in_full(&text).map_err(|error| Failure { next: error.help, ..invalid(error.message) })?;
     parsed.warnings.iter().map(|it| &it.message).for_each(say::warning);

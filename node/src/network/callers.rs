@@ -3,12 +3,17 @@
 use std::{sync::Arc, time::Duration};
 
 use bocage_protocol::id::{InstanceId, NodeId};
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
 use super::{Connections, Declined};
 
 /// The wait for the caller's cell, before the last known state decides.
 const LEASE_CHECK_MAX: Duration = Duration::from_secs(2);
+/// How long an instance that stops as planned keeps its open connections, to finish its work.
+const RETIRED_MAX: Duration = Duration::from_mins(5);
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Claim {
@@ -18,11 +23,33 @@ pub(super) struct Claim {
     pub(super) node: NodeId,
 }
 
-pub(super) struct Leased(watch::Receiver<Option<bool>>);
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lease {
+    Held,
+    /// Its cell has decided to scale down or to move it.
+    Retiring,
+    /// It ended as planned.
+    Retired,
+    Fenced,
+}
+
+impl Lease {
+    const fn ended(self) -> Self {
+        match self {
+            Self::Retiring | Self::Retired => Self::Retired,
+            Self::Held | Self::Fenced => Self::Fenced,
+        }
+    }
+}
+
+pub(super) struct Leased(watch::Receiver<Option<Lease>>);
 
 impl Leased {
     pub(super) async fn until_fenced(mut self) {
-        let _ = self.0.wait_for(|holds| *holds == Some(false)).await;
+        let _ = self.0.wait_for(|it| matches!(it, Some(Lease::Retired | Lease::Fenced))).await;
+        if *self.0.borrow() == Some(Lease::Retired) {
+            sleep(RETIRED_MAX).await;
+        }
     }
 }
 
@@ -32,24 +59,28 @@ impl Connections {
         let mut verdict = self.callers.follow(claim.clone(), move |last| this.clone().holds(claim.clone(), last));
         let holds = verdict.wait_for(Option::is_some).await.ok().and_then(|it| *it);
         match holds {
-            Some(true) => Ok(Leased(verdict)),
-            Some(false) => Err(Declined::Denied("the calling instance has no lease".into())),
+            Some(Lease::Held | Lease::Retiring) => Ok(Leased(verdict)),
+            Some(Lease::Retired | Lease::Fenced) => Err(Declined::Denied("the calling instance has no lease".into())),
             None => Err(Declined::Unavailable("its node cannot confirm the calling instance's lease".into())),
         }
     }
 
     /// Without a quorum of the caller's cell the last known state decides, so that a partition stops no app.
-    async fn holds(self: Arc<Self>, claim: Claim, last: Option<bool>) -> Option<bool> {
-        let Some(route) = self.find(&claim.host).await else { return last.map(|_| false) };
+    async fn holds(self: Arc<Self>, claim: Claim, last: Option<Lease>) -> Option<Lease> {
+        let Some(route) = self.find(&claim.host).await else { return last.map(Lease::ended) };
         if route.cell != claim.instance.cell {
             // The app may have been created again, and this node's route may be the older one.
             let _ = self.resolve(&claim.host, LEASE_CHECK_MAX).await;
-            return last.map(|_| false);
+            return last.map(Lease::ended);
         }
         let claimed = (claim.instance, claim.node);
         match timeout(LEASE_CHECK_MAX, self.host.apps.current(route.cell)).await {
-            Ok(Some(app)) => Some(app.leases.iter().any(|it| (it.instance, it.node) == claimed)),
-            _ => last.or(route.targets.iter().any(|it| (it.instance, it.node) == claimed).then_some(true)),
+            Ok(Some(app)) => Some(match app.leases.iter().find(|it| (it.instance, it.node) == claimed) {
+                Some(lease) if lease.retired.is_some() => Lease::Retiring,
+                Some(_) => Lease::Held,
+                None => last.map_or(Lease::Fenced, Lease::ended),
+            }),
+            _ => last.or(route.targets.iter().any(|it| (it.instance, it.node) == claimed).then_some(Lease::Held)),
         }
     }
 }

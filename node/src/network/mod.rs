@@ -51,7 +51,7 @@ pub(crate) struct Connections {
     /// What this node has opened, to spread further connections.
     load: Quota<InstanceId>,
     apps: Watchers<CellId, Arc<Description>>,
-    callers: Watchers<callers::Claim, bool>,
+    callers: Watchers<callers::Claim, callers::Lease>,
 }
 
 /// What a connection counts against, so that one kind of client cannot lock out another.

@@ -14,6 +14,7 @@ mod fire;
 mod health;
 mod heavy;
 mod own_url;
+mod private_network;
 mod relays;
 mod rescue;
 mod roles;
