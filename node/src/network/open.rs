@@ -33,7 +33,9 @@ pub(super) struct Opened {
     channel: Channel,
     pub(super) target: Target,
     route: Arc<AppRoute>,
-    _held: (Arc<Session>, [Option<Share<Account>>; 2], Option<Share<InstanceId>>),
+    _session: Arc<Session>,
+    _shares: [Option<Share<Account>>; 2],
+    _load: Option<Share<InstanceId>>,
 }
 
 impl Connections {
@@ -70,7 +72,14 @@ impl Connections {
                     };
                     match answer {
                         Ok((channel, session)) => {
-                            return Ok(Opened { channel, target, route, _held: (session, [Some(share), wide], load) });
+                            return Ok(Opened {
+                                channel,
+                                target,
+                                route,
+                                _session: session,
+                                _shares: [Some(share), wide],
+                                _load: load,
+                            });
                         }
                         Err(denied @ Declined::Denied(_)) => return Err(denied),
                         Err(unavailable) => last = Some(unavailable),

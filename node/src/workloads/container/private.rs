@@ -24,7 +24,7 @@ pub(super) async fn serve(connections: Arc<Connections>, runner: Client, instanc
     while let Some(pod) = pod.upgrade().map(|it| it.name.clone()) {
         match runner.accept_private(&pod).await {
             Ok(Some((socket, (name, port)))) => {
-                drop(tokio::spawn(client.clone().connect(Socket::from(socket), name, port)))
+                tokio::spawn(client.clone().connect(Socket::from(socket), name, port));
             }
             Ok(None) => return,
             Err(_) => sleep(RETRY).await,

@@ -87,7 +87,7 @@ impl Check<'_> {
     /// Adds the settings to the environment, and the routes' custom domains to the domains.
     pub(super) fn network(&self, document: &Document, manifest: &mut Manifest) -> Result<(), ManifestError> {
         let mut network = Network::default();
-        for written in self.ports(document, &document.routes, "routes", ROUTES_MAX)? {
+        for written in self.ports(document, document.routes.as_deref(), "routes", ROUTES_MAX)? {
             let route = self.route(written.get_ref())?;
             let is_new = !network.routes.iter().any(|it| (&it.host, &it.path) == (&route.host, &route.path));
             self.ensure(is_new, written.span(), || "two routes have the same host and path".into(), "remove one")?;
@@ -99,7 +99,7 @@ impl Check<'_> {
             let help = format!("routes and domains may name {DOMAINS_MAX} together");
             self.ensure(are_few, written.span(), || "too many hostnames".into(), &help)?;
         }
-        for written in self.ports(document, &document.tcp, "tcp", TCP_PORTS_MAX)? {
+        for written in self.ports(document, document.tcp.as_deref(), "tcp", TCP_PORTS_MAX)? {
             let port = self.tcp(written)?;
             let is_new = !network.tcp.iter().any(|it| it.to == port.to && it.tls == port.tls);
             self.ensure(is_new, written.span(), || format!("{} is listed twice", port.to), "remove the duplicate")?;
@@ -127,11 +127,11 @@ impl Check<'_> {
     fn ports<'a, T>(
         &self,
         document: &Document,
-        list: &'a List<T>,
+        list: Option<&'a [Spanned<T>]>,
         key: &str,
         max: usize,
     ) -> Result<&'a [Spanned<T>], ManifestError> {
-        let list = list.as_deref().unwrap_or_default();
+        let list = list.unwrap_or_default();
         match list.first().filter(|_| document.container.is_none()) {
             Some(first) => Err(self.wrong(first.span(), format!("only containers can have {key}"), "remove the key")),
             None => self.at_most(list, key, max),
