@@ -19,6 +19,8 @@ pub struct Controllers {
     pub rollouts: bool,
     /// A billing hoster keeps holding and releasing the apps until the faults are over.
     pub holds: bool,
+    /// The apps keep asking for public TCP ports and dropping them, and each node has only a few to give.
+    pub ports: bool,
 }
 
 impl Controllers {
@@ -38,6 +40,9 @@ impl Controllers {
         }
         if self.holds {
             world.add_holds();
+        }
+        if self.ports {
+            world.add_ports();
         }
         world.run_before(&mut Nobody);
         world.report(seed, began.elapsed()).0

@@ -291,7 +291,8 @@ impl Entry {
         crate::Denylist::guard(&self.denylist, body, move |list| list.covers(&route))
     }
 
-    pub(super) async fn find(&self, host: &str) -> Option<Arc<AppRoute>> {
+    /// The app that has a hostname.
+    pub async fn find(&self, host: &str) -> Option<Arc<AppRoute>> {
         if self.known(host).is_none() {
             self.resolve(host, TraceId::default(), RESOLVE_MAX).await.ok()?;
         }

@@ -25,6 +25,8 @@ mod spool;
 mod peers;
 mod porch;
 mod local;
+pub mod routes;
+pub mod tcp;
 mod upstream;
 mod compress;
 mod websocket;

@@ -18,13 +18,16 @@ use bocage_protocol::{
 use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version, header, uri::Scheme};
 use hyper_util::{
-    client::legacy::Client,
+    client::legacy::{
+        Client,
+        connect::{Connected, Connection},
+    },
     rt::{TokioExecutor, TokioIo, TokioTimer},
 };
 use tokio::{net::TcpStream, sync::Semaphore};
 
 use crate::{
-    PARSED_FIELDS_MAX,
+    PARSED_FIELDS_MAX, PeerStream,
     body::{self, Body, Keeping},
     compress::{Accepted, Compressor},
     problem, websocket,
@@ -45,10 +48,12 @@ pub struct Upstream {
 }
 
 #[derive(Clone)]
-struct Connector(Arc<dyn Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync>);
+struct Connector(Arc<dyn Fn() -> Connecting + Send + Sync>);
+
+type Connecting = BoxFuture<'static, io::Result<Box<dyn PeerStream>>>;
 
 impl tower::Service<Uri> for Connector {
-    type Response = TokioIo<TcpStream>;
+    type Response = TokioIo<Box<dyn PeerStream>>;
     type Error = io::Error;
     type Future = BoxFuture<'static, io::Result<Self::Response>>;
 
@@ -57,7 +62,13 @@ impl tower::Service<Uri> for Connector {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        (self.0)().and_then(|stream| async { stream.set_nodelay(true).map(|()| TokioIo::new(stream)) }).boxed()
+        (self.0)().map_ok(TokioIo::new).boxed()
+    }
+}
+
+impl Connection for Box<dyn PeerStream> {
+    fn connected(&self) -> Connected {
+        Connected::new()
     }
 }
 
@@ -67,9 +78,18 @@ impl Upstream {
         connect: impl Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync + 'static,
         always_http2: bool,
     ) -> Self {
+        let boxed = |stream: TcpStream| async { stream.set_nodelay(true).map(|()| Box::new(stream) as _) };
+        Self::over(move || connect().and_then(boxed).boxed(), always_http2, true)
+    }
+
+    /// The same over any stream. Unless it `reuses` them, each request gets its own.
+    pub fn over(connect: impl Fn() -> Connecting + Send + Sync + 'static, always_http2: bool, reuses: bool) -> Self {
         let connector = Connector(Arc::new(connect));
         let mut builder = Client::builder(TokioExecutor::new());
         builder.pool_timer(TokioTimer::new()).pool_idle_timeout(POOLED_MAX);
+        if !reuses {
+            builder.pool_max_idle_per_host(0);
+        }
         builder.http1_max_headers(PARSED_FIELDS_MAX).http1_title_case_headers(true);
         let http1 = builder.build(connector.clone());
         let http2 = builder.http2_only(true).build(connector);

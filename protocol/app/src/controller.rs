@@ -79,6 +79,8 @@ pub enum Bug {
     RepeatedTick,
     /// A failed rollout is not reverted while the previous release still serves.
     MissingRevert,
+    /// A node loses its ledger of ports when it restarts.
+    ForgottenPorts,
 }
 
 impl<'a> View<'a> {

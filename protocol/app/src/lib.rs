@@ -16,6 +16,8 @@ pub mod certificates;
 pub mod webhook;
 pub mod backup;
 pub mod contract;
+pub mod subdomains;
+pub mod ports;
 
 #[cfg(test)]
 mod testing;

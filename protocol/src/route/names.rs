@@ -5,7 +5,10 @@ use std::{
     sync::Arc,
 };
 
-use crate::{birth::host_of, id::TenantId};
+use crate::{app::subdomains, birth::host_of, id::TenantId};
+
+/// Subdomains of one app that are routed, under all its tenant's names. A manifest cannot ask for more.
+const SUBDOMAINS_MAX: usize = 256;
 
 /// See the module.
 #[derive(Debug)]
@@ -34,6 +37,13 @@ impl Names {
 
     /// The self-certifying host that is meant: `app.tenant.zone` for `app.alias.zone`, any other host as it is.
     pub(super) fn certifying(&self, host: &str) -> String {
+        let owner = self.owning(host);
+        if let Some((label, _)) = subdomains::split(host, &self.zone) { format!("{label}.{owner}") } else { owner }
+    }
+
+    /// The hostname whose binding decides which app has `host`. A subdomain of an app has no binding of its own.
+    pub(super) fn owning(&self, host: &str) -> String {
+        let host = subdomains::split(host, &self.zone).map_or(host, |(_, parent)| parent);
         let tenant = self.below_zone(host).and_then(|(app, name)| Some((app, *self.by_name.get(name)?)));
         tenant.map_or_else(|| host.to_owned(), |(app, tenant)| host_of(app, tenant, &self.zone))
     }
@@ -45,6 +55,11 @@ impl Names {
         let names = self.by_tenant.get(&tenant).into_iter().flatten();
         let named = names.map(|name| format!("{app}.{name}.{}", self.zone).into());
         let mut hosts: Vec<_> = lawful.map(|host| host.as_str().into()).chain(named).collect();
+        let split = claimed.iter().filter_map(|host| subdomains::split(host, &self.zone));
+        let labels = split.filter(|(_, parent)| self.may_claim(app, tenant, parent));
+        let parents = hosts.iter().filter(|host| !self.is_outside(host));
+        let below = parents.flat_map(|parent| labels.clone().map(move |(label, _)| format!("{label}.{parent}").into()));
+        hosts.extend(below.take(SUBDOMAINS_MAX).collect::<Vec<Arc<str>>>());
         hosts.shrink_to_fit();
         hosts
     }

@@ -393,7 +393,10 @@ impl Router {
         self.last_waiting += 1;
         let id = self.last_waiting;
         let until = context.deadline.min(now.instant + RESOLVE_MAX);
-        let binding = self.bindings.of_host(&host);
+        let owner = self.names.owning(&host);
+        // Made-up subdomains of an app that is routed must not cause subscriptions.
+        let is_routed = |cell| owner != host && self.apps.get(&cell).is_some_and(|known| known.served.is_some());
+        let binding = self.bindings.of_host(&owner).filter(|binding| !is_routed(binding.cell));
         self.waiting.insert(id, Waiting { context, host, until });
         self.agenda.set(Due::Waiting(id), Some(Deadline { at: until, reason: "a host is not found" }));
         if let Some(binding) = binding {
@@ -422,7 +425,7 @@ impl Router {
     fn unresolved(&self, host: &str) -> Refusal {
         let has_answered =
             |cell| self.apps.get(&cell).is_some_and(|known| known.local.is_some() || known.heard.is_some());
-        match self.bindings.of_host(host).filter(|binding| !has_answered(binding.cell)) {
+        match self.bindings.of_host(&self.names.owning(host)).filter(|binding| !has_answered(binding.cell)) {
             Some(binding) => {
                 let detail = format!("no node of {} is reachable; try again, or use another edge", binding.app);
                 Refusal::definite(Code::Unreachable, detail)
@@ -613,7 +616,7 @@ impl Router {
             }
             return;
         }
-        let waited_for = self.waiting.values().any(|waiting| waiting.host == binding.host);
+        let waited_for = self.waiting.values().any(|waiting| self.names.owning(&waiting.host) == binding.host);
         let followed = self.apps.get(&binding.cell).is_some_and(|known| known.is_followed());
         let sought = self.bindings.found(now.instant, binding.cell);
         if sought || followed {

@@ -612,6 +612,20 @@ fn no_app_answers_for_the_host_of_another_tenant_by_saying_so() {
     assert_eq!(route.hosts, [&own, "example.org"].map(Arc::from));
 }
 
+#[test]
+fn a_subdomain_is_found_by_its_apps_binding_and_only_that_app_has_it() {
+    let (cell, voter, tenant) = (CellId::of(b"cell"), Keypair::from_secret(&[3; 32]), TenantId::of(b"tenant"));
+    let mut router = router();
+    step(&mut router, at(0), Input::Named([("bakery".to_owned(), tenant)].into()));
+    step(&mut router, at(1), Input::Learned(binding(cell, &voter)));
+    assert_eq!(subscriptions(&step(&mut router, at(2), asks("admin.app.bakery.zone"))), 1);
+    let own = host_of("app", tenant, "zone");
+    let (admin, others) = (format!("admin.{own}"), format!("x.{}", host_of("other", tenant, "zone")));
+    let route = served(&mut router, cell, &voter, &[&own, &admin, &others, &format!("x.{admin}")]).unwrap();
+    assert_eq!(route.hosts, [&own, "app.bakery.zone", &admin, "admin.app.bakery.zone"].map(Arc::from));
+    assert_eq!(subscriptions(&step(&mut router, at(20), asks("absent.app.bakery.zone"))), 0);
+}
+
 const DOMAIN: &str = "example.org";
 
 /// It was once another tenant's as soon as he deployed with it, and then whoever's cell had renewed its word last.

@@ -17,5 +17,6 @@ pub(crate) mod residence;
 pub(crate) mod converge;
 pub(crate) mod stated;
 pub(crate) mod controllers;
+pub(crate) mod ports;
 pub(crate) mod rollouts;
 pub(crate) mod volumes;

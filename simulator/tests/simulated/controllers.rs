@@ -73,3 +73,30 @@ fn holds_and_their_ends_take_effect_in_order_under_faults() {
         }
     }
 }
+
+fn four_apps_in(what: &str, for_s: u64) -> Scenario {
+    let apps = ["a", "b", "c"].map(|name| format!("[[app]]\nname = \"{name}\"\n"));
+    let faults = (0..7).map(|n| fault(1 + n * 7, for_s, what, "who = { any = 2 }"));
+    scenario(&apps.into_iter().chain(faults).collect::<String>())
+}
+
+#[test]
+fn two_apps_never_have_the_same_port() {
+    let (mut controllers, mut reused) = (Controllers::default(), 0);
+    controllers.ports = true;
+    for seed in 0..if cfg!(debug_assertions) { 1 } else { 25 } {
+        for scenario in [four_apps_in("crash", 2), four_apps_in("cut", 6)] {
+            let report = controllers.run(&scenario, seed);
+            assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+            reused += report.counts.get("ports_reused").unwrap_or(&0);
+        }
+    }
+    assert!(reused > 0, "no port changed hands");
+}
+
+#[test]
+fn a_port_that_is_given_twice_is_caught() {
+    let (scenario, mut buggy) = (four_apps_in("crash", 2), Controllers::default());
+    (buggy.ports, buggy.bug) = (true, Some(bocage_protocol::app::Bug::ForgottenPorts));
+    assert!((0..8).any(|seed| buggy.run(&scenario, seed).violations.iter().any(|it| it.what.contains("have port"))));
+}

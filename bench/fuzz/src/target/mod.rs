@@ -16,6 +16,7 @@ mod manifest;
 mod quantity;
 mod sealed;
 mod dotenv;
+mod ingress;
 mod tape;
 mod claim;
 mod control;
@@ -62,7 +63,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 34] = [
+pub const ALL: [Target; 35] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
@@ -78,6 +79,7 @@ pub const ALL: [Target; 34] = [
     quantity::TARGET,
     sealed::TARGET,
     dotenv::TARGET,
+    ingress::TARGET,
     tape::TARGET,
     control::TARGET,
     door::TARGET,

@@ -29,16 +29,16 @@ impl Budget {
     ) -> BTreeMap<String, Failure> {
         self.expire(now);
         let mut failures = BTreeMap::new();
-        for name in names.iter().filter(|name| stored.is_new(name)) {
-            if self.spent.len() < limit || self.spent.contains_key(name) {
-                self.spent.entry(name.clone()).or_insert(now);
+        for (key, group) in charges(names.iter().filter(|name| stored.is_new(name)), names) {
+            if self.spent.len() < limit || self.spent.contains_key(&key) {
+                self.spent.entry(key).or_insert(now);
                 continue;
             }
             let reason = format!(
                 "you have used your budget of {limit} new names a week in the mesh's zone\n\
                  Wait, add a domain of your own, or ask the app's operators to raise acme.new_names_per_week."
             );
-            failures.extend([stored.failure(name, Stage::Ca, &reason, |_| now + RECONSIDER_AFTER)]);
+            failures.extend(group.iter().map(|it| stored.failure(it, Stage::Ca, &reason, |_| now + RECONSIDER_AFTER)));
         }
         failures
     }
@@ -46,8 +46,9 @@ impl Budget {
     /// Counts those of `names` that any member has had certified for the first time.
     pub fn observe(&mut self, stored: &Certificates, names: &[String], now: Timestamp) {
         for certificate in &stored.issued {
-            for name in certificate.new_names.iter().flatten().filter(|name| names.contains(name)) {
-                self.spent.entry(name.clone()).or_insert(certificate.not_before.min(now));
+            let new = certificate.new_names.iter().flatten().filter(|name| names.contains(name));
+            for (key, _) in charges(new, names) {
+                self.spent.entry(key).or_insert(certificate.not_before.min(now));
             }
         }
         self.expire(now);
@@ -55,5 +56,33 @@ impl Budget {
 
     fn expire(&mut self, now: Timestamp) {
         self.spent.retain(|_, at| now.since(*at).max(at.since(now)) < WEEK);
+    }
+}
+
+/// Groups the new names of one certificate by what each is charged as. A CA counts certificates, so subdomains are free
+/// beside their new parent, and otherwise count as one name together.
+fn charges<'a>(new: impl Iterator<Item = &'a String>, all: &[String]) -> Vec<(String, Vec<&'a str>)> {
+    let parent = |name: &str| name.split_once('.').and_then(|(_, parent)| all.iter().find(|it| *it == parent));
+    let (mut below, own): (Vec<_>, Vec<_>) = new.map(String::as_str).partition(|name| parent(name).is_some());
+    let mut groups = Vec::new();
+    for name in own {
+        let its = below.extract_if(.., |it| parent(it).is_some_and(|parent| parent == name));
+        groups.push((name.to_owned(), its.chain([name]).collect()));
+    }
+    below.sort_unstable();
+    groups.extend((!below.is_empty()).then(|| (below.join(" "), below)));
+    groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subdomains_cost_at_most_one_name_an_order() {
+        let all = ["app.t.zone", "a.app.t.zone", "b.app.t.zone"].map(String::from);
+        assert_eq!([0, 1, 2, 3].map(|known| charges(all[known..].iter(), &all).len()), [1, 1, 1, 0]);
+        let refused = |limit| Budget::default().spend(&Certificates::default(), &all, limit, Timestamp(0)).len();
+        assert_eq!([0, 1].map(refused), [3, 0]);
     }
 }

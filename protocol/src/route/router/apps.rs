@@ -35,7 +35,7 @@ impl Router {
                 found.remove(cell);
                 continue;
             }
-            let holder = |host: &str| self.bindings.of_host(&self.names.certifying(host));
+            let holder = |host: &str| self.bindings.of_host(&self.names.owning(host));
             let is_its = |host: &String| holder(host).is_none_or(|holder| holder.cell == *cell);
             let is_taken = |host: &String| holder(host).is_some_and(|holder| holder.tenant != tenant);
             let hosts = self.names.hosts(&known.app, tenant, &update.hosts).into_iter().map(|host| (*host).to_owned());

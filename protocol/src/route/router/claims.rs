@@ -3,12 +3,14 @@ use std::{sync::Arc, time::Duration};
 
 use super::{BINDING_LIFETIME, Binding, Due, News, Output, Router};
 use crate::{
+    app::subdomains,
     birth::host_of,
     cell::{Description, Told},
     codec,
     id::CellId,
     machine::Deadline,
     membership::Draft,
+    network::Network,
     record::{Kind, Scope, Shared},
     route::SignedBinding,
     time::{Now, Timestamp},
@@ -21,7 +23,9 @@ impl Router {
     /// The hosts that an app claims.
     pub(super) fn hosts(&self, description: &Description) -> Vec<String> {
         let own = host_of(&description.app, description.tenant, &self.zone);
-        std::iter::once(own).chain(description.domains.iter().cloned()).collect()
+        let labels = subdomains::labels(&Network::of(&description.env));
+        let below = labels.iter().map(|label| format!("{label}.{own}"));
+        std::iter::once(own.clone()).chain(description.domains.iter().cloned()).chain(below).collect()
     }
 
     /// Since when it claims one of them: as its cell said before. Its own, else since the oldest release that is retained. A domain that its

@@ -32,7 +32,7 @@ impl Router {
         let Some(known) = self.apps.get(&cell) else { return };
         let mut hosts = self.names.hosts(&known.app, known.tenant, &update.hosts);
         hosts.retain(|host| {
-            let holder = self.bindings.of_host(&self.names.certifying(host));
+            let holder = self.bindings.of_host(&self.names.owning(host));
             holder.is_none_or(|holder| (holder.cell, holder.tenant) == (cell, known.tenant))
         });
         let targets = self.nearest_first(update.instances.iter().copied());

@@ -4,11 +4,12 @@ mod tasks;
 mod rollouts;
 mod backups;
 mod holds;
+mod ports;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bocage_protocol::{
-    app::{Action, Bug, RETRY, View, Write, contract::Registrar, release_command::ReleaseCommand},
+    app::{Action, Bug, RETRY, View, Write, contract::Registrar, ports::Allotter, release_command::ReleaseCommand},
     cell::{self, Answer, Barrier, Description, HostReport, Outcome, Query},
     command::{Command, Reply},
     id::CellId,
@@ -31,6 +32,7 @@ pub(super) struct Control {
     check: Controlled,
     has_rollouts: bool,
     holds: Option<holds::Holds>,
+    ports: Option<ports::Allotments>,
     starts: rollouts::Starts,
 }
 
@@ -69,6 +71,8 @@ pub(super) enum Step {
     Change,
     /// The billing hoster signs its next directive.
     Direct,
+    /// The apps ask for other ports, and the nodes review their ledgers.
+    Ports,
     /// The release that follows an app's staged secrets.
     Release(usize, Box<(cell::rollout::Intent, cell::TenantAction)>),
 }
@@ -89,6 +93,7 @@ impl World {
             check: Controlled::default(),
             has_rollouts: false,
             holds: None,
+            ports: None,
             starts: BTreeMap::new(),
         });
     }
@@ -104,6 +109,9 @@ impl World {
             control.slots.retain(|key, _| key.0 != node);
             control.starts.retain(|key, _| key.0 != node);
             control.check.commands_stop(node, None);
+            if let Some(ports) = control.ports.as_mut().filter(|_| control.bug == Some(Bug::ForgottenPorts)) {
+                ports.ledgers.remove(&node);
+            }
         }
     }
 
@@ -133,6 +141,7 @@ impl World {
         match step {
             Step::Volumes(step) => self.volume_step(step),
             Step::Direct => self.direct_apps(),
+            Step::Ports => self.change_ports(),
             Step::Change => self.change_apps(),
             Step::Release(app, change) => self.send_change(app, change.0, change.1),
             Step::Booted if !self.runs(node) => {}
@@ -186,6 +195,7 @@ impl World {
             self.apps.iter().filter(|app| app.is_controlled && app.is_wanted()).filter_map(|app| app.newest())
         {
             found.extend(control.holds.as_ref().and_then(|it| it.undelivered(app)));
+            found.extend(control.ports.as_ref().and_then(|it| it.lacking(app)));
             if control.has_rollouts {
                 found.extend(crate::check::rollouts::unfinished(app));
                 if app.rollout().is_some_and(|it| !it.reverts.is_empty()) {
@@ -205,6 +215,9 @@ impl World {
         if let Some(app) = self.by_cell.get(&cell) {
             for (concern, machine) in Machine::of(&self.apps[*app as usize]) {
                 self.wake_or_create((node, cell, concern), machine);
+            }
+            if self.control().ports.is_some() {
+                self.wake_or_create((node, cell, Concern::Ports), Machine::Ports(Allotter::default()));
             }
             if self.control().holds.is_some() {
                 self.wake_or_create((node, cell, Concern::Contract), Machine::Contract(Registrar::default()));

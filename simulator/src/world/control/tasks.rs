@@ -11,6 +11,7 @@ use bocage_protocol::{
         cron::{self, Cron, Tick},
         data::DataReporter,
         health::Reporter,
+        ports::Allotter,
         release_command::ReleaseCommand,
         rollout::Judge,
         webhook::{Cursor, Delivery, Webhook},
@@ -46,6 +47,7 @@ pub(super) enum Concern {
     Health,
     Data,
     Contract,
+    Ports,
     /// Of this instance.
     Command(u64),
 }
@@ -57,6 +59,7 @@ pub(super) enum Machine {
     Health(Reporter),
     Data(DataReporter),
     Contract(Registrar),
+    Ports(Allotter),
     Backup(Scheduler),
     Archive(Archiver),
     /// With the delivery whose events are being read.
@@ -72,6 +75,7 @@ pub(in crate::world) enum Ended {
     Delivery(Option<Cursor>),
     Backup(Result<Made, String>),
     Shipment(Shipped),
+    Allotment(Vec<u16>),
     Command,
 }
 
@@ -123,10 +127,12 @@ impl World {
         let copy = self.data_report(node, handle.key.1);
         let received = self.control().holds.as_ref().map(|it| it.facts(node, handle.key.1)).unwrap_or_default();
         self.check_hold(node, view.app);
+        let wanted = self.check_ports(node, view.app);
         let Some(slot) = self.slot(handle) else { return Action::Idle };
         match &mut slot.machine {
             Machine::Rollout(judge) => judge.step(view, &()).map(|task| match task {}),
             Machine::Contract(registrar) => registrar.step(view, &received).map(|task| match task {}),
+            Machine::Ports(allotter) => allotter.step(view, &wanted).map(|request| self.allot(handle, &request)),
             Machine::Health(reporter) => reporter.step(view, &seen).map(|task| match task {}),
             Machine::Data(reporter) => reporter.step(view, &copy).map(|task| match task {}),
             Machine::Backup(_) if let Some(write) = super::backups::set_plan(view) => write,
@@ -167,6 +173,7 @@ impl World {
     pub(super) fn end_task(&mut self, handle: Handle, ended: Ended) {
         let Some(slot) = self.slot(handle) else { return };
         match (&mut slot.machine, ended) {
+            (Machine::Ports(allotter), Ended::Allotment(ports)) => allotter.finished(ports),
             (Machine::Cron(cron), Ended::Job(tick)) => cron.finished((tick, Ok(()))),
             (Machine::Certificates(issuer), Ended::Order(outcome)) => issuer.finished(outcome),
             (Machine::Webhook(webhook, _), Ended::Delivery(cursor)) => webhook.finished(cursor),

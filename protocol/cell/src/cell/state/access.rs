@@ -40,12 +40,14 @@ impl Description {
         // A job's path or command, or the webhook's URL, may contain a token.
         self.policy.cron.clear();
         self.policy.webhook = None;
-        let deletion = self.annotation(Deletion::KEY).map(|it| (Deletion::KEY.to_owned(), it.clone()));
+        let public = [Deletion::KEY, crate::network::PORTS_KEY].into_iter();
+        let annotations = public.filter_map(|key| Some((key.to_owned(), self.annotation(key)?.clone()))).collect();
+        let hosting = Hosting { annotations, ..Hosting::default() };
         // The key generation is reset too, so that an update based on these empty secrets is rejected as outdated.
         Ok(vec![Answer::Description(Box::new(Self {
             env: Vec::new(),
             secrets: Secrets::default(),
-            hosting: deletion.map(|it| Box::new(Hosting { annotations: [it].into(), ..Hosting::default() })),
+            hosting: (!hosting.annotations.is_empty()).then(|| Box::new(hosting)),
             proof: None,
             ..self
         }))])
