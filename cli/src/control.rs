@@ -6,7 +6,7 @@ use bocage_node::{
         access::PASS,
         api::{App, AppStatus, Applied, Deployed, Founding, Node, Plan, Problem},
         auth::{self, Audience, Scope},
-        doctor::Health,
+        doctor::FullHealth,
         drain::{Drain, Leave, Left},
         export::Captured,
         recover::Recovered,
@@ -86,7 +86,7 @@ impl Control {
         self.get("/v1/status").await
     }
 
-    pub(crate) async fn doctor(&self) -> Result<Health, Failure> {
+    pub(crate) async fn doctor(&self) -> Result<FullHealth, Failure> {
         self.get("/v1/doctor").await
     }
 

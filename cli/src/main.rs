@@ -49,6 +49,7 @@ mod verb;
 mod manifest;
 mod project;
 mod upload;
+mod addresses;
 mod attachments;
 mod progress;
 mod hosts;

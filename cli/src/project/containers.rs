@@ -109,7 +109,8 @@ impl Draft {
         options.iter().try_for_each(|it| tree.add_bytes(OPTIONS_FILE, it.encode().into()))?;
         files.iter().try_for_each(|(name, path)| tree.add_file(name, path))?;
         let mut package = Package::of(manifest, Content::Containers(tree.finish()));
-        (package.secrets, package.is_public) = (secrets, self.app.ingress.is_some());
+        let has_routes = !bocage_protocol::network::Network::of(&package.manifest.env).routes.is_empty();
+        (package.secrets, package.is_public) = (secrets, self.app.ingress.is_some() || has_routes);
         (package.contents.containers, package.contents.options) = (Some(self.app), options);
         Ok(package)
     }

@@ -165,10 +165,11 @@ impl Deploy {
         }
         let wait = if self.no_wait || !package.is_public { Duration::ZERO } else { report::FIRST_CERTIFICATE_MAX };
         live.url = report::https_url(&control, cell, wait).await.unwrap_or(live.url);
+        let addresses = crate::addresses::announce(&control, cell, !self.no_wait).await;
         if let Some(entry) = self.what.catalog_entry()? {
             at.say.step(entry.login(&live.app));
             at.say.step(format!("To see it: bocage secrets get {} {}", live.app, crate::catalog::PASSWORD));
-        } else if !package.is_public {
+        } else if !package.is_public && addresses.is_empty() {
             at.say.step(format!("It has no public port. To reach it: bocage proxy {} LOCAL:REMOTE", live.app));
         }
         at.say.result(&live, |live| format!("{}\n", live.url));

@@ -1,7 +1,7 @@
 //! `bocage doctor`: how a node reaches each peer, why not better, what to do; its clock, certificate and disk.
 use std::{fmt::Write as _, process::ExitCode};
 
-use bocage_node::control::doctor::{Finding, Health, Reached};
+use bocage_node::control::doctor::{Finding, FullHealth, Reached};
 use clap::Args;
 
 use crate::{
@@ -20,9 +20,9 @@ pub(crate) struct Doctor {
 
 impl Doctor {
     pub(crate) async fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        let health = self.whose.control(at)?.doctor().await?;
-        at.say.result(&health, shown);
-        let problems = health.findings.iter().filter(|finding| finding.wrong).count();
+        let full = self.whose.control(at)?.doctor().await?;
+        at.say.result(&full, shown);
+        let problems = full.health.findings.iter().filter(|finding| finding.wrong).count();
         if problems > 0 {
             let what = format!("the node has {}", say::counted(problems, "problem"));
             return Err(Failure::explained(Exit::Failed, "unhealthy", what).next("see the findings on stdout"));
@@ -31,7 +31,7 @@ impl Doctor {
     }
 }
 
-fn shown(health: &Health) -> String {
+fn shown(FullHealth { health, public_tcp, .. }: &FullHealth) -> String {
     let mut text = format!("{}\n", say::bold(&say::short(&health.node_id)));
     let open = match health.openness.as_str() {
         "announced" => "at an address configured by the operator",
@@ -68,6 +68,7 @@ fn shown(health: &Health) -> String {
         let _ = writeln!(text, "disk         {} free", say::in_bytes(free));
     }
     let _ = writeln!(text, "runner       {}", health.runner.as_deref().unwrap_or("none (containers are off)"));
+    let _ = writeln!(text, "public TCP   {}", public_tcp.as_deref().unwrap_or("off (bocage.toml has no [tcp])"));
     text.push_str("\npeers\n");
     text.push_str(&say::table(
         ["NODE", "OPERATOR", "JURISDICTION", "PATH", "ROUND TRIP", "CLOCK"],

@@ -12,7 +12,7 @@ use bocage_protocol::id::CellId;
 use clap::Args;
 
 use super::domains::report;
-use crate::{control::Control, copies, failure::Failure, invocation::Invocation, say};
+use crate::{addresses, control::Control, copies, failure::Failure, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct Status {
@@ -32,9 +32,10 @@ impl Status {
         let status = &full.status;
         super::contract::warn(&full);
         let services = services::list(&control, cell, status).await;
-        let warnings = services::warnings(&services);
+        let addresses = addresses::list(&control, cell).await;
+        let warnings = services::warnings(&services).into_iter().chain(addresses::problems(&addresses)).collect();
         let Domains { domains, .. } = control.probe(&report::path(cell)).await.unwrap_or_default();
-        at.say.result(&Report { full, services, domains, warnings }, |report| {
+        at.say.result(&Report { full, services, addresses, domains, warnings }, |report| {
             shown(&report.full.status) + &details(report)
         });
         Ok(())
@@ -109,15 +110,17 @@ struct Report {
     #[serde(flatten)]
     full: FullStatus,
     services: Vec<services::Service>,
+    addresses: Vec<addresses::Listed>,
     domains: Vec<Domain>,
     warnings: Vec<String>,
 }
 
-fn details(Report { full, services, domains, warnings }: &Report) -> String {
+fn details(Report { full, services, addresses, domains, warnings }: &Report) -> String {
     let (status, mut text) = (&full.status, String::new());
     if !services.is_empty() {
         let _ = write!(text, "\n{}", services::table(services));
     }
+    text.extend(addresses::table(addresses));
     for warning in warnings {
         let _ = writeln!(text, "\n{}: {warning}", say::bold("warning"));
     }

@@ -52,6 +52,16 @@ pub struct Health {
     pub findings: Vec<Finding>,
 }
 
+/// A diagnosis with all fields.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FullHealth {
+    #[serde(flatten)]
+    pub health: Health,
+    /// The ports that it uses for public TCP. Null if its operator does not allow that.
+    pub public_tcp: Option<String>,
+}
+
 /// The traffic that a node relays for others.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Relaying {
@@ -123,6 +133,8 @@ pub(super) struct Checkup {
     pub(super) volume_problems: Vec<String>,
     /// Problems with mail and the sign-up page, each with its advice.
     pub(super) customers: Vec<(String, &'static str)>,
+    /// The same for public TCP.
+    pub(super) tcp: Vec<(String, &'static str)>,
 }
 
 impl Checkup {
@@ -136,7 +148,7 @@ impl Checkup {
             let what = "there is no default quota, so one tenant can reserve the whole offer";
             find(false, what.into(), "set one: bocage tenant quota --default --share 60%");
         }
-        for (what, advice) in &self.customers {
+        for (what, advice) in self.customers.iter().chain(&self.tcp) {
             find(false, what.clone(), advice);
         }
         for &(what, advice) in &self.warnings {

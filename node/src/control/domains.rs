@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     public::{
-        Ca, Public, Sealed,
+        Address, Ca, Public, Sealed,
         certificates::{holders, seal, unseal},
     },
     settings::wall,
@@ -80,12 +80,13 @@ pub struct DomainCertificate {
 }
 
 #[derive(OpenApi)]
-#[openapi(paths(list, check, upload, discard, authority))]
+#[openapi(paths(list, addresses, check, upload, discard, authority))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
         .route("/v1/cells/{cell}/domains", get(list))
+        .route("/v1/cells/{cell}/addresses", get(addresses))
         .route("/v1/cells/{cell}/domains/check", post(check))
         .route("/v1/cells/{cell}/certificates/{name}", put(upload).delete(discard))
         .route("/v1/cells/{cell}/authority", get(authority))
@@ -96,6 +97,18 @@ pub(super) fn routes() -> Router<Shared> {
     responses((status = 200, body = Domains)))]
 async fn list(public: Served, State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<Domains> {
     Ok(Json(domains(&public, &describe(&control, known, cell).await?)))
+}
+
+/// List an app's routes and public TCP ports.
+#[utoipa::path(get, path = "/v1/cells/{cell}/addresses", params(("cell" = String, Path)),
+    responses((status = 200, body = Vec<Address>)))]
+async fn addresses(
+    public: Served,
+    State(control): State<Shared>,
+    known: Known,
+    Path(cell): Path<CellId>,
+) -> Said<Vec<Address>> {
+    Ok(Json(public.addresses(&describe(&control, known, cell).await?).await))
 }
 
 fn domains(public: &Public, app: &Description) -> Domains {

@@ -132,7 +132,9 @@ fn openapi() -> utoipa::openapi::OpenApi {
     ]
     .into_iter()
     .fold(Api::openapi(), utoipa::openapi::OpenApi::merge_from);
-    for (full, released) in [("FullStatus", "AppStatus"), ("FullSurvey", "Survey"), ("FullVolumes", "Volumes")] {
+    for (full, released) in
+        [("FullStatus", "AppStatus"), ("FullSurvey", "Survey"), ("FullHealth", "Health"), ("FullVolumes", "Volumes")]
+    {
         extend_schema(&mut api, full, released);
     }
     api
@@ -338,14 +340,15 @@ async fn health(
     hoster: Option<Managed>,
     public: Option<access::Served>,
     State(control): State<Shared>,
-) -> Said<Health> {
+) -> Said<doctor::FullHealth> {
     let Reply::Status(status) = ask(&control, COMMAND_MAX, Command::Status).await? else { return Err(unexpected()) };
     let Reply::Reach(reach) = ask(&control, COMMAND_MAX, Command::Reach).await? else { return Err(unexpected()) };
+    let (public_tcp, tcp) = if let Some(it) = &public { it.tcp_checkup().await } else { (None, Vec::new()) };
     let mismatches = public.map(|it| crate::machine::mismatches(&control.folder, &it.published(), &reach.seen));
     let customers = super::customers::problems(customers, known).await;
     let around = Around {
         mismatches: mismatches.unwrap_or_default(),
-        checkup: doctor::Checkup { customers, ..hoster::checkup(hoster).await },
+        checkup: doctor::Checkup { customers, tcp, ..hoster::checkup(hoster).await },
         now: wall(),
         certificate_expires: status.keys.certificate_expires,
         disk_free_bytes: doctor::disk_free_bytes(&control.folder),
@@ -354,7 +357,7 @@ async fn health(
             bytes: control.carried.relayed_bytes.get(),
         }),
     };
-    Ok(Json(Health::of(&status, *reach, around)))
+    Ok(Json(doctor::FullHealth { health: Health::of(&status, *reach, around), public_tcp }))
 }
 
 #[derive(Deserialize)]

@@ -47,7 +47,7 @@ fn allows(token: &Token, method: &str, path: &str) -> bool {
     };
     let (route, query) = rest.split_once('?').unwrap_or((rest, ""));
     match (method, &route.split('/').collect::<Vec<_>>()[..]) {
-        ("GET", [""] | ["", "domains" | "release" | "releases" | "contents" | "changes"]) => true,
+        ("GET", [""] | ["", "addresses" | "domains" | "release" | "releases" | "contents" | "changes"]) => true,
         ("POST", ["", "commands"]) => deploys,
         ("POST", ["", "nodes", _, "connect"]) if query == sealed::QUERY => token.role.is_some(),
         (_, ["", route @ ..]) => least_role(method, route).is_some_and(|role| token.is_at_least(role)),

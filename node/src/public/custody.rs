@@ -6,9 +6,12 @@ use bocage_protocol::{
     app::{
         Record as _,
         certificates::{Certificate, Certificates, TURN, are_kept_by},
+        ports::Ports,
+        subdomains,
     },
     cell::{Description, HostAction},
     id::CellId,
+    network::Network,
     refusal::{Code, Refusal},
     resources::Jurisdiction,
 };
@@ -19,6 +22,7 @@ use tokio::time::sleep;
 use super::{
     Public,
     certificates::{holders, identity, share},
+    tcp::Entrance,
 };
 use crate::settings::wall;
 
@@ -27,7 +31,10 @@ const UPDATE_TRIES_MAX: usize = 8;
 
 /// What the edge needs of one app.
 pub(super) struct Held {
-    app: String,
+    pub(super) app: String,
+    pub(super) entrances: Vec<Entrance>,
+    /// Its own public ports, including those that it only retains.
+    pub(super) ports: Vec<u16>,
     pub(super) identities: Vec<(Certificate, Identity)>,
     pub(super) challenges: BTreeMap<String, String>,
     pub(super) home: Vec<Jurisdiction>,
@@ -55,10 +62,14 @@ impl Public {
             Some(expires) => _ = self.expiry.get_or_create(&labels).set((expires.0 / 1_000).cast_signed()),
             None => _ = self.expiry.remove(&labels),
         }
+        let has_ports = held.iter().chain(&before).any(|it| !it.ports.is_empty());
         match held {
             Some(held) => lock(&self.held).insert(cell, held),
             None => lock(&self.held).remove(&cell),
         };
+        if has_ports {
+            self.tcp.changed.notify_one();
+        }
         None
     }
 
@@ -75,6 +86,8 @@ impl Public {
         };
         Held {
             app: app.app.clone(),
+            entrances: Entrance::all_of(app),
+            ports: Ports::of(app).numbers().collect(),
             identities: issued.into_iter().filter_map(open).collect(),
             challenges: order.map(|order| order.challenges).unwrap_or_default(),
             home: app.policy.home.clone(),
@@ -103,7 +116,13 @@ impl Public {
         }
         let before = Certificates::read(app)?;
         let mut after = before.clone();
-        after.retain(|name| self.setup.is_in_zone(name) || app.domains.contains(name));
+        let labels = subdomains::labels(&Network::of(&app.env));
+        // A subdomain that was dropped stays until its certificate is replaced, so that a rollback needs no new one.
+        let is_current = |name: &str, parent: &str| before.find(name) == before.find(parent);
+        after.retain(|name| match subdomains::split(name, &self.setup.zone.name) {
+            Some((label, parent)) => labels.contains(label) || is_current(name, parent),
+            None => self.setup.is_in_zone(name) || app.domains.contains(name),
+        });
         after.retire(&before.issued, wall());
         share(&mut after, &apps.keys, &holders(app));
         (after != before).then(|| after.replacing(app).action())

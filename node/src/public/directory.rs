@@ -8,6 +8,7 @@ use bocage_protocol::{command::Command, id::NodeId, placement::Policy, refusal::
 use super::{
     Public,
     survey::{HEALTH_AGE_MAX, Report},
+    tcp::Entrance,
 };
 use crate::{handle::Ask, workloads::bucket::node_of_endpoint};
 
@@ -28,7 +29,7 @@ impl Directory for Public {
             match name.strip_suffix(&self.setup.zone.name).map(|labels| labels.matches('.').count()) {
                 // The apex and tenants' labels are the parents of apps' names.
                 Some(0 | 1) => Lookup::Addresses(Vec::new()),
-                Some(2) => self.addresses_of(&name).await,
+                Some(2 | 3) => self.addresses_of(&name).await,
                 _ => Lookup::Missing,
             }
         })
@@ -48,7 +49,7 @@ impl Public {
         if self.host.denylist.borrow().covers(&route) {
             return Lookup::Unavailable;
         }
-        let addresses = self.edges_of(&route).await;
+        let addresses = addresses(&self.edges_of(&route).await);
         if addresses.is_empty() { Lookup::Unavailable } else { Lookup::Addresses(addresses) }
     }
 
@@ -61,28 +62,33 @@ impl Public {
             self.host.link_to(node).await;
         }
         let reports = if is_up() { self.survey_node(node).await } else { [].into() };
-        let addresses = best(reports.iter().map(|(_, report)| report));
+        let addresses = addresses(&best(reports.iter().map(|(_, report)| report), &[]));
         if addresses.is_empty() { Lookup::Unavailable } else { Lookup::Addresses(addresses) }
     }
 
     /// The app's own public nodes. Without any, edges in its home forward to it and never get its key.
-    async fn edges_of(&self, route: &AppRoute) -> Vec<IpAddr> {
+    pub(super) async fn edges_of(&self, route: &AppRoute) -> Vec<Report> {
         let reports = self.survey_app(route, HEALTH_AGE_MAX).await;
-        let own = best(reports.iter().map(|(_, report)| report));
+        let wanted = reports.iter().find_map(|(_, report)| report.wanted.as_deref()).unwrap_or_default();
+        let own = best(reports.iter().map(|(_, report)| report), wanted);
         let Some((_, report)) = reports.first().filter(|_| own.is_empty()) else { return own };
         let policy = Policy { home: report.home.clone(), away: report.away.clone(), ..Policy::default() };
         let (neighbours, places) = self.survey_neighbours().await;
         let at_home = neighbours.iter().filter(|(node, _)| places.get(node).is_some_and(|it| policy.is_home(*it)));
         // The app's own nodes have answered for themselves.
-        best(at_home.filter(|(node, _)| reports.iter().all(|it| it.0 != *node)).map(|(_, report)| report))
+        best(at_home.filter(|(node, _)| reports.iter().all(|it| it.0 != *node)).map(|(_, report)| report), wanted)
     }
 }
 
-/// Prefers edges that reach an instance, and then those with HTTPS.
-fn best<'a>(reports: impl Iterator<Item = &'a Report> + Clone) -> Vec<IpAddr> {
+/// Prefers edges that reach an instance, then those with the app's TCP ports, and then those with HTTPS.
+fn best<'a>(reports: impl Iterator<Item = &'a Report> + Clone, wanted: &[Entrance]) -> Vec<Report> {
     let public = reports.filter(|report| !report.addresses.is_empty());
-    let defects = |report: &Report| (report.is_cut_off, report.endpoints.is_empty());
+    let lacking = |report: &Report| wanted.iter().filter(|it| report.port_of(**it).is_none()).count();
+    let defects = |report: &Report| (report.is_cut_off, lacking(report), report.endpoints.is_empty());
     let fewest = public.clone().map(defects).min();
-    let edges = public.filter(|report| Some(defects(report)) == fewest).take(EDGES_MAX);
-    edges.flat_map(|report| report.addresses.iter().take(EDGE_ADDRESSES_MAX)).copied().collect()
+    public.filter(|report| Some(defects(report)) == fewest).take(EDGES_MAX).cloned().collect()
+}
+
+fn addresses(edges: &[Report]) -> Vec<IpAddr> {
+    edges.iter().flat_map(|report| report.addresses.iter().take(EDGE_ADDRESSES_MAX)).copied().collect()
 }

@@ -4,12 +4,16 @@ use std::{collections::BTreeMap, time::Duration};
 
 use bocage_dns::Proof;
 use bocage_protocol::{
-    app::certificates::{Advice, Certificates, Facts, Issuer, ORDER_AGE_MAX, Outcome, Source, Stage, TURN, Task},
+    app::{
+        certificates::{Advice, Certificates, Facts, Issuer, ORDER_AGE_MAX, Outcome, Source, Stage, TURN, Task},
+        subdomains,
+    },
     birth::host_of,
     cell::Description,
     id::CellId,
+    network::Network,
 };
-use bocage_tls::{Account, Acme, AcmeError, Challenge, Identity, ORDER_TIME_MAX, Order};
+use bocage_tls::{Account, Acme, AcmeError, Challenge, Identity, ORDER_NAMES_MAX, ORDER_TIME_MAX, Order};
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
@@ -28,7 +32,8 @@ const ADVICE_TIME_MAX: Duration = Duration::from_mins(1);
 impl Executor<Issuer> for Public {
     async fn facts(&self, app: &Description) -> Facts {
         let names = self.hostnames(app).into_iter().filter(|name| self.can_certify(name));
-        let (in_zone, custom) = names.partition(|name| self.setup.is_in_zone(name));
+        let (mut in_zone, custom): (Vec<_>, _) = names.partition(|name| self.setup.is_in_zone(name));
+        in_zone.truncate(ORDER_NAMES_MAX);
         Facts::new(in_zone, custom, Certificates::of(app).order.is_some_and(|order| self.host.mesh.is_up(order.by)))
             .acme_cas(self.setup.acme_cas().len())
     }
@@ -52,14 +57,19 @@ impl Executor<Issuer> for Public {
 }
 
 impl Public {
-    /// The app's own hostname, its aliases and its domains.
+    /// The app's own hostname, its aliases, their subdomains and its domains.
     pub(crate) fn hostnames(&self, app: &Description) -> Vec<String> {
         let own = host_of(&app.app, app.tenant, &self.setup.zone.name);
         let table = self.host.apps.node.table();
         let routed = table.of_cell(app.cell).into_iter().flat_map(|route| &route.hosts).map(ToString::to_string);
         let aliases = routed.filter(|host| self.setup.is_in_zone(host) && *host != own);
+        let is_parent = |host: &String| subdomains::split(host, &self.setup.zone.name).is_none();
+        let parents: Vec<_> = [own.clone()].into_iter().chain(aliases.filter(is_parent)).collect();
+        // From the release and not the route table, which may lag and so cause a second order.
+        let labels = subdomains::labels(&Network::of(&app.env));
+        let below = parents.iter().flat_map(|parent| labels.iter().map(move |label| format!("{label}.{parent}")));
         let domains = app.domains.iter().filter(|domain| !self.setup.is_in_zone(domain)).cloned();
-        [own.clone()].into_iter().chain(aliases).chain(domains).collect()
+        parents.iter().cloned().chain(below).chain(domains).collect()
     }
 
     /// Whether this node would order a certificate for the name.

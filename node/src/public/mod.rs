@@ -2,7 +2,8 @@
 //!
 //! An app's certificates are one record in its cell. `certificates` seals their keys, `custody` shares them, and
 //! `issuer` orders them. `survey` asks an app's nodes what they serve, for redirects, challenges and the DNS
-//! `directory`. `ownership` checks domains for the router, and [`invites`] admits tenants.
+//! `directory`. `ownership` checks domains for the router, and [`invites`] admits tenants. `tcp` serves public
+//! TCP ports, and `addresses` lists them with the routes.
 
 mod accounts;
 mod setup;
@@ -15,6 +16,8 @@ pub(crate) mod own_certificate;
 pub(crate) mod s3;
 mod survey;
 mod directory;
+pub(crate) mod tcp;
+mod addresses;
 mod ownership;
 pub mod invites;
 mod invite_uses;
@@ -43,6 +46,7 @@ use tokio::sync::{Notify, Semaphore};
 use crate::{apps::Host, leaving::Leaving};
 
 pub(crate) use accounts::AcmeCa;
+pub use addresses::Address;
 pub use certificates::Sealed;
 pub use ownership::proof_token;
 pub use s3::S3Endpoint;
@@ -62,6 +66,7 @@ pub(crate) struct Public {
     addresses: Mutex<BTreeMap<String, Vec<IpAddr>>>,
     held: Mutex<BTreeMap<CellId, Arc<custody::Held>>>,
     surveys: survey::Surveys,
+    tcp: tcp::State,
     s3: OnceLock<Weak<s3::Endpoint>>,
     /// Held while a DNS query has this node dial another.
     dialling: tokio::sync::Mutex<()>,
@@ -85,6 +90,7 @@ impl Public {
         registry: &mut Registry,
     ) -> Self {
         host.provide(Capabilities::PUBLIC_EDGE.when(!setup.public.addresses.is_empty()));
+        host.provide(Capabilities::PUBLIC_TCP.when(setup.tcp.is_some()));
         let (expiry, failures) = (Family::default(), Counter::default());
         let help = "When the first of an app's certificates expires";
         registry.register("bocage_certificate_expiry_timestamp_seconds", help, expiry.clone());
@@ -94,6 +100,7 @@ impl Public {
             addresses: Mutex::default(),
             held: Mutex::default(),
             surveys: survey::Surveys::default(),
+            tcp: tcp::State::default(),
             s3: OnceLock::new(),
             dialling: tokio::sync::Mutex::default(),
             claims_changed: Notify::new(),

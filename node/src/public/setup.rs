@@ -8,7 +8,7 @@ use bocage_tls::{Acme, LocalCa};
 use bocage_workload::Edge;
 
 use super::accounts::AcmeCa;
-use crate::settings::{AcmeSettings, DnsSettings, Hosting, PublicSettings};
+use crate::settings::{AcmeSettings, DnsSettings, Hosting, PublicSettings, TcpSettings};
 
 /// A tenant's default part of the 50 new certificates a week that Let's Encrypt allows a zone.
 const NEW_NAMES_PER_WEEK: usize = 20;
@@ -16,6 +16,7 @@ const NEW_NAMES_PER_WEEK: usize = 20;
 pub(crate) struct Setup {
     pub(crate) public: PublicSettings,
     pub(crate) zone: Zone,
+    pub(super) tcp: Option<TcpSettings>,
     /// `None` unless it serves DNS.
     pub(crate) records: Option<Records>,
     pub(super) new_names_per_week: Option<usize>,
@@ -35,7 +36,8 @@ pub(crate) enum Ca {
 impl Setup {
     /// The error names the setting.
     pub(crate) fn read(folder: &Path, zone: &str, settings: &Hosting) -> Result<Self, String> {
-        let Hosting { public, acme, dns, control, .. } = settings;
+        let Hosting { public, acme, dns, control, tcp, .. } = settings;
+        tcp.iter().try_for_each(TcpSettings::check)?;
         let nameservers = dns.nameservers.clone().into_iter().collect();
         let zone = Zone { name: zone.to_owned(), nameservers, caa: dns.caa.clone(), ttl: dns.ttl };
         let records = dns.listen.map(|_| read_records(&zone, dns)).transpose()?;
@@ -53,6 +55,7 @@ impl Setup {
             new_names_per_week: budget.or(is_limited.then_some(NEW_NAMES_PER_WEEK)),
             records,
             public: public.clone(),
+            tcp: tcp.clone(),
             serves_dns: dns.listen.is_some(),
             invited_only: control.invited_only,
             prover: resolves.then(|| Prover::new(&dns.resolvers)),

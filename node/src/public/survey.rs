@@ -4,6 +4,7 @@
 use std::{
     collections::BTreeMap,
     net::IpAddr,
+    ops::RangeInclusive,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -23,13 +24,13 @@ use futures::future::{BoxFuture, join_all};
 use minicbor::{Decode, Encode};
 use tokio::time::{Instant, timeout};
 
-use super::{Public, invites::Pass};
+use super::{Public, invites::Pass, tcp::Entrance};
 use crate::settings::wall;
 
 /// A node that takes longer to answer counts as unhealthy.
 const CALL_MAX: Duration = Duration::from_millis(1_200);
 /// Nodes that are asked about one app besides its voters, and peers that are asked for their addresses.
-const ASKED_MAX: usize = 16;
+pub(super) const ASKED_MAX: usize = 16;
 /// Apps whose last survey is remembered. At the limit all are forgotten.
 const SURVEYS_MAX: usize = 4_096;
 /// How stale DNS answers can be, on top of their TTL.
@@ -51,10 +52,16 @@ pub(super) enum Call {
     /// Answered with its [`S3Endpoint`](super::S3Endpoint).
     #[n(3)]
     OpenS3,
+    /// Answered with its claim to public TCP ports, as far as they are in this range.
+    #[n(4)]
+    Ports(#[n(0)] RangeInclusive<u16>),
+    /// Answered with the positions of the app's addresses whose ports accept no connections on that node.
+    #[n(5)]
+    Closed(#[n(0)] CellId),
 }
 
 /// What a node tells any member about itself and one app. None of it is secret.
-#[derive(Default, Encode, Decode)]
+#[derive(Clone, Default, Encode, Decode)]
 pub(super) struct Report {
     /// Empty if it is not a public edge, is shutting down or has taken the app down.
     #[n(0)]
@@ -74,6 +81,18 @@ pub(super) struct Report {
     pub(super) home: Vec<Jurisdiction>,
     #[n(6)]
     pub(super) away: Vec<Jurisdiction>,
+    /// What the app needs of its edges for public TCP.
+    #[n(7)]
+    pub(super) wanted: Option<Vec<Entrance>>,
+    /// What the node listens for, with the ports. `None` without `[tcp]`.
+    #[n(8)]
+    pub(super) open: Option<BTreeMap<Entrance, u16>>,
+}
+
+impl Report {
+    pub(super) fn port_of(&self, entrance: Entrance) -> Option<u16> {
+        self.open.as_ref()?.get(&entrance).copied()
+    }
 }
 
 /// Nearest first.
@@ -145,6 +164,7 @@ impl Public {
                 Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
             };
             report.endpoints = self.setup.public.addresses.iter().filter_map(endpoint).collect();
+            report.open = self.open_entrances(cell);
         }
         let Some((cell, held)) = cell.and_then(|cell| Some((cell, self.held(cell)?))) else { return report };
         let valid = held.identities.iter().filter(|(certificate, _)| wall() < certificate.not_after);
@@ -155,6 +175,7 @@ impl Public {
             challenges: held.challenges.clone(),
             home: held.home.clone(),
             away: held.away.clone(),
+            wanted: Some(held.entrances.clone()),
             ..report
         }
     }
@@ -194,6 +215,8 @@ impl Frontend for Public {
                     codec::encode(&self.record_use(invite.id(), tenant).await.ok()?).0
                 }
                 Call::OpenS3 => codec::encode(&self.open_s3_endpoint(self.host.apps.me).await?).0,
+                Call::Ports(range) => codec::encode(&self.claim(&range).await).0,
+                Call::Closed(cell) => codec::encode(&self.closed_here(cell).await?).0,
                 Call::Uses(invites) => codec::encode(&self.users_of(invites).await).0,
             })
         })

@@ -22,6 +22,7 @@ pub struct Hosting {
     pub public: PublicSettings,
     pub acme: Option<AcmeSettings>,
     pub dns: DnsSettings,
+    pub(crate) tcp: Option<super::TcpSettings>,
     pub control: ControlSettings,
     pub billing: bocage_billing::Seller,
     /// `margin` and `hold` under `[billing]`, for new invites.
@@ -189,7 +190,19 @@ impl Hosting {
     /// Reads the settings file in a node's directory.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
         let Document {
-            offer, edge, wasm, runner, public, acme, dns, control, billing: business, customers, mail, ..
+            offer,
+            edge,
+            wasm,
+            runner,
+            public,
+            acme,
+            dns,
+            control,
+            billing: business,
+            customers,
+            mail,
+            tcp,
+            ..
         } = Document::read(path)?;
         let (billing, clauses) = (business.seller.clone(), business.clauses);
         let bandwidth = offer.map(|it| it.bandwidth).unwrap_or_default();
@@ -201,6 +214,7 @@ impl Hosting {
             public,
             acme,
             dns,
+            tcp,
             control,
             billing,
             clauses,

@@ -13,6 +13,7 @@ mod quantities;
 mod bandwidth;
 mod hosting;
 mod accept;
+mod tcp;
 
 use std::{
     fs,
@@ -48,6 +49,7 @@ pub(crate) use hosting::RUNNER_SOCKET;
 pub use hosting::{
     AcmeSettings, ControlSettings, DnsSettings, EdgeSettings, Hosting, PublicSettings, RunnerSettings, WasmSettings,
 };
+pub(crate) use tcp::TcpSettings;
 
 /// The name of the file.
 pub const FILE: &str = "bocage.toml";
@@ -96,6 +98,7 @@ struct Document {
     #[serde(default)]
     public: PublicSettings,
     acme: Option<AcmeSettings>,
+    tcp: Option<TcpSettings>,
     #[serde(default)]
     dns: DnsSettings,
     #[serde(default)]

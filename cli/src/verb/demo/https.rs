@@ -1,4 +1,4 @@
-//! The demo's own CA, and its nodes' HTTPS and DNS listeners.
+//! The demo's own CA, and its nodes' HTTPS, DNS and TCP listeners.
 
 use std::{
     fs,
@@ -21,11 +21,19 @@ use crate::{
     verb::{domains::report, node::edit},
 };
 
+/// Apps' own TCP ports, above those that [`ports::claim`] gives to nodes.
+const ALLOTTED: std::ops::Range<usize> = 30_000..32_760;
+const PORTS_PER_NODE: usize = 40;
+
 /// Returns the path of the CA's certificate.
 pub(super) fn enable(dir: &Path, nodes: &mut [NodeRecord]) -> Result<PathBuf, Failure> {
-    let address =
-        || ports::claim().map(|port| format!("127.0.0.1:{port}")).map_err(|it| Failure::io("no free port", &it));
-    for node in nodes {
+    let port = || ports::claim().map_err(|it| Failure::io("no free port", &it));
+    let address = || port().map(|port| format!("127.0.0.1:{port}"));
+    // All nodes try to listen on these, and whichever has one serves every app.
+    let (tls, postgres) = (port()?, port()?);
+    // The random start keeps two demos on one machine apart.
+    let blocks = ALLOTTED.step_by(PORTS_PER_NODE).cycle().skip(usize::from(tls));
+    for (node, first) in nodes.iter_mut().zip(blocks) {
         let (https, dns) = (address()?, address()?);
         edit::change(&node.dir, |settings| {
             let public = settings["public"].or_insert(table());
@@ -35,6 +43,10 @@ pub(super) fn enable(dir: &Path, nodes: &mut [NodeRecord]) -> Result<PathBuf, Fa
             public["redirect"] = value(false);
             public["local_ca"] = value(dir.to_string_lossy().as_ref());
             settings["dns"].or_insert(table())["listen"] = value(&dns);
+            let tcp = settings["tcp"].or_insert(table());
+            tcp["allot"] = value(format!("{first}-{}", first + PORTS_PER_NODE - 1));
+            tcp["tls_port"] = value(i64::from(tls));
+            tcp["postgres_port"] = value(i64::from(postgres));
         })?;
         (node.edge_tls, node.dns) = (Some(https), Some(dns));
     }

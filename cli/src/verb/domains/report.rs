@@ -26,10 +26,16 @@ pub(crate) fn path(cell: CellId) -> String {
 /// The URL under a certificate that browsers trust, on a proven custom domain if there is one.
 pub(crate) async fn https_url(control: &Control, cell: CellId, wait: Duration) -> Option<String> {
     let (began, mut changes) = (Instant::now(), Changes::of_app(cell));
+    let routes = crate::addresses::fetch(control, cell).await;
+    // A domain that a route takes as a whole is a service's, and not the app's.
+    let is_routed = |domain: &Domain| {
+        domain.custom && routes.iter().any(|it| it.host == domain.name && it.path.as_deref() == Some(""))
+    };
     loop {
         let Domains { domains, .. } = control.probe(&path(cell)).await?;
         let is_public = |domain: &&Domain| {
             !domain.taken
+                && !is_routed(domain)
                 && domain.certificate.as_ref().is_some_and(|it| it.source != "local" && wall().0 < it.expires_ms)
         };
         let rank = |domain: &&Domain| (domain.proven != Some(true), !domain.custom, domain.name.len());

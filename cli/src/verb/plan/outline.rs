@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write as _, path::Path};
 
 use bocage_node::control::rollout::Contents;
-use bocage_protocol::{cell::Release, manifest::Manifest, placement::Policy};
+use bocage_protocol::{cell::Release, manifest::Manifest, network::Network, placement::Policy};
 use bocage_workload::{MountSource, Service};
 use serde::Serialize;
 
@@ -25,6 +25,8 @@ pub(super) struct Outline {
     pub(super) is_complete: bool,
     /// `SERVICE:PORT`. Null for a site or component, which is always public.
     public_port: Option<String>,
+    /// A sentence for each route and public TCP port.
+    addresses: Vec<String>,
     limits: Vec<Limit>,
     /// What all services together may write outside volumes. Null for a site or component.
     scratch_bytes: Option<u64>,
@@ -85,6 +87,7 @@ impl Plan {
         }
         bucket.iter().try_for_each(|bucket| attach::add_variables(bucket, &mut manifest))?;
         let mut outline = Outline::of(&manifest.policy, &contents, workload.is_some());
+        outline.addresses = crate::addresses::planned(&Network::of(&manifest.env));
         if let Some(existing @ Existing { release: Some(old), .. }) = existing {
             let Manifest { app, env, policy, domains, .. } = manifest.clone();
             let (workload, policy) =
@@ -134,6 +137,7 @@ impl Outline {
         Self {
             is_complete,
             public_port: app.and_then(|it| it.ingress.as_ref()).map(|it| format!("{}:{}", it.service, it.port)),
+            addresses: Vec::new(),
             limits: services().map(limit).chain(app.is_none().then_some(whole)).collect(),
             scratch_bytes: app.map(|it| it.scratch_bytes),
             paths: services().flat_map(|service| paths(service, policy)).collect(),
@@ -157,6 +161,7 @@ impl Outline {
             );
         }
         if let Some(scratch) = self.scratch_bytes.map(say::in_bytes) {
+            text.extend(self.addresses.iter().flat_map(|line| [line, "\n"]));
             let none = if self.is_complete { "none" } else { "none, unless an image exposes one" };
             let _ = writeln!(text, "public port: {}\n", self.public_port.as_deref().unwrap_or(none));
             let rows = self.paths.iter().map(|it| {

@@ -7,7 +7,7 @@ mod integrity;
 use std::{collections::BTreeSet, convert::Infallible};
 
 use bocage_protocol::{
-    app::{Kind, backup::Restoring, failure, health::Journal},
+    app::{Kind, backup::Restoring, failure, health::Journal, ports},
     cell::{
         Cause, Description, InstanceState, LeaseInfo, Placement,
         billing::Amount,
@@ -227,6 +227,8 @@ impl<'a> View<'a> {
             trouble
         } else if let Some(at) = self.locations().find(|it| !self.reaches(it.node)) {
             format!("{} is not responding; {reachable} of {} copies can be reached", place(&at), app.voters().count())
+        } else if let Some(target) = ports::Facts::of(app).unallotted(app) {
+            format!("no public TCP port is allotted to {target}")
         } else if let Some(refusal) = self.refusal() {
             refusal
         } else if let Some(problem) = self.data_problem() {

@@ -1,13 +1,14 @@
 //! Takes a pod's connections to its own app from the runner, and gives them to this node's edge.
 
 use std::{
+    collections::BTreeSet,
     sync::{Arc, Weak},
     time::Duration,
 };
 
 use bocage_container::Client;
 use bocage_edge::{Entry, Hairpin, PeerClient};
-use bocage_protocol::{cell::Description, id::CellId};
+use bocage_protocol::{app::subdomains, cell::Description, id::CellId, network::Network};
 use tokio::{sync::watch, time::sleep};
 
 use super::{Containers, pod::Pod};
@@ -26,7 +27,9 @@ impl Containers {
     pub(super) fn hostnames(&self, app: &Description) -> Vec<String> {
         let (own, table) = (self.origins.hostname(app), self.host.apps.node.table());
         let routed = table.of_cell(app.cell).into_iter().flat_map(|route| &route.hosts).map(ToString::to_string);
-        let aliases = routed.filter(|host| self.origins.is_in_zone(host) && *host != own);
+        let below = subdomains::labels(&Network::of(&app.env)).into_iter().map(|label| format!("{label}.{own}"));
+        let aliases: BTreeSet<_> =
+            routed.chain(below).filter(|host| self.origins.is_in_zone(host) && *host != own).collect();
         [own.clone()].into_iter().chain(aliases).chain(self.origins.custom_domains(app).cloned()).collect()
     }
 

@@ -5,6 +5,7 @@ use bocage_protocol::{
     birth::host_of,
     cell::Description,
     id::ContentHash,
+    network::Network,
 };
 use bocage_workload::Edge;
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,10 @@ impl Origins {
         let is_certified = |name: &str| certificates.find(name).is_some_and(|it| it.source != Source::Local);
         let added = |name: &str| app.authority.as_ref()?.domains.get(name).copied();
         let domains = self.custom_domains(app).filter(|it| added(it).is_none() || is_certified(it));
+        // A domain that a route takes as a whole is a service's, and not the app's.
+        let routes = Network::of(&app.env).routes;
+        let domains =
+            domains.filter(|name| !routes.iter().any(|it| it.path.is_empty() && it.host.as_ref() == Some(name)));
         let host = domains.min_by_key(|it| added(it)).cloned().unwrap_or_else(|| self.hostname(app));
         self.url_of(&host, is_certified(&host), edge)
     }

@@ -162,6 +162,12 @@ impl Facts {
     pub fn new(targets: impl IntoIterator<Item = String>, retention: Duration) -> Self {
         Self { targets: BTreeSet::from_iter(targets).into_iter().take(TCP_PORTS_MAX).collect(), retention }
     }
+
+    /// The first target that has no port.
+    #[must_use]
+    pub fn unallotted(self, app: &Description) -> Option<String> {
+        self.targets.into_iter().find(|it| Ports::of(app).find(it).is_none())
+    }
 }
 
 impl Ports {

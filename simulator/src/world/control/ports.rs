@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use bocage_protocol::{
-    app::ports::{Facts, Ledger, Ports, RANGE, Request},
+    app::ports::{Facts, Ledger, RANGE, Request},
     cell::Description,
     id::CellId,
 };
@@ -31,7 +31,7 @@ impl Allotments {
     }
 
     pub(super) fn lacking(&self, app: &Description) -> Option<String> {
-        let target = self.targets(app.cell).find(|it| Ports::of(app).find(it).is_none())?;
+        let target = Facts::new(self.targets(app.cell), TICK).unallotted(app)?;
         Some(format!("{} has no public port for its {target}", app.app))
     }
 }
