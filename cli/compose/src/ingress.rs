@@ -89,11 +89,14 @@ impl Project {
 
     fn port_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
+        let has_more = ["routes", "tcp"].iter().any(|key| self.settings.contains_key(*key));
         if let Some(Doubt { reason, candidates }) = self.doubt() {
             let (best, ingress) = (format!("{}:{}", candidates[0].0, candidates[0].1), &self.app.ingress);
             let line = format!("`x-bocage: {{public: \"{best}\"}}`");
             warnings.push(if ingress.is_some() {
                 format!("{best} is public, but {reason}. To confirm or change that, set {line}.")
+            } else if has_more {
+                format!("The app has no default HTTP port, because {reason}. To give it one, set {line}.")
             } else {
                 format!("Nothing is public, because {reason}. To publish it, set {line}.")
             });
@@ -102,7 +105,7 @@ impl Project {
             let choose = "To choose, set x-bocage.public to \"SERVICE:PORT\" or false.";
             let is_app = |port: &&Port| self.role(&port.service) == Role::App;
             match &self.app.ingress {
-                None if warnings.is_empty() => {
+                None if warnings.is_empty() && !has_more => {
                     warnings.push(format!("Nothing is public, because `ports` lists no web port. {choose}"));
                 }
                 Some(Ingress { service, .. }) if self.role(service) == Role::AdminUi => {
@@ -111,7 +114,7 @@ impl Project {
                     ));
                 }
                 Some(Ingress { service, port, .. })
-                    if warnings.is_empty() && self.pending.ports.iter().filter(is_app).count() > 1 =>
+                    if warnings.is_empty() && !has_more && self.pending.ports.iter().filter(is_app).count() > 1 =>
                 {
                     warnings.push(format!("Only {service}:{port} is public. {choose}"));
                 }
@@ -129,14 +132,16 @@ impl Project {
         for Port { service, target, last, published, tcp, .. } in &self.pending.ports {
             let is_public =
                 *tcp && self.app.ingress.as_ref().is_some_and(|it| it.service == *service && it.port == *target);
-            let Some(first) = (*target..=*last).nth(is_public.into()) else { continue };
+            let is_named = |port| *tcp && ["routes", "tcp"].iter().any(|key| self.is_named_in(key, service, port));
+            let Some(first) = (*target..=*last).skip(is_public.into()).find(|it| !is_named(*it)) else { continue };
             let range = if first == *last { first.to_string() } else { format!("{first}-{last}") };
             let local = published
                 .filter(|it| *it >= 1_024)
                 .unwrap_or_else(|| if first < 1_024 { first + 8_000 } else { first });
             let warning = if *tcp {
                 format!(
-                    "Port {service}:{range} stays private. Reach it with `bocage proxy {} {local}:{service}:{first}`.",
+                    "Port {service}:{range} stays private. Reach it with `bocage proxy {} {local}:{service}:{first}`. \
+                     To publish it, list it in `x-bocage.tcp`, or for HTTP in `x-bocage.routes`.",
                     self.name
                 )
             } else {

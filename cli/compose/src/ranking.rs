@@ -49,6 +49,16 @@ impl Project {
         self.app.service(service).map_or(Role::Backend, |it| known::role(it, self.images.get(service)))
     }
 
+    /// Whether an entry of `routes` or `tcp` leads to this port. The manifest's parser validates them later.
+    pub(crate) fn is_named_in(&self, key: &str, service: &str, port: u16) -> bool {
+        let entries = self.settings.get(key).and_then(toml::Value::as_array).into_iter().flatten();
+        entries.map(|it| it.get("to").unwrap_or(it)).any(|to| {
+            let text = to.as_str().map_or_else(|| to.to_string(), Into::into);
+            let (name, number) = text.rsplit_once(':').unwrap_or(("", &text));
+            ["", service].contains(&name.trim()) && number.trim().trim_end_matches("/tcp").parse() == Ok(port)
+        })
+    }
+
     fn depends(&self, service: &str, on: &str) -> bool {
         self.app.service(service).is_some_and(|it| it.depends_on.iter().any(|it| it.service == on))
     }
@@ -58,6 +68,8 @@ impl Project {
         let qualifies = |port: &&Port| {
             port.tcp
                 && port.http != Some(false)
+// As the HTTP port it would bypass its allow-list.
+&& !self.is_named_in("tcp", &port.service, port.target)
                 && !known::is_private(port.target, self.images.get(&port.service))
                 && port.published.is_none_or(|it| !known::DATABASE_PORTS.contains(&it))
                 && self.role(&port.service) != Role::Backend
@@ -67,7 +79,8 @@ impl Project {
             let is_dependency = self.app.services.iter().any(|it| self.depends(&it.name, &port.service));
             let by_name = (!self.previous.is_legacy).then(|| (known::tier(&port.service), !port.is_web()));
             let line = self.pending.locations[&port.service].line;
-            (port.restricted, self.role(&port.service), by_name, port.class(), is_dependency, line)
+            let is_routed = self.is_named_in("routes", &port.service, port.target);
+            (port.restricted, is_routed, self.role(&port.service), by_name, port.class(), is_dependency, line)
         });
         ports
     }
@@ -90,12 +103,13 @@ impl Project {
                 && (it.restricted, self.role(&it.service)) == (false, self.role(service))
                 && it.is_web()
                 && is_close
+                && !self.is_named_in("routes", &it.service, it.target)
                 && !self.depends(service, &it.service)
         };
         let reason = if best.restricted {
             format!("{service}:{target} is bound to one address, as for a reverse proxy")
         } else if !best.is_web() {
-            format!("{service}:{target} is not a usual web port, and only HTTP can be public")
+            format!("{service}:{target} is not a usual web port, and other protocols need `x-bocage.tcp`")
         } else {
             let rival = ports.iter().find(is_rival)?;
             format!("both {service}:{target} and {}:{} look like the app's web port", rival.service, rival.target)

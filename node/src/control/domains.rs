@@ -80,7 +80,7 @@ pub struct DomainCertificate {
 }
 
 #[derive(OpenApi)]
-#[openapi(paths(list, addresses, check, upload, discard, authority))]
+#[openapi(paths(list, addresses, check, upload, discard, authority), components(schemas(super::doctor::FullHealth)))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {

@@ -90,7 +90,7 @@ impl Restart {
 async fn restart(control: &Control, with_volumes: bool) -> Result<(), Failure> {
     systemctl(if with_volumes { &["restart", UNIT, VOLUMES_UNIT] } else { &["restart", UNIT] })?;
     let returned = async {
-        while control.doctor().await?.runner.as_deref() == Some("unavailable") {
+        while control.doctor().await?.health.runner.as_deref() == Some("unavailable") {
             sleep(Duration::from_millis(500)).await;
         }
         Ok(())

@@ -18,6 +18,8 @@ mod private_network;
 mod relays;
 mod rescue;
 mod roles;
+mod routes;
+mod tcp;
 mod contracts;
 mod rollouts;
 mod settings;
