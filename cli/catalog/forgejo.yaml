@@ -17,7 +17,7 @@ services:
     environment:
       FORGEJO__server__ROOT_URL: ${BOCAGE_URL}/
       FORGEJO__server__DOMAIN: ${BOCAGE_HOST}
-      # Only HTTP is public, so clone and push over HTTPS.
+      # This file publishes only HTTP, so clone and push over HTTPS.
       FORGEJO__server__DISABLE_SSH: "true"
       FORGEJO__server__LFS_START_SERVER: "true"
       FORGEJO__database__DB_TYPE: sqlite3

@@ -335,6 +335,7 @@ impl Daemon {
             tokio::spawn(bocage_dns::Responder::of(records, public.clone()).serve(udp, tcp))
         });
         let mut tasks = vec![
+            tokio::spawn(public.clone().serve_tcp(workloads.clone())),
             tokio::spawn(public.run()),
             tokio::spawn(s3_endpoint.run()),
             tokio::spawn(hoster.run()),

@@ -1,4 +1,4 @@
-//! Chooses the one public port, and what follows from it. This runs again once the images are known.
+//! Chooses the default HTTP port, and what follows from it. This runs again once the images are known.
 
 use std::collections::BTreeSet;
 
@@ -81,8 +81,9 @@ impl Project {
         let only = ports.first().copied().filter(|_| ports.len() == 1);
         let port = port.or_else(|| Some(self.best_port(Some(service))?.target)).or(only);
         if let Some(port) = port.filter(|it| known::DATABASE_PORTS.contains(it)) {
-            let help = format!("Reach it privately with `bocage proxy {} {port}:{service}:{port}`.", self.name);
-            return Err(at.error(format!("{port} is a database port, which is never public"), help));
+            let help =
+                format!("Reach it privately with `bocage proxy {} {port}:{service}:{port}`, or see `tcp`.", self.name);
+            return Err(at.error(format!("{port} is a database port, which is never public over HTTP"), help));
         }
         Ok(port)
     }

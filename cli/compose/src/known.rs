@@ -3,7 +3,7 @@
 use bocage_image::Source;
 use bocage_workload::Service;
 
-/// Databases, caches and queues. These are never public, even on request.
+/// Databases, caches and queues. These are never the public HTTP port, even on request.
 pub(crate) const DATABASE_PORTS: &[u16] = &[
     1433, 1521, 2181, 2379, 2380, 3306, 3307, 4222, 5432, 5433, 5671, 5672, 6379, 6380, 6432, 7687, 9042, 9200, 9300,
     11211, 11300, 26257, 26379, 27017, 27018, 27019, 28015, 29092, 33060, 61616,

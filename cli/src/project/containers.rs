@@ -10,6 +10,7 @@ use bocage_image::{Event, Resolved, Source};
 use bocage_protocol::{
     capacity::Capabilities,
     manifest::{Container, Manifest},
+    network::Network,
     placement::Policy,
     resources::Resources,
 };
@@ -86,9 +87,9 @@ impl Draft {
             files.extend(image.layers.iter().map(bocage_workload::Layer::path).zip(paths.iter().cloned()));
             service.image = image.clone();
         }
-        let mut secrets = BTreeMap::new();
+        let (mut secrets, network) = (BTreeMap::new(), Network::of(&manifest.env));
         match &mut self.origin {
-            Origin::Manifest(container) => single::finish(&mut self.app, container)?,
+            Origin::Manifest(container) => single::finish(&mut self.app, container, &network)?,
             Origin::Kept { port, exposed } => single::finish_kept(&mut self.app, *port, exposed),
             Origin::Compose(compose) => {
                 files.extend(compose.finish(self.app, &mut manifest.policy, say)?);
@@ -97,6 +98,7 @@ impl Draft {
                     (project.app.clone(), project.options.clone(), project.secrets.clone());
             }
         }
+        super::network::check_exposure(&network, &self.app);
         self.app
             .check()
             .and_then(|()| self.options.check(&self.app))
@@ -109,8 +111,8 @@ impl Draft {
         options.iter().try_for_each(|it| tree.add_bytes(OPTIONS_FILE, it.encode().into()))?;
         files.iter().try_for_each(|(name, path)| tree.add_file(name, path))?;
         let mut package = Package::of(manifest, Content::Containers(tree.finish()));
-        let has_routes = !bocage_protocol::network::Network::of(&package.manifest.env).routes.is_empty();
-        (package.secrets, package.is_public) = (secrets, self.app.ingress.is_some() || has_routes);
+
+        (package.secrets, package.is_public) = (secrets, self.app.ingress.is_some() || !network.routes.is_empty());
         (package.contents.containers, package.contents.options) = (Some(self.app), options);
         Ok(package)
     }

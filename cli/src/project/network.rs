@@ -32,3 +32,17 @@ pub(super) fn check_services(manifest: &Manifest, app: &App) -> Result<(), Failu
     }
     Ok(())
 }
+
+/// Warns of a port whose allow-list HTTP requests bypass.
+pub(super) fn check_exposure(network: &Network, app: &App) {
+    let routes = network.routes.iter().map(|it| (it.to.service.as_ref(), it.to.port));
+    let http: Vec<_> = routes.chain(app.ingress.iter().map(|it| (Some(&it.service), it.port))).collect();
+    for to in network.tcp.iter().filter(|it| !it.allow.is_empty()).map(|it| &it.to) {
+        if http
+            .iter()
+            .any(|(service, port)| *port == to.port && service.zip(to.service.as_ref()).is_none_or(|(a, b)| a == b))
+        {
+            crate::say::warning(format!("{to} is also a public HTTP port, to which `allow` does not apply"));
+        }
+    }
+}

@@ -5,6 +5,7 @@ use std::path::Path;
 use bocage_image::{Build, Source};
 use bocage_protocol::{
     manifest::{self, CommandLine, Container, HealthCheck},
+    network::Network,
     time::millis,
 };
 use bocage_workload::{App, Healthcheck, Ingress, Limits, Mount, MountSource, Probe, ReleaseCommand, Service};
@@ -82,9 +83,14 @@ pub(super) fn draft(found: &Found, mut container: Container) -> Result<Draft, Fa
 }
 
 /// Settles what depends on the image.
-pub(super) fn finish(app: &mut App, container: &Container) -> Result<(), Failure> {
+pub(super) fn finish(app: &mut App, container: &Container, network: &Network) -> Result<(), Failure> {
     let service = &mut app.services[0];
-    let exposed = &service.image.config.exposed_ports;
+    let named: Vec<_> =
+        network.tcp.iter().map(|it| it.to.port).chain(network.routes.iter().map(|it| it.to.port)).collect();
+    // A port of `tcp` or `routes` does not also become the default one, which anyone can reach.
+    let mut exposed = service.image.config.exposed_ports.clone();
+    exposed.retain(|port| !named.contains(port));
+    let needs_default = named.is_empty() || container.port.is_some() || !exposed.is_empty();
     let port = || match (container.port, &exposed[..]) {
         (Some(port), _) | (None, &[port]) => Ok(port),
         (None, ports) => {
@@ -96,7 +102,7 @@ pub(super) fn finish(app: &mut App, container: &Container) -> Result<(), Failure
     let is_database = container.port.is_none() && exposed.iter().any(|port| PRIVATE_PORTS.contains(port));
     if container.public && is_database {
         say::warning("the image exposes a database port, so it stays private: reach it with `bocage proxy`");
-    } else if container.public {
+    } else if container.public && needs_default {
         app.ingress = Some(Ingress { service: SERVICE.into(), port: port()?, http2: container.http2 });
     }
     if let Some(HealthCheck { path, command, interval, timeout, grace_period, .. }) = &container.check {

@@ -291,8 +291,7 @@ impl Entry {
         crate::Denylist::guard(&self.denylist, body, move |list| list.covers(&route))
     }
 
-    /// The app that has a hostname.
-    pub async fn find(&self, host: &str) -> Option<Arc<AppRoute>> {
+    pub(super) async fn find(&self, host: &str) -> Option<Arc<AppRoute>> {
         if self.known(host).is_none() {
             self.resolve(host, TraceId::default(), RESOLVE_MAX).await.ok()?;
         }

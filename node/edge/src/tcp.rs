@@ -37,6 +37,7 @@ pub async fn negotiate_postgres(mut stream: impl PeerStream) -> io::Result<impl 
     tokio::io::copy(&mut (&mut stream).take(unread.into()), &mut tokio::io::sink()).await?;
     let length = u32::try_from(NEEDS_TLS.len() + 4).map_err(io::Error::other)?;
     stream.write_all(&[b"E", &length.to_be_bytes()[..], NEEDS_TLS].concat()).await?;
+    stream.shutdown().await?;
     Err(io::Error::new(io::ErrorKind::InvalidData, "the client does not use TLS"))
 }
 

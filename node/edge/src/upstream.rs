@@ -18,16 +18,16 @@ use bocage_protocol::{
 use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version, header, uri::Scheme};
 use hyper_util::{
-    client::legacy::{
-        Client,
-        connect::{Connected, Connection},
-    },
+    client::legacy::Client,
     rt::{TokioExecutor, TokioIo, TokioTimer},
 };
-use tokio::{net::TcpStream, sync::Semaphore};
+use tokio::{
+    net::TcpStream,
+    sync::{OwnedSemaphorePermit, Semaphore},
+};
 
 use crate::{
-    PARSED_FIELDS_MAX, PeerStream,
+    PARSED_FIELDS_MAX,
     body::{self, Body, Keeping},
     compress::{Accepted, Compressor},
     problem, websocket,
@@ -48,12 +48,10 @@ pub struct Upstream {
 }
 
 #[derive(Clone)]
-struct Connector(Arc<dyn Fn() -> Connecting + Send + Sync>);
-
-type Connecting = BoxFuture<'static, io::Result<Box<dyn PeerStream>>>;
+struct Connector(Arc<dyn Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync>);
 
 impl tower::Service<Uri> for Connector {
-    type Response = TokioIo<Box<dyn PeerStream>>;
+    type Response = TokioIo<TcpStream>;
     type Error = io::Error;
     type Future = BoxFuture<'static, io::Result<Self::Response>>;
 
@@ -62,13 +60,7 @@ impl tower::Service<Uri> for Connector {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        (self.0)().map_ok(TokioIo::new).boxed()
-    }
-}
-
-impl Connection for Box<dyn PeerStream> {
-    fn connected(&self) -> Connected {
-        Connected::new()
+        (self.0)().and_then(|stream| async { stream.set_nodelay(true).map(|()| TokioIo::new(stream)) }).boxed()
     }
 }
 
@@ -78,16 +70,21 @@ impl Upstream {
         connect: impl Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync + 'static,
         always_http2: bool,
     ) -> Self {
-        let boxed = |stream: TcpStream| async { stream.set_nodelay(true).map(|()| Box::new(stream) as _) };
-        Self::over(move || connect().and_then(boxed).boxed(), always_http2, true)
+        Self::build(Connector(Arc::new(connect)), always_http2, true)
     }
 
-    /// The same over any stream. Unless it `reuses` them, each request gets its own.
-    pub fn over(connect: impl Fn() -> Connecting + Send + Sync + 'static, always_http2: bool, reuses: bool) -> Self {
-        let connector = Connector(Arc::new(connect));
+    /// Opens a connection for each request, for a `connect` that spreads them over several instances.
+    pub fn unpooled(
+        connect: impl Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync + 'static,
+        always_http2: bool,
+    ) -> Self {
+        Self::build(Connector(Arc::new(connect)), always_http2, false)
+    }
+
+    fn build(connector: Connector, always_http2: bool, is_pooled: bool) -> Self {
         let mut builder = Client::builder(TokioExecutor::new());
         builder.pool_timer(TokioTimer::new()).pool_idle_timeout(POOLED_MAX);
-        if !reuses {
+        if !is_pooled {
             builder.pool_max_idle_per_host(0);
         }
         builder.http1_max_headers(PARSED_FIELDS_MAX).http1_title_case_headers(true);
@@ -101,6 +98,17 @@ impl Upstream {
             room: Arc::new(Semaphore::new(REQUESTS_MAX as usize)),
             is_draining: false.into(),
         }
+    }
+
+    /// Shares the limits of another port of the same instance.
+    pub fn share_limits(&mut self, other: &Self) {
+        (self.room, self.compressor) = (other.room.clone(), other.compressor.clone());
+    }
+
+    /// Counts as a request in flight until it is dropped.
+    #[must_use]
+    pub fn occupy(&self) -> Option<OwnedSemaphorePermit> {
+        self.room.clone().try_acquire_owned().ok()
     }
 
     /// Refuses new requests, and waits for those in flight.

@@ -16,7 +16,7 @@ use bocage_protocol::{
     id::InstanceId,
     identity::Keypair,
     io::Start,
-    network::Endpoint,
+    network::{Endpoint, TcpPort},
     placement::Job,
 };
 use futures::future::BoxFuture;
@@ -110,6 +110,24 @@ pub(crate) trait Running: Any + Send + Sync {
 
     /// Connects to one of its ports, or says why it cannot. `None`: its kind has no ports.
     async fn connect(&self, _to: &Endpoint) -> Option<Result<tokio::net::TcpStream, String>> {
+        None
+    }
+
+    /// Makes a drain wait for a connection to this port, if the port serves requests.
+    fn occupy(&self, _to: &Endpoint) -> Option<tokio::sync::OwnedSemaphorePermit> {
+        None
+    }
+
+    /// Takes the settings that need no restart from an order that it satisfies.
+    async fn update(&self, _start: &Start) {}
+
+    /// Those of the last order that it satisfied.
+    fn public_ports(&self) -> Vec<TcpPort> {
+        Vec::new()
+    }
+
+    /// Connects to one of those.
+    async fn connect_public(&self, _to: &Endpoint) -> Option<tokio::net::TcpStream> {
         None
     }
 

@@ -230,6 +230,8 @@ impl Supervisor {
                 self.switch(Serving::Held);
             }
             self.switch(Serving::Running(prepared.start().await?));
+        } else if let Some(running) = self.running() {
+            running.update(start).await;
         }
         Ok(prepared)
     }

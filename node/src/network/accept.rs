@@ -8,7 +8,7 @@ use bocage_protocol::{
     id::InstanceId,
     network::{Endpoint, Network},
 };
-use tokio::time::timeout;
+use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 
 use super::{Connections, Declined, Opening, Purpose, Socket, open::too_many, sessions::Incoming, web};
 use crate::instances::InUse;
@@ -16,7 +16,7 @@ use crate::instances::InUse;
 /// How long a connection waits for an instance that is waking or restarting.
 pub(super) const START_MAX: Duration = Duration::from_mins(1);
 
-fn not_running() -> Declined {
+pub(super) fn not_running() -> Declined {
     Declined::Unavailable("it is starting or has stopped".into())
 }
 
@@ -30,6 +30,7 @@ impl Connections {
         let instance = InstanceId { cell, number };
         match purpose {
             Purpose::Private(call) => self.accept_private(&app, instance, &call, incoming).await,
+            Purpose::Public(visit) => Box::pin(self.accept_public(&app, instance, &visit, incoming)).await,
         }
     }
 
@@ -38,10 +39,11 @@ impl Connections {
         &self,
         instance: InstanceId,
         ports: &[Endpoint],
-    ) -> Result<(Box<dyn PeerStream>, InUse), Declined> {
+    ) -> Result<(Box<dyn PeerStream>, (InUse, Option<OwnedSemaphorePermit>)), Declined> {
         let connecting = async {
             let in_use = self.instances.enter(instance).await.ok_or_else(not_running)?;
             let running = self.instances.running(instance).await.ok_or_else(not_running)?;
+            let in_use = (in_use, ports.first().and_then(|to| running.occupy(to)));
             let mut declined = not_running();
             for to in ports {
                 declined = match running.connect(to).await {

@@ -5,6 +5,7 @@
 //! ```
 //!
 //! `private` is the use of them between a tenant's apps, and `callers` checks the lease of such a client.
+//! `public` is their use by clients on the internet.
 
 mod open;
 mod accept;
@@ -15,6 +16,7 @@ mod quota;
 mod watchers;
 pub(crate) mod private;
 mod callers;
+pub(crate) mod public;
 mod web;
 
 use std::sync::Arc;
@@ -45,6 +47,7 @@ pub(crate) struct Connections {
     instances: Arc<Instances>,
     zone: String,
     sessions: Sessions,
+    visitors: public::Visitors,
     opened: Quota<Account>,
     wide: Quota<Account>,
     accepted: Quota<Account>,
@@ -69,12 +72,14 @@ struct Opening {
 #[serde(rename_all = "lowercase")]
 enum Purpose {
     Private(private::Call),
+    Public(public::Visit),
 }
 
 impl Purpose {
     const fn kind(&self) -> &'static str {
         match self {
             Self::Private(_) => "private",
+            Self::Public(_) => "public",
         }
     }
 }
@@ -98,6 +103,7 @@ impl Connections {
             instances,
             zone,
             sessions: Sessions::default(),
+            visitors: public::Visitors::default(),
             opened: Quota::new(APP_CONNECTIONS_MAX, NODE_CONNECTIONS_MAX),
             wide: Quota::new(APP_WIDE_MAX, NODE_WIDE_MAX),
             accepted: Quota::new(APP_CONNECTIONS_MAX, NODE_CONNECTIONS_MAX),

@@ -105,7 +105,7 @@ impl Connections {
     }
 
     /// The route of a hostname, which may have to be looked up.
-    pub(super) async fn find(&self, host: &str) -> Option<Arc<AppRoute>> {
+    pub(crate) async fn find(&self, host: &str) -> Option<Arc<AppRoute>> {
         if self.host.apps.node.table().route(host).is_none() {
             self.resolve(host, RESOLVE_MAX).await.ok()?;
         }

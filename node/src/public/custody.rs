@@ -9,6 +9,7 @@ use bocage_protocol::{
         ports::Ports,
         subdomains,
     },
+    birth::host_of,
     cell::{Description, HostAction},
     id::CellId,
     network::Network,
@@ -31,7 +32,8 @@ const UPDATE_TRIES_MAX: usize = 8;
 
 /// What the edge needs of one app.
 pub(super) struct Held {
-    pub(super) app: String,
+    app: String,
+    pub(super) hostname: String,
     pub(super) entrances: Vec<Entrance>,
     /// Its own public ports, including those that it only retains.
     pub(super) ports: Vec<u16>,
@@ -86,6 +88,7 @@ impl Public {
         };
         Held {
             app: app.app.clone(),
+            hostname: host_of(&app.app, app.tenant, &self.setup.zone.name),
             entrances: Entrance::all_of(app),
             ports: Ports::of(app).numbers().collect(),
             identities: issued.into_iter().filter_map(open).collect(),

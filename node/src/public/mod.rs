@@ -16,7 +16,7 @@ pub(crate) mod own_certificate;
 pub(crate) mod s3;
 mod survey;
 mod directory;
-pub(crate) mod tcp;
+mod tcp;
 mod addresses;
 mod ownership;
 pub mod invites;

@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 
 /// The name of the entry in the release's environment.
 pub const NETWORK_VARIABLE: &str = "BOCAGE_NETWORK";
+/// The record of an app's own public ports. Any node may read it, because the one that allotted them may have left.
+pub const PORTS_KEY: &str = "ports/1";
 /// Routes of one app.
 pub const ROUTES_MAX: usize = 64;
 /// Public TCP ports of one app.

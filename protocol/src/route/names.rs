@@ -54,7 +54,7 @@ impl Names {
         let lawful = claimed.iter().filter(|host| self.may_claim(app, tenant, host));
         let names = self.by_tenant.get(&tenant).into_iter().flatten();
         let named = names.map(|name| format!("{app}.{name}.{}", self.zone).into());
-        let mut hosts: Vec<_> = lawful.map(|host| host.as_str().into()).chain(named).collect();
+        let mut hosts: Vec<Arc<str>> = lawful.map(|host| host.as_str().into()).chain(named).collect();
         let split = claimed.iter().filter_map(|host| subdomains::split(host, &self.zone));
         let labels = split.filter(|(_, parent)| self.may_claim(app, tenant, parent));
         let parents = hosts.iter().filter(|host| !self.is_outside(host));

@@ -103,3 +103,17 @@ fn an_answer_holds_until_the_ports_change() {
 fn a_service_with_its_own_tls_gets_advice() {
     warns(&load(web("ports: [80:80, 443:443]"), &[]).unwrap(), "must serve plain HTTP on port 80");
 }
+
+#[test]
+fn a_port_of_tcp_or_routes_is_not_taken_for_the_web_port() {
+    for (key, expected) in [
+        ("tcp: [80]", "web:3000"),
+        ("routes: [{host: admin, to: 'web:80'}]", "web:3000"),
+        ("tcp: ['web:80', {to: 3000}]", ""),
+    ] {
+        let project = load(web("ports: [80, 3000, 22]") + "x-bocage:\n  " + key, &[]).unwrap();
+        assert_eq!((&public(&project)[..], project.doubt()), (expected, None));
+        let private: Vec<_> = project.warnings.iter().filter(|it| it.contains("stays private")).collect();
+        assert!(matches!(private[..], [it] if it.contains("web:22") && it.contains("x-bocage.tcp")), "{private:?}");
+    }
+}

@@ -25,6 +25,7 @@ const LEVEL: u32 = 3;
 const EXACT: [&str; 7] =
     ["content-encoding", "content-range", "content-digest", "repr-digest", "digest", "content-md5", "signature"];
 
+#[derive(Clone)]
 pub(super) struct Compressor(Arc<Semaphore>);
 
 /// What a request allows.

@@ -13,6 +13,7 @@ use bocage_protocol::{
     codec,
     id::{CellId, ContentHash, TenantId},
     io::Start,
+    network::Network,
 };
 use bocage_workload::{Mount, Restart, Service};
 use tokio::time::sleep;
@@ -87,6 +88,8 @@ impl Release {
                 .any(|(_, label, is_ready)| *is_ready && label.inputs == inputs);
         let (cell, number) = (start.instance.cell, start.instance.number);
         let (origins, edge) = (&containers.origins, options.edge.as_ref());
+        let mut network = Network::of(&start.env);
+        (network.allow_from, network.group) = (Vec::new(), None);
         let label = Label {
             cell,
             number,
@@ -96,6 +99,7 @@ impl Release {
             contents: Some(contents(start)),
             inputs,
             url: options.needs_url().then(|| origins.stamp(app, edge)),
+            network,
         };
         let suffix = label.url.as_ref().map(|it| format!("-{}", &it.hash.to_string()[..8])).unwrap_or_default();
         let launch = Launch {
@@ -112,7 +116,7 @@ impl Release {
         let mut spec = values::resolve(launch, options, &url).map_err(|invalid| Failed::app(invalid.0))?;
         spec.has_served = has_served;
         spec.links = links(&start.env);
-        if label.ingress.is_some() {
+        if label.serves_http() {
             let edges = spec.options.edge.iter().chain([&origins.edge]);
             spec.edge_ports = edges.flat_map(|it| it.https_port.into_iter().chain([it.http_port])).collect();
             spec.hostnames = containers.hostnames(app);
@@ -176,6 +180,7 @@ impl Prepared for Release {
             pod.attach(self.containers.buckets.clone(), self.tenant);
         }
         runner.pods.launch(spec).await?;
+        pod.exposure.until_open().await;
         self.spec.has_served = true;
         Ok(pod)
     }

@@ -8,6 +8,7 @@ mod launch;
 pub(crate) mod images;
 mod values;
 pub(crate) mod origin;
+mod exposure;
 mod hairpin;
 mod private;
 mod traffic;

@@ -2,31 +2,37 @@
 
 use std::{
     collections::BTreeSet,
-    io,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use async_trait::async_trait;
 use bocage_container::{Client, Exec, PodStatus, exec::Frame};
-use bocage_edge::{Upstream, problem};
+
 use bocage_protocol::{
-    cell::{Description, rollout::Trouble},
+    cell::{
+        Description,
+        rollout::{Severity, Trouble},
+    },
     id::{CellId, ContentHash, InstanceId, TenantId},
     io::Start,
+    network::{Endpoint, Network, TcpPort},
     placement::Job,
-    refusal::{Code, Refusal},
     time::Timestamp,
 };
 use bocage_workload::Ingress;
 use futures::{FutureExt as _, StreamExt as _};
 use http::Request;
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
+use tokio::{
+    net::TcpStream,
+    sync::{OwnedSemaphorePermit, watch},
+};
 
 use super::{
     Containers, Runner,
     census::Census,
+    exposure::Exposure,
     launch::{contents, pod_name},
     origin::{Origins, Stamp},
 };
@@ -54,6 +60,9 @@ pub(crate) struct Label {
     /// Present if its settings have the app's URL.
     #[serde(default)]
     pub(super) url: Option<Stamp>,
+    /// As they were at its start.
+    #[serde(default)]
+    pub(super) network: Network,
 }
 
 impl Label {
@@ -63,6 +72,10 @@ impl Label {
 
     pub(super) fn is_outdated(&self, origins: &Origins, app: &Description) -> Option<bool> {
         self.url.as_ref().map(|it| origins.stamp(app, it.edge.as_ref()).hash != it.hash)
+    }
+
+    pub(super) fn serves_http(&self) -> bool {
+        self.ingress.is_some() || !self.network.routes.is_empty()
     }
 
     pub(super) fn instance(&self) -> InstanceId {
@@ -75,7 +88,7 @@ pub(crate) struct Pod {
     pub(crate) created: Instant,
     label: Label,
     origins: Origins,
-    upstream: Option<Upstream>,
+    pub(crate) exposure: Arc<Exposure>,
     client: Client,
     retiring: Retiring,
     census: watch::Receiver<Census>,
@@ -85,21 +98,14 @@ impl Pod {
     /// Also copies the pod's output to the app's log until the pod is gone.
     pub(super) fn follow(containers: &Arc<Containers>, runner: &Runner, name: String, label: Label) -> Arc<Self> {
         let (client, retiring) = (runner.pods.clone(), runner.retiring.clone());
-        let upstream = label.ingress.clone().map(|Ingress { service, port, http2 }| {
-            let target = Arc::new((client.clone(), name.clone(), service));
-            let connect = move || {
-                let target = target.clone();
-                async move { target.0.connect(&target.1, Some(&target.2), port).await.map_err(io::Error::other) }
-                    .boxed()
-            };
-            Upstream::new(connect, http2)
-        });
+        let zone = containers.origins.zone.clone();
+        let exposure = Exposure::new(client.clone(), name.clone(), zone, label.ingress.clone(), label.network.clone());
         let pod = Arc::new(Self {
             name,
             created: Instant::now(),
             label,
             origins: containers.origins.clone(),
-            upstream,
+            exposure,
             client,
             retiring,
             census: runner.census.subscribe(),
@@ -113,7 +119,7 @@ impl Pod {
         ));
         let meters = containers.host.meters.clone();
         tokio::spawn(super::traffic::follow(meters, pod.client.clone(), pod.label.cell, Arc::downgrade(&pod)));
-        if pod.upstream.is_some() {
+        if pod.label.serves_http() {
             let (client, name) = (pod.client.clone(), pod.name.clone());
             tokio::spawn(containers.clone().serve_hairpins(client, pod.label.cell, name, Arc::downgrade(&pod)));
         }
@@ -151,10 +157,7 @@ impl Pod {
 #[async_trait]
 impl Running for Pod {
     fn serve(&self, request: Request<Body>, _: RequestContext) -> Served<'_> {
-        match &self.upstream {
-            Some(upstream) => Box::pin(upstream.serve(request)),
-            None => Box::pin(async { Ok(problem(&Refusal::definite(Code::NotFound, "this app has no public port"))) }),
-        }
+        self.exposure.serve(request)
     }
 
     fn satisfies(&self, start: &Start) -> bool {
@@ -166,10 +169,32 @@ impl Running for Pod {
     }
 
     fn trouble(&self) -> Option<Trouble> {
-        self.census.borrow().trouble(&self.name, self.created, self.label.ingress.as_ref().map(|it| &it.service[..]))
+        let public = self.label.ingress.as_ref().map(|it| &it.service[..]);
+        match (self.census.borrow().trouble(&self.name, self.created, public), self.exposure.trouble()) {
+            (Some(cause), Some(effect)) if cause.severity == Severity::Degraded => {
+                Some(Trouble::new(effect.severity, &cause.detail))
+            }
+            (of_services, of_ports) => of_services.or(of_ports),
+        }
     }
 
-    async fn connect(&self, to: &bocage_protocol::network::Endpoint) -> Option<Result<tokio::net::TcpStream, String>> {
+    async fn update(&self, start: &Start) {
+        self.exposure.set_tcp(Network::of(&start.env).tcp).await;
+    }
+
+    fn public_ports(&self) -> Vec<TcpPort> {
+        self.exposure.tcp()
+    }
+
+    async fn connect_public(&self, to: &Endpoint) -> Option<TcpStream> {
+        self.exposure.dial(to).await.ok()
+    }
+
+    fn occupy(&self, to: &Endpoint) -> Option<OwnedSemaphorePermit> {
+        self.exposure.occupy(to.port)
+    }
+
+    async fn connect(&self, to: &Endpoint) -> Option<Result<TcpStream, String>> {
         Some(super::private::connect(&self.client, &self.name, to).await)
     }
 
@@ -198,9 +223,7 @@ impl Running for Pod {
 
     fn retire(self: Arc<Self>, drain: Duration) {
         self.retiring.clone().add(self.label.instance(), self.name.clone(), async move {
-            if let Some(upstream) = &self.upstream {
-                upstream.drain(drain).await;
-            }
+            self.exposure.drain(drain).await;
             if let Err(error) = self.client.stop(&self.name).await {
                 tracing::warn!(pod = self.name, %error, "cannot stop a pod");
             }

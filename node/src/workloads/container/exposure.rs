@@ -1,0 +1,190 @@
+//! The ports of one pod that the internet reaches, and which of them accept no connections.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::{Arc, Mutex, Weak},
+    time::Duration,
+};
+
+use bocage_container::{Client, ErrorKind};
+use bocage_edge::{Upstream, problem, routes};
+use bocage_protocol::{
+    cell::rollout::{Severity, Trouble},
+    network::{Endpoint, Network, Route, TcpPort},
+    refusal::{Code, Refusal},
+};
+use bocage_task::lock;
+use bocage_workload::Ingress;
+use futures::{FutureExt as _, future::join_all};
+use http::Request;
+use tokio::{
+    net::TcpStream,
+    sync::OwnedSemaphorePermit,
+    time::{sleep, timeout},
+};
+
+use crate::{instances::driver::Served, runtime::Body};
+
+/// How long a new pod's routes and TCP ports may take to open. It then serves without them.
+const OPENING_MAX: Duration = Duration::from_secs(20);
+const OPENING_POLL: Duration = Duration::from_millis(100);
+const PROBE_EVERY: Duration = Duration::from_secs(5);
+
+/// An HTTP port, and whether it gets only HTTP/2.
+type Target = (Endpoint, bool);
+
+pub(crate) struct Exposure {
+    zone: String,
+    routes: Vec<Route>,
+    ingress: Option<Target>,
+    upstreams: BTreeMap<Target, Upstream>,
+    /// Of the last release that this pod satisfied.
+    tcp: Mutex<Vec<TcpPort>>,
+    dialler: Arc<Dialler>,
+}
+
+struct Dialler {
+    runner: Client,
+    pod: String,
+    links: BTreeSet<String>,
+    /// Whether each port accepted its last connection.
+    accepted: Mutex<BTreeMap<Endpoint, bool>>,
+}
+
+impl Exposure {
+    pub(super) fn new(
+        runner: Client,
+        pod: String,
+        zone: String,
+        ingress: Option<Ingress>,
+        network: Network,
+    ) -> Arc<Self> {
+        let Network { routes, tcp, links, .. } = network;
+        let dialler = Arc::new(Dialler { runner, pod, links: links.into_keys().collect(), accepted: Mutex::default() });
+        let ingress = ingress.map(|it| (Endpoint::new(Some(it.service), it.port), it.http2));
+        let mut upstreams = BTreeMap::new();
+        for target in routes.iter().map(target_of).chain(ingress.clone()) {
+            let mut upstream = dialler.clone().upstream(target.clone());
+            if let Some(first) = upstreams.values().next() {
+                upstream.share_limits(first);
+            }
+            upstreams.insert(target, upstream);
+        }
+        let this = Arc::new(Self { zone, routes, ingress, upstreams, tcp: tcp.into(), dialler });
+        tokio::spawn(Self::keep_probing(Arc::downgrade(&this)));
+        this
+    }
+
+    pub(super) fn serve(&self, mut request: Request<Body>) -> Served<'_> {
+        let refusal = match routes::apply(&self.routes, &self.zone, &mut request) {
+            Ok(route) => match route.map(target_of).as_ref().or(self.ingress.as_ref()) {
+                Some(target) => return Box::pin(self.upstreams[target].serve(request)),
+                None if self.routes.is_empty() => Refusal::definite(Code::NotFound, "this app has no public port"),
+                None => Refusal::definite(Code::NotFound, "this app has no route for that hostname and path"),
+            },
+            Err(refusal) => refusal,
+        };
+        Box::pin(async move { Ok(problem(&refusal)) })
+    }
+
+    pub(super) fn tcp(&self) -> Vec<TcpPort> {
+        lock(&self.tcp).clone()
+    }
+
+    pub(super) async fn set_tcp(&self, tcp: Vec<TcpPort>) {
+        *lock(&self.tcp) = tcp;
+        self.probe().await;
+    }
+
+    pub(super) async fn dial(&self, to: &Endpoint) -> io::Result<TcpStream> {
+        self.dialler.dial(to).await
+    }
+
+    /// Makes a drain wait for a connection, if it is to an HTTP port.
+    pub(super) fn occupy(&self, port: u16) -> Option<OwnedSemaphorePermit> {
+        self.upstreams.iter().find(|((to, _), _)| to.port == port)?.1.occupy()
+    }
+
+    pub(super) async fn drain(&self, within: Duration) {
+        join_all(self.upstreams.values().map(|it| it.drain(within)).collect::<Vec<_>>()).await;
+    }
+
+    /// The runner waits only for the default port.
+    pub(super) async fn until_open(&self) {
+        let opening = async {
+            self.probe().await;
+            while !self.closed().is_empty() {
+                sleep(OPENING_POLL).await;
+                self.probe().await;
+            }
+        };
+        let _ = timeout(OPENING_MAX, opening).await;
+    }
+
+    pub(crate) fn closed(&self) -> BTreeSet<Endpoint> {
+        self.listed().into_iter().filter(|to| self.dialler.has_accepted(to) == Some(false)).collect()
+    }
+
+    /// An app with only TCP ports may still serve its tenant's other apps, so it is not down.
+    pub(super) fn trouble(&self) -> Option<Trouble> {
+        let closed = self.closed();
+        let detail = format!("{} accepts no connections", closed.first()?);
+        let is_down = self.ingress.is_none() && !self.routes.is_empty() && closed == self.listed();
+        Some(Trouble::new(if is_down { Severity::Down } else { Severity::Degraded }, &detail))
+    }
+
+    fn listed(&self) -> BTreeSet<Endpoint> {
+        self.routes.iter().map(|it| &it.to).chain(lock(&self.tcp).iter().map(|it| &it.to)).cloned().collect()
+    }
+
+    /// A TCP port that is known to be open is left alone, because SSH and SQL servers penalise empty connections.
+    async fn probe(&self) {
+        for to in self.listed() {
+            let is_due = self.routes.iter().any(|it| it.to == to) || self.dialler.has_accepted(&to) != Some(true);
+            if is_due && !self.dialler.is_link(&to) {
+                let _ = timeout(PROBE_EVERY, self.dial(&to)).await;
+            }
+        }
+    }
+
+    async fn keep_probing(this: Weak<Self>) {
+        loop {
+            sleep(PROBE_EVERY).await;
+            let Some(this) = this.upgrade() else { return };
+            this.probe().await;
+        }
+    }
+}
+
+impl Dialler {
+    /// The runner follows a link to its app.
+    async fn dial(&self, to: &Endpoint) -> io::Result<TcpStream> {
+        let result = self.runner.connect(&self.pod, to.service.as_deref(), to.port).await;
+        if result.as_ref().err().is_none_or(|it| matches!(it.kind, ErrorKind::Refused | ErrorKind::App)) {
+            lock(&self.accepted).insert(to.clone(), result.is_ok());
+        }
+        result.map_err(io::Error::other)
+    }
+
+    fn has_accepted(&self, to: &Endpoint) -> Option<bool> {
+        lock(&self.accepted).get(to).copied()
+    }
+
+    fn is_link(&self, to: &Endpoint) -> bool {
+        to.service.as_ref().is_some_and(|name| self.links.contains(&name.to_ascii_lowercase()))
+    }
+
+    fn upstream(self: Arc<Self>, (to, http2): Target) -> Upstream {
+        let is_link = self.is_link(&to);
+        let connect = move || {
+            let (dialler, to) = (self.clone(), to.clone());
+            async move { dialler.dial(&to).await }.boxed()
+        };
+        if is_link { Upstream::unpooled(connect, http2) } else { Upstream::new(connect, http2) }
+    }
+}
+
+fn target_of(route: &Route) -> Target {
+    (route.to.clone(), route.http2)
+}
