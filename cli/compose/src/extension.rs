@@ -43,6 +43,7 @@ impl Translator<'_> {
             "port_variable" => self.project.options.omit_port = !node.boolean()?,
             // These have their own steps.
             "keep" | "ship" | "memory" | "secrets" => {}
+            "split" => self.project.pending.splits = Some(node.boolean()?),
             "http2" => self.project.pending.http2 = node.boolean()?,
             "release_command" => self.release_command(node)?,
             "allowed_outbound_hosts" => {

@@ -7,7 +7,7 @@ use std::{
 
 use bocage_workload::{App, Condition, Healthcheck, Mount, MountSource, Probe, Service};
 
-use crate::{Error, Location, Project, ingress::Public, ports::Port, service::inherit, storage::Choice};
+use crate::{Error, Location, Project, Replicas, ingress::Public, ports::Port, service::inherit, storage::Choice};
 
 /// More than a valid project's mounts can cause.
 const WARNINGS_MAX: usize = 20_000;
@@ -29,6 +29,10 @@ pub(crate) struct Pending {
     pub(crate) release_command: Option<(Vec<String>, Location)>,
     /// Replaced when the public port is chosen again.
     pub(crate) port_warnings: Vec<String>,
+    /// By service.
+    pub(crate) replicas: BTreeMap<String, Replicas>,
+    /// `x-bocage.split`.
+    pub(crate) splits: Option<bool>,
     pub(crate) choices: Vec<Choice>,
     /// The services and targets of bind mounts that are neither kept nor shipped.
     pub(crate) discarded: BTreeSet<(String, String)>,

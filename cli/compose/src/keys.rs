@@ -24,7 +24,7 @@ pub(crate) const SERVICE: Keys = keys(
     "image build platform command entrypoint environment env_file ports expose depends_on links healthcheck secrets \
      configs volumes tmpfs restart user working_dir hostname container_name networks network_mode stop_signal \
      stop_grace_period read_only stdin_open cap_add cap_drop deploy scale mem_limit mem_reservation cpus cpu_quota \
-     cpu_period pids_limit shm_size profiles extends init ulimits sysctls extra_hosts",
+     cpu_period pids_limit shm_size profiles extends init ulimits sysctls extra_hosts x-bocage",
     "labels label_file annotations logging tty attach develop pull_policy pull_refresh_after dns dns_opt \
      dns_search domainname mac_address security_opt group_add cpu_shares cpuset cpu_count cpu_percent \
      memswap_limit mem_swappiness oom_kill_disable oom_score_adj blkio_config storage_opt isolation",
@@ -65,6 +65,7 @@ pub(crate) const SECRET: Keys = keys("secrets.", "file environment external name
 pub(crate) const CONFIG: Keys = keys("configs.", "file environment content name", "labels");
 pub(crate) const ULIMIT: Keys = keys("ulimits.", "soft hard", "");
 pub(crate) const GENERATOR: Keys = keys("x-bocage.secrets.", "generate length", "");
+pub(crate) const SCALE: Keys = keys("x-bocage.scale.", "min max target_concurrency cooldown", "");
 pub(crate) const RELEASE: Keys = keys("x-bocage.release_command.", "service command", "");
 
 impl Translator<'_> {
@@ -118,6 +119,7 @@ fn unsupported(key: &str, node: &Node, keys: &Keys) -> Error {
         "driver_opts" => {
             "Remove it. Bocage stores the volume itself, so copy existing data in with `bocage volumes import`."
         }
+        "x-bocage" if keys.prefix == DEPLOY.prefix => "Move it up to the service.",
         "x-bocage" => "Move it to the top level of the file.",
         _ => &suggest(key, keys.translated.split(' ').chain(keys.harmless.split(' ')))
             .unwrap_or_else(|| "Remove it, or check its indentation.".into()),

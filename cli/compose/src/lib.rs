@@ -2,6 +2,7 @@
 //!
 //! Call [`Input::load`], fill in each service's image from [`Project::images`], add a mount for each of
 //! [`Project::files`], pack [`Project::seeds`], call [`Project::finish`], and then show [`Project::warnings`].
+//! [`Project::layout`] divides an app whose services ask for replicas.
 
 mod input;
 mod error;
@@ -19,6 +20,7 @@ mod service;
 mod command;
 mod image;
 mod resources;
+mod replicas;
 mod memory;
 mod kernel;
 mod network;
@@ -31,6 +33,7 @@ mod ingress;
 mod known;
 mod extension;
 mod finish;
+mod layout;
 
 use std::{
     collections::BTreeMap,
@@ -43,7 +46,9 @@ use bocage_workload::{App, Options, ServiceOptions};
 pub use dotenv::parse_env;
 pub use error::{Error, Location};
 pub use input::{Input, Previous};
+pub use layout::{Layout, Obstacle, Part};
 pub use ranking::Doubt;
+pub use replicas::Replicas;
 pub use values::Generator;
 
 /// In order of preference.
@@ -138,10 +143,11 @@ pub fn load(path: &Path, environment: &BTreeMap<String, String>) -> Result<Proje
 /// As [`load`], given the content of `path`. Files that it refers to are still read.
 pub fn parse(bytes: &[u8], path: &Path, environment: &BTreeMap<String, String>) -> Result<Project, Error> {
     let previous = Some(Previous { is_legacy: true, is_plain: true, ..Previous::default() });
-    let project = Input { previous, ..Input::new(path, environment.clone()) }.parse(bytes)?;
+    let mut project = Input { previous, ..Input::new(path, environment.clone()) }.parse(bytes)?;
     if project.options.are_required() || !project.seeds.is_empty() {
         let message = "this program cannot seed volumes or apply the file's other options";
         return Err(Location::start(path).error(message, "Use a named volume for data, or a newer program."));
     }
+    project.warnings.extend(project.layout(None)?.warnings);
     Ok(project)
 }

@@ -19,6 +19,7 @@ impl Translator<'_> {
         self.project.pending.locations.insert(name.into(), node.at.clone());
         self.attempt(|it| it.image(name, node));
         self.attempt(|it| it.platform(node));
+        self.attempt(|it| it.replicas(name, node));
         for port in node.list("ports") {
             self.attempt(|it| it.port(name, port));
         }

@@ -75,8 +75,7 @@ impl<'a> Translator<'a> {
         let is_on =
             |profile: &Node| profiles.split(',').map(str::trim).any(|it| it == "*" || Some(it) == profile.as_text());
         for (name, node) in services.map()? {
-            let replicas =
-                node.get("scale").or_else(|| node.get("deploy")?.get("replicas")).map_or(Ok(1_u32), Node::number)?;
+            let replicas = crate::replicas::count(node)?;
             if replicas == 0 || !(node.list("profiles").is_empty() || node.list("profiles").iter().any(is_on)) {
                 continue;
             }
@@ -84,11 +83,6 @@ impl<'a> Translator<'a> {
                 self.active.clear();
                 return Err(services
                     .error(format!("there are over {SERVICES_MAX} services"), "Split the project into several apps."));
-            }
-            if replicas > 1 {
-                self.warn(format!(
-                    "Service {name} runs once per instance, not {replicas} times. Scale the app with x-bocage.scale."
-                ));
             }
             self.active.insert(name, node);
         }

@@ -135,7 +135,7 @@ impl Project {
     }
 
     /// An app with volumes has one instance, in its home.
-    fn is_scaled(&self) -> bool {
+    pub(crate) fn is_scaled(&self) -> bool {
         let setting = |section: &str, key: &str| self.settings.get(section)?.get(key);
         ["min", "max"].iter().any(|key| setting("scale", key).and_then(toml::Value::as_integer) > Some(1))
             || setting("place", "away").and_then(toml::Value::as_array).is_some_and(|it| !it.is_empty())

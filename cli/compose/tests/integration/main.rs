@@ -5,6 +5,7 @@ mod public;
 mod values;
 mod files;
 mod memory;
+mod layout;
 
 use std::fs;
 
