@@ -17,6 +17,7 @@ use crate::{
 };
 
 /// A tenant's app, and the node to ask about it.
+#[derive(Clone)]
 pub(crate) struct Owned {
     pub(crate) tenant: Tenant,
     pub(crate) control: Control,
@@ -24,6 +25,10 @@ pub(crate) struct Owned {
 }
 
 impl Owned {
+    pub(crate) fn new(control: &Control, tenant: &Tenant, cell: CellId) -> Self {
+        Self { tenant: tenant.clone(), control: control.clone(), cell }
+    }
+
     pub(crate) async fn find(at: &Invocation, app: &str) -> Result<Self, Failure> {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;

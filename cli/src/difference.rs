@@ -38,6 +38,20 @@ pub(crate) fn of_contents(old: &Contents, new: &Contents) -> Vec<Difference> {
     Settings::of_contents(old).compare(&Settings::of_contents(new))
 }
 
+/// The tiers of a group by name, in what they do not share with its main app.
+pub(crate) fn of_tiers(old: Vec<(String, Policy)>, new: Vec<(String, Policy)>) -> Vec<Difference> {
+    let [old, new] = [old, new].map(|tiers| {
+        let mut all = Settings::default();
+        for (app, policy) in tiers {
+            all.show(&format!("instances of {app}"), format!("{}-{}", policy.scale.min, policy.scale.max));
+            all.hide(&format!("autoscaling of {app}"), &(policy.scale.target_concurrency, policy.cooldown_ms));
+            policy.cron.iter().for_each(|it| all.hide(&format!("cron.{} in {app}", it.name), it));
+        }
+        all
+    });
+    old.compare(&new)
+}
+
 /// How `new` lets data go where `old` did not. Each completes "this deploy".
 pub(crate) fn widenings(old: &Policy, new: &Policy) -> Vec<String> {
     let mut found = Vec::new();

@@ -6,6 +6,7 @@ use bocage_protocol::{cell::Release, id::CellId};
 use crate::{
     control::Control,
     failure::{Exit, Failure},
+    group::Group,
     project::Project,
     tenant::Tenant,
 };
@@ -20,9 +21,10 @@ pub(crate) struct Existing {
 
 impl Existing {
     pub(crate) async fn find(control: &Control, tenant: &Tenant, project: &Project) -> Result<Option<Self>, Failure> {
-        let Some(app) = control.app(tenant.id(), &project.manifest().app).await? else { return Ok(None) };
-        let cell: CellId = app.cell.parse().expect("a node names cells by their ids");
-        let (full, path) = (control.full_status(cell).await?, format!("/v1/cells/{cell}/contents"));
+        let Some(app) = Self::without_contents(control, tenant, &project.manifest().app).await? else {
+            return Ok(None);
+        };
+        let path = format!("/v1/cells/{}/contents", app.cell);
         // A manifest replaces the contents, so it can be deployed even if those are lost.
         let contents = match control.probe(&path).await {
             None if !project.has_manifest() => unless_too_old(control.get(&path).await)?,
@@ -30,7 +32,35 @@ impl Existing {
             None if project.images().next().is_some() => control.get(&path).await.ok(),
             found => found,
         };
-        Ok(Some(Self { cell, full, release: unless_too_old(control.current_release(cell).await)?, contents }))
+        Ok(Some(Self { contents, ..app }))
+    }
+
+    pub(crate) async fn without_contents(
+        control: &Control,
+        tenant: &Tenant,
+        name: &str,
+    ) -> Result<Option<Self>, Failure> {
+        let Some(app) = control.app(tenant.id(), name).await? else { return Ok(None) };
+        let cell: CellId = app.cell.parse().expect("a node names cells by their ids");
+        let full = control.full_status(cell).await?;
+        Ok(Some(Self { cell, full, release: unless_too_old(control.current_release(cell).await)?, contents: None }))
+    }
+
+    /// Adds the tiers' services to the contents, so that a compose file's defaults do not depend on how it is split.
+    pub(crate) async fn include_tiers(&mut self, group: &Group) {
+        let Some(Contents { containers: Some(app), options, .. }) = &mut self.contents else { return };
+        let options = options.get_or_insert_default();
+        for tier in group.listed() {
+            let contents = tier.app.control.get(&format!("/v1/cells/{}/contents", tier.app.cell)).await;
+            let Ok(Contents { containers: Some(mut other), options: Some(theirs), .. }) = contents else { continue };
+            other.services.retain(|it| app.service(&it.name).is_none());
+            app.services.extend(other.services);
+            app.ingress = app.ingress.take().or(other.ingress);
+            app.release_command = app.release_command.take().or(other.release_command);
+            options.services.extend(theirs.services);
+            options.values.extend(theirs.values);
+            options.templates.extend(theirs.templates);
+        }
     }
 }
 

@@ -53,6 +53,9 @@ pub(crate) struct Token {
     pub(crate) delegation: Signed<Delegation>,
     #[n(4)]
     pub(crate) login: Option<Login>,
+    /// The same grant for each tier of the app, by name.
+    #[cbor(n(5), default)]
+    pub(crate) parts: Vec<(String, Signed<Delegation>)>,
 }
 
 impl Token {

@@ -41,6 +41,8 @@ mod rollout;
 mod existing;
 mod difference;
 mod review;
+mod away;
+mod group;
 mod catalog;
 mod ceiling;
 mod copies;

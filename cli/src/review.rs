@@ -14,12 +14,14 @@ use bocage_protocol::{
 };
 
 use crate::{
+    authority::Owned,
     confirm::{self, Answer},
     control::Control,
     difference,
     existing::Existing,
     failure::{Exit, Failure},
     folders,
+    group::{Group, arrange},
     project::{Given, Project},
     say,
     tenant::Tenant,
@@ -29,6 +31,8 @@ use crate::{
 /// A project beside the app that it would replace.
 pub(crate) struct Review {
     pub(crate) existing: Option<Existing>,
+    /// Present if the app has tiers.
+    pub(crate) group: Option<Group>,
     /// Each completes "this deploy".
     losses: Vec<String>,
     /// The app was last deployed from another directory on this machine.
@@ -45,7 +49,7 @@ impl Review {
         {
             project.rename(former);
         }
-        let (existing, app) = (Existing::find(control, tenant, project).await?, project.manifest().app.clone());
+        let (mut existing, app) = (Existing::find(control, tenant, project).await?, project.manifest().app.clone());
         if let Some(former) = project.former_name.as_ref().filter(|it| **it != app && tenant.delegation.is_none())
             && control.app(tenant.id(), former).await?.is_some()
         {
@@ -53,14 +57,23 @@ impl Review {
                 "this deploys the app {app}. To update your app {former} instead, add --name {former}"
             ));
         }
+        let group = Box::pin(group_of(control, tenant, project, existing.as_mut())).await?;
         project.relate(existing.as_ref())?;
+        if project.split()?.is_some_and(|it| !it.tiers().is_empty()) && group.is_none() {
+            project
+                .keep_whole(arrange::obstacle(control, tenant, &project.manifest().policy, existing.as_ref()).await?);
+        }
         project.pin_edge(control).await?;
         warn_of_secrets(tenant, project, existing.as_ref());
-        let Some(old) = &existing else { return Ok(Self { existing, losses: Vec::new(), is_from_elsewhere: false }) };
+        let Some(old) = &existing else {
+            warn_of_away(project)?;
+            return Ok(Self { existing, group, losses: Vec::new(), is_from_elsewhere: false });
+        };
         if tenant.delegation.is_none() && !project.secrets().is_empty() {
             project.compare_secrets(&secrets::current(control, tenant, old.cell, &app).await?);
         }
         let mut losses = project.inherit(old, control.say)?;
+        warn_of_away(project)?;
         losses.extend(old.contents.iter().flat_map(|it| difference::remounts(it, &project.preview().1)));
         let new = project.manifest();
         if let Some(old) = &old.release {
@@ -89,7 +102,7 @@ impl Review {
         if let Some(last) = &elsewhere {
             say::warning(format!("{app} was last deployed from {}. For a separate app, add --name", last.display()));
         }
-        Ok(Self { existing, losses, is_from_elsewhere: elsewhere.is_some() })
+        Ok(Self { existing, group, losses, is_from_elsewhere: elsewhere.is_some() })
     }
 
     /// Unless `is_strict`, a script is stopped only from losing something that no manifest of its own asked to lose.
@@ -109,6 +122,34 @@ impl Review {
         Err(Failure::new(Exit::Usage, "unconfirmed", format!("{what}; nothing was changed"))
             .next("confirm with --yes, or choose another app with --name"))
     }
+}
+
+async fn group_of(
+    control: &Control,
+    tenant: &Tenant,
+    project: &Project,
+    existing: Option<&mut Existing>,
+) -> Result<Option<Group>, Failure> {
+    let Some(existing) = existing else { return Ok(None) };
+    let app = Owned::new(control, tenant, existing.cell);
+    Group::reject_tier(&app, "deploy --name").await?;
+    let Some(group) = Group::of(&app).await?.filter(Group::is_split) else { return Ok(None) };
+    if !project.has_manifest() {
+        let what = format!("{} consists of several apps, so it needs its compose file", group.main.name);
+        return Err(Failure::new(Exit::Usage, "group", what).next("deploy that, or choose another app with --name"));
+    }
+    existing.include_tiers(&group).await;
+    Ok(Some(group))
+}
+
+/// The parts of a split project are checked once their scale is known.
+fn warn_of_away(project: &Project) -> Result<(), Failure> {
+    if project.split()?.is_none()
+        && let Some(warning) = crate::away::warning(&project.manifest().app, &project.manifest().policy)
+    {
+        say::warning(warning);
+    }
+    Ok(())
 }
 
 fn warn_of_secrets(tenant: &Tenant, project: &Project, existing: Option<&Existing>) {

@@ -31,6 +31,8 @@ pub(crate) struct Tenant {
     pub(crate) genesis: Genesis,
     /// Present if `key` is a deploy token's.
     pub(crate) delegation: Option<Signed<Delegation>>,
+    /// A token's grants for its app's tiers.
+    parts: Vec<(String, Signed<Delegation>)>,
 }
 
 impl Tenant {
@@ -71,16 +73,26 @@ impl Tenant {
         Ok(tenant)
     }
 
-    pub(crate) fn of_token(Token { secret, tenant, successions, delegation, .. }: Token) -> Self {
+    pub(crate) fn of_token(Token { secret, tenant, successions, delegation, parts, .. }: Token) -> Self {
         let Genesis { name, created, .. } = tenant.open().expect("it was opened when the token was read");
         let keys = Keypair::from_secret(&secret);
         let key = KeyFile { kind: Kind::Tenant, name, created, keys, genesis: Some(tenant), successions };
-        Self { delegation: Some(delegation), ..Self::of("$BOCAGE_TOKEN".into(), key) }
+        Self { delegation: Some(delegation), parts, ..Self::of("$BOCAGE_TOKEN".into(), key) }
     }
 
     fn of(path: PathBuf, key: KeyFile) -> Self {
         let genesis = key.genesis().expect("a tenant's key file has a genesis");
-        Self { path, key, genesis, delegation: None }
+        Self { path, key, genesis, delegation: None, parts: Vec::new() }
+    }
+
+    /// The same, for another app of a group.
+    pub(crate) fn for_part(&self, app: &str) -> Result<Self, Failure> {
+        let delegation = self.parts.iter().find(|it| it.0 == app).map(|it| it.1.clone());
+        if self.delegation.is_some() && delegation.is_none() {
+            return Err(Failure::new(Exit::Unauthorised, "unauthorised", format!("this token does not cover {app}"))
+                .next("deploy with the tenant's key, and then create a new token"));
+        }
+        Ok(Self { delegation, ..self.clone() })
     }
 
     pub(crate) fn id(&self) -> TenantId {

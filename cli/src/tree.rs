@@ -93,6 +93,7 @@ pub(crate) enum Verb {
     /// Open an app in a browser
     Open(verb::open::Open),
     /// List your apps
+    #[command(visible_alias = "ls")]
     Apps(verb::apps::Apps),
     /// Show an app's health, replicas and instances, with the reason for each placement
     Status(verb::status::Status),

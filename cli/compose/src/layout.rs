@@ -81,7 +81,9 @@ impl Project {
             let first = others.remove(0);
             let leader = &first.services[0];
             warnings.extend(main.services.iter().map(|job| {
-                format!("Service {job} runs in each instance of {leader}. To run it once, use x-bocage.release_command.")
+                format!(
+                    "Service {job} runs in each instance of {leader}. To run it once, use x-bocage.release_command."
+                )
             }));
             if !self.previous.volumes.is_empty() {
                 warnings.push(format!(
@@ -157,7 +159,8 @@ impl Project {
             return Some(Obstacle::new("another service waits for it to complete", "Remove its replicas."));
         }
         let scale = |it: &Service| self.pending.replicas.get(&it.name).map(|it| &it.scale);
-        let odd = unit.iter().find(|it| scale(it) != scale(unit[0]) && !(self.is_sidecar(it) && scale(it).is_none()))?;
+        let odd =
+            unit.iter().find(|it| scale(it) != scale(unit[0]) && !(self.is_sidecar(it) && scale(it).is_none()))?;
         let cause = format!("{} and {} share writable files or a network namespace", unit[0].name, odd.name);
         Some(Obstacle::new(cause, "Give both the same replicas, or mount the files with :ro."))
     }

@@ -34,12 +34,13 @@ const NATIVE: [&str; 6] = ["container", "site", "component", "resources", "check
 pub(super) struct Compose {
     input: Input,
     pub(super) project: bocage_compose::Project,
+    pub(super) obstacle: Option<bocage_compose::Obstacle>,
     may_ask: bool,
     /// It is from the catalogue, so the user cannot put settings in it.
     is_fixed: bool,
 }
 
-fn failure(error: &bocage_compose::Error) -> Failure {
+pub(super) fn failure(error: &bocage_compose::Error) -> Failure {
     let bocage_compose::Error { file, line, column, message, help, others } = error;
     if others.is_empty() {
         return Failure::new(Exit::Usage, "compose", format!("{}:{line}:{column}: {message}", file.display()))
@@ -87,7 +88,7 @@ fn translate(input: Input, is_fixed: bool) -> Result<(Found, Draft), Failure> {
             options,
             images,
             platform,
-            origin: Origin::Compose(Box::new(Compose { input, project, may_ask: false, is_fixed })),
+            origin: Origin::Compose(Box::new(Compose { input, project, obstacle: None, may_ask: false, is_fixed })),
         },
     ))
 }

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    path::PathBuf,
     sync::{Arc, Mutex},
 };
 
@@ -16,7 +17,10 @@ use bocage_protocol::{
 };
 use bocage_workload::{APP_FILE, App, OPTIONS_FILE, Options};
 
-use super::{Package, compose, single};
+use super::{
+    Package, compose, single,
+    split::{Piece, Split},
+};
 use crate::{
     failure::{Exit, Failure},
     folders,
@@ -66,11 +70,7 @@ impl Draft {
         let outbound = Capabilities::OUTBOUND.when(app.outbound.as_ref().is_none_or(|hosts| !hosts.is_empty()));
         let options = Capabilities::CONTAINER_OPTIONS.when(self.options.are_required());
         policy.needs = Some(policy.needs.unwrap_or(Capabilities::BLOBS) | self.architecture()?.1 | outbound | options);
-        policy.instance = Resources {
-            cpu_millis: app.cpu_millis(),
-            memory_bytes: app.memory_bytes(),
-            disk_bytes: app.disk_bytes() + self.options.disk_bytes(),
-        };
+        policy.instance = resources(app, &self.options);
         Ok(())
     }
 
@@ -105,15 +105,10 @@ impl Draft {
             .map_err(|error| Failure::new(Exit::Usage, "container", error.0))?;
         manifest.policy.cron.iter().try_for_each(|job| super::jobs::check_target(job, &self.app))?;
         self.reserve(&mut manifest.policy)?;
-        let mut tree = Builder::new(owner);
-        tree.add_bytes(APP_FILE, self.options.encode_app(&self.app).into())?;
-        let options = Some(self.options).filter(|it| *it != Options::default());
-        options.iter().try_for_each(|it| tree.add_bytes(OPTIONS_FILE, it.encode().into()))?;
-        files.iter().try_for_each(|(name, path)| tree.add_file(name, path))?;
-        let mut package = Package::of(manifest, Content::Containers(tree.finish()));
-
-        (package.secrets, package.is_public) = (secrets, self.app.ingress.is_some() || !network.routes.is_empty());
-        (package.contents.containers, package.contents.options) = (Some(self.app), options);
+        self.replica_warnings().iter().for_each(crate::say::warning);
+        let split = self.split(&manifest)?;
+        let mut package = pack(Piece { manifest, app: self.app, options: self.options }, &files, owner)?;
+        (package.secrets, package.split) = (secrets, split.map(|it| Box::new(Split { files, ..it })));
         Ok(package)
     }
 
@@ -127,6 +122,32 @@ impl Draft {
         }
         app
     }
+}
+
+pub(super) fn resources(app: &App, options: &Options) -> Resources {
+    Resources {
+        cpu_millis: app.cpu_millis(),
+        memory_bytes: app.memory_bytes(),
+        disk_bytes: app.disk_bytes() + options.disk_bytes(),
+    }
+}
+
+/// `files` may have more than the app needs.
+pub(super) fn pack(
+    Piece { manifest, app, options }: Piece,
+    files: &BTreeMap<String, PathBuf>,
+    owner: Owner,
+) -> Result<Package, Failure> {
+    let needed: Vec<_> = options.layers(&app).into_iter().map(bocage_workload::Layer::path).collect();
+    let mut tree = Builder::new(owner);
+    tree.add_bytes(APP_FILE, options.encode_app(&app).into())?;
+    let options = Some(options).filter(|it| *it != Options::default());
+    options.iter().try_for_each(|it| tree.add_bytes(OPTIONS_FILE, it.encode().into()))?;
+    files.iter().filter(|it| needed.contains(it.0)).try_for_each(|(name, path)| tree.add_file(name, path))?;
+    let mut package = Package::of(manifest, Content::Containers(tree.finish()));
+    package.is_public = app.ingress.is_some() || !Network::of(&package.manifest.env).routes.is_empty();
+    (package.contents.containers, package.contents.options) = (Some(app), options);
+    Ok(package)
 }
 
 async fn resolve(source: &Source, architecture: &str, say: Say) -> Result<Resolved, Failure> {

@@ -5,9 +5,11 @@ mod containers;
 mod inherit;
 mod jobs;
 mod naming;
-mod network;
+pub(crate) mod network;
 mod single;
 pub(crate) mod source;
+mod replicas;
+pub(crate) mod split;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -88,6 +90,10 @@ pub(crate) struct Package {
     pub(crate) secrets: BTreeMap<String, Vec<u8>>,
     /// Set only if the app lacks them.
     pub(crate) generated: BTreeMap<String, Vec<u8>>,
+    /// The app keeps none of its other secrets.
+    pub(crate) replaces_secrets: bool,
+    /// Present if services get replicas. This package then stands for the whole, and is not released itself.
+    pub(crate) split: Option<Box<split::Split>>,
     pub(crate) is_public: bool,
     pub(crate) contents: Contents,
 }
@@ -108,17 +114,20 @@ impl Package {
             content,
             secrets: BTreeMap::new(),
             generated: BTreeMap::new(),
+            replaces_secrets: false,
+            split: None,
             is_public: true,
             contents: Contents::default(),
         }
     }
 
     pub(crate) fn has_secrets(&self) -> bool {
-        !(self.secrets.is_empty() && self.generated.is_empty())
+        self.replaces_secrets || !(self.secrets.is_empty() && self.generated.is_empty())
     }
 
     /// The app's secrets after this deploy. A generated value never replaces one, even in a race with another deploy.
     pub(crate) fn secrets_over(&self, current: BTreeMap<String, Vec<u8>>) -> BTreeMap<String, Vec<u8>> {
+        let current = current.into_iter().filter(|_| !self.replaces_secrets);
         self.generated.clone().into_iter().chain(current).chain(self.secrets.clone()).collect()
     }
 
@@ -276,7 +285,8 @@ impl Project {
         let mut contents = Contents::default();
         contents.containers = self.draft().map(Draft::preview);
         contents.options = self.draft().map(|it| it.options.clone());
-        (self.compose().map(|it| it.warnings.clone()).unwrap_or_default(), contents)
+        let warnings = self.compose().into_iter().flat_map(|it| it.warnings.clone());
+        (warnings.chain(self.draft().into_iter().flat_map(Draft::replica_warnings)).collect(), contents)
     }
 
     pub(crate) fn notes(&self) -> Vec<String> {

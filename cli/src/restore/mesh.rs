@@ -219,7 +219,9 @@ impl Import<'_> {
         let (edge, status) = (deploy::edge_of(control).await?, deploy::until_running(control, cell, 1).await?);
         let host =
             control.app(self.tenant.id(), &app).await?.and_then(|it| it.hosts.into_iter().next()).unwrap_or_default();
-        if status.scale_max > 0 {
+        if crate::group::Record::of(&self.release).has_tiers() {
+            control.say.step(format!("its services with replicas are separate apps; check them: bocage status {app}"));
+        } else if status.scale_max > 0 {
             deploy::until_answered(&edge, &host, "/").await?;
         }
         let url = report::https_url(control, cell, report::FIRST_CERTIFICATE_MAX).await;

@@ -8,7 +8,7 @@ use crate::{failure::Failure, manifest};
 pub(super) const ADVICE: &str =
     "ask for more quota, or relax its placement: --allow-degraded, --home or --any-operator";
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct Placement {
     /// Let the new app have fewer voters, or share sites or operators, if necessary
     #[arg(long)]

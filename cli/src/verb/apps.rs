@@ -1,8 +1,18 @@
 //! `bocage apps`: the tenant's apps, and their health.
 use bocage_node::control::{api::App, deleted::DeletedApp};
 use clap::Args;
+use futures::StreamExt as _;
 
-use crate::{deleted, failure::Failure, invocation::Invocation, say};
+use crate::{
+    authority::Owned,
+    control::Control,
+    deleted,
+    failure::Failure,
+    group::{Group, arrange::may_be_tier},
+    invocation::Invocation,
+    say,
+    tenant::Tenant,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct Apps {
@@ -24,22 +34,23 @@ impl Apps {
             }
             return Ok(());
         }
-        let apps: Vec<App> = at.control(&tenant)?.get(&format!("/v1/apps?tenant={}&health=true", tenant.id())).await?;
-        at.say.result(&apps, |apps| {
+        let control = at.control(&tenant)?;
+        let apps: Vec<App> = control.get(&format!("/v1/apps?tenant={}&health=true", tenant.id())).await?;
+        at.say.result(&grouped(&control, &tenant, &apps).await, |rows| {
             say::table(
                 ["APP", "CELL", "KIND", "HEALTH", "HOSTNAMES"],
-                apps.iter().map(|app| {
+                rows.iter().map(|Row { app, part_of }| {
                     let taken = app.taken.iter().map(|host| say::red(&format!("{host} (owned by another tenant)")));
                     let shadowed = app.shadowed.then(|| say::red("(shadowed by a newer cell with this name)"));
                     let hosts: Vec<_> = app.hosts.iter().cloned().chain(taken).chain(shadowed).collect();
                     let (kind, health) =
                         app.summary.as_ref().map_or(("-", "unknown"), |it| (&it.kind[..], &it.health.state[..]));
                     [
-                        app.app.clone(),
+                        format!("{}{}", if part_of.is_some() { "  " } else { "" }, app.app),
                         say::short(&app.cell),
                         say::printable(kind),
                         say::printable(health),
-                        hosts.join(" "),
+                        part_of.as_ref().map_or_else(|| hosts.join(" "), |main| format!("(part of {main})")),
                     ]
                 }),
             )
@@ -55,6 +66,42 @@ impl Apps {
         }
         Ok(())
     }
+}
+
+#[derive(serde::Serialize)]
+struct Row {
+    #[serde(flatten)]
+    app: App,
+    /// The main app, for a tier.
+    part_of: Option<String>,
+}
+
+/// Puts each tier below its main app, which gets the health of the whole.
+async fn grouped(control: &Control, tenant: &Tenant, apps: &[App]) -> Vec<Row> {
+    let may_have_tiers = |main: &&App| {
+        !main.shadowed
+            && main.summary.as_ref().is_some_and(|it| {
+                it.kind == "container"
+                    && (it.health.state != "down" || apps.iter().any(|it| may_be_tier(&it.app, &main.app)))
+            })
+    };
+    let asked = apps
+        .iter()
+        .filter(may_have_tiers)
+        .map(async |it| Group::glance(&Owned::new(control, tenant, it.cell.parse().ok()?)).await);
+    let groups: Vec<_> = futures::stream::iter(asked).buffered(super::metrics::PARALLEL_MAX).collect().await;
+    let mut rows: Vec<_> = apps.iter().map(|it| Row { app: it.clone(), part_of: None }).collect();
+    for group in groups.into_iter().flatten() {
+        let is_tier = |row: &mut Row| group.tiers.iter().any(|it| it.app.cell.to_string() == row.app.cell);
+        let tiers: Vec<_> = rows.extract_if(.., is_tier).map(|it| it.app).collect();
+        let index = rows.iter().position(|it| it.app.cell == group.main.app.cell.to_string()).map_or(0, |it| it + 1);
+        let healths: Vec<_> = tiers.iter().filter_map(|it| Some((&*it.app, &it.summary.as_ref()?.health))).collect();
+        if let Some(summary) = rows[..index].last_mut().and_then(|it| it.app.summary.as_mut()) {
+            summary.health = group.health(&summary.health, &healths);
+        }
+        rows.splice(index..index, tiers.into_iter().map(|app| Row { app, part_of: Some(group.main.name.clone()) }));
+    }
+    rows
 }
 
 fn deleted_row(app: &DeletedApp) -> [String; 5] {

@@ -20,6 +20,7 @@ use crate::{
     ceiling, difference,
     existing::Existing,
     failure::{Exit, Failure},
+    group::Group,
     invocation::Invocation,
     say,
 };
@@ -77,14 +78,24 @@ impl Configure {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let owned = Owned::find(at, &self.app).await?;
         let old = owned.control.current_release(owned.cell).await?;
-        let mut new = Release { policy: self.policy(&old.policy)?, env: self.variables(&old)?, ..old.clone() };
-        self.set_callers(&mut new)?;
+        let change = |old: &Release| {
+            let mut new = Release { policy: self.policy(&old.policy)?, env: self.variables(old)?, ..old.clone() };
+            self.set_callers(&mut new).map(|()| new)
+        };
+        let new = change(&old)?;
         let (settings, changes) = (Settings::of(&new), difference::of_releases(&old, &new));
         if !changes.is_empty() {
             if changes.iter().any(|it| matches!(&*it.setting, "place.home" | "place.away")) && !self.may_move {
                 return Err(would_move(&old.policy, &new.policy));
             }
-            let number = Box::pin(self.release(&owned, old, new)).await?;
+            Group::reject_tier(&owned, "configure").await?;
+            crate::away::warning(&self.app, &new.policy).inspect(|it| say::warning(it));
+            let number = match Group::of(&owned).await?.filter(Group::is_split) {
+                Some(group) => {
+                    Box::pin(group.amend(change, async |app, old, new| self.release(app, old, new).await)).await?
+                }
+                None => Box::pin(self.release(&owned, old, new)).await?,
+            };
             for change in changes {
                 at.say.step(change);
             }

@@ -28,6 +28,7 @@ use crate::{
     control::Control,
     failure::{Exit, Failure},
     generated,
+    group::{self, deploy::Deployment},
     invocation::Invocation,
     logins,
     project::{Package, What},
@@ -114,15 +115,24 @@ impl Deploy {
         if let Some(bucket) = &bucket {
             Box::pin(attach::attach(account, bucket, &mut package)).await?;
         }
-        if tenant.delegation.is_none() || tenant.role() == Some(TokenRole::Operator) {
-            intent.ceiling = ceiling::for_deploy(&control, &package.manifest.policy, existing).await?;
-        }
         if tenant.delegation.is_some() {
             package.secrets.clear();
         }
-        let Released { deployed, previous } = release(&control, &tenant, &package, intent)
-            .await
-            .map_err(|it| mention_old_nodes(it, &package.manifest.policy))?;
+        let group = review.group.as_ref();
+        let released = if group.is_some() || package.split.is_some() {
+            if self.no_wait {
+                at.say.step("services with replicas start in order, so this waits despite --no-wait");
+            }
+            let (control, tenant, file_secrets) = (&control, &tenant, intent.file_secrets);
+            let deployment = Deployment { control, tenant, existing, group, whole: &package, file_secrets };
+            Box::pin(deployment.run()).await.map(|deployed| Released { deployed, previous: None })
+        } else {
+            if tenant.delegation.is_none() || tenant.role() == Some(TokenRole::Operator) {
+                intent.ceiling = ceiling::for_deploy(&control, &package.manifest.policy, existing).await?;
+            }
+            release(&control, &tenant, &package, intent).await
+        };
+        let Released { deployed, previous } = released.map_err(|it| mention_old_nodes(it, &package.manifest.policy))?;
         let cell = deployed.cell.parse().expect("release gave a cell's id");
         if let Some(folder) = folder {
             review::remember_folder(cell, &folder);
@@ -271,6 +281,7 @@ async fn release_to(
 ) -> Result<Released, Failure> {
     let say = control.say;
     let cell: CellId = there.cell.parse().expect("a node names cells by their ids");
+    group::deploy::check_owner(control, cell, &package.release()).await?;
     let FullStatus { status, rollout, .. } = control.full_status(cell).await?;
     authority::claim(control, tenant, cell, &status).await;
     if let Some(rollout) = &rollout {

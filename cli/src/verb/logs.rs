@@ -2,13 +2,17 @@
 mod since;
 mod access;
 
+use std::cell::RefCell;
+
 use bytes::{Buf as _, BytesMut};
 use clap::Args;
 use http_body_util::BodyExt as _;
 use serde::Deserialize;
 
 use crate::{
+    authority::Owned,
     failure::{Exit, Failure},
+    group::Group,
     invocation::Invocation,
     say,
 };
@@ -63,20 +67,43 @@ struct Node {
 
 impl Logs {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let tenant = at.tenant()?;
-        let control = at.control(&tenant)?;
-        let cell = control.cell_of(tenant.id(), &self.app).await?;
+        let app = Owned::find(at, &self.app).await?;
         if self.access {
-            return access::show(&control, cell, self.since, self.follow).await;
+            return access::show(&app.control, app.cell, self.since, self.follow).await;
         }
+        let sorted = RefCell::default();
+        let result = match Group::glance(&app).await.filter(Group::is_split) {
+            Some(group) => self.read_all(&group, &sorted).await,
+            None => self.read(&app, None, &sorted).await,
+        };
+        sorted.borrow_mut().print();
+        result
+    }
+
+    /// The other parts' lines go on if one's end.
+    async fn read_all(&self, group: &Group, sorted: &RefCell<Sorted>) -> Result<(), Failure> {
+        let warn = |app: &str, failure: &Failure| say::warning(format!("lines of {app} are missing: {}", failure.what));
+        group.silent.iter().for_each(|(app, failure)| warn(app, failure));
+        let all = group.members().map(async |it| {
+            self.read(&it.app, Some(&it.name), sorted).await.inspect_err(|failure| warn(&it.name, failure))
+        });
+        futures::future::join_all(all).await.into_iter().collect()
+    }
+
+    async fn read(
+        &self,
+        Owned { control, cell, .. }: &Owned,
+        part: Option<&str>,
+        sorted: &RefCell<Sorted>,
+    ) -> Result<(), Failure> {
         let follow = self.follow;
         let since = self.since.map(|since| format!("&since={}", since.0)).unwrap_or_default();
         let mut body =
             control.stream(&format!("/v1/cells/{cell}/logs?follow={follow}&notices=true{since}")).await?.into_body();
-        let (mut text, mut sorted) = (BytesMut::new(), Sorted::default());
+        let mut text = BytesMut::new();
         while let Some(frame) = body.frame().await {
+            let mut sorted = sorted.borrow_mut();
             let frame = frame.map_err(|error| {
-                sorted.print();
                 Failure::new(Exit::Failed, "lost", format!("the log stream was interrupted: {error}"))
                     .next(format!("try another node: bocage logs {} --node CONTROL", self.app))
             })?;
@@ -85,7 +112,7 @@ impl Logs {
             }
             while let Some(end) = text.iter().position(|byte| *byte == b'\n') {
                 // Older nodes ignore `since`.
-                let (time, line) = render(&text[..end], at.say.is_json());
+                let (time, line) = render(&text[..end], part, control.say.is_json());
                 if let Ok(Notice { unanswered: Node { operator, site } }) = serde_json::from_slice(&text[..end]) {
                     say::warning(say::printable(&format!(
                         "the node of {operator} in {site} did not answer, so lines may be missing"
@@ -103,7 +130,6 @@ impl Logs {
                 text.clear();
             }
         }
-        sorted.print();
         Ok(())
     }
 }
@@ -123,13 +149,19 @@ impl Sorted {
     }
 }
 
-fn render(line: &[u8], json: bool) -> (u64, String) {
+fn render(line: &[u8], part: Option<&str>, json: bool) -> (u64, String) {
     match serde_json::from_slice::<Line>(line) {
         Ok(line) if !json => {
             let mark = if line.stream == "stderr" { say::red("!") } else { " ".to_owned() };
-            let head = say::dim(&format!("{} #{}", say::time(line.at), line.instance.number));
+            let head =
+                say::dim(&format!("{} {}#{}", say::time(line.at), part.unwrap_or_default(), line.instance.number));
             let text = say::printable(&anstream::adapter::strip_str(&line.text).to_string());
             (line.at, format!("{head}{mark} {text}\n"))
+        }
+        Ok(Line { at, .. }) if part.is_some() => {
+            let mut fields: serde_json::Map<_, _> = serde_json::from_slice(line).unwrap_or_default();
+            fields.insert("app".into(), part.into());
+            (at, format!("{}\n", serde_json::Value::Object(fields)))
         }
         parsed => (parsed.map_or(u64::MAX, |line| line.at), format!("{}\n", String::from_utf8_lossy(line))),
     }

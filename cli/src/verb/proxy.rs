@@ -12,9 +12,10 @@ use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::{
+    authority::Owned,
     control::{Control, encode},
     failure::{Exit, Failure},
-    hosts,
+    group, hosts,
     invocation::Invocation,
     say,
 };
@@ -62,9 +63,9 @@ impl FromStr for Ports {
 
 impl Proxy {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let tenant = at.tenant()?;
-        let control = at.control(&tenant)?;
-        let cell = control.cell_of(tenant.id(), &self.app).await?;
+        let app = Owned::find(at, &self.app).await?;
+        let Owned { control, cell, .. } =
+            group::part_for(app, self.ports.service.as_ref(), Some(self.ports.remote)).await;
         let node = hosts::of_container(&control, cell, self.instance).await?;
         // A parked app lists no services, so its first connection reports a wrong name.
         if let Some(wanted) = &self.ports.service

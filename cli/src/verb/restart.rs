@@ -2,6 +2,7 @@
 //!
 //! Nodes restart an instance whenever the generation of its secrets changes, so this commits the same secrets again.
 //! A rollback to the current release would also restart it, but would reset the scale and evict a retained release.
+use bocage_node::control::api::Applied;
 use bocage_protocol::cell::rollout::Intent;
 use clap::Args;
 
@@ -10,7 +11,9 @@ use super::{
     secrets::{self, Updated},
 };
 use crate::{
+    authority::Owned,
     failure::{Exit, Failure},
+    group::Group,
     invocation::Invocation,
     rollout::{self, Change},
 };
@@ -30,10 +33,34 @@ pub(crate) struct Restart {
 
 impl Restart {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let app = &self.app;
-        let tenant = at.tenant()?;
-        let control = at.control(&tenant)?;
-        let cell = control.cell_of(tenant.id(), app).await?;
+        let (app, owned) = (&self.app, Owned::find(at, &self.app).await?);
+        let group = Group::of(&owned).await?;
+        let (applied, release) = self.restart(app, &owned).await?;
+        if let Some(group) = &group {
+            let secrets = group.main.secrets().await?;
+            for tier in group.listed() {
+                if let Some(all) = &secrets
+                    && tier.follow(all).await?
+                {
+                    continue;
+                }
+                at.say.step(format!("restarting {}", tier.name));
+                match self.restart(&tier.name, &tier.app).await {
+                    Err(failure) if failure.code == "stopped" => at.say.step(failure.what),
+                    result => drop(result?),
+                }
+            }
+        }
+        at.say.done(
+            &applied,
+            format!("Committed the restart of {app}: its instances reload release {release} in place."),
+        );
+        Ok(())
+    }
+
+    /// Also returns the release.
+    async fn restart(&self, app: &str, owned: &Owned) -> Result<(Applied, u64), Failure> {
+        let Owned { tenant, control, cell } = owned.clone();
         let status = control.app_status(cell).await?;
         if status.scale_max == 0 || (!status.is_started() && status.instances.is_empty()) {
             return Err(Failure::new(
@@ -63,10 +90,6 @@ impl Restart {
                 crate::say::warning(super::status::verdict(&now));
             }
         }
-        at.say.done(
-            &applied,
-            format!("Committed the restart of {app}: its instances reload release {release} in place."),
-        );
-        Ok(())
+        Ok((applied, release))
     }
 }

@@ -23,6 +23,7 @@ use crate::{
     control::Control,
     deleted,
     failure::{Exit, Failure},
+    group::{Group, removal},
     invocation::Invocation,
     say,
     tenant::Tenant,
@@ -52,6 +53,8 @@ struct Removed {
     app: String,
     cell: CellId,
     buckets: Vec<String>,
+    /// The tiers that were deleted with it.
+    parts: Vec<String>,
     purged: bool,
     /// Null after a purge, and if its nodes are too old to keep it.
     kept_until_ms: Option<u64>,
@@ -84,14 +87,23 @@ impl Rm {
             .next("ask their operators to upgrade, or delete it without --purge"));
         }
         let buckets = if is_bucket { removable_buckets(&control, cell, &app, is_kept).await? } else { Vec::new() };
+        let owned = Owned::new(&control, &tenant, cell);
+        Group::reject_tier(&owned, "rm").await?;
+        let tiers = removal::dependants(&owned, self.purge).await?;
+        let parts: Vec<_> = tiers.iter().map(|it| it.name.clone()).collect();
         let what = match &buckets[..] {
+            [] if !parts.is_empty() => format!("{app} with {}", parts.join(", ")),
             [] => app.clone(),
             [only] if *only == app => format!("bucket {app}"),
             all => format!("{app} with {} ({})", say::counted(all.len(), "bucket"), say::printable(&all.join(", "))),
         };
         self.confirm(&what, is_kept)?;
+        // The main app goes last, so that an interrupted command can be repeated.
+        for tier in &tiers {
+            Box::pin(part(&tier.app, self.purge)).await?;
+        }
         if is_live {
-            prepare(&Owned { tenant: tenant.clone(), control: control.clone(), cell }, &status).await?;
+            prepare(&owned, &status).await?;
         }
         let kept_until_ms = (is_kept && !self.purge).then(|| (wall() + REMOVAL_GRACE).0);
         let applied = submit(&control, &tenant, cell, self.purge).await?;
@@ -99,7 +111,7 @@ impl Rm {
             super::billing::books::keep_final(&control, tenant.id(), &app).await;
         }
         let nodes = if self.purge { confirmations(&control, cell).await } else { Vec::new() };
-        let removed = Removed { applied, app, cell, buckets, purged: self.purge, kept_until_ms, nodes };
+        let removed = Removed { applied, app, cell, buckets, parts, purged: self.purge, kept_until_ms, nodes };
         at.say.done(&removed, removed.shown(&what));
         Ok(())
     }
@@ -148,6 +160,19 @@ impl Rm {
 /// Erases an app without any output. Nodes that are too old for that only delete it.
 pub(crate) async fn purge(control: &Control, tenant: &Tenant, cell: CellId) -> Result<(), Failure> {
     submit(control, tenant, cell, true).await.map(drop)
+}
+
+/// Deletes a tier without any output.
+pub(crate) async fn part(app: &Owned, purges: bool) -> Result<(), Failure> {
+    let Owned { control, tenant, cell } = app;
+    let status = control.app_status(*cell).await?;
+    if status.removed_ms.is_some() {
+        return submit(control, tenant, *cell, purges).await.map(drop);
+    }
+    prepare(app, &status).await?;
+    submit(control, tenant, *cell, purges).await?;
+    super::billing::books::keep_final(control, tenant.id(), &status.app).await;
+    Ok(())
 }
 
 async fn submit(control: &Control, tenant: &Tenant, cell: CellId, purges: bool) -> Result<Applied, Failure> {

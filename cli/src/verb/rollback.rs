@@ -1,7 +1,7 @@
 //! `bocage rollback APP`: an earlier release becomes current again, under a new number.
 use bocage_node::control::{
     api::{AppStatus, Applied, Release},
-    rollout::{FullStatus, Revert, Rollout},
+    rollout::{FullStatus, Rollout},
 };
 use bocage_protocol::{
     cell::{TenantAction, rollout::Intent, state::RULES_OF_ROLLOUTS},
@@ -10,8 +10,10 @@ use bocage_protocol::{
 use clap::Args;
 
 use crate::{
+    authority::Owned,
     control::Control,
     failure::{Exit, Failure},
+    group::Group,
     invocation::Invocation,
     say,
     tenant::Tenant,
@@ -38,18 +40,35 @@ impl Rollback {
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
         let FullStatus { status: AppStatus { releases, .. }, rollout, .. } = control.full_status(cell).await?;
+        let app = Owned::new(&control, &tenant, cell);
+        Group::reject_tier(&app, "rollback").await?;
+        let group = Group::of(&app).await?;
+        let is_complete = group.as_ref().is_none_or(|it| it.gap().is_none());
         // `bocage deploy || bocage rollback` must not undo the working release too.
         if let Some(revert) = rollout.as_ref().and_then(Rollout::cause)
             && revert.failed.release != revert.restored.release
             && self.to.is_none()
+            && is_complete
         {
-            return self.confirm_revert(&control, cell, revert).await;
+            return self
+                .confirm_revert(&control, cell, [revert.failed, revert.restored, revert.current].map(|it| it.release))
+                .await;
         }
-        let to = self.to.or_else(|| before(&releases)).ok_or_else(|| {
-            let what = format!("{} has no earlier release to roll back to", self.app);
-            Failure::new(Exit::Conflict, "no-release", what)
-                .next(format!("list releases: bocage releases {}", self.app))
-        })?;
+        if let Some(&Release { number, rolled_back_to: Some(to), .. }) = releases.iter().find(|it| it.current)
+            && group.as_ref().is_some_and(Group::follows_failure)
+            && self.to.is_none()
+            && is_complete
+        {
+            return self.confirm_revert(&control, cell, [number - 1, to, number]).await;
+        }
+        let to = self
+            .to
+            .or_else(|| group.as_ref().map_or(before(&releases), |it| it.way_back(&releases, before(&releases))))
+            .ok_or_else(|| {
+                let what = format!("{} has no earlier release to roll back to", self.app);
+                Failure::new(Exit::Conflict, "no-release", what)
+                    .next(format!("list releases: bocage releases {}", self.app))
+            })?;
         let Some(release) = releases.iter().find(|release| release.number == to) else {
             let what = format!("{} has no retained release {to}", self.app);
             return Err(Failure::new(Exit::NotFound, "not-found", what)
@@ -67,8 +86,14 @@ impl Rollback {
                 self.app
             )));
         }
-        let applied =
-            control.submit(cell, &tenant.change(Some(cell), TenantAction::Rollback { to }, Intent::default())).await?;
+        let applied = match &group {
+            Some(group) => Box::pin(group.roll_back(to)).await?,
+            None => {
+                control
+                    .submit(cell, &tenant.change(Some(cell), TenantAction::Rollback { to }, Intent::default()))
+                    .await?
+            }
+        };
         super::status::tell_of_a_move(&control, cell).await;
         if !self.no_wait {
             super::deploy::until_running(&control, cell, applied.number).await?;
@@ -78,11 +103,15 @@ impl Rollback {
         Ok(())
     }
 
-    async fn confirm_revert(&self, control: &Control, cell: CellId, revert: &Revert) -> Result<(), Failure> {
-        let (app, to, number) = (&self.app, revert.restored.release, revert.current.release);
+    async fn confirm_revert(
+        &self,
+        control: &Control,
+        cell: CellId,
+        [failed, to, number]: [u64; 3],
+    ) -> Result<(), Failure> {
+        let app = &self.app;
         say::warning(format!(
-            "release {} did not start, and was rolled back already. To go back further, add --to N",
-            revert.failed.release
+            "release {failed} did not start, and was rolled back already. To go back further, add --to N"
         ));
         if !self.no_wait {
             super::deploy::until_running(control, cell, number).await?;

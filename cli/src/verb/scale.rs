@@ -1,18 +1,23 @@
 //! `bocage scale APP`: how many instances run, from now on and without a new release.
-use bocage_node::control::{api::Instance, rollout::FullStatus};
+use bocage_node::control::{
+    api::{Applied, Instance},
+    rollout::{Contents, FullStatus},
+};
 use bocage_protocol::{cell::TenantAction, id::CellId};
 use clap::Args;
 
 use super::status;
 use crate::{
+    authority::Owned,
     control::Control,
     failure::{Exit, Failure},
+    group::{Group, Member},
     invocation::Invocation,
     say,
     startup::{self, Goal, Outcome},
 };
 
-#[derive(Debug, Args)]
+#[derive(Clone, Copy, Debug, Args)]
 #[group(required = true, multiple = true, id = "bounds")]
 pub(crate) struct Bounds {
     /// Minimum instances in the home jurisdictions; with 0, an idle app is parked until its next request
@@ -29,6 +34,9 @@ pub(crate) struct Scale {
     app: String,
     #[command(flatten)]
     bounds: Bounds,
+    /// Compose service, if several have replicas [default: the public one; with --max 0, all]
+    #[arg(long, short)]
+    service: Option<String>,
     /// Do not wait for the instances to start
     #[arg(long, alias = "no-wait")]
     detach: bool,
@@ -36,13 +44,71 @@ pub(crate) struct Scale {
 
 impl Scale {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let tenant = at.tenant()?;
-        let control = at.control(&tenant)?;
-        let cell = control.cell_of(tenant.id(), &self.app).await?;
+        let app = Owned::find(at, &self.app).await?;
+        let applied = match Group::of(&app).await?.filter(Group::is_split) {
+            Some(group) => self.scale_group(&group).await?,
+            None if self.service.is_some() => return Err(self.no_tier()),
+            None => self.scale(&app, self.bounds).await?,
+        };
+        at.say.result(&applied, |_| String::new());
+        Ok(())
+    }
+
+    /// A group stops and starts as a whole. Any other limits are one part's.
+    async fn scale_group(&self, group: &Group) -> Result<Applied, Failure> {
+        let main = &group.main.app;
+        if self.service.is_none() && self.bounds.max == Some(0) {
+            for tier in group.tiers.iter().rev() {
+                self.scale(&tier.app, self.bounds).await?;
+            }
+            return self.scale(main, self.bounds).await;
+        }
+        let (chosen, mut applied) = (self.choose(group).await?, None);
+        for member in group.members() {
+            let (app, scale) = (&member.app, member.release().policy.scale);
+            if member.name == chosen.name {
+                applied = Some(self.scale(app, self.bounds).await?);
+            } else if self.service.is_none() && app.control.app_status(app.cell).await?.scale_max == 0 {
+                self.scale(app, Bounds { min: Some(scale.min), max: Some(scale.max) }).await?;
+            }
+        }
+        Ok(applied.expect("the chosen part is a member"))
+    }
+
+    async fn choose<'a>(&self, group: &'a Group) -> Result<&'a Member, Failure> {
+        let scales = |it: &&Member| it.release().policy.scale.max > 1;
+        let (main, tier) = (&group.main, group.tier_for(self.service.as_ref(), None));
+        let Some(service) = &self.service else {
+            let scaled: Vec<_> = group.members().filter(scales).collect();
+            let only = if let [only] = scaled[..] { Some(only) } else { None };
+            return only.or(tier).ok_or_else(|| {
+                Failure::new(Exit::Usage, "ambiguous", format!("{} has several parts", self.app))
+                    .next("choose one with --service")
+            });
+        };
+        let contents: Contents = main.app.control.get(&format!("/v1/cells/{}/contents", main.app.cell)).await?;
+        let is_in_main = contents.containers.is_some_and(|it| it.service(service).is_some());
+        tier.or(Some(main).filter(|it| is_in_main && scales(it))).ok_or_else(|| self.no_tier())
+    }
+
+    fn no_tier(&self) -> Failure {
+        let what = format!(
+            "{} has no service {:?} that scales separately",
+            self.app,
+            self.service.as_deref().unwrap_or_default()
+        );
+        Failure::new(Exit::NotFound, "not-found", what)
+            .next("give it deploy.replicas in the compose file, or leave out --service")
+    }
+
+    async fn scale(
+        &self,
+        &Owned { ref tenant, ref control, cell }: &Owned,
+        bounds: Bounds,
+    ) -> Result<Applied, Failure> {
         let FullStatus { status: now, rollout, .. } = control.full_status(cell).await?;
-        let min = self.bounds.min.unwrap_or(now.scale_min);
-        let max =
-            self.bounds.max.unwrap_or(if now.kind == "container" { now.scale_max.max(min) } else { now.scale_max });
+        let min = bounds.min.unwrap_or(now.scale_min);
+        let max = bounds.max.unwrap_or(if now.kind == "container" { now.scale_max.max(min) } else { now.scale_max });
         if min > max {
             return Err(Failure::new(Exit::Usage, "bounds", format!("min ({min}) is greater than max ({max})"))
                 .next("lower --min, or raise --max"));
@@ -50,12 +116,12 @@ impl Scale {
         let command = tenant.command(Some(cell), TenantAction::Scale { min, max });
         let applied = control.submit(cell, &command).await?;
         if !self.detach && status::running_at_home(&now) < min as usize {
-            until_grown(&control, cell, min as usize).await?;
+            until_grown(control, cell, min as usize).await?;
         }
         let parks = min == 0 && max > 0;
         if !self.detach && parks && now.scaling.is_some() && !now.instances.iter().any(Instance::serves) {
             let release = now.releases.iter().find(|it| it.current).map_or(0, |it| it.number);
-            super::deploy::until_running(&control, cell, release).await?;
+            super::deploy::until_running(control, cell, release).await?;
         }
         // A change that was made while the app was stopped is only tried now.
         if let Some(pending) = rollout.filter(|it| it.can_revert)
@@ -67,15 +133,17 @@ impl Scale {
                 say::printable(&revert.error)
             ));
         }
-        at.say.done(&applied, format!("Scaled {}: {min} to {max} instances.", self.app));
+        if !control.say.is_json() {
+            control.say.step(format!("Scaled {}: {min} to {max} instances.", now.app));
+        }
         if parks {
-            at.say.step(if now.scaling.is_some() {
+            control.say.step(if now.scaling.is_some() {
                 "When it is idle, it is parked until its next request."
             } else {
                 "Some of the app's nodes are too old to scale to or from zero, so it is not parked or woken."
             });
         }
-        Ok(())
+        Ok(applied)
     }
 }
 

@@ -1,5 +1,5 @@
 //! `bocage status APP`: each replica and instance with operator, jurisdiction and site, and why it was placed there.
-pub(super) mod services;
+pub(crate) mod services;
 
 use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 
@@ -12,7 +12,10 @@ use bocage_protocol::id::CellId;
 use clap::Args;
 
 use super::domains::report;
-use crate::{addresses, control::Control, copies, failure::Failure, invocation::Invocation, say};
+use crate::{
+    addresses, authority::Owned, away, control::Control, copies, failure::Failure, group::Group,
+    invocation::Invocation, say,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct Status {
@@ -25,18 +28,21 @@ pub(crate) struct Status {
 
 impl Status {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let tenant = at.tenant()?;
-        let control = at.control(&tenant)?;
-        let cell = control.cell_of(tenant.id(), &self.app).await?;
-        let full = current(&control, cell, self.allow_stale).await?;
-        let status = &full.status;
-        super::contract::warn(&full);
-        let services = services::list(&control, cell, status).await;
-        let addresses = addresses::list(&control, cell).await;
-        let warnings = services::warnings(&services).into_iter().chain(addresses::problems(&addresses)).collect();
-        let Domains { domains, .. } = control.probe(&report::path(cell)).await.unwrap_or_default();
-        at.say.result(&Report { full, services, addresses, domains, warnings }, |report| {
-            shown(&report.full.status) + &details(report)
+        let app = Owned::find(at, &self.app).await?;
+        let mut report = Box::pin(Report::of(&app, self.allow_stale)).await?;
+        if !lacks_quorum(&report.full)
+            && let Some(group) = Group::glance(&app).await
+        {
+            for tier in &group.tiers {
+                report.parts.push(Box::pin(Report::of(&tier.app, true)).await?);
+            }
+            let tiers: Vec<_> = report.parts.iter().map(|it| (&*it.full.status.app, &it.full.status.health)).collect();
+            report.full.status.health = group.health(&report.full.status.health, &tiers);
+            report.warnings.extend(group.secret_warnings().await);
+        }
+        at.say.result(&report, |report| {
+            let all = [report].into_iter().chain(&report.parts);
+            all.map(|it| shown(&it.full.status) + &details(it)).collect::<Vec<_>>().join("\n")
         });
         Ok(())
     }
@@ -113,9 +119,30 @@ struct Report {
     addresses: Vec<addresses::Listed>,
     domains: Vec<Domain>,
     warnings: Vec<String>,
+    /// The tiers of a group. The health above includes theirs.
+    parts: Vec<Self>,
 }
 
-fn details(Report { full, services, addresses, domains, warnings }: &Report) -> String {
+impl Report {
+    async fn of(&Owned { ref control, cell, .. }: &Owned, allow_stale: bool) -> Result<Self, Failure> {
+        let full = current(control, cell, allow_stale).await?;
+        let status = &full.status;
+        super::contract::warn(&full);
+        let services = services::list(control, cell, status).await;
+        let mut warnings = services::warnings(&services);
+        let addresses = addresses::list(control, cell).await;
+        warnings.extend(addresses::problems(&addresses));
+        if !lacks_quorum(&full)
+            && let Ok(Ok(release)) = tokio::time::timeout(SLOW, control.current_release(cell)).await
+        {
+            warnings.extend(away::warning(&status.app, &release.policy));
+        }
+        let Domains { domains, .. } = control.probe(&report::path(cell)).await.unwrap_or_default();
+        Ok(Self { full, services, addresses, domains, warnings, parts: Vec::new() })
+    }
+}
+
+fn details(Report { full, services, addresses, domains, warnings, .. }: &Report) -> String {
     let (status, mut text) = (&full.status, String::new());
     if !services.is_empty() {
         let _ = write!(text, "\n{}", services::table(services));

@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use crate::{
     authority::{self, Owned},
     failure::{Exit, Failure},
+    group::{Group, Member},
     invocation::Invocation,
     logins::{self, TOKEN_PREFIX, Token},
     say,
@@ -96,7 +97,15 @@ async fn create(
     let keys = KeyFile::generate(Kind::Tenant, &name, wall()).keys;
     let delegation = Delegation { cell: owned.cell, key: keys.public(), name, expires: wall() + lifetime };
     let granted = cell::Token::new(delegation, role);
+    let mut parts = Vec::new();
+    for Member { name, app, .. } in Group::of(&owned).await?.into_iter().flat_map(|it| it.tiers) {
+        let grant =
+            cell::Token::new(Delegation { cell: app.cell, ..granted.delegation.clone() }, role).sign(&tenant.key.keys);
+        app.change(AuthorityAction::Delegate(grant.clone())).await?;
+        parts.push((name, grant));
+    }
     let token = Token {
+        parts,
         secret: keys.secret(),
         tenant: tenant.key.signed_genesis().expect("a tenant's key file has a genesis"),
         successions: tenant.key.successions.clone(),
@@ -128,6 +137,19 @@ async fn revoke(at: &Invocation, app: &str, which: &str) -> Result<(), Failure> 
             .next(format!("use an id from: bocage tokens list {app}")));
     };
     owned.change(AuthorityAction::Revoke(token.delegation.key)).await?;
+    let tiers = async {
+        let group = Group::reachable(&owned).await?;
+        for Member { app, .. } in group.iter().flat_map(|it| &it.tiers) {
+            if unexpired(app).await?.iter().any(|it| it.delegation.key == token.delegation.key) {
+                app.change(AuthorityAction::Revoke(token.delegation.key)).await?;
+            }
+        }
+        group.and_then(|mut it| it.silent.pop()).map_or(Ok(()), |(_, failure)| Err(failure))
+    };
+    tiers.await.map_err(|it: Failure| {
+        Failure::new(Exit::Partial, &it.code, format!("the token may still work for parts of {app}: {}", it.what))
+            .next(format!("for each part in `bocage apps`, run: bocage tokens revoke PART {}", id(token)))
+    })?;
     at.say.done(&as_json(token), format!("Revoked token {}.", id(token)));
     Ok(())
 }

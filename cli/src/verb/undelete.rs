@@ -59,7 +59,9 @@ impl Undelete {
             );
         }
         let live = Box::pin(restore::copy(&control, &tenant, cell, name, None, &self.placement)).await?;
+        let copy = Owned::new(&control, &tenant, live.cell.parse().expect("a node names cells by their ids"));
         backups::resume(at, &Owned { tenant, control, cell }, &app, name).await;
+        Box::pin(crate::group::removal::revive_all(&copy, &self.placement)).await?;
         at.say.result(&live, |live| format!("{}\n", live.url));
         at.say.step(format!(
             "The deleted copy stays until it expires. To erase it now: bocage rm {} --purge",

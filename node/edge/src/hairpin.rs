@@ -8,7 +8,7 @@ use std::{
 
 use bocage_node_core::leaving::Leaving;
 use bocage_protocol::{
-    id::CellId,
+    id::{CellId, TenantId},
     refusal::{Code, Refusal},
     route::AppRoute,
 };
@@ -29,12 +29,19 @@ const HANDSHAKE: u8 = 0x16;
 pub struct Hairpin {
     cell: CellId,
     hostnames: Arc<[String]>,
+    owner: Option<(TenantId, String)>,
 }
 
 impl Hairpin {
     #[must_use]
     pub fn new(cell: CellId, hostnames: &[String]) -> Self {
-        Self { cell, hostnames: hostnames.into() }
+        Self { cell, hostnames: hostnames.into(), owner: None }
+    }
+
+    /// Also admits the tenant's app whose URL this one uses.
+    #[must_use]
+    pub fn with_owner(self, owner: Option<(TenantId, String)>) -> Self {
+        Self { owner, ..self }
     }
 
     /// Serves one connection, with HTTP or HTTPS.
@@ -63,7 +70,12 @@ impl Hairpin {
 
     /// A release can name a domain that another app has.
     async fn route(&self, entry: &Entry, host: &str) -> Option<Arc<AppRoute>> {
-        entry.find(self.hostnames.iter().find(|it| *it == host)?).await.filter(|route| route.cell == self.cell)
+        let is_owner =
+            |route: &AppRoute| self.owner.as_ref().is_some_and(|it| (it.0, &it.1) == (route.tenant, &route.app));
+        entry
+            .find(self.hostnames.iter().find(|it| *it == host)?)
+            .await
+            .filter(|route| route.cell == self.cell || is_owner(route))
     }
 
     pub(super) async fn refuse(&self, entry: &Entry, host: &str, is_s3: bool) -> Option<Response<Body>> {

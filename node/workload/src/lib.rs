@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 pub use check::{APP_BYTES_MAX, Invalid, LAYERS_MAX, SERVICES_MAX, is_name};
 pub use image::{Compression, Digest, Image, ImageConfig, Layer};
 pub use names::{app_name, outbound_host};
-pub use options::{Edge, MountOptions, OPTIONS_FILE, Options, ServiceOptions, ULIMITS, is_namespaced_sysctl};
+pub use options::{Edge, MountOptions, OPTIONS_FILE, Options, ServiceOptions, ULIMITS, UrlOwner, is_namespaced_sysctl};
 pub use service::{Condition, Dependency, Healthcheck, Limits, Mount, MountSource, Probe, Restart, Service};
 pub use values::Value;
 

@@ -13,7 +13,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::{APP_BYTES_MAX, App, Invalid, Layer};
+use crate::{APP_BYTES_MAX, App, Condition, Invalid, Layer};
 
 /// The options' path in a release's tree. Without the file, the defaults apply.
 pub const OPTIONS_FILE: &str = "options.json";
@@ -50,6 +50,18 @@ pub struct Edge {
     pub mesh: String,
     pub http_port: u16,
     pub https_port: Option<u16>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<UrlOwner>,
+}
+
+/// Another app of the same tenant, whose URL this one uses in place of its own.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UrlOwner {
+    pub app: String,
+    /// Replaces that app's hostname.
+    pub domain: Option<String>,
+    pub is_certified: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +80,9 @@ pub struct ServiceOptions {
     pub pools_memory: bool,
     /// The service whose network namespace it joins.
     pub network_of: Option<String>,
+    /// What a service of another app waits for. The pod is not ready before that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awaited: Option<Condition>,
     /// By target.
     pub mounts: BTreeMap<String, MountOptions>,
 }

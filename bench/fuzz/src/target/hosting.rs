@@ -83,10 +83,11 @@ fn compose(bytes: &[u8]) {
         input.previous = Some(bocage_compose::Previous::default());
         match input.parse(bytes) {
             Ok(project) => {
-assert!(project.app.services.iter().all(|it| project.images.contains_key(&it.name)));
-if let Ok(layout) = project.layout(None) {
-assert_eq!(layout.parts.iter().flat_map(|it| &it.services).count(), project.app.services.len());
-}}
+                assert!(project.app.services.iter().all(|it| project.images.contains_key(&it.name)));
+                if let Ok(layout) = project.layout(None) {
+                    assert_eq!(layout.parts.iter().flat_map(|it| &it.services).count(), project.app.services.len());
+                }
+            }
             Err(error) => assert!(error.line > 0 && !error.help.is_empty(), "{error}"),
         }
     }

@@ -11,8 +11,11 @@ use super::{
     view::{self, View},
 };
 use crate::{
+    authority::Owned,
     control::Control,
+    deleted,
     failure::{Exit, Failure},
+    group::Group,
     invocation::Invocation,
 };
 
@@ -45,10 +48,23 @@ impl Bill {
         let tenant = at.tenant()?;
         let mut books = Books::of_tenant(at.control(&tenant)?, tenant.id(), self.app.clone()).await?;
         self.view.sign(&mut books).await?;
+        let mut apps = Vec::from_iter(self.app.clone());
+        if let Some(app) = &self.app
+            && let Ok(cell) = deleted::cell_of(&books.control, tenant.id(), app).await
+            && let Some(group) = Group::glance(&Owned::new(&books.control, &tenant, cell)).await
+        {
+            for name in group.billed_tiers().await {
+                let mut tier = Books::of_tenant(books.control.clone(), tenant.id(), Some(name.clone())).await?;
+                self.view.sign(&mut tier).await?;
+                books.estimates.extend(tier.estimates);
+                books.problems.extend(tier.problems);
+                apps.push(name);
+            }
+        }
         let mut ledger =
             books.archive.as_ref().expect("a tenant has one").load(self.view.period.0, Some(tenant.id()))?;
         if let Some(app) = &self.app {
-            ledger.retain(|it| it.app == *app);
+            ledger.retain(|it| apps.contains(&it.app));
             if ledger.entries().len() == 0 && books.estimates.is_empty() && books.problems.is_empty() {
                 return Err(Failure::new(
                     Exit::NotFound,

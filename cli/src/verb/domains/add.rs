@@ -46,6 +46,10 @@ impl Add {
         if !format!(".{domain}").ends_with(&format!(".{zone}")) {
             owned.change(AuthorityAction::AddDomain(domain.clone())).await?;
             at.say.step(format!("Added {} to {app}.", bocage_dns::display(domain)));
+            if crate::group::Group::glance(&owned).await.is_some_and(|it| it.is_split()) {
+                at.say
+                    .step("Services with replicas get it as ${BOCAGE_URL} at the first deploy after its certificate.");
+            }
         } else if identity.is_none() {
             return Err(Failure::new(Exit::Usage, "domain", format!("{domain} is in the mesh's own zone, {zone}"))
                 .next("use a domain that you own, or ask for a short name: bocage alias request NAME"));

@@ -18,9 +18,10 @@ use tokio::{
 };
 
 use crate::{
+    authority::Owned,
     control::Control,
     failure::{Exit, Failure},
-    hosts,
+    group, hosts,
     invocation::Invocation,
 };
 
@@ -59,9 +60,12 @@ pub(crate) struct Exec {
 
 impl Exec {
     pub(crate) async fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        let tenant = at.tenant()?;
-        let control = at.control(&tenant)?;
-        let cell = control.cell_of(tenant.id(), &self.app).await?;
+        let mut app = Owned::find(at, &self.app).await?;
+        // A rescue is for the volumes, which the main app has.
+        if !self.rescue {
+            app = group::part_for(app, self.service.as_ref(), None).await;
+        }
+        let Owned { tenant, control, cell } = app;
         let tty = terminal_size().filter(|_| !self.no_tty && io::stdin().is_terminal());
         let exec = bocage_container::Exec { service: self.service, command: self.command, user: self.user, tty };
         if self.rescue {

@@ -1,5 +1,6 @@
 //! `bocage plan [PATH]`: the plan that a deploy would make, with price, what it survives, and why. Changes nothing.
 mod outline;
+mod tiers;
 
 use std::fmt::Write as _;
 
@@ -44,9 +45,10 @@ impl Plan {
         let mut project = self.what.read(self.name.as_deref())?;
         let tenant = at.tenant_at_first_use()?;
         let control = at.control(&tenant)?;
-        let existing = Review::of(&control, &tenant, &mut project).await?.existing;
+        let Review { existing, group, .. } = Review::of(&control, &tenant, &mut project).await?;
         check_requirements(&control, &project.manifest().policy).await?;
-        let (manifest, outline) = self.outline(&control, &tenant, project, existing.as_ref()).await?;
+        let (manifest, outline) =
+            Box::pin(self.outline(&control, &tenant, project, existing.as_ref(), group.as_ref())).await?;
         let (app, policy) = (&manifest.app, &manifest.policy);
         let plan = control.plan(policy).await.map_err(|it| super::deploy::mention_old_nodes(it, policy))?;
         let ceiling = ceiling::for_deploy(&control, policy, existing.as_ref()).await?;
@@ -69,8 +71,9 @@ impl Plan {
             Some(app) => app.full.contract.clauses.margin_basis_points,
             None => of_login(&tenant, &control).await?.map_or(0, |it| it.clauses().margin_basis_points),
         };
-        let [month_min_micros, month_max_micros] =
-            [0, 1].map(|bound| quote.map(|it| with_margin(it[bound], margin_basis_points).micros));
+        let parts = tiers::plan(&control, outline.split.as_ref(), margin_basis_points).await?;
+        let total = tiers::total(quote, &parts, margin_basis_points);
+        let [month_min_micros, month_max_micros] = [0, 1].map(|bound| total.map(|it| it[bound].micros));
         at.say.result(
             &Planned {
                 plan,
@@ -80,9 +83,10 @@ impl Plan {
                 margin_basis_points,
                 price_ceiling,
                 outline,
+                parts,
                 warnings: say::recorded_warnings(),
             },
-            |it| shown(it, &cost(policy, &it.plan, quote, margin_basis_points)),
+            |it| shown(it, &cost(policy, &it.plan, quote, margin_basis_points)) + &tiers::text(&it.parts, total),
         );
         Ok(())
     }
@@ -116,6 +120,8 @@ struct Planned {
     price_ceiling: Option<String>,
     #[serde(flatten)]
     outline: Outline,
+    /// The further apps of a group. Only the monthly amounts above include them.
+    parts: Vec<tiers::Tier>,
     warnings: Vec<String>,
 }
 
@@ -178,8 +184,8 @@ fn fsync_ms(plan: &Shown) -> Option<u64> {
     round_trips.get(round_trips.len() / 2).copied()
 }
 
-fn shown(Planned { plan, fsync_ms, price_ceiling, outline, .. }: &Planned, cost: &str) -> String {
-    let mut text = say::table(
+fn places(plan: &Shown) -> String {
+    say::table(
         ["ROLE", "OPERATOR", "JURISDICTION", "SITE", "NODE", "REASON"],
         plan.placed.iter().map(|placed| {
             [
@@ -191,7 +197,11 @@ fn shown(Planned { plan, fsync_ms, price_ceiling, outline, .. }: &Planned, cost:
                 placed.why.clone(),
             ]
         }),
-    );
+    )
+}
+
+fn shown(Planned { plan, fsync_ms, price_ceiling, outline, .. }: &Planned, cost: &str) -> String {
+    let mut text = places(plan);
     let _ = writeln!(text, "\nsurvives {}", survives(&plan.grade));
     let _ = writeln!(text, "costs {cost}");
     if let Some(most) = price_ceiling {

@@ -13,7 +13,8 @@ use crate::{
     difference::{self, Difference},
     existing::Existing,
     failure::Failure,
-    project::Project,
+    group::{Group, arrange::arrange},
+    project::{Project, split::Split},
     say,
     tenant::Tenant,
     verb::{bucket::attach, secrets},
@@ -33,6 +34,8 @@ pub(super) struct Outline {
     paths: Vec<Mounted>,
     /// Null for a new app.
     changes: Option<Vec<Difference>>,
+    #[serde(skip)]
+    pub(super) split: Option<Split>,
 }
 
 #[derive(Serialize)]
@@ -61,10 +64,12 @@ impl Plan {
         tenant: &Tenant,
         mut project: Project,
         existing: Option<&Existing>,
+        group: Option<&Group>,
     ) -> Result<(Manifest, Outline), Failure> {
         let (mut manifest, (warnings, mut contents)) = (project.manifest().clone(), project.preview());
         let (bucket, given, mut workload) = (project.bucket.take(), project.secrets(), None);
         let (notes, generated) = (project.notes(), project.to_generate(existing));
+        let mut split = project.split()?;
         if self.no_pull && project.images().next().is_some() {
             say::warning("the images were not pulled, so a deploy may give further warnings");
         } else if !self.build && project.images().any(|it| matches!(it, bocage_image::Source::Build(_))) {
@@ -75,7 +80,10 @@ impl Plan {
                 project.package(tenant.id(), control.say).await
             };
             match packaged.await {
-                Ok(it) => (workload, manifest, contents) = (Some(it.content.workload()), it.manifest, it.contents),
+                Ok(it) => {
+                    split = it.split.map(|it| *it);
+                    (workload, manifest, contents) = (Some(it.content.workload()), it.manifest, it.contents);
+                }
                 Err(failure) => say::warning(format!("a deploy would fail now: {}", failure.what)),
             }
         }
@@ -83,6 +91,16 @@ impl Plan {
             warnings.iter().for_each(say::warning);
             for note in notes {
                 control.say.step(note);
+            }
+        }
+        if let Some(split) = &mut split {
+            arrange(control, tenant, split, existing, group).await?;
+            split.services_into(&mut contents);
+            let main = split.piece(split.main());
+            manifest = main.manifest.clone();
+            if workload.is_some() {
+                let main = split.pack(main, bocage_blob::Owner(tenant.id().0))?;
+                (workload, manifest) = (Some(main.content.workload()), main.manifest);
             }
         }
         bucket.iter().try_for_each(|bucket| attach::add_variables(bucket, &mut manifest))?;
@@ -96,12 +114,20 @@ impl Plan {
             if let Some(old) = existing.contents.as_ref().filter(|_| outline.is_complete) {
                 changes.extend(difference::of_contents(old, &contents));
             }
+            changes.extend(of_tiers(group, split.as_ref()));
             changes.extend(of_secrets(control, tenant, existing, &given).await?);
             changes.extend(generated.keys().map(|name| Difference::hidden(format!("secrets.{name}"), true)));
             outline.changes = Some(changes);
         }
-        Ok((manifest, outline))
+        Ok((manifest, Outline { split, ..outline }))
     }
+}
+
+fn of_tiers(group: Option<&Group>, split: Option<&Split>) -> Vec<Difference> {
+    let old = group.iter().flat_map(|it| &it.tiers).map(|it| (it.name.clone(), it.release().policy.clone()));
+    let new =
+        split.iter().flat_map(|split| split.tiers().iter().map(|it| (it.app.clone(), split.piece(it).manifest.policy)));
+    difference::of_tiers(old.collect(), new.collect())
 }
 
 async fn of_secrets(
@@ -142,6 +168,7 @@ impl Outline {
             scratch_bytes: app.map(|it| it.scratch_bytes),
             paths: services().flat_map(|service| paths(service, policy)).collect(),
             changes: None,
+            split: None,
         }
     }
 

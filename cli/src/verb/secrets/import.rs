@@ -6,15 +6,14 @@ use std::{
     path::PathBuf,
 };
 
-use bocage_protocol::cell::rollout::Intent;
 use clap::Args;
 
 use super::Updated;
 use crate::{
     dotenv,
     failure::{Exit, Failure},
+    group,
     invocation::Invocation,
-    rollout::{self, Change},
     say,
 };
 
@@ -38,18 +37,14 @@ pub(crate) struct Import {
 impl Import {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let imported = self.read()?;
-        let tenant = at.tenant()?;
-        let control = at.control(&tenant)?;
-        let cell = control.cell_of(tenant.id(), &self.app).await?;
-        let Updated { applied, holders, generation } =
-            super::update(&control, &tenant, cell, Intent::default(), |before| {
-                let mut values = super::decrypt(&tenant, &self.app, before)?;
-                values.extend(imported.iter().map(|(name, value)| (name.clone(), value.clone().into_bytes())));
-                Ok(values)
-            })
-            .await?;
+        let owned = group::secrets::holder(at, &self.app).await?;
+        let Updated { applied, holders, .. } = group::secrets::change(&owned, |before| {
+            let mut values = super::decrypt(&owned.tenant, &self.app, before)?;
+            values.extend(imported.iter().map(|(name, value)| (name.clone(), value.clone().into_bytes())));
+            Ok(values)
+        })
+        .await?;
         let (secrets, nodes) = (say::counted(imported.len(), "secret"), say::counted(holders, "node"));
-        rollout::until_live(&control, cell, Change::Secrets(generation)).await?;
         at.say.done(&applied, format!("Imported {secrets}, encrypted for {nodes}."));
         Ok(())
     }

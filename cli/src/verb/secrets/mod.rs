@@ -8,7 +8,10 @@ mod get;
 
 use std::collections::BTreeMap;
 
-use bocage_node::{control::api::Applied, sealing};
+use bocage_node::{
+    control::api::{Applied, Sealed},
+    sealing,
+};
 use bocage_protocol::{
     cell::{Secrets as Encrypted, TenantAction, rollout::Intent},
     codec,
@@ -27,7 +30,7 @@ use crate::{
 /// Attempts at an update that conflicts with concurrent ones.
 const TRIES_MAX: u32 = 5;
 
-type Values = BTreeMap<String, Vec<u8>>;
+pub(crate) type Values = BTreeMap<String, Vec<u8>>;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Secrets {
@@ -59,11 +62,11 @@ pub(crate) struct Updated {
     pub(super) applied: Applied,
     /// The number of nodes that can decrypt the secrets.
     holders: usize,
-    pub(super) generation: u64,
+    pub(crate) generation: u64,
 }
 
 /// Atomically replaces an app's secrets with the result of `change`, which runs again after a conflict.
-pub(super) async fn update(
+pub(crate) async fn update(
     control: &Control,
     tenant: &Tenant,
     cell: CellId,
@@ -148,13 +151,22 @@ pub(super) async fn stage(
     if is_settled && values == current {
         return Ok(None);
     }
+    stage_values(control, tenant, cell, &sealed, values).await.map(Some)
+}
 
-    let (secrets, mut intent) = (set::encrypt(tenant, &sealed, &Vec::from_iter(values))?, Intent::default());
+pub(crate) async fn stage_values(
+    control: &Control,
+    tenant: &Tenant,
+    cell: CellId,
+    sealed: &Sealed,
+    values: Values,
+) -> Result<ContentHash, Failure> {
+    let (secrets, mut intent) = (set::encrypt(tenant, sealed, &Vec::from_iter(values))?, Intent::default());
     let hash = ContentHash::of(&codec::encode(&secrets));
     intent.stages = true;
     control.submit(cell, &tenant.change(Some(cell), TenantAction::Secrets(secrets), intent)).await?;
     control.say.detail("the secrets are staged");
-    Ok(Some(hash))
+    Ok(hash)
 }
 
 pub(crate) async fn current(control: &Control, tenant: &Tenant, cell: CellId, app: &str) -> Result<Values, Failure> {

@@ -19,8 +19,8 @@ use super::Updated;
 use crate::{
     control::Control,
     failure::{Exit, Failure},
+    group,
     invocation::Invocation,
-    rollout::{self, Change},
     say,
     tenant::Tenant,
 };
@@ -45,32 +45,28 @@ impl Set {
             return Err(Failure::new(Exit::Usage, "name", format!("invalid secret name {:?}", self.name))
                 .next("use an environment variable name, such as API_TOKEN"));
         }
-        let tenant = at.tenant()?;
-        let control = at.control(&tenant)?;
-        let cell = control.cell_of(tenant.id(), &self.app).await?;
+        let owned = group::secrets::holder(at, &self.app).await?;
         let value = value(&self.name)?;
         if let Some(reason) = why_binary(&value) {
-            self.allow_binary(&control.app_status(cell).await?.kind, reason)?;
+            self.allow_binary(&owned.control.app_status(owned.cell).await?.kind, reason)?;
         }
         let mut dropped = Vec::new();
-        let Updated { applied, holders, generation } =
-            super::update(&control, &tenant, cell, Intent::default(), |before| {
-                let mut values = if self.anew {
-                    dropped =
-                        before.values.iter().map(|(name, _)| name.clone()).filter(|name| *name != self.name).collect();
-                    super::Values::new()
-                } else {
-                    super::decrypt(&tenant, &self.app, before)?
-                };
-                values.insert(self.name.clone(), value.clone());
-                Ok(values)
-            })
-            .await?;
+        let Updated { applied, holders, .. } = group::secrets::change(&owned, |before| {
+            let mut values = if self.anew {
+                dropped =
+                    before.values.iter().map(|(name, _)| name.clone()).filter(|name| *name != self.name).collect();
+                super::Values::new()
+            } else {
+                super::decrypt(&owned.tenant, &self.app, before)?
+            };
+            values.insert(self.name.clone(), value.clone());
+            Ok(values)
+        })
+        .await?;
         let mut done = format!("Set {}, encrypted for {}.", self.name, say::counted(holders, "node"));
         if !dropped.is_empty() {
             let _ = write!(done, " Deleted secrets: {}.", dropped.join(", "));
         }
-        rollout::until_live(&control, cell, Change::Secrets(generation)).await?;
         at.say.done(&applied, done);
         Ok(())
     }

@@ -1,12 +1,11 @@
 //! `bocage secrets unset`: deletes all of the named secrets, or none.
-use bocage_protocol::cell::rollout::Intent;
 use clap::Args;
 
 use super::Updated;
 use crate::{
     failure::{Exit, Failure},
+    group,
     invocation::Invocation,
-    rollout::{self, Change},
 };
 
 #[derive(Debug, Args)]
@@ -21,11 +20,9 @@ pub(crate) struct Unset {
 impl Unset {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let Self { app, names } = self;
-        let tenant = at.tenant()?;
-        let control = at.control(&tenant)?;
-        let cell = control.cell_of(tenant.id(), &app).await?;
-        let Updated { applied, generation, .. } = super::update(&control, &tenant, cell, Intent::default(), |before| {
-            let mut values = super::decrypt(&tenant, &app, before)?;
+        let owned = group::secrets::holder(at, &app).await?;
+        let Updated { applied, .. } = group::secrets::change(&owned, |before| {
+            let mut values = super::decrypt(&owned.tenant, &app, before)?;
             if let Some(missing) = names.iter().find(|name| !values.contains_key(*name)) {
                 let what = format!("{app} has no secret {missing:?}; nothing was deleted");
                 return Err(Failure::new(Exit::NotFound, "not-found", what)
@@ -35,7 +32,6 @@ impl Unset {
             Ok(values)
         })
         .await?;
-        rollout::until_live(&control, cell, Change::Secrets(generation)).await?;
         at.say.done(&applied, format!("Deleted {}.", names.join(", ")));
         Ok(())
     }

@@ -11,6 +11,7 @@ mod disks;
 mod elastic;
 mod events;
 mod fire;
+mod groups;
 mod health;
 mod heavy;
 mod own_url;

@@ -85,6 +85,9 @@ impl Supervisor<'_> {
         if let Err(problem) = self.come_up(check.as_ref()).await {
             return problem;
         }
+        if check.is_none() && self.awaited().is_some() {
+            self.until_listening().await;
+        }
         self.mark_healthy();
         let Some(check) = check else { return pending().await };
         let mut failures = 0;
@@ -117,7 +120,8 @@ impl Supervisor<'_> {
     async fn come_up(&self, check: Option<&Healthcheck>) -> Result<(), String> {
         let app = &self.sandbox.plan.launch.app;
         // A check that has never passed may be wrong, which no restart would cure.
-        let (limit, is_fatal) = if is_sidecar(app, self.service) && !self.pod.progress(self.index).was_healthy {
+        let is_optional = is_sidecar(app, self.service) && self.awaited() != Some(Condition::Healthy);
+        let (limit, is_fatal) = if is_optional && !self.pod.progress(self.index).was_healthy {
             (Duration::from_millis(allowance_ms(self.service)).max(SETTLE), false)
         } else if self.pod.is_ready() && !self.pod.may_recover() {
             (start_timeout(app), self.restarts_after(false))

@@ -103,6 +103,24 @@ impl Supervisor<'_> {
         state == Starting || (exposes && self.sandbox.holder.listening(other).await.is_ok_and(is_closed))
     }
 
+    /// The same for another app, which sees only whether this pod is ready.
+    pub(super) async fn until_listening(&self) {
+        let declared = &self.sandbox.plan.options.service(&self.service.name).ports;
+        let exposes = !(declared.is_empty() && self.service.image.config.exposed_ports.is_empty());
+        let limit = WARM_UP_MAX.min(health::start_timeout(&self.sandbox.plan.launch.app) / 2);
+        while exposes
+            && self.created.elapsed() < limit
+            && self
+                .sandbox
+                .holder
+                .listening(self.index)
+                .await
+                .is_ok_and(|open| open.iter().all(|it| it.ip().is_loopback()))
+        {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+
     /// Passes on an error of [`Self::check_start`], unless the pod is resumed and better off without that.
     pub(super) async fn tolerate(&self, error: Error, again: bool) -> Result<()> {
         if self.may_be_skipped() {

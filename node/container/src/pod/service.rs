@@ -82,7 +82,12 @@ impl<'a> Supervisor<'a> {
 
     /// Whether another service waits for it to complete.
     pub(super) fn is_job(&self) -> bool {
-        self.dependents().iter().any(|it| it.1 == Condition::Completed)
+        self.awaited() == Some(Condition::Completed) || self.dependents().iter().any(|it| it.1 == Condition::Completed)
+    }
+
+    /// What a service of another app waits for.
+    pub(super) fn awaited(&self) -> Option<Condition> {
+        self.sandbox.plan.options.service(&self.service.name).awaited
     }
 
     /// Fails only while the pod is starting.

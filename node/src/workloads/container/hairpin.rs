@@ -9,6 +9,7 @@ use std::{
 use bocage_container::Client;
 use bocage_edge::{Entry, Hairpin, PeerClient};
 use bocage_protocol::{app::subdomains, cell::Description, id::CellId, network::Network};
+use bocage_workload::UrlOwner;
 use tokio::{sync::watch, time::sleep};
 
 use super::{Containers, pod::Pod};
@@ -33,13 +34,22 @@ impl Containers {
         [own.clone()].into_iter().chain(aliases).chain(self.origins.custom_domains(app).cloned()).collect()
     }
 
+    /// The hostname of the app whose URL it uses comes first.
+    pub(super) fn hairpin_names(&self, app: &Description, owner: Option<&UrlOwner>) -> Vec<String> {
+        let own = owner.map(|it| bocage_protocol::birth::host_of(&it.app, app.tenant, &self.origins.zone));
+        own.into_iter().chain(owner.and_then(|it| it.domain.clone())).chain(self.hostnames(app)).collect()
+    }
+
     /// Runs for as long as anything else holds the pod.
     pub(super) async fn serve_hairpins(self: Arc<Self>, client: Client, cell: CellId, name: String, pod: Weak<Pod>) {
         let Some(app) = self.host.apps.get(cell).await else { return };
-        let hostnames = watch::Sender::new(self.hostnames(&app));
+        let owner = pod.upgrade().and_then(|it| it.label.url_owner().cloned());
+        let sibling = owner.as_ref().map(|it| (app.tenant, it.app.clone()));
+        let hostnames = watch::Sender::new(self.hairpin_names(&app, owner.as_ref()));
         drop(app);
         let refresh = async {
-            while let Some(current) = self.host.apps.get(cell).await.map(|app| self.hostnames(&app)) {
+            while let Some(current) = self.host.apps.get(cell).await.map(|app| self.hairpin_names(&app, owner.as_ref()))
+            {
                 hostnames.send_replace(current.clone());
                 let _ = client.set_hostnames(&name, current).await;
                 sleep(REFRESH).await;
@@ -48,7 +58,9 @@ impl Containers {
         let accept = async {
             while pod.strong_count() > 0 {
                 match client.accept_hairpin(&name).await {
-                    Ok(Some(stream)) => self.serve_hairpin(Hairpin::new(cell, &hostnames.borrow()), stream),
+                    Ok(Some(stream)) => {
+                        self.serve_hairpin(Hairpin::new(cell, &hostnames.borrow()).with_owner(sibling.clone()), stream)
+                    }
                     Ok(None) => return,
                     Err(_) => sleep(RETRY).await,
                 }

@@ -116,10 +116,10 @@ impl Release {
         let mut spec = values::resolve(launch, options, &url).map_err(|invalid| Failed::app(invalid.0))?;
         spec.has_served = has_served;
         spec.links = links(&start.env);
-        if label.serves_http() {
+        if label.serves_http() || label.url_owner().is_some() {
             let edges = spec.options.edge.iter().chain([&origins.edge]);
             spec.edge_ports = edges.flat_map(|it| it.https_port.into_iter().chain([it.http_port])).collect();
-            spec.hostnames = containers.hostnames(app);
+            spec.hostnames = containers.hairpin_names(app, label.url_owner());
         }
         Ok(Self {
             may_hold_lock: spec.launch.app.release_command.is_some(),
@@ -139,7 +139,9 @@ impl Release {
         if self.spec.launch.app.release_command.is_some() {
             let apps = &self.containers.host.apps;
             // A database without a volume starts empty in each pod.
-            let is_per_pod = self.spec.launch.app.services.len() > 1 && !app.policy.has_volumes();
+            let is_per_pod = self.spec.launch.app.services.len() > 1
+                && !app.policy.has_volumes()
+                && bocage_protocol::network::Network::of(&app.env).links.is_empty();
             self.may_hold_lock = !is_per_pod && apps.next_task(app.cell, self.command()).await.is_some();
             self.spec.launch.run_release_command = is_per_pod || self.may_hold_lock;
         }

@@ -7,7 +7,7 @@ use bocage_protocol::{
     id::ContentHash,
     network::Network,
 };
-use bocage_workload::Edge;
+use bocage_workload::{Edge, UrlOwner};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone)]
@@ -28,6 +28,9 @@ pub(super) struct Stamp {
 impl Origins {
     /// The release's first domain, or else the oldest added one that has a certificate, or else the app's hostname.
     pub(super) fn url(&self, app: &Description, edge: Option<&Edge>) -> String {
+        if let Some(owner) = edge.and_then(|it| it.owner.as_ref()) {
+            return self.url_of(&self.hostname_of(owner, app), owner.is_certified, edge);
+        }
         let certificates = Certificates::of(app);
         let is_certified = |name: &str| certificates.find(name).is_some_and(|it| it.source != Source::Local);
         let added = |name: &str| app.authority.as_ref()?.domains.get(name).copied();
@@ -56,6 +59,10 @@ impl Origins {
 
     pub(super) fn hostname(&self, app: &Description) -> String {
         host_of(&app.app, app.tenant, &self.zone)
+    }
+
+    fn hostname_of(&self, owner: &UrlOwner, app: &Description) -> String {
+        owner.domain.clone().unwrap_or_else(|| host_of(&owner.app, app.tenant, &self.zone))
     }
 
     pub(super) fn custom_domains<'a>(&self, app: &'a Description) -> impl Iterator<Item = &'a String> {

@@ -66,6 +66,10 @@ pub(crate) struct Label {
 }
 
 impl Label {
+    pub(super) fn url_owner(&self) -> Option<&bocage_workload::UrlOwner> {
+        self.url.as_ref()?.edge.as_ref()?.owner.as_ref()
+    }
+
     pub(crate) fn of(status: &PodStatus) -> Option<Self> {
         serde_json::from_str(&status.label).ok()
     }
@@ -119,7 +123,7 @@ impl Pod {
         ));
         let meters = containers.host.meters.clone();
         tokio::spawn(super::traffic::follow(meters, pod.client.clone(), pod.label.cell, Arc::downgrade(&pod)));
-        if pod.label.serves_http() {
+        if pod.label.serves_http() || pod.label.url_owner().is_some() {
             let (client, name) = (pod.client.clone(), pod.name.clone());
             tokio::spawn(containers.clone().serve_hairpins(client, pod.label.cell, name, Arc::downgrade(&pod)));
         }

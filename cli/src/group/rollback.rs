@@ -1,0 +1,91 @@
+//! Rolls a group back. A release of the main app stands for the releases that were deployed with it.
+
+use bocage_node::control::api::{Applied, Release};
+use bocage_protocol::cell::{TenantAction, rollout::Intent};
+
+use super::{Group, Member, Retained, removal, undo::Snapshot};
+use crate::{
+    authority::Owned,
+    failure::{Exit, Failure},
+    restore::Placement,
+    verb::deploy::until_running,
+};
+
+enum Step<'a> {
+    RollBack(&'a Member, u64),
+    Revive(Member),
+}
+
+impl Group {
+    /// Where a rollback leads by default. `before` is the main app's release before the one that it runs.
+    pub(crate) fn way_back(&self, releases: &[Release], before: Option<u64>) -> Option<u64> {
+        let current = releases.iter().find(|it| it.current)?;
+        // An interrupted rollback is finished, not taken further.
+        if current.rolled_back_to.is_some()
+            && self.gap().is_some()
+            && self.listed().all(|it| it.release_of(&self.main.record().deploy).is_some())
+            && !self.main.record().is_bridge
+        {
+            return current
+                .rolled_back_to
+                .filter(|to| releases.iter().any(|it| it.number == *to))
+                .or(Some(current.number));
+        }
+        let record = self.main.record();
+        let earlier = self.main.releases.iter().rfind(|it| Some(it.number) <= before && !it.record.is_bridge);
+        // The resize of a volume, for example, is a release of the main app alone.
+        let is_own = |it: &&Retained| record.tiers.is_empty() || (it.record == *record && self.lag().is_none());
+        earlier.filter(is_own).map(|it| it.number).or(record.previous)
+    }
+
+    /// Whether the main app's release before the current one never reached all parts.
+    pub(crate) fn follows_failure(&self) -> bool {
+        let [.., Retained { record, .. }, _] = &self.main.releases[..] else { return false };
+        let mut tiers = record.tiers.iter().filter_map(|it| self.tier(&it.app));
+        record.is_bridge || tiers.any(|it| it.release_of(&record.deploy).is_none())
+    }
+
+    pub(crate) async fn roll_back(&self, to: u64) -> Result<Applied, Failure> {
+        let unusable = |why: String| {
+            Failure::new(Exit::Conflict, "no-release", format!("cannot roll back to release {to}: {why}"))
+                .next("choose another with --to, or deploy the earlier compose file")
+        };
+        let target = self.main.releases.iter().find(|it| it.number == to && !it.record.is_bridge);
+        let record = &target.ok_or_else(|| unusable("it was only a step of a deploy".into()))?.record;
+        let mut steps = Vec::new();
+        for name in record.tiers.iter().map(|it| &it.app) {
+            let step = match self.tier(name) {
+                Some(tier) if tier.record().deploy == record.deploy => continue,
+                Some(tier) => tier.release_of(&record.deploy).map(|it| Step::RollBack(tier, it.number)),
+                None => self.revivable(name, &record.deploy).await?.map(Step::Revive),
+            };
+            steps.push(step.ok_or_else(|| unusable(format!("{name} has no working release from that deploy")))?);
+        }
+        let surplus = removal::surplus(Some(self), record)?;
+        let snapshot = Snapshot::take(&self.main.app, Some(self)).await?;
+        let all = async {
+            let applied = self.main.roll_back(to).await?;
+            for step in &steps {
+                match step {
+                    Step::RollBack(tier, to) => drop(tier.roll_back(*to).await?),
+                    Step::Revive(tier) => tier.revive(&self.main, &Placement::default()).await?,
+                }
+            }
+            Ok(applied)
+        };
+        match Box::pin(all).await {
+            Ok(applied) => removal::retire(&surplus).await.map(|()| applied),
+            Err(failure) => Err(snapshot.restore(&record.deploy, failure).await),
+        }
+    }
+}
+
+impl Member {
+    async fn roll_back(&self, to: u64) -> Result<Applied, Failure> {
+        let Owned { control, tenant, cell } = &self.app;
+        control.say.step(format!("returning {} to release {to}", self.name));
+        let command = tenant.change(Some(*cell), TenantAction::Rollback { to }, Intent::default());
+        let applied = control.submit(*cell, &command).await?;
+        until_running(control, *cell, applied.number).await.map(|_| applied)
+    }
+}

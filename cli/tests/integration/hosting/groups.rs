@@ -1,0 +1,236 @@
+//! Compose files whose replicas become several apps.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use serde_json::Value;
+
+use super::{image, under_load};
+use crate::common::{
+    hedge::Demo,
+    nodes::{PATIENCE, Process, within},
+};
+
+/// The page `/` is the web version, and the store's version when the web service started.
+const SHOP: &str = "name: shop
+services:
+  store:
+    image: $IMAGE
+    command: sh -c 'echo ${STORE:-1} > /data/version; echo store is up; exec httpd -f -h /data'
+    volumes: ['data:/data']
+    networks: {default: {aliases: [db]}}
+    environment: [SHARED, PRIVATE]
+    healthcheck: {test: wget -qO- 127.0.0.1/version, interval: 1s}
+  web:
+    image: $IMAGE
+    command: sh -ec '${BEFORE:-true}; test -z $$BROKEN; echo ${WEB:-1} $$(wget -qO- db/version) > /www/index.html;
+      echo web is up; exec httpd -f -h /www'
+    ports: [80]
+    environment: [SHARED, BOCAGE_URL]
+    depends_on: {store: {condition: service_healthy}}
+    deploy: {replicas: '${REPLICAS:-2}'}
+volumes: {data: {}}
+x-bocage:
+  secrets: {SHARED: generate, PRIVATE: generate}";
+
+fn shop() -> Demo {
+    let (image, mesh) = (image("busybox"), Demo::isolated(3));
+    mesh.has("compose.yaml", SHOP.replace("$IMAGE", &image));
+    mesh
+}
+
+fn texts<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
+    list.as_array().into_iter().flatten().filter_map(|it| it[field].as_str()).collect()
+}
+
+fn store_version(mesh: &Demo) -> String {
+    mesh.sh("bocage exec shop -s store -- cat /data/version").trim().into()
+}
+
+#[test]
+fn an_app_keeps_its_data_and_url_when_it_gets_replicas_and_when_it_loses_them() {
+    let mesh = shop();
+    let other = mesh.live("mkdir shop-web; echo other > shop-web/index.html; bocage deploy shop-web");
+    let host = mesh.live("REPLICAS=1 bocage deploy");
+    let identity = "bocage exec shop -- sh -c 'echo $BOCAGE_URL $SHARED; wget -qO- db/kept'";
+    mesh.sh("bocage exec shop -s store -- sh -c 'echo kept > /data/kept'");
+    let before = mesh.sh(identity);
+
+    assert_eq!(mesh.ask("plan")["parts"][0]["scale_min"], 2);
+    assert_eq!(mesh.live("bocage deploy"), host);
+    assert_eq!(mesh.sh(identity), before);
+    assert_eq!(mesh.sh("bocage exec shop -- sh -c 'wget -qO- $BOCAGE_URL'"), "1 1\n");
+    assert_eq!(texts(&mesh.ask("ls"), "part_of"), ["shop"]);
+    assert_eq!(mesh.ask("status shop")["parts"][0]["secrets"], serde_json::json!(["SHARED"]));
+    mesh.indices().for_each(|node| mesh.await_page(node, &host, "/", "1 1"));
+
+    assert_eq!(mesh.live("REPLICAS=1 bocage deploy"), host);
+    assert_eq!(mesh.sh(identity), before);
+    assert_eq!(texts(&mesh.ask("ls"), "app"), ["shop", "shop-web"]);
+    mesh.await_page(0, &other, "/", "other");
+}
+
+#[test]
+fn a_failed_or_interrupted_deploy_leads_back_to_the_old_release() {
+    let mesh = shop();
+    let host = mesh.live("bocage deploy");
+    // A restart would lose this file.
+    mesh.sh("bocage exec shop -s store -- touch /tmp/a; WEB=2 bocage deploy; bocage exec shop -s store -- ls /tmp/a");
+
+    mesh.tries("STORE=3 BEFORE=false bocage deploy").failed(7, &["shop-web", "All of shop is back on release 2"]);
+    assert_eq!(store_version(&mesh), "1");
+    assert!(mesh.tries("bocage rollback shop").err.contains("rolled back already"));
+    mesh.await_page(0, &host, "/", "2 1");
+
+    let deploy = Process(mesh.shell("STORE='4; sleep 999' exec bocage deploy").spawn().unwrap());
+    mesh.await_output("bocage status shop", "shop-web runs another deploy than shop");
+    drop(deploy);
+    mesh.sh("bocage rollback shop");
+    assert_eq!(store_version(&mesh), "1");
+    mesh.await_output("bocage status shop", "shop is healthy");
+
+    mesh.sh("bocage rollback shop --to 1");
+    mesh.await_page(0, &host, "/", "1 1");
+}
+
+#[test]
+#[ignore = "slow: .ci/full hosting"]
+fn an_interrupted_split_is_visible_and_rollbacks_cross_a_split() {
+    let mesh = shop();
+    let host = mesh.live("REPLICAS=1 bocage deploy");
+    // Only in one pod is the store in the pod's own subnet.
+    let together = "ping -c1 -W1 db | grep -q 10.89";
+    mesh.tries(&format!("BEFORE='{together}' bocage deploy")).failed(7, &["back on release 1"]);
+    assert_eq!(texts(&mesh.ask("ls"), "app"), ["shop"]);
+
+    let deploy = Process(mesh.shell(&format!("BEFORE='{together} || sleep 999' exec bocage deploy")).spawn().unwrap());
+    mesh.await_output("bocage ls", "part of shop");
+    drop(deploy);
+    mesh.await_output("bocage status shop", "A deploy is incomplete");
+    mesh.await_page(0, &host, "/", "1 1");
+    mesh.sh("bocage rollback shop");
+    assert_eq!(texts(&mesh.ask("ls"), "app"), ["shop"]);
+
+    mesh.sh("WEB=2 bocage deploy; REPLICAS=1 WEB=3 bocage deploy; bocage rollback shop");
+    mesh.await_page(0, &host, "/", "2 1");
+    mesh.sh("bocage rollback shop");
+    mesh.await_page(0, &host, "/", "1 1");
+    assert_eq!(texts(&mesh.ask("ls"), "app"), ["shop"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/full hosting"]
+fn commands_treat_a_group_as_one_app() {
+    let mesh = shop();
+    let host = mesh.live("bocage deploy");
+    let in_both =
+        |name| mesh.sh(&format!("for s in store web; do bocage exec shop -s $s -- sh -c 'echo ${name}'; done"));
+    let logs = mesh.sh("bocage logs shop");
+    assert!(logs.contains("store is up") && logs.contains("web is up"), "{logs}");
+    mesh.await_output("bocage bill shop", "shop-web");
+    for command in ["rm shop-web --yes", "rollback shop-web", "deploy --name shop-web"] {
+        mesh.attempt(command).failed(4, &["part of shop"]);
+    }
+
+    mesh.sh("echo new | bocage secrets set shop-web SHARED");
+    assert_eq!(in_both("SHARED"), "new\nnew\n");
+    mesh.tries("echo 1 | bocage secrets set shop BROKEN").failed(7, &["shop-web did not restart"]);
+    assert_eq!(in_both("BROKEN"), "\n\n");
+    mesh.sh("bocage configure shop --env A=b; bocage restart shop");
+    assert_eq!(in_both("A"), "b\nb\n");
+
+    let token = mesh.sh("bocage tokens create shop --role deployer");
+    mesh.sh(&format!("WEB=2 BOCAGE_TOKEN={} bocage deploy; bocage tokens revoke shop ci", token.trim()));
+    mesh.await_page(0, &host, "/", "2 1");
+    assert_eq!(mesh.ask("tokens list shop-web"), serde_json::json!([]));
+
+    for (count, expected) in [(0, [0, 0]), (3, [1, 3])] {
+        mesh.ask(&format!("scale shop --min {count} --max {count}"));
+        let status = mesh.ask("status shop");
+        assert_eq!([&status["scale_max"], &status["parts"][0]["scale_max"]], expected);
+    }
+
+    mesh.ask("rm shop --yes");
+    within(PATIENCE, "no app is left", || texts(&mesh.ask("ls"), "app").is_empty());
+    mesh.ask("undelete shop");
+    mesh.await_page(0, &host, "/", "2 1");
+}
+
+#[test]
+#[ignore = "slow: .ci/full hosting"]
+fn django_grows_to_three_operators_and_no_commit_is_lost_with_the_databases_node() {
+    let compose = format!(
+        "name: shop
+services:
+  db: {{image: '{}', volumes: ['data:/data']}}
+  web:
+    image: {}
+    command: python3 -m gunicorn --preload --threads 16 --bind :8000 orders:application
+    volumes: ['./orders.py:/orders.py:ro']
+    environment: [BOCAGE_HOST, SECRET_KEY]
+    ports: [8000]
+    depends_on: [db]
+    x-bocage: {{scale: {{max: 3, target_concurrency: 2, cooldown: 10m}}}}
+volumes: {{data: {{}}}}
+x-bocage:
+  secrets: {{SECRET_KEY: generate}}
+  release_command: python3 /orders.py",
+        image("postgres"),
+        image("django")
+    );
+    let mesh = &Demo::isolated(4);
+    mesh.has("compose.yaml", compose);
+    let host = &mesh.live("cp $ROOT/cli/tests/images/orders.py .; bocage deploy");
+    let operators = || {
+        std::thread::sleep(Duration::from_millis(500));
+        let status = mesh.json("status shop");
+        let instances = status["parts"][0]["instances"].as_array().into_iter().flatten();
+        instances.filter(|it| it["state"] == "running").map(|it| it["operator"].as_str()).collect::<BTreeSet<_>>().len()
+    };
+    assert_eq!(operators(), 1);
+    mesh.await_three_copies("shop");
+    let database = mesh.host_of("shop");
+    let edge = |client: usize| (database + 1 + client % 3) % 4;
+
+    let (next, may_fail, acknowledged) = (AtomicU64::new(0), AtomicBool::new(false), Mutex::new(BTreeMap::new()));
+    let order = |client| {
+        let number = next.fetch_add(1, Relaxed);
+        match mesh.request(edge(client), host, &format!("POST /order/{number}"), 90) {
+            Ok(instance) => drop(acknowledged.lock().unwrap().insert(number, instance)),
+            Err(error) => assert!(may_fail.load(Relaxed), "{error}"),
+        }
+    };
+    under_load(9, order, || {
+        within(PATIENCE, "three operators run it", || operators() == 3);
+        within(PATIENCE, "each has committed", || {
+            BTreeSet::from_iter(acknowledged.lock().unwrap().values()).len() == 3
+        });
+        may_fail.store(true, Relaxed);
+        mesh.burn(database);
+        let lost_at = next.load(Relaxed);
+        within(PATIENCE, "commits resume", || acknowledged.lock().unwrap().range(lost_at..).count() >= 50);
+    });
+
+    let stored = mesh.get(edge(0), host, "/").unwrap();
+    let stored: BTreeSet<u64> = stored.split(' ').map(|it| it.parse().unwrap()).collect();
+    let acknowledged = acknowledged.into_inner().unwrap();
+    println!("{} of {} orders were acknowledged", acknowledged.len(), next.into_inner());
+    assert_eq!(acknowledged.keys().find(|it| !stored.contains(it)), None);
+}
+
+#[test]
+fn a_container_without_room_for_its_remote_instance_gets_a_warning() {
+    let (image, mesh) = (image("busybox"), Demo::isolated(3));
+    mesh.has("bocage.toml", format!("app = 'shop'\ncontainer.image = '{image}'\nplace.away = ['NZ']"));
+    for command in ["plan", "deploy", "status shop"] {
+        let said = mesh.sh(&format!("bocage {command} 2>&1"));
+        assert!(said.contains("no instance in NZ") && said.contains("Set scale.max to 2"), "{said}");
+    }
+    assert!(!mesh.sh("bocage scale shop --max 2; bocage status shop").contains("Set scale.max"));
+}
