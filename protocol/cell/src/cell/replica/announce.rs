@@ -19,6 +19,20 @@ const AGAIN_LEARNING: Duration = Duration::from_secs(1);
 /// Nobody waits for the answer.
 const PATIENCE: Duration = Duration::from_secs(5);
 
+#[cfg(test)]
+thread_local! {
+    /// Lets a test keep its cells on an older version.
+    pub(super) static SUPPORTED: std::cell::Cell<u32> = const { std::cell::Cell::new(RULES_MAX) };
+}
+
+/// The state machine version that this replica announces.
+pub(super) fn supported() -> u32 {
+    #[cfg(test)]
+    return SUPPORTED.get();
+    #[cfg(not(test))]
+    RULES_MAX
+}
+
 /// When it last spoke, or started.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Announcement {
@@ -29,7 +43,7 @@ impl Replica {
     pub(super) fn tick_announcement(&mut self) {
         let now = self.now.instant;
         let Some(state) = &self.state else { return };
-        let Some(supports) = state.supports(self.id).filter(|supports| *supports < RULES_MAX) else { return };
+        let Some(supports) = state.supports(self.id).filter(|supports| *supports < supported()) else { return };
         let holds_up = supports < state.rules();
         let due = if holds_up { self.announcement.last + AGAIN_LEARNING } else { self.announcement.last + AGAIN };
         if now < due {
@@ -38,7 +52,7 @@ impl Replica {
         let Some(leader) = self.leader() else { return };
         self.announcement.last = now;
         let founded = self.config.founded;
-        let support = Support { cell: self.cell, replica: self.id, rules: RULES_MAX, founded };
+        let support = Support { cell: self.cell, replica: self.id, rules: supported(), founded };
         self.tell_leader(leader, Command::Support(self.identity.seal(&support)));
     }
 

@@ -15,7 +15,7 @@ use bocage_base::{id::NodeId, time::Instant};
 use raft::{StateRole, eraftpb::MessageType};
 
 use super::{Replica, mend};
-use crate::cell::{Message, Need, Output, State, state::RULES_MAX};
+use crate::cell::{Message, Need, Output, State};
 
 /// Whether this replica sleeps, and how far its cell is on the way there.
 #[derive(Debug, Default)]
@@ -284,7 +284,11 @@ impl Replica {
 
     /// Nobody waits for anything here.
     fn is_idle(&self) -> bool {
-        let announced = self.state.as_ref().and_then(|state| state.supports(self.id)).is_none_or(|it| it >= RULES_MAX);
+        let announced = self
+            .state
+            .as_ref()
+            .and_then(|state| state.supports(self.id))
+            .is_none_or(|it| it >= super::announce::supported());
         announced
             && !self.has_work()
             && self.nobody_asks()

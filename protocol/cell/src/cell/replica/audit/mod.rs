@@ -187,6 +187,9 @@ impl Replica {
         let sender = (ReplicaId(message.from), from);
         let is_known = state.node_of(sender.0) == Some(from);
         let is_voter = self.is_guarded() && self.other_voters().contains(&sender);
+        if is_voter {
+            self.audit.leaps.heard(sender.0);
+        }
         match note {
             Note::AmIRemoved if is_known => self.answer_on_removal(sender),
             Note::Removal { is_removed, anchor, certificate } => {

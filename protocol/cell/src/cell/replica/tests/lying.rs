@@ -368,6 +368,37 @@ fn a_follower_whose_clock_is_a_day_slow_follows_on_the_word_of_both_others() {
 }
 
 #[test]
+fn a_leap_does_not_wait_for_a_node_that_has_lost_its_replica() {
+    for seed in 0..3 {
+        let Story { mut world, .. } = Story::new(seed);
+        let [leader, wiped, behind] = [0, 1, 2].map(|step| (world.leading() + step) % 3);
+        world.knobs.places = false;
+        world.kill(behind);
+        for site in [leader, wiped] {
+            world.sites[site].wall_ahead = Duration::from_hours(23);
+        }
+        world.run(5 * SECOND);
+        assert!(world.state(leader).time() > world.clock().wall + Duration::from_hours(22));
+        world.wipe(wiped);
+        world.sites[leader].wall_ahead = Duration::ZERO;
+        world.restart_at(SECOND, behind);
+        let committed = world.applied(leader);
+        assert!(world.run_until(60 * SECOND, |world| world.applied(behind) > committed + 5).is_some(), "seed {seed}");
+    }
+}
+
+#[test]
+fn repeating_a_leap_gains_nothing_while_the_third_voter_answers() {
+    let mut story = Story::new(5);
+    story.world.stop_clients();
+    for _ in 0..20 {
+        story.leap(story.honest[0]);
+        story.pass(1);
+        assert!(story.world.state(story.honest[0]).time() <= story.world.clock().wall);
+    }
+}
+
+#[test]
 fn the_tenant_ends_a_conflict_that_the_liar_has_left_undecided() {
     let mut story = Story::new(4);
     let (liar, [one, other]) = (story.liar, story.honest);

@@ -9,6 +9,7 @@ mod data;
 mod draining;
 mod hostile;
 mod lying;
+mod overhead;
 mod sleeping;
 mod capturing;
 mod standing;
