@@ -21,7 +21,7 @@ pub fn choose(sent: &[(OperatorId, Estimate)], reader: OperatorId) -> Option<&Es
 }
 
 /// The amount with the margin, and then the time.
-fn cost(statement: &Statement) -> (u128, u128) {
+pub(crate) fn cost(statement: &Statement) -> (u128, u128) {
     let basis_points = statement.clauses().margin_basis_points;
     statement.lines.iter().fold((0, 0), |(micros, ms), it| {
         let amount = u128::from(it.amount_micros) + u128::from(margin::of(it, basis_points));

@@ -10,9 +10,9 @@ use bocage_protocol::{
     id::{OperatorId, TenantId},
 };
 
-use crate::Error;
+use crate::{Error, excess};
 
-/// The largest total that one operator's signature vouches for. As its own tenant, it could overflow others' sums.
+/// The largest total that one operator's signature vouches for. It may be its own tenant.
 const LONE_MICROS_MAX: u128 = 100_000_000 * 1_000_000;
 
 /// A verified statement.
@@ -81,7 +81,8 @@ pub(crate) fn names_several(statement: &Statement) -> bool {
 }
 
 impl Ledger {
-    /// Leaves out copies, and each statement that contradicts a better attested or earlier one.
+    /// Leaves out copies, each statement that contradicts a better attested or earlier one, and any
+    /// [excess](Self::shed_excess).
     #[must_use]
     pub fn reconcile(mut entries: Vec<Entry>) -> Self {
         entries.sort_by_cached_key(|it| (std::cmp::Reverse(it.weight()), it.statement.id));
@@ -89,7 +90,16 @@ impl Ledger {
         for entry in entries {
             let _ = ledger.insert(entry);
         }
+        ledger.shed_excess();
         ledger
+    }
+
+    /// Leaves out the largest statements until no sum can overflow, and returns their number. Real ones are too small
+    /// to be displaced.
+    pub fn shed_excess(&mut self) -> usize {
+        let (before, mut fits) = (self.0.len(), excess::fitting(self.statements()).into_iter());
+        self.0.retain(|_, _| fits.next() == Some(true));
+        before - self.0.len()
     }
 
     /// Adds a statement that must be new.

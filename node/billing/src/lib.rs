@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 mod ledger;
+mod excess;
 pub mod file;
 mod archive;
 pub mod estimate;

@@ -9,7 +9,7 @@ use bocage_protocol::{
 };
 use serde::Serialize;
 
-use crate::{Error, Ledger, add, margin, text, unify};
+use crate::{Error, Ledger, add, excess, margin, text, unify};
 
 /// The lines to add. `None` selects all.
 #[derive(Clone, Copy, Debug, Default)]
@@ -58,7 +58,8 @@ struct Share<'a> {
 }
 
 fn shares<'a>(ledger: &'a Ledger, estimates: &'a [Statement]) -> impl Iterator<Item = Share<'a>> {
-    let statements = ledger.statements().map(|it| (it, false)).chain(estimates.iter().map(|it| (it, true)));
+    let estimates = estimates.iter().zip(excess::fitting(estimates.iter())).filter(|(_, fits)| *fits);
+    let statements = ledger.statements().map(|it| (it, false)).chain(estimates.map(|(it, _)| (it, true)));
     statements.flat_map(|(statement, estimate)| {
         let rate = statement.clauses().margin_basis_points;
         statement.lines.iter().flat_map(move |line| {

@@ -87,6 +87,7 @@ impl Books {
             self.estimates = page.estimates;
             self.estimates.retain(|_, it| !self.query.known.contains(it.statement.id));
             if !page.has_more || !has_new {
+                super::shed_excess(&mut self.fetched);
                 return Ok(());
             }
         }

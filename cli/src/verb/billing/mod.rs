@@ -73,6 +73,13 @@ fn warn_of_left_out(count: usize) {
     }
 }
 
+fn shed_excess(ledger: &mut Ledger) {
+    let count = ledger.shed_excess();
+    if count > 0 {
+        say::warning(format!("left out {} with amounts or times too large to add", say::counted(count, "statement")));
+    }
+}
+
 fn warn_of_unconfirmed(ledger: &Ledger) {
     for app in ledger.unconfirmed() {
         say::warning(format!(

@@ -68,6 +68,7 @@ impl Settle {
             super::warn_of_left_out(left_out.len());
             ledger
         };
+        super::shed_excess(&mut ledger);
         let settlement = Settlement::new(&ledger, self.period, &previous, self.currency)?;
         ledger.retain(|it| settlement.statements.contains(&it.id));
         super::warn_of_unconfirmed(&ledger);

@@ -1,7 +1,7 @@
 //! What one operator can sign or send by itself.
 
 use bocage_billing::{
-    Archive, Entry, estimate,
+    Archive, Entry, Ledger, Report, Selection, Settlement, estimate,
     fixture::{sign, statement},
 };
 use bocage_protocol::{
@@ -78,5 +78,29 @@ fn one_operator_cannot_raise_an_estimate() {
         let sent: Vec<_> = sent.collect();
         let chosen = estimate::choose(&sent, hosts[reader].operator.operator_id());
         assert_eq!(chosen.map(|it| it.statement.lines[0].amount_micros), expected, "{name}");
+    }
+}
+
+#[test]
+fn statements_that_overflow_together_do_not_hide_a_real_one() {
+    let hosts = hosts(3);
+    let real = statement("shop", 0, &hosts, Some(&hosts[2]));
+    for (name, signers, price, duration_ms) in [("time", 1, 0, 1 << 60), ("money", 2, 1 << 62, 86_400_000)] {
+        let forge = |day| {
+            let mut it = statement("fake", day, &hosts[..signers], Some(&hosts[2]));
+            let line = &mut it.lines[0];
+            (line.meter, line.earlier_ms, line.duration_ms) = (day + 10, 0, duration_ms);
+            line.tariff.price_per_hour_micro = price;
+            line.amount_micros = line.tariff.amount(0, duration_ms);
+            Statement { from_ms: real.from_ms, until_ms: real.until_ms, ..it }
+        };
+        let forged: Vec<_> = (0..20).map(forge).collect();
+        let entries: Vec<_> = forged.iter().map(|it| by(&hosts[..signers], it)).chain([by(&hosts, &real)]).collect();
+        assert!(entries.iter().all(|it| it.is_billable(None)), "{name}");
+        let ledger = Ledger::reconcile(entries);
+        let report = Report::new(&ledger, &forged, Selection::default()).expect(name);
+        let shop: u64 = report.lines.iter().filter(|it| it.app == "shop").map(|it| it.amount_micros).sum();
+        assert_eq!(shop, 1_440_000, "{name}");
+        assert!(Settlement::new(&ledger, real.month(), &[], None).expect(name).statements.contains(&real.id));
     }
 }
